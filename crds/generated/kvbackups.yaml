@@ -216,6 +216,7 @@ spec:
                     - ReplicaStopped
                     - WrongVersion
                     - ObjectRejected
+                    - InvalidSchedule
                     - Internal
                     type: string
                   message:

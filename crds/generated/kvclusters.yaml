@@ -788,6 +788,7 @@ spec:
                       - ReplicaStopped
                       - WrongVersion
                       - ObjectRejected
+                      - InvalidSchedule
                       - Internal
                       type: string
                     message:

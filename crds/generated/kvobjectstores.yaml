@@ -199,6 +199,7 @@ spec:
                     - ReplicaStopped
                     - WrongVersion
                     - ObjectRejected
+                    - InvalidSchedule
                     - Internal
                     type: string
                   message:

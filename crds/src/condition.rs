@@ -77,13 +77,15 @@ pub enum ErrorClass {
     /// The Kubernetes API server rejected an object of the cluster, or a change of one; the message has its words. Correct the field, the quota or
     /// the policy that it names.
     ObjectRejected,
+    /// A schedule of backups is malformed, never fires, or would keep too many. Correct `spec.schedule` or `spec.keepFor`.
+    InvalidSchedule,
     /// Any other problem. The message describes it.
     Internal,
 }
 
 impl ErrorClass {
     /// The whole list.
-    pub const ALL: [ErrorClass; 34] = [
+    pub const ALL: [ErrorClass; 35] = [
         ErrorClass::AccessDenied,
         ErrorClass::NoSuchBucket,
         ErrorClass::NotFound,
@@ -117,6 +119,7 @@ impl ErrorClass {
         ErrorClass::ReplicaStopped,
         ErrorClass::WrongVersion,
         ErrorClass::ObjectRejected,
+        ErrorClass::InvalidSchedule,
         ErrorClass::Internal,
     ];
 

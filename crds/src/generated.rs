@@ -1,6 +1,6 @@
 //! The definitions as YAML: what `generated/` holds, and what the chart `strata-crds` is made of.
 
-use crate::{KVBackup, KVCluster, KVObjectStore, KVRestore};
+use crate::{KVBackup, KVCluster, KVObjectStore, KVRestore, KVScheduledBackup};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::core::CustomResourceExt;
 use serde_json::Value;
@@ -12,6 +12,7 @@ pub fn definitions() -> Vec<(&'static str, CustomResourceDefinition)> {
         ("kvclusters", KVCluster::crd()),
         ("kvobjectstores", KVObjectStore::crd()),
         ("kvrestores", KVRestore::crd()),
+        ("kvscheduledbackups", KVScheduledBackup::crd()),
     ];
     let unwrapped = |definition: CustomResourceDefinition| {
         let mut value = serde_json::to_value(definition).expect("a definition is JSON");

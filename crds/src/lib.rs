@@ -1,11 +1,11 @@
-//! The Kubernetes API of Strata: four kinds, one file each, and the YAML that is generated from them.
+//! The Kubernetes API of Strata: five kinds, one file each, and the YAML that is generated from them.
 //!
 //! ```text
 //!            KVCluster ──archive.objectStoreRef──► KVObjectStore ◄──source.objectStoreRef── KVRestore
 //!             ▲     └────────────bootstrap.restoreRef──────────────────────────────────────────▲
 //!         clusterRef
 //!             │
-//!          KVBackup
+//!          KVBackup ◄──creates and deletes── KVScheduledBackup
 //! ```
 //!
 //! Rules that every kind keeps:
@@ -37,8 +37,8 @@
 //! # Ok::<(), serde_yaml_ng::Error>(())
 //! ```
 //!
-//! Not done here, and why: tables, schedules, bulk loads and mirrors are later issues, and so are the fields of tiering and of moving
-//! replicas; a field that nothing obeys would be a lie. No defaults are computed here but those that the schema itself can state.
+//! Not done here, and why: tables and mirrors are not built yet, and
+//! a field that nothing obeys would be a lie. No defaults are computed here but those that the schema itself can state.
 
 #![expect(
     clippy::duplicated_attributes,
@@ -53,6 +53,7 @@ mod object_store;
 mod quantity;
 mod reference;
 mod restore;
+mod scheduled_backup;
 
 pub use backup::{BackupCheckpoint, KVBackup, KVBackupSpec, KVBackupStatus};
 pub use cluster::{
@@ -69,6 +70,7 @@ pub use reference::{Reference, SecretKeyReference};
 pub use restore::{
     BeyondEnd, KVRestore, KVRestoreSpec, KVRestoreStatus, RestoreMode, RestorePlan, RestoreSource, RestoreTarget, TargetKind,
 };
+pub use scheduled_backup::{BackupSummary, KVScheduledBackup, KVScheduledBackupSpec, KVScheduledBackupStatus};
 
 /// The group of all kinds.
 pub const GROUP: &str = "strata.dev";

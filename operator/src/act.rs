@@ -32,7 +32,7 @@ use kube::{
 };
 use serde::{Serialize, de::DeserializeOwned};
 use std::{collections::BTreeSet, fmt::Debug};
-use strata_crds::{ErrorClass, KVCluster, KVClusterStatus, Size};
+use strata_crds::{ErrorClass, KVBackup, KVCluster, KVClusterStatus, Size};
 use strata_node_api::Answer;
 
 /// Does all acts in their order, and then writes the status; says what failed first. What the API server rejects is said in the status, and keeps nothing else
@@ -306,6 +306,26 @@ where
         Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => Ok(false),
         Err(error) => Err(error.into()),
     }
+}
+
+/// Creates a backup of a schedule, unless an earlier pass has.
+pub async fn create_backup(context: &Context, backup: &KVBackup) -> Result<(), Error> {
+    let api: Api<KVBackup> = Api::namespaced(context.client.clone(), &context.settings.namespace);
+    match api.create(&PostParams::default(), backup).await {
+        Ok(_) => tracing::info!(name = backup.name_any(), "created a scheduled backup"),
+        Err(kube::Error::Api(status)) if status.is_already_exists() => {}
+        Err(error) => return Err(error.into()),
+    }
+    Ok(())
+}
+
+/// Deletes a backup of a schedule, unless it has changed since it was read: its label may be gone.
+pub async fn delete_backup(context: &Context, backup: &KVBackup) -> Result<(), Error> {
+    let api: Api<KVBackup> = Api::namespaced(context.client.clone(), &context.settings.namespace);
+    let as_read = Preconditions { uid: backup.uid(), resource_version: backup.resource_version() };
+    api.delete(&backup.name_any(), &DeleteParams::default().preconditions(as_read)).await?;
+    tracing::info!(name = backup.name_any(), "deleted a backup that is older than spec.keepFor");
+    Ok(())
 }
 
 /// Creates the lease of the leading operator; the election decides what is in it.

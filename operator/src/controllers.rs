@@ -4,3 +4,4 @@ pub mod backup;
 pub mod cluster;
 pub mod object_store;
 pub mod restore;
+pub mod scheduled_backup;

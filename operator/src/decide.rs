@@ -29,6 +29,8 @@ mod status;
 mod volumes;
 mod work;
 
+pub(crate) use retention::needs_its_source;
+
 pub use begin::gaps;
 pub use status::reject;
 

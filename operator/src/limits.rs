@@ -2,6 +2,12 @@
 
 use std::time::Duration;
 
+/// How often a schedule of backups is looked at, and so how late a backup may begin.
+pub const SCHEDULE_PASS: Duration = Duration::from_secs(15);
+
+/// The most backups that a schedule may keep: every pass over a cluster with a retention lists them. Hourly ones for a month fit.
+pub const SCHEDULED_BACKUPS_MAX: usize = 1_000;
+
 /// Clusters that are looked at side by side. The controller's own default has no bound.
 pub const RECONCILES_MAX: u16 = 4;
 

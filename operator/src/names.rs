@@ -16,6 +16,9 @@ pub const PORT_STATUS: u16 = 9121;
 
 /// The label that every object of a cluster carries, with the cluster's name.
 pub const LABEL_CLUSTER: &str = "strata.dev/cluster";
+
+/// On a KVBackup: the KVScheduledBackup that created it, and will delete it.
+pub const LABEL_SCHEDULE: &str = "strata.dev/schedule";
 /// The label of a node's failure domain.
 pub const LABEL_ZONE: &str = "strata.dev/zone";
 /// What an object was made from: it is applied again only when this differs.

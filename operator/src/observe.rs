@@ -219,7 +219,7 @@ pub async fn access(context: &Context, spec: &KVObjectStoreSpec) -> Result<Resul
 }
 
 /// All objects of a kind in the namespace.
-async fn all<K>(context: &Context) -> Result<Vec<K>, Error>
+pub(crate) async fn all<K>(context: &Context) -> Result<Vec<K>, Error>
 where
     K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()> + Clone + Debug + DeserializeOwned,
 {

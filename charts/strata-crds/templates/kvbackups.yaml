@@ -218,6 +218,7 @@ spec:
                     - ReplicaStopped
                     - WrongVersion
                     - ObjectRejected
+                    - InvalidSchedule
                     - Internal
                     type: string
                   message:

@@ -790,6 +790,7 @@ spec:
                       - ReplicaStopped
                       - WrongVersion
                       - ObjectRejected
+                      - InvalidSchedule
                       - Internal
                       type: string
                     message:

@@ -201,6 +201,7 @@ spec:
                     - ReplicaStopped
                     - WrongVersion
                     - ObjectRejected
+                    - InvalidSchedule
                     - Internal
                     type: string
                   message:

@@ -307,6 +307,7 @@ spec:
                     - ReplicaStopped
                     - WrongVersion
                     - ObjectRejected
+                    - InvalidSchedule
                     - Internal
                     type: string
                   message:

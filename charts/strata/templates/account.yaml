@@ -20,11 +20,15 @@ metadata:
 rules:
   # What people declare: read, and given a status. Nothing of the spec is ever written.
   - apiGroups: [strata.dev]
-    resources: [kvclusters, kvobjectstores, kvbackups, kvrestores]
+    resources: [kvclusters, kvobjectstores, kvbackups, kvrestores, kvscheduledbackups]
     verbs: [get, list, watch]
   - apiGroups: [strata.dev]
-    resources: [kvclusters/status, kvobjectstores/status, kvbackups/status, kvrestores/status]
+    resources: [kvclusters/status, kvobjectstores/status, kvbackups/status, kvrestores/status, kvscheduledbackups/status]
     verbs: [get, update, patch]
+  # Schedules create backups, and delete their own old ones.
+  - apiGroups: [strata.dev]
+    resources: [kvbackups]
+    verbs: [create, delete]
   # So that what the operator makes may name its KVCluster as an owner that blocks deletion.
   - apiGroups: [strata.dev]
     resources: [kvclusters/finalizers]

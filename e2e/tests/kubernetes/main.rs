@@ -15,6 +15,7 @@ mod operator;
 mod refused;
 mod rollout;
 mod scale;
+mod schedules;
 mod serving;
 mod volumes;
 mod world;
@@ -32,7 +33,7 @@ use strata_e2e::{
 use world::World;
 
 /// The stories, in the order in which they are played: what a cluster needs first comes first.
-const STORIES: [&str; 21] = [
+const STORIES: [&str; 22] = [
     "a_cluster_is_declared_and_becomes_ready",
     "what_makes_no_sense_is_refused_in_a_sentence",
     "both_ports_serve_what_the_other_wrote",
@@ -52,6 +53,7 @@ const STORIES: [&str; 21] = [
     "everything_is_lost_but_the_bucket",
     "a_second_cluster_goes_back_before_a_flushall",
     "a_cluster_begins_from_rows_that_a_job_loaded",
+    "a_schedule_makes_a_backup_and_deletes_an_old_one",
     "wrong_credentials_are_named_and_right_ones_heal",
     "a_path_with_a_living_owner_is_refused",
 ];
@@ -85,6 +87,7 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
         "a_cluster_begins_from_rows_that_a_job_loaded" => load::a_cluster_begins_from_rows_that_a_job_loaded(world).await,
         "wrong_credentials_are_named_and_right_ones_heal" => bucket::wrong_credentials_are_named_and_right_ones_heal(world).await,
         "a_path_with_a_living_owner_is_refused" => bucket::a_path_with_a_living_owner_is_refused(world).await,
+        "a_schedule_makes_a_backup_and_deletes_an_old_one" => schedules::a_schedule_makes_a_backup_and_deletes_an_old_one(world).await,
         other => Err(Failure::broken(format!("no story is called {other}"))),
     }
 }

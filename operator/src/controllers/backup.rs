@@ -7,7 +7,7 @@
 //! - Which checkpoints belong to it is written down as they come, and stays: later ones do not replace them.
 //! - What holds it up is said with its class, and passes: nothing but another life of the cluster makes it fail.
 //!
-//! Not done here, and why: nothing is written to the bucket. The status of the object is the record; retention comes with schedules.
+//! Not done here, and why: nothing is written to the bucket. The status of the object is the record.
 
 use crate::{
     act,

@@ -2,7 +2,7 @@
 
 use super::{Act, orders};
 use crate::{observation::Observation, origin, view, view::Life};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use std::collections::BTreeMap;
 use strata_base::{Epoch, ShardId};
 use strata_crds::{KVBackup, KVRestore};
@@ -51,10 +51,14 @@ fn began(backup: &KVBackup) -> Option<u64> {
 /// From when on a restore under way needs the archive of this cluster. The same path in another bucket counts, too: two KVObjectStores may be one bucket.
 fn needed_since(restore: &KVRestore, seen: &Observation) -> Option<u64> {
     let is_from_here = restore.spec.source.path == origin::path(&seen.cluster);
-    let ended = restore.status.as_ref().filter(|status| status.phase.is_terminal()).and_then(|status| status.ended_at.as_ref());
-    let is_over = ended.is_some_and(|ended| millis(ended) + NEEDED_AFTERWARDS_MILLIS < millis(&Time(seen.now)));
     let target = restore.spec.target.time.as_ref().or(restore.metadata.creation_timestamp.as_ref());
-    target.filter(|_| is_from_here && !is_over).map(millis)
+    target.filter(|_| is_from_here && needs_its_source(restore, seen.now)).map(millis)
+}
+
+/// Whether a restore is under way, or ended so recently that its cluster may still depend on what it was restored from.
+pub(crate) fn needs_its_source(restore: &KVRestore, now: Timestamp) -> bool {
+    let ended = restore.status.as_ref().filter(|status| status.phase.is_terminal()).and_then(|status| status.ended_at.as_ref());
+    ended.is_none_or(|ended| millis(&Time(now)) <= millis(ended) + NEEDED_AFTERWARDS_MILLIS)
 }
 
 fn millis(time: &Time) -> u64 {

@@ -4,3 +4,4 @@ mod bucket;
 mod builders;
 mod decide;
 mod jobs;
+mod schedules;

@@ -1,0 +1,179 @@
+# Generated from crds/src; `UPDATE=1 cargo test -p strata-crds` writes it anew.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: kvscheduledbackups.strata.dev
+spec:
+  group: strata.dev
+  names:
+    categories:
+    - strata
+    kind: KVScheduledBackup
+    plural: kvscheduledbackups
+    shortNames:
+    - kvsb
+    singular: kvscheduledbackup
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.clusterRef.name
+      name: Cluster
+      type: string
+    - jsonPath: .spec.schedule
+      name: Schedule
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: State
+      type: string
+    - jsonPath: .status.backups
+      name: Backups
+      type: integer
+    - description: Age of the newest complete backup.
+      jsonPath: .status.newest.time
+      name: Newest
+      type: date
+    - jsonPath: .status.nextRun
+      name: Next
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Backups of a cluster by a schedule.
+        properties:
+          spec:
+            description: |-
+              Creates a KVBackup at once and then by a schedule, and deletes those that are older than `keepFor`.
+
+              Its backups have the label `strata.dev/schedule`; remove it from one that is to stay. Deleting the schedule deletes no backup.
+            properties:
+              clusterRef:
+                description: The KVCluster to back up. It must have `spec.archive`. Immutable.
+                properties:
+                  name:
+                    description: Name of the object.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                required:
+                - name
+                type: object
+                x-kubernetes-validations:
+                - message: 'spec.clusterRef cannot be changed: a schedule is for one cluster; create another KVScheduledBackup'
+                  rule: self == oldSelf
+              keepFor:
+                default: 720h
+                description: 'How long each backup is kept. The newest complete one is never deleted, nor one that a KVRestore needs. Default: 720h.'
+                maxLength: 20
+                type: string
+                x-kubernetes-validations:
+                - message: 'spec.keepFor is not a time of 1m or more: write a whole number above zero with m or h, such as 168h'
+                  rule: self.matches('^[1-9][0-9]*[mh]$')
+              schedule:
+                description: The five fields of cron, in UTC, such as `0 3 * * *`. Runs that were missed are made up for by one backup.
+                maxLength: 200
+                type: string
+              suspend:
+                default: false
+                description: 'Neither creates nor deletes backups while true. Default: false.'
+                type: boolean
+            required:
+            - clusterRef
+            - schedule
+            type: object
+          status:
+            description: What a schedule has done. It is read from the KVBackups, so it is current also while all pods of the cluster are down.
+            nullable: true
+            properties:
+              backups:
+                default: 0
+                description: Number of complete backups.
+                format: int64
+                type: integer
+              conditions:
+                default: []
+                description: '`Ready`: false while the schedule is invalid or suspended, and while its last backup is held up or has failed.'
+                items:
+                  description: Condition contains details for one aspect of the current state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              lastRun:
+                description: The last time of the schedule for which a backup was created.
+                format: date-time
+                nullable: true
+                type: string
+              newest:
+                description: The newest complete backup.
+                nullable: true
+                properties:
+                  bytes:
+                    description: Its size in bytes.
+                    format: int64
+                    type: integer
+                  name:
+                    description: Name of the KVBackup.
+                    type: string
+                  time:
+                    description: The time that it holds.
+                    format: date-time
+                    type: string
+                required:
+                - bytes
+                - name
+                - time
+                type: object
+              nextRun:
+                description: The next time of the schedule.
+                format: date-time
+                nullable: true
+                type: string
+              observedGeneration:
+                default: 0
+                description: The `metadata.generation` that this status describes.
+                format: int64
+                type: integer
+            type: object
+        required:
+        - spec
+        title: KVScheduledBackup
+        type: object
+        x-kubernetes-validations:
+        - message: 'metadata.name becomes a label of the backups: choose one of at most 63 characters'
+          rule: size(self.metadata.name) <= 63
+    served: true
+    storage: true
+    subresources:
+      status: {}

@@ -1,0 +1,92 @@
+//! `KVScheduledBackup`: backups by the calendar, and their end.
+
+use crate::{
+    Condition, Period, Reference,
+    quantity::{is_immutable, is_minutes},
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::{CustomResource, KubeSchema, core::Rule};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Creates a KVBackup at once and then by a schedule, and deletes those that are older than `keepFor`.
+///
+/// Its backups have the label `strata.dev/schedule`; remove it from one that is to stay. Deleting the schedule deletes no backup.
+#[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "strata.dev",
+    version = "v1alpha1",
+    kind = "KVScheduledBackup",
+    namespaced,
+    status = "KVScheduledBackupStatus",
+    derive = "PartialEq",
+    shortname = "kvsb",
+    category = "strata",
+    doc = "Backups of a cluster by a schedule.",
+    validation = name_is_a_label(),
+    printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
+    printcolumn(name = "Schedule", type_ = "string", json_path = ".spec.schedule"),
+    printcolumn(name = "State", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"),
+    printcolumn(name = "Backups", type_ = "integer", json_path = ".status.backups"),
+    printcolumn(name = "Newest", type_ = "date", json_path = ".status.newest.time", description = "Age of the newest complete backup."),
+    printcolumn(name = "Next", type_ = "string", json_path = ".status.nextRun"),
+    printcolumn(name = "Message", type_ = "string", priority = "1", json_path = ".status.conditions[?(@.type==\"Ready\")].message")
+)]
+#[serde(rename_all = "camelCase")]
+pub struct KVScheduledBackupSpec {
+    /// The KVCluster to back up. It must have `spec.archive`. Immutable.
+    #[x_kube(validation = is_immutable("spec.clusterRef", "a schedule is for one cluster; create another KVScheduledBackup"))]
+    pub cluster_ref: Reference,
+    /// The five fields of cron, in UTC, such as `0 3 * * *`. Runs that were missed are made up for by one backup.
+    #[schemars(length(max = 200))]
+    pub schedule: String,
+    /// How long each backup is kept. The newest complete one is never deleted, nor one that a KVRestore needs. Default: 720h.
+    #[serde(default = "thirty_days")]
+    #[x_kube(validation = is_minutes("spec.keepFor"))]
+    pub keep_for: Period,
+    /// Neither creates nor deletes backups while true. Default: false.
+    #[serde(default)]
+    pub suspend: bool,
+}
+
+fn thirty_days() -> Period {
+    Period("720h".to_owned())
+}
+
+fn name_is_a_label() -> Rule {
+    Rule::new("size(self.metadata.name) <= 63").message("metadata.name becomes a label of the backups: choose one of at most 63 characters")
+}
+
+/// What a schedule has done. It is read from the KVBackups, so it is current also while all pods of the cluster are down.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct KVScheduledBackupStatus {
+    /// The `metadata.generation` that this status describes.
+    pub observed_generation: i64,
+    /// The last time of the schedule for which a backup was created.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_run: Option<Time>,
+    /// The next time of the schedule.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_run: Option<Time>,
+    /// Number of complete backups.
+    pub backups: i64,
+    /// The newest complete backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub newest: Option<BackupSummary>,
+    /// `Ready`: false while the schedule is invalid or suspended, and while its last backup is held up or has failed.
+    #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
+    pub conditions: Vec<Condition>,
+}
+
+/// A complete backup.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupSummary {
+    /// Name of the KVBackup.
+    pub name: String,
+    /// The time that it holds.
+    pub time: Time,
+    /// Its size in bytes.
+    pub bytes: i64,
+}
