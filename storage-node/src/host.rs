@@ -124,6 +124,8 @@ pub struct HostSettings {
     pub records_at_once: usize,
     /// Likewise for a write.
     pub write_records_at_once: usize,
+    /// Ends scripts whose instructions are few and slow; none in simulations.
+    pub script_clock: Option<strata_kv::script::CpuClock>,
     /// Its failure domain.
     pub zone: String,
     /// Its bucket; none where nothing is archived.

@@ -75,6 +75,12 @@ pub const RECORDS_AT_ONCE: usize = 1_000;
 /// For how much longer than its deadline a write is waited for that is evaluated aside, in milliseconds: it looks at the clock now and then.
 pub const ASIDE_GRACE_MILLIS: u64 = 1_000;
 
+/// How long SCRIPT LOAD and SCRIPT FLUSH wait for other nodes, in milliseconds: many round trips, and little delay while a node is down.
+pub const SCRIPT_SHARING_MILLIS_MAX: u64 = 500;
+
+/// The most users whose parsed rules a stream of forwarded commands keeps; beyond that it begins anew.
+pub const FORWARDED_RIGHTS_MAX: usize = 256;
+
 /// Instructions that scripts may take on a thread that others wait for: about a millisecond.
 pub const SCRIPT_STEPS_AT_ONCE: u64 = 100_000;
 
@@ -222,6 +228,9 @@ pub const TRIMS: u64 = 8;
 
 /// Ticks after which a tablet is flushed that was written to, however little: five minutes.
 pub const FLUSH_TICKS_MAX: u64 = 6_000;
+
+/// Likewise after a large collection or a database was deleted, whose space somebody may be waiting for: half a minute.
+pub const RANGE_FLUSH_TICKS_MAX: u64 = 600;
 
 /// How many segments are detached by one entry.
 pub const DETACHED_AT_ONCE: usize = 256;

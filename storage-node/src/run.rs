@@ -180,7 +180,6 @@ impl Node {
             shared: Shared::open(&config.data_dir),
             settings: Mutex::default(),
             statistics: Statistics::default(),
-            scripts: Mutex::default(),
             password: password.clone(),
             ports: (plain.local_addr()?.port(), cluster.local_addr()?.port()),
             connections_max: server::seats(config.limits.connections as u64, open_files_max()),
@@ -320,6 +319,7 @@ fn start_host(
         layout: strata_kv::Layout::default(),
         records_at_once: limits::RECORDS_AT_ONCE,
         write_records_at_once: limits::WRITE_RECORDS_AT_ONCE,
+        script_clock: Some(crate::shell::clock::thread_cpu_time),
         zone: config.zone.clone(),
         tier: config.archive.as_ref().map(|archive| tier_settings(config, archive)),
     };

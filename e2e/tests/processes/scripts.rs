@@ -1,14 +1,16 @@
 //! Scripts, users and notifications on three nodes.
 
+use redis::{Value, cmd};
 use std::time::Duration;
 use strata_e2e::{
     failure::Failure,
     harness::{process::Options, socket::Socket, wait},
     scene::play,
+    workload::client::Door,
 };
 
 /// Makes a request of words, and hears its reply; a space in the reply ends a line.
-async fn ask(socket: &mut Socket, words: &[&str], reply: &str) -> Result<(), Failure> {
+pub async fn ask(socket: &mut Socket, words: &[&str], reply: &str) -> Result<(), Failure> {
     let mut request = format!("*{}\r\n", words.len());
     words.iter().for_each(|word| request.push_str(&format!("${}\r\n{word}\r\n", word.len())));
     socket.say(request.as_bytes()).await?;
@@ -72,6 +74,46 @@ fn users_hold_in_the_whole_cluster() -> Result<(), Failure> {
         let mut reader = Socket::connect(scene.cluster.ports(1).plain).await?;
         ask(&mut reader, &["AUTH", "reader", "secret"], "+OK ").await?;
         ask(&mut reader, &["SET", "cache:a", "1"], "-NOPERM").await
+    })
+}
+
+#[test]
+fn a_restricted_user_gets_no_further_by_a_script_or_by_sort() -> Result<(), Failure> {
+    let options = Options { is_one_slot: true, ..Options::three_nodes(1) };
+    play("a_restricted_user_gets_no_further_by_a_script_or_by_sort", options, async |scene| {
+        scene.cluster.bootstrap().await?;
+        let (leader, _) = scene.cluster.leader_now(scene.cluster.shards()[0]).await?;
+        let mut client = Socket::connect(scene.cluster.ports((leader + 1) % 3).plain).await?;
+        ask(&mut client, &["SET", "secret:1", "42"], "+OK ").await?;
+        ask(&mut client, &["ACL", "SETUSER", "shop", "on", ">word", "~cart:*", "+@all"], "+OK ").await?;
+        ask(&mut client, &["AUTH", "shop", "word"], "+OK ").await?;
+        ask(&mut client, &["EVAL", "return redis.call('rpush', KEYS[1], 1)", "1", "cart:a"], ":1 ").await?;
+        for request in [&["EVAL", "return redis.call('get', 'secret:1')", "0"][..], &["SORT", "cart:a", "GET", "secret:*"]] {
+            ask(&mut client, request, "-ERR").await?;
+            let why = client.hear_line().await?;
+            Failure::unless(why.contains("ACL"), || format!("{request:?} was refused for another reason:{why}"))?;
+        }
+        Ok(())
+    })
+}
+
+/// The connections of one pool reach different nodes through a Service.
+#[test]
+fn a_script_that_is_loaded_on_one_node_runs_on_all() -> Result<(), Failure> {
+    const HASH: &str = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db";
+    play("a_script_that_is_loaded_on_one_node_runs_on_all", Options::three_nodes(1), async |scene| {
+        scene.cluster.bootstrap().await?;
+        let (mut loader, mut caller) = (scene.client_of(Door::Plain, 0), scene.client_of(Door::Plain, 1));
+        for (change, is_known) in [(&["LOAD", "return 1"][..], true), (&["FLUSH"], false)] {
+            // A node that is very busy is not waited for.
+            wait::until(Duration::from_secs(20), "the other node knows", async || {
+                loader.ask(cmd("SCRIPT").arg(change)).await?;
+                let reply = caller.ask(cmd("EVALSHA").arg(HASH).arg(0)).await;
+                if (reply == Ok(Value::Int(1))) == is_known { Ok(()) } else { Err(format!("after {change:?}: {reply:?}")) }
+            })
+            .await?;
+        }
+        Ok(())
     })
 }
 

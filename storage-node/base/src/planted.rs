@@ -45,6 +45,16 @@ mistakes! {
     RefusedAndDone = "refused-and-done",
     /// What a refused command had written by then stays.
     UndoForgotten = "undo-forgotten",
+    /// A transaction that writes too much keeps the calls that fitted.
+    HalfTransaction = "half-transaction",
+    /// RENAME reclaims the payload that the new name uses.
+    ReclaimLiving = "reclaim-living",
+    /// The payload of an overwritten value is not reclaimed.
+    PayloadLeaked = "payload-leaked",
+    /// The due entry of a key stays when its expire time goes.
+    DueLeft = "due-left",
+    /// The queue of a shard goes on while a write is evaluated aside.
+    AsideOvertaken = "aside-overtaken",
     /// A command that changed nothing is answered at once, though what it saw is not committed.
     IdleAtOnce = "idle-at-once",
     /// Commands that are answered by the index of their entry, whoever proposed what lies there.

@@ -115,6 +115,15 @@ impl<R: TabletRead + ?Sized> TabletRead for &R {
     }
 }
 
+/// How a moment will be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// Much of it, once and in order: files are read ahead, and the block cache is left to others.
+    Sequential,
+    /// As commands read: through the block cache.
+    Random,
+}
+
 /// Reads a moment, once.
 pub type MomentReader = Box<dyn FnOnce(&dyn TabletRead) + Send>;
 
@@ -148,8 +157,8 @@ pub trait Tablet: Send + Sync {
     /// What memory holds of this moment: both of the above.
     fn snapshot_in_memory(&self) -> Box<dyn TabletRead + '_>;
 
-    /// Keeps this moment for somebody who reads all of it, in order and past the block cache. Waits for no disk.
-    fn moment(self: Arc<Self>) -> Result<Box<dyn TabletMoment>, EngineError>;
+    /// Keeps this moment for somebody who reads it later. Waits for no disk.
+    fn moment(self: Arc<Self>, access: Access) -> Result<Box<dyn TabletMoment>, EngineError>;
 
     /// Makes changes visible, all at once.
     fn write(&self, changes: Vec<TabletChange>) -> Result<(), EngineError>;

@@ -12,6 +12,7 @@
 //! Rules may name commands of Redis that Strata does not have, so that the rules of a Redis server can be taken over.
 
 mod access;
+mod rights;
 mod selector;
 
 use crate::{
@@ -21,6 +22,7 @@ use crate::{
     limits,
 };
 use bytes::Bytes;
+pub use rights::Rights;
 use selector::Selector;
 use sha2::{Digest, Sha256};
 use std::{collections::BTreeMap, fmt, sync::Arc};
@@ -42,11 +44,15 @@ pub enum Denial {
 impl Denial {
     /// As the client reads it.
     pub fn error(&self, user: &[u8]) -> ErrorReply {
-        ErrorReply::new(match self {
-            Denial::Command(_) => format!("NOPERM {}", self.explain(user)),
-            Denial::Key(..) => "NOPERM No permissions to access a key".to_owned(),
-            Denial::Channel(..) => "NOPERM No permissions to access a channel".to_owned(),
-        })
+        ErrorReply::new(format!("NOPERM {}", self.reason(user)))
+    }
+
+    fn reason(&self, user: &[u8]) -> String {
+        match self {
+            Denial::Command(_) => self.explain(user),
+            Denial::Key(..) => "No permissions to access a key".to_owned(),
+            Denial::Channel(..) => "No permissions to access a channel".to_owned(),
+        }
     }
 
     /// As ACL DRYRUN says it.
@@ -132,12 +138,7 @@ impl User {
             (_, [b'#', digits @ ..]) => self.add_password(given_hash(digits)?),
             (_, [b'<', password @ ..]) => self.remove_password(&hash(password))?,
             (_, [b'!', digits @ ..]) => self.remove_password(&given_hash(digits)?)?,
-            (_, [b'(', rules @ .., b')']) => {
-                let mut selector = Selector::default();
-                let words = rules.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
-                words.into_iter().try_for_each(|rule| selector.apply(rule, names))?;
-                self.selectors.push(selector);
-            }
+            (_, [b'(', rules @ .., b')']) => self.selectors.push(Selector::parse(rules, names)?),
             (_, []) => {}
             _ => self.selectors[0].apply(rule, names)?,
         }
@@ -223,6 +224,12 @@ impl Users {
     /// A user by name.
     pub fn get(&self, name: &[u8]) -> Option<&User> {
         self.0.get(name).map(|user| &**user)
+    }
+
+    /// What a shard must know of a user; none for one who may do everything. One who was deleted may do nothing.
+    pub(crate) fn rights_of(&self, name: &Bytes) -> Option<Arc<Rights>> {
+        let user = self.0.get(name).cloned().unwrap_or_else(|| Arc::new(User::new()));
+        (!user.selectors.iter().any(Selector::is_all)).then(|| Arc::new(Rights { name: name.clone(), user }))
     }
 
     /// The names, in their order.

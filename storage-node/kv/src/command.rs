@@ -5,8 +5,11 @@
 //! the command writes, and how a call over several shards is cut and its replies merged. A container (CLIENT, CLUSTER, COMMAND, CONFIG, OBJECT)
 //! has the rows of its subcommands in its file, each with its own arity and evaluation: [`parse`] finds them.
 
-use crate::{ErrorReply, Failure, Reply, View, error::shown, limits, number, record::Keyspace, session::ConnectionCommand, slot};
+use crate::{
+    ErrorReply, Failure, Reply, View, acl::Rights, error::shown, limits, number, record::Keyspace, session::ConnectionCommand, slot,
+};
 use bytes::Bytes;
+use std::sync::Arc;
 use strata_base::{
     SLOT_COUNT,
     planted::{Mistake, planted},
@@ -343,6 +346,10 @@ pub struct Call {
     pub arguments: Vec<Bytes>,
     /// Where its keys lie: what the connection has selected.
     pub keyspace: Keyspace,
+    /// What its user may do, if that is not everything and the shard has to know.
+    pub rights: Option<Arc<Rights>>,
+    /// When its client began to wait for its keys, in milliseconds since the Unix epoch: its place in line, whichever leader is asked, and however often.
+    pub waits_since_ms: u64,
 }
 
 /// The row of a command; its name in any case.
@@ -365,7 +372,7 @@ pub fn parse(arguments: Vec<Bytes>) -> Result<Call, ErrorReply> {
     if !spec.takes(arguments.len()) {
         return Err(ErrorReply::wrong_arity(spec.name));
     }
-    Ok(Call { spec, arguments, keyspace: Keyspace::default() })
+    Ok(Call::new(spec, arguments))
 }
 
 fn unknown_subcommand(container: &Spec, word: &Bytes) -> ErrorReply {
@@ -411,6 +418,11 @@ impl Spec {
 }
 
 impl Call {
+    /// A call in database 0, of a user who may do everything.
+    pub(crate) fn new(spec: &'static Spec, arguments: Vec<Bytes>) -> Call {
+        Call { spec, arguments, keyspace: Keyspace::default(), rights: None, waits_since_ms: 0 }
+    }
+
     /// Whether its reply may say how many keys there are: only then must [`Facts::counts`](crate::Facts::counts) be true for a call that writes nothing.
     pub fn asks_for_counts(&self) -> bool {
         !matches!(self.spec.run, Run::Keyed { .. }) || ["transactions", "scripting"].contains(&self.spec.group)
@@ -428,6 +440,7 @@ impl Call {
     /// Evaluates the call in a shard; a failure of the store is told apart from the client's mistakes. Either way a call that fails has no effects:
     /// what it had written by then is undone.
     pub fn try_evaluate(&self, view: &mut View<'_>) -> Result<Reply, Failure> {
+        view.rights.clone_from(&self.rights);
         let result = self.evaluate_part(view);
         if result.is_err() && !planted(Mistake::UndoForgotten) {
             view.undo();

@@ -11,6 +11,7 @@
 //!   well, and what it wrote stays.
 //! - No shard knows a hash: the node that the client is with remembers scripts, and puts the text in its place.
 //! - A script may use keys that it did not declare, as long as they are in the slot of those that it did.
+//! - Each call of a script is checked against the [`Rights`](crate::acl::Rights) of the user who sent it.
 //! - Functions are scripts that the cluster keeps: see [`Library`].
 //! - Where a script takes long, [`Facts::script_steps_max`](crate::Facts::script_steps_max) ends it, and it is evaluated again where nobody waits for it.
 
@@ -24,7 +25,7 @@ use crate::{
 };
 use bytes::Bytes;
 use calls::Calls;
-use strata_lua::{Ended, Entry, Script, sha1_hex};
+use strata_lua::{Ended, Entry, Script};
 
 mod calls;
 pub(crate) mod functions;
@@ -36,6 +37,7 @@ mod values;
 pub use functions::{CALL_TO_READ, CALL_TO_WRITE, libraries_call, needs_libraries, with_libraries};
 pub use library::{Library, LibraryFunction};
 pub use remembered::Scripts;
+pub use strata_lua::{CpuClock, sha1_hex};
 
 /// What a script says of itself in its first line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -94,7 +96,7 @@ pub fn resolve(call: Call, node: &dyn Node) -> Call {
             if let (Some(script), Some(spec)) = (node.script(&hash), command::lookup(with_script.as_bytes())) {
                 let mut arguments = call.arguments;
                 (arguments[0], arguments[1]) = (Bytes::from_static(spec.name.as_bytes()), script);
-                return Call { spec, arguments, keyspace: call.keyspace };
+                return Call { spec, arguments, ..call };
             }
         }
         _ => {}
@@ -143,23 +145,17 @@ struct Run<'a> {
 impl Run<'_> {
     /// Runs it; `name` is what errors call it.
     fn evaluate(&self, view: &mut View<'_>, name: impl FnOnce() -> String) -> Result<Reply, Failure> {
-        let (steps_max, may_go_on_elsewhere) = view.script_steps_left();
-        let script = Script {
-            code: self.code,
-            entry: self.entry,
-            keys: self.keys,
-            arguments: self.arguments,
-            steps_max,
-            seed: view.random() as u32,
-        };
+        let budget = view.script_budget();
+        let script =
+            Script { code: self.code, entry: self.entry, keys: self.keys, arguments: self.arguments, budget, seed: view.random() as u32 };
         let mut calls = Calls::new(view, self.keys.first().map(|key| slot::slot_of(key)), self.only_reads);
-        let run = strata_lua::run(&script, &mut |arguments, is_resp3| calls.call(arguments, is_resp3));
+        let run = strata_lua::run(&script, &mut |arguments, asked| calls.ask(arguments, asked));
         let failure = calls.finish();
         view.count_script_steps(run.steps);
         match (run.result, failure) {
             (_, Some(failure)) => Err(failure),
             (Ok(value), None) => Ok(values::to_reply(value)),
-            (Err(Ended::Steps), None) if may_go_on_elsewhere => Err(ReadError::Long.into()),
+            (Err(Ended::Steps | Ended::Memory), None) if budget.is_brief => Err(ReadError::Long.into()),
             (Err(ended), None) => Err(describe(ended, &name()).into()),
         }
     }
@@ -172,7 +168,10 @@ fn describe(ended: Ended, name: &str) -> ErrorReply {
         Ended::Raised { text, place: Some((source, line)) } => ErrorReply::new(format!("{text} script: {name}, on {source}:{line}.")),
         Ended::Raised { text, place: None } => ErrorReply::new(format!("{text} script: {name}")),
         Ended::NoFunction => ErrorReply::fixed("ERR Function not found"),
-        Ended::Steps => ErrorReply::new(format!("ERR script was stopped after {} instructions: split its work", limits::SCRIPT_STEPS_MAX)),
+        Ended::Steps => ErrorReply::new(format!(
+            "ERR script was stopped after {} instructions or 3 s of CPU time: split its work",
+            limits::SCRIPT_STEPS_MAX
+        )),
         Ended::Memory => ErrorReply::fixed("ERR script was stopped: it needs more than 64 MiB of memory"),
         Ended::Abandoned => ErrorReply::fixed("ERR script was stopped"),
     }

@@ -5,7 +5,7 @@
 
 use crate::{
     AllCounts, ErrorReply, Failure, Protocol, Reply,
-    acl::{DEFAULT_USER, Denial, User, Users},
+    acl::{DEFAULT_USER, Denial, Rights, User, Users},
     command::{Call, Run},
     error::shown,
     limits,
@@ -116,8 +116,8 @@ impl Session {
         Session { id, port, is_authenticated, user, connected_ms: now_ms, active_ms: now_ms, ..Session::default() }
     }
 
-    /// Whether the connection may make this call at all; asked before every dispatch, in the order of requests.
-    pub fn admit(&mut self, call: &Call, node: &dyn Node) -> Result<(), ErrorReply> {
+    /// Whether the connection may make this call at all; asked before every dispatch, in the order of requests. What only a shard can check goes along with the call.
+    pub fn admit(&mut self, call: &mut Call, node: &dyn Node) -> Result<(), ErrorReply> {
         if !self.is_authenticated && !call.spec.flags.contains(&"no_auth") {
             return Err(ErrorReply::NO_AUTH);
         }
@@ -132,6 +132,9 @@ impl Session {
             return Err(ErrorReply::NO_AUTH);
         };
         self.check(user, call, node).map_err(|denial| denial.error(&self.user))?;
+        if Rights::matter_for(call) {
+            call.rights = users.rights_of(&self.user);
+        }
         if self.port == Port::Plain && call.spec.group == "cluster" {
             return Err(ErrorReply::CLUSTER_DISABLED);
         }
@@ -201,8 +204,8 @@ impl Session {
     /// Ends the transaction of a call of [`Run::Exec`], and says what to do for it.
     pub fn execute(&mut self, node: &dyn Node) -> Result<Execution, ErrorReply> {
         let queue = self.transaction.take().ok_or(ErrorReply::fixed("ERR EXEC without MULTI"))?;
-        let mut execution = Execution::new(queue, std::mem::take(&mut self.watched), (self.port, self.keyspace))?;
-        let users = node.users();
+        let (users, watched) = (node.users(), std::mem::take(&mut self.watched));
+        let mut execution = Execution::new(queue, watched, (self.port, self.keyspace), users.rights_of(&self.user))?;
         if let Some(user) = users.get(&self.user) {
             // Rules may have changed since its calls were queued.
             execution.refuse_calls(|call| self.check(user, call, node).map_err(|denial| denial.since_queued()));
@@ -364,8 +367,8 @@ pub trait Node {
     /// Tells everybody who listens, on all nodes; how many of this node did.
     fn publish(&self, publication: Publication) -> u64;
 
-    /// Remembers a script by its hash, which is in lower case: until [`Node::forget_scripts`], or until others need the room. One node need not tell the others: clients
-    /// send a script that a node does not know. [`Scripts`](crate::script::Scripts) does all three.
+    /// Remembers a script by its hash, which is in lower case: until [`Node::forget_scripts`], or until others need the room.
+    /// [`Scripts`](crate::script::Scripts) does all three.
     fn remember_script(&self, hash: &str, script: Bytes);
 
     /// The script of a hash, if the node remembers it.

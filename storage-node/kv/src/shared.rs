@@ -11,7 +11,6 @@
 use crate::{
     ErrorReply, Failure, Reply, View,
     command::{Call, Keys, Run, Spec, Split},
-    record::Keyspace,
 };
 use bytes::Bytes;
 
@@ -48,7 +47,7 @@ pub(crate) static CHANGE: Spec = row("shared|change", &["write"], change);
 
 fn call(spec: &'static Spec, arguments: impl IntoIterator<Item = Bytes>) -> Call {
     let name = Bytes::from_static(spec.name.as_bytes());
-    Call { spec, arguments: std::iter::once(name).chain(arguments).collect(), keyspace: Keyspace::default() }
+    Call::new(spec, std::iter::once(name).chain(arguments).collect())
 }
 
 /// The call that reads all of it; [`texts`] understands the reply.

@@ -36,7 +36,7 @@ impl Call {
         for (index, position) in self.key_positions().enumerate() {
             let shard = shard_of(slot::slot_of(&self.arguments[position]));
             let place = *place_of.entry(shard).or_insert_with(|| {
-                let call = Call { arguments: self.arguments[..first].to_vec(), ..*self };
+                let call = Call { arguments: self.arguments[..first].to_vec(), rights: self.rights.clone(), ..*self };
                 parts.push(Part { shard, call, key_order: Vec::new() });
                 parts.len() - 1
             });

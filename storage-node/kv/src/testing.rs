@@ -17,6 +17,10 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
+mod structure;
+
+pub use structure::check_structure;
+
 /// A tablet that is three ordered maps.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MapStore {
@@ -51,6 +55,12 @@ impl MapStore {
     /// Whether no family holds a record.
     pub fn is_empty(&self) -> bool {
         self.families.iter().all(BTreeMap::is_empty)
+    }
+
+    /// Whether its records agree with each other: see [`check_structure`].
+    pub fn check_structure(&self) -> Result<(), String> {
+        let records = |family: Family| self.families[family as usize].iter().map(|(key, value)| (&key[..], &value[..])).collect();
+        check_structure([Family::Meta, Family::Data, Family::Due].map(records), &self.counts)
     }
 
     fn range(&self, family: Family, from: &[u8], to: &[u8]) -> impl DoubleEndedIterator<Item = (&Vec<u8>, &Bytes)> {
@@ -205,8 +215,8 @@ pub fn answer(
     (session, node): (&mut Session, &dyn Node),
     mut evaluate: impl FnMut(&Call) -> Result<Reply, ErrorReply>,
 ) -> Result<Reply, ErrorReply> {
-    let call = command::parse(arguments).inspect_err(|_| session.refuse())?;
-    session.admit(&call, node).inspect_err(|_| session.refuse())?;
+    let mut call = command::parse(arguments).inspect_err(|_| session.refuse())?;
+    session.admit(&mut call, node).inspect_err(|_| session.refuse())?;
     let Some(call) = session.take(call)? else { return Ok(QUEUED) };
     let mut call = script::resolve(call, node);
     if script::needs_libraries(&call) {

@@ -13,6 +13,7 @@
 
 use crate::{
     ErrorReply, Failure, Reply, View,
+    acl::Rights,
     command::{self, Call, Further, Keys, Run, Spec, select},
     limits,
     record::{DATABASES, Keyspace},
@@ -21,8 +22,11 @@ use crate::{
     shared,
 };
 use bytes::{Buf, Bytes};
-use std::{collections::BTreeMap, ops::Range};
-use strata_base::Hlc;
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
+use strata_base::{
+    Hlc,
+    planted::{Mistake, planted},
+};
 
 /// What a connection gathers between MULTI and EXEC.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -73,6 +77,7 @@ pub struct Execution {
     calls: Vec<Result<Call, ErrorReply>>,
     watched: BTreeMap<(u8, Bytes), Hlc>,
     keyspace: Keyspace,
+    rights: Option<Arc<Rights>>,
 }
 
 impl Execution {
@@ -81,6 +86,7 @@ impl Execution {
         queue: Queue,
         watched: BTreeMap<(u8, Bytes), Hlc>,
         (port, keyspace): (Port, Keyspace),
+        rights: Option<Arc<Rights>>,
     ) -> Result<Execution, ErrorReply> {
         const ABORTED: ErrorReply = ErrorReply::fixed("EXECABORT Transaction discarded because of previous errors.");
         if queue.is_refused {
@@ -96,7 +102,7 @@ impl Execution {
             Ok(Ok(call))
         };
         let calls = queue.calls.into_iter().map(in_database).collect::<Result<_, _>>()?;
-        Ok(Execution { calls, watched, keyspace })
+        Ok(Execution { calls, watched, keyspace, rights })
     }
 
     /// The same with the scripts that its calls name by their hash, and those that it loads.
@@ -137,7 +143,7 @@ impl Execution {
             arguments.push(number(call.keyspace.database, call.arguments.len() as u64));
             arguments.extend_from_slice(&call.arguments);
         }
-        Some(Call { spec, arguments, keyspace: self.keyspace })
+        Some(Call { keyspace: self.keyspace, rights: self.rights.clone(), ..Call::new(spec, arguments) })
     }
 
     /// Whether a call runs a function, so that [`Execution::with_libraries`] must follow.
@@ -213,7 +219,7 @@ static GROW: Spec = row("exec|grow", &["write", "denyoom"]);
 pub fn call_of(arguments: &[Bytes]) -> Option<Call> {
     let rows = [&READ, &WRITE, &GROW, &script::CALL_TO_READ, &script::CALL_TO_WRITE, &shared::READ, &shared::CHANGE];
     let spec = rows.into_iter().find(|spec| arguments.first().is_some_and(|name| name == spec.name))?;
-    Some(Call { spec, arguments: arguments.to_vec(), keyspace: Keyspace::default() })
+    Some(Call::new(spec, arguments.to_vec()))
 }
 
 /// Where the parts of a transaction are among its arguments.
@@ -296,7 +302,7 @@ pub(crate) fn part(call: &Call, view: &mut View<'_>) -> Result<Reply, Failure> {
     match result {
         Ok(reply) => Ok(call.merge(vec![((0..call.key_positions().count()).collect(), reply)])),
         // All of it together is too much: it is done whole, or not at all.
-        Err(Failure::Reply(error)) if error != ErrorReply::TOO_MUCH_AT_ONCE => {
+        Err(Failure::Reply(error)) if error != ErrorReply::TOO_MUCH_AT_ONCE || planted(Mistake::HalfTransaction) => {
             view.restore(before);
             Ok(Reply::Error(error))
         }

@@ -2,6 +2,7 @@
 
 use crate::{
     AllCounts, Counts, Effect, ErrorReply, Failure, Family, Layered, Overlay, Read, ReadError,
+    acl::Rights,
     command::{Call, waitarchived::LogArchived},
     expiry::Budget,
     limits,
@@ -13,8 +14,12 @@ use crate::{
     slot,
 };
 use bytes::Bytes;
-use std::{cell::Cell, ops::ControlFlow};
-use strata_base::{Hlc, SlotRange};
+use std::{cell::Cell, ops::ControlFlow, sync::Arc};
+use strata_base::{
+    Hlc, SlotRange,
+    planted::{Mistake, planted},
+};
+use strata_lua::CpuClock;
 
 mod elements;
 mod expiring;
@@ -62,6 +67,8 @@ pub struct Facts {
     /// How many instructions the scripts of the command may take here. Beyond that the command fails by [`ReadError::Long`], and is evaluated again where it may take longer:
     /// [`limits::SCRIPT_STEPS_MAX`] is where it ends.
     pub script_steps_max: u64,
+    /// Ends scripts whose instructions are few and slow; none in simulations, where a run must repeat.
+    pub script_clock: Option<CpuClock>,
     /// Who reads a value that lies apart and was last used before this time is to say so ([`Evaluation::used`]), in milliseconds since the Unix epoch; 0: nobody is.
     pub unused_before_ms: u64,
 }
@@ -99,6 +106,7 @@ impl Default for Facts {
             log_archived: None,
             notifications: Notifications::NONE,
             script_steps_max: u64::MAX,
+            script_clock: None,
             unused_before_ms: 0,
         }
     }
@@ -131,6 +139,8 @@ pub struct View<'a> {
     overlay: &'a mut Overlay,
     hlc: Hlc,
     facts: Facts,
+    /// What the user of the command may do, unless it is everything.
+    pub(crate) rights: Option<Arc<Rights>>,
     keyspace: Keyspace,
     effects: Vec<Effect>,
     effect_bytes: usize,
@@ -182,6 +192,7 @@ impl<'a> View<'a> {
             overlay,
             hlc,
             facts,
+            rights: None,
             keyspace: Keyspace::of(facts.slots),
             effects: Vec::new(),
             effect_bytes: 0,
@@ -310,10 +321,11 @@ impl<'a> View<'a> {
         self.facts.random = Stream::new(self.facts.random).next();
     }
 
-    /// How many instructions a script may take here, and whether it may take more elsewhere.
-    pub(crate) fn script_steps_left(&self) -> (u64, bool) {
+    /// What a script may take here. Where the budget is a brief one, it may take more elsewhere.
+    pub(crate) fn script_budget(&self) -> strata_lua::Budget {
         let max = self.facts.script_steps_max.min(limits::SCRIPT_STEPS_MAX);
-        (max.saturating_sub(self.script_steps), max < limits::SCRIPT_STEPS_MAX)
+        let steps = max.saturating_sub(self.script_steps);
+        strata_lua::Budget { steps, clock: self.facts.script_clock, is_brief: max < limits::SCRIPT_STEPS_MAX }
     }
 
     /// A script took so many.
@@ -378,6 +390,9 @@ impl<'a> View<'a> {
             }
             _ => record.body.clone(),
         };
+        if planted(Mistake::ReclaimLiving) {
+            self.release(&meta_key, &record.body)?;
+        }
         self.remove_record(meta_key, &record)?;
         self.put_record(new_key, Record { hlc: self.hlc, body, ..record })
     }
@@ -506,7 +521,7 @@ impl<'a> View<'a> {
         let meta_key = self.locate(key);
         self.keys += i64::from(old.is_none());
         if let Some(old) = &old {
-            if old.body.payload() != record.body.payload() {
+            if old.body.payload() != record.body.payload() && !planted(Mistake::PayloadLeaked) {
                 self.release(&meta_key, &old.body)?;
             }
             self.forget_expiry(&meta_key, old, record.expire_ms)?;
@@ -537,7 +552,7 @@ impl<'a> View<'a> {
     fn forget_expiry(&mut self, meta_key: &[u8], old: &Record, new_expire_ms: Option<u64>) -> Result<(), Failure> {
         let Some(expire_ms) = old.expire_ms else { return Ok(()) };
         self.expires -= 1;
-        if new_expire_ms == Some(expire_ms) {
+        if new_expire_ms == Some(expire_ms) || planted(Mistake::DueLeft) {
             return Ok(());
         }
         self.write(Effect::Delete { family: Family::Due, key: record::due_key(expire_ms, Due::Key(meta_key)) })

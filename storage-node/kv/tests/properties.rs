@@ -7,9 +7,9 @@ use std::{
     ops::ControlFlow,
     sync::Arc,
 };
-use strata_base::{Hlc, SLOT_COUNT, SlotRange};
+use strata_base::{Hlc, SlotRange};
 use strata_kv::{
-    AllCounts, Effect, Facts, Failure, Family, Overlay, Read, ReadError, Reply, View, command,
+    Effect, Facts, Failure, Family, Overlay, Read, ReadError, Reply, View, command,
     command::Run,
     entry::Entry,
     expiry,
@@ -322,47 +322,8 @@ fn visit_all(store: &MapStore, family: Family, visit: &mut dyn FnMut(&[u8], &[u8
     store.scan(family, &[], &[0xff; 16], all).expect("a map is always readable");
 }
 
-/// Counts, what is due and the data family are exactly what the records say: each payload is named once, by a record or by what reclaims it.
 fn check_whole(store: &MapStore) {
-    let (mut counts, mut index, mut payloads) = (AllCounts::default(), BTreeSet::new(), BTreeMap::new());
-    let mut name = |prefix: Prefix, records: u64| assert_eq!(payloads.insert(prefix, records), None, "a payload has one name");
-    visit_all(store, Family::Meta, &mut |key, value| {
-        if record::place(key).is_some_and(|(slot, _)| slot >= SLOT_COUNT) {
-            return assert!(Segment::decode(value).is_some(), "a segment decodes");
-        }
-        let record = Record::decode(key, &Bytes::copy_from_slice(value)).expect("a record decodes");
-        let database = record::database(key).expect("a meta key names its database");
-        counts.set(database, counts.of(database).changed_by(1, record.expire_ms.is_some().into()));
-        index.extend(record.expire_ms.map(|expire_ms| record::due_key(expire_ms, Due::Key(key))));
-        index.extend(record.body.fields_due_ms().map(|due_ms| record::due_key(due_ms, Due::Fields(key))));
-        if let Some(id) = record.body.id() {
-            let records = match record.body {
-                Body::Collection(collection) => collection.records(),
-                // What nobody wrote reads as zeros, and need not be there.
-                _ => u64::MAX,
-            };
-            name(Prefix::new(key, id), records);
-        }
-    });
-    assert_eq!(store.counts, counts, "the counts are a full count");
-    let mut found = BTreeSet::new();
-    visit_all(store, Family::Due, &mut |key, _| match record::split_due_key(key) {
-        Some((_, Due::Payload(prefix))) => name(prefix, u64::MAX),
-        _ => drop(found.insert(Bytes::copy_from_slice(key))),
-    });
-    // What was due for keys of a database that was emptied is stale, and goes in its time.
-    assert!(found.is_superset(&index), "keys are due when their records say");
-    let is_of_emptied = |key: &Bytes| matches!(record::split_due_key(key), Some((_, Due::Key(meta_key) | Due::Fields(meta_key))) if counts.total() != counts.of(meta_key[0]));
-    assert!(found.difference(&index).all(is_of_emptied), "what is due is of a key");
-    visit_all(store, Family::Data, &mut |key, _| {
-        let records =
-            Prefix::of(key).and_then(|prefix| payloads.get_mut(&prefix)).expect("every record of the data family is of a payload");
-        *records = records.checked_sub(1).expect("a hash has as many elements as its record says");
-    });
-    assert!(payloads.values().all(|left| *left == 0 || *left > u64::MAX / 2), "a hash has as many elements as its record says");
-    fields::check_times(store);
-    sorted_sets::check_runs(store);
-    streams::check_groups(store);
+    assert_eq!(store.check_structure(), Ok(()));
 }
 
 proptest! {

@@ -18,7 +18,7 @@ pub enum Ended {
     },
     /// A library has no function of this name.
     NoFunction,
-    /// It took all of its instructions.
+    /// It took all of its instructions, or the time for them.
     Steps,
     /// It took all of its memory.
     Memory,

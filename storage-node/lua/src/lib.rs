@@ -12,12 +12,12 @@
 //!   whole Lua state goes after the run.
 //! - Random numbers follow from one that the caller gives, and the only clock counts instructions. So a script that is run twice over the same data does the same.
 //! - Threads that run scripts often have stacks of 8 MiB: with a smaller one, each script is given another stack, which takes longer than a short script.
-//! - A script ends once it has taken [`MEMORY_BYTES_MAX`] or its number of instructions. It cannot catch that by `pcall`: see `prelude.lua`.
+//! - A script ends once it has taken [`MEMORY_BYTES_MAX`] or its [`Budget`]. It cannot catch that by `pcall`: see `prelude.lua`.
 //!
 //! ```
-//! use strata_lua::{Entry, Script, Value, run};
+//! use strata_lua::{Budget, Entry, Script, Value, run};
 //!
-//! let script = Script { code: b"return redis.call('GET', KEYS[1]) .. '!'", entry: Entry::Script, keys: &["greeting".into()], arguments: &[], steps_max: 1_000_000, seed: 0 };
+//! let script = Script { code: b"return redis.call('GET', KEYS[1]) .. '!'", entry: Entry::Script, keys: &["greeting".into()], arguments: &[], budget: Budget::of_steps(1_000_000), seed: 0 };
 //! let run = run(&script, &mut |call, _| {
 //!     assert_eq!(call, ["GET", "greeting"]);
 //!     Ok(Value::Bulk("hello".into()))
@@ -25,8 +25,8 @@
 //! assert_eq!(run.result, Ok(Value::Bulk("hello!".into())));
 //! ```
 //!
-//! Not done, and why: instructions are counted between calls of C, so a pattern that backtracks for long (`string.find`) is not stopped before it ends, as in Redis. There is
-//! no debugger; `redis.breakpoint` answers that there is none.
+//! Not done, and why: a function of C cannot be interrupted, so a script is stopped only between two of them; pattern matching, whose time has no bound, is charged in advance.
+//! There is no debugger; `redis.breakpoint` answers that there is none.
 
 #![expect(clippy::disallowed_macros, reason = "each thread keeps a Lua state: a script cannot tell whether its own is new")]
 
@@ -38,6 +38,7 @@ mod json;
 mod msgpack;
 mod number;
 mod packing;
+mod patterns;
 mod random;
 mod redis;
 mod sandbox;
@@ -94,10 +95,31 @@ pub struct Script<'a> {
     pub keys: &'a [Bytes],
     /// Its further arguments.
     pub arguments: &'a [Bytes],
-    /// How many instructions it may take, to within [`STEPS_BETWEEN`].
-    pub steps_max: u64,
+    /// What it may take.
+    pub budget: Budget,
     /// Where its random numbers begin.
     pub seed: u32,
+}
+
+/// Shows the CPU time of the calling thread.
+pub type CpuClock = fn() -> std::time::Duration;
+
+/// What a run may take.
+#[derive(Clone, Copy, Debug)]
+pub struct Budget {
+    /// Instructions, to within [`STEPS_BETWEEN`].
+    pub steps: u64,
+    /// One instruction may copy megabytes. With a clock, a run also ends when it has taken far longer than its instructions should.
+    pub clock: Option<CpuClock>,
+    /// Whether others wait for this thread. The run then gets about a megabyte, so that no single instruction takes long.
+    pub is_brief: bool,
+}
+
+impl Budget {
+    /// So many instructions, however long they take.
+    pub const fn of_steps(steps: u64) -> Budget {
+        Budget { steps, clock: None, is_brief: false }
+    }
 }
 
 /// Where a run begins.
@@ -122,8 +144,20 @@ pub struct Run {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Abandon;
 
-/// Evaluates what a script asks of `redis.call`; the second argument says whether the script chose RESP3. A [`Value::Error`] is raised in the script.
-pub type Caller<'a> = dyn FnMut(Vec<Bytes>, bool) -> Result<Value, Abandon> + 'a;
+/// What a script wants to know of a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Asked {
+    /// Its reply, by `redis.call` or `redis.pcall`.
+    Reply {
+        /// Whether the script chose RESP3.
+        is_resp3: bool,
+    },
+    /// Whether its user may call it, by `redis.acl_check_cmd`: a [`Value::Boolean`].
+    Permission,
+}
+
+/// Answers what a script asks. A [`Value::Error`] is raised in the script.
+pub type Caller<'a> = dyn FnMut(Vec<Bytes>, Asked) -> Result<Value, Abandon> + 'a;
 
 /// A function that a library registered.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -53,17 +53,39 @@ function shown.load(read, name)
   return shown.loadstring(concat(parts), name or '=(load)')
 end
 
--- Matching takes C's stack for each part of a pattern, so a very long one would end the process. What is looked for as it is has no parts.
-local function check_pattern(_, pattern, _, is_plain)
-  if kind(pattern) == 'string' and #pattern > 8192 and is_plain ~= true then host.refuse_pattern() end
+-- A search is paid for before it begins: see patterns.rs.
+local rehearse, find, gmatch, gsub, match, rep = host.rehearse, string.find, string.gmatch, string.gsub, string.match, string.rep
+
+function string.find(...)
+  local text, pattern, start, is_plain = ...
+  if not is_plain then rehearse(text, pattern, start, 1, true) end
+  return find(...)
 end
 
-local find, gfind, gmatch, gsub, match = string.find, string.gfind, string.gmatch, string.gsub, string.match
-function string.find(...) check_pattern(...) return find(...) end
-function string.gfind(...) check_pattern(...) return gfind(...) end
-function string.gmatch(...) check_pattern(...) return gmatch(...) end
-function string.gsub(...) check_pattern(...) return gsub(...) end
-function string.match(...) check_pattern(...) return match(...) end
+function string.match(...)
+  local text, pattern, start = ...
+  rehearse(text, pattern, start, 1, true)
+  return match(...)
+end
+
+function string.gsub(...)
+  local text, pattern, _, limit = ...
+  rehearse(text, pattern, 1, limit, true)
+  return gsub(...)
+end
+
+function string.gmatch(...)
+  local text, pattern = ...
+  rehearse(text, pattern, 1, nil, false)
+  return gmatch(...)
+end
+string.gfind = string.gmatch
+
+-- To repeat nothing takes no memory, and so nothing else would end it.
+function string.rep(...)
+  if ... == '' then return '' end
+  return rep(...)
+end
 
 -- The host decides when garbage is collected.
 function shown.collectgarbage(what)

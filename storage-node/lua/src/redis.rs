@@ -1,4 +1,4 @@
-//! The library `redis`, but for `call` and `pcall`, which each run gets anew.
+//! The library `redis`, but for `call`, `pcall` and `acl_check_cmd`, which each run gets anew.
 
 use crate::{
     Function, MALFORMED_NAME,
@@ -38,8 +38,6 @@ pub(crate) fn library(lua: &Lua, shared: &Rc<Shared>) -> Result<Table> {
     library.raw_set("set_repl", lua.create_function(choose_replication)?)?;
     library.raw_set("breakpoint", lua.create_function(|_, ()| Ok(false))?)?;
     library.raw_set("debug", lua.create_function(|_, _: MultiValue| Ok(()))?)?;
-    // There are no access lists: whoever may call a script may call everything.
-    library.raw_set("acl_check_cmd", lua.create_function(|_, _: MultiValue| Ok(true))?)?;
     Ok(library)
 }
 

@@ -1,12 +1,12 @@
 //! The Lua state of a thread, and how a script is run in it.
 
 use crate::{
-    Abandon, Caller, Ended, Entry, Function, MEMORY_BYTES_MAX, Run, Script, Value,
+    Abandon, Asked, Budget, Caller, Ended, Entry, Function, MEMORY_BYTES_MAX, Run, Script, Value,
     arguments::to_text,
     bits,
     convert::{self, Names},
     errors::{self, PRELUDE, plain, reply},
-    json, msgpack, number, packing, random, redis,
+    json, msgpack, number, packing, patterns, random, redis,
     shared::{STEPS_BETWEEN, Shared},
 };
 use bytes::Bytes;
@@ -22,6 +22,8 @@ use std::{
 
 /// A state that has more than this after a run goes, in bytes: the next script begins with a small one.
 const KEPT_BYTES_MAX: usize = 4 << 20;
+/// What a brief run may allocate, in bytes, beside the garbage that Lua lets grow as large as the state.
+const BRIEF_BYTES_MAX: usize = 1 << 20;
 /// The most scripts that a state remembers compiled, and the longest of them in bytes.
 const CHUNKS_MAX: usize = 256;
 const CHUNK_BYTES_MAX: usize = 64 << 10;
@@ -81,7 +83,6 @@ impl State {
         ])?;
         host.raw_set("libraries", libraries)?;
         host.raw_set("refuse_read", lua.create_function(redis::refuse_read)?)?;
-        host.raw_set("refuse_pattern", lua.create_function(|_, ()| Err::<(), _>(plain("pattern too long")))?)?;
         host.raw_set("refuse_write", lua.create_function(redis::refuse_write)?)?;
         for (name, call) in HOST {
             let shared = shared.clone();
@@ -93,7 +94,6 @@ impl State {
         let counting = shared.clone();
         let count = move |_: &Lua, _: &Debug<'_>| if counting.step() { Ok(VmState::Continue) } else { Err(plain("the script was ended")) };
         lua.set_global_hook(HookTriggers::new().every_nth_instruction(STEPS_BETWEEN), count)?;
-        lua.set_memory_limit(MEMORY_BYTES_MAX)?;
         let names = Names::new(&lua)?;
         Ok(State { lua, shared, shown, redis, fronts, call, names, scripts: Chunks::new(), libraries: Chunks::new() })
     }
@@ -104,19 +104,25 @@ impl State {
         self.lua.used_memory() < KEPT_BYTES_MAX && self.fronts.sequence_values().all(is_empty)
     }
 
+    fn begin(&self, budget: Budget, seed: u32) {
+        self.shared.begin(budget, seed);
+        let bytes_max = if budget.is_brief { 2 * self.lua.used_memory() + BRIEF_BYTES_MAX } else { MEMORY_BYTES_MAX };
+        self.lua.set_memory_limit(bytes_max).expect("the state allocates through us");
+    }
+
     pub fn run(&mut self, script: &Script<'_>, call: &mut Caller<'_>) -> Run {
-        self.shared.begin(script.steps_max, script.seed);
+        self.begin(script.budget, script.seed);
         let result = self.try_run(script, call).unwrap_or_else(|error| Err(errors::ended(&error, &self.shared)));
         Run { steps: self.shared.steps.get(), result }
     }
 
     pub fn check(&mut self, code: &[u8]) -> std::result::Result<(), Ended> {
-        self.shared.begin(0, 0);
+        self.begin(Budget::of_steps(0), 0);
         self.compile(code, false).map(drop)
     }
 
     pub fn functions(&mut self, code: &[u8], steps_max: u64) -> std::result::Result<Vec<Function>, Ended> {
-        self.shared.begin(steps_max, 0);
+        self.begin(Budget::of_steps(steps_max), 0);
         let registered = self.register(code).unwrap_or_else(|error| Err(errors::ended(&error, &self.shared)))?;
         Ok(registered.into_iter().map(|(function, _)| function).collect())
     }
@@ -163,15 +169,17 @@ impl State {
             Err(ended) => return Ok(Err(ended)),
         };
         let (shared, call) = (&*self.shared, RefCell::new(call));
-        let ask = |values: &MultiValue| ask(values, shared, &mut **call.borrow_mut());
+        let ask = |values: &MultiValue, asked| ask(values, asked, shared, &mut **call.borrow_mut());
+        let for_reply = || Asked::Reply { is_resp3: shared.is_resp3.get() };
+        let or_raise = |lua: &Lua, values: MultiValue, asked| match ask(&values, asked)? {
+            Err(text) => Err(reply(text)),
+            Ok(Value::Error(text)) => Err(reply(String::from_utf8_lossy(&text))),
+            Ok(value) => convert::to_lua(lua, value, shared.is_resp3.get()),
+        };
         self.lua.scope(|scope| {
-            let or_raise = |lua: &Lua, values: MultiValue| match ask(&values)? {
-                Err(text) => Err(reply(text)),
-                Ok(Value::Error(text)) => Err(reply(String::from_utf8_lossy(&text))),
-                Ok(value) => convert::to_lua(lua, value, shared.is_resp3.get()),
-            };
-            self.redis.raw_set("call", scope.create_function(or_raise)?)?;
-            let as_value = |lua: &Lua, values: MultiValue| match ask(&values)? {
+            self.redis.raw_set("call", scope.create_function(|lua, values| or_raise(lua, values, for_reply()))?)?;
+            self.redis.raw_set("acl_check_cmd", scope.create_function(|lua, values| or_raise(lua, values, Asked::Permission))?)?;
+            let as_value = |lua: &Lua, values: MultiValue| match ask(&values, for_reply())? {
                 Err(text) => lua.create_table_from([("err", text)]).map(LuaValue::Table),
                 Ok(value) => convert::to_lua(lua, value, shared.is_resp3.get()),
             };
@@ -206,7 +214,7 @@ impl State {
         for name in ["KEYS", "ARGV"] {
             self.shown.raw_set(name, LuaValue::Nil)?;
         }
-        for name in ["call", "pcall"] {
+        for name in ["call", "pcall", "acl_check_cmd"] {
             self.redis.raw_set(name, LuaValue::Nil)?;
         }
         let library = match self.compile(code, true) {
@@ -246,6 +254,7 @@ const HOST: &[(&str, HostFunction)] = &[
         Ok(LuaValue::Nil)
     }),
     ("random", |lua, values, shared| random::random(lua, values, shared).map(LuaValue::Number)),
+    ("rehearse", patterns::rehearse),
     ("seed_random", |lua, values, shared| random::seed(lua, values, shared).map(|()| LuaValue::Nil)),
 ];
 
@@ -254,7 +263,7 @@ fn first(mut values: MultiValue) -> LuaValue {
 }
 
 /// Asks the caller what a script asks; the inner error is what Redis refuses before it looks for a command.
-fn ask(values: &MultiValue, shared: &Shared, call: &mut Caller<'_>) -> Result<std::result::Result<Value, &'static str>> {
+fn ask(values: &MultiValue, asked: Asked, shared: &Shared, call: &mut Caller<'_>) -> Result<std::result::Result<Value, &'static str>> {
     let text = |value: &LuaValue| match value {
         LuaValue::Integer(number) => Some(Bytes::from(number::format(*number as f64, 17))),
         LuaValue::Number(number) => Some(Bytes::from(number::format(*number, 17))),
@@ -268,7 +277,7 @@ fn ask(values: &MultiValue, shared: &Shared, call: &mut Caller<'_>) -> Result<st
     let Some(arguments) = values.iter().map(text).collect() else {
         return Ok(Err("ERR Lua redis lib command arguments must be strings or integers"));
     };
-    call(arguments, shared.is_resp3.get()).map(Ok).map_err(|Abandon| {
+    call(arguments, asked).map(Ok).map_err(|Abandon| {
         shared.stop(Ended::Abandoned);
         plain("the script was ended")
     })

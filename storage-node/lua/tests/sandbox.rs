@@ -1,6 +1,10 @@
 //! What a script cannot do: stay, take all, or leave something behind.
 
-use strata_lua::{Abandon, Ended, Entry, Function, Run, Script, Value, functions, run};
+use std::{
+    sync::atomic::{AtomicU64, Ordering},
+    time::Duration,
+};
+use strata_lua::{Abandon, Budget, Ended, Entry, Function, Run, Script, Value, functions, run};
 
 const STEPS_MAX: u64 = 10_000_000;
 
@@ -11,7 +15,7 @@ fn run_with(code: &str, call: &mut strata_lua::Caller<'_>) -> Run {
             entry: Entry::Script,
             keys: &["k".into()],
             arguments: &["a".into()],
-            steps_max: STEPS_MAX,
+            budget: Budget::of_steps(STEPS_MAX),
             seed: 0,
         },
         call,
@@ -30,6 +34,11 @@ fn text(text: &str) -> Result<Value, Ended> {
 fn a_script_that_goes_on_is_ended_and_cannot_catch_it() {
     for code in [
         "while true do end",
+        "return ('a'):rep(100):find(('.-'):rep(20) .. 'b')",
+        "return ('a'):rep(100):match(('a*'):rep(20) .. 'b', 1, true)",
+        "return pcall(string.gsub, 'b' .. ('a'):rep(100), ('a?'):rep(100) .. 'b', '')",
+        "for _ in ('('):rep(1e6):gmatch('%b()') do end",
+        "while true do (''):rep(2e9) end",
         "while true do pcall(function() while true do end end) end",
         "pcall(function() while true do end end) return 1",
         "xpcall(function() while true do end end, function() while true do end end) return 1",
@@ -65,6 +74,27 @@ fn a_script_that_takes_all_memory_is_ended_and_cannot_catch_it() {
         assert_eq!(result_of(code), Err(Ended::Memory), "{code}");
     }
     assert_eq!(result_of("return 'next'"), text("next"));
+}
+
+fn result_within(budget: Budget, code: &str) -> Result<Value, Ended> {
+    run(&Script { code: code.as_bytes(), entry: Entry::Script, keys: &[], arguments: &[], budget, seed: 0 }, &mut |_, _| Err(Abandon))
+        .result
+}
+
+#[test]
+fn a_script_of_few_and_slow_instructions_is_ended_by_the_clock() {
+    static SECONDS: AtomicU64 = AtomicU64::new(0);
+    let (budget, code) = (Budget::of_steps(STEPS_MAX), "for i = 1, 5000 do end");
+    assert_eq!(result_within(Budget { clock: Some(|| Duration::ZERO), ..budget }, code), Ok(Value::Nil));
+    let racing = || Duration::from_secs(SECONDS.fetch_add(1, Ordering::Relaxed));
+    assert_eq!(result_within(Budget { clock: Some(racing), ..budget }, code), Err(Ended::Steps));
+}
+
+#[test]
+fn a_brief_run_gets_little_memory() {
+    let (budget, code) = (Budget::of_steps(STEPS_MAX), "return #('x'):rep(1e7)");
+    assert_eq!(result_within(Budget { is_brief: true, ..budget }, code), Err(Ended::Memory));
+    assert_eq!(result_within(budget, code), Ok(Value::Integer(10_000_000)));
 }
 
 #[test]
@@ -153,7 +183,7 @@ fn a_library_registers_functions_and_one_of_them_is_called() {
             entry: Entry::Function(name.as_bytes()),
             keys: &["k".into()],
             arguments: &["a".into()],
-            steps_max: STEPS_MAX,
+            budget: Budget::of_steps(STEPS_MAX),
             seed: 0,
         };
         run(&script, &mut |_, _| Ok(Value::Integer(7))).result

@@ -150,6 +150,7 @@ fn apply_entry<T>(
                 LogEntry::Commands(entry) => {
                     replica.last_write = index;
                     for effect in entry.effects {
+                        replica.has_deleted_range |= matches!(effect, strata_kv::Effect::DeleteRange { .. });
                         apply_effect(effect, changes, &mut applied.counts);
                     }
                 }

@@ -17,6 +17,7 @@ use super::{
 };
 use crate::limits;
 use strata_base::{Hlc, ShardId};
+use strata_engine::tablet::Access;
 use strata_kv::{Evaluation, Facts, Failure, Overlay, Read, ReadError, Reply, View, command::Call};
 
 /// What the queue of a shard waits for.
@@ -53,7 +54,7 @@ impl<T> Host<T> {
     /// Has a write evaluated aside. Everything before it is applied.
     pub(super) fn evaluate_aside(&mut self, replica: &mut Replica<T>, queued: Queued<T>, (hlc, facts): (Hlc, Facts)) {
         let Some(tablet) = replica.tablet.clone() else { return self.refuse(queued.command.token, NotDone::Stopped) };
-        let Ok(moment) = tablet.clone().moment() else { return self.refuse(queued.command.token, NotDone::Busy) };
+        let Ok(moment) = tablet.clone().moment(Access::Random) else { return self.refuse(queued.command.token, NotDone::Busy) };
         let moment = Some(KeptMoment::new(moment, self.moments.clone()));
         replica.aside = Some(Aside { hlc, until_ms: queued.deadline_ms + limits::ASIDE_GRACE_MILLIS });
         let grant = Grant { tablet, generation: replica.generation, hlc, facts, is_long: false, moment, uses: None };

@@ -22,7 +22,7 @@ use std::{
     sync::{Arc, mpsc::sync_channel},
 };
 use strata_base::{Hlc, ShardId};
-use strata_engine::tablet::{Tablet, TabletMoment};
+use strata_engine::tablet::{Access, Tablet, TabletMoment};
 use strata_kv::{
     Evaluation, Facts, Failure, Family, Overlay, Read, ReadError, Reply, View, Visitor,
     command::{Call, waitarchived::LogArchived},
@@ -328,7 +328,8 @@ impl<T> Host<T> {
         let log_archived = LogArchived { applied: replica.applied.index, archived: replica.archived.index };
         let facts = facts(&replica.applied, replica.slots(), self.draws.u64(..));
         let log_archived = self.tier.is_some().then_some(log_archived);
-        let facts = Facts { log_archived, script_steps_max: limits::SCRIPT_STEPS_AT_ONCE, ..facts };
+        let facts =
+            Facts { log_archived, script_steps_max: limits::SCRIPT_STEPS_AT_ONCE, script_clock: self.settings.script_clock, ..facts };
         let brief = Brief::new(in_memory, self.settings.records_at_once);
         match read(&brief, &queued.command.call, (hlc, facts), replica.uses.as_ref()) {
             Ok(Some(reply)) => {
@@ -364,7 +365,7 @@ impl<T> Host<T> {
     /// moment was no later leader's.
     pub(super) fn read_this_moment(&mut self, replica: &mut Replica<T>, queued: Queued<T>, facts: Facts) {
         let Some(tablet) = replica.tablet.clone() else { return self.refuse(queued.command.token, NotDone::Stopped) };
-        let Ok(moment) = tablet.clone().moment() else { return self.refuse(queued.command.token, NotDone::Busy) };
+        let Ok(moment) = tablet.clone().moment(Access::Random) else { return self.refuse(queued.command.token, NotDone::Busy) };
         let moment = Some(KeptMoment::new(moment, self.moments.clone()));
         let uses = replica.uses.clone();
         let grant = Grant { tablet, generation: replica.generation, hlc: facts.applied, facts, is_long: true, moment, uses };

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{agreement::Comparison, descriptor::Applied, limits};
 use strata_base::ShardId;
-use strata_engine::tablet::TabletDigest;
+use strata_engine::tablet::{Access, TabletDigest};
 use strata_node_api::{Answer, ComparisonReport, ComparisonState, RefusalClass};
 
 /// What a replica held at the entry of the last comparison.
@@ -62,7 +62,7 @@ impl<T> Host<T> {
             return Err(format!("it digests {digests} tablets already, some perhaps for nobody any more: ask again when that has ended"));
         }
         let tablet = replica.tablet.clone().ok_or("it has no tablet: wait until its leader has sent one")?;
-        let moment = tablet.moment().map_err(|error| error.to_string())?;
+        let moment = tablet.moment(Access::Sequential).map_err(|error| error.to_string())?;
         self.digests += 1;
         self.effects.push(Effect::Files(FilesWork::Digest { shard: replica.shard, index: replica.applied.index, moment }));
         Ok(())

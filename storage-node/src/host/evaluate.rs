@@ -182,7 +182,7 @@ impl<T> Host<T> {
     /// Whether anything may be evaluated now. What the leader does by itself does not wait for others to share its append: they may never leave it room.
     pub(super) fn may_step(&self, replica: &Replica<T>) -> bool {
         let is_held = replica.transfer.is_some()
-            || replica.aside.is_some()
+            || (replica.aside.is_some() && !planted(Mistake::AsideOvertaken))
             || replica.must_drain
             || replica.overlay.bytes() > limits::OVERLAY_BYTES_MAX;
         replica.is_serving() && self.knows_time() && !is_held
@@ -194,6 +194,18 @@ impl<T> Host<T> {
         result.add_effects(hlc, evaluation.effects);
         result.told = evaluation.told;
         self.propose_round(replica, round, result);
+    }
+
+    /// What a command knows and may take while the event loop evaluates it.
+    fn facts_on_loop(&mut self, replica: &Replica<T>) -> Facts {
+        Facts {
+            effect_bytes_max: self.settings.effect_bytes_max,
+            layout: self.settings.layout,
+            notifications: self.notifications,
+            script_steps_max: limits::SCRIPT_STEPS_AT_ONCE,
+            script_clock: self.settings.script_clock,
+            ..facts(&replica.applied, replica.slots(), self.draws.u64(..))
+        }
     }
 
     fn evaluate_round(&mut self, replica: &mut Replica<T>) -> Option<RoundResult<T>> {
@@ -218,9 +230,7 @@ impl<T> Host<T> {
                 self.done(queued.command.token, Outcome::Reply(Reply::Error(error)));
                 continue;
             }
-            let mut facts = facts(&replica.applied, replica.slots(), self.draws.u64(..));
-            (facts.effect_bytes_max, facts.layout) = (self.settings.effect_bytes_max, self.settings.layout);
-            (facts.notifications, facts.script_steps_max) = (self.notifications, limits::SCRIPT_STEPS_AT_ONCE);
+            let mut facts = self.facts_on_loop(replica);
             let uses = replica.uses.clone().filter(|_| !queued.command.call.spec.is_write());
             facts.unused_before_ms = Uses::unused_before_ms(uses.as_ref(), hlc);
             // What has waited for its keys is short, and keeps its place among others that wait.

@@ -34,6 +34,7 @@ use std::{
     sync::Arc,
 };
 use strata_base::{Hlc, ShardId};
+use strata_engine::tablet::Access;
 use strata_engine::{
     objects::{Range, Request, Response},
     tier::{
@@ -269,7 +270,7 @@ impl<T> Host<T> {
         let Some(tier) = &mut self.tier else { return };
         let Some(run) = &mut tier.freezing.run else { return };
         let replica = self.replicas.get(&run.shard);
-        let moment = replica.and_then(|replica| replica.tablet.clone()?.moment().ok());
+        let moment = replica.and_then(|replica| replica.tablet.clone()?.moment(Access::Sequential).ok());
         let (Some(moment), Some(walked)) = (moment, tier.freezing.shards.get(&run.shard)) else {
             return tier.freezing.run = None;
         };

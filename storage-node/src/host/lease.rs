@@ -54,6 +54,7 @@ pub struct ReadLease {
     counts: Mutex<AllCounts>,
     /// How many records it may visit.
     records_at_once: usize,
+    script_clock: Option<strata_kv::script::CpuClock>,
     /// Seeds the random numbers of commands, each with the next.
     draws: AtomicU64,
     /// Whether somebody read, or wanted to, since the host looked last.
@@ -97,8 +98,8 @@ impl ReadLease {
         let hlc = applied.max(Hlc::from_millis(now_ms.wrapping_add(self.ahead_ms.load(Ordering::Relaxed))));
         let random = fastrand::Rng::with_seed(self.draws.fetch_add(1, Ordering::Relaxed)).u64(..);
         let counts = if call.asks_for_counts() { self.counts() } else { AllCounts::NONE };
-        let script_steps_max = limits::SCRIPT_STEPS_AT_ONCE;
-        let facts = Facts { applied, counts, slots: self.slots, random, script_steps_max, ..Facts::default() };
+        let (script_steps_max, script_clock) = (limits::SCRIPT_STEPS_AT_ONCE, self.script_clock);
+        let facts = Facts { applied, counts, slots: self.slots, random, script_steps_max, script_clock, ..Facts::default() };
         let (found, is_long) = self.read_memory(call, hlc, facts);
         let reply = match found {
             Ok(Some(reply)) => reply,
@@ -160,6 +161,7 @@ impl<T> Host<T> {
             applied: AtomicU64::new(replica.applied.hlc.as_u64()),
             counts: Mutex::new(replica.applied.counts),
             records_at_once: self.settings.records_at_once,
+            script_clock: self.settings.script_clock,
             draws: AtomicU64::new(self.draws.u64(..)),
             is_wanted: AtomicBool::new(false),
             uses: replica.uses.clone(),
@@ -288,6 +290,7 @@ mod tests {
             applied: AtomicU64::new(0),
             counts: Default::default(),
             records_at_once: limits::RECORDS_AT_ONCE,
+            script_clock: None,
             draws: AtomicU64::new(0),
             is_wanted: AtomicBool::new(false),
             uses: None,

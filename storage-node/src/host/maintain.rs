@@ -148,7 +148,8 @@ impl<T> Host<T> {
             let Some(mut replica) = self.replicas.remove(&shard) else { continue };
             let bound = self.cut_bound(&replica, is_over_budget);
             // What was deleted takes its room until the deletion itself is flushed.
-            let is_late = replica.unflushed_bytes > 0 && self.tick - replica.flush_tick >= limits::FLUSH_TICKS_MAX;
+            let ticks_max = if replica.has_deleted_range { limits::RANGE_FLUSH_TICKS_MAX } else { limits::FLUSH_TICKS_MAX };
+            let is_late = replica.unflushed_bytes > 0 && self.tick - replica.flush_tick >= ticks_max;
             if replica.unflushed_bytes > share || is_late || (is_over_budget && replica.flushed < bound) {
                 self.begin_flush(&mut replica);
             }
@@ -166,7 +167,7 @@ impl<T> Host<T> {
         {
             replica.is_flushing = true;
             replica.flush_tick = self.tick;
-            replica.unflushed_bytes = 0;
+            (replica.unflushed_bytes, replica.has_deleted_range) = (0, false);
             let (shard, generation, applied) = (replica.shard, replica.generation, replica.applied.index);
             self.effects.push(Effect::Flush { shard, generation, applied, tablet: Arc::clone(tablet) });
         }

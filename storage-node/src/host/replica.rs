@@ -191,6 +191,8 @@ pub(super) struct Replica<T> {
     pub(super) is_flushing: bool,
     /// When the last flush began.
     pub(super) flush_tick: u64,
+    /// Whether a range was deleted since then: a few bytes of log that may free gigabytes.
+    pub(super) has_deleted_range: bool,
     /// Bytes of entries applied since the last flush began.
     pub(super) unflushed_bytes: u64,
     /// Why it stopped for ever, if it did.
@@ -298,6 +300,7 @@ impl<T> Replica<T> {
             flushed: 0,
             is_flushing: false,
             flush_tick: 0,
+            has_deleted_range: false,
             unflushed_bytes: 0,
             stopped: None,
             lead: Lead::Not,

@@ -157,6 +157,7 @@ pub(super) mod tests {
             layout: strata_kv::Layout::default(),
             records_at_once: crate::limits::RECORDS_AT_ONCE,
             write_records_at_once: crate::limits::WRITE_RECORDS_AT_ONCE,
+            script_clock: None,
             zone: "default".to_owned(),
             tier: None,
         };

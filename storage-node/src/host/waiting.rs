@@ -18,8 +18,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use strata_base::SlotRange;
 use strata_kv::{Effect, Family, Reply, record::Keyspace};
 
-/// The order in which commands began to wait.
-pub(super) type WaitingPlace = u64;
+/// The order in which clients began to wait: by what their nodes say, so that a command that is asked again keeps its place; then by arrival here.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct WaitingPlace {
+    since_ms: u64,
+    arrival: u64,
+}
 
 struct WaitingCommand<T> {
     queued: Queued<T>,
@@ -29,22 +33,22 @@ struct WaitingCommand<T> {
 
 /// The commands of a shard that wait.
 pub(super) struct Waiting<T> {
-    next: WaitingPlace,
+    arrivals: u64,
     commands: BTreeMap<WaitingPlace, WaitingCommand<T>>,
     by_key: BTreeMap<Bytes, BTreeSet<WaitingPlace>>,
 }
 
 impl<T> Default for Waiting<T> {
     fn default() -> Waiting<T> {
-        Waiting { next: 0, commands: BTreeMap::new(), by_key: BTreeMap::new() }
+        Waiting { arrivals: 0, commands: BTreeMap::new(), by_key: BTreeMap::new() }
     }
 }
 
 impl<T> Waiting<T> {
     fn put(&mut self, mut queued: Queued<T>, slots: SlotRange, until_ms: u64) {
-        let place = queued.waiting_place.unwrap_or(self.next);
-        self.next = self.next.max(place + 1);
-        queued.waiting_place = Some(place);
+        self.arrivals += 1;
+        let new_place = WaitingPlace { since_ms: queued.command.call.waits_since_ms, arrival: self.arrivals };
+        let place = *queued.waiting_place.get_or_insert(new_place);
         let call = &queued.command.call;
         let keyspace = Keyspace { database: call.keyspace.database, ..Keyspace::of(slots) };
         let meta_keys: Vec<Bytes> = call.key_positions().map(|position| keyspace.meta_key(&call.arguments[position])).collect();
@@ -112,7 +116,7 @@ impl<T> Host<T> {
         }
         for effect in effects {
             if let Effect::Put { family: Family::Meta, key, .. } = effect {
-                Self::wake_next(replica, key, 0);
+                Self::wake_next(replica, key, WaitingPlace::default());
             }
         }
     }
@@ -120,7 +124,7 @@ impl<T> Host<T> {
     /// A command that was woken took nothing: it is the turn of the next one.
     pub(super) fn pass_on(replica: &mut Replica<T>, woken: Option<(Bytes, WaitingPlace)>) {
         if let Some((key, place)) = woken {
-            Self::wake_next(replica, &key, place + 1);
+            Self::wake_next(replica, &key, WaitingPlace { arrival: place.arrival + 1, ..place });
         }
     }
 
@@ -139,5 +143,28 @@ impl<T> Host<T> {
         for queued in replica.waiting.overdue(self.now.monotonic_ms) {
             self.done(queued.command.token, Outcome::Reply(Reply::NullArray));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::{Command, ReplyRoom};
+    use strata_base::ShardId;
+    use strata_kv::{
+        command::{Call, parse},
+        record::meta_key,
+    };
+
+    #[test]
+    fn a_command_that_is_asked_again_keeps_its_place() {
+        let mut waiting = Waiting::default();
+        for (token, waits_since_ms) in [("second", 2_000), ("third", 2_000), ("first, asked again", 1_000)] {
+            let call = Call { waits_since_ms, ..parse(["BLPOP", "jobs", "2"].map(Bytes::from).to_vec()).expect("well formed") };
+            let command = Command { shard: ShardId(1), call, is_beside_queue: false, grant: None, room: ReplyRoom::default(), token };
+            waiting.put(Queued { command, deadline_ms: 0, waiting_place: None, waiting_until_ms: None, woken_by: None }, SlotRange::ALL, 0);
+        }
+        let woken = std::iter::from_fn(|| waiting.wake(&meta_key(b"jobs"), WaitingPlace::default()));
+        assert_eq!(woken.map(|queued| queued.command.token).collect::<Vec<_>>(), ["first, asked again", "second", "third"]);
     }
 }

@@ -125,6 +125,8 @@ impl<T> Host<T> {
     fn warm(&mut self, replica: &Replica<T>, warmed: Warmed, wanted: Wanted) {
         let Some(tablet) = replica.tablet.clone() else { return };
         let (hlc, facts) = (replica.hlc.next(self.now_ms()), facts(&replica.applied, replica.slots(), 0));
+        // A script that is too long for the loop reads for itself, aside.
+        let facts = Facts { script_steps_max: limits::SCRIPT_STEPS_AT_ONCE, script_clock: self.settings.script_clock, ..facts };
         self.effects.push(Effect::Warm(Box::new(Warming { warmed, tablet, hlc, facts, wanted })));
     }
 

@@ -17,6 +17,7 @@ use std::{
 use strata_kv::{
     Reply,
     pubsub::{Listeners, Publication},
+    script::Scripts,
     session::Session,
 };
 use tokio::sync::{mpsc, oneshot};
@@ -40,13 +41,14 @@ struct Door {
 pub struct Clients {
     doors: Mutex<BTreeMap<u64, Door>>,
     listeners: Mutex<Listeners>,
+    scripts: Mutex<Scripts>,
     peers: Peers,
 }
 
 impl Clients {
     /// Nobody is connected yet.
     pub fn new(peers: Peers) -> Clients {
-        Clients { doors: Mutex::default(), listeners: Mutex::default(), peers }
+        Clients { doors: Mutex::default(), listeners: Mutex::default(), scripts: Mutex::default(), peers }
     }
 
     /// A client came.
@@ -99,6 +101,11 @@ impl Clients {
     /// Who listens to what.
     pub fn listeners(&self) -> MutexGuard<'_, Listeners> {
         self.listeners.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The scripts that clients have sent.
+    pub fn scripts(&self) -> MutexGuard<'_, Scripts> {
+        self.scripts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Tells a publication to all nodes; how many connections of this one hear it.

@@ -297,7 +297,7 @@ impl Connection {
     fn understand(&mut self, arguments: Vec<Bytes>) -> Option<Result<Call, ErrorReply>> {
         let name = arguments[0].clone();
         match command::parse(arguments) {
-            Ok(call) => Some(self.session.admit(&call, &*self.node).map(|()| call).inspect_err(|_| self.session.refuse())),
+            Ok(mut call) => Some(self.session.admit(&mut call, &*self.node).map(|()| call).inspect_err(|_| self.session.refuse())),
             Err(_) if is_http(&name) => {
                 tracing::warn!(client = self.session.address, "closed a connection that sent an HTTP request to a Redis port");
                 self.session.is_closing = true;
@@ -349,7 +349,7 @@ impl Connection {
 
     /// The reply to a call that may take as long as the client likes; none if the connection ends before there is one.
     async fn wait(&mut self, call: Call, input: &mut BytesMut) -> Option<Reply> {
-        let _counted = Blocked::new(&self.node);
+        let (_counted, now_ms) = (Blocked::new(&self.node), self.node.now_ms());
         let Connection { stream, router, session, seat: Seat { closing, unblocked, is_waiting, .. }, .. } = self;
         // What was meant for an earlier wait is not for this one.
         while unblocked.try_recv().is_ok() {}
@@ -362,7 +362,7 @@ impl Connection {
                 _ = closing => None,
             }
         } else {
-            let mut waiting = WaitingCall::new(call);
+            let mut waiting = WaitingCall::new(call, now_ms);
             loop {
                 tokio::select! {
                     biased;
@@ -407,6 +407,9 @@ impl Connection {
         // One after the other, so that each hears what became of its own change.
         let _alone = if may_change { Some(node.shared.changing.lock().await) } else { None };
         let reply = if is_exec { self.execute().await } else { call.answer(&mut self.session, &*self.node) };
+        if !matches!(reply, Reply::Error(_)) {
+            self.router.share_scripts(call).await;
+        }
         if !may_change {
             return reply;
         }

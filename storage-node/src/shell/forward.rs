@@ -2,12 +2,14 @@
 //!
 //! What a client sends at once travels at once, and reaches the leader in its order. One hop, and a write is never sent twice once its bytes have left.
 //! Where the connection is lost, writes under way have an unknown outcome and reads had no effect.
+//! The leader hears when the client of a command such as BLPOP goes away, and takes nothing for it from then on.
 
 use super::{
     deadline,
     driver::{HostHandle, Token},
     peer_connector::CONNECT,
-    proto::{ForwardBatch, ForwardReplies, ForwardRequest, peer_client::PeerClient},
+    proto::{ForwardBatch, ForwardReplies, ForwardReply, ForwardRequest, peer_client::PeerClient},
+    router::Abandoned,
     wire,
 };
 use crate::{
@@ -16,10 +18,11 @@ use crate::{
 };
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use strata_base::{ShardId, StoreId};
 use strata_kv::{
     ErrorReply, Reply,
+    acl::Rights,
     command::{self, Call, Run},
     record::DATABASES,
     transaction,
@@ -77,10 +80,10 @@ pub(super) async fn run(to: StoreId, mut client: PeerClient<Channel>, mut batche
             }
             continue;
         };
-        let mut link = ForwardLink { to, sender, waiting: BTreeMap::new(), next: 0 };
+        let mut link = ForwardLink { to, sender, waiting: BTreeMap::new(), next: 0, watchers: JoinSet::new() };
         link.begin(first);
         link.carry(replies.into_inner(), &mut batches).await;
-        link.end();
+        link.end().await;
     }
 }
 
@@ -89,6 +92,8 @@ struct ForwardLink {
     sender: mpsc::Sender<ForwardBatch>,
     waiting: BTreeMap<u64, Waiting>,
     next: u64,
+    /// One for each command that waits for its keys; ends with its id if its client went away.
+    watchers: JoinSet<Option<u64>>,
 }
 
 impl ForwardLink {
@@ -104,16 +109,40 @@ impl ForwardLink {
             bytes += size;
             self.next += 1;
             let Command { shard, call, is_beside_queue, room, token, .. } = command;
+            let token = if call.patience().is_some() { self.watch(self.next, token) } else { token };
             let deadline = deadline::after(Duration::from_millis(limits::COMMAND_DEADLINE_MILLIS) + deadline::GRACE);
             under_way.push((self.next, Waiting { token, is_write: call.spec.is_write(), room, deadline }));
-            let (to, database) = (self.to.0, call.keyspace.database.into());
-            requests.push(ForwardRequest { id: self.next, to, shard: shard.0, is_beside_queue, arguments: call.arguments, database });
+            requests.push(ForwardRequest {
+                id: self.next,
+                to: self.to.0,
+                shard: shard.0,
+                is_beside_queue,
+                arguments: call.arguments,
+                database: call.keyspace.database.into(),
+                rights: call.rights.map(|rights| rights.encode()),
+                waits_since_ms: call.waits_since_ms,
+            });
         }
         self.send(requests, under_way);
     }
 
+    /// A token that passes the outcome on to `client`, while a task watches that the client still waits.
+    fn watch(&mut self, id: u64, mut client: Token) -> Token {
+        let (token, outcome) = oneshot::channel();
+        self.watchers.spawn(async move {
+            let outcome = tokio::select! {
+                biased;
+                outcome = outcome => outcome.ok()?,
+                () = client.closed() => return Some(id),
+            };
+            let _ = client.send(outcome);
+            None
+        });
+        token
+    }
+
     fn send(&mut self, requests: Vec<ForwardRequest>, under_way: Vec<(u64, Waiting)>) {
-        match self.sender.try_send(ForwardBatch { requests }) {
+        match self.sender.try_send(ForwardBatch { requests, abandoned: Vec::new() }) {
             Ok(()) => self.waiting.extend(under_way),
             Err(_) => under_way.into_iter().for_each(|(_, waiting)| waiting.end(Outcome::NotDone(NotDone::Busy))),
         }
@@ -133,6 +162,12 @@ impl ForwardLink {
                         }
                     }
                 }
+                Some(watched) = self.watchers.join_next() => {
+                    if let Ok(Some(id)) = watched {
+                        // Where the stream is full, the command waits until its turn is over.
+                        let _ = self.sender.try_send(ForwardBatch { requests: Vec::new(), abandoned: vec![id] });
+                    }
+                }
                 batch = batches.recv() => {
                     let Some(batch) = batch else { return };
                     self.begin(batch);
@@ -147,8 +182,8 @@ impl ForwardLink {
         }
     }
 
-    fn end(&mut self) {
-        for waiting in std::mem::take(&mut self.waiting).into_values() {
+    async fn end(self) {
+        for waiting in self.waiting.into_values() {
             let is_write = waiting.is_write;
             waiting.end(if is_write {
                 Outcome::Unknown("the connection to the leader was lost")
@@ -156,22 +191,22 @@ impl ForwardLink {
                 Outcome::NotDone(NotDone::NotLeader(None))
             });
         }
+        self.watchers.join_all().await;
     }
 }
 
 /// Serves the commands that another node forwards here. Outcomes that come at once go back together.
 pub(super) async fn serve(host: HostHandle, mut batches: Streaming<ForwardBatch>, sender: mpsc::Sender<Result<ForwardReplies, Status>>) {
     let mut outcomes = FuturesUnordered::new();
-    // They end with this stream.
-    let mut readers = JoinSet::new();
+    let mut served = Served { host, readers: JoinSet::new(), waiting: BTreeMap::new(), rights: BTreeMap::new() };
     loop {
-        let first = tokio::select! {
+        let first: ForwardReply = tokio::select! {
             biased;
             Some(reply) = outcomes.next(), if !outcomes.is_empty() => reply,
             batch = batches.message() => {
-                let Ok(Some(ForwardBatch { requests })) = batch else { return };
-                while readers.try_join_next().is_some() {}
-                for (id, outcome) in submit(&host, requests, &mut readers) {
+                let Ok(Some(ForwardBatch { requests, abandoned })) = batch else { return };
+                abandoned.iter().for_each(|id| drop(served.waiting.remove(id)));
+                for (id, outcome) in served.submit(requests) {
                     outcomes.push(async move {
                         let outcome = outcome.await.unwrap_or(Outcome::Unknown("the leader is stopping"));
                         wire::outcome_to_wire(id, &outcome)
@@ -180,10 +215,12 @@ pub(super) async fn serve(host: HostHandle, mut batches: Streaming<ForwardBatch>
                 continue;
             }
         };
+        served.waiting.remove(&first.id);
         let mut replies = vec![first];
         while replies.iter().map(wire::reply_size).sum::<usize>() < limits::ENVELOPE_BYTES_MAX
             && let Some(Some(next)) = outcomes.next().now_or_never()
         {
+            served.waiting.remove(&next.id);
             if wire::reply_size(&next) > limits::ENVELOPE_BYTES_MAX {
                 // A long one fills a message by itself.
                 if sender.send(Ok(ForwardReplies { replies: vec![next] })).await.is_err() {
@@ -213,36 +250,68 @@ pub fn call_of(arguments: Vec<Bytes>, database: u32) -> Result<Call, ErrorReply>
     Ok(call)
 }
 
-/// Gives a batch to the host, in its order; where each outcome comes. Reads beside the queue have no order, and many of them take long: a task of their own
-/// answers them, so that other clients' commands are not behind them.
-fn submit(host: &HostHandle, requests: Vec<ForwardRequest>, readers: &mut JoinSet<()>) -> Vec<(u64, oneshot::Receiver<Outcome>)> {
-    let (mut commands, mut reads, mut outcomes, room) = (Vec::new(), Vec::new(), Vec::new(), ReplyRoom::default());
-    for request in requests {
-        let (token, outcome) = oneshot::channel();
-        outcomes.push((request.id, outcome));
-        let refusal = match call_of(request.arguments, request.database) {
-            _ if request.to != host.store.0 => Outcome::NotDone(NotDone::NotLeader(None)),
-            Err(error) => Outcome::Reply(Reply::Error(error)),
-            Ok(call) => {
-                let (shard, room, is_beside_queue) = (ShardId(request.shard), room.clone(), request.is_beside_queue);
-                let command = Command { shard, call, is_beside_queue, grant: None, room, token };
-                if is_beside_queue {
-                    reads.push(command)
-                } else {
-                    commands.push(command)
+/// What the leader keeps for one stream of forwarded commands. All of it ends with the stream, so nothing waits for the clients of a node that died.
+struct Served {
+    host: HostHandle,
+    readers: JoinSet<()>,
+    /// Commands that wait for their keys, by id.
+    waiting: BTreeMap<u64, Abandoned>,
+    /// By their text: to parse rules takes longer than most scripts.
+    rights: BTreeMap<Bytes, Arc<Rights>>,
+}
+
+impl Served {
+    fn rights(&mut self, text: &[u8]) -> Result<Arc<Rights>, ErrorReply> {
+        if let Some(rights) = self.rights.get(text) {
+            return Ok(rights.clone());
+        }
+        let rights = Arc::new(Rights::decode(text).ok_or(ErrorReply::fixed("ERR the ACL rules from another node are malformed"))?);
+        if self.rights.len() >= limits::FORWARDED_RIGHTS_MAX {
+            self.rights.clear();
+        }
+        self.rights.insert(Bytes::copy_from_slice(text), rights.clone());
+        Ok(rights)
+    }
+
+    /// Gives a batch to the host, in its order; where each outcome comes. Reads beside the queue have no order, and many of them take long: a task of their own
+    /// answers them, so that other clients' commands are not behind them.
+    fn submit(&mut self, requests: Vec<ForwardRequest>) -> Vec<(u64, oneshot::Receiver<Outcome>)> {
+        let (mut commands, mut reads, mut outcomes, room) = (Vec::new(), Vec::new(), Vec::new(), ReplyRoom::default());
+        for request in requests {
+            let (token, outcome) = oneshot::channel();
+            outcomes.push((request.id, outcome));
+            let call = call_of(request.arguments, request.database).and_then(|call| {
+                let rights = request.rights.map(|text| self.rights(&text)).transpose()?;
+                Ok(Call { rights, waits_since_ms: request.waits_since_ms, ..call })
+            });
+            let refusal = match call {
+                _ if request.to != self.host.store.0 => Outcome::NotDone(NotDone::NotLeader(None)),
+                Err(error) => Outcome::Reply(Reply::Error(error)),
+                Ok(call) => {
+                    // Such a command is the only one of its batch, and so of its room.
+                    self.waiting.extend(call.patience().map(|_| (request.id, Abandoned(room.clone()))));
+                    let (shard, room, is_beside_queue) = (ShardId(request.shard), room.clone(), request.is_beside_queue);
+                    let command = Command { shard, call, is_beside_queue, grant: None, room, token };
+                    if is_beside_queue {
+                        reads.push(command)
+                    } else {
+                        commands.push(command)
+                    }
+                    continue;
                 }
-                continue;
-            }
-        };
-        let _ = token.send(refusal);
+            };
+            let _ = token.send(refusal);
+        }
+        let Served { host, readers, .. } = self;
+        while readers.try_join_next().is_some() {}
+        host.submit(commands);
+        match reads.len() {
+            0 => {}
+            1 => host.submit(reads.pop().and_then(|read| host.read_now(read)).into_iter().collect()),
+            _ => drop(readers.spawn(read_in_turn(host.clone(), reads))),
+        }
+        outcomes
     }
-    host.submit(commands);
-    match reads.len() {
-        0 => {}
-        1 => host.submit(reads.pop().and_then(|read| host.read_now(read)).into_iter().collect()),
-        _ => drop(readers.spawn(read_in_turn(host.clone(), reads))),
-    }
-    outcomes
 }
 
 async fn read_in_turn(host: HostHandle, reads: Batch) {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use std::{
     path::PathBuf,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, PoisonError,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
@@ -59,8 +59,6 @@ pub struct NodeView {
     pub settings: Mutex<Settings>,
     /// What is counted of commands.
     pub statistics: Statistics,
-    /// The scripts that clients have sent.
-    pub scripts: Mutex<Scripts>,
     /// The password of the default user, which may change. Whoever gave the one before stays authenticated, as in Redis.
     pub password: Arc<Mounted<PasswordFile>>,
     /// The ports of plain and of cluster clients.
@@ -78,10 +76,6 @@ pub struct NodeView {
 }
 
 impl NodeView {
-    fn scripts(&self) -> MutexGuard<'_, Scripts> {
-        self.scripts.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Counts a reply.
     pub fn count(&self, reply: &Reply) {
         self.counters.commands.fetch_add(1, Relaxed);
@@ -202,15 +196,15 @@ impl Node for NodeView {
     }
 
     fn remember_script(&self, hash: &str, script: Bytes) {
-        self.scripts().remember(hash, script);
+        self.clients.scripts().remember(hash, script);
     }
 
     fn script(&self, hash: &str) -> Option<Bytes> {
-        self.scripts().find(hash)
+        self.clients.scripts().find(hash)
     }
 
     fn forget_scripts(&self) {
-        *self.scripts() = Scripts::default();
+        *self.clients.scripts() = Scripts::default();
     }
 
     fn with_listeners(&self, see: &mut dyn FnMut(&mut Listeners)) {

@@ -5,7 +5,7 @@ use super::{
     driver::{HostHandle, Input},
     forward::{self, Batch},
     peer_connector::PeerConnector,
-    proto::{Envelope, peer_client::PeerClient},
+    proto::{Envelope, ScriptChange, peer_client::PeerClient},
     tls::Certificates,
     wire,
 };
@@ -14,6 +14,7 @@ use crate::{
     limits,
     routes::RouteTable,
 };
+use bytes::Bytes;
 use std::{
     collections::{BTreeMap, VecDeque},
     future::{Future, poll_fn},
@@ -51,6 +52,8 @@ struct Link {
     /// What clients publish, on a connection of its own: Raft's messages do not wait behind it.
     publications: mpsc::Sender<Vec<PeerMessage>>,
     batches: mpsc::Sender<Batch>,
+    /// Shares the connection of forwarded commands.
+    scripts: PeerClient<Channel>,
     snapshots: PeerClient<Channel>,
 }
 
@@ -100,6 +103,15 @@ impl Peers {
         }
     }
 
+    /// Has every other node remember a script, or without one forget all, and waits a moment for that.
+    pub async fn change_scripts(&self, load: Option<Bytes>) {
+        let mut clients: Vec<_> = self.links().values().map(|link| link.scripts.clone()).collect();
+        let changes = clients.iter_mut().map(|client| client.change_scripts(ScriptChange { load: load.clone() }));
+        let changes = futures_util::future::join_all(changes);
+        // A node that misses it answers NOSCRIPT, and the client loads the script again.
+        let _ = timeout_at(deadline::after(Duration::from_millis(limits::SCRIPT_SHARING_MILLIS_MAX)), changes).await;
+    }
+
     /// Sends commands to the node that leads their shards. The outcomes come by their tokens.
     pub fn forward(&self, to: StoreId, batch: Batch) {
         let refused = match self.links().get(&to) {
@@ -134,8 +146,9 @@ impl Peers {
         let (publications, published) = mpsc::channel(limits::PUBLICATIONS_MAX);
         self.run(deliver(self.clone(), store, client()?, outgoing));
         self.run(deliver(self.clone(), store, client()?, published));
-        self.run(forward::run(store, client()?, forwarded));
-        Some(Link { address: address.to_owned(), messages, publications, batches, snapshots: client()? })
+        let scripts = client()?;
+        self.run(forward::run(store, scripts.clone(), forwarded));
+        Some(Link { address: address.to_owned(), messages, publications, batches, scripts, snapshots: client()? })
     }
 
     fn connect(&self, address: &str, certificates: Arc<Certificates>) -> Result<PeerClient<Channel>, tonic::transport::Error> {

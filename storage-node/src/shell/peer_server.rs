@@ -4,7 +4,7 @@ use super::{
     clients::Clients,
     driver::{HostHandle, Input},
     forward,
-    proto::{Delivered, Envelope, FilesFound, ForwardBatch, ForwardReplies, SnapshotHead, SnapshotPiece, peer_server::Peer},
+    proto::{Delivered, Envelope, FilesFound, ForwardBatch, ForwardReplies, ScriptChange, SnapshotHead, SnapshotPiece, peer_server::Peer},
     snapshot::{self, OpenReceived},
     wire,
 };
@@ -14,6 +14,7 @@ use crate::{
 };
 use std::{path::PathBuf, sync::Arc};
 use strata_base::StoreId;
+use strata_kv::script::{Scripts, sha1_hex};
 use tokio::{sync::mpsc, task::JoinSet};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
@@ -60,6 +61,14 @@ impl Peer for PeerServer {
         let mut task = JoinSet::new();
         task.spawn(forward::serve(self.host.clone(), request.into_inner(), sender));
         Ok(Response::new(Replies { replies: ReceiverStream::new(replies), _task: task }))
+    }
+
+    async fn change_scripts(&self, request: Request<ScriptChange>) -> Result<Response<Delivered>, Status> {
+        match request.into_inner().load.map(|script| (sha1_hex(&script), script)) {
+            Some((hash, script)) => self.clients.scripts().remember(&hash, script),
+            None => *self.clients.scripts() = Scripts::default(),
+        }
+        Ok(Response::new(Delivered {}))
     }
 
     async fn find_files(&self, request: Request<SnapshotHead>) -> Result<Response<FilesFound>, Status> {

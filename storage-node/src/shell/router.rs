@@ -33,6 +33,7 @@ use tracing::Instrument;
 mod archived;
 mod waiting;
 
+pub(super) use waiting::Abandoned;
 pub use waiting::WaitingCall;
 
 /// How long a command is held before the next try, unless the routes change first.
@@ -111,6 +112,15 @@ impl Router {
     /// A router over a host and its peers.
     pub fn new(host: HostHandle, peers: Peers) -> Router {
         Router { host, peers }
+    }
+
+    /// Has the other nodes repeat a SCRIPT LOAD or SCRIPT FLUSH that succeeded here. Other calls are ignored.
+    pub async fn share_scripts(&self, call: &Call) {
+        match call.spec.name {
+            "script|load" => self.peers.change_scripts(Some(call.arguments[2].clone())).await,
+            "script|flush" => self.peers.change_scripts(None).await,
+            _ => {}
+        }
     }
 
     /// Who leads what, now.
@@ -384,7 +394,7 @@ impl Router {
         // This connection waits for each command in turn here, so nothing of its own can be ahead in that shard's queue.
         let (shard, is_beside_queue, room) = (target.shard, !call.spec.is_write() && call.patience().is_none(), ReplyRoom::default());
         // What waits is not to be given to a client that went away.
-        let _abandoned = call.patience().map(|_| waiting::Abandoned(room.clone()));
+        let _abandoned = call.patience().map(|_| Abandoned(room.clone()));
         let command = Command { shard, call: call.clone(), is_beside_queue, grant: None, room, token };
         if leader == self.host.store {
             self.host.submit(self.host.read_now(command).into_iter().collect());

@@ -33,7 +33,7 @@ pub(super) const ENVELOPES: Target = Target {
 pub(super) const FORWARD_REQUESTS: Target = Target {
     name: "forward_requests",
     from: "other nodes",
-    sources: &["storage-node/src/shell/forward.rs"],
+    sources: &["storage-node/src/shell/forward.rs", "storage-node/kv/src/acl/rights.rs"],
     play: forward_requests,
     samples: forward_request_samples,
 };
@@ -96,6 +96,7 @@ fn forward_requests(bytes: &[u8]) -> Verdict {
     let again = ForwardRequest::decode(&request.encode_to_vec()[..]);
     assert_eq!(again.ok().as_ref(), Some(&request));
     // A refusal is an answer, too.
+    let _ = request.rights.map(|rights| strata_kv::acl::Rights::decode(&rights));
     let _ = forward::call_of(request.arguments, request.database);
     Verdict::Taken
 }
@@ -157,7 +158,7 @@ fn envelope_samples() -> Vec<(&'static str, Vec<u8>)> {
 fn forward_request_samples() -> Vec<(&'static str, Vec<u8>)> {
     let request = |is_beside_queue, arguments: &[&'static str]| {
         let arguments = arguments.iter().map(|word| Bytes::from_static(word.as_bytes())).collect();
-        ForwardRequest { id: 5, to: 102, shard: 7, is_beside_queue, arguments, database: 3 }.encode_to_vec()
+        ForwardRequest { id: 5, to: 102, shard: 7, is_beside_queue, arguments, database: 3, ..ForwardRequest::default() }.encode_to_vec()
     };
     vec![
         ("read", request(true, &["GET", "user:7"])),

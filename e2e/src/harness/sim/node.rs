@@ -158,6 +158,7 @@ impl Node {
             layout: options.layout(),
             records_at_once: bound.records,
             write_records_at_once: write_records,
+            script_clock: None,
             zone: String::new(),
             tier: options.store.map(|_| bucket::settings(options)),
         };

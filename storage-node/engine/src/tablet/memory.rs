@@ -1,7 +1,7 @@
 //! Tablets in memory, with the crash behaviour of the real ones: what was not flushed is gone, families are flushed together, and a tablet may
 //! flush by itself between any two batches. Their files can rot.
 
-use super::{MomentReader, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletStore, TabletVisitor};
+use super::{Access, MomentReader, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletStore, TabletVisitor};
 use crate::EngineError;
 use bytes::Bytes;
 use std::{
@@ -279,7 +279,7 @@ impl Tablet for MemoryTablet {
         Box::new(self.at_once(true))
     }
 
-    fn moment(self: Arc<Self>) -> Result<Box<dyn TabletMoment>, EngineError> {
+    fn moment(self: Arc<Self>, _: Access) -> Result<Box<dyn TabletMoment>, EngineError> {
         Ok(Box::new(self.at_once(false)))
     }
 

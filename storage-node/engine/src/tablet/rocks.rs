@@ -3,7 +3,7 @@
 //! The write-ahead log is off and flushes are atomic over all families. All tablets of a node share one block cache and one budget of
 //! memtables, so that an idle tablet costs little; and the threads that flush and compact, so that one busy tablet does not hold up the others.
 
-use super::{MomentReader, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletStore, TabletVisitor, is_immutable};
+use super::{Access, MomentReader, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletStore, TabletVisitor, is_immutable};
 use crate::EngineError;
 use bytes::Bytes;
 use rocksdb::{
@@ -18,7 +18,7 @@ use std::{
     fs,
     path::{Path, PathBuf},
     sync::{
-        Arc,
+        Arc, Mutex, PoisonError,
         mpsc::{SyncSender, sync_channel},
     },
     thread::Builder,
@@ -38,6 +38,9 @@ const VERIFY_READAHEAD_BYTES: usize = 128 << 10;
 
 /// Removed records that a read in memory passes before it gives up: about a millisecond.
 const SKIPPED_RECORDS_MAX: u64 = 10_000;
+
+/// Deleted ranges that are compacted after one flush; further ones wait for ordinary compactions.
+const DELETED_RANGES_MAX: usize = 64;
 
 /// Payloads from this length lie in blob files, in bytes: compactions move the keys, and not them. A shorter one costs less where it is.
 const BLOB_BYTES_MIN: u64 = 1 << 10;
@@ -310,6 +313,8 @@ struct RocksTablet {
     /// How single records are read; made once, since a read in memory takes little longer than the making.
     anywhere: ReadOptions,
     in_memory: ReadOptions,
+    /// Ranges that were deleted since the last flush. Their space comes back by compactions, which a tablet without writes would never begin.
+    deleted: Mutex<Vec<(TabletFamily, Bytes, Bytes)>>,
     path: PathBuf,
     /// Whether the folder goes with the tablet.
     is_temporary: bool,
@@ -327,7 +332,7 @@ impl Drop for RocksTablet {
 impl RocksTablet {
     fn new(db: DB, write_options: WriteOptions, path: &Path, is_temporary: bool) -> RocksTablet {
         let (anywhere, in_memory) = (ReadOptions::default(), in_memory_options(SKIPPED_RECORDS_MAX));
-        RocksTablet { db, write_options, anywhere, in_memory, path: path.to_owned(), is_temporary }
+        RocksTablet { db, write_options, anywhere, in_memory, deleted: Mutex::default(), path: path.to_owned(), is_temporary }
     }
 
     fn family(&self, family: TabletFamily) -> &ColumnFamily {
@@ -352,13 +357,17 @@ impl RocksTablet {
         }
         options.set_iterate_lower_bound(from);
         options.set_iterate_upper_bound(to);
-        for record in self.db.iterator_cf_opt(self.family(family), options, order) {
-            let (key, value) = record.map_err(read_error("cannot scan a tablet"))?;
-            if visit(&key, &value).is_break() {
-                break;
-            }
+        // The raw iterator lends keys and values, where the other one copies each.
+        let (mut records, is_ascending) = (self.db.raw_iterator_cf_opt(self.family(family), options), matches!(order, IteratorMode::Start));
+        if is_ascending {
+            records.seek_to_first()
+        } else {
+            records.seek_to_last()
         }
-        Ok(())
+        while records.item().is_some_and(|(key, value)| visit(key, value).is_continue()) {
+            if is_ascending { records.next() } else { records.prev() }
+        }
+        records.status().map_err(read_error("cannot scan a tablet"))
     }
 }
 
@@ -401,15 +410,14 @@ struct AtOnce<'a> {
     tablet: &'a RocksTablet,
     snapshot: Snapshot<'a>,
     is_in_memory: bool,
-    /// Whether all of it will be read, once: the block cache is for others then.
-    is_whole: bool,
+    access: Access,
 }
 
 impl AtOnce<'_> {
     fn options(&self) -> ReadOptions {
         let mut options = if self.is_in_memory { in_memory_options(SKIPPED_RECORDS_MAX) } else { ReadOptions::default() };
         options.set_snapshot(&self.snapshot);
-        if self.is_whole {
+        if self.access == Access::Sequential {
             options.fill_cache(false);
             options.set_readahead_size(READAHEAD_BYTES);
         }
@@ -438,12 +446,12 @@ struct HeldMoment {
 }
 
 impl HeldMoment {
-    fn of(tablet: Arc<RocksTablet>) -> Result<HeldMoment, EngineError> {
+    fn of(tablet: Arc<RocksTablet>, access: Access) -> Result<HeldMoment, EngineError> {
         let (reader, given) = sync_channel::<MomentReader>(1);
         let (holds, is_held) = sync_channel(1);
         let hold = move || {
             let snapshot = tablet.db.snapshot();
-            let moment = AtOnce { tablet: &tablet, snapshot, is_in_memory: false, is_whole: true };
+            let moment = AtOnce { tablet: &tablet, snapshot, is_in_memory: false, access };
             if holds.send(()).is_ok()
                 && let Ok(read) = given.recv()
             {
@@ -487,15 +495,15 @@ impl Tablet for RocksTablet {
     }
 
     fn snapshot(&self) -> Box<dyn TabletRead + '_> {
-        Box::new(AtOnce { tablet: self, snapshot: self.db.snapshot(), is_in_memory: false, is_whole: false })
+        Box::new(AtOnce { tablet: self, snapshot: self.db.snapshot(), is_in_memory: false, access: Access::Random })
     }
 
     fn snapshot_in_memory(&self) -> Box<dyn TabletRead + '_> {
-        Box::new(AtOnce { tablet: self, snapshot: self.db.snapshot(), is_in_memory: true, is_whole: false })
+        Box::new(AtOnce { tablet: self, snapshot: self.db.snapshot(), is_in_memory: true, access: Access::Random })
     }
 
-    fn moment(self: Arc<Self>) -> Result<Box<dyn TabletMoment>, EngineError> {
-        Ok(Box::new(HeldMoment::of(self)?))
+    fn moment(self: Arc<Self>, access: Access) -> Result<Box<dyn TabletMoment>, EngineError> {
+        Ok(Box::new(HeldMoment::of(self, access)?))
     }
 
     fn write(&self, changes: Vec<TabletChange>) -> Result<(), EngineError> {
@@ -505,7 +513,14 @@ impl Tablet for RocksTablet {
                 TabletChange::Put(family, key, value) => batch.put_cf(self.family(family), key, value),
                 TabletChange::Delete(family, key) => batch.delete_cf(self.family(family), key),
                 // Of a range that ends before it begins RocksDB would make an error, and take no write after it.
-                TabletChange::DeleteRange(family, from, to) if from < to => batch.delete_range_cf(self.family(family), from, to),
+                TabletChange::DeleteRange(family, from, to) if from < to => {
+                    batch.delete_range_cf(self.family(family), &from, &to);
+                    let mut deleted = self.deleted.lock().unwrap_or_else(PoisonError::into_inner);
+                    if deleted.len() < DELETED_RANGES_MAX {
+                        // Copies, since these are slices of a whole log entry.
+                        deleted.push((family, Bytes::copy_from_slice(&from), Bytes::copy_from_slice(&to)));
+                    }
+                }
                 TabletChange::DeleteRange(..) => {}
             }
         }
@@ -522,7 +537,10 @@ impl Tablet for RocksTablet {
         let mut options = FlushOptions::default();
         options.set_wait(true);
         let families: Vec<_> = TabletFamily::ALL.iter().map(|family| self.family(*family)).collect();
-        self.db.flush_cfs_opt(&families, &options).map_err(EngineError::failed("cannot flush a tablet"))
+        let deleted = std::mem::take(&mut *self.deleted.lock().unwrap_or_else(PoisonError::into_inner));
+        self.db.flush_cfs_opt(&families, &options).map_err(EngineError::failed("cannot flush a tablet"))?;
+        let compact = |(family, from, to)| self.db.suggest_compact_range_cf(self.family(family), Some(from), Some(to));
+        deleted.into_iter().try_for_each(compact).map_err(EngineError::failed("cannot compact a tablet"))
     }
 
     fn verify(&self) -> Result<(), EngineError> {
@@ -674,7 +692,7 @@ mod tests {
     /// What a moment of a tablet holds.
     fn digest(tablet: &Arc<dyn Tablet>) -> TabletDigest {
         let (told, tells) = sync_channel(1);
-        let moment = tablet.clone().moment().expect("a moment is held");
+        let moment = tablet.clone().moment(Access::Sequential).expect("a moment is held");
         moment.read(Box::new(move |read| told.send(TabletDigest::of(read)).expect("somebody waits")));
         tells.recv().expect("the moment is read").expect("it can be")
     }
@@ -685,7 +703,7 @@ mod tests {
         let (tablet, _) = written(folder.path());
         let before = digest(&tablet);
         let (told, tells) = sync_channel(1);
-        let moment = tablet.clone().moment().expect("a moment is held");
+        let moment = tablet.clone().moment(Access::Sequential).expect("a moment is held");
         tablet.write(vec![put("key", "new"), put("other", "new")]).expect("it takes records");
         tablet.flush().expect("it flushes");
         let after = digest(&tablet);

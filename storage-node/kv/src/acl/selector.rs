@@ -65,6 +65,14 @@ impl Selector {
         selector
     }
 
+    /// The set of these rules, which spaces separate.
+    pub fn parse(rules: &[u8], names: Names) -> Result<Selector, &'static str> {
+        let mut selector = Selector::default();
+        let mut words = rules.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
+        words.try_for_each(|rule| selector.apply(rule, names))?;
+        Ok(selector)
+    }
+
     fn allow_others(&mut self, allows: bool) {
         self.allows_others = allows;
         self.rules.clear();
@@ -170,10 +178,6 @@ impl Selector {
         if !is_allowed && !self.allows_first_argument(call) {
             return Err(Denial::Command(call.spec.name));
         }
-        // The shard that runs a script knows nothing of users, so nobody may have done by one what they may not do themselves.
-        if call.spec.group == "scripting" && !call.spec.name.contains('|') && !self.is_all() {
-            return Err(Denial::Command(call.spec.name));
-        }
         if let Scope::Some(patterns) = &self.keys {
             let (first, others) = access::of(call);
             for (place, position) in call.key_positions().enumerate() {
@@ -199,7 +203,14 @@ impl Selector {
         Ok(())
     }
 
-    fn is_all(&self) -> bool {
+    /// Whether every key may be read.
+    pub fn reads_all_keys(&self) -> bool {
+        let Scope::Some(patterns) = &self.keys else { return true };
+        patterns.iter().any(|known| known.allows.reads && known.pattern == b"*")
+    }
+
+    /// Whether everything is allowed.
+    pub fn is_all(&self) -> bool {
         let has_everything = matches!((&self.keys, &self.channels), (Scope::All, Scope::All));
         has_everything && self.allowed.iter().all(|is_allowed| *is_allowed)
     }

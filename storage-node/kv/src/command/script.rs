@@ -1,6 +1,7 @@
 //! `SCRIPT …`: the scripts that a node remembers by their hashes.
 //!
-//! Each node remembers its own, and forgets them when it restarts. Client libraries send a script again where they are told that it is not known.
+//! LOAD and FLUSH reach all nodes that are up, since the connections of one pool may end at different nodes. A node forgets its scripts when it restarts.
+//! Client libraries send a script again where they are told that it is not known.
 
 use super::{Keys, Run, Spec};
 use crate::{
@@ -58,7 +59,7 @@ pub static FLUSH: Spec = Spec {
     run: Run::Connection(flush),
     group: "scripting",
     since: "2.6.0",
-    summary: "Forgets all scripts of the node.",
+    summary: "Forgets all scripts.",
     subcommands: &[],
 };
 
@@ -108,7 +109,7 @@ const HELP_LINES: &[&str] = &[
     "EXISTS <sha1> [<sha1> ...]",
     "    Say which of these scripts the node remembers.",
     "FLUSH [ASYNC|SYNC]",
-    "    Forget all scripts of the node; both words mean the same.",
+    "    Forget all scripts; both words mean the same.",
     "KILL",
     "    Refused: a script that takes too long ends by itself.",
     "LOAD <script>",

@@ -7,7 +7,7 @@
 //!
 //! Where hash tags spread keys over slots, further keys may lie in other shards: patterns with `*` are refused there.
 
-use super::{Further, Keys, Run, Spec, Split};
+use super::{Call, Further, Keys, Run, Spec, Split};
 use crate::{
     ErrorReply, Failure, Reply, Side, View, limits, number,
     record::{Body, Kind, Record},
@@ -94,7 +94,7 @@ struct Options<'a> {
 }
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
-    let options = parse_options(&arguments[2..], true, view)?;
+    let options = parse_options(arguments, true, view)?;
     let sorted = sort(&arguments[1], &options, view)?;
     let Some(destination) = options.destination else { return Ok(Reply::Array(sorted)) };
     view.delete(destination)?;
@@ -108,11 +108,11 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
 
 /// Evaluates SORT_RO, which stores nothing.
 pub(super) fn evaluate_without_store(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
-    let options = parse_options(&arguments[2..], false, view)?;
+    let options = parse_options(arguments, false, view)?;
     sort(&arguments[1], &options, view).map(Reply::Array)
 }
 
-fn parse_options<'a>(words: &'a [Bytes], takes_store: bool, view: &View<'_>) -> Result<Options<'a>, ErrorReply> {
+fn parse_options<'a>(arguments: &'a [Bytes], takes_store: bool, view: &View<'_>) -> Result<Options<'a>, ErrorReply> {
     const REFUSED: ErrorReply =
         ErrorReply::fixed("ERR patterns of SORT name keys of other slots, which only a cluster with spec.slots: One has in one place");
     let mut options = Options {
@@ -123,11 +123,18 @@ fn parse_options<'a>(words: &'a [Bytes], takes_store: bool, view: &View<'_>) -> 
         shown: Vec::new(),
         destination: None,
     };
-    let pattern = |text: &'a [u8]| match Pattern::of(text) {
+    let may_read_any_key = || {
+        let spec = if takes_store { &SPEC } else { &super::sort_ro::SPEC };
+        view.rights.as_ref().is_none_or(|rights| rights.allow_with_any_key(&Call::new(spec, arguments.to_vec())))
+    };
+    let pattern = |option: &str, text: &'a [u8]| match Pattern::of(text) {
         Pattern::Key { .. } if !view.keyspace().is_one_slot => Err(REFUSED),
+        Pattern::Key { .. } if !may_read_any_key() => {
+            Err(ErrorReply::new(format!("ERR {option} option of SORT denied due to insufficient ACL permissions.")))
+        }
         pattern => Ok(pattern),
     };
-    let mut rest = words;
+    let mut rest = &arguments[2..];
     while let [word, after @ ..] = rest {
         rest = after;
         match (word.to_ascii_uppercase().as_slice(), after) {
@@ -143,14 +150,14 @@ fn parse_options<'a>(words: &'a [Bytes], takes_store: bool, view: &View<'_>) -> 
             (b"STORE", [destination, after @ ..]) if takes_store => (options.destination, rest) = (Some(destination), after),
             (b"BY", [text, after @ ..]) => {
                 // Once the order is the collection's own, a later pattern does not change that, as in Redis.
-                options.order = match (options.order, pattern(text)?) {
+                options.order = match (options.order, pattern("BY", text)?) {
                     (Order::Own, _) | (_, Pattern::Element | Pattern::Nothing) => Order::Own,
                     (_, pattern) => Order::By(pattern),
                 };
                 rest = after;
             }
             (b"GET", [text, after @ ..]) => {
-                options.shown.push(pattern(text)?);
+                options.shown.push(pattern("GET", text)?);
                 rest = after;
             }
             _ => return Err(ErrorReply::SYNTAX),

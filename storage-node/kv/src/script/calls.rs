@@ -10,7 +10,7 @@ use crate::{
     transaction,
 };
 use bytes::Bytes;
-use strata_lua::{Abandon, Value};
+use strata_lua::{Abandon, Asked, Value};
 
 /// The calls of one script.
 pub(super) struct Calls<'a, 'view> {
@@ -37,8 +37,14 @@ impl<'a, 'view> Calls<'a, 'view> {
         self.failure
     }
 
-    /// Evaluates a call.
-    pub fn call(&mut self, arguments: Vec<Bytes>, is_resp3: bool) -> Result<Value, Abandon> {
+    /// Evaluates a call, or says whether it would be allowed.
+    pub fn ask(&mut self, arguments: Vec<Bytes>, asked: Asked) -> Result<Value, Abandon> {
+        let Asked::Reply { is_resp3 } = asked else {
+            return Ok(match row_of(&arguments) {
+                Ok(spec) => Value::Boolean(self.check_rights(&Call::new(spec, arguments)).is_ok()),
+                Err(_) => Value::Error(Bytes::from_static(b"ERR Invalid command passed to redis.acl_check_cmd()")),
+            });
+        };
         match self.reply_to(arguments) {
             Ok(reply) => Ok(values::of_reply(reply, is_resp3)),
             // All of it together is too much, as in a transaction.
@@ -58,7 +64,8 @@ impl<'a, 'view> Calls<'a, 'view> {
         if self.only_reads && spec.is_write() {
             return Err(ErrorReply::fixed("ERR Write commands are not allowed from read-only scripts.").into());
         }
-        let call = Call { spec, arguments, keyspace: self.keyspace };
+        let call = Call { keyspace: self.keyspace, ..Call::new(spec, arguments) };
+        self.check_rights(&call)?;
         if call.patience().is_some() {
             let name = String::from_utf8_lossy(&call.arguments[0]);
             return Err(ErrorReply::new(format!("ERR {name} command is not allowed with BLOCK option from scripts")).into());
@@ -88,6 +95,11 @@ impl<'a, 'view> Calls<'a, 'view> {
             ("time", _) => Ok(time::reply(self.view.now_ms())),
             _ => Err(NOT_ALLOWED.into()),
         }
+    }
+
+    fn check_rights(&self, call: &Call) -> Result<(), ErrorReply> {
+        let Some(rights) = &self.view.rights else { return Ok(()) };
+        rights.check(call).map_err(|reason| ErrorReply::new(format!("ERR ACL failure in script: {reason}")))
     }
 
     /// Refuses keys that another shard may have, now or later.

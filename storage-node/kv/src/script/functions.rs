@@ -76,7 +76,7 @@ pub fn with_libraries(call: Call, libraries: &Reply) -> Call {
     let code = if call.spec.name == "fcall_ro" && !only_reads { Bytes::new() } else { code };
     let spec = if only_reads || code.is_empty() { &CALL_TO_READ } else { &CALL_TO_WRITE };
     let head = [Bytes::from_static(spec.name.as_bytes()), code, name];
-    Call { spec, arguments: head.into_iter().chain(call.arguments[2..].iter().cloned()).collect(), keyspace: call.keyspace }
+    Call { spec, arguments: head.into_iter().chain(call.arguments[2..].iter().cloned()).collect(), ..call }
 }
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {

@@ -1,15 +1,11 @@
 //! Fields of hashes that expire, against a model of them: a map with times.
 
-use super::{Random, Shard, check_whole, visit_all};
+use super::{Random, Shard, check_whole};
 use bytes::Bytes;
 use proptest::prelude::*;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use strata_base::Hlc;
-use strata_kv::{
-    Family, Reply, View, command, expiry,
-    record::{Body, Collection, Elements, Kind, Prefix, Record},
-    testing::MapStore,
-};
+use strata_kv::{Reply, View, command, expiry};
 
 /// What requests about them look like, as in [`super::stream`].
 pub const TEMPLATES: &[&str] = &[
@@ -29,35 +25,6 @@ pub const TEMPLATES: &[&str] = &[
     "HSET h1 F V F V",
     "HINCRBY h2 F 1",
 ];
-
-/// Fields with a time lie a second time in the order of times, and their hash is due no later than the first. (The sections of a hash are those that `record` documents.)
-pub fn check_times(store: &MapStore) {
-    const FIELDS: u8 = 1;
-    const EXPIRING: u8 = 2;
-    let mut apart = BTreeMap::new();
-    visit_all(store, Family::Data, &mut |key, value| {
-        let prefix = Prefix::of(key).expect("a key has a prefix");
-        apart.entry(prefix).or_insert_with(Vec::new).push((key[prefix.key(&[]).len()..].to_vec(), value.to_vec()));
-    });
-    visit_all(store, Family::Meta, &mut |key, value| {
-        let Ok(Record { body, .. }) = Record::decode(key, &Bytes::copy_from_slice(value)) else { return };
-        let of_id = body.id().and_then(|id| apart.remove(&Prefix::new(key, id)));
-        let Body::Collection(Collection { kind: Kind::Hash, size, expiring, elements, .. }) = body else { return };
-        let here = match &elements {
-            Elements::Here(packed) => Some(packed.iter().map(|(key, value)| (key.to_vec(), value.to_vec())).collect()),
-            Elements::Apart(_) => None,
-        };
-        let Some(elements) = here.or(of_id) else { return };
-        let of = |section: u8| elements.iter().filter(move |(key, _)| key[0] == section);
-        let with_time = of(FIELDS).filter(|(_, value)| value[0] == 1).map(|(key, value)| [&value[1..9], &key[1..]].concat());
-        let (with_time, listed) =
-            (with_time.collect::<BTreeSet<_>>(), of(EXPIRING).map(|(key, _)| key[1..].to_vec()).collect::<BTreeSet<_>>());
-        assert_eq!((of(FIELDS).count() as u64, &with_time), (size, &listed), "a field with a time is listed by it");
-        assert_eq!(expiring.map_or(0, |expiring| expiring.fields), listed.len() as u64);
-        let first_ms = listed.first().and_then(|first| first.first_chunk()).map(|time| u64::from_be_bytes(*time));
-        assert!(expiring.is_none_or(|expiring| Some(expiring.due_ms) <= first_ms), "a hash is due before its fields expire");
-    });
-}
 
 #[derive(Clone, Debug)]
 enum Step {

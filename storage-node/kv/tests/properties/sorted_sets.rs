@@ -1,51 +1,15 @@
 //! Sorted sets against a model of them: a list in the order of scores and names.
 
-use super::{Shard, check_whole, visit_all};
+use super::{Shard, check_whole};
 use bytes::Bytes;
 use proptest::prelude::*;
-use std::{cell::Cell, collections::BTreeMap};
+use std::cell::Cell;
 use strata_base::Hlc;
 use strata_kv::{
     Effect, Family, Layout, Overlay, Read, ReadError, Reply, View, Visitor, command,
-    record::{self, Body, Collection, Elements, Kind, Packed, Prefix, Record},
+    record::{self, Body, Collection, Elements, Kind, Packed, Record},
     testing::MapStore,
 };
-
-/// Runs count exactly the members between their places, and ends are those of the scores. (The sections of a sorted set are those that `record` documents.)
-pub fn check_runs(store: &MapStore) {
-    const SCORED: u8 = 2;
-    const RUNS: u8 = 3;
-    let (mut apart, mut sets) = (BTreeMap::new(), Vec::new());
-    visit_all(store, Family::Data, &mut |key, value| {
-        let prefix = Prefix::of(key).expect("a key has a prefix");
-        let element = key[prefix.key(&[]).len()..].to_vec();
-        apart.entry(prefix).or_insert_with(BTreeMap::new).insert(element, Bytes::copy_from_slice(value));
-    });
-    visit_all(store, Family::Meta, &mut |key, value| {
-        let record = Record::decode(key, &Bytes::copy_from_slice(value));
-        let Ok(Record { body, .. }) = record else { return };
-        let of_id = body.id().and_then(|id| apart.remove(&Prefix::new(key, id)));
-        let Body::Collection(Collection { kind: Kind::SortedSet, size, low, high, runs, elements, .. }) = body else { return };
-        let here = match &elements {
-            Elements::Here(packed) => Some(packed.iter().map(|(key, value)| (key.to_vec(), Bytes::copy_from_slice(value))).collect()),
-            Elements::Apart(_) => None,
-        };
-        sets.extend(here.or(of_id).map(|elements: BTreeMap<Vec<u8>, Bytes>| ((size, low, high, runs), elements)));
-    });
-    for ((size, low, high, runs), elements) in sets {
-        let of = |section: u8| elements.iter().filter(move |(key, _)| key[0] == section).map(|(key, value)| (&key[1..], value));
-        let (places, counts): (Vec<_>, Vec<_>) = (of(SCORED).map(|(place, _)| place).collect(), of(RUNS).collect());
-        assert_eq!((places.len() as u64, counts.len() as u32), (size, runs));
-        let order = |place: Option<&&[u8]>| place.and_then(|place| place.first_chunk()).map(|order| u64::from_be_bytes(*order));
-        assert_eq!((order(places.first()), order(places.last())), (Some(low), Some(high)), "whoever takes from an end begins there");
-        assert!(counts.first().is_none_or(|(first, _)| first.is_empty()), "the first run begins before everything");
-        for (index, (begin, count)) in counts.iter().enumerate() {
-            let end = counts.get(index + 1).map(|(next, _)| *next);
-            let inside = places.iter().filter(|place| *begin <= **place && end.is_none_or(|end| **place < end)).count();
-            assert_eq!(count[..], (inside as u32).to_be_bytes(), "a run of {runs} counts its members");
-        }
-    }
-}
 
 fn ask(shard: &mut Shard, words: &[&str], random: u64) -> Reply {
     let call = command::parse(words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()).expect("well formed");

@@ -1,73 +1,17 @@
 //! Streams against a model of one with a group, and what their groups consist of.
 
-use super::{Shard, check_whole, visit_all};
+use super::{Shard, check_whole};
 use bytes::Bytes;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::Hlc;
-use strata_kv::{
-    Family, Reply, StreamId, View, command,
-    record::{Body, Collection, Elements, Kind, Prefix, Record, StreamState},
-    testing::MapStore,
-};
+use strata_kv::{Reply, StreamId, View, command, record::StreamState};
 
 pub fn a_state() -> impl Strategy<Value = StreamState> {
     any::<([(u64, u64); 3], u64, u32, u64)>().prop_map(|(ids, added, numbers, others)| {
         let [first, last, max_deleted] = ids.map(|(millis, number)| StreamId::new(millis, number));
         StreamState { first, last, max_deleted, added, numbers, others }
     })
-}
-
-/// The elements of every stream, whether they lie in its record or not.
-fn streams_of(store: &MapStore) -> Vec<(u64, StreamState, BTreeMap<Vec<u8>, Bytes>)> {
-    let (mut apart, mut streams) = (BTreeMap::new(), Vec::new());
-    visit_all(store, Family::Data, &mut |key, value| {
-        let prefix = Prefix::of(key).expect("a key has a prefix");
-        let element = key[prefix.key(&[]).len()..].to_vec();
-        apart.entry(prefix).or_insert_with(BTreeMap::new).insert(element, Bytes::copy_from_slice(value));
-    });
-    visit_all(store, Family::Meta, &mut |key, value| {
-        let Ok(Record { body, .. }) = Record::decode(key, &Bytes::copy_from_slice(value)) else { return };
-        let of_id = body.id().map(|id| apart.remove(&Prefix::new(key, id)).unwrap_or_default());
-        let Body::Collection(Collection { kind: Kind::Stream, size, stream, elements, .. }) = body else { return };
-        let here = match &elements {
-            Elements::Here(packed) => Some(packed.iter().map(|(key, value)| (key.to_vec(), Bytes::copy_from_slice(value))).collect()),
-            Elements::Apart(_) => None,
-        };
-        streams.extend(here.or(of_id).map(|elements| (size, stream, elements)));
-    });
-    streams
-}
-
-/// The number in four or eight bytes at a place.
-fn number_at(bytes: &[u8], at: usize, length: usize) -> u64 {
-    bytes[at..at + length].iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
-}
-
-/// A stream's record says which entries are the first and the last, and each group and consumer has as many pending entries as it counts. (The sections of a stream
-/// are those that `record` documents.)
-pub fn check_groups(store: &MapStore) {
-    for (size, state, elements) in streams_of(store) {
-        let of = |section: u8| elements.iter().filter(move |(key, _)| key[0] == section).map(|(key, value)| (&key[1..], value));
-        let ids: Vec<StreamId> = of(1).map(|(id, _)| StreamId::from_be_bytes(id.try_into().expect("an id"))).collect();
-        assert_eq!((ids.len() as u64, (elements.len() - ids.len()) as u64), (size, state.others));
-        assert_eq!(ids.first().copied().unwrap_or_default(), state.first, "the first entry");
-        assert!(ids.last().is_none_or(|id| *id <= state.last) && state.added >= size);
-        for (name, group) in of(2) {
-            let number = &group[..4];
-            let pending: Vec<_> = of(5).filter(|(key, _)| &key[..4] == number).collect();
-            assert_eq!(pending.len() as u64, number_at(group, 28, 8), "the pending entries of {name:?}");
-            assert!(pending.first().is_none_or(|(key, _)| group[36..] <= key[4..]), "none lies before the lowest id");
-            let consumers: Vec<_> = of(4).filter(|(key, _)| &key[..4] == number).collect();
-            assert_eq!(consumers.len(), of(3).filter(|(key, _)| &key[..4] == number).count(), "each consumer has a name");
-            for (key, consumer) in consumers {
-                let theirs: BTreeSet<&[u8]> =
-                    pending.iter().filter(|(_, pending)| pending[..4] == key[4..]).map(|(key, _)| &key[4..]).collect();
-                let listed: BTreeSet<&[u8]> = of(6).filter(|(entry, _)| &entry[..8] == key).map(|(entry, _)| &entry[8..]).collect();
-                assert_eq!((listed.len() as u64, &listed), (number_at(consumer, 16, 8), &theirs), "the pending entries of a consumer");
-            }
-        }
-    }
 }
 
 #[derive(Clone, Debug)]

@@ -10,9 +10,8 @@ use strata_kv::{
 };
 use tokio::time::Instant;
 
-/// A command whose client may go away while it waits: it is refused without effect from then on, where this node leads its shard. Another node hears nothing of it, and lets it wait
-/// for [`limits::WAITING_MILLIS_MAX`] at most.
-pub(super) struct Abandoned(pub(super) ReplyRoom);
+/// A command whose client may go away while it waits: it is refused without effect from then on.
+pub(in crate::shell) struct Abandoned(pub(in crate::shell) ReplyRoom);
 
 impl Drop for Abandoned {
     fn drop(&mut self) {
@@ -29,10 +28,10 @@ pub struct WaitingCall {
 }
 
 impl WaitingCall {
-    /// Begins to wait, for as long as the call says.
-    pub fn new(call: Call) -> WaitingCall {
+    /// Begins to wait, for as long as the call says. `now_ms` is the wall clock.
+    pub fn new(call: Call, now_ms: u64) -> WaitingCall {
         let until = call.patience().filter(|patience| !patience.is_zero()).map(deadline::after);
-        WaitingCall { call, until, is_pinned: false }
+        WaitingCall { call: Call { waits_since_ms: now_ms, ..call }, until, is_pinned: false }
     }
 }
 

@@ -119,7 +119,7 @@ mod tests {
 
     fn digest(tablet: Arc<dyn Tablet>) -> TabletDigest {
         let (told, tells) = std::sync::mpsc::sync_channel(1);
-        let moment = tablet.moment().expect("a moment is held");
+        let moment = tablet.moment(crate::tablet::Access::Sequential).expect("a moment is held");
         moment.read(Box::new(move |read| told.send(TabletDigest::of(read)).expect("somebody waits")));
         tells.recv().expect("the moment is read").expect("it can be")
     }

@@ -1,0 +1,168 @@
+//! The structure check: whether the records of a tablet agree with each other, by the format that [`crate::record`] documents and by no code of any command.
+//! Property tests run it over models, and the simulation over every replica.
+
+use crate::{
+    AllCounts, StreamId,
+    record::{self, Body, Chunks, Collection, DATABASES, Due, Elements, Kind, Prefix, Record},
+    tiering::Segment,
+};
+use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+use strata_base::SLOT_COUNT;
+
+/// Keys and values, in the order of the keys.
+type Pairs<'a> = Vec<(&'a [u8], &'a [u8])>;
+
+/// What is wrong, if anything.
+type Verdict = Result<(), &'static str>;
+
+fn require(holds: bool, otherwise: &'static str) -> Verdict {
+    if holds { Ok(()) } else { Err(otherwise) }
+}
+
+/// Checks the records of the families meta, data and due, each in the order of its keys, against each other and against the counts of the shard.
+pub fn check_structure([meta, data, due]: [Vec<(&[u8], &[u8])>; 3], counts: &AllCounts) -> Result<(), String> {
+    let about = |key: &[u8], problem: &str| format!("{}: {problem}", key.escape_ascii());
+    let mut payloads: BTreeMap<Prefix, Pairs<'_>> = BTreeMap::new();
+    for (key, value) in data {
+        let prefix = Prefix::of(key).ok_or_else(|| about(key, "it is no key of the data family"))?;
+        payloads.entry(prefix).or_default().push((&key[prefix.key(&[]).len()..], value));
+    }
+    let mut walk = Walk { payloads, due: due.into_iter().map(|(key, _)| key).collect(), ..Walk::default() };
+    for (key, value) in meta {
+        walk.record(key, value).map_err(|problem| about(key, problem))?;
+    }
+    for key in std::mem::take(&mut walk.due) {
+        walk.unclaimed_due(key).map_err(|problem| about(key, problem))?;
+    }
+    match walk.payloads.keys().next() {
+        Some(prefix) => Err(about(&prefix.key(&[]), "no record names this payload, and it is not being reclaimed")),
+        None if walk.counts != *counts => Err(format!("the shard counts {counts:?} and holds {:?}", walk.counts)),
+        None => Ok(()),
+    }
+}
+
+#[derive(Default)]
+struct Walk<'a> {
+    /// Payloads and due entries that nothing has claimed yet.
+    payloads: BTreeMap<Prefix, Pairs<'a>>,
+    due: BTreeSet<&'a [u8]>,
+    claimed: BTreeSet<Prefix>,
+    counts: AllCounts,
+}
+
+impl<'a> Walk<'a> {
+    fn claim(&mut self, prefix: Prefix) -> Result<Pairs<'a>, &'static str> {
+        require(self.claimed.insert(prefix), "its payload belongs to another key")?;
+        Ok(self.payloads.remove(&prefix).unwrap_or_default())
+    }
+
+    fn record(&mut self, key: &[u8], value: &[u8]) -> Verdict {
+        let (database, (slot, _)) = record::database(key).zip(record::place(key)).ok_or("it is no key of the meta family")?;
+        if database >= DATABASES {
+            return require(slot < SLOT_COUNT || Segment::decode(value).is_some(), "the row of a segment does not decode");
+        }
+        let Record { expire_ms, body, .. } = Record::decode(key, &Bytes::copy_from_slice(value)).map_err(|_| "it does not decode")?;
+        self.counts.set(database, self.counts.of(database).changed_by(1, expire_ms.is_some().into()));
+        for (time_ms, due) in [(expire_ms, Due::Key(key)), (body.fields_due_ms(), Due::Fields(key))] {
+            require(time_ms.is_none_or(|time_ms| self.due.remove(&record::due_key(time_ms, due)[..])), "it expires and has no due entry")?;
+        }
+        let apart = body.id().map(|id| self.claim(Prefix::new(key, id))).transpose()?;
+        match (&body, apart) {
+            (Body::Chunks(chunks), Some(apart)) => check_chunks(chunks, &apart),
+            (Body::Collection(collection), Some(apart)) => check_collection(collection, &apart),
+            (Body::Collection(collection @ Collection { elements: Elements::Here(packed), .. }), None) => {
+                check_collection(collection, &packed.iter().collect())
+            }
+            // A short string, or a payload in the bucket.
+            _ => Ok(()),
+        }
+    }
+
+    fn unclaimed_due(&mut self, key: &[u8]) -> Verdict {
+        match record::split_due_key(key).ok_or("it is no key of the due family")?.1 {
+            Due::Payload(prefix) => self.claim(prefix).map(drop),
+            // FLUSHDB leaves the entries of its database behind while other databases have keys.
+            Due::Key(of) | Due::Fields(of) => require(self.counts.total() != self.counts.of(of[0]), "no record expires at this time"),
+        }
+    }
+}
+
+/// The elements of a section, without the byte that names it.
+fn section<'a>(elements: &Pairs<'a>, number: u8) -> Pairs<'a> {
+    elements.iter().filter_map(|(key, value)| Some((key.strip_prefix(&[number])?, *value))).collect()
+}
+
+fn number(bytes: &[u8]) -> u64 {
+    bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
+}
+
+fn check_chunks(chunks: &Chunks, elements: &Pairs<'_>) -> Verdict {
+    let is_inside = |(key, value): &(&[u8], &[u8])| (number(&key[1..]) << chunks.bits) + value.len() as u64 <= chunks.length;
+    require(elements.iter().all(is_inside), "a chunk reaches beyond the end of the string")
+}
+
+fn check_collection(collection: &Collection, elements: &Pairs<'_>) -> Verdict {
+    let members = section(elements, 1);
+    require(members.len() as u64 == collection.size, "its size is not the number of its members")?;
+    require(elements.len() as u64 == collection.records(), "it has another number of elements than its record says")?;
+    match collection.kind {
+        Kind::Hash => check_hash(collection, &members, &section(elements, 2)),
+        Kind::List => check_list(collection, &members),
+        Kind::Set => Ok(()),
+        Kind::SortedSet => check_sorted_set(collection, &members, elements),
+        Kind::Stream => check_stream(collection, &members, elements),
+    }
+}
+
+fn check_hash(Collection { expiring, .. }: &Collection, fields: &Pairs<'_>, by_time: &Pairs<'_>) -> Verdict {
+    let with_time: BTreeSet<_> =
+        fields.iter().filter(|(_, value)| value[0] == 1).map(|(key, value)| [&value[1..9], key].concat()).collect();
+    require(with_time.iter().eq(by_time.iter().map(|(key, _)| key)), "the fields that expire are not those that are listed by time")?;
+    require(expiring.map_or(0, |expiring| expiring.fields) == by_time.len() as u64, "it miscounts the fields that expire")?;
+    let first_ms = by_time.first().map(|(key, _)| number(&key[..8]));
+    require(expiring.is_none_or(|expiring| Some(expiring.due_ms) <= first_ms), "a field expires before the hash is due")
+}
+
+fn check_list(&Collection { low, high, .. }: &Collection, items: &Pairs<'_>) -> Verdict {
+    let positions: Vec<u64> = items.iter().map(|(key, _)| number(key)).collect();
+    require((positions.first(), positions.last()) == (Some(&low), Some(&(high & !1))), "its ends are not its first and last element")?;
+    require(high & 1 == 1 || positions.windows(2).all(|two| two[1] - two[0] == 1 << 16), "it is uneven and does not say so")
+}
+
+fn check_sorted_set(&Collection { low, high, runs, .. }: &Collection, members: &Pairs<'_>, elements: &Pairs<'_>) -> Verdict {
+    let (places, counts): (Vec<_>, _) = (section(elements, 2).into_iter().map(|(place, _)| place).collect(), section(elements, 3));
+    let names: BTreeSet<_> = members.iter().map(|(key, _)| &key[8..]).collect();
+    require(names == places.iter().map(|place| &place[8..]).collect(), "its members by name are not those by score")?;
+    let ends = [places.first(), places.last()].map(|place| place.map(|place| number(&place[..8])));
+    require(ends == [Some(low), Some(high)], "its ends are not its lowest and highest score")?;
+    require(counts.len() as u32 == runs && counts.first().is_none_or(|(first, _)| first.is_empty()), "its runs do not cover it")?;
+    let mut before = 0;
+    for (begin, count) in &counts {
+        require(places.partition_point(|place| place < begin) as u64 == before, "a run miscounts its members")?;
+        before += number(count);
+    }
+    require(runs == 0 || before == places.len() as u64, "the last run miscounts its members")
+}
+
+fn check_stream(Collection { stream, size, .. }: &Collection, entries: &Pairs<'_>, elements: &Pairs<'_>) -> Verdict {
+    let id = |(key, _): &(&[u8], &[u8])| StreamId::new(number(&key[..8]), number(&key[8..]));
+    require(entries.first().map(id).unwrap_or_default() == stream.first, "its first id is not that of its first entry")?;
+    require(entries.last().map(id) <= Some(stream.last) && stream.added >= *size, "it has entries that were never added")?;
+    let below = |number: u8, prefix: &[u8]| -> Pairs<'_> {
+        section(elements, number).into_iter().filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value))).collect()
+    };
+    for (_, group) in section(elements, 2) {
+        let [names, consumers, pending] = [3, 4, 5].map(|number| below(number, &group[..4]));
+        require(pending.len() as u64 == number(&group[28..36]), "a group miscounts its pending entries")?;
+        require(pending.first().is_none_or(|(id, _)| group[36..] <= **id), "a pending entry lies before the lowest id of its group")?;
+        require(names.len() == consumers.len(), "a consumer has no name")?;
+        for (consumer, state) in consumers {
+            let listed = below(6, &[&group[..4], consumer].concat());
+            let theirs = pending.iter().filter(|(_, entry)| entry.starts_with(consumer)).map(|(id, _)| id);
+            require(theirs.eq(listed.iter().map(|(id, _)| id)), "a consumer and its group disagree on its pending entries")?;
+            require(listed.len() as u64 == number(&state[16..24]), "a consumer miscounts its pending entries")?;
+        }
+    }
+    Ok(())
+}
