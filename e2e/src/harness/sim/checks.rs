@@ -16,7 +16,7 @@ use strata_engine::{
     tablet::{MemoryTablet, Tablet, TabletChange, TabletFamily},
     tier::Cut,
 };
-use strata_kv::command;
+use strata_kv::{AllCounts, command, testing::check_structure};
 use strata_node::{
     descriptor::{APPLIED_KEY, Applied},
     host::Leased,
@@ -211,7 +211,8 @@ impl Simulation {
             && let Some((shard, _)) = self.hand.shards.first()
             && let Some(tablet) = self.nodes[0].disk.tablets.newest(*shard)
         {
-            let stray = TabletChange::Put(TabletFamily::Data, "stray".into(), "stray".into());
+            // Among the libraries, where the structure check has nothing to compare it with.
+            let stray = TabletChange::Put(TabletFamily::Meta, strata_kv::record::library_key(b"stray"), "stray".into());
             if let Err(error) = tablet.write(vec![stray]) {
                 self.breaks(Check::Host.says(error.to_string()));
             }
@@ -233,7 +234,7 @@ impl Simulation {
         let tablet = self.nodes[node].disk.tablets.newest(shard);
         let tablet = tablet.ok_or_else(|| Check::Replicas.says(format!("node {node} lost its tablet of shard {shard}")))?;
         let applied = tablet.get(TabletFamily::System, APPLIED_KEY).ok().flatten().and_then(|bytes| Applied::decode(&bytes));
-        if applied.is_some_and(|applied| applied.index > replica.applied) {
+        if applied.as_ref().is_some_and(|applied| applied.index > replica.applied) {
             // A snapshot is there, and its host has not heard of it.
             return Ok(());
         }
@@ -255,10 +256,13 @@ impl Simulation {
                 let sentence = format!("at entry {index} of shard {shard} node {other} held {before:?}, and node {node} holds {content:?}");
                 Err(Check::Replicas.says(sentence))
             }
-            before => {
-                self.witness.compared += u64::from(before.is_some_and(|(other, _)| other != node));
+            Some((other, _)) => {
+                self.witness.compared += u64::from(other != node);
                 Ok(())
             }
+            // Whoever is seen at this entry later must hold the same.
+            None => structure(&tablet, &applied.map(|applied| applied.counts).unwrap_or_default())
+                .map_err(|problem| Check::Structure.says(format!("shard {shard} on node {node}, entry {}: {problem}", replica.applied))),
         }
     }
 
@@ -301,6 +305,11 @@ impl Simulation {
         }
         Ok(())
     }
+}
+
+fn structure(tablet: &MemoryTablet, counts: &AllCounts) -> Result<(), String> {
+    let families = TabletFamily::CONTENT.map(|family| tablet.records(family));
+    check_structure(families.each_ref().map(|records| records.iter().map(|(key, value)| (&key[..], &value[..])).collect()), counts)
 }
 
 /// What a replica holds, whether it can read it or not.

@@ -177,7 +177,7 @@ impl Crowd {
             Fate::Failed => {}
         }
         if mixture::has(&pending.key) {
-            return Ok(());
+            return mixture::judge(&pending.key, &pending.call, &fate);
         }
         let judged = self.account.settle(&pending.key, &pending.call, &pending.expected, &fate);
         let judged = judged.and_then(|()| pairs::judge(&pending.key, &pending.call, &fate));
@@ -326,8 +326,9 @@ impl Simulation {
             let is_torn = self.planted == Some(Planted::PairsTorn) && call.name == "mset";
             let arguments = if is_torn { &call.arguments[..1] } else { &call.arguments[..] };
             let words = [call.name, key].into_iter().chain(arguments.iter().map(String::as_str));
-            let call = command::parse(words.map(|word| Bytes::copy_from_slice(word.as_bytes())).collect());
-            let call = call.expect("the simulation's commands are well-formed");
+            let parse = || command::parse(words.map(|word| Bytes::copy_from_slice(word.as_bytes())).collect());
+            let call =
+                if mixture::has(key) { mixture::for_shard(call) } else { parse().expect("the simulation's commands are well-formed") };
             let (shard, is_write) = (self.shard_of(key), call.spec.is_write());
             // A read that was forwarded in vain goes through the queue the second time.
             let is_beside_queue = order.is_beside_queue(shard, is_write) && self.draws.clients.u8(..4) > 0;

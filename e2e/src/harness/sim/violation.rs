@@ -11,6 +11,8 @@ pub enum Check {
     Account,
     /// All replicas of a shard hold the same at the same entry, and count it right.
     Replicas,
+    /// The records of a tablet agree with each other.
+    Structure,
     /// The cluster's time is near the true one.
     Clock,
     /// The HLCs of commands rise along the log.
@@ -41,6 +43,7 @@ impl Check {
         match self {
             Check::Account => "account",
             Check::Replicas => "replicas",
+            Check::Structure => "structure",
             Check::Clock => "clock",
             Check::Order => "order",
             Check::Cuts => "cuts",
