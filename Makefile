@@ -9,7 +9,7 @@ VERSION := $(shell sed -nE 's/^version = "(.+)"/\1/p' Cargo.toml)
 RELEASE := cargo build --release --locked --package strata-load --package strata-node --package strata-operator --bin
 
 .DEFAULT_GOAL := help
-.PHONY: help deps build standalone image fmt lint test demo demo-down bench sim planted siege siege-kubernetes fuzz coverage conformance
+.PHONY: help deps build standalone image fmt lint test demo demo-down bench sim planted siege siege-kubernetes fuzz coverage conformance clients
 
 help: ## Show this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1|\2/p' $(MAKEFILE_LIST) | awk -F '|' '{ printf "  make %-16s %s\n", $$1, $$2 }'
@@ -69,6 +69,12 @@ conformance: ## Redis's own tests of strings, hashes and keys, against a standal
 	@e2e/suite --deps
 	cargo build --locked --workspace --bins
 	@e2e/conformance $(UNIT)
+
+clients: ## redis-py, go-redis, Jedis and ioredis while leaders change; needs Node.js and Maven, too
+	@e2e/suite --deps
+	e2e/clients/install "$(STRATA_CACHE)/clients"
+	cargo build --locked --workspace --bins
+	STRATA_CLIENTS="$(STRATA_CACHE)/clients" cargo test --locked --workspace --test processes libraries
 
 fuzz: ## libFuzzer over every decoder in turn, or over one: `make fuzz TARGET=records SECONDS=600`
 	@e2e/suite --deps

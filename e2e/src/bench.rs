@@ -38,12 +38,15 @@ mod blobs;
 mod bulk;
 #[cfg(feature = "disk")]
 pub mod cold;
+mod collections;
 mod etcd;
+mod families;
 mod generator;
 #[cfg(feature = "disk")]
 mod load;
 mod meter;
 mod moves;
+mod queue;
 mod replicas;
 #[cfg(feature = "disk")]
 mod restore;
@@ -56,7 +59,7 @@ mod tiering;
 mod walks;
 
 /// Every row's name; the last one is only measured where it is named.
-pub const ROWS: [&str; 18] = [
+pub const ROWS: &[&str] = &[
     "idle_16_shards",
     "get_3x_vs_redis",
     "get_3x_p16_vs_redis",
@@ -66,6 +69,9 @@ pub const ROWS: [&str; 18] = [
     "scan_3x_vs_redis",
     "scan_1x_vs_redis",
     "set_1x_beside_keys",
+    families::NAME,
+    collections::NAME,
+    queue::NAME,
     "get_cold_vs_rocksdb",
     "write_amplification",
     tiering::NAME,
@@ -98,6 +104,12 @@ pub struct Wish {
     pub write_keys: u32,
     /// What the restored cluster holds, counted once, in MiB.
     pub restore_mib: u64,
+    /// Only these command families; all where none is named.
+    pub families: Vec<String>,
+    /// Elements of each large collection.
+    pub elements: u32,
+    /// Jobs that go through the queue.
+    pub jobs: usize,
     /// Rows that are loaded in bulk.
     pub load_rows: u32,
     /// What the shard holds that is copied, in MiB.
@@ -113,6 +125,10 @@ pub struct Wish {
 }
 
 impl Wish {
+    fn has_family(&self, family: &str) -> bool {
+        self.families.is_empty() || self.families.iter().any(|wished| wished == family)
+    }
+
     fn has(&self, row: &str) -> bool {
         self.rows.is_empty() || self.rows.iter().any(|wished| wished == row)
     }
@@ -189,6 +205,7 @@ pub async fn run(wish: Wish) -> Result<(), Failure> {
             walks::set_beside_keys(&mut ground, &cluster, "set_1x_beside_keys").await?;
         }
     }
+    of_data_types(&mut ground).await?;
     if wish.has("follower_reads_vs_leader") {
         replicas::follower_reads(&ground).await?;
     }
@@ -200,6 +217,19 @@ pub async fn run(wish: Wish) -> Result<(), Failure> {
     }
     #[cfg(feature = "disk")]
     of_disks_and_buckets(&mut ground).await?;
+    Ok(())
+}
+
+async fn of_data_types(ground: &mut Ground) -> Result<(), Failure> {
+    if ground.wish.has(families::NAME) {
+        families::families(ground).await?;
+    }
+    if ground.wish.has(collections::NAME) {
+        collections::collections(ground).await?;
+    }
+    if ground.wish.has(queue::NAME) {
+        queue::queue(ground).await?;
+    }
     Ok(())
 }
 

@@ -36,7 +36,12 @@ pub enum Work {
     Set,
     /// GET of a random key that was set before.
     Get,
+    /// Commands that `;` separates, and that count as one. In them `K` is a random key, `N` one of [`ELEMENTS`] numbers, `R` any number, and `V` a value.
+    Commands(&'static str),
 }
+
+/// How many different elements [`Work::Commands`] names.
+const ELEMENTS: u32 = 100;
 
 /// A load.
 #[derive(Clone, Copy, Debug)]
@@ -129,6 +134,18 @@ pub async fn fill(routes: &Routes, value_bytes: usize, seed: u64) -> Result<(), 
     Ok(())
 }
 
+/// Sends one command, written as for [`Work::Commands`], for every element of every key of the first node.
+pub async fn fill_elements(routes: &Routes, command: &str, value_bytes: usize) -> Result<(), Failure> {
+    let ((node, keys), noise, mut random) = (routes.node(0), noise(1), fastrand::Rng::with_seed(1));
+    let mut wire = Wire::connect(node).await.map_err(Failure::of(format!("connect to {node}")))?;
+    for element in 0..ELEMENTS {
+        keys.iter().for_each(|key| wire.put_commands(command, (*key, element), value(&noise, value_bytes, &mut random)));
+        let refused = wire.exchange(keys.len()).await.map_err(Failure::of(format!("fill {node}")))?;
+        Failure::unless(refused == 0, || format!("{node} refused {command}"))?;
+    }
+    Ok(())
+}
+
 /// Runs a load; `begins` and `ends` are called at the edges of its measured part.
 pub async fn run(
     load: Load,
@@ -187,16 +204,18 @@ async fn open(routes: &Routes, node: &str) -> std::io::Result<Wire> {
 /// Asks until the load is over, or a request is refused.
 async fn serve(shared: &Shared, wire: &mut Wire, keys: &[u32], random: &mut fastrand::Rng) -> std::io::Result<()> {
     let Load { work, depth, value_bytes, .. } = shared.load;
+    let replies_each = if let Work::Commands(text) = work { text.split(';').count() } else { 1 };
     while !shared.ledger.is_over() {
         for _ in 0..depth {
             let key = keys[random.usize(..keys.len())];
             match work {
                 Work::Set => wire.put_set(key, value(&shared.noise, value_bytes, random)),
                 Work::Get => wire.put_get(key),
+                Work::Commands(text) => wire.put_commands(text, (key, random.u32(..)), value(&shared.noise, value_bytes, random)),
             }
         }
         let sent = Instant::now();
-        let refused = wire.exchange(depth).await?;
+        let refused = wire.exchange(depth * replies_each).await?.min(depth);
         shared.ledger.answered(depth - refused, sent);
         if refused > 0 {
             shared.ledger.refused(refused);
@@ -244,6 +263,22 @@ impl Wire {
         self.output.extend_from_slice(format!("*2\r\n$3\r\nGET\r\n${KEY_BYTES}\r\n{}\r\n", key_name(key)).as_bytes());
     }
 
+    fn put_commands(&mut self, text: &str, (key, number): (u32, u32), value: &[u8]) {
+        for line in text.split(';') {
+            let mut command = redis::Cmd::new();
+            for word in line.split_whitespace() {
+                match word {
+                    "K" => command.arg(key_name(key)),
+                    "N" => command.arg(number % ELEMENTS),
+                    "R" => command.arg(number),
+                    "V" => command.arg(value),
+                    word => command.arg(word),
+                };
+            }
+            command.write_packed_command(&mut self.output);
+        }
+    }
+
     /// Writes what was put, and waits for `count` replies; how many of them were errors or nil.
     async fn exchange(&mut self, count: usize) -> std::io::Result<usize> {
         self.stream.write_all(&self.output).await?;
@@ -270,13 +305,19 @@ impl Wire {
 fn reply(input: &[u8]) -> Option<(usize, bool)> {
     let line = input.windows(2).position(|pair| pair == b"\r\n")?;
     match input[0] {
-        b'$' if input[1] == b'-' => Some((line + 2, false)),
+        b'$' | b'*' if input[1] == b'-' => Some((line + 2, false)),
         b'$' => {
             let length: usize = std::str::from_utf8(&input[1..line]).ok()?.parse().ok()?;
             let whole = line + 2 + length + 2;
             (input.len() >= whole).then_some((whole, true))
         }
-        first => Some((line + 2, first == b'+')),
+        b'*' => {
+            let count: usize = std::str::from_utf8(&input[1..line]).ok()?.parse().ok()?;
+            (0..count).try_fold((line + 2, true), |(end, are_good), _| {
+                reply(&input[end..]).map(|(length, is_good)| (end + length, are_good && is_good))
+            })
+        }
+        first => Some((line + 2, first != b'-')),
     }
 }
 
@@ -290,7 +331,7 @@ mod tests {
         assert_eq!(reply(b"-MOVED 1 host:1\r\n"), Some((17, false)));
         assert_eq!(reply(b"$-1\r\n"), Some((5, false)));
         assert_eq!(reply(b"$3\r\nabc\r\n+"), Some((9, true)));
-        for whole in [&b"$3\r\nabc\r\n"[..], b"+OK\r\n"] {
+        for whole in [&b"$3\r\nabc\r\n"[..], b"+OK\r\n", b"*2\r\n:1\r\n*1\r\n$1\r\na\r\n"] {
             assert!((0..whole.len()).all(|end| reply(&whole[..end]).is_none()));
         }
     }

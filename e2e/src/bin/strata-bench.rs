@@ -38,6 +38,15 @@ struct Arguments {
     /// What the restored cluster holds, counted once, in MiB.
     #[arg(long, default_value_t = 4_096)]
     restore_mib: u64,
+    /// Only this command family, such as `hash`; may be repeated.
+    #[arg(long = "family")]
+    families: Vec<String>,
+    /// Elements of each large collection.
+    #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u32).range(1..))]
+    elements: u32,
+    /// Jobs that go through the queue.
+    #[arg(long, default_value_t = 1_000_000)]
+    jobs: usize,
     /// Rows that are loaded in bulk.
     #[arg(long, default_value_t = 4_000_000)]
     load_rows: u32,
@@ -76,6 +85,9 @@ impl Arguments {
             read_keys: self.read_keys,
             write_keys: self.write_keys,
             restore_mib: self.restore_mib,
+            families: self.families.clone(),
+            elements: self.elements,
+            jobs: self.jobs,
             load_rows: self.load_rows,
             copy_mib: self.copy_mib,
             copy_mib_per_second: self.copy_mib_per_second,

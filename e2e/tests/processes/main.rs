@@ -17,6 +17,7 @@ mod disks;
 mod frozen;
 mod full_disk;
 mod judged;
+mod libraries;
 mod listeners;
 mod load;
 mod queues;

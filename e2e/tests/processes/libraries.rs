@@ -1,0 +1,132 @@
+//! Client libraries, unchanged, while leaders change. Each repeats a round of a pipeline, a transaction, a script, a blocking pop and a publication.
+//!
+//! The Rust client always takes part. `make clients` adds the programs of `e2e/clients`: they take both ports of a node, and print a line for each round, which is `ok`,
+//! `error: …` if the library raised one, or `wrong: …` for a reply that Redis would not give.
+
+use futures_util::StreamExt;
+use redis::{RedisResult, cmd};
+use std::{
+    collections::BTreeMap,
+    path::Path,
+    process::Stdio,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use strata_e2e::{
+    failure::Failure,
+    harness::{process::Options, wait},
+    say::say,
+    scene::play,
+};
+use tokio::{
+    io::{AsyncBufReadExt, BufReader},
+    process::Command,
+    task::JoinSet,
+};
+
+const RUST: &str = "redis-rs";
+const PROGRAMS: [&str; 6] = ["redis-py", "redis-py-cluster", "redis-py-asyncio", "go-redis", "jedis", "ioredis"];
+
+/// The lines of each client.
+#[derive(Clone, Default)]
+struct Rounds(Arc<Mutex<BTreeMap<&'static str, Vec<String>>>>);
+
+impl Rounds {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<&'static str, Vec<String>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Where the lines of a client go.
+    fn of(&self, client: &'static str) -> impl Fn(String) + Send + use<> {
+        self.lock().insert(client, Vec::new());
+        let rounds = self.clone();
+        move |line| rounds.lock().entry(client).or_default().push(line)
+    }
+
+    /// Waits until every client has had twenty more good rounds.
+    async fn go_on(&self) -> Result<(), Failure> {
+        let before: Vec<usize> = self.lock().values().map(Vec::len).collect();
+        wait::until(Duration::from_secs(60), "all clients go on", async || {
+            self.lock().iter().zip(&before).try_for_each(|((client, lines), before)| {
+                let good = lines[*before..].iter().filter(|line| *line == "ok").count();
+                if good < 20 { Err(format!("{client} last said {:?}", lines.last())) } else { Ok(()) }
+            })
+        })
+        .await
+    }
+
+    /// Tells what happened since the last time, and fails at a wrong reply.
+    fn judge(&self, during: &str) -> Result<(), Failure> {
+        for (client, lines) in self.lock().iter_mut() {
+            let (good, bad): (Vec<_>, Vec<_>) = lines.drain(..).partition(|line| line == "ok");
+            say(format!("{client} during {during}: rounds={} errors={} {}", good.len(), bad.len(), bad.first().map_or("", String::as_str)));
+            Failure::unless(bad.iter().all(|line| line.starts_with("error: ")), || format!("{client}: {bad:?}"))?;
+        }
+        Ok(())
+    }
+}
+
+/// Plays rounds until the library returns an error.
+async fn rust_rounds(port: u16, number: &mut u64, tell: &(impl Fn(String) + Sync)) -> RedisResult<()> {
+    let client = redis::Client::open(("127.0.0.1", port))?;
+    let config = redis::AsyncConnectionConfig::new().set_response_timeout(Some(Duration::from_secs(10)));
+    let mut connection = client.get_multiplexed_async_connection_with_config(&config).await?;
+    let mut listener = client.get_async_pubsub().await?;
+    listener.subscribe(RUST).await?;
+    loop {
+        *number += 1;
+        let (count, jobs) = (format!("{{{RUST}:{number}}}count"), format!("{{{RUST}:{number}}}jobs"));
+        let (piped,): (u64,) = redis::pipe().set(&count, 1).ignore().get(&count).query_async(&mut connection).await?;
+        let executed: (u64, u64) = redis::pipe().atomic().incr(&count, 1).rpush(&jobs, 7).query_async(&mut connection).await?;
+        let scripted: u64 = cmd("EVAL").arg("return redis.call('incr', KEYS[1])").arg(1).arg(&count).query_async(&mut connection).await?;
+        let popped: Option<(String, u64)> = cmd("BLPOP").arg(&jobs).arg(1).query_async(&mut connection).await?;
+        cmd("PUBLISH").arg(RUST).arg(*number).exec_async(&mut connection).await?;
+        let heard = listener.on_message().next().await.map(|message| message.get_payload::<u64>()).transpose()?;
+        let replies = (piped, executed, scripted, popped, heard);
+        tell(if replies == (1, (2, 1), 3, Some((jobs, 7)), Some(*number)) { "ok".to_owned() } else { format!("wrong: {replies:?}") });
+    }
+}
+
+fn start_clients(plain: u16, cluster: u16, rounds: &Rounds) -> Result<JoinSet<()>, Failure> {
+    let (mut clients, tell) = (JoinSet::new(), rounds.of(RUST));
+    clients.spawn(async move {
+        let mut number = 0;
+        while let Err(error) = rust_rounds(plain, &mut number, &tell).await {
+            tell(format!("error: {error}"));
+        }
+    });
+    let Some(folder) = std::env::var_os("STRATA_CLIENTS") else { return Ok(clients) };
+    for name in PROGRAMS {
+        let mut command = Command::new(Path::new(&folder).join(name));
+        command.args([plain.to_string(), cluster.to_string()]).stdout(Stdio::piped()).kill_on_drop(true);
+        let (mut child, tell) = (command.spawn().map_err(Failure::of(format!("start {name}")))?, rounds.of(name));
+        clients.spawn(async move {
+            let mut lines = BufReader::new(child.stdout.as_mut().expect("it is piped")).lines();
+            while let Ok(Some(line)) = lines.next_line().await {
+                tell(line);
+            }
+            drop(child);
+        });
+    }
+    Ok(clients)
+}
+
+#[test]
+fn libraries_work_while_leaders_change() -> Result<(), Failure> {
+    play("libraries_work_while_leaders_change", Options::three_nodes(3), async |scene| {
+        let (cluster, rounds) = (&mut scene.cluster, Rounds::default());
+        cluster.bootstrap().await?;
+        let _clients = start_clients(cluster.ports(0).plain, cluster.ports(0).cluster, &rounds)?;
+        for shard in cluster.shards() {
+            rounds.go_on().await?;
+            cluster.transfer_leader(shard).await?;
+        }
+        cluster.spread_leaders().await?;
+        rounds.go_on().await?;
+        rounds.judge("transfers")?;
+        cluster.kill(1);
+        rounds.go_on().await?;
+        cluster.restart(1).await?;
+        rounds.judge("a kill")
+    })
+}
