@@ -155,6 +155,9 @@ pub struct KVRestoreStatus {
     /// When it completed or failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended_at: Option<Time>,
+    /// Since when the restored cluster reads no cold values from the source any more. The source keeps what the restore needs until a day after that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_unused_since: Option<Time>,
     /// Why it is waiting, or why it failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<Problem>,

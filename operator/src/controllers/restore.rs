@@ -8,6 +8,7 @@ use crate::{
     bucket::{self, Inquiry, PlannedRestore},
     context::{Context, within_deadline},
     decide::gaps,
+    decide::needs_its_source,
     error::Error,
     observation::{RestoreFact, StoreFact},
     observe,
@@ -23,6 +24,9 @@ use strata_engine::tier::{lineage::LineageError, restore::PlanError};
 /// While one is under way.
 const SOON: Duration = Duration::from_secs(2);
 
+/// While its cluster may still read from the source.
+const AFTERWARDS: Duration = Duration::from_secs(60);
+
 /// One pass over one KVRestore.
 pub async fn reconcile(object: Arc<KVRestore>, context: Arc<Context>) -> Result<Action, Error> {
     within_deadline(&*object, &context, pass(&object.name_any(), &context)).await
@@ -34,10 +38,18 @@ async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
         context.metrics.note("KVRestore", name, None);
         return Ok(Action::await_change());
     };
-    if restore.status.as_ref().is_some_and(|status| status.phase.is_terminal()) {
+    let now = Timestamp::now();
+    if !needs_its_source(&restore, now) {
         return Ok(Action::await_change());
     }
-    let now = Timestamp::now();
+    let clusters: Api<KVCluster> = Api::namespaced(context.client.clone(), &context.settings.namespace);
+    let refers = |cluster: &KVCluster| cluster.spec.bootstrap.restore_ref.as_ref().is_some_and(|reference| reference.name == name);
+    let cluster = clusters.list(&ListParams::default()).await?.items.into_iter().find(refers);
+    if let Some(ended) = restore.status.as_ref().filter(|status| status.phase.is_terminal()) {
+        let next = watch_source(now, ended, cluster.as_ref());
+        act::replace_status(context, &restore, &KVRestore { status: Some(next), ..restore.clone() }).await?;
+        return Ok(Action::requeue(AFTERWARDS));
+    }
     let mut answer = None;
     let mut store = StoreFact::default();
     if let (Ok(source), true) = (origin::source(&fact), is_unplanned(&restore)) {
@@ -46,12 +58,19 @@ async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
         answer = access.map(|access| context.inquiries.ask(now, &asker, &source.question, &access));
         store = fact;
     }
-    let clusters: Api<KVCluster> = Api::namespaced(context.client.clone(), &context.settings.namespace);
-    let refers = |cluster: &KVCluster| cluster.spec.bootstrap.restore_ref.as_ref().is_some_and(|reference| reference.name == name);
-    let cluster = clusters.list(&ListParams::default()).await?.items.into_iter().find(refers);
     let next = decide(now, &fact, &store, answer.as_ref(), cluster.as_ref());
     act::replace_status(context, &restore, &KVRestore { status: Some(next), ..restore.clone() }).await?;
     Ok(Action::requeue(SOON))
+}
+
+/// The status of a restore that has ended: whether its cluster still has cold values in the source. One that is not ready cannot tell, and so it may.
+pub fn watch_source(now: Timestamp, status: &KVRestoreStatus, cluster: Option<&KVCluster>) -> KVRestoreStatus {
+    let reads_source = cluster.and_then(|cluster| cluster.status.as_ref()).is_some_and(|cluster| {
+        let is_ready = cluster.conditions.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True");
+        !is_ready || cluster.tiering.as_ref().is_some_and(|tiering| tiering.parent_bytes > 0)
+    });
+    let is_unused = status.phase == JobPhase::Failed || !reads_source;
+    KVRestoreStatus { source_unused_since: is_unused.then(|| status.source_unused_since.clone().unwrap_or(Time(now))), ..status.clone() }
 }
 
 fn is_unplanned(restore: &KVRestore) -> bool {

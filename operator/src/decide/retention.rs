@@ -55,10 +55,10 @@ fn needed_since(restore: &KVRestore, seen: &Observation) -> Option<u64> {
     target.filter(|_| is_from_here && needs_its_source(restore, seen.now)).map(millis)
 }
 
-/// Whether a restore is under way, or ended so recently that its cluster may still depend on what it was restored from.
+/// Whether a restore is under way, or its cluster may still depend on what it was restored from.
 pub(crate) fn needs_its_source(restore: &KVRestore, now: Timestamp) -> bool {
-    let ended = restore.status.as_ref().filter(|status| status.phase.is_terminal()).and_then(|status| status.ended_at.as_ref());
-    ended.is_none_or(|ended| millis(&Time(now)) <= millis(ended) + NEEDED_AFTERWARDS_MILLIS)
+    let unused_since = restore.status.as_ref().and_then(|status| status.source_unused_since.as_ref());
+    unused_since.is_none_or(|since| millis(&Time(now)) <= millis(since) + NEEDED_AFTERWARDS_MILLIS)
 }
 
 fn millis(time: &Time) -> u64 {

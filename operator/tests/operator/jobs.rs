@@ -238,9 +238,14 @@ fn the_archive_keeps_its_retention_and_what_backups_and_restores_need() {
     restore.metadata.creation_timestamp = Some(time_of_millis(92 * DAY_MILLIS));
     seen.restores = vec![restore];
     assert_eq!(trimmed(&seen), Some((92, vec![])), "a restore is under way");
-    let ended_at = Some(time_of_millis(98 * DAY_MILLIS));
-    seen.restores[0].status = Some(KVRestoreStatus { phase: JobPhase::Complete, ended_at, ..KVRestoreStatus::default() });
-    assert_eq!(trimmed(&seen), Some((93, vec![])), "and was over two days ago");
+    for (ready, parent_bytes, day) in [("True", 7, 92), ("False", 0, 92), ("True", 0, 93)] {
+        let mut restored = seen.cluster.clone();
+        let ready = format!("{{type: Ready, status: '{ready}', reason: r, message: m, lastTransitionTime: '1970-01-01T00:00:00Z'}}");
+        restored.status = Some(yaml(&format!("{{conditions: [{ready}], tiering: {{parentBytes: {parent_bytes}}}}}")));
+        let complete = KVRestoreStatus { phase: JobPhase::Complete, ..KVRestoreStatus::default() };
+        seen.restores[0].status = Some(restore::watch_source(at(98 * DAY_MILLIS), &complete, Some(&restored)));
+        assert_eq!(trimmed(&seen), Some((day, vec![])), "two days ago its cluster had {parent_bytes} bytes here, and was {ready}");
+    }
 
     let checkpoint = |shard: u64, number| BackupCheckpoint { shard: ShardId(shard).to_string(), number, bytes: 1, last_write_millis: 1 };
     let backup = |started: u64, numbers: [i64; 2]| {
