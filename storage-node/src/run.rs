@@ -62,7 +62,7 @@ pub fn run(config: Config, config_file: &Path) -> Result<(), Failure> {
 
 /// Starts logging and the runtime, and runs a node's tasks to their end.
 pub(crate) fn start(format: LogFormat, traces: Option<&str>, node: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().thread_stack_size(strata_kv::script::STACK_BYTES).enable_all().build()?;
     let telemetry = {
         let _in_runtime = runtime.enter();
         // At the default level there are no spans: `RUST_LOG=strata_node=debug` follows every command.

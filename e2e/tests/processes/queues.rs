@@ -57,3 +57,21 @@ fn a_client_that_goes_away_takes_nothing_with_it() -> Result<(), Failure> {
         Ok(())
     })
 }
+
+#[test]
+fn a_move_to_what_is_no_list_fails_and_leaves_the_element_to_the_next() -> Result<(), Failure> {
+    play("a_move_to_what_is_no_list_fails_and_leaves_the_element_to_the_next", Options::one_node(1), async |scene| {
+        scene.cluster.bootstrap().await?;
+        let port = scene.cluster.ports(0).plain;
+        let (mut first, mut second, mut producer) =
+            (Socket::connect(port).await?, Socket::connect(port).await?, Socket::connect(port).await?);
+        ask(&mut producer, &["SET", "{q}text", "x"], "+OK ").await?;
+        first.say(b"BRPOPLPUSH {q}jobs {q}text 0\r\n").await?;
+        until_blocked(scene, 0, 1).await?;
+        second.say(b"BRPOPLPUSH {q}jobs {q}done 0\r\n").await?;
+        until_blocked(scene, 0, 2).await?;
+        ask(&mut producer, &["RPUSH", "{q}jobs", "a"], ":1 ").await?;
+        first.hear(b"-WRONGTYPE").await?;
+        second.hear(b"$1\r\na\r\n").await
+    })
+}

@@ -141,7 +141,17 @@ impl Sketch {
 
     /// About how many different elements were added.
     pub fn count(&self) -> u64 {
-        if self.counted[7] & STALE == 0 { u64::from_le_bytes(self.counted) } else { estimate(&self.values()) }
+        if self.counted[7] & STALE == 0 { u64::from_le_bytes(self.counted) } else { estimate(self.histogram()) }
+    }
+
+    /// How many registers have each value.
+    fn histogram(&self) -> [usize; 64] {
+        let mut counts = [0; 64];
+        match &self.registers {
+            Registers::Sparse(runs) => runs.iter().for_each(|run| counts[usize::from(run.value)] += run.length),
+            Registers::Dense(packed) => (0..REGISTERS).for_each(|index| counts[usize::from(read_packed(packed, index))] += 1),
+        }
+        counts
     }
 
     fn values(&self) -> Vec<u8> {
@@ -249,12 +259,11 @@ fn write_packed(packed: &mut [u8], index: usize, value: u8) {
     }
 }
 
-fn estimate(values: &[u8]) -> u64 {
+fn estimate(histogram: [usize; 64]) -> u64 {
     const REGISTERS_F64: f64 = REGISTERS as f64;
     /// 1 / (2 ln 2)
     const ALPHA: f64 = 0.5 / std::f64::consts::LN_2;
-    let mut registers_of = [0.0; 64];
-    values.iter().for_each(|value| registers_of[usize::from(*value)] += 1.0);
+    let registers_of = histogram.map(|count| count as f64);
     let mut sum = REGISTERS_F64 * tau((REGISTERS_F64 - registers_of[COUNTED_BITS + 1]) / REGISTERS_F64);
     for value in (1..=COUNTED_BITS).rev() {
         sum = (sum + registers_of[value]) * 0.5;

@@ -9,8 +9,8 @@ pub const WATCHED_KEYS_MAX: usize = 1 << 16;
 /// The most instructions of Lua that the scripts of one request take: some seconds, as long as Redis lets one run before it answers others again.
 pub const SCRIPT_STEPS_MAX: u64 = 300_000_000;
 
-/// The most instructions of Lua that a library takes to register its functions: those are few, and FUNCTION LOAD holds the event loop meanwhile.
-pub const LIBRARY_STEPS_MAX: u64 = 1_000_000;
+/// The most instructions of Lua that a library takes to register its functions: at most half a second.
+pub const LIBRARY_STEPS_MAX: u64 = 50_000_000;
 
 /// The most bytes of scripts that a node remembers; those that were not used for longest go first.
 pub const SCRIPTS_BYTES_MAX: usize = 64 << 20;

@@ -29,10 +29,8 @@ pub enum Further {
     InCalls,
     /// They are the first half of what follows the word STREAMS.
     Streams,
-    /// The argument after this word is a key, wherever it is behind the first keys; the last such word counts.
-    Named(&'static [&'static str]),
-    /// Likewise, but the word is an option only from this position on.
-    NamedFrom(usize, &'static [&'static str]),
+    /// Options begin at this position, and the operand of the last STORE or STOREDIST among them is a key.
+    Stored(usize),
 }
 
 impl Keys {
@@ -77,12 +75,17 @@ impl Further {
                 end.map_or(0..0, |end| at + 1..end)
             }
             Further::Streams => command::xread::key_positions(arguments),
-            Further::Named(words) => return Further::NamedFrom(2, words).positions(arguments),
-            Further::NamedFrom(first, words) => {
-                let is_named = |word: &Bytes| words.iter().any(|named| word.eq_ignore_ascii_case(named.as_bytes()));
-                let before_last = arguments.len().saturating_sub(1);
-                let at = (first..before_last).rev().find(|position| is_named(&arguments[*position]));
-                at.map_or(0..0, |at| at + 1..at + 2)
+            Further::Stored(first) => {
+                // Forwards, as the command reads them: an operand may itself be called "store".
+                let (mut at, mut found) = (first, 0..0);
+                while at + 1 < arguments.len() {
+                    match arguments[at].to_ascii_lowercase().as_slice() {
+                        b"store" | b"storedist" => (found, at) = (at + 1..at + 2, at + 2),
+                        b"by" | b"get" => at += 2,
+                        _ => at += 1,
+                    }
+                }
+                found
             }
         };
         range.collect()
@@ -104,8 +107,10 @@ mod tests {
         assert_eq!(positions(Further::Counted(1), "ZUNION x a b"), [0; 0]);
         assert_eq!(positions(Further::Streams, "XREADGROUP GROUP streams c COUNT 1 STREAMS a b > 0"), [7, 8]);
         assert_eq!(positions(Further::Streams, "XREAD STREAMS a b >"), [0; 0]);
-        assert_eq!(positions(Further::Named(&["store"]), "SORT a DESC STORE b"), [4]);
-        assert_eq!(positions(Further::Named(&["store"]), "SORT store DESC"), [0; 0]);
-        assert_eq!(positions(Further::NamedFrom(5, &["store"]), "GEORADIUSBYMEMBER a store 1 m STORE b"), [6]);
+        assert_eq!(positions(Further::Stored(2), "SORT a DESC STORE b"), [4]);
+        assert_eq!(positions(Further::Stored(2), "SORT store DESC"), [0; 0]);
+        assert_eq!(positions(Further::Stored(2), "SORT a STORE secret BY store alpha"), [3]);
+        assert_eq!(positions(Further::Stored(2), "SORT a STORE store alpha"), [3]);
+        assert_eq!(positions(Further::Stored(5), "GEORADIUSBYMEMBER a store 1 m STORE b"), [6]);
     }
 }

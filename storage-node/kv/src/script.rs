@@ -37,7 +37,7 @@ mod values;
 pub use functions::{CALL_TO_READ, CALL_TO_WRITE, libraries_call, needs_libraries, with_libraries};
 pub use library::{Library, LibraryFunction};
 pub use remembered::Scripts;
-pub use strata_lua::{CpuClock, sha1_hex};
+pub use strata_lua::{CpuClock, STACK_BYTES, sha1_hex};
 
 /// What a script says of itself in its first line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

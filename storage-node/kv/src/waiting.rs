@@ -28,9 +28,16 @@ impl Timeout {
             Timeout::At(position) => Some(position),
             Timeout::Last => arguments.len().checked_sub(1),
             Timeout::Block => {
-                let is = |word: &'static str| move |argument: &Bytes| argument.eq_ignore_ascii_case(word.as_bytes());
-                let streams = arguments.iter().position(is("streams"))?;
-                arguments[..streams].iter().position(is("block")).map(|block| block + 1)
+                let (mut at, mut found) = (1, None);
+                loop {
+                    match arguments.get(at)?.to_ascii_lowercase().as_slice() {
+                        b"streams" => return found,
+                        b"block" => (found, at) = (Some(at + 1), at + 2),
+                        // A group or a consumer may be called like an option.
+                        b"group" => at += 3,
+                        _ => at += 1,
+                    }
+                }
             }
         }
     }
@@ -87,6 +94,15 @@ impl Call {
         }
     }
 
+    /// Whether a call that was woken and met a wrong type goes on waiting. As in Redis it does while its key holds something else, but not where it is the destination of
+    /// a move that is wrong, or the stream of its group that is gone.
+    pub fn outwaits_wrong_type(&self, view: &mut View<'_>) -> bool {
+        match self.spec.name {
+            "blmove" | "brpoplpush" => view.load_list(&self.arguments[1]).is_err(),
+            name => name != "xreadgroup",
+        }
+    }
+
     /// The same call with another patience, of at least a millisecond.
     pub fn with_patience(&self, patience: Duration) -> Call {
         let mut call = self.clone();
@@ -109,6 +125,13 @@ mod tests {
     use std::time::Duration;
 
     #[test]
+    fn the_end_of_a_stream_is_looked_up_in_the_database_of_the_call() {
+        let mut call = parse(["XREAD", "BLOCK", "0", "STREAMS", "events", "$"].map(Bytes::from).to_vec()).expect("well formed");
+        call.keyspace.database = 9;
+        assert_eq!(crate::command::xread::unpinned(&call)[0].1.keyspace.database, 9);
+    }
+
+    #[test]
     fn a_call_is_asked_again_with_what_is_left_of_its_patience() {
         for (line, patience, other) in [
             ("BLPOP a b 1.5", Some(1_500), "BLPOP a b 0.020"),
@@ -117,6 +140,7 @@ mod tests {
             ("BLMPOP 2 1 block LEFT", Some(2_000), "BLMPOP 0.020 1 block LEFT"),
             ("XREAD BLOCK 7 STREAMS block 0", Some(7), "XREAD BLOCK 20 STREAMS block 0"),
             ("XREAD STREAMS block 0", None, "XREAD STREAMS block 0"),
+            ("XREADGROUP GROUP block 5 BLOCK 7 STREAMS a >", Some(7), "XREADGROUP GROUP block 5 BLOCK 20 STREAMS a >"),
             ("LPOP a", None, "LPOP a"),
         ] {
             let call = parse(line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()).expect("well formed");

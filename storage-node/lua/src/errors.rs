@@ -150,7 +150,12 @@ pub(crate) fn check(value: &Value, shared: &Shared) -> mlua::Result<Value> {
     if matches!(value, Value::String(_)) && raised(value).is_none() {
         shared.stop(Ended::Memory);
     }
-    if shared.stopped().is_some() { Err(plain("the script was ended")) } else { Ok(Value::Nil) }
+    go_on_if(shared.stopped().is_none())
+}
+
+/// Returns to the script, or unwinds it.
+pub(crate) fn go_on_if(may_go_on: bool) -> mlua::Result<Value> {
+    if may_go_on { Ok(Value::Nil) } else { Err(plain("the script was ended")) }
 }
 
 /// What a script catches. The end of its memory and of its instructions goes on; the reply of a command is a table with the field `err`, or where `is_text`, its text.

@@ -11,7 +11,6 @@
 //! - A script changes nothing that a later one sees. Its globals and the libraries are behind empty tables that refuse writes; where a script finds a way around that, the
 //!   whole Lua state goes after the run.
 //! - Random numbers follow from one that the caller gives, and the only clock counts instructions. So a script that is run twice over the same data does the same.
-//! - Threads that run scripts often have stacks of 8 MiB: with a smaller one, each script is given another stack, which takes longer than a short script.
 //! - A script ends once it has taken [`MEMORY_BYTES_MAX`] or its [`Budget`]. It cannot catch that by `pcall`: see `prelude.lua`.
 //!
 //! ```
@@ -51,6 +50,9 @@ pub use shared::STEPS_BETWEEN;
 
 /// The most memory that a script may have, in bytes, with what the state itself takes.
 pub const MEMORY_BYTES_MAX: usize = 64 << 20;
+
+/// The stack that threads should have which run scripts, in bytes. On a smaller one each script is given another stack, which takes longer than most scripts do.
+pub const STACK_BYTES: usize = 8 << 20;
 
 /// Values nest this deep at most, on their way in or out.
 pub const DEPTH_MAX: usize = 100;
@@ -181,8 +183,8 @@ pub fn check(code: &[u8]) -> Result<(), Ended> {
 }
 
 /// Runs the code of a library, and tells what it registered.
-pub fn functions(code: &[u8], steps_max: u64) -> Result<Vec<Function>, Ended> {
-    sandbox::with_state(|state| state.functions(code, steps_max))
+pub fn functions(code: &[u8], budget: Budget) -> Result<Vec<Function>, Ended> {
+    sandbox::with_state(|state| state.functions(code, budget))
 }
 
 /// What to say where [`is_name`] does not hold.

@@ -3,8 +3,12 @@
 //! Lua matches in C, where no instruction is counted, and it backtracks: `('a'):rep(100):find(('.-'):rep(20) .. 'b')` does not end in a lifetime. So each search is rehearsed
 //! here, by the rules of section 5.4.1 of the Lua 5.1 manual, and every attempt counts as an instruction. Results and error messages still come from Lua.
 
-use crate::{arguments::to_number, errors::plain, shared::Shared};
-use mlua::{Lua, MultiValue, Result, Value};
+use crate::{
+    arguments::to_number,
+    errors::{go_on_if, plain},
+    shared::Shared,
+};
+use mlua::{Lua, LuaString, MultiValue, Result, Value};
 use std::ops::{ControlFlow, Range};
 
 /// Matching takes stack for each item of a pattern, here and in Lua.
@@ -12,20 +16,14 @@ const PATTERN_BYTES_MAX: usize = 8_192;
 
 /// Charges the script for a search. The arguments: subject, pattern, where it begins, how many matches are wanted, and whether `^` is an anchor.
 pub(crate) fn rehearse(lua: &Lua, values: MultiValue, shared: &Shared) -> Result<Value> {
-    let text = |index: usize| lua.coerce_string(values.get(index).cloned().unwrap_or(Value::Nil));
-    let number = |index: usize| values.get(index).and_then(to_number);
-    // Lua refuses other arguments in its own words.
-    let (Some(subject), Some(pattern)) = (text(0)?, text(1)?) else { return Ok(Value::Nil) };
+    let Some((subject, pattern, start)) = operands(lua, &values)? else { return Ok(Value::Nil) };
     let (subject, pattern) = (subject.as_bytes(), pattern.as_bytes());
     if pattern.len() > PATTERN_BYTES_MAX {
         return Err(plain("pattern too long"));
     }
-    let start = match number(2).map_or(1, crate::number::to_integer) {
-        from_end @ ..0 => subject.len().saturating_sub(from_end.unsigned_abs() as usize),
-        position => (position as usize).saturating_sub(1).min(subject.len()),
-    };
     // Lua cuts the limit down to C's `int`.
-    let matches_max = number(3).map_or(usize::MAX, |limit| (crate::number::to_integer(limit) as i32).max(0) as usize);
+    let matches_max =
+        values.get(3).and_then(to_number).map_or(usize::MAX, |limit| (crate::number::to_integer(limit) as i32).max(0) as usize);
     let pattern = pattern.split(|byte| *byte == 0).next().unwrap_or_default();
     let anchored = pattern.strip_prefix(b"^").filter(|_| values.get(4) == Some(&Value::Boolean(true)));
     let mut search = Search { subject: &subject, captures: Vec::new(), steps: 0, steps_max: shared.steps_left() };
@@ -34,7 +32,33 @@ pub(crate) fn rehearse(lua: &Lua, values: MultiValue, shared: &Shared) -> Result
         Some(pattern) => search.end_of_match(start, pattern).map_continue(drop),
         None => search.find(start, pattern, matches_max),
     };
-    if shared.charge(search.steps) { Ok(Value::Nil) } else { Err(plain("the script was ended")) }
+    go_on_if(shared.charge(search.steps))
+}
+
+/// Likewise for a search without a pattern, which compares the text anew at every position.
+pub(crate) fn rehearse_plain(lua: &Lua, values: MultiValue, shared: &Shared) -> Result<Value> {
+    let Some((subject, wanted, start)) = operands(lua, &values)? else { return Ok(Value::Nil) };
+    let (subject, wanted) = (subject.as_bytes(), wanted.as_bytes());
+    for window in subject[start..].windows(wanted.len().max(1)) {
+        let common = window.iter().zip(wanted.iter()).take_while(|(one, other)| one == other).count();
+        go_on_if(shared.charge(1 + common as u64))?;
+        if common == wanted.len() {
+            break;
+        }
+    }
+    Ok(Value::Nil)
+}
+
+/// Subject, pattern, and the offset at which the search begins. None for arguments that Lua will refuse in its own words.
+fn operands(lua: &Lua, values: &MultiValue) -> Result<Option<(LuaString, LuaString, usize)>> {
+    let text = |index: usize| lua.coerce_string(values.get(index).cloned().unwrap_or(Value::Nil));
+    let (Some(subject), Some(pattern)) = (text(0)?, text(1)?) else { return Ok(None) };
+    let length = subject.as_bytes().len();
+    let start = match values.get(2).and_then(to_number).map_or(1, crate::number::to_integer) {
+        from_end @ ..0 => length.saturating_sub(from_end.unsigned_abs() as usize),
+        position => (position as usize).saturating_sub(1).min(length),
+    };
+    Ok(Some((subject, pattern, start)))
 }
 
 /// Breaks when the steps are used up, or where Lua raises an error.

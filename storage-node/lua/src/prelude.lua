@@ -58,7 +58,7 @@ local rehearse, find, gmatch, gsub, match, rep = host.rehearse, string.find, str
 
 function string.find(...)
   local text, pattern, start, is_plain = ...
-  if not is_plain then rehearse(text, pattern, start, 1, true) end
+  if is_plain then host.rehearse_plain(text, pattern, start) else rehearse(text, pattern, start, 1, true) end
   return find(...)
 end
 
@@ -101,6 +101,14 @@ end
 
 local coroutines = {}
 for name, of in pairs(coroutine) do coroutines[name] = of end
+-- Each coroutine counts its instructions anew, and a short one ends before they are looked at. So it pays for them in advance.
+for _, name in ipairs { 'create', 'wrap' } do
+  local begin = coroutine[name]
+  coroutines[name] = function(...)
+    host.step()
+    return begin(...)
+  end
+end
 function coroutines.resume(...)
   return after(resume(...))
 end

@@ -1,7 +1,7 @@
 //! The Lua state of a thread, and how a script is run in it.
 
 use crate::{
-    Abandon, Asked, Budget, Caller, Ended, Entry, Function, MEMORY_BYTES_MAX, Run, Script, Value,
+    Abandon, Asked, Budget, Caller, Ended, Entry, Function, MEMORY_BYTES_MAX, Run, STACK_BYTES, Script, Value,
     arguments::to_text,
     bits,
     convert::{self, Names},
@@ -32,7 +32,6 @@ std::thread_local!(static STATE: Cell<Option<State>> = const { Cell::new(None) }
 
 /// Calls of C nest 200 deep in Lua, and `string.gsub` alone takes 8 KiB of the stack each time. So a script gets a stack of its own where less than this is left, in bytes.
 const STACK_BYTES_LEFT: usize = 4 << 20;
-const STACK_BYTES: usize = 8 << 20;
 
 /// Runs something with the state of this thread. Making one takes longer than most scripts do.
 pub(crate) fn with_state<T>(run: impl FnOnce(&mut State) -> T) -> T {
@@ -121,8 +120,8 @@ impl State {
         self.compile(code, false).map(drop)
     }
 
-    pub fn functions(&mut self, code: &[u8], steps_max: u64) -> std::result::Result<Vec<Function>, Ended> {
-        self.begin(Budget::of_steps(steps_max), 0);
+    pub fn functions(&mut self, code: &[u8], budget: Budget) -> std::result::Result<Vec<Function>, Ended> {
+        self.begin(budget, 0);
         let registered = self.register(code).unwrap_or_else(|error| Err(errors::ended(&error, &self.shared)))?;
         Ok(registered.into_iter().map(|(function, _)| function).collect())
     }
@@ -255,6 +254,8 @@ const HOST: &[(&str, HostFunction)] = &[
     }),
     ("random", |lua, values, shared| random::random(lua, values, shared).map(LuaValue::Number)),
     ("rehearse", patterns::rehearse),
+    ("rehearse_plain", patterns::rehearse_plain),
+    ("step", |_, _, shared| errors::go_on_if(shared.step())),
     ("seed_random", |lua, values, shared| random::seed(lua, values, shared).map(|()| LuaValue::Nil)),
 ];
 

@@ -34,6 +34,8 @@ fn text(text: &str) -> Result<Value, Ended> {
 fn a_script_that_goes_on_is_ended_and_cannot_catch_it() {
     for code in [
         "while true do end",
+        "local function f(depth) if depth > 0 then for i = 1, 20 do coroutine.wrap(f)(depth - 1) end end end f(9)",
+        "return ('a'):rep(250000):find(('a'):rep(125000) .. 'b', 1, true)",
         "return ('a'):rep(100):find(('.-'):rep(20) .. 'b')",
         "return ('a'):rep(100):match(('a*'):rep(20) .. 'b', 1, true)",
         "return pcall(string.gsub, 'b' .. ('a'):rep(100), ('a?'):rep(100) .. 'b', '')",
@@ -174,7 +176,7 @@ fn a_library_registers_functions_and_one_of_them_is_called() {
         flags: flags.iter().map(|flag| (*flag).into()).collect(),
     };
     assert_eq!(
-        functions(code.as_bytes(), STEPS_MAX),
+        functions(code.as_bytes(), Budget::of_steps(STEPS_MAX)),
         Ok(vec![function("count", None, &[]), function("ask", Some("asks"), &["no-writes"])])
     );
     let call = |name: &str| {

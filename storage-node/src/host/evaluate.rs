@@ -243,8 +243,11 @@ impl<T> Host<T> {
             let mut view = View::with_facts(&brief, &mut replica.overlay, hlc, facts);
             let reply = match queued.command.call.try_evaluate(&mut view) {
                 Ok(reply) => reply,
-                // Whoever waits for a list does not hear that its key holds something else by now.
-                Err(Failure::Reply(error)) if error == ErrorReply::WRONG_TYPE && queued.waiting_place.is_some() => {
+                Err(Failure::Reply(error))
+                    if error == ErrorReply::WRONG_TYPE
+                        && queued.waiting_place.is_some()
+                        && queued.command.call.outwaits_wrong_type(&mut view) =>
+                {
                     view.wait();
                     Reply::NullArray
                 }

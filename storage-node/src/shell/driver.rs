@@ -218,7 +218,9 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
     let (slow_sender, slow_receiver) = crossbeam_channel::bounded(limits::EVENTS_MAX);
     let mut threads = Vec::new();
     let mut spawn = |name: &str, run: Box<dyn FnOnce() + Send>| {
-        threads.push(Builder::new().name(name.to_owned()).spawn(run).expect("the system starts a thread"));
+        threads.push(
+            Builder::new().name(name.to_owned()).stack_size(strata_kv::script::STACK_BYTES).spawn(run).expect("the system starts a thread"),
+        );
     };
     let writer = LogWriter { log: log.clone(), handle: handle.clone(), clock: around.clock, fatal: around.fatal.clone() };
     spawn("log", Box::new(move || writer.run(&log_receiver)));

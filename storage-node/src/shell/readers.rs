@@ -67,7 +67,13 @@ fn threads<W: Send + 'static>(name: &str, threads: usize, work: impl Fn(W) + Clo
     for _ in 0..threads {
         let (taken, work) = (taken.clone(), work.clone());
         // Not joined: it ends when nobody can ask for anything any more.
-        drop(Builder::new().name(name.to_owned()).spawn(move || taken.iter().for_each(work)).expect("the system starts a thread"));
+        drop(
+            Builder::new()
+                .name(name.to_owned())
+                .stack_size(strata_kv::script::STACK_BYTES)
+                .spawn(move || taken.iter().for_each(work))
+                .expect("the system starts a thread"),
+        );
     }
     given
 }

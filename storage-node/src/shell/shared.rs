@@ -152,29 +152,31 @@ pub async fn keep(node: &NodeView, router: &Router) -> Result<(), ErrorReply> {
 async fn learn(node: &NodeView, router: &Router) {
     let asked = node.shared.known().changes;
     let Some((users, notifications)) = shared::texts(router.route(Port::Plain, shared::read_call()).await) else { return };
-    let (before, now, is_filed) = {
+    // The file first: a node that is killed now must not come back with older users than clients have met here.
+    let is_new = |known: &Known| known.changes == asked && known.filed != users;
+    if is_new(&node.shared.known()) {
+        match replace(&node.shared.file, &users) {
+            Ok(()) => node.shared.known().filed = users.clone(),
+            Err(error) => tracing::warn!(%error, file = %node.shared.file.display(), "cannot write down the users of the cluster"),
+        }
+    }
+    let (before, now) = {
         let mut known = node.shared.known();
         if known.changes != asked {
             return;
         }
         let before = known.made.clone();
         if known.users != users {
-            known.users = users.clone();
+            known.users = users;
             known.make();
         }
         known.notifications = notifications;
-        (before, known.made.clone(), known.filed == users)
+        (before, known.made.clone())
     };
     if !Arc::ptr_eq(&before, &now) {
         // Who listens sends no command that could be refused.
         let is_other = |session: &Session| before.get(&session.user) != now.get(&session.user);
         node.clients.close_where(|session| now.get(&session.user).is_none() || (!session.subscriptions.is_empty() && is_other(session)));
-    }
-    if !is_filed {
-        match replace(&node.shared.file, &users) {
-            Ok(()) => node.shared.known().filed = users,
-            Err(error) => tracing::warn!(%error, file = %node.shared.file.display(), "cannot write down the users of the cluster"),
-        }
     }
     // A host that is busy hears of it the next time.
     let _ = node.host.offer(Input::Event(Event::Notifications(node.shared.notifications())));

@@ -259,7 +259,8 @@ fn load(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
         return Err(ErrorReply::new(format!("ERR Unknown option given: {}", shown(unknown, limits::SHOWN_BYTES_MAX))).into());
     }
     let libraries = view.libraries()?;
-    let library = Library::of_code(&code[0], |name| options.is_empty() && libraries.iter().any(|other| other.name == name))?;
+    let library =
+        Library::of_code(&code[0], view.script_budget(), |name| options.is_empty() && libraries.iter().any(|other| other.name == name))?;
     check_functions(&library, &libraries)?;
     view.put_library(&library)?;
     Ok(Reply::Bulk(library.name))
@@ -276,7 +277,7 @@ fn restore(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     }
     for code in codes {
         let libraries = view.libraries()?;
-        let library = Library::of_code(&code, |_| false)?;
+        let library = Library::of_code(&code, view.script_budget(), |_| false)?;
         if policy == b"APPEND" && libraries.iter().any(|other| other.name == library.name) {
             return Err(ErrorReply::new(format!("ERR Library {} already exists", String::from_utf8_lossy(&library.name))).into());
         }

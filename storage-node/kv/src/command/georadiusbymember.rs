@@ -11,7 +11,7 @@ pub static SPEC: Spec = Spec {
     name: "georadiusbymember",
     arity: -5,
     flags: &["write", "denyoom"],
-    keys: Keys::ONE.and(Further::NamedFrom(5, &["store", "storedist"])),
+    keys: Keys::ONE.and(Further::Stored(5)),
     run: Run::Keyed {
         evaluate: |arguments, view| search(arguments, Form::Radius { is_of_member: true, may_store: true }, view),
         split: Split::Refuse,

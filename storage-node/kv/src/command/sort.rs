@@ -20,7 +20,7 @@ pub static SPEC: Spec = Spec {
     name: "sort",
     arity: -2,
     flags: &["write", "denyoom"],
-    keys: Keys::ONE.and(Further::Named(&["store"])),
+    keys: Keys::ONE.and(Further::Stored(2)),
     run: Run::Keyed { evaluate, split: Split::Refuse },
     group: "generic",
     since: "1.0.0",

@@ -31,7 +31,7 @@ pub fn unpinned(call: &Call) -> Vec<(usize, Call)> {
     let count = keys.len();
     let last = keys.filter(|position| call.arguments[position + count] == "$");
     let info = |position: usize| super::parse(vec!["XINFO".into(), "STREAM".into(), call.arguments[position].clone()]).ok();
-    last.filter_map(|position| Some((position + count, info(position)?))).collect()
+    last.filter_map(|position| Some((position + count, Call { keyspace: call.keyspace, ..info(position)? }))).collect()
 }
 
 /// The last id of a stream, as the reply to XINFO STREAM tells it; the first of all ids where there is none. Any other reply is for the client.

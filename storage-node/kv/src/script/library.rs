@@ -6,9 +6,9 @@
 //!              where code, names, descriptions and flags are length(4) bytes
 //! ```
 
-use crate::{ErrorReply, limits, resp::split_words};
+use crate::{ErrorReply, Failure, ReadError, limits, resp::split_words};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use strata_lua::{Ended, MALFORMED_NAME, is_name};
+use strata_lua::{Budget, Ended, MALFORMED_NAME, is_name};
 
 /// What FUNCTION LOAD keeps.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,18 +28,22 @@ const VERSION: u8 = 1;
 
 impl Library {
     /// Reads the first line of some code, and runs the rest to see what it registers; `is_taken` says which names of libraries there are already.
-    pub(crate) fn of_code(code: &Bytes, is_taken: impl Fn(&[u8]) -> bool) -> Result<Library, ErrorReply> {
+    pub(crate) fn of_code(code: &Bytes, budget: Budget, is_taken: impl Fn(&[u8]) -> bool) -> Result<Library, Failure> {
         let (name, body) = split_name(code)?;
         if is_taken(&name) {
-            return Err(ErrorReply::new(format!("ERR Library '{}' already exists", String::from_utf8_lossy(&name))));
+            return Err(ErrorReply::new(format!("ERR Library '{}' already exists", String::from_utf8_lossy(&name))).into());
         }
-        let functions = strata_lua::functions(body, limits::LIBRARY_STEPS_MAX).map_err(|ended| match ended {
+        let registered = strata_lua::functions(body, Budget { steps: budget.steps.min(limits::LIBRARY_STEPS_MAX), ..budget });
+        if budget.is_brief && matches!(registered, Err(Ended::Steps | Ended::Memory)) {
+            return Err(ReadError::Long.into());
+        }
+        let functions = registered.map_err(|ended| match ended {
             Ended::Malformed(why) => ErrorReply::new(format!("ERR Error compiling function: {why}")),
             Ended::Raised { text, .. } => ErrorReply::new(format!("ERR Error registering functions: {text}")),
             _ => ErrorReply::fixed("ERR Error registering functions: the library takes too long, or too much memory"),
         })?;
         if functions.is_empty() {
-            return Err(ErrorReply::fixed("ERR No functions registered"));
+            return Err(ErrorReply::fixed("ERR No functions registered").into());
         }
         Ok(Library { name, code: code.clone(), functions })
     }
