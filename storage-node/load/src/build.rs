@@ -5,8 +5,9 @@
 use crate::{
     LoadError,
     archive::{Archive, Found},
+    folder::{self, Part},
     input::Inputs,
-    rdb,
+    parquet, rdb,
     sort::{Sorted, Sorter},
     tablet::{self, ShardRows},
 };
@@ -63,7 +64,7 @@ const ROCKS: RocksSettings = RocksSettings { block_cache_bytes: 8 << 20, write_b
 pub struct Arguments {
     #[command(flatten)]
     bucket: BucketArguments,
-    /// Files of rows: JSON lines, or RDB files of Redis 6 or 7; "-" reads standard input. Where a key comes more than once, the last row counts.
+    /// Files of rows, or folders of them: Parquet, JSON lines, or RDB files of Redis 6 or 7; "-" reads standard input. Where a key comes more than once, the last row counts.
     #[arg(required = true)]
     files: Vec<PathBuf>,
     /// Number of shards, at most 512. The cluster that is restored from the archive has as many, whatever its spec.shards says.
@@ -84,6 +85,8 @@ pub struct Arguments {
     /// How long to retry temporary failures of the store, in seconds.
     #[arg(long, default_value_t = 120)]
     patience_seconds: u64,
+    #[command(flatten)]
+    columns: parquet::Columns,
 }
 
 /// Builds, and says by the exit code whether the archive is complete.
@@ -111,6 +114,7 @@ fn tell(line: &str) {
 /// A build under way.
 struct Build<'a> {
     arguments: &'a Arguments,
+    parts: Vec<Part>,
     archive: Archive,
     runtime: tokio::runtime::Runtime,
     incarnation: IncarnationId,
@@ -135,6 +139,7 @@ struct Uploaded {
 }
 
 fn build(arguments: &Arguments, settings: &config::Archive) -> Result<String, LoadError> {
+    let parts = folder::parts(&arguments.files)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let clock = SystemClock::start();
     let mut draws = fastrand::Rng::with_seed(seed(clock));
@@ -144,7 +149,7 @@ fn build(arguments: &Arguments, settings: &config::Archive) -> Result<String, Lo
     let patience_millis = arguments.patience_seconds.saturating_mul(1_000);
     let archive = Archive { place: stores.place(), stores, layout, clock, patience_millis };
     let work = WorkFolder::new(&arguments.work_dir)?;
-    let build = Build { arguments, archive, runtime, incarnation, work, now_ms: clock.now().wall_ms };
+    let build = Build { arguments, parts, archive, runtime, incarnation, work, now_ms: clock.now().wall_ms };
     if let Found::Finished(document) = build.runtime.block_on(build.archive.claim(&cluster, incarnation))? {
         return build.compare(&document);
     }
@@ -164,8 +169,9 @@ impl Build<'_> {
         let digest = Sha256::new_with_prefix(format!("{shards} {database:?} {skip_unsupported}\n"));
         Inputs {
             rdb: rdb::Options { database, skips_unsupported: skip_unsupported },
+            columns: self.arguments.columns.clone(),
             now_ms: self.now_ms,
-            digest,
+            digest: digest.chain_update(format!("{:?}", self.arguments.columns)),
             skipped: BTreeMap::new(),
         }
     }
@@ -175,7 +181,7 @@ impl Build<'_> {
         let path = self.archive.layout.path();
         tell(&format!("{path} holds a finished build: comparing its files with these"));
         let mut inputs = self.inputs();
-        self.arguments.files.iter().try_for_each(|file| inputs.sum(file))?;
+        self.parts.iter().try_for_each(|part| inputs.sum(part))?;
         if document.settings.get(LOADED) == Some(&json!(hex(inputs.digest))) {
             return Ok(format!("{path} already holds an archive of the same files: nothing to do\n"));
         }
@@ -191,8 +197,8 @@ impl Build<'_> {
         let folder = self.work.folder("rows")?;
         let mut sorter = Sorter::new(&folder, (self.arguments.memory_mib as usize) << 20, self.arguments.shards);
         let (mut inputs, mut count, mut told_ms, mut packed) = (self.inputs(), 0_u64, 0, Vec::new());
-        for file in &self.arguments.files {
-            inputs.read(file, &mut |row| {
+        for part in &self.parts {
+            inputs.read(part, &mut |row| {
                 packed.clear();
                 row.pack(&mut packed);
                 sorter.push(shard_of(slot_of(&row.key)), &record::meta_key(&row.key), &packed)?;

@@ -2,7 +2,9 @@
 
 use crate::{
     LoadError,
+    folder::Part,
     json::Lines,
+    parquet,
     rdb::{self, Rows},
     row::{InputError, Row},
 };
@@ -27,6 +29,8 @@ const GZIP: &[u8] = &[0x1f, 0x8b];
 pub struct Inputs {
     /// How RDB files are read.
     pub rdb: rdb::Options,
+    /// How Parquet files are read.
+    pub columns: parquet::Columns,
     /// When the build began, in milliseconds since the Unix epoch.
     pub now_ms: u64,
     /// Of the bytes of all files.
@@ -37,15 +41,27 @@ pub struct Inputs {
 
 impl Inputs {
     /// Hands all rows of a file to `take`, in their order.
-    pub fn read(&mut self, path: &Path, take: &mut dyn FnMut(Row) -> Result<(), LoadError>) -> Result<(), LoadError> {
+    pub fn read(&mut self, part: &Part, take: &mut dyn FnMut(Row) -> Result<(), LoadError>) -> Result<(), LoadError> {
+        let path = &part.path;
         let name = path.display().to_string();
-        let mut input = BufReader::with_capacity(READ_BYTES, Summed { input: open(path)?, digest: &mut self.digest });
+        let mut input = BufReader::with_capacity(READ_BYTES, Summed::open(part, &mut self.digest)?);
         let failed = |message: String| LoadError::File { file: name.clone(), message };
         let begin = input.fill_buf().map_err(|error| failed(format!("cannot read: {error}")))?;
         if begin.starts_with(GZIP) {
             return Err(failed(format!(
                 "it is compressed: decompress it on the way, as in `gunzip --stdout {name} | strata-load build … -`"
             )));
+        }
+        if begin.starts_with(parquet::MAGIC) {
+            if !path.is_file() {
+                return Err(failed("Parquet cannot be read from a pipe, since its schema is at the end: name the file".to_owned()));
+            }
+            let file = io::copy(&mut input, &mut io::sink()).and_then(|_| File::open(path)).map_err(|error| cannot_read(path, &error))?;
+            let mut rows = parquet::Rows::open(file, &part.partitions, &self.columns, self.now_ms).map_err(failed)?;
+            return rows.try_for_each(|row| take(row.map_err(failed)?));
+        }
+        if self.columns != parquet::Columns::default() {
+            return Err(failed("it is not a Parquet file: leave out --key-prefix and the flags that name columns".to_owned()));
         }
         let mistake = |error: InputError| LoadError::Input { file: name.clone(), error };
         if begin.starts_with(rdb::MAGIC) {
@@ -58,9 +74,9 @@ impl Inputs {
     }
 
     /// Reads a file for its digest alone.
-    pub fn sum(&mut self, path: &Path) -> Result<(), LoadError> {
-        let mut input = Summed { input: open(path)?, digest: &mut self.digest };
-        io::copy(&mut input, &mut io::sink()).map(drop).map_err(|error| cannot_read(path, &error))
+    pub fn sum(&mut self, part: &Part) -> Result<(), LoadError> {
+        let mut input = Summed::open(part, &mut self.digest)?;
+        io::copy(&mut input, &mut io::sink()).map(drop).map_err(|error| cannot_read(&part.path, &error))
     }
 }
 
@@ -76,12 +92,19 @@ fn cannot_read(path: &Path, error: &io::Error) -> LoadError {
 }
 
 /// Adds what is read to a digest.
-struct Summed<'a, R> {
-    input: R,
+struct Summed<'a> {
+    input: Box<dyn Read>,
     digest: &'a mut Sha256,
 }
 
-impl<R: Read> Read for Summed<'_, R> {
+impl<'a> Summed<'a> {
+    fn open(part: &Part, digest: &'a mut Sha256) -> Result<Summed<'a>, LoadError> {
+        part.partitions.iter().for_each(|partition| digest.update(format!("{partition:?}")));
+        Ok(Summed { input: open(&part.path)?, digest })
+    }
+}
+
+impl Read for Summed<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = self.input.read(buffer)?;
         self.digest.update(&buffer[..length]);

@@ -1,8 +1,8 @@
 //! Bulk load: turns files of rows into an archive that a new cluster is restored from.
 //!
 //! ```text
-//! JSON lines, RDB ─► rows ─► sorted by shard and key, on disk ─► a tablet for each shard ─► file/…, ckpt/<shard>/0 ─► cluster/0
-//!      json, rdb      row                 sort                    records, tablet                    archive
+//! JSON lines, Parquet, RDB ─► rows ─► sorted by shard and key, on disk ─► a tablet for each shard ─► file/…, ckpt/<shard>/0 ─► cluster/0
+//!    json, parquet, rdb        row                 sort                    records, tablet                    archive
 //! ```
 //!
 //! What comes out is the archive of a cluster that never lived. Nodes take it over as they do after a loss: in parallel, resumable, checksummed, and all or
@@ -30,8 +30,11 @@ pub mod build;
 #[cfg(feature = "disk")]
 mod error;
 #[cfg(feature = "disk")]
+mod folder;
+#[cfg(feature = "disk")]
 mod input;
 pub mod json;
+pub mod parquet;
 pub mod rdb;
 #[cfg(feature = "disk")]
 mod records;

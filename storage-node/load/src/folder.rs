@@ -1,0 +1,108 @@
+//! Folders of part files, as Spark, Hive and pyarrow write them.
+
+use crate::{LoadError, parquet::Partition};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+/// How a null is written in the name of a partition's folder.
+const NULL: &str = "__HIVE_DEFAULT_PARTITION__";
+
+/// A file of rows.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Part {
+    pub path: PathBuf,
+    /// Of the folders between the one that was named and the file.
+    pub partitions: Vec<Partition>,
+}
+
+/// The files that paths stand for, those of a folder in the order of their names. Names that begin with `_` or `.` are markers and checksums.
+pub fn parts(paths: &[PathBuf]) -> Result<Vec<Part>, LoadError> {
+    let mut parts = Vec::new();
+    for path in paths {
+        let before = parts.len();
+        add(path, Vec::new(), &mut parts)?;
+        if parts.len() == before {
+            return Err(refused(path, "the folder has no files of rows: name the folder that the job wrote"));
+        }
+    }
+    Ok(parts)
+}
+
+fn add(path: &Path, partitions: Vec<Partition>, parts: &mut Vec<Part>) -> Result<(), LoadError> {
+    if !path.is_dir() {
+        parts.push(Part { path: path.to_owned(), partitions });
+        return Ok(());
+    }
+    let names = fs::read_dir(path).and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>());
+    let mut names = names.map_err(|error| refused(path, &format!("cannot read: {error}")))?;
+    names.sort();
+    for name in names {
+        let child = path.join(&name);
+        let name = name.to_string_lossy();
+        let partition = partition(&name).filter(|_| child.is_dir());
+        match &*name {
+            "_temporary" => return Err(refused(path, "it contains _temporary, so its job is running or has failed: let the job finish")),
+            "_delta_log" | ".hoodie" => {
+                return Err(refused(path, "it is a Delta or Hudi table, whose files include deleted rows: export it as plain Parquet"));
+            }
+            name if name.starts_with(['_', '.']) && partition.is_none() => {}
+            _ => add(&child, partitions.iter().cloned().chain(partition).collect(), parts)?,
+        }
+    }
+    Ok(())
+}
+
+fn partition(folder: &str) -> Option<Partition> {
+    let (column, value) = folder.split_once('=')?;
+    Some(Partition { column: unescape(column), value: (value != NULL).then(|| unescape(value)) })
+}
+
+/// Replaces each `%XX` with its byte.
+fn unescape(text: &str) -> String {
+    let mut pieces = text.split('%');
+    let mut bytes = pieces.next().unwrap_or_default().as_bytes().to_vec();
+    for piece in pieces {
+        let escaped = piece.split_at_checked(2).and_then(|(digits, rest)| Some((u8::from_str_radix(digits, 16).ok()?, rest)));
+        let (byte, rest) = escaped.unwrap_or((b'%', piece));
+        bytes.push(byte);
+        bytes.extend(rest.bytes());
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+fn refused(path: &Path, message: &str) -> LoadError {
+    LoadError::File { file: path.display().to_string(), message: message.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The parts of a folder with these files, each with its partitions.
+    fn parts_of(files: &[&str]) -> Result<Vec<String>, String> {
+        let folder = tempfile::tempdir().expect("a folder");
+        for file in files.iter().map(|file| folder.path().join(file)) {
+            fs::create_dir_all(file.parent().expect("it is in the folder")).and_then(|()| fs::write(&file, "")).expect("a file");
+        }
+        let line = |part: Part| {
+            let name = part.path.file_name().expect("it is a file").display().to_string();
+            part.partitions.iter().fold(name, |line, Partition { column, value }| format!("{line} {column}={value:?}"))
+        };
+        Ok(parts(&[folder.path().to_owned()]).map_err(|error| error.to_string())?.into_iter().map(line).collect())
+    }
+
+    #[test]
+    fn parts_come_in_order_with_their_partitions() {
+        let parts = parts_of(&["p=1", "p=0", "_SUCCESS", ".p.crc", "_a=x%2Fy%/b=__HIVE_DEFAULT_PARTITION__/q"]);
+        assert_eq!(parts.expect("it has rows"), ["q _a=Some(\"x/y%\") b=None", "p=0", "p=1"]);
+    }
+
+    #[test]
+    fn a_folder_that_is_not_the_whole_output_of_a_job_is_refused() {
+        for (files, named) in [(["_SUCCESS", ".crc"], "no files"), (["p", "_temporary/q"], "running"), (["p", "_delta_log/0"], "Delta")] {
+            assert!(parts_of(&files).expect_err("it is refused").contains(named), "{files:?}");
+        }
+    }
+}
