@@ -49,6 +49,7 @@ pub mod log_object;
 pub mod ownership;
 pub mod restore;
 pub mod retention;
+mod search;
 pub mod segment;
 pub mod survey;
 pub mod verify;

@@ -114,7 +114,7 @@ impl<T> Host<T> {
         // What was agreed was a document when it was proposed.
         let Ok(document) = ClusterDocument::decode(&agreed.document) else { return };
         let (place, layout, incarnation) = (tier.settings.place.clone(), tier.settings.layout.clone(), document.incarnation);
-        let floor_ms = document.retention.as_ref().map_or(0, |kept| kept.floor_ms);
+        let floor_ms = document.floor_ms();
         let retaining = &mut open.retaining;
         retaining.floor_ms = floor_ms;
         let work = match &document.retention {

@@ -17,6 +17,7 @@ use super::{
     layout::{Layout, LifeId, Name},
     limits::{DAMAGED_READS_MAX, ENDS_OBJECTS_READ, FOOTER_GUESS_BYTES, SURVEY_CALLS_MAX},
     log_object::{self, End, Footer, LogPlace},
+    search::EndSearch,
 };
 use crate::objects::{ErrorClass, ObjectError, Range, Request, Response};
 use std::collections::{BTreeMap, VecDeque};
@@ -48,23 +49,9 @@ struct Ask {
 /// The search for the end of one life.
 #[derive(Clone, Copy, Debug, Default)]
 struct Search {
-    /// The object before this seq is there.
-    after_present: u64,
-    /// This seq is absent.
-    absent: Option<u64>,
+    seqs: EndSearch,
     /// Whether the last objects are being read.
     is_found: bool,
-}
-
-impl Search {
-    /// Where to look next; none where the end is found.
-    fn next(&self) -> Option<u64> {
-        match self.absent {
-            None => Some(self.after_present * 2),
-            Some(absent) if self.after_present < absent => Some(self.after_present + (absent - self.after_present) / 2),
-            Some(_) => None,
-        }
-    }
 }
 
 /// Reads where the archive of an incarnation ends.
@@ -85,9 +72,9 @@ impl EndsReader {
     /// Has read nothing; begins with the first [`EndsEvent::Tick`].
     /// Of each life, the first log object that is kept is known.
     pub fn new(place: Place, layout: Layout, incarnation: IncarnationId, lives: impl IntoIterator<Item = (LifeId, u64)>) -> EndsReader {
-        let begin = |(life, first): (LifeId, u64)| (life, Search { after_present: first, ..Search::default() });
+        let begin = |(life, first): (LifeId, u64)| (life, Search { seqs: EndSearch::from(first), is_found: false });
         let searches: BTreeMap<LifeId, Search> = lives.into_iter().map(begin).collect();
-        let queue = searches.iter().map(|(life, search)| ask(*life, search.after_present)).collect();
+        let queue = searches.iter().map(|(life, search)| ask(*life, search.seqs.end())).collect();
         EndsReader {
             place,
             layout,
@@ -180,16 +167,12 @@ impl EndsReader {
     /// An object is there, or not: goes on with the search, and then with the objects before the end.
     fn found(&mut self, asked: Ask, is_present: bool) {
         let Some(search) = self.searches.get_mut(&asked.life).filter(|search| !search.is_found) else { return };
-        if is_present {
-            search.after_present = search.after_present.max(asked.seq + 1);
-        } else {
-            search.absent = Some(search.absent.map_or(asked.seq, |absent| absent.min(asked.seq)));
-        }
-        match search.next() {
+        search.seqs.note(asked.seq, is_present);
+        match search.seqs.next() {
             Some(seq) => self.queue.push_back(ask(asked.life, seq)),
             None => {
                 search.is_found = true;
-                let end = search.after_present;
+                let end = search.seqs.end();
                 self.queue.extend((end.saturating_sub(ENDS_OBJECTS_READ)..end).map(|seq| ask(asked.life, seq)));
             }
         }

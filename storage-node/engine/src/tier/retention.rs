@@ -40,4 +40,6 @@ pub enum RetentionEvent {
 }
 
 #[cfg(test)]
+mod age_tests;
+#[cfg(test)]
 mod tests;

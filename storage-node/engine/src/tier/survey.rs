@@ -1,7 +1,7 @@
 //! The survey: reads what a bucket says of a cluster, without its data.
 //!
 //! ```text
-//! OWNER ─► incarnations ─► cluster/0, 1, 2 … ─┬─► shards ─► ckpt/<shard>/0, 1, 2 …
+//! OWNER ─► incarnations ─► cluster/0, …, n ───┬─► shards ─► ckpt/<shard>/0, 1, 2 …
 //!            ▲   parents, elsewhere too │     └─► lives ──► log/<life>/0, 1, 2 …: footers only
 //!            └──────────────────────────┘
 //!     below this path, each incarnation ─► child/0, 1, 2 …
@@ -9,10 +9,13 @@
 //!
 //! - Names are dense numbers: a survey asks for one after the other until the store says that there is none. A list only hints at how far to
 //!   ask, so a list that lags hides nothing that counts.
+//! - Checkpoints, log objects and cluster documents are read from where the newest cluster document says, so the number of requests follows the
+//!   retention and not the age of the cluster.
 //! - What does not decode, after a few reads, is noted as damaged; that a confirmed log object is absent is noted as missing. What this means
 //!   is decided in [`super::restore`].
 //! - Any other failure of the store is repeated for ever, and shown.
 
+mod documents;
 mod life;
 
 use super::{
@@ -25,6 +28,7 @@ use super::{
 };
 use crate::objects::{ErrorClass, ObjectError, Range, Request, Response};
 use bytes::Bytes;
+use documents::DocumentWalk;
 pub use life::LifeSurvey;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use strata_base::{IncarnationId, ShardId};
@@ -49,7 +53,7 @@ pub struct Survey {
 /// What a bucket says of an incarnation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IncarnationSurvey {
-    /// Its cluster documents, by number. One that is damaged is left out.
+    /// The cluster documents that were read, by number: the first, all whose lives count, and a few between. One that is damaged is left out.
     pub clusters: BTreeMap<u64, ClusterDocument>,
     /// Its checkpoints, by shard and number. One that is damaged is left out.
     pub checkpoints: BTreeMap<ShardId, BTreeMap<u64, CheckpointDocument>>,
@@ -91,7 +95,8 @@ pub struct Surveyor {
     calls: Calls<(Ask, u32)>,
     backoff: Backoff,
     problem: Option<ObjectError>,
-    begun: BTreeSet<ParentReference>,
+    begun: BTreeMap<ParentReference, DocumentWalk>,
+    reads_all_lives: bool,
 }
 
 impl Surveyor {
@@ -110,8 +115,14 @@ impl Surveyor {
             calls: Calls::default(),
             backoff: Backoff::default(),
             problem: None,
-            begun: BTreeSet::new(),
+            begun: BTreeMap::new(),
+            reads_all_lives: false,
         }
+    }
+
+    /// Likewise, and it also reads the cluster documents and lives that no restore needs any more.
+    pub fn of_all_lives(place: Place, layout: Layout) -> Surveyor {
+        Surveyor { reads_all_lives: true, ..Surveyor::new(place, layout) }
     }
 
     /// What keeps it from going on, while the store fails.
@@ -218,8 +229,7 @@ impl Surveyor {
     /// The store has no such object.
     fn absent(&mut self, ask: Ask) {
         match ask {
-            // The documents of an incarnation end here: now it is known who wrote and what there is.
-            Ask::Cluster(at, _) => self.follow(at),
+            Ask::Cluster(at, n) => self.next_cluster(at, n, false),
             Ask::LogEnd(at, life, seq, _) => {
                 self.life(&at, life).absent(seq);
                 self.probe(at, life);
@@ -270,7 +280,7 @@ impl Surveyor {
         // It is there, so whatever follows it may be there, too.
         match ask {
             Ask::Child(at, n) => self.queue.push_back((Ask::Child(at, n + 1), 0)),
-            Ask::Cluster(at, n) => self.queue.push_back((Ask::Cluster(at, n + 1), 0)),
+            Ask::Cluster(at, n) => self.next_cluster(at, n, true),
             Ask::Checkpoint(at, shard, n) => self.queue.push_back((Ask::Checkpoint(at, shard, n + 1), 0)),
             Ask::LogEnd(at, life, seq, _) => {
                 self.life(&at, life).damaged(seq);
@@ -286,7 +296,8 @@ impl Surveyor {
     }
 
     fn begin(&mut self, at: ParentReference) {
-        if self.begun.insert(at.clone()) {
+        if !self.begun.contains_key(&at) {
+            self.begun.insert(at.clone(), DocumentWalk::default());
             if self.survey.is_here(&at) {
                 self.queue.push_back((Ask::Child(at.clone(), 0), 0));
             }
@@ -318,12 +329,26 @@ impl Surveyor {
 
     fn found_cluster(&mut self, at: ParentReference, mut document: ClusterDocument) {
         document.parent = document.parent.map(|parent| parent.read_in(&at.place));
-        self.queue.push_back((Ask::Cluster(at.clone(), document.number + 1), 0));
-        self.survey.incarnations.entry(at).or_default().clusters.insert(document.number, document);
+        let number = document.number;
+        self.survey.incarnations.entry(at.clone()).or_default().clusters.insert(number, document);
+        self.next_cluster(at, number, true);
     }
 
-    /// All cluster documents of an incarnation are read: goes on to its shards and lives.
-    fn follow(&mut self, at: ParentReference) {
+    /// A cluster document is there, or not: asks for the next one, or goes on to what they name.
+    fn next_cluster(&mut self, at: ParentReference, number: u64, is_present: bool) {
+        let nothing = IncarnationSurvey::default();
+        let found = self.survey.incarnations.get(&at).unwrap_or(&nothing);
+        let first = found.newest().filter(|_| !self.reads_all_lives).map_or(0, ClusterDocument::first_document);
+        let walk = self.begun.entry(at.clone()).or_default();
+        walk.note(number, is_present);
+        match (walk.next(first, &found.clusters), walk.oldest()) {
+            (Some(next), _) => self.queue.push_back((Ask::Cluster(at, next), 0)),
+            (None, oldest) => self.follow(at, oldest),
+        }
+    }
+
+    /// The cluster documents of an incarnation are read from `oldest` on: goes on to its shards and lives.
+    fn follow(&mut self, at: ParentReference, oldest: u64) {
         let is_damaged = |number: u64| {
             let key = at.path.key(Name::Cluster(at.incarnation, number));
             self.survey.damaged.contains_key(&(at.place.clone(), key))
@@ -333,7 +358,8 @@ impl Surveyor {
         let is_known = !last.is_some_and(|last| is_damaged(last + 1));
         let Some(found) = self.survey.incarnations.get_mut(&at) else { return };
         let shards: BTreeSet<ShardId> = found.clusters.values().flat_map(|document| &document.shards).map(|shard| shard.shard).collect();
-        let lives: BTreeSet<LifeId> = found.clusters.values().flat_map(|document| &document.lives).map(|life| life.life).collect();
+        let lives: BTreeSet<LifeId> =
+            found.clusters.range(oldest..).flat_map(|(_, document)| &document.lives).map(|life| life.life).collect();
         // What the newest one does not keep may be gone, or be on its way out.
         let newest = found.clusters.values().next_back().cloned();
         let first_log = |life: LifeId| newest.as_ref().map_or(0, |newest| newest.first_log(life));

@@ -20,7 +20,7 @@ pub struct ClusterDocument {
     pub parent: Option<ParentReference>,
     /// All shards, in the order of their ids.
     pub shards: Vec<ShardDocument>,
-    /// The lives that may write log objects. A life counts for ever once any document named it.
+    /// The lives that may write log objects. A life that a later document leaves out still counts, see [`Retention::first_document`].
     pub lives: Vec<LifeDocument>,
     /// All tables, in the order of their ids.
     pub tables: Vec<TableDocument>,
@@ -41,6 +41,9 @@ pub struct Retention {
     pub checkpoints: BTreeMap<ShardId, u64>,
     /// The first log object that is kept of a life; of one that is not named, all are.
     pub log: BTreeMap<LifeId, u64>,
+    /// Every life whose log a restore may need is named by the cluster document of this number, or by a later one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_document: Option<u64>,
 }
 
 impl Retention {
@@ -54,6 +57,7 @@ impl Retention {
             }
         }
         self.floor_ms = self.floor_ms.max(other.floor_ms);
+        self.first_document = self.first_document.max(other.first_document);
         raise(&mut self.checkpoints, &other.checkpoints);
         raise(&mut self.log, &other.log);
         self
@@ -141,6 +145,16 @@ impl Document for ClusterDocument {
 }
 
 impl ClusterDocument {
+    /// The first cluster document whose lives count.
+    pub fn first_document(&self) -> u64 {
+        self.retention.as_ref().and_then(|kept| kept.first_document).unwrap_or(0)
+    }
+
+    /// The earliest moment that can be restored, in milliseconds since the Unix epoch.
+    pub fn floor_ms(&self) -> u64 {
+        self.retention.as_ref().map_or(0, |kept| kept.floor_ms)
+    }
+
     /// The first checkpoint of a shard that is kept.
     pub fn first_checkpoint(&self, shard: ShardId) -> u64 {
         self.retention.as_ref().and_then(|kept| kept.checkpoints.get(&shard)).copied().unwrap_or(0)

@@ -8,7 +8,9 @@ use crate::{
         calls::{Backoff, Calls},
         documents::{CheckpointDocument, ClusterDocument, Document, Retention},
         layout::{Layout, LifeId, Name},
-        limits::{DAMAGED_READS_MAX, ENDS_OBJECTS_READ, FOOTER_GUESS_BYTES, REVIEWED_AHEAD, REVIEWED_MAX, SURVEY_CALLS_MAX},
+        limits::{
+            DAMAGED_READS_MAX, ENDS_OBJECTS_READ, FOOTER_GUESS_BYTES, LOG_UPLOADS_MAX, REVIEWED_AHEAD, REVIEWED_MAX, SURVEY_CALLS_MAX,
+        },
         log_object::{self, End, Footer, LogPlace},
     },
 };
@@ -40,6 +42,8 @@ enum Ask {
     Checkpoint(ShardId, u64),
     /// The end of a log object: so many of its last bytes.
     Log(LifeId, u64, u64),
+    /// Whether a life has log objects behind this one: a long row of lost objects looks like its end.
+    Behind(LifeId, u64),
 }
 
 /// The log of one life.
@@ -53,34 +57,60 @@ struct Life {
     next: u64,
     /// Objects behind `end` that are not needed either.
     needless: BTreeSet<u64>,
-    /// An object that is needed, unreadable, or not there.
-    stop: Option<u64>,
+    /// How many objects were found needless or absent.
+    passed: u64,
+    /// Whether all of its objects are known, and none is needed.
+    is_spent: bool,
+}
+
+/// What a review finds at the name of a log object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Finding {
+    Needless,
+    /// Or unreadable.
+    Needed,
+    Absent,
 }
 
 impl Life {
     /// What to read now.
     fn take_next(&mut self) -> std::ops::Range<u64> {
         let from = self.next;
-        if self.stop.is_none() {
-            self.next = from.max((self.end + REVIEWED_AHEAD).min(self.first + REVIEWED_MAX));
-        }
+        self.next = from.max((self.end + REVIEWED_AHEAD).min(self.first + REVIEWED_MAX));
         from..self.next
     }
 
-    fn note(&mut self, seq: u64, is_needless: bool) {
-        if is_needless {
+    fn note(&mut self, seq: u64, finding: Finding) {
+        self.passed += u64::from(finding != Finding::Needed);
+        if finding == Finding::Needless {
             self.needless.insert(seq);
-        } else {
-            self.stop = Some(self.stop.map_or(seq, |stop| stop.min(seq)));
         }
         while self.needless.remove(&self.end) {
             self.end += 1;
         }
     }
 
+    /// Whether all is read and nothing of it is needed, and behind the end lies at most what was on its way when the life ended.
+    fn seems_spent(&self) -> bool {
+        self.first + self.passed == self.end + REVIEWED_AHEAD && self.needless.iter().all(|seq| *seq < self.end + LOG_UPLOADS_MAX as u64)
+    }
+
     /// The first object to keep: the last ones tell whether volumes were rolled back, needed or not.
     fn kept(&self) -> u64 {
         self.first.max(self.end.saturating_sub(ENDS_OBJECTS_READ))
+    }
+}
+
+/// What a review needs of a cluster document.
+#[derive(Debug)]
+struct Named {
+    lives: BTreeSet<LifeId>,
+    floor_ms: u64,
+}
+
+impl Named {
+    fn by(document: &ClusterDocument) -> Named {
+        Named { lives: document.lives.iter().map(|life| life.life).collect(), floor_ms: document.floor_ms() }
     }
 }
 
@@ -91,7 +121,8 @@ pub struct Review {
     checkpoints: BTreeMap<ShardId, (u64, Cut)>,
     /// The log of each life; empty until checkpoints are known.
     log: BTreeMap<LifeId, Life>,
-    lives: BTreeSet<LifeId>,
+    /// The cluster documents that count and could be read, by number.
+    documents: BTreeMap<u64, Named>,
     queue: VecDeque<(Ask, u32)>,
     calls: Calls<(Ask, u32)>,
     backoff: Backoff,
@@ -104,10 +135,11 @@ impl Review {
         let document = &subject.document;
         let known = document.retention.clone().unwrap_or_default();
         let first = |shard: ShardId| known.checkpoints.get(&shard).copied().unwrap_or(0);
-        let mut queue: VecDeque<(Ask, u32)> = (0..document.number).map(|number| (Ask::Cluster(number), 0)).collect();
+        let mut queue: VecDeque<(Ask, u32)> =
+            (document.first_document()..document.number).map(|number| (Ask::Cluster(number), 0)).collect();
         queue.extend(document.shards.iter().map(|shard| (Ask::Checkpoint(shard.shard, first(shard.shard)), 0)));
         Review {
-            lives: document.lives.iter().map(|life| life.life).collect(),
+            documents: BTreeMap::from([(document.number, Named::by(document))]),
             subject,
             checkpoints: BTreeMap::new(),
             log: BTreeMap::new(),
@@ -125,15 +157,35 @@ impl Review {
 
     /// What must be kept, once all is read.
     pub fn finished(&self) -> Option<Retention> {
-        let is_over = self.queue.is_empty() && self.calls.len() == 0 && (self.lives.is_empty() || !self.log.is_empty());
+        let is_over = self.queue.is_empty() && self.calls.len() == 0 && (!self.log.is_empty() || self.lives().is_empty());
         is_over.then(|| {
             // What cannot be read today stays as it was agreed before.
             let mut kept = self.subject.document.retention.clone().unwrap_or_default();
             kept.floor_ms = self.subject.floor_ms;
             kept.checkpoints.extend(self.checkpoints.iter().map(|(shard, (number, _))| (*shard, *number)));
             kept.log.extend(self.log.iter().map(|(life, log)| (*life, log.kept())).filter(|(_, first)| *first > 0));
+            kept.first_document = Some(self.first_document()).filter(|first| *first > 0);
             kept
         })
+    }
+
+    fn lives(&self) -> BTreeSet<LifeId> {
+        self.documents.values().flat_map(|named| &named.lives).copied().collect()
+    }
+
+    /// Passes each cluster document whose lives are spent or named by the next one, too.
+    fn first_document(&self) -> u64 {
+        let newest = &self.subject.document;
+        let is_spent = |life: &LifeId| self.log.get(life).is_some_and(|log| log.is_spent);
+        let mut first = newest.first_document();
+        while let (Some(named), Some(next)) = (self.documents.get(&first), self.documents.get(&(first + 1)))
+            // Late gossip can replace a life that still runs, until it is heard again: only one that was replaced before the last trim has ended.
+            && named.floor_ms < newest.floor_ms()
+            && named.lives.difference(&next.lives).all(is_spent)
+        {
+            first += 1;
+        }
+        first
     }
 
     /// Takes one event at `now_ms`, in milliseconds of a clock that never falls back, and returns what to ask.
@@ -162,9 +214,15 @@ impl Review {
             && let Some((ask, reads)) = self.queue.pop_front()
         {
             let key = self.subject.layout.key(self.name(ask));
-            let range = if let Ask::Log(_, _, length) = ask { Range::Last(length) } else { Range::All };
+            let request = match ask {
+                Ask::Cluster(_) | Ask::Checkpoint(..) => Request::get(key),
+                Ask::Log(_, _, length) => Request::Get { key, range: Range::Last(length) },
+                Ask::Behind(life, _) => {
+                    Request::List { prefix: self.subject.layout.log_prefix(self.incarnation(), life), after: Some(key) }
+                }
+            };
             let (id, place) = (self.calls.begin((ask, reads)), self.subject.place.clone());
-            calls.push(Call { id, place, request: Request::Get { key, range } });
+            calls.push(Call { id, place, request });
         }
         calls
     }
@@ -177,14 +235,14 @@ impl Review {
         match ask {
             Ask::Cluster(number) => Name::Cluster(self.incarnation(), number),
             Ask::Checkpoint(shard, number) => Name::Checkpoint(self.incarnation(), shard, number),
-            Ask::Log(life, seq, _) => Name::Log(self.incarnation(), life, seq),
+            Ask::Log(life, seq, _) | Ask::Behind(life, seq) => Name::Log(self.incarnation(), life, seq),
         }
     }
 
     /// All checkpoints are known: goes on to the log, from where it was trimmed last.
     fn begin_log(&mut self) {
         let known = self.subject.document.retention.as_ref();
-        for life in &self.lives {
+        for life in &self.lives() {
             let first = known.and_then(|known| known.log.get(life)).copied().unwrap_or(0);
             let mut log = Life { first, end: first, next: first, ..Life::default() };
             self.queue.extend(log.take_next().map(|seq| (Ask::Log(*life, seq, FOOTER_GUESS_BYTES), 0)));
@@ -193,20 +251,24 @@ impl Review {
     }
 
     fn answered(&mut self, ask: Ask, reads: u32, answered: Answered) -> Result<(), ObjectError> {
+        if let (Ask::Behind(life, _), Ok(Response::Page { objects, more })) = (ask, &answered) {
+            self.log.entry(life).or_default().is_spent = objects.is_empty() && !more;
+            return Ok(());
+        }
         let (bytes, size) = match answered {
             Ok(Response::Bytes { bytes, size }) => (bytes, size),
             Ok(other) => {
                 return Err(ObjectError::new(ErrorClass::Internal, format!("not an answer to a read: {} bytes", other.size())));
             }
             Err(error) if error.is_not_found() => {
-                self.keep(ask);
+                self.keep(ask, Finding::Absent);
                 return Ok(());
             }
             Err(error) => return Err(error),
         };
         if !self.read(ask, bytes, size) {
             match reads + 1 {
-                DAMAGED_READS_MAX => self.keep(ask),
+                DAMAGED_READS_MAX => self.keep(ask, Finding::Needed),
                 reads => self.queue.push_back((ask, reads)),
             }
         }
@@ -214,18 +276,18 @@ impl Review {
     }
 
     /// An object is not there, or cannot be read: it and all behind it are kept.
-    fn keep(&mut self, ask: Ask) {
+    fn keep(&mut self, ask: Ask, finding: Finding) {
         if let Ask::Log(life, seq, _) = ask {
-            self.note(life, seq, false);
+            self.note(life, seq, finding);
         }
     }
 
     /// Takes in what an object says; whether it is what was stored.
     fn read(&mut self, ask: Ask, bytes: Bytes, size: u64) -> bool {
         match ask {
-            Ask::Cluster(_) => {
-                let document = ClusterDocument::decode(&bytes);
-                document.map(|document| self.lives.extend(document.lives.iter().map(|life| life.life))).is_ok()
+            Ask::Behind(..) => false,
+            Ask::Cluster(number) => {
+                ClusterDocument::decode(&bytes).map(|document| self.documents.insert(number, Named::by(&document))).is_ok()
             }
             Ask::Checkpoint(shard, number) => {
                 let Ok(document) = CheckpointDocument::decode(&bytes) else { return false };
@@ -240,7 +302,8 @@ impl Review {
             Ask::Log(life, seq, _) => {
                 let at = LogPlace { incarnation: self.incarnation(), life, seq };
                 match log_object::decode_end(bytes, size, at) {
-                    Ok(End::Footer(footer)) => self.note(life, seq, self.is_needless(&footer)),
+                    Ok(End::Footer(footer)) if self.is_needless(&footer) => self.note(life, seq, Finding::Needless),
+                    Ok(End::Footer(_)) => self.note(life, seq, Finding::Needed),
                     Ok(End::Longer(length)) => self.queue.push_front((Ask::Log(life, seq, length), 0)),
                     Err(_) => return false,
                 }
@@ -257,9 +320,12 @@ impl Review {
         })
     }
 
-    fn note(&mut self, life: LifeId, seq: u64, is_needless: bool) {
+    fn note(&mut self, life: LifeId, seq: u64, finding: Finding) {
         let Some(log) = self.log.get_mut(&life) else { return };
-        log.note(seq, is_needless);
+        log.note(seq, finding);
+        if log.seems_spent() {
+            self.queue.push_back((Ask::Behind(life, log.next - 1), 0));
+        }
         self.queue.extend(log.take_next().map(|seq| (Ask::Log(life, seq, FOOTER_GUESS_BYTES), 0)));
     }
 }

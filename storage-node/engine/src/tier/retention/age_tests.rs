@@ -1,0 +1,159 @@
+//! Archives that grow old: a node that restarts, and a trim every three hours that keeps a day.
+
+use super::*;
+use crate::{
+    objects::{PerMille, SimulatedObjects},
+    tier::{
+        Call,
+        documents::{ClusterDocument, Document},
+        layout::{LifeId, Name},
+        restore::{Heads, Options, Planned, Target, plan},
+        survey::{Survey, SurveyEvent, Surveyor},
+        testing::{INCARNATION, World, at, cut, entries, layout, place},
+    },
+};
+use std::collections::{BTreeMap, VecDeque};
+
+/// Trims in a day, which is the retention.
+const DAY: u64 = 8;
+
+/// Log objects between two trims, of one entry each. A busy node writes 10,000, beside which all other requests vanish.
+const OBJECTS: u64 = 60;
+
+struct Archive {
+    world: World,
+    newest: ClusterDocument,
+    /// The last entry.
+    index: u64,
+    /// The next log object of the current life.
+    seq: u64,
+}
+
+impl Archive {
+    fn new() -> Archive {
+        let world = World::new(&[(1, None)]);
+        world.put_cluster(1, None, &[1], &[(1, None, Vec::new())]);
+        let newest = world.survey(PerMille::default(), 0).incarnations[&at(1)].clusters[&0].clone();
+        Archive { world, newest, index: 0, seq: 0 }
+    }
+
+    /// With a restart every day.
+    fn of_days(days: u64) -> Archive {
+        let mut archive = Archive::new();
+        for _ in 0..days {
+            archive.restart();
+            archive.run(DAY);
+        }
+        archive
+    }
+
+    fn publish(&mut self) {
+        self.newest.number += 1;
+        self.world.put(Name::Cluster(INCARNATION, self.newest.number), self.newest.encode());
+    }
+
+    fn restart(&mut self) {
+        self.newest.lives[0].life.0 += 1;
+        self.seq = 0;
+        self.publish();
+    }
+
+    /// Writes, checkpoints and trims, so many times. Nothing is swept: surveys must not depend on that.
+    fn run(&mut self, trims: u64) {
+        for _ in 0..trims {
+            for _ in 0..OBJECTS {
+                self.index += 1;
+                self.world.put_log(1, self.newest.lives[0].life.0, self.seq, &[(1, 0, entries(self.index, self.index))]);
+                self.seq += 1;
+            }
+            self.world.put_checkpoint(1, 1, self.index / OBJECTS - 1, cut(0, self.index));
+            let (document, floor_ms) = (self.newest.clone(), self.floor() * 1_000);
+            let mut review = Review::new(Subject { place: place(), layout: layout(), document, floor_ms, pinned: BTreeMap::new() });
+            self.serve(review.step(0, RetentionEvent::Tick), |id, answered| review.step(0, RetentionEvent::Answered { id, answered }));
+            self.newest.retention = Some(review.finished().expect("all is answered"));
+            self.publish();
+        }
+    }
+
+    /// The oldest entry that can be restored to.
+    fn floor(&self) -> u64 {
+        self.index.saturating_sub(DAY * OBJECTS)
+    }
+
+    /// Answers calls until none follows; how many there were.
+    fn serve(&self, first: Vec<Call>, mut step: impl FnMut(CallId, Answered) -> Vec<Call>) -> usize {
+        let (mut calls, mut count) = (VecDeque::from(first), 0);
+        while let Some(Call { id, request, .. }) = calls.pop_front() {
+            calls.extend(step(id, self.world.bucket.answer(0, request).result));
+            count += 1;
+        }
+        count
+    }
+
+    fn survey(&self, mut surveyor: Surveyor) -> (Survey, usize) {
+        let count =
+            self.serve(surveyor.step(0, SurveyEvent::Tick), |id, answered| surveyor.step(0, SurveyEvent::Answered { id, answered }));
+        (surveyor.finished().expect("all is answered").clone(), count)
+    }
+
+    /// Plans a restore to the last entry before each checkpoint that is kept, which needs all of the log; the requests of the survey.
+    #[track_caller]
+    fn check(&self) -> usize {
+        let (survey, requests) = self.survey(Surveyor::new(place(), layout()));
+        for index in (self.floor()..self.index).rev().step_by(OBJECTS as usize) {
+            let planned = plan(&survey, &Target::Time(index * 1_000), &Options::default(), &Heads::new());
+            assert!(matches!(&planned, Ok(Planned::Plan(plan)) if plan.shards[0].cut == cut(0, index)), "to {index}: {planned:?}");
+        }
+        requests
+    }
+
+    fn replace(&self, name: Name, bytes: Option<&'static str>) {
+        self.world.bucket.tamper(&layout().key(name), |_| bytes.map(Into::into));
+    }
+}
+
+#[test]
+fn a_survey_after_a_year_takes_about_as_many_requests_as_after_a_day() {
+    let old = Archive::of_days(365);
+    let (day, year, all) = (Archive::of_days(1).check(), old.check(), old.survey(Surveyor::of_all_lives(place(), layout())).1);
+    assert!(year * 10 <= day * 12, "{year} requests after a year, {day} after a day");
+    assert_eq!((day, year, all), (513, 520, 11_437), "the figures of docs/src/internals/performance.md");
+}
+
+#[test]
+fn every_moment_stays_restorable_while_lives_end() {
+    let mut archive = Archive::new();
+    for trims in [3, 0, 0, 1, 12, 1, 1, 0, 9, 2, 20] {
+        archive.restart();
+        for _ in 0..trims {
+            archive.run(1);
+            archive.check();
+        }
+    }
+    assert_eq!(archive.newest.first_document(), archive.newest.number - 1, "only the last life is left");
+}
+
+#[test]
+fn no_single_damaged_document_hides_a_life() {
+    for number in 0..=Archive::of_days(3).newest.number + 4 {
+        let mut archive = Archive::of_days(3);
+        archive.restart();
+        archive.run(3);
+        archive.replace(Name::Cluster(INCARNATION, number), Some("no such thing"));
+        let (survey, _) = archive.survey(Surveyor::new(place(), layout()));
+        let lives: Vec<u64> = survey.incarnations[&at(1)].lives.keys().map(|life| life.0).collect();
+        assert_eq!(lives, [4, 5], "without document {number}");
+    }
+}
+
+#[test]
+fn lost_log_objects_are_not_taken_for_the_end_of_a_life() {
+    for lost in [1, 40] {
+        let mut archive = Archive::new();
+        archive.run(DAY);
+        (5..5 + lost).for_each(|seq| archive.replace(Name::Log(INCARNATION, LifeId(1), seq), None));
+        archive.restart();
+        archive.run(3);
+        archive.check();
+    }
+}
