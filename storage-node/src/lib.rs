@@ -14,6 +14,7 @@ pub mod pipeline;
 pub mod routes;
 #[cfg(feature = "disk")]
 pub mod run;
+pub mod segment_rows;
 pub mod shell;
 #[cfg(feature = "disk")]
 pub mod standalone;

@@ -32,7 +32,7 @@ const NAMED_MAX: usize = 50;
 pub struct Arguments {
     #[command(flatten)]
     bucket: BucketArguments,
-    /// Read all checkpoint files and verify their checksums, not only their sizes. Log objects are always verified.
+    /// Read all checkpoint files and segments and verify their checksums, not only their sizes. Log objects are always verified.
     #[arg(long)]
     deep: bool,
     /// Print JSON.

@@ -46,6 +46,7 @@ pub static TARGETS: &[Target] = &[
     disk::IDENTITIES,
     disk::CONFIGURATIONS,
     bucket::LOG_OBJECTS,
+    bucket::SEGMENTS,
     bucket::OWNERS,
     bucket::BEATS,
     bucket::CHILDREN,

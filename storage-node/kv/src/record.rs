@@ -53,11 +53,14 @@ mod packed;
 mod streams;
 
 pub(crate) use keys::{
-    CLIENTS_BEGIN, CLIENTS_END, EXPIRING_BEGIN, EXPIRING_END, LIBRARIES_BEGIN, LIBRARIES_END, SCORED_BEGIN, SCORED_END, SEGMENTS_END,
-    chunk_key, expiring_key, named_key, order_of, place_of_run, position_key, run_key, scored_key, segment_key, shared_key,
-    split_expiring_key, split_position_key, split_scored_key, split_segment_key,
+    CLIENTS_BEGIN, CLIENTS_END, EXPIRING_BEGIN, EXPIRING_END, LIBRARIES_BEGIN, LIBRARIES_END, SCORED_BEGIN, SCORED_END, chunk_key,
+    expiring_key, named_key, order_of, place_of_run, position_key, run_key, scored_key, shared_key, split_expiring_key, split_position_key,
+    split_scored_key,
 };
-pub use keys::{DATABASES, Due, Keyspace, Prefix, database, due_key, library_key, meta_key, place, split_due_key, user_key};
+pub use keys::{
+    DATABASES, Due, Keyspace, Prefix, SEGMENTS_END, database, due_key, library_key, meta_key, place, segment_key, split_due_key,
+    split_segment_key, user_key,
+};
 pub use packed::Packed;
 pub(crate) use streams::{
     ConsumerState, ENTRIES_END, GROUPS_END, GroupState, consumer_key, consumer_name_key, entry_key, group_key, id_of_key, pending_key,

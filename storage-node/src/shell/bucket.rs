@@ -1,6 +1,7 @@
 //! Runs the machines that only read a bucket: each question they ask goes to the store, each answer back to them.
 
 use super::{clock::SystemClock, objects::ObjectStores};
+use crate::segment_rows;
 use std::time::Duration;
 use strata_engine::{
     objects::ObjectError,
@@ -33,7 +34,7 @@ pub type PlanOutcome = (Result<Plan, PlanError>, Survey);
 impl BucketReader {
     /// Says what a path is worth. `watch` sees the machine again and again meanwhile.
     pub async fn verify(&self, place: Place, layout: Layout, depth: Depth, watch: impl FnMut(&Verifier)) -> Result<Report, ObjectError> {
-        let mut verifier = Verifier::new(place, layout, depth);
+        let mut verifier = Verifier::new(place, layout, depth, segment_rows::DECODER);
         let step = |verifier: &mut Verifier, now, answer: Option<(CallId, Answered)>| {
             verifier.step(now, answer.map_or(VerifyEvent::Tick, |(id, answered)| VerifyEvent::Answered { id, answered }))
         };

@@ -15,6 +15,7 @@ use super::{
 use crate::{
     descriptor::{APPLIED_KEY, Applied},
     host::{Event, FIRST_GENERATION, FilesDone, FilesWork, digest, pack, replay, seal},
+    segment_rows,
 };
 use bytes::Bytes;
 use crossbeam_channel::Receiver;
@@ -29,7 +30,7 @@ use std::{
 use strata_base::ShardId;
 use strata_engine::{
     tablet::{Tablet, TabletFamily, TabletStore, is_immutable},
-    tier::{checkpoint::LocalFile, documents::FileDocument, layout::ObjectId},
+    tier::{checkpoint::LocalFile, documents::FileDocument, layout::ObjectId, verify::SEGMENTS_FILE},
 };
 
 /// The folder of checkpoints on their way to the bucket.
@@ -125,6 +126,10 @@ impl FilesWorker {
         let failed = |error: io::Error| format!("cannot read a checkpoint: {error}");
         folder.parent().map_or(Ok(()), fs::create_dir_all).map_err(failed)?;
         tablet.checkpoint(&folder).map_err(|error| error.to_string())?;
+        // The tablet may be a few entries ahead of the checkpoint. That is harmless: a row is only written after its segment was uploaded.
+        if let Some(rows) = segment_rows::file_of(tablet.as_ref()).map_err(|error| error.to_string())? {
+            fs::write(folder.join(SEGMENTS_FILE), rows).map_err(|error| format!("cannot write a checkpoint: {error}"))?;
+        }
         let known: BTreeMap<String, LocalFile> = known.into_iter().map(|file| (file.name.clone(), file)).collect();
         let mut files = Vec::new();
         for entry in fs::read_dir(&folder).map_err(failed)? {

@@ -17,6 +17,7 @@ use strata_engine::tier::{
     },
     layout::{FileKind, Layout, LifeId, Name, ObjectId},
     log_object::{self, LogPlace, Run, TAIL_BYTES},
+    segment::{self, SegmentWriter},
 };
 
 pub(super) const LOG_OBJECTS: Target = Target {
@@ -25,6 +26,14 @@ pub(super) const LOG_OBJECTS: Target = Target {
     sources: &["storage-node/engine/src/tier/log_object.rs"],
     play: log_objects,
     samples: log_object_samples,
+};
+
+pub(super) const SEGMENTS: Target = Target {
+    name: "segments",
+    from: "the bucket",
+    sources: &["storage-node/engine/src/tier/segment.rs"],
+    play: |bytes| exact(bytes, |_| segment::frames(bytes).ok(), |frames| segment_of(frames)),
+    samples: || vec![("two_frames", segment_of(&[b"first", b""]).to_vec())],
 };
 
 pub(super) const OWNERS: Target = Target {
@@ -85,6 +94,14 @@ fn document<D: Document + PartialEq>(bytes: &[u8]) -> Verdict {
             written
         },
     )
+}
+
+fn segment_of(frames: &[&[u8]]) -> Bytes {
+    let mut writer = SegmentWriter::default();
+    for frame in frames {
+        writer.add(frame);
+    }
+    writer.finish()
 }
 
 fn number(bytes: &[u8], at: usize) -> Option<u64> {
@@ -240,6 +257,7 @@ fn cluster() -> ClusterDocument {
             floor_ms: 1_700_000_000_000,
             checkpoints: BTreeMap::from([(ShardId(7), 3)]),
             log: BTreeMap::from([(LifeId(11), 70)]),
+            first_document: None,
         }),
     }
 }

@@ -7,7 +7,7 @@
 //! A frame is read by itself: whoever wrote the segment keeps offset, length and checksum of each. What stands between frames is for those who have nothing but
 //! the object. Numbers are big-endian, checksums CRC-32 (IEEE).
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 const MAGIC: &[u8; 8] = b"STRATASG";
 const VERSION: u8 = 1;
@@ -59,9 +59,40 @@ impl SegmentWriter {
     }
 }
 
+/// The frames of a whole segment, each checked against its checksum; or what is wrong with it.
+pub fn frames(segment: &[u8]) -> Result<Vec<&[u8]>, String> {
+    let inside = || segment.strip_prefix(MAGIC)?.strip_prefix(&[VERSION])?.strip_suffix(MAGIC)?.split_last_chunk();
+    let (mut rest, count) = inside().ok_or("it does not begin and end as a segment of version 1")?;
+    let mut frames = Vec::new();
+    while !rest.is_empty() {
+        frames.push(take_frame(&mut rest).ok_or_else(|| format!("frame {} does not match its checksum", frames.len()))?);
+    }
+    let count = u32::from_be_bytes(*count);
+    if frames.len() == count as usize { Ok(frames) } else { Err(format!("it has {} frames, and its end says {count}", frames.len())) }
+}
+
+fn take_frame<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let (length, crc32) = (rest.try_get_u32().ok()?, rest.try_get_u32().ok()?);
+    rest.split_off(..length as usize).filter(|frame| crc32fast::hash(frame) == crc32)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_flipped_bit_and_every_truncation_is_found() {
+        let mut writer = SegmentWriter::default();
+        writer.add(b"one");
+        writer.add(b"");
+        let segment = writer.finish();
+        assert_eq!(frames(&segment), Ok(vec![b"one".as_slice(), b""]));
+        for bit in 0..segment.len() * 8 {
+            let mut flipped = segment.to_vec();
+            flipped[bit / 8] ^= 1 << (bit % 8);
+            assert!(frames(&flipped).is_err() && frames(&segment[..bit / 8]).is_err(), "bit {bit}");
+        }
+    }
 
     #[test]
     fn a_frame_lies_where_its_place_says() {

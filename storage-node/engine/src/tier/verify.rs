@@ -1,30 +1,36 @@
 //! Verify: reads a bucket alone and says what it is worth.
 //!
 //! ```text
-//! list all keys ─► survey ─► every log object whole ─► every file that a checkpoint names ─► report
+//! list all keys ─► survey ─► every log object whole ─► every file that a checkpoint names ─► every segment that these name ─► report
 //! ```
 //!
 //! A list that lags can make an object look unlisted, never missing: what a document names is asked for by name.
 
+mod segments;
+
+pub use segments::{RowDecoder, SEGMENTS_FILE, SegmentRow};
+
 use super::{
     Answered, Call, CallId, Place,
     calls::{Backoff, Calls},
-    documents::ParentReference,
+    documents::{ClusterDocument, ParentReference},
     layout::{Layout, Name},
     limits::{DAMAGED_READS_MAX, SURVEY_CALLS_MAX},
     lineage,
     log_object::{self, LogPlace},
     restore::{self, Heads, Options, PlanError, Planned, Target},
+    segment,
     survey::{Survey, SurveyEvent, Surveyor},
 };
 use crate::objects::{ErrorClass, ObjectError, Request, Response};
+use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use strata_base::{IncarnationId, ShardId};
 
 /// How much is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
-    /// Files by their sizes, log objects whole.
+    /// Files and segments by their sizes, log objects whole.
     Sizes,
     /// Every byte against its checksum. A file is held in memory while it is compared.
     Bytes,
@@ -97,7 +103,20 @@ enum Ask {
     List(Option<String>),
     Survey(CallId, Place),
     Log(LogPlace),
-    File { key: String, size: u64, crc32: u32 },
+    File {
+        key: String,
+        size: u64,
+        crc32: u32,
+    },
+    /// The [`SEGMENTS_FILE`] of a checkpoint.
+    Rows {
+        key: String,
+        incarnation: IncarnationId,
+    },
+    Segment {
+        key: String,
+        size: u64,
+    },
 }
 
 /// The verification of one path.
@@ -108,6 +127,9 @@ pub struct Verifier {
     depth: Depth,
     surveyor: Surveyor,
     surveyed: bool,
+    decoder: RowDecoder,
+    /// Segment rows that were read, until their segments are asked for.
+    rows: segments::Rows,
     listed: BTreeMap<String, u64>,
     named: BTreeSet<String>,
     damaged: BTreeMap<String, String>,
@@ -120,13 +142,15 @@ pub struct Verifier {
 
 impl Verifier {
     /// A verification that has read nothing; begins with the first [`VerifyEvent::Tick`].
-    pub fn new(place: Place, layout: Layout, depth: Depth) -> Verifier {
+    pub fn new(place: Place, layout: Layout, depth: Depth, decoder: RowDecoder) -> Verifier {
         Verifier {
-            surveyor: Surveyor::new(place.clone(), layout.clone()),
+            surveyor: Surveyor::of_all_lives(place.clone(), layout.clone()),
             place,
             layout,
             depth,
             surveyed: false,
+            decoder,
+            rows: segments::Rows::default(),
             listed: BTreeMap::new(),
             named: BTreeSet::new(),
             damaged: BTreeMap::new(),
@@ -169,6 +193,9 @@ impl Verifier {
             self.surveyed = true;
             self.follow();
         }
+        if self.queue.is_empty() && self.calls.len() == 0 {
+            self.follow_rows();
+        }
         while self.backoff.is_due(now_ms)
             && self.calls.len() < SURVEY_CALLS_MAX
             && let Some((ask, reads)) = self.queue.pop_front()
@@ -183,8 +210,8 @@ impl Verifier {
         match ask {
             Ask::List(after) => Request::List { prefix: self.layout.prefix(), after: after.clone() },
             Ask::Log(at) => Request::get(self.log_key(*at)),
-            Ask::File { key, .. } if self.depth == Depth::Sizes => Request::Head { key: key.clone() },
-            Ask::File { key, .. } => Request::get(key.clone()),
+            Ask::File { key, .. } | Ask::Segment { key, .. } if self.depth == Depth::Sizes => Request::Head { key: key.clone() },
+            Ask::File { key, .. } | Ask::Rows { key, .. } | Ask::Segment { key, .. } => Request::get(key.clone()),
             Ask::Survey(..) => Request::get(String::new()),
         }
     }
@@ -212,6 +239,9 @@ impl Verifier {
                 for file in &document.files {
                     let key = layout.key(Name::File(at.incarnation, file.object, file.kind()));
                     named.insert(key.clone());
+                    if file.name == SEGMENTS_FILE {
+                        asks.insert(Ask::Rows { key: key.clone(), incarnation: at.incarnation });
+                    }
                     asks.insert(Ask::File { key, size: file.size, crc32: file.crc32 });
                 }
             }
@@ -232,10 +262,34 @@ impl Verifier {
         self.queue.extend(asks.into_iter().map(|ask| (ask, 0)));
     }
 
+    /// All log objects and checkpoints are read: the segments that they name are looked at.
+    fn follow_rows(&mut self) {
+        let Some(survey) = self.surveyor.finished() else { return };
+        let floor_ms = |of| survey.incarnations.get(&survey.at(of)).and_then(|found| found.newest()).map_or(0, ClusterDocument::floor_ms);
+        for row in std::mem::take(&mut self.rows).needed(floor_ms) {
+            let key = self.layout.key(row.name);
+            if self.named.insert(key.clone()) {
+                self.queue.push_back((Ask::Segment { key, size: row.size }, 0));
+            }
+        }
+    }
+
+    /// Checks a log object, and takes the segment rows that it writes.
+    fn read_log(&mut self, at: LogPlace, bytes: &Bytes) -> Result<(), String> {
+        let (footer, runs) = log_object::decode(bytes, at).map_err(|error| error.to_string())?;
+        let found = self.surveyor.finished().and_then(|survey| survey.incarnations.get(&survey.at(at.incarnation)));
+        for (run, entries) in footer.runs.iter().zip(runs) {
+            let after = found.map_or(0, |found| segments::kept_after(found, run.shard));
+            let payloads = entries.iter().filter(|entry| entry.index > after).map(|entry| &entry.payload);
+            self.rows.add(at.incarnation, payloads.flat_map(self.decoder.of_entry));
+        }
+        Ok(())
+    }
+
     fn answered(&mut self, now_ms: u64, ask: Ask, reads: u32, answered: Answered) {
         let key = match &ask {
             Ask::Log(at) => self.log_key(*at),
-            Ask::File { key, .. } => key.clone(),
+            Ask::File { key, .. } | Ask::Rows { key, .. } | Ask::Segment { key, .. } => key.clone(),
             Ask::List(_) | Ask::Survey(..) => self.layout.prefix(),
         };
         let wrong = match (&ask, answered) {
@@ -247,7 +301,15 @@ impl Verifier {
                 }
                 None
             }
-            (Ask::Log(at), Ok(Response::Bytes { bytes, .. })) => log_object::decode(&bytes, *at).err().map(|error| error.to_string()),
+            (Ask::Log(at), Ok(Response::Bytes { bytes, .. })) => self.read_log(*at, &bytes).err(),
+            (Ask::Rows { incarnation, .. }, Ok(Response::Bytes { bytes, .. })) => segment::frames(&bytes)
+                .map(|frames| self.rows.add(*incarnation, frames.into_iter().filter_map(self.decoder.of_frame)))
+                .err(),
+            (Ask::Segment { size, .. }, Ok(Response::Size { size: found } | Response::Bytes { size: found, .. })) if found != *size => {
+                Some(format!("it has {found} bytes, and its shard says {size}"))
+            }
+            (Ask::Segment { .. }, Ok(Response::Size { .. })) => None,
+            (Ask::Segment { .. }, Ok(Response::Bytes { bytes, .. })) => segment::frames(&bytes).err(),
             (Ask::File { size, .. }, Ok(Response::Size { size: found })) => {
                 (found != *size).then(|| format!("it has {found} bytes, and its checkpoint says {size}"))
             }
@@ -301,7 +363,7 @@ impl Verifier {
         })
     }
 
-    /// Whether an object holds old values: only tablets name those that are needed.
+    /// Whether an object holds cold values. None is called unreferenced: the entry that names it may not be archived yet.
     fn is_segment(&self, key: &str) -> bool {
         matches!(self.layout.parse(key), Ok(Name::Segment(..)))
     }

@@ -93,7 +93,7 @@ pub fn meta_key(key: &[u8]) -> Bytes {
 const SEGMENTS: [u8; PLACE_BYTES] = [0xff, 0xff, 0xff, 0, 0, 0, 0];
 
 /// After all segments.
-pub(crate) const SEGMENTS_END: &[u8] = &[0xff, 0xff, 0xff, 0, 0, 0, 1];
+pub const SEGMENTS_END: &[u8] = &[0xff, 0xff, 0xff, 0, 0, 0, 1];
 
 /// What the keys of libraries begin with: a slot that every cluster has, of a database that no client has.
 const LIBRARIES: [u8; PLACE_BYTES] = [0xff, 0, 0, 0, 0, 0, 0];
@@ -113,12 +113,12 @@ pub fn library_key(name: &[u8]) -> Bytes {
 }
 
 /// The key of the meta family for a segment of the shard.
-pub(crate) fn segment_key(number: u32) -> Bytes {
+pub fn segment_key(number: u32) -> Bytes {
     Bytes::from([&SEGMENTS[..], &number.to_be_bytes()].concat())
 }
 
 /// The number of a segment, by its key.
-pub(crate) fn split_segment_key(meta_key: &[u8]) -> Option<u32> {
+pub fn split_segment_key(meta_key: &[u8]) -> Option<u32> {
     meta_key.strip_prefix(&SEGMENTS)?.try_into().ok().map(u32::from_be_bytes)
 }
 

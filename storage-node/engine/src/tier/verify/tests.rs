@@ -2,10 +2,27 @@ use super::*;
 use crate::{
     objects::{FaultyObjects, PerMille},
     tier::{
+        documents::{Document, Retention},
         layout::{FileKind, LifeId, ObjectId},
-        testing::{Simulated, World, cut, entries, layout, place},
+        testing::{Simulated, World, at, cut, entries, entry, layout, place},
     },
 };
+
+/// Rows as text: the number of a segment, and the millisecond at which it was detached.
+const DECODER: RowDecoder = RowDecoder { of_entry: |payload| row(payload).into_iter().collect(), of_frame: row };
+
+fn row(text: &[u8]) -> Option<SegmentRow> {
+    let (number, detached_ms) = std::str::from_utf8(text).ok()?.split_once(' ')?;
+    Some(SegmentRow {
+        name: segment_name(number.parse().ok()?),
+        size: 1,
+        detached: strata_base::Hlc::from_millis(detached_ms.parse().ok()?),
+    })
+}
+
+fn segment_name(number: u64) -> Name {
+    Name::Segment(IncarnationId(1), ShardId(7), number, ObjectId(1))
+}
 
 fn world() -> World {
     let world = World::new(&[(1, None)]);
@@ -19,7 +36,7 @@ fn world() -> World {
 
 fn verify(world: &World, depth: Depth, faults: PerMille) -> Report {
     let mut store = Simulated::new(FaultyObjects::new(world.bucket.fork(), faults, 4), 4);
-    let mut verifier = Verifier::new(place(), layout(), depth);
+    let mut verifier = Verifier::new(place(), layout(), depth, DECODER);
     for now_ms in (0..10_000_000).step_by(20) {
         let mut events = store.due(now_ms);
         events.push(VerifyEvent::Tick);
@@ -100,4 +117,24 @@ fn an_empty_path_holds_nothing() {
 fn a_store_that_fails_only_delays() {
     let faults = PerMille { internal: 200, throttled: 50, timeout_without_effect: 100, timeout_with_effect: 100, ..PerMille::default() };
     assert_eq!(verify(&world(), Depth::Bytes, faults), verify(&world(), Depth::Bytes, PerMille::default()));
+}
+
+#[test]
+fn a_segment_is_missed_only_if_a_moment_that_can_be_restored_needs_it() {
+    let world = World::new(&[(1, None)]);
+    world.put_cluster(1, None, &[1], &[(7, None, Vec::new())]);
+    let rows = ["0 0", "1 0", "2 0", "3 0", "1 5000", "2 6000"];
+    world.put_log(1, 1, 0, &[(7, 0, (1..).zip(rows).map(|(index, row)| entry(index, index * 1_000, row)).collect())]);
+    world.put_checkpoint(1, 7, 0, cut(0, 1));
+    let check = |missing: &[u64]| {
+        let keys: BTreeSet<String> = missing.iter().map(|number| layout().key(segment_name(*number))).collect();
+        assert_eq!(verify(&world, Depth::Sizes, PerMille::default()).missing, keys);
+    };
+    check(&[0, 1, 2, 3]);
+
+    // The checkpoint that is kept does not name 0, and 1 was detached before the floor.
+    let retention = Some(Retention { floor_ms: 6_000, checkpoints: [(ShardId(7), 0)].into(), ..Retention::default() });
+    let first = world.survey(PerMille::default(), 0).incarnations[&at(1)].clusters[&0].clone();
+    world.put(Name::Cluster(IncarnationId(1), 1), ClusterDocument { number: 1, retention, ..first }.encode());
+    check(&[2, 3]);
 }

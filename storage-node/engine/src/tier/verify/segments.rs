@@ -1,0 +1,57 @@
+//! Which segments a bucket must hold. Only tablets name them, in rows: each checkpoint has a copy of these rows, and the log has their changes.
+//!
+//! A row is written when its segment is attached, and again when it is detached, which is final. So rows may be taken in any order.
+
+use crate::tier::{layout::Name, survey::IncarnationSurvey};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use strata_base::{Hlc, IncarnationId, ShardId};
+
+/// The file of a checkpoint with the segment rows of its tablet, if it has any: in the format of a segment, with a frame for each row.
+pub const SEGMENTS_FILE: &str = "SEGMENTS";
+
+/// What a shard says of a segment below its cluster's path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SegmentRow {
+    /// The object.
+    pub name: Name,
+    /// Its size in bytes.
+    pub size: u64,
+    /// When the shard needed it no more; zero while it does.
+    pub detached: Hlc,
+}
+
+/// Reads segment rows: the engine knows neither records nor entries.
+#[derive(Clone, Copy, Debug)]
+pub struct RowDecoder {
+    /// The rows that the payload of a log entry writes.
+    pub of_entry: fn(&Bytes) -> Vec<SegmentRow>,
+    /// The row in a frame of [`SEGMENTS_FILE`].
+    pub of_frame: fn(&[u8]) -> Option<SegmentRow>,
+}
+
+/// The last state of each row, by the incarnation that has it: a child may need what its parent detached.
+#[derive(Debug, Default)]
+pub(super) struct Rows(BTreeMap<(IncarnationId, Name), SegmentRow>);
+
+impl Rows {
+    pub(super) fn add(&mut self, incarnation: IncarnationId, rows: impl Iterator<Item = SegmentRow>) {
+        for row in rows {
+            let known = self.0.entry((incarnation, row.name)).or_insert(row);
+            known.detached = known.detached.max(row.detached);
+        }
+    }
+
+    /// Those that some moment from the floor of their incarnation on needs.
+    pub(super) fn needed(self, floor_ms: impl Fn(IncarnationId) -> u64) -> impl Iterator<Item = SegmentRow> {
+        let is_needed = move |of, row: &SegmentRow| row.detached == Hlc::ZERO || row.detached.millis() >= floor_ms(of);
+        self.0.into_iter().filter_map(move |((of, _), row)| is_needed(of, &row).then_some(row))
+    }
+}
+
+/// The index behind which all of a shard's log is kept. An earlier entry may attach a segment that an entry detached which is gone.
+pub(super) fn kept_after(found: &IncarnationSurvey, shard: ShardId) -> u64 {
+    let is_trimmed = found.newest().and_then(|newest| newest.retention.as_ref()).is_some_and(|kept| kept.checkpoints.contains_key(&shard));
+    let oldest = found.checkpoints.get(&shard).and_then(|documents| documents.values().next());
+    if is_trimmed { oldest.map_or(u64::MAX, |document| document.at.index) } else { 0 }
+}
