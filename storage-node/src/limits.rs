@@ -223,6 +223,9 @@ pub const TRIMS: u64 = 8;
 /// Ticks after which a tablet is flushed that was written to, however little: five minutes.
 pub const FLUSH_TICKS_MAX: u64 = 6_000;
 
+/// Likewise after values moved to the bucket: half a minute. Their deletions are short, and free much of a disk that may be nearly full.
+pub const SHRINKING_FLUSH_TICKS_MAX: u64 = 600;
+
 /// How many segments are detached by one entry.
 pub const DETACHED_AT_ONCE: usize = 256;
 

@@ -14,6 +14,7 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 use strata_engine::tablet::{TabletChange, TabletFamily};
+use strata_kv::record::split_segment_key;
 use strata_node_api::MemberChange;
 use strata_raft_group::{Committed, Payload};
 
@@ -67,6 +68,10 @@ impl<T> Host<T> {
                 Err(reason) => return self.stop(replica, reason),
             }
             archived.extend(for_archive.map(|entry| strata_engine::tier::Entry { hlc: applied.hlc, ..entry }));
+        }
+        if changes.iter().any(|change| matches!(change, TabletChange::Put(TabletFamily::Meta, key, _) if split_segment_key(key).is_some()))
+        {
+            replica.shrinks_until_tick = self.tick + limits::FLUSH_TICKS_MAX;
         }
         changes.push(TabletChange::Put(TabletFamily::System, Bytes::from_static(APPLIED_KEY), applied.encode()));
         let Some(tablet) = &replica.tablet else { return self.stop(replica, "it has entries to apply and no tablet".to_owned()) };

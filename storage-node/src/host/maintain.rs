@@ -148,7 +148,9 @@ impl<T> Host<T> {
             let Some(mut replica) = self.replicas.remove(&shard) else { continue };
             let bound = self.cut_bound(&replica, is_over_budget);
             // What was deleted takes its room until the deletion itself is flushed.
-            let is_late = replica.unflushed_bytes > 0 && self.tick - replica.flush_tick >= limits::FLUSH_TICKS_MAX;
+            let ticks_max =
+                if self.tick < replica.shrinks_until_tick { limits::SHRINKING_FLUSH_TICKS_MAX } else { limits::FLUSH_TICKS_MAX };
+            let is_late = replica.unflushed_bytes > 0 && self.tick - replica.flush_tick >= ticks_max;
             if replica.unflushed_bytes > share || is_late || (is_over_budget && replica.flushed < bound) {
                 self.begin_flush(&mut replica);
             }

@@ -191,6 +191,8 @@ pub(super) struct Replica<T> {
     pub(super) is_flushing: bool,
     /// When the last flush began.
     pub(super) flush_tick: u64,
+    /// Until when the tablet is flushed more often, since values moved to the bucket and their payloads are being deleted.
+    pub(super) shrinks_until_tick: u64,
     /// Bytes of entries applied since the last flush began.
     pub(super) unflushed_bytes: u64,
     /// Why it stopped for ever, if it did.
@@ -298,6 +300,7 @@ impl<T> Replica<T> {
             flushed: 0,
             is_flushing: false,
             flush_tick: 0,
+            shrinks_until_tick: 0,
             unflushed_bytes: 0,
             stopped: None,
             lead: Lead::Not,
