@@ -229,8 +229,8 @@ pub const TRIMS: u64 = 8;
 /// Ticks after which a tablet is flushed that was written to, however little: five minutes.
 pub const FLUSH_TICKS_MAX: u64 = 6_000;
 
-/// Likewise after a large collection or a database was deleted, whose space somebody may be waiting for: half a minute.
-pub const RANGE_FLUSH_TICKS_MAX: u64 = 600;
+/// Likewise after values moved to the bucket, or a range was deleted: half a minute. Such deletions are short, and free much of a disk that may be nearly full.
+pub const SHRINKING_FLUSH_TICKS_MAX: u64 = 600;
 
 /// How many segments are detached by one entry.
 pub const DETACHED_AT_ONCE: usize = 256;

@@ -14,6 +14,7 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 use strata_engine::tablet::{TabletChange, TabletFamily};
+use strata_kv::record::split_segment_key;
 use strata_node_api::MemberChange;
 use strata_raft_group::{Committed, Payload};
 
@@ -68,6 +69,9 @@ impl<T> Host<T> {
             }
             archived.extend(for_archive.map(|entry| strata_engine::tier::Entry { hlc: applied.hlc, ..entry }));
         }
+        if changes.iter().any(frees_space) {
+            replica.shrinks_until_tick = self.tick + limits::FLUSH_TICKS_MAX;
+        }
         changes.push(TabletChange::Put(TabletFamily::System, Bytes::from_static(APPLIED_KEY), applied.encode()));
         let Some(tablet) = &replica.tablet else { return self.stop(replica, "it has entries to apply and no tablet".to_owned()) };
         if let Err(error) = tablet.write(changes) {
@@ -119,6 +123,14 @@ impl<T> Host<T> {
     }
 }
 
+/// Whether a change of a few bytes may free many: values move to a segment, or a large collection or a database goes.
+fn frees_space(change: &TabletChange) -> bool {
+    match change {
+        TabletChange::Put(TabletFamily::Meta, key, _) => split_segment_key(key).is_some(),
+        other => matches!(other, TabletChange::DeleteRange(..)),
+    }
+}
+
 /// A document counts if its number follows the last one.
 fn agree<T>(replica: &mut Replica<T>, agreement: Agreement, changes: &mut Vec<TabletChange>) {
     let Agreement { kind, number, document, .. } = agreement;
@@ -150,7 +162,6 @@ fn apply_entry<T>(
                 LogEntry::Commands(entry) => {
                     replica.last_write = index;
                     for effect in entry.effects {
-                        replica.has_deleted_range |= matches!(effect, strata_kv::Effect::DeleteRange { .. });
                         apply_effect(effect, changes, &mut applied.counts);
                     }
                 }
