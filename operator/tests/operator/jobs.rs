@@ -241,7 +241,8 @@ fn the_archive_keeps_its_retention_and_what_backups_and_restores_need() {
     for (ready, parent_bytes, day) in [("True", 7, 92), ("False", 0, 92), ("True", 0, 93)] {
         let mut restored = seen.cluster.clone();
         let ready = format!("{{type: Ready, status: '{ready}', reason: r, message: m, lastTransitionTime: '1970-01-01T00:00:00Z'}}");
-        restored.status = Some(yaml(&format!("{{conditions: [{ready}], tiering: {{parentBytes: {parent_bytes}}}}}")));
+        let status = restored.status.get_or_insert_default();
+        (status.conditions, status.tiering.get_or_insert_default().parent_bytes) = (vec![yaml(&ready)], parent_bytes);
         let complete = KVRestoreStatus { phase: JobPhase::Complete, ..KVRestoreStatus::default() };
         seen.restores[0].status = Some(restore::watch_source(at(98 * DAY_MILLIS), &complete, Some(&restored)));
         assert_eq!(trimmed(&seen), Some((day, vec![])), "two days ago its cluster had {parent_bytes} bytes here, and was {ready}");

@@ -22,6 +22,7 @@ pub fn parts(paths: &[PathBuf]) -> Result<Vec<Part>, LoadError> {
     let mut parts = Vec::new();
     for path in paths {
         let before = parts.len();
+        path.canonicalize().iter().flat_map(|path| path.ancestors().skip(1)).try_for_each(refuse_table)?;
         add(path, Vec::new(), &mut parts)?;
         if parts.len() == before {
             return Err(refused(path, "the folder has no files of rows: name the folder that the job wrote"));
@@ -35,6 +36,7 @@ fn add(path: &Path, partitions: Vec<Partition>, parts: &mut Vec<Part>) -> Result
         parts.push(Part { path: path.to_owned(), partitions });
         return Ok(());
     }
+    refuse_table(path)?;
     let names = fs::read_dir(path).and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>());
     let mut names = names.map_err(|error| refused(path, &format!("cannot read: {error}")))?;
     names.sort();
@@ -44,12 +46,22 @@ fn add(path: &Path, partitions: Vec<Partition>, parts: &mut Vec<Part>) -> Result
         let partition = partition(&name).filter(|_| child.is_dir());
         match &*name {
             "_temporary" => return Err(refused(path, "it contains _temporary, so its job is running or has failed: let the job finish")),
-            "_delta_log" | ".hoodie" => {
-                return Err(refused(path, "it is a Delta or Hudi table, whose files include deleted rows: export it as plain Parquet"));
-            }
             name if name.starts_with(['_', '.']) && partition.is_none() => {}
             _ => add(&child, partitions.iter().cloned().chain(partition).collect(), parts)?,
         }
+    }
+    Ok(())
+}
+
+/// In these formats a log says which files count; the others hold deleted or uncommitted rows.
+fn refuse_table(folder: &Path) -> Result<(), LoadError> {
+    let mut metadata = fs::read_dir(folder.join("metadata")).into_iter().flatten().flatten();
+    let is_iceberg = metadata.any(|entry| entry.file_name().to_string_lossy().ends_with(".metadata.json"));
+    if is_iceberg || ["_delta_log", ".hoodie", "_spark_metadata"].iter().any(|marker| folder.join(marker).exists()) {
+        return Err(refused(
+            folder,
+            "it is a Delta, Hudi, Iceberg or streaming table, not all of whose files count: export it as plain Parquet",
+        ));
     }
     Ok(())
 }
@@ -91,6 +103,13 @@ mod tests {
             part.partitions.iter().fold(name, |line, Partition { column, value }| format!("{line} {column}={value:?}"))
         };
         Ok(parts(&[folder.path().to_owned()]).map_err(|error| error.to_string())?.into_iter().map(line).collect())
+    }
+
+    #[test]
+    fn a_part_of_a_table_is_refused_like_the_whole() {
+        let table = tempfile::tempdir().expect("a folder");
+        ["data", "metadata/v1.metadata.json"].iter().for_each(|name| fs::create_dir_all(table.path().join(name)).expect("a folder"));
+        assert!(parts(&[table.path().join("data")]).expect_err("it is refused").to_string().contains("Iceberg"));
     }
 
     #[test]

@@ -229,6 +229,9 @@ impl Surveyor {
     /// The store has no such object.
     fn absent(&mut self, ask: Ask) {
         match ask {
+            Ask::Cluster(at, n) if self.begun.get(&at).is_some_and(DocumentWalk::is_going_back) => {
+                self.damaged(Ask::Cluster(at, n), "it is missing, and later ones exist".to_owned());
+            }
             Ask::Cluster(at, n) => self.next_cluster(at, n, false),
             Ask::LogEnd(at, life, seq, _) => {
                 self.life(&at, life).absent(seq);

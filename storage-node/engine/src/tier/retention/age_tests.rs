@@ -117,7 +117,7 @@ fn a_survey_after_a_year_takes_about_as_many_requests_as_after_a_day() {
     let old = Archive::of_days(365);
     let (day, year, all) = (Archive::of_days(1).check(), old.check(), old.survey(Surveyor::of_all_lives(place(), layout())).1);
     assert!(year * 10 <= day * 12, "{year} requests after a year, {day} after a day");
-    assert_eq!((day, year, all), (513, 520, 11_437), "the figures of docs/src/internals/performance.md");
+    assert_eq!((day, year, all), (514, 521, 11_438), "the figures of docs/src/internals/performance.md");
 }
 
 #[test]
@@ -143,6 +143,17 @@ fn no_single_damaged_document_hides_a_life() {
         let (survey, _) = archive.survey(Surveyor::new(place(), layout()));
         let lives: Vec<u64> = survey.incarnations[&at(1)].lives.keys().map(|life| life.0).collect();
         assert_eq!(lives, [4, 5], "without document {number}");
+    }
+}
+
+#[test]
+fn a_lost_document_hides_no_later_one_and_is_named() {
+    for number in 1..Archive::of_days(2).newest.number {
+        let archive = Archive::of_days(2);
+        archive.replace(Name::Cluster(INCARNATION, number), None);
+        archive.check();
+        let (survey, _) = archive.survey(Surveyor::of_all_lives(place(), layout()));
+        assert_eq!(survey.damaged.into_keys().collect::<Vec<_>>(), [(place(), layout().key(Name::Cluster(INCARNATION, number)))]);
     }
 }
 
