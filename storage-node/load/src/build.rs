@@ -7,6 +7,7 @@ use crate::{
     archive::{Archive, Found},
     input::Inputs,
     rdb,
+    row::Value,
     sort::{Sorted, Sorter},
     tablet::{self, ShardRows},
 };
@@ -34,7 +35,7 @@ use strata_engine::{
         limits::PART_BYTES,
     },
 };
-use strata_kv::{record, slot::slot_of};
+use strata_kv::record::{self, Keyspace};
 use strata_node::{
     bucket_arguments::{BucketArguments, NoBucket},
     config,
@@ -67,18 +68,21 @@ pub struct Arguments {
     #[arg(required = true)]
     files: Vec<PathBuf>,
     /// Number of shards, at most 512. The cluster that is restored from the archive has as many, whatever its spec.shards says.
-    #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=512))]
+    #[arg(long, default_value_t = 16, default_value_if("one_slot", "true", "1"), value_parser = clap::value_parser!(u16).range(1..=512))]
     shards: u16,
+    /// Keep all keys in one slot of one shard, for a cluster with `spec.slots: One`.
+    #[arg(long, conflicts_with = "shards")]
+    one_slot: bool,
     /// Folder for temporary files, which exists and has room for about twice the size of all rows.
     #[arg(long)]
     work_dir: PathBuf,
     /// Memory in which rows are sorted, in MiB.
     #[arg(long, default_value_t = 512, value_parser = clap::value_parser!(u32).range(16..))]
     memory_mib: u32,
-    /// Database of RDB files whose keys are loaded. Required if more than one has keys.
+    /// Load only this database of RDB files, as database 0. By default every key stays in its database.
     #[arg(long)]
     database: Option<u64>,
-    /// Leave out what nodes do not support, such as lists and sets, and say how much it was.
+    /// Leave out what nodes do not support, such as the values of modules, and say how much it was.
     #[arg(long)]
     skip_unsupported: bool,
     /// How long to retry temporary failures of the store, in seconds.
@@ -132,6 +136,7 @@ struct Uploaded {
     keys: u64,
     bytes: u64,
     expired: u64,
+    libraries: u64,
 }
 
 fn build(arguments: &Arguments, settings: &config::Archive) -> Result<String, LoadError> {
@@ -160,14 +165,19 @@ fn build(arguments: &Arguments, settings: &config::Archive) -> Result<String, Lo
 
 impl Build<'_> {
     fn inputs(&self) -> Inputs {
-        let Arguments { shards, database, skip_unsupported, .. } = *self.arguments;
-        let digest = Sha256::new_with_prefix(format!("{shards} {database:?} {skip_unsupported}\n"));
+        let Arguments { shards, one_slot, database, skip_unsupported, .. } = *self.arguments;
+        let digest = Sha256::new_with_prefix(format!("{shards} {one_slot} {database:?} {skip_unsupported}\n"));
         Inputs {
             rdb: rdb::Options { database, skips_unsupported: skip_unsupported },
             now_ms: self.now_ms,
             digest,
             skipped: BTreeMap::new(),
         }
+    }
+
+    /// The slots of each shard.
+    fn slots(&self) -> Vec<SlotRange> {
+        SlotRange::of_table(self.arguments.shards, self.arguments.one_slot)
     }
 
     /// Whether a finished build was one of the same files: then there is nothing to do.
@@ -186,7 +196,7 @@ impl Build<'_> {
 
     /// Reads all files, and sorts their rows.
     fn read(&self) -> Result<Rows, LoadError> {
-        let slots = SlotRange::split_evenly(self.arguments.shards);
+        let slots = self.slots();
         let shard_of = |slot: u16| slots.partition_point(|range| range.last() < slot) as u16;
         let folder = self.work.folder("rows")?;
         let mut sorter = Sorter::new(&folder, (self.arguments.memory_mib as usize) << 20, self.arguments.shards);
@@ -195,7 +205,12 @@ impl Build<'_> {
             inputs.read(file, &mut |row| {
                 packed.clear();
                 row.pack(&mut packed);
-                sorter.push(shard_of(slot_of(&row.key)), &record::meta_key(&row.key), &packed)?;
+                let meta_key = match row.value {
+ Value::Library(_) => record::library_key(&row.key),
+ _ => Keyspace { database: row.database, is_one_slot: self.arguments.one_slot }.meta_key(&row.key),
+};
+let (slot, _) = record::place(&meta_key).expect("a meta key begins with its place");
+sorter.push(shard_of(slot), &meta_key, &packed)?;
                 count += 1;
                 if count.is_multiple_of(ROWS_PER_LOOK) && self.archive.clock.monotonic_ms() >= told_ms + LINE_MILLIS {
                     told_ms = self.archive.clock.monotonic_ms();
@@ -245,7 +260,8 @@ impl Build<'_> {
         let shard = ShardId::derive(self.incarnation.0, TABLE.0, ordinal.into());
         let due_folder = self.work.folder(&format!("due-{ordinal}"))?;
         let due = Sorter::new(&due_folder, memory_bytes, 1);
-        let loaded = ShardRows { shard, now_ms: self.now_ms, rows: rows.read(ordinal)?, due }.write(store)?;
+        let slots = self.slots()[usize::from(ordinal)];
+let loaded = ShardRows { shard, slots, now_ms: self.now_ms, rows: rows.read(ordinal)?, due }.write(store)?;
         fs::remove_dir_all(&due_folder)?;
         let folder = self.work.path.join(format!("checkpoint-{ordinal}"));
         let files = tablet::checkpoint(&loaded.tablet, &folder)?;
@@ -271,14 +287,14 @@ impl Build<'_> {
         let document = ShardDocument {
             shard,
             table: TABLE,
-            slots: SlotRange::split_evenly(self.arguments.shards)[usize::from(ordinal)],
+            slots,
             epoch: Epoch(1),
             members: Vec::new(),
             forks: Vec::new(),
             origin: None,
             start: Cut { fork_epoch: 0, index: Start::ORIGIN, term: Start::ORIGIN, hlc: Hlc::ZERO },
         };
-        Ok(Uploaded { document, keys: loaded.applied.counts.total().keys, bytes, expired: loaded.expired })
+        Ok(Uploaded { document, keys: loaded.applied.counts.total().keys, bytes, expired: loaded.expired, libraries: loaded.libraries })
     }
 
     fn document(&self, cluster: String, shards: &[Uploaded], rows: &Rows) -> ClusterDocument {
@@ -300,7 +316,8 @@ impl Build<'_> {
         let (keys, bytes, expired) = (sum(|shard| shard.keys), sum(|shard| shard.bytes), sum(|shard| shard.expired));
         let mut text = format!("{}: {keys} keys in {} shards, {bytes} bytes\n", self.archive.layout.path(), shards.len());
         let skipped = rows.skipped.iter().map(|(what, count)| (*count, format!("not supported: {what}")));
-        let others = [(expired, "expired".to_owned()), (rows.count - keys - expired, "replaced by later rows".to_owned())];
+        let replaced = rows.count - keys - expired - sum(|shard| shard.libraries);
+        let others = [(expired, "expired".to_owned()), (replaced, "replaced by later rows".to_owned())];
         for (count, why) in others.into_iter().chain(skipped).filter(|(count, _)| *count > 0) {
             // Writing into a text does not fail.
             let _ = writeln!(text, "left out: {count} {why}");

@@ -48,7 +48,7 @@ impl Inputs {
             )));
         }
         let mistake = |error: InputError| LoadError::Input { file: name.clone(), error };
-        if begin.starts_with(rdb::MAGIC) {
+        if strata_rdb::is_rdb(begin) {
             let mut rows = Rows::new(input, self.rdb);
             rows.by_ref().try_for_each(|row| take(row.map_err(mistake)?))?;
             rows.skipped().iter().for_each(|(what, count)| *self.skipped.entry(what).or_default() += count);

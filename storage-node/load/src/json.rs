@@ -105,7 +105,7 @@ pub fn parse(line: &[u8], now_ms: u64) -> Result<Row, String> {
         (None, Some(key)) => binary("key_base64", key)?,
         _ => return Err("give the key as \"key\", or as \"key_base64\" if it is no text".to_owned()),
     };
-    let row = Row { key, value: value(&line)?, expire_ms: expire_ms(&line, now_ms)? };
+    let row = Row { database: 0, key, value: value(&line)?, expire_ms: expire_ms(&line, now_ms)? };
     row.check()?;
     Ok(row)
 }
@@ -165,7 +165,7 @@ mod tests {
     }
 
     fn row(key: &str, value: Value, expire_ms: Option<u64>) -> Result<Row, String> {
-        Ok(Row { key: Bytes::copy_from_slice(key.as_bytes()), value, expire_ms })
+        Ok(Row { database: 0, key: Bytes::copy_from_slice(key.as_bytes()), value, expire_ms })
     }
 
     #[test]

@@ -2,9 +2,9 @@
 
 use crate::row::{Row, Value};
 use bytes::Bytes;
-use strata_base::Hlc;
+use strata_base::{Hlc, SlotRange};
 use strata_engine::tablet::{TabletChange, TabletFamily};
-use strata_kv::{AllCounts, Facts, Failure, Family, Overlay, Read, ReadError, View, Visitor};
+use strata_kv::{AllCounts, Facts, Failure, Family, Overlay, Read, ReadError, View, Visitor, command};
 use strata_node::bridge::apply_effect;
 
 /// What a shard holds before a row is written whose key was never there.
@@ -26,6 +26,8 @@ impl Read for Nothing {
 
 /// Writes the rows of a shard, each of another key, as commands would.
 pub struct Records {
+    /// The slots of the shard.
+    pub slots: SlotRange,
     /// The last HLC that was given out.
     pub hlc: Hlc,
     /// What the shard holds so far.
@@ -34,12 +36,18 @@ pub struct Records {
 
 impl Records {
     /// The records of a row in the order of families and keys, each once. Where rows come in the order of their encoded keys, so do the records of the meta family,
-    /// and those of the data family too: they lie by slot and id, and ids grow from row to row.
+    /// and those of the data family too: they lie by database, slot and id, and ids grow from row to row.
     pub fn of(&mut self, row: &Row) -> Result<Vec<(TabletFamily, Bytes, Bytes)>, Failure> {
         let mut overlay = Overlay::default();
-        let facts = Facts { effect_bytes_max: usize::MAX, ..Facts::default() };
+        let facts = Facts { slots: self.slots, effect_bytes_max: usize::MAX / 2, ..Facts::default() };
         let mut view = View::with_facts(&Nothing, &mut overlay, self.hlc.next(0), facts);
+        view.select(row.database);
         match &row.value {
+            Value::Dumped(payload) => {
+                let expire_ms = row.expire_ms.unwrap_or(0).to_string().into();
+                evaluate(vec!["RESTORE".into(), row.key.clone(), expire_ms, payload.clone(), "ABSTTL".into()], &mut view)?;
+            }
+            Value::Library(code) => evaluate(vec!["FUNCTION".into(), "LOAD".into(), code.clone()], &mut view)?,
             Value::String(value) => view.put_string(&row.key, value.clone(), row.expire_ms)?,
             Value::Hash(fields) => {
                 let mut hash = view.load_hash(&row.key)?;
@@ -60,6 +68,11 @@ impl Records {
         evaluation.effects.into_iter().for_each(|effect| apply_effect(effect, &mut changes, &mut self.counts));
         Ok(last_of_each(changes))
     }
+}
+
+fn evaluate(arguments: Vec<Bytes>, view: &mut View<'_>) -> Result<(), Failure> {
+    let call = command::Call { keyspace: view.keyspace(), ..command::parse(arguments)? };
+    call.try_evaluate(view).map(drop)
 }
 
 /// What is left of changes, in order, on an empty tablet.

@@ -3,10 +3,13 @@
 use bytes::{Buf, BufMut, Bytes};
 use std::fmt;
 use strata_kv::limits::{FIELD_BYTES_MAX, KEY_BYTES_MAX, STRING_BYTES_MAX};
+pub(crate) use strata_rdb::shown;
 
 /// One key with its value.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Row {
+    /// The database of the key, below 16.
+    pub database: u8,
     /// The key.
     pub key: Bytes,
     /// What it holds.
@@ -24,6 +27,10 @@ pub enum Value {
     Hash(Vec<(Bytes, Bytes)>),
     /// Members with a score each; of two equal members the later one counts.
     SortedSet(Vec<(Bytes, f64)>),
+    /// A list, a set, a stream or a hash with fields that expire, as DUMP returns it.
+    Dumped(Bytes),
+    /// The code of a library of functions. The key of the row is its name.
+    Library(Bytes),
 }
 
 /// What is wrong in a file of rows, and where.
@@ -69,6 +76,7 @@ impl Row {
         at_most("the key", self.key.len(), KEY_BYTES_MAX)?;
         let (members, bytes) = match &self.value {
             Value::String(value) => return at_most("the value", value.len(), STRING_BYTES_MAX),
+            Value::Dumped(bytes) | Value::Library(bytes) => (1, bytes.len()),
             Value::Hash(fields) => {
                 fields.iter().try_for_each(|(field, value)| {
                     at_most("a field", field.len(), FIELD_BYTES_MAX)
@@ -89,6 +97,7 @@ impl Row {
 
     /// All but the key, for a temporary file of this process.
     pub(crate) fn pack(&self, out: &mut Vec<u8>) {
+        out.put_u8(self.database);
         out.put_u64(self.expire_ms.unwrap_or(NEVER));
         let put_text = |out: &mut Vec<u8>, text: &Bytes| {
             out.put_u32(text.len() as u32);
@@ -98,6 +107,14 @@ impl Row {
             Value::String(value) => {
                 out.put_u8(STRING);
                 out.put_slice(value);
+            }
+            Value::Dumped(payload) => {
+                out.put_u8(DUMPED);
+                out.put_slice(payload);
+            }
+            Value::Library(code) => {
+                out.put_u8(LIBRARY);
+                out.put_slice(code);
             }
             Value::Hash(fields) => {
                 out.put_u8(HASH);
@@ -122,9 +139,12 @@ impl Row {
             let length = packed.try_get_u32().ok()? as usize;
             (length <= packed.len()).then(|| packed.split_to(length))
         };
+        let database = packed.try_get_u8().ok()?;
         let expire_ms = Some(packed.try_get_u64().ok()?).filter(|expire_ms| *expire_ms != NEVER);
         let value = match packed.try_get_u8().ok()? {
             STRING => Value::String(packed),
+DUMPED => Value::Dumped(packed),
+LIBRARY => Value::Library(packed),
             HASH => {
                 let mut fields = Vec::new();
                 while packed.has_remaining() {
@@ -141,31 +161,25 @@ impl Row {
             }
             _ => return None,
         };
-        Some(Row { key, value, expire_ms })
+        Some(Row { database, key, value, expire_ms })
     }
 }
 
 const STRING: u8 = 1;
 const HASH: u8 = 2;
 const SORTED_SET: u8 = 3;
+const DUMPED: u8 = 4;
+const LIBRARY: u8 = 5;
 
 /// Nothing expires that late.
 const NEVER: u64 = u64::MAX;
-
-/// The beginning of a key, as an error shows it.
-pub(crate) fn shown(key: &[u8]) -> String {
-    const BYTES_MAX: usize = 64;
-    let begin = String::from_utf8_lossy(&key[..key.len().min(BYTES_MAX)]).into_owned();
-    let dots = if key.len() > BYTES_MAX { "…" } else { "" };
-    format!("{begin:?}{dots}")
-}
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn row(key: &[u8], value: Value) -> Row {
-        Row { key: Bytes::copy_from_slice(key), value, expire_ms: None }
+        Row { database: 3, key: Bytes::copy_from_slice(key), value, expire_ms: None }
     }
 
     #[test]
@@ -184,7 +198,7 @@ mod tests {
                 assert_eq!(Row::unpack(row.key.clone(), Bytes::from(packed)), Some(row));
             }
         }
-        assert_eq!(Row::unpack(Bytes::new(), Bytes::from_static(&[0, 0, 0, 0, 0, 0, 0, 0, HASH, 0, 0, 0, 9])), None);
+        assert_eq!(Row::unpack(Bytes::new(), Bytes::from_static(&[0, 0, 0, 0, 0, 0, 0, 0, 0, HASH, 0, 0, 0, 9])), None);
     }
 
     #[test]

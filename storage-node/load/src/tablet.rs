@@ -3,7 +3,7 @@
 use crate::{
     LoadError,
     records::Records,
-    row::{Row, shown},
+    row::{Row, Value, shown},
     sort::{Merged, Sorter},
 };
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use std::{
     path::Path,
     sync::Arc,
 };
-use strata_base::{Hlc, ShardId};
+use strata_base::{Hlc, ShardId, SlotRange};
 use strata_engine::{
     tablet::{RocksTabletStore, Tablet, TabletChange, TabletFamily},
     tier::checkpoint::LocalFile,
@@ -29,6 +29,8 @@ const GENERATION: u64 = 1;
 pub struct ShardRows {
     /// The shard.
     pub shard: ShardId,
+    /// Its slots.
+    pub slots: SlotRange,
     /// When the build began, in milliseconds since the Unix epoch: rows that expired by then are left out.
     pub now_ms: u64,
     /// Its rows by their encoded keys, each with what [`Row::pack`] wrote.
@@ -45,14 +47,16 @@ pub struct Loaded {
     pub applied: Applied,
     /// Rows that had expired.
     pub expired: u64,
+    /// Libraries of functions.
+    pub libraries: u64,
 }
 
 impl ShardRows {
     /// Writes the tablet.
     pub fn write(self, store: &RocksTabletStore) -> Result<Loaded, LoadError> {
-        let ShardRows { shard, now_ms, rows, mut due } = self;
-        let mut records = Records { hlc: Hlc::from_millis(now_ms), counts: AllCounts::default() };
-        let (mut expired, mut applied) = (0, Applied::default());
+        let ShardRows { shard, slots, now_ms, rows, mut due } = self;
+        let mut records = Records { slots, hlc: Hlc::from_millis(now_ms), counts: AllCounts::default() };
+        let (mut expired, mut libraries, mut applied) = (0, 0, Applied::default());
         let tablet = store.create_sorted(shard, GENERATION, |writer| {
             for record in rows {
                 let row = row_of(record?)?;
@@ -62,6 +66,9 @@ impl ShardRows {
                 }
                 let written =
                     records.of(&row).map_err(|error| LoadError::Broken(format!("{} cannot be written: {error:?}", shown(&row.key))))?;
+                // All fields of a hash may have expired.
+                expired += u64::from(written.is_empty());
+                libraries += u64::from(matches!(row.value, Value::Library(_)));
                 for (family, key, value) in written {
                     if family == TabletFamily::Due {
                         due.push(0, &key, &value)?;
@@ -77,7 +84,7 @@ impl ShardRows {
             applied = Applied { index: Start::ORIGIN + 1, term: Start::ORIGIN, hlc: records.hlc, counts: records.counts };
             Ok::<_, LoadError>(vec![TabletChange::Put(TabletFamily::System, Bytes::from_static(APPLIED_KEY), applied.encode())])
         })?;
-        Ok(Loaded { tablet, applied, expired })
+        Ok(Loaded { tablet, applied, expired, libraries })
     }
 }
 
@@ -118,7 +125,6 @@ fn checksum(path: &Path) -> std::io::Result<(u64, u32)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::row::Value;
     use strata_engine::tablet::{MemoryTablet, RocksSettings, TabletDigest};
     use strata_kv::{Overlay, Reply, View, command};
     use strata_node::bridge::{TabletReader, apply_effect};
@@ -139,13 +145,14 @@ mod tests {
         let expire_ms = |number: usize| {
             [None, Some(NOW_MS), Some(NOW_MS + 1), Some(NOW_MS + 1_000)][number / 3 % 4].filter(|_| number.is_multiple_of(3))
         };
-        (0..200).map(|number| Row { key: format!("key-{number}").into(), value: value(number), expire_ms: expire_ms(number) }).collect()
+        (0..200).map(|number| Row { database: 0, key: format!("key-{number}").into(), value: value(number), expire_ms: expire_ms(number) }).collect()
     }
 
     /// The command that would write the row.
     fn command_of(row: &Row) -> Vec<Bytes> {
         let begin = |name: &'static str| vec![Bytes::from(name), row.key.clone()];
         match &row.value {
+Value::Dumped(_) | Value::Library(_) => unreachable!("these are written by their commands"),
             Value::String(value) => {
                 let until = row.expire_ms.map(|expire_ms| [Bytes::from("PXAT"), Bytes::from(expire_ms.to_string())]);
                 [begin("SET"), vec![value.clone()], until.into_iter().flatten().collect()].concat()
@@ -175,7 +182,7 @@ mod tests {
         }
         let store = RocksTabletStore::new(&folder.path().join("tablets"), SETTINGS).expect("a store");
         let sorted = sorted.finish().expect("the disk has room");
-        let shard = ShardRows { shard: ShardId(1), now_ms: NOW_MS, rows: sorted.read(0).expect("rows"), due: sorter("due") };
+        let shard = ShardRows { shard: ShardId(1), slots: SlotRange::ALL, now_ms: NOW_MS, rows: sorted.read(0).expect("rows"), due: sorter("due") };
         let loaded = shard.write(&store).expect("they are written");
 
         let written: Arc<dyn Tablet> = Arc::new(MemoryTablet::default());

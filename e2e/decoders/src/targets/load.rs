@@ -37,7 +37,8 @@ pub(super) const RDB_FILES: Target = Target {
     from: "files of rows",
     sources: &[
         "storage-node/load/src/rdb.rs",
-        "storage-node/load/src/rdb/input.rs",
+        "storage-node/rdb/src/lib.rs",
+"storage-node/rdb/src/input.rs",
         "storage-node/kv/src/rdb.rs",
         "storage-node/kv/src/rdb/packed.rs",
     ],
@@ -53,7 +54,7 @@ pub(super) const RDB_FILES: Target = Target {
         let unsummed = |bytes: &[u8]| [&bytes[..bytes.len() - 8], &[0; 8]].concat();
         vec![
             ("supported", unsummed(include_bytes!("../../../../storage-node/load/testdata/redis-7.0.rdb"))),
-            ("unsupported", unsummed(include_bytes!("../../../../storage-node/load/testdata/redis-7.0-unsupported.rdb"))),
+            ("unsupported", unsummed(include_bytes!("../../../../storage-node/load/testdata/redis-7.0-all-types.rdb"))),
             ("databases", unsummed(include_bytes!("../../../../storage-node/load/testdata/redis-7.0-databases.rdb"))),
         ]
     },

@@ -1,5 +1,6 @@
 use super::*;
 use std::{fmt::Write as _, path::Path};
+use strata_kv::rdb::kind;
 
 fn file(name: &str) -> Vec<u8> {
     std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(name)).expect("it is there")
@@ -22,7 +23,7 @@ fn rows(bytes: &[u8], options: Options) -> (Vec<Row>, Option<InputError>, BTreeM
 /// Redis gives neither fields nor members an order in its files.
 fn ordered(mut row: Row) -> Row {
     match &mut row.value {
-        Value::String(_) => {}
+        Value::String(_) | Value::Dumped(_) | Value::Library(_) => {}
         Value::Hash(fields) => fields.sort(),
         Value::SortedSet(members) => members.sort_by(|(one, _), (other, _)| one.cmp(other)),
     }
@@ -33,7 +34,7 @@ const SKIPPING: Options = Options { database: None, skips_unsupported: true };
 
 /// A file of one key `k`, without a checksum.
 fn file_of(kind: u8, value: &[u8]) -> Vec<u8> {
-    [b"REDIS0009", &[kind, 1, b'k'][..], value, &[opcode::END], &[0; 8]].concat()
+    [b"REDIS0009", &[kind, 1, b'k'][..], value, &[0xff], &[0; 8]].concat()
 }
 
 #[test]
@@ -41,14 +42,14 @@ fn a_file_of_redis_7_is_read_in_all_its_encodings() {
     let (rows, failed, skipped) = rows(&file("redis-7.0.rdb"), Options::default());
     assert_eq!((failed, skipped.len()), (None, 0));
     let mut text = String::new();
-    for Row { key, value, expire_ms } in rows {
+    for Row { key, value, expire_ms, .. } in rows {
         let shown = |bytes: &Bytes| {
             let (begin, length) = (bytes.slice(..bytes.len().min(40)), bytes.len());
             if length > 40 { format!("{begin:?} and more, {length} bytes") } else { format!("{begin:?}") }
         };
         let _ = write!(text, "{} {expire_ms:?}", shown(&key));
         let _ = match value {
-            Value::String(value) => writeln!(text, " {}", shown(&value)),
+            Value::String(value) | Value::Dumped(value) | Value::Library(value) => writeln!(text, " {}", shown(&value)),
             Value::Hash(fields) => {
                 writeln!(
                     text,
@@ -86,28 +87,34 @@ fn packed_values_of_redis_6_are_read() {
     assert_eq!(failed, None);
     let fields = [("name", "Ada"), ("0", "-5"), ("-4000", "70000"), ("-1294967296", "-9000000000000")];
     let expected = Value::Hash(fields.map(|(field, value)| (Bytes::from(field), Bytes::from(value))).to_vec());
-    assert_eq!(rows, [ordered(Row { key: "k".into(), value: expected, expire_ms: None })]);
+    assert_eq!(rows, [ordered(Row { database: 0, key: "k".into(), value: expected, expire_ms: None })]);
+}
+
+#[test]
+fn lists_sets_streams_and_libraries_are_rows() {
+    let (read, failed, skipped) = rows(&file("redis-7.0-all-types.rdb"), Options::default());
+    assert_eq!((failed, skipped.len()), (None, 0));
+    let count = |kind| read.iter().filter(|row| matches!(&row.value, Value::Dumped(payload) if payload[0] == kind)).count();
+    assert_eq!([kind::LIST, kind::SET, kind::STREAM_2].map(count), [2, 4, 1]);
+    assert_eq!(read.iter().filter(|row| matches!(row.value, Value::Library(_))).count(), 1);
 }
 
 #[test]
 fn what_nodes_lack_is_refused_by_name_or_counted() {
-    let bytes = file("redis-7.0-unsupported.rdb");
-    let error = rows(&bytes, Options::default()).1.expect("there are lists in it");
-    assert!(error.to_string().contains("which nodes do not support: leave out all such data with --skip-unsupported"), "{error}");
-    let (read, failed, skipped) = rows(&bytes, SKIPPING);
-    assert_eq!(failed, None);
-    assert_eq!(read, rows(&file("redis-7.0.rdb"), Options::default()).0);
-    assert_eq!(skipped, [("function library", 1), ("list", 2), ("set", 4), ("stream", 1)].into());
+    let bytes = file_of(kind::MODULE, &[9, 5, 1, b'v', 0]);
+    let error = rows(&bytes, Options::default()).1.expect("it has the value of a module").to_string();
+    assert!(error.contains("\"k\" holds what nodes do not support (module value)") && error.contains("--skip-unsupported"), "{error}");
+    assert_eq!(rows(&bytes, SKIPPING), (Vec::new(), None, [("module value", 1)].into()));
 }
 
 #[test]
-fn keys_of_several_databases_are_a_choice() {
+fn keys_stay_in_their_databases_unless_one_is_chosen() {
     let bytes = file("redis-7.0-databases.rdb");
-    let error = rows(&bytes, Options::default()).1.expect("there are two");
-    assert!(error.to_string().contains("in the databases 0 and 3"), "{error}");
+    let all: Vec<_> = rows(&bytes, Options::default()).0.into_iter().map(|row| (row.database, row.key)).collect();
+    assert_eq!(all, [(3, "elsewhere".into()), (0, "here".into())]);
     for (database, key) in [(0, "here"), (3, "elsewhere")] {
         let (rows, failed, _) = rows(&bytes, Options { database: Some(database), ..Options::default() });
-        assert_eq!((rows.len(), rows[0].key.clone(), failed), (1, Bytes::from(key), None));
+        assert_eq!((rows.len(), rows[0].database, rows[0].key.clone(), failed), (1, 0, Bytes::from(key), None));
     }
 }
 

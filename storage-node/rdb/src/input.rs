@@ -24,6 +24,14 @@ impl<R: Read> Input<R> {
         self.offset
     }
 
+    pub(super) fn rest(&mut self) -> &mut R {
+        &mut self.reader
+    }
+
+    pub(super) fn skip_lengths(&mut self, count: u32) -> Result<(), String> {
+        (0..count).try_for_each(|_| self.length().map(drop))
+    }
+
     pub(super) fn skip_string(&mut self) -> Result<(), String> {
         match self.head()? {
             Head::Plain(length) | Head::Integer(length) => self.skip(length),
@@ -43,18 +51,10 @@ impl<R: Read> Input<R> {
         Ok(())
     }
 
-    /// After the last row: the checksum, which is 0 where Redis was told to write none. Before version 5 there was none, and nothing follows.
+    /// After the last item: the checksum, which is 0 where Redis was told to write none.
     pub(super) fn end(&mut self) -> Result<(), String> {
         let sum = self.digest.clone().finalize();
-        let mut written = Vec::new();
-        (&mut self.reader).take(9).read_to_end(&mut written).map_err(|error| ended(&error))?;
-        match <[u8; 8]>::try_from(&written[..]).map(u64::from_le_bytes) {
-            Ok(written) if written == sum || written == 0 => Ok(()),
-            Ok(_) => Err("the checksum of the file is another: it is damaged; copy it again".to_owned()),
-            Err(_) => {
-                Err(format!("{} bytes follow the last row, and not a checksum of 8: the file is damaged; copy it again", written.len()))
-            }
-        }
+        if [sum, 0].contains(&self.number()?) { Ok(()) } else { Err("the checksum of the file is wrong: it is damaged; copy it again".to_owned()) }
     }
 }
 
