@@ -63,6 +63,8 @@ pub mod kind {
     pub const STREAM_3: u8 = 21;
     pub const HASH_EXPIRING: u8 = 24;
     pub const HASH_EXPIRING_LISTPACK: u8 = 25;
+    pub const STREAM_4: u8 = 26;
+    pub const STREAM_5: u8 = 27;
 }
 
 /// A whole value, in memory.
@@ -214,7 +216,7 @@ pub fn read_value<S: Source>(kind: u8, source: &mut S) -> Result<Value, String> 
             source.number()?;
             Value::Hash(expiring_fields(&unpack(source, packed::listpack)?)?)
         }
-        kind::STREAM | kind::STREAM_2 | kind::STREAM_3 => Value::Stream(streams::read(kind, source)?),
+        kind::STREAM | kind::STREAM_2 | kind::STREAM_3 | kind::STREAM_4 | kind::STREAM_5 => Value::Stream(streams::read(kind, source)?),
         other => return Err(format!("there is a value of a type that this build does not know, {other}: use a newer build")),
     })
 }

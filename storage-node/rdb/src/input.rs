@@ -54,7 +54,11 @@ impl<R: Read> Input<R> {
     /// After the last item: the checksum, which is 0 where Redis was told to write none.
     pub(super) fn end(&mut self) -> Result<(), String> {
         let sum = self.digest.clone().finalize();
-        if [sum, 0].contains(&self.number()?) { Ok(()) } else { Err("the checksum of the file is wrong: it is damaged; copy it again".to_owned()) }
+        if [sum, 0].contains(&self.number()?) {
+            Ok(())
+        } else {
+            Err("the checksum of the file is wrong: it is damaged; copy it again".to_owned())
+        }
     }
 }
 

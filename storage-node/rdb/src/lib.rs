@@ -29,8 +29,8 @@ use std::io::Read;
 use strata_kv::rdb::{self, CHECKSUM, Field, Source, Value, kind};
 pub use support::{shown, supported};
 
-/// The newest version of Redis's format that is read.
-const VERSION_MAX: u16 = rdb::VERSION_MAX;
+/// The newest version of Redis's format that is read: that of Redis 8.8. Its arrays are an unknown type.
+const VERSION_MAX: u16 = 14;
 
 /// The version of Valkey 9, which numbers versions and new types apart from Redis.
 const VALKEY_VERSION: u16 = 80;
@@ -189,3 +189,29 @@ mod opcode {
     pub const END: u8 = 255;
 }
 
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn value(payload: &[u8]) -> Value {
+        read_payload(payload).expect("a server wrote it").expect("it is not of a module")
+    }
+
+    /// After `HSET h a b c d` and `HPEXPIREAT h 4102444800000 FIELDS 1 a`.
+    #[test]
+    fn expiring_fields_of_valkey_9_are_read() {
+        let Value::Hash(fields) = value(include_bytes!("../testdata/valkey-9.1-hash.dump")) else { panic!("it is a hash") };
+        let read: Vec<_> = fields.iter().map(|field| (field.name[0], field.value[0], field.expire_ms)).collect();
+        assert_eq!(read, [(b'a', b'b', Some(4_102_444_800_000)), (b'c', b'd', None)]);
+    }
+
+    /// After two XADD, one with IDMP; both entries were delivered to `c`, and the first released by XNACK.
+    #[test]
+    fn streams_of_redis_8_are_read_to_their_end() {
+        let mut reader = Reader::new(&include_bytes!("../testdata/redis-8.8-stream.rdb")[..]);
+        let Ok(Some(Item::Key { value: Some(Value::Stream(stream)), .. })) = reader.read() else { panic!("it is a stream") };
+        let group = &stream.groups[0];
+        let owners: Vec<_> = group.pending.values().map(|delivery| group.consumers[delivery.consumer].name.clone()).collect();
+        assert_eq!((stream.entries.len(), owners, reader.read()), (2, vec!["".into(), "c".into()], Ok(None)));
+    }
+}

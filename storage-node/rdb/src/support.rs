@@ -40,4 +40,3 @@ pub fn shown(key: &[u8]) -> String {
     let dots = if key.len() > BYTES_MAX { "…" } else { "" };
     format!("{begin:?}{dots}")
 }
-

@@ -8,6 +8,9 @@
 //! ```
 //!
 //! An entry with the names of the node's first one has no names of its own. Ids are two lengths where nothing else is said.
+//!
+//! From Redis 8.6 on a stream ends with what `XADD … IDMP` remembers, which is skipped. From 8.8 on a group ends with the pending entries that `XNACK` left without an
+//! owner; they go to a consumer with an empty name.
 
 use super::{
     ELEMENT_BYTES, Source,
@@ -105,7 +108,24 @@ pub(super) fn read<S: Source>(kind: u8, source: &mut S) -> Result<Stream, String
         let group = read_group(kind, source, &stream)?;
         stream.groups.push(group);
     }
+    if kind >= kind::STREAM_4 {
+        skip_producers(source)?;
+    }
     Ok(stream)
+}
+
+/// Two settings, producers with the id of each of their messages, and two counters.
+fn skip_producers<S: Source>(source: &mut S) -> Result<(), String> {
+    let skip_two = |source: &mut S| read_id(source).map(drop);
+    skip_two(source)?;
+    for _ in 0..source.length()? {
+        source.string()?;
+        for _ in 0..source.length()? {
+            source.string()?;
+            skip_two(source)?;
+        }
+    }
+    skip_two(source)
 }
 
 fn read_id<S: Source>(source: &mut S) -> Result<StreamId, String> {
@@ -172,12 +192,19 @@ fn read_group<S: Source>(kind: u8, source: &mut S, stream: &Stream) -> Result<Gr
     for number in 0..source.length()? {
         source.pay(ELEMENT_BYTES)?;
         let (name, seen_ms) = (source.string()?, source.number()?);
-        let active_ms = if kind == kind::STREAM_3 { known(source.number()?) } else { Some(seen_ms) };
+        let active_ms = if kind >= kind::STREAM_3 { known(source.number()?) } else { Some(seen_ms) };
         group.consumers.push(Consumer { name, seen_ms, active_ms });
         for _ in 0..source.length()? {
             // Each is pending in the group, and for one consumer.
             let owner = owners.get_mut(&read_whole_id(source)?).filter(|owner| owner.is_none()).ok_or(DAMAGED)?;
             *owner = Some(number as usize);
+        }
+    }
+    if kind >= kind::STREAM_5 {
+        let nameless = group.consumers.iter().position(|consumer| consumer.name.is_empty()).unwrap_or(group.consumers.len());
+        for _ in 0..source.length()? {
+            group.consumers.resize_with(group.consumers.len().max(nameless + 1), Consumer::default);
+            *owners.get_mut(&read_whole_id(source)?).ok_or(DAMAGED)? = Some(nameless);
         }
     }
     for (delivery, owner) in group.pending.values_mut().zip(owners.into_values()) {
