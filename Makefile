@@ -6,7 +6,7 @@ export STRATA_CACHE CARGO_TARGET_DIR
 
 VERSION := $(shell sed -nE 's/^version = "(.+)"/\1/p' Cargo.toml)
 # What users run, and what is measured. Always these packages together, whichever program is built, so that their dependencies are compiled once.
-RELEASE := cargo build --release --locked --package strata-load --package strata-node --package strata-operator --bin
+RELEASE := cargo build --release --locked --package strata-follow --package strata-load --package strata-node --package strata-operator --bin
 
 .DEFAULT_GOAL := help
 .PHONY: help deps build standalone image fmt lint test demo demo-down bench sim planted siege siege-kubernetes fuzz coverage conformance
@@ -26,10 +26,10 @@ standalone: ## One node by itself, on port 6379 of this machine: `make standalon
 	$(RELEASE) strata-node
 	@exec "$(CARGO_TARGET_DIR)/release/strata-node" standalone $(if $(DATA),--data "$(DATA)") $(if $(PORT),--port "$(PORT)")
 
-image: ## The container image of node, operator and bulk load, as an archive for `docker load` and `kind load image-archive`
+image: ## The container image of node, operator and tools, as an archive for `docker load` and `kind load image-archive`
 	@e2e/suite --deps
-	$(RELEASE) strata-node --bin strata-operator --bin strata-load
-	@e2e/lab/lab image strata:$(VERSION) --out "$(CURDIR)/target/strata-$(VERSION).tar" --binary "$(CARGO_TARGET_DIR)/release/strata-node" --binary "$(CARGO_TARGET_DIR)/release/strata-operator" --binary "$(CARGO_TARGET_DIR)/release/strata-load"
+	$(RELEASE) strata-node --bin strata-operator --bin strata-load --bin strata-follow
+	@e2e/lab/lab image strata:$(VERSION) --out "$(CURDIR)/target/strata-$(VERSION).tar" --binary "$(CARGO_TARGET_DIR)/release/strata-node" --binary "$(CARGO_TARGET_DIR)/release/strata-operator" --binary "$(CARGO_TARGET_DIR)/release/strata-load" --binary "$(CARGO_TARGET_DIR)/release/strata-follow"
 
 fmt: ## Format Rust and Go
 	cargo fmt --all

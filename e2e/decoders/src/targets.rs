@@ -6,6 +6,7 @@ mod api;
 mod bucket;
 mod clients;
 mod disk;
+mod follow;
 mod load;
 mod log;
 mod peer;
@@ -61,6 +62,7 @@ pub static TARGETS: &[Target] = &[
     api::ANSWERS,
     load::JSON_ROWS,
     load::RDB_FILES,
+    follow::SERVER_REPLIES,
     values::DUMPED_VALUES,
     values::LIBRARIES,
     values::USERS,

@@ -1,5 +1,6 @@
 //! Bulk load: rows that were never written by commands serve in a new cluster, and are as safe there as any other.
 
+use crate::follow::servers::{ALL_TYPES, Client, LIBRARY, Redis, hold_the_same};
 use redis::{Cmd, Value};
 use std::{
     fmt::Write as _,
@@ -106,9 +107,10 @@ async fn all_rows_are_there(scene: &Scene, redis: &mut RedisClient, rows: &[Row]
 fn arguments(scene: &Scene, files: &[PathBuf]) -> Vec<String> {
     let archive = scene.cluster.archive();
     let (id, secret) = (archive.credentials.access_key_id.display(), archive.credentials.secret_access_key.display());
+    let shards = if scene.cluster.options().is_one_slot { "--one-slot".to_owned() } else { format!("--shards {SHARDS}") };
     let work = scene.cluster.folder().display();
     let text = format!(
-        "build --endpoint {} --bucket {} --path {PATH} --access-key-id-file {id} --secret-access-key-file {secret} --shards {SHARDS} --work-dir {work}",
+        "build --endpoint {} --bucket {} --path {PATH} --access-key-id-file {id} --secret-access-key-file {secret} {shards} --work-dir {work}",
         archive.endpoint,
         strata_e2e::harness::object_store::BUCKET,
     );
@@ -220,6 +222,35 @@ fn rows_from_files_serve_in_a_new_cluster_and_outlive_it() -> Result<(), Failure
         scene.judge_kept().await?;
         all_rows_are_there(scene, &mut redis, &rows).await
     })
+}
+
+#[test]
+fn all_types_databases_and_functions_of_a_redis_are_loaded() -> Result<(), Failure> {
+    const NAME: &str = "all_types_databases_and_functions_of_a_redis_are_loaded";
+    if !RedisServer::is_installed() {
+        say(format!("skipped: {NAME}: redis-server is not installed"));
+        return Ok(());
+    }
+    let body = async |scene: &mut Scene, _: &mut Ground| {
+        let mut ports = Ports::reserve(scene.seed ^ 0xa5a5)?;
+        let mut redis = Redis::start(scene.cluster.folder(), ports.take(), "").await?;
+        for database in 0..2 {
+            redis.client.run(&format!("SELECT {database}")).await?;
+            redis.client.repeat(20, ALL_TYPES).await?;
+            redis.client.repeat(1_000, "RPUSH l:1 #; SADD s:1 #; XADD x:1 * f #").await?;
+            redis.client.run("XREADGROUP GROUP g c COUNT 5 STREAMS x:1 >; EXPIRE l:1 90000").await?;
+        }
+        let (_, folder): (String, String) = redis.client.get(&format!("{LIBRARY}; SAVE; CONFIG GET dir")).await?;
+        let said = built_well(scene, &[Path::new(&folder).join("dump.rdb")]).await?;
+        Failure::unless(said.contains(" 320 keys") && !said.contains("left out"), || format!("strata-load said {said}"))?;
+        let restoring = scene.cluster.begin_restore_from(layout(), Target::Latest).await?;
+        scene.cluster.until_fetched().await?;
+        scene.cluster.finish_restore(&restoring).await?;
+        hold_the_same(&[redis.port], scene.cluster.ports(0).plain).await?;
+        Client::connect(scene.cluster.ports(0).plain).await?.run("FCALL answer 0").await.map(drop)
+    };
+    play_archived(NAME, Options::one_node(SHARDS), &body)?;
+    play_archived(NAME, Options { is_one_slot: true, ..Options::one_node(1) }, &body)
 }
 
 #[test]

@@ -14,6 +14,7 @@ mod crashes;
 mod databases;
 mod departures;
 mod disks;
+mod follow;
 mod frozen;
 mod full_disk;
 mod judged;

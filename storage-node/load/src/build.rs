@@ -64,7 +64,7 @@ const ROCKS: RocksSettings = RocksSettings { block_cache_bytes: 8 << 20, write_b
 pub struct Arguments {
     #[command(flatten)]
     bucket: BucketArguments,
-    /// Files of rows: JSON lines, or RDB files of Redis 6 or 7; "-" reads standard input. Where a key comes more than once, the last row counts.
+    /// Files of rows: JSON lines, or RDB files of Redis or Valkey; "-" reads standard input. Where a key comes more than once, the last row counts.
     #[arg(required = true)]
     files: Vec<PathBuf>,
     /// Number of shards, at most 512. The cluster that is restored from the archive has as many, whatever its spec.shards says.
@@ -206,11 +206,11 @@ impl Build<'_> {
                 packed.clear();
                 row.pack(&mut packed);
                 let meta_key = match row.value {
- Value::Library(_) => record::library_key(&row.key),
- _ => Keyspace { database: row.database, is_one_slot: self.arguments.one_slot }.meta_key(&row.key),
-};
-let (slot, _) = record::place(&meta_key).expect("a meta key begins with its place");
-sorter.push(shard_of(slot), &meta_key, &packed)?;
+                    Value::Library(_) => record::library_key(&row.key),
+                    _ => Keyspace { database: row.database, is_one_slot: self.arguments.one_slot }.meta_key(&row.key),
+                };
+                let (slot, _) = record::place(&meta_key).expect("a meta key begins with its place");
+                sorter.push(shard_of(slot), &meta_key, &packed)?;
                 count += 1;
                 if count.is_multiple_of(ROWS_PER_LOOK) && self.archive.clock.monotonic_ms() >= told_ms + LINE_MILLIS {
                     told_ms = self.archive.clock.monotonic_ms();
@@ -261,7 +261,7 @@ sorter.push(shard_of(slot), &meta_key, &packed)?;
         let due_folder = self.work.folder(&format!("due-{ordinal}"))?;
         let due = Sorter::new(&due_folder, memory_bytes, 1);
         let slots = self.slots()[usize::from(ordinal)];
-let loaded = ShardRows { shard, slots, now_ms: self.now_ms, rows: rows.read(ordinal)?, due }.write(store)?;
+        let loaded = ShardRows { shard, slots, now_ms: self.now_ms, rows: rows.read(ordinal)?, due }.write(store)?;
         fs::remove_dir_all(&due_folder)?;
         let folder = self.work.path.join(format!("checkpoint-{ordinal}"));
         let files = tablet::checkpoint(&loaded.tablet, &folder)?;

@@ -93,3 +93,23 @@ fn last_of_each(changes: Vec<TabletChange>) -> Vec<(TabletFamily, Bytes, Bytes)>
     }
     left.into_iter().filter_map(|(family, key, value)| Some((family, key, value?))).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rdb::{Options, Rows};
+    use strata_kv::record::split_due_key;
+
+    #[test]
+    fn a_field_of_a_file_is_due_at_its_expire_time_or_left_out() {
+        // The hash `h` of Redis 7.4, whose one field expires at 9,000 ms.
+        let file = [&b"REDIS0012\x18\x01h"[..], &9_000_u64.to_le_bytes(), b"\x01\x01\x01f\x01v\xff", &[0; 8]].concat();
+        let row = Rows::new(&file[..], Options::default()).next().expect("one row").expect("it is whole");
+        let at = |now_ms| {
+            Records { slots: SlotRange::ALL, hlc: Hlc::from_millis(now_ms), counts: AllCounts::default() }.of(&row).expect("it fits")
+        };
+        let due = at(5_000).into_iter().find(|(family, ..)| *family == TabletFamily::Due).expect("something is due");
+        assert_eq!(split_due_key(&due.1).map(|(due_ms, _)| due_ms), Some(9_000));
+        assert_eq!(at(10_000), []);
+    }
+}

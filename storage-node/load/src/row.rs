@@ -143,8 +143,8 @@ impl Row {
         let expire_ms = Some(packed.try_get_u64().ok()?).filter(|expire_ms| *expire_ms != NEVER);
         let value = match packed.try_get_u8().ok()? {
             STRING => Value::String(packed),
-DUMPED => Value::Dumped(packed),
-LIBRARY => Value::Library(packed),
+            DUMPED => Value::Dumped(packed),
+            LIBRARY => Value::Library(packed),
             HASH => {
                 let mut fields = Vec::new();
                 while packed.has_remaining() {

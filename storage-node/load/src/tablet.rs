@@ -145,14 +145,16 @@ mod tests {
         let expire_ms = |number: usize| {
             [None, Some(NOW_MS), Some(NOW_MS + 1), Some(NOW_MS + 1_000)][number / 3 % 4].filter(|_| number.is_multiple_of(3))
         };
-        (0..200).map(|number| Row { database: 0, key: format!("key-{number}").into(), value: value(number), expire_ms: expire_ms(number) }).collect()
+        (0..200)
+            .map(|number| Row { database: 0, key: format!("key-{number}").into(), value: value(number), expire_ms: expire_ms(number) })
+            .collect()
     }
 
     /// The command that would write the row.
     fn command_of(row: &Row) -> Vec<Bytes> {
         let begin = |name: &'static str| vec![Bytes::from(name), row.key.clone()];
         match &row.value {
-Value::Dumped(_) | Value::Library(_) => unreachable!("these are written by their commands"),
+            Value::Dumped(_) | Value::Library(_) => unreachable!("these are written by their commands"),
             Value::String(value) => {
                 let until = row.expire_ms.map(|expire_ms| [Bytes::from("PXAT"), Bytes::from(expire_ms.to_string())]);
                 [begin("SET"), vec![value.clone()], until.into_iter().flatten().collect()].concat()
@@ -182,7 +184,8 @@ Value::Dumped(_) | Value::Library(_) => unreachable!("these are written by their
         }
         let store = RocksTabletStore::new(&folder.path().join("tablets"), SETTINGS).expect("a store");
         let sorted = sorted.finish().expect("the disk has room");
-        let shard = ShardRows { shard: ShardId(1), slots: SlotRange::ALL, now_ms: NOW_MS, rows: sorted.read(0).expect("rows"), due: sorter("due") };
+        let shard =
+            ShardRows { shard: ShardId(1), slots: SlotRange::ALL, now_ms: NOW_MS, rows: sorted.read(0).expect("rows"), due: sorter("due") };
         let loaded = shard.write(&store).expect("they are written");
 
         let written: Arc<dyn Tablet> = Arc::new(MemoryTablet::default());

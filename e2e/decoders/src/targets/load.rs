@@ -38,7 +38,7 @@ pub(super) const RDB_FILES: Target = Target {
     sources: &[
         "storage-node/load/src/rdb.rs",
         "storage-node/rdb/src/lib.rs",
-"storage-node/rdb/src/input.rs",
+        "storage-node/rdb/src/input.rs",
         "storage-node/kv/src/rdb.rs",
         "storage-node/kv/src/rdb/packed.rs",
     ],

@@ -26,7 +26,7 @@ pub fn image() -> String {
 /// Builds the image of all that runs in pods from the programs beside this one; gives the archive.
 pub async fn build_image() -> Result<PathBuf, Failure> {
     let folder = target_directory()?;
-    let programs = ["strata-load", "strata-node", "strata-operator"].map(|program| folder.join(program));
+    let programs = ["strata-follow", "strata-load", "strata-node", "strata-operator"].map(|program| folder.join(program));
     if let Some(missing) = programs.iter().find(|program| !program.is_file()) {
         return Err(Failure::Lacking(format!("there is no {}: run `cargo build --workspace --bins`", missing.display())));
     }

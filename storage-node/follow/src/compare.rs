@@ -1,0 +1,203 @@
+//! `strata-follow compare`: values and expire times of all keys, in both directions, and libraries.
+//!
+//! While `sync` runs the target is a little behind, so keys that differ are read again for a while. One that is never equal while it changes on the source is reported as
+//! not compared.
+
+use crate::{
+    Error, Result,
+    clock::{Timer, pause},
+    endpoint::BothArguments,
+    key::{Content, Key},
+    limits::{NAMED_KEYS_MAX, PAGE_KEYS, PROGRESS, RETRY},
+    output::{Tally, log, say},
+    server::Server,
+    source::Source,
+    target::Target,
+};
+use clap::Args;
+use std::{collections::BTreeMap, time::Duration};
+use strata_kv::rdb::{self, Value, streams};
+use xxhash_rust::xxh3::xxh3_128;
+
+/// How far expire times may differ where a server has no PEXPIRETIME, in milliseconds.
+const INEXACT_MILLIS: u64 = 1_000;
+
+/// What to compare.
+#[derive(Args)]
+pub struct Arguments {
+    #[command(flatten)]
+    servers: BothArguments,
+    /// How long keys that differ are read again, in seconds. It must exceed the lag of `sync`.
+    #[arg(long, default_value_t = 5)]
+    settle_seconds: u64,
+    /// Do not count keys that cannot be copied as differences.
+    #[arg(long)]
+    skip_unsupported: bool,
+}
+
+/// A [`Content`] without what two true copies may differ in.
+#[derive(Clone, PartialEq)]
+enum Digest {
+    Absent,
+    Present(u128, Option<u64>),
+    Unsupported(String),
+}
+
+/// A key that was never equal on both sides.
+#[derive(Default)]
+struct Suspect {
+    /// What the source held at the last look.
+    source: Option<Digest>,
+    difference: String,
+    /// Whether it changed on the source between two looks.
+    is_changing: bool,
+}
+
+/// Compares, and fails if there are differences.
+pub fn run(arguments: &Arguments) -> Result<()> {
+    let mut source = Source::connect(&arguments.servers.source()?)?;
+    let mut target = Target::connect(arguments.servers.target()?)?.server;
+    let (count, mut suspects) = scan_both(&mut source, &mut target)?;
+    look_again(&mut source, &mut target, &mut suspects)?;
+    let timer = Timer::start();
+    while !suspects.is_empty() && timer.elapsed() < Duration::from_secs(arguments.settle_seconds) {
+        pause(RETRY);
+        look_again(&mut source, &mut target, &mut suspects)?;
+    }
+    let (mut different, mut open) = (Tally::default(), Tally::default());
+    for (key, suspect) in &suspects {
+        match &suspect.source {
+            Some(Digest::Unsupported(reason)) if arguments.skip_unsupported => open.add(reason, key),
+            _ if suspect.is_changing => open.add("keeps changing on the source", key),
+            _ => different.add(&suspect.difference, key),
+        }
+    }
+    let libraries = target.libraries()?;
+    for (name, _) in source.libraries()?.into_iter().filter(|(name, code)| libraries.get(name) != Some(code)) {
+        different.add("library of functions", &Key { database: 0, name });
+    }
+    different.say("different");
+    open.say("not compared");
+    say(format!("{count} keys read, {} differences, {} not compared", different.total(), open.total()));
+    if different.total() == 0 { Ok(()) } else { Err(Error::Failed("source and target differ: see the keys above".to_owned())) }
+}
+
+/// How many keys the source has, and those of either side that differ at first sight.
+fn scan_both(source: &mut Source, target: &mut Server) -> Result<(usize, BTreeMap<Key, Suspect>)> {
+    let (mut count, mut suspects, mut progress) = (0, BTreeMap::new(), Timer::start());
+    let mut note = |side: &str, read: usize, keys: Vec<Key>| {
+        suspects.extend(keys.into_iter().map(|key| (key, Suspect::default())));
+        if progress.every(PROGRESS) {
+            log(format!("comparing: {read} keys of the {side}, {} to read again", suspects.len()));
+        }
+        if suspects.len() > NAMED_KEYS_MAX {
+            return Err(Error::Failed(format!("more than {NAMED_KEYS_MAX} keys differ: wait until the copy is complete")));
+        }
+        Ok(())
+    };
+    for primary in &mut source.primaries {
+        primary.scan(|primary, keys| {
+            count += keys.len();
+            note("source", count, differing(primary, target, keys)?)
+        })?;
+    }
+    let mut read = 0;
+    target.scan(|_, keys| {
+        read += keys.len();
+        let found =
+            source.by_owner(keys, |primary, keys| primary.ask_all(&keys.iter().map(|key| key.request("EXISTS")).collect::<Vec<_>>()))?;
+        let extra = keys.iter().zip(found).filter(|(_, found)| found.as_ref().and_then(|found| found.number()) != Some(1));
+        note("target", read, extra.map(|(key, _)| key.clone()).collect())
+    })?;
+    Ok((count, suspects))
+}
+
+/// Drops the suspects for which the target holds what the source does, or did at the last look.
+fn look_again(source: &mut Source, target: &mut Server, suspects: &mut BTreeMap<Key, Suspect>) -> Result<()> {
+    let is_exact = target.has_expire_time && source.primaries.iter().all(|primary| primary.has_expire_time);
+    for keys in suspects.keys().cloned().collect::<Vec<_>>().chunks(PAGE_KEYS) {
+        let theirs = source.by_owner(keys, Server::read)?.into_iter().map(|content| content.map_or(Digest::Absent, digest));
+        for ((key, theirs), ours) in keys.iter().zip(theirs).zip(read_target(target, keys)?) {
+            let before = suspects.remove(key).unwrap_or_default();
+            let earlier = before.source.as_ref().unwrap_or(&theirs);
+            if let Some(found) = difference(earlier, &ours, is_exact).and(difference(&theirs, &ours, is_exact)) {
+                let is_changing = before.is_changing || (*earlier != theirs && difference(earlier, &theirs, is_exact).is_some());
+                suspects.insert(key.clone(), Suspect { difference: found.to_owned(), is_changing, source: Some(theirs) });
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The keys of a primary that the target does not hold alike.
+pub(crate) fn differing(primary: &mut Server, target: &mut Server, keys: &[Key]) -> Result<Vec<Key>> {
+    let is_exact = primary.has_expire_time && target.has_expire_time;
+    let both = primary.read(keys)?.into_iter().map(digest).zip(read_target(target, keys)?);
+    Ok(keys
+        .iter()
+        .zip(both)
+        .filter(|(_, (theirs, ours))| difference(theirs, ours, is_exact).is_some())
+        .map(|(key, _)| key.clone())
+        .collect())
+}
+
+fn read_target(target: &mut Server, keys: &[Key]) -> Result<Vec<Digest>> {
+    let mut read = target.read(&keys.iter().filter(|key| key.is_addressable()).cloned().collect::<Vec<_>>())?.into_iter();
+    Ok(keys.iter().map(|key| key.is_addressable().then(|| read.next()).flatten().map_or(Digest::Absent, digest)).collect())
+}
+
+fn difference<'a>(source: &'a Digest, target: &'a Digest, is_exact: bool) -> Option<&'a str> {
+    match (source, target) {
+        (Digest::Unsupported(reason), _) | (_, Digest::Unsupported(reason)) => Some(reason),
+        _ if source == target => None,
+        (_, Digest::Absent) => Some("missing on the target"),
+        (Digest::Absent, _) => Some("only on the target"),
+        (Digest::Present(one, _), Digest::Present(other, _)) if one != other => Some("value"),
+        (Digest::Present(_, Some(one)), Digest::Present(_, Some(other))) if !is_exact && one.abs_diff(*other) <= INEXACT_MILLIS => None,
+        _ => Some("expire time"),
+    }
+}
+
+fn digest(content: Content) -> Digest {
+    match content {
+        Content::Absent => Digest::Absent,
+        Content::Unsupported(reason) => Digest::Unsupported(reason),
+        Content::Present(mut value, expire_ms) => {
+            normalize(&mut value);
+            Digest::Present(xxh3_128(&rdb::dump(&value)), expire_ms)
+        }
+    }
+}
+
+fn normalize(value: &mut Value) {
+    match value {
+        // Bytes 8 to 15 of a HyperLogLog cache its count.
+        Value::String(bytes) if bytes.starts_with(b"HYLL") && bytes.len() >= 16 => {
+            *bytes = [&bytes[..8], &[0; 8], &bytes[16..]].concat().into()
+        }
+        Value::String(_) | Value::List(_) => {}
+        Value::Set(members) => members.sort(),
+        Value::Hash(fields) => fields.sort_by(|one, other| one.name.cmp(&other.name)),
+        Value::SortedSet(members) => {
+            members.sort_by(|(one, _), (other, _)| one.cmp(other));
+            // Turns -0 into 0, as some encodings of Redis do.
+            members.iter_mut().for_each(|(_, score)| *score += 0.0);
+        }
+        Value::Stream(stream) => {
+            // Servers before Redis 7.0 do not keep these.
+            (stream.added, stream.max_deleted) = Default::default();
+            stream.groups.sort_by(|one, other| one.name.cmp(&other.name));
+            stream.groups.iter_mut().for_each(normalize_group);
+        }
+    }
+}
+
+/// Keeps the position of a group and the owner of each pending entry. Redis does not replicate every change of its counters, times and idle consumers.
+fn normalize_group(group: &mut streams::Group) {
+    let consumers = std::mem::take(&mut group.consumers);
+    group.read = None;
+    for (place, delivery) in group.pending.values_mut().enumerate() {
+        group.consumers.push(streams::Consumer { name: consumers[delivery.consumer].name.clone(), ..Default::default() });
+        *delivery = streams::Delivery { consumer: place, ..Default::default() };
+    }
+}

@@ -1,0 +1,100 @@
+//! One authenticated TCP connection, with pipelining.
+
+use crate::{
+    Error,
+    endpoint::Endpoint,
+    limits::{CONNECT_MAX, READ_BYTES, SILENCE_MAX},
+    wire::{self, Reply, Request},
+};
+use bytes::BytesMut;
+use std::{
+    io::{self, BufReader, ErrorKind, Write},
+    net::{Shutdown, TcpStream, ToSocketAddrs},
+    thread,
+};
+
+/// A pipeline of at most this many bytes fits into the socket's buffer.
+const UNBLOCKED_BYTES_MAX: usize = 8 << 10;
+
+pub struct Connection {
+    pub input: BufReader<TcpStream>,
+    output: TcpStream,
+    database: u64,
+}
+
+impl Connection {
+    /// Connects and logs in. A refused login is [`ErrorKind::PermissionDenied`].
+    pub fn open(endpoint: &Endpoint) -> io::Result<Connection> {
+        let mut connected = Err(ErrorKind::AddrNotAvailable.into());
+        for address in endpoint.address.to_socket_addrs()? {
+            connected = connected.or_else(|_: io::Error| TcpStream::connect_timeout(&address, CONNECT_MAX));
+        }
+        let output = connected?;
+        output.set_nodelay(true)?;
+        output.set_read_timeout(Some(SILENCE_MAX))?;
+        output.set_write_timeout(Some(SILENCE_MAX))?;
+        let mut connection = Connection { input: BufReader::with_capacity(READ_BYTES, output.try_clone()?), output, database: 0 };
+        let greeting = match &endpoint.password {
+            Some(password) => Request::new("AUTH").all(endpoint.user.clone().map(Into::into)).text(password),
+            None => Request::new("PING"),
+        };
+        // Only the code is kept: an error may repeat the arguments.
+        match connection.call(&greeting)?.code() {
+            Some(code) if code == "NOAUTH" || endpoint.password.is_some() => Err(io::Error::new(ErrorKind::PermissionDenied, code)),
+            _ => Ok(connection),
+        }
+    }
+
+    /// Sends a request for the current database, and reads no reply.
+    pub fn write(&mut self, request: &Request) -> io::Result<()> {
+        let mut bytes = BytesMut::new();
+        request.encode(&mut bytes);
+        self.output.write_all(&bytes)
+    }
+
+    pub fn call(&mut self, request: &Request) -> io::Result<Reply> {
+        self.write(request)?;
+        wire::decode(&mut self.input)
+    }
+
+    /// Sends all requests, and adds their replies to `replies` until the connection fails. A refused SELECT is [`ErrorKind::Unsupported`].
+    pub fn pipeline(&mut self, requests: &[Request], replies: &mut Vec<Reply>) -> io::Result<()> {
+        let (mut bytes, mut selects) = (BytesMut::new(), Vec::new());
+        for request in requests {
+            let select = (request.database != self.database).then_some(request.database);
+            if let Some(database) = select {
+                Request::new("SELECT").text(database).encode(&mut bytes);
+                self.database = database;
+            }
+            request.encode(&mut bytes);
+            selects.push(select);
+        }
+        let (input, mut output) = (&mut self.input, &self.output);
+        let read = |select: Option<u64>| {
+            if let Some(database) = select
+                && let Reply::Error(error) = wire::decode(input)?
+            {
+                return Err(io::Error::new(ErrorKind::Unsupported, format!("SELECT {database} ({error})")));
+            }
+            wire::decode(input).map(|reply| replies.push(reply))
+        };
+        if bytes.len() <= UNBLOCKED_BYTES_MAX {
+            output.write_all(&bytes)?;
+            return selects.into_iter().try_for_each(read);
+        }
+        // A server stops reading while its replies are not read, so both happen at once. A failed write shows as a failed read.
+        thread::scope(|scope| {
+            thread::Builder::new().name("writer".to_owned()).spawn_scoped(scope, move || output.write_all(&bytes))?;
+            selects.into_iter().try_for_each(read).inspect_err(|_| drop(output.shutdown(Shutdown::Both)))
+        })
+    }
+}
+
+/// The failure of a connection as a sentence with a remedy.
+pub fn explain(endpoint: &Endpoint, error: &io::Error) -> Error {
+    endpoint.fails(match error.kind() {
+        ErrorKind::PermissionDenied => format!("refuses the login ({error}): {}", endpoint.side.password_remedy()),
+        ErrorKind::Unsupported => format!("refuses {error}: it must have that database, and allow it to the user"),
+        _ => format!("cannot be reached ({error}): check {}, and that the server runs", endpoint.side.option),
+    })
+}

@@ -1,0 +1,115 @@
+//! Where the servers are, and how to log in. Passwords come from files or the environment, never from arguments.
+
+use crate::{Error, Result};
+use clap::Args;
+use std::{
+    fmt,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+#[derive(Args)]
+pub struct SourceArguments {
+    /// The source, as `redis://[USER@]HOST[:PORT]`: a primary, or any node of a Redis Cluster.
+    #[arg(long, value_name = "URL")]
+    from: String,
+    /// File with the password of the source. By default it is read from the variable SOURCE_PASSWORD.
+    #[arg(long, value_name = "FILE")]
+    from_password_file: Option<PathBuf>,
+    /// How long to retry temporary failures of a server, in seconds.
+    #[arg(long, default_value_t = 120)]
+    patience_seconds: u64,
+}
+
+#[derive(Args)]
+pub struct BothArguments {
+    #[command(flatten)]
+    source: SourceArguments,
+    /// The target, as `redis://[USER@]HOST[:PORT]`: the port of Strata for plain clients, or a single Redis.
+    #[arg(long, value_name = "URL")]
+    to: String,
+    /// File with the password of the target. By default it is read from the variable TARGET_PASSWORD.
+    #[arg(long, value_name = "FILE")]
+    to_password_file: Option<PathBuf>,
+}
+
+impl SourceArguments {
+    pub fn source(&self) -> Result<Endpoint> {
+        Endpoint::new(&SOURCE, &self.from, self.from_password_file.as_deref(), self.patience_seconds)
+    }
+}
+
+impl BothArguments {
+    pub fn source(&self) -> Result<Endpoint> {
+        self.source.source()
+    }
+
+    pub fn target(&self) -> Result<Endpoint> {
+        Endpoint::new(&TARGET, &self.to, self.to_password_file.as_deref(), self.source.patience_seconds)
+    }
+}
+
+/// How messages name a side and its settings.
+pub struct Side {
+    name: &'static str,
+    pub option: &'static str,
+    variable: &'static str,
+}
+
+const SOURCE: Side = Side { name: "source", option: "--from", variable: "SOURCE_PASSWORD" };
+const TARGET: Side = Side { name: "target", option: "--to", variable: "TARGET_PASSWORD" };
+
+impl Side {
+    pub fn password_remedy(&self) -> String {
+        format!("give the password with {}-password-file or in {}", self.option, self.variable)
+    }
+}
+
+#[derive(Clone)]
+pub struct Endpoint {
+    pub side: &'static Side,
+    /// `host:port`.
+    pub address: String,
+    pub user: Option<String>,
+    pub password: Option<String>,
+    /// How long temporary failures are retried.
+    pub patience: Duration,
+}
+
+impl Endpoint {
+    #[expect(clippy::disallowed_methods, reason = "the one place that reads the environment, for passwords")]
+    fn new(side: &'static Side, url: &str, password_file: Option<&Path>, patience_seconds: u64) -> Result<Endpoint> {
+        // The URL is never repeated in a message: it may contain a password.
+        let refused = |why: &str| Err(Error::Failed(format!("{} {why}", side.option)));
+        if url.starts_with("rediss://") {
+            return refused("asks for TLS, which is not supported: connect through a tunnel such as stunnel");
+        }
+        let rest = url.strip_prefix("redis://").unwrap_or(url).trim_end_matches('/');
+        let (user, host) = rest.rsplit_once('@').map_or((None, rest), |(user, host)| (Some(user.to_owned()), host));
+        if user.as_ref().is_some_and(|user| user.contains(':')) {
+            return refused(&format!("contains a password, which other processes can read: {}", side.password_remedy()));
+        }
+        if host.is_empty() || host.contains(['/', '?']) {
+            return refused("must have the form redis://[USER@]HOST[:PORT], without a database: all databases are moved");
+        }
+        let address = if host.contains(':') && !host.ends_with(']') { host.to_owned() } else { format!("{host}:6379") };
+        let read = |path: &Path| match std::fs::read_to_string(path) {
+            Ok(text) => Ok(text.trim_end_matches(['\r', '\n']).to_owned()),
+            Err(error) => Err(Error::Failed(format!("cannot read {}: {error}; check {}-password-file", path.display(), side.option))),
+        };
+        let password = password_file.map(read).transpose()?.or_else(|| std::env::var(side.variable).ok());
+        let password = password.filter(|password| !password.is_empty());
+        Ok(Endpoint { side, address, user, password, patience: Duration::from_secs(patience_seconds) })
+    }
+
+    /// An error whose sentence begins with this server.
+    pub fn fails(&self, predicate: impl fmt::Display) -> Error {
+        Error::Failed(format!("{self} {predicate}"))
+    }
+}
+
+impl fmt::Display for Endpoint {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{} {}", self.side.name, self.address)
+    }
+}

@@ -1,0 +1,51 @@
+//! Moves a live Redis or Valkey into Strata.
+//!
+//! ```text
+//! source ─ PSYNC ─► link ─► spool (disk) ─► snapshot ─► restore ─────────────► target
+//!    ▲                                  └─► commands ─► replay ─ sent once ──►   │
+//!    └────── DUMP at a known offset ◄── keys whose outcome is not certain ◄──────┘
+//! ```
+//!
+//! | subcommand | what it does |
+//! | --- | --- |
+//! | [`report`] | says what would not work or fit, and what the data would cost |
+//! | [`sync`] | copies as a replica does, and follows until the cut-over |
+//! | [`compare`] | compares every key of both sides |
+//! | [`cut_over`] | stops writes on the source, and ends `sync` once the target has all of them |
+//! | [`copy`] | copies by SCAN and DUMP, for sources without PSYNC and for the way back |
+//!
+//! - No command of the source is sent twice. Where its effect is not certain, its keys are copied again.
+//! - The target must be empty at the start. The program never empties it to make room.
+//! - What does not fit is counted and named, and blocks the cut-over unless it is accepted.
+//!
+//! ```
+//! use strata_follow::wire::{self, Reply};
+//!
+//! assert_eq!(wire::decode(&mut &b"*1\r\n:7\r\n"[..]).ok(), Some(Reply::Array(vec![Reply::Integer(7)])));
+//! ```
+//!
+//! Not done here, and why: a killed `sync` does not resume, since it cannot know which of its last commands were applied. Decision 0035 has the alternatives.
+
+mod clock;
+pub mod compare;
+mod connection;
+pub mod copy;
+pub mod cut_over;
+mod endpoint;
+mod error;
+mod key;
+mod limits;
+mod link;
+mod marker;
+pub mod output;
+mod replay;
+pub mod report;
+mod restore;
+mod server;
+mod source;
+mod spool;
+pub mod sync;
+mod target;
+pub mod wire;
+
+pub use error::{Error, Result};

@@ -1,0 +1,86 @@
+//! The marker: a hash on the target that exists while a copy is incomplete. `sync` and `cut-over` talk through it.
+//!
+//! | field | value |
+//! | --- | --- |
+//! | `owner` | the run that writes to this target |
+//! | `offset:RUN_ID` | the target has all writes of that primary up to this offset |
+//! | `left-out:RUN_ID` | how many of its keys the target lacks |
+//! | `stop` | set by `cut-over` when the source takes no more writes |
+//! | `stopped:RUN_ID` | nothing more is written for that primary |
+
+use crate::{Result, key::Key, server::Server};
+use bytes::Bytes;
+
+pub static KEY: Key = Key { database: 0, name: Bytes::from_static(b"strata-follow:incomplete") };
+
+/// How far the target is with one primary.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub struct Position {
+    pub offset: u64,
+    pub left_out: u64,
+    pub is_stopped: bool,
+}
+
+/// The right of one run to write to a target.
+pub struct Claim(String);
+
+pub fn require_empty(target: &mut Server) -> Result<()> {
+    if exists(target)? {
+        return Err(target.endpoint.fails("holds the incomplete copy of another run: if that has ended, empty the target with FLUSHALL"));
+    }
+    target.scan(|target, keys| {
+        Err(target.endpoint.fails(format!("is not empty (it has {}): name another target, or empty it with FLUSHALL", keys[0])))
+    })
+}
+
+impl Claim {
+    /// Takes a target that is empty.
+    pub fn take(target: &mut Server) -> Result<Claim> {
+        require_empty(target)?;
+        let claim = Claim(format!("{}-{}", target.now_ms()?, std::process::id()));
+        claim.renew(target)?;
+        Ok(claim)
+    }
+
+    /// Writes the marker where there is none.
+    pub fn renew(&self, target: &mut Server) -> Result<()> {
+        target.ask(KEY.request("HSETNX").words("owner").text(&self.0))?;
+        self.is_asked_to_stop(target).map(drop)
+    }
+
+    /// An error if the claim is lost.
+    pub fn is_asked_to_stop(&self, target: &mut Server) -> Result<bool> {
+        match target.ask(KEY.request("HMGET").words("owner stop"))?.items() {
+            [owner, stop] if owner.text() == self.0 => Ok(stop.bytes().is_some()),
+            _ => Err(target.endpoint.fails("was emptied, or taken by another run")),
+        }
+    }
+}
+
+fn fields(primary: &Server) -> [Bytes; 3] {
+    ["offset", "left-out", "stopped"].map(|name| format!("{name}:{}", primary.fact("run_id")).into())
+}
+
+pub fn publish(target: &mut Server, primary: &Server, position: Position) -> Result<()> {
+    let pairs = fields(primary).into_iter().zip([position.offset, position.left_out, position.is_stopped.into()]);
+    target.ask(pairs.fold(KEY.request("HSET"), |request, (field, value)| request.bytes(&field).text(value))).map(drop)
+}
+
+/// `None` until the snapshot of the primary is copied.
+pub fn position(target: &mut Server, primary: &Server) -> Result<Option<Position>> {
+    let values = target.ask(KEY.request("HMGET").all(fields(primary)))?;
+    let numbers: Vec<u64> = values.items().iter().filter_map(|value| value.number()).collect();
+    Ok(<[u64; 3]>::try_from(numbers).ok().map(|[offset, left_out, stopped]| Position { offset, left_out, is_stopped: stopped == 1 }))
+}
+
+pub fn exists(target: &mut Server) -> Result<bool> {
+    Ok(target.ask(KEY.request("EXISTS"))?.number() == Some(1))
+}
+
+pub fn ask_to_stop(target: &mut Server) -> Result<()> {
+    target.ask(KEY.request("HSET").words("stop 1")).map(drop)
+}
+
+pub fn remove(target: &mut Server) -> Result<()> {
+    target.ask(KEY.request("DEL")).map(drop)
+}

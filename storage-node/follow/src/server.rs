@@ -1,0 +1,256 @@
+//! A server on either side: requests that survive broken connections, and reading keys.
+
+use crate::{
+    Result,
+    clock::{Timer, pause},
+    connection::{Connection, explain},
+    endpoint::Endpoint,
+    key::{Content, Key},
+    limits::{PAGE_KEYS, RETRY},
+    marker,
+    wire::{Reply, Request},
+};
+use bytes::Bytes;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::{self, ErrorKind},
+};
+use strata_kv::record::DATABASES;
+
+/// The lines of a reply to INFO.
+pub type Info = BTreeMap<String, String>;
+
+/// The code of libraries of functions, by name.
+pub type Libraries = BTreeMap<Bytes, Bytes>;
+
+pub struct Server {
+    pub endpoint: Endpoint,
+    /// Whether it has PEXPIRETIME. Otherwise expire times are computed from PTTL and TIME, and are not exact.
+    pub has_expire_time: bool,
+    /// `INFO server` of the first connection.
+    facts: Info,
+    connection: Option<Connection>,
+}
+
+impl Server {
+    /// Connects without retries: at the start, a failure is most likely a wrong address.
+    pub fn connect(endpoint: Endpoint) -> Result<Server> {
+        let connection = Connection::open(&endpoint).map_err(|error| explain(&endpoint, &error))?;
+        let mut server = Server { endpoint, has_expire_time: false, facts: Info::new(), connection: Some(connection) };
+        server.facts = server.info("server")?;
+        let described = server.try_ask(Request::new("COMMAND INFO pexpiretime"))?;
+        server.has_expire_time = matches!(described.items(), [Reply::Array(_)]);
+        // Reading must not make cold keys look used. Servers before Redis 7.2 refuse this, which does no other harm.
+        server.connection.take_if(|connection| connection.call(&Request::new("CLIENT NO-TOUCH ON")).is_err());
+        Ok(server)
+    }
+
+    /// A line of `INFO server`; empty if there is none.
+    pub fn fact(&self, name: &str) -> &str {
+        self.facts.get(name).map_or("", String::as_str)
+    }
+
+    pub fn is_strata(&self) -> bool {
+        self.facts.contains_key("strata_version")
+    }
+
+    pub fn is_cluster(&self) -> bool {
+        ["redis_mode", "server_mode", "kvrocks_mode"].iter().any(|name| self.fact(name) == "cluster")
+    }
+
+    fn reconnect(&self) -> Result<Connection> {
+        let (timer, endpoint) = (Timer::start(), &self.endpoint);
+        let open = || -> io::Result<(Reply, Connection)> {
+            let mut connection = Connection::open(endpoint)?;
+            match connection.call(&Request::new("INFO server"))? {
+                Reply::Error(error) => Err(io::Error::other(error)),
+                facts => Ok((facts, connection)),
+            }
+        };
+        loop {
+            match open() {
+                // Any node of Strata will do. Another Redis process has other data, offsets and cursors.
+                Ok((facts, connection)) if self.is_strata() || info_of(&facts).get("run_id") == self.facts.get("run_id") => {
+                    return Ok(connection);
+                }
+                Ok(_) => return Err(endpoint.fails("was restarted or replaced")),
+                Err(error) if timer.elapsed() >= endpoint.patience => return Err(explain(endpoint, &error)),
+                Err(_) => pause(RETRY),
+            }
+        }
+    }
+
+    /// Sends each request once. Those that a broken connection leaves unanswered get the error `UNKNOWN`.
+    pub fn send(&mut self, requests: &[Request]) -> Result<Vec<Reply>> {
+        let mut connection = self.connection.take().map_or_else(|| self.reconnect(), Ok)?;
+        let mut replies = Vec::with_capacity(requests.len());
+        match connection.pipeline(requests, &mut replies) {
+            Ok(()) => self.connection = Some(connection),
+            Err(error) if error.kind() == ErrorKind::Unsupported => return Err(explain(&self.endpoint, &error)),
+            Err(error) => replies.resize(requests.len(), Reply::Error(format!("UNKNOWN {error}"))),
+        }
+        for (request, reply) in requests.iter().zip(&replies) {
+            let remedy = match reply.code() {
+                Some("NOPERM" | "NOAUTH") => "use a user that may run it",
+                Some("MOVED" | "ASK") => "do not move slots or fail over meanwhile",
+                Some("READONLY") => "name the primary",
+                Some("NOREPLICAS") => "allow writes with CONFIG SET min-replicas-to-write 0",
+                _ => continue,
+            };
+            return Err(self.endpoint.fails(format!("refuses {} ({}): {remedy}", request.name(), reply.error().unwrap_or_default())));
+        }
+        Ok(replies)
+    }
+
+    /// Sends requests that may be repeated, until none fails temporarily.
+    pub fn ask_all(&mut self, requests: &[Request]) -> Result<Vec<Reply>> {
+        let timer = Timer::start();
+        loop {
+            let replies = self.send(requests)?;
+            let Some(failed) = replies.iter().find(|reply| reply.is_temporary()) else { return Ok(replies) };
+            self.back_off(timer, failed)?;
+        }
+    }
+
+    /// Pauses before a retry, or gives up if the first try was too long ago.
+    pub fn back_off(&self, since: Timer, failed: &Reply) -> Result<()> {
+        if since.elapsed() >= self.endpoint.patience {
+            let error = failed.error().unwrap_or_default();
+            return Err(self.endpoint.fails(format!("keeps failing ({error}): repair it, or raise --patience-seconds")));
+        }
+        pause(RETRY);
+        Ok(())
+    }
+
+    /// The reply to a request that may be repeated. It may be an error.
+    pub fn try_ask(&mut self, request: Request) -> Result<Reply> {
+        Ok(self.ask_all(&[request])?.remove(0))
+    }
+
+    /// The reply to a request that may be repeated, and must succeed.
+    pub fn ask(&mut self, request: Request) -> Result<Reply> {
+        let name = request.name();
+        match self.try_ask(request)? {
+            Reply::Error(error) => Err(self.endpoint.fails(format!("refuses {name} ({error})"))),
+            reply => Ok(reply),
+        }
+    }
+
+    fn understood<T>(&self, command: &str, read: Option<T>) -> Result<T> {
+        read.ok_or_else(|| {
+            self.endpoint.fails(format!("does not answer {command} as Redis does: enable the command, or upgrade the server"))
+        })
+    }
+
+    pub fn info(&mut self, section: &'static str) -> Result<Info> {
+        Ok(info_of(&self.ask(Request::new("INFO").words(section))?))
+    }
+
+    /// The server's time, in milliseconds since the Unix epoch.
+    pub fn now_ms(&mut self) -> Result<u64> {
+        let time = self.ask(Request::new("TIME"))?;
+        self.understood("TIME", millis_of(&time))
+    }
+
+    /// The replication offset of a primary.
+    pub fn offset(&mut self) -> Result<u64> {
+        let role = self.ask(Request::new("ROLE"))?;
+        self.offset_of(&role)
+    }
+
+    fn offset_of(&self, role: &Reply) -> Result<u64> {
+        match role.items() {
+            [role, offset, ..] if role.text() == "master" => self.understood("ROLE", offset.number()),
+            _ => Err(self.endpoint.fails("is not a primary: name the primary")),
+        }
+    }
+
+    /// The databases that may have keys.
+    pub fn databases(&mut self) -> Result<BTreeSet<u64>> {
+        // A node of Strata lists only what its own shards have.
+        if self.is_strata() && !self.is_cluster() {
+            return Ok((0..DATABASES.into()).collect());
+        }
+        Ok(self.info("keyspace")?.keys().filter_map(|name| name.strip_prefix("db")?.parse().ok()).chain([0]).collect())
+    }
+
+    /// Visits all keys but the marker, in pages that are not empty. A key may come twice.
+    pub fn scan(&mut self, mut visit: impl FnMut(&mut Server, &[Key]) -> Result<()>) -> Result<()> {
+        for database in self.databases()? {
+            let mut cursor = Bytes::from("0");
+            loop {
+                let page = self.ask(Request::new("SCAN").on(database).bytes(&cursor).words("COUNT").text(PAGE_KEYS))?;
+                let [Reply::Bytes(next), Reply::Array(names)] = page.items() else { return self.understood("SCAN", None) };
+                let keys = names.iter().filter_map(Reply::bytes).map(|name| Key { database, name });
+                let keys: Vec<Key> = keys.filter(|key| *key != marker::KEY).collect();
+                keys.chunks(PAGE_KEYS).try_for_each(|keys| visit(self, keys))?;
+                if next == "0" {
+                    break;
+                }
+                cursor = next.clone();
+            }
+        }
+        Ok(())
+    }
+
+    /// What these keys hold.
+    pub fn read(&mut self, keys: &[Key]) -> Result<Vec<Content>> {
+        let requests: Vec<Request> = keys.iter().flat_map(|key| self.reads_of(key)).collect();
+        let Some(each) = requests.len().checked_div(keys.len()) else { return Ok(Vec::new()) };
+        keys.iter().zip(self.ask_all(&requests)?.chunks(each)).map(|(key, replies)| self.content_of(key, replies)).collect()
+    }
+
+    /// What these keys hold, each with the replication offset at which it was read.
+    pub fn read_at_offsets(&mut self, keys: &[Key]) -> Result<Vec<(Content, u64)>> {
+        let transaction = |key: &Key| {
+            let [multi, role, exec] = ["MULTI", "ROLE", "EXEC"].map(|name| Request::new(name).on(key.database));
+            [multi, role].into_iter().chain(self.reads_of(key)).chain([exec])
+        };
+        let requests: Vec<Request> = keys.iter().flat_map(transaction).collect();
+        let Some(each) = requests.len().checked_div(keys.len()) else { return Ok(Vec::new()) };
+        let replies = self.ask_all(&requests)?;
+        let read = |(key, replies): (&Key, &[Reply])| {
+            let (role, replies) = self.understood("DUMP within MULTI", replies[each - 1].items().split_first())?;
+            Ok((self.content_of(key, replies)?, self.offset_of(role)?))
+        };
+        keys.iter().zip(replies.chunks(each)).map(read).collect()
+    }
+
+    fn reads_of(&self, key: &Key) -> Vec<Request> {
+        if self.has_expire_time {
+            vec![key.request("DUMP"), key.request("PEXPIRETIME")]
+        } else {
+            vec![key.request("DUMP"), key.request("PTTL"), Request::new("TIME").on(key.database)]
+        }
+    }
+
+    fn content_of(&self, key: &Key, replies: &[Reply]) -> Result<Content> {
+        Ok(match replies {
+            [Reply::Null, ..] | [_, Reply::Integer(-2), ..] => Content::Absent,
+            [Reply::Error(error), ..] if !error.contains("unknown command") => Content::Unsupported(format!("DUMP fails with {error}")),
+            [Reply::Bytes(payload), expiry @ Reply::Integer(_), time @ ..] => {
+                let since_ms = self.understood("TIME", time.first().map_or(Some(0), millis_of))?;
+                let expire_ms = expiry.number().map(|millis| since_ms.saturating_add(millis));
+                strata_rdb::read_payload(payload).map_or_else(Content::Unsupported, |value| Content::of(key, value, expire_ms))
+            }
+            _ => return self.understood("DUMP", None),
+        })
+    }
+
+    /// Its libraries; none if it is too old to have any.
+    pub fn libraries(&mut self) -> Result<Libraries> {
+        let field = |library: &Reply, name: &str| library.items().chunks_exact(2).find(|pair| pair[0].text() == name)?[1].bytes();
+        let listed = self.try_ask(Request::new("FUNCTION LIST WITHCODE"))?;
+        let all = listed.items().iter().map(|library| field(library, "library_name").zip(field(library, "library_code")));
+        self.understood("FUNCTION LIST", all.collect())
+    }
+}
+
+fn info_of(reply: &Reply) -> Info {
+    reply.text().lines().filter_map(|line| line.split_once(':')).map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
+
+fn millis_of(time: &Reply) -> Option<u64> {
+    let [seconds, micros] = time.items() else { return None };
+    seconds.number()?.checked_mul(1_000)?.checked_add(micros.number()? / 1_000)
+}

@@ -1,0 +1,136 @@
+//! `strata-follow sync`: two threads for each primary, one that receives and one that applies. The first failure ends all of them.
+
+mod follower;
+
+use crate::{
+    Error, Result,
+    endpoint::{BothArguments, Endpoint},
+    limits::READ_BYTES,
+    link::Link,
+    marker::{self, Claim},
+    output::{log, say},
+    server::{Libraries, Server},
+    source::{Source, own_slots},
+    spool::Spool,
+    target::Target,
+};
+use clap::Args;
+use follower::Follower;
+use std::{
+    io::{BufReader, Read},
+    path::PathBuf,
+    sync::{
+        Mutex, OnceLock,
+        atomic::{AtomicU64, AtomicUsize},
+    },
+    thread::{self, Scope},
+};
+use strata_rdb::Reader;
+
+/// What to follow, and where to.
+#[derive(Args)]
+pub struct Arguments {
+    #[command(flatten)]
+    servers: BothArguments,
+    /// Folder for temporary files, with room for the source's snapshot and for its writes during the copy.
+    #[arg(long)]
+    work_dir: PathBuf,
+    /// The most data that may wait in that folder for one primary, in GiB.
+    #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..))]
+    spool_gib: u32,
+}
+
+/// What the threads of a run share.
+struct Run {
+    source: Endpoint,
+    target: Endpoint,
+    /// One for each primary.
+    spools: Vec<Spool>,
+    /// Taken when the first snapshot turns out to be readable: until then the target is unchanged.
+    claim: OnceLock<Result<Claim>>,
+    /// Those that were copied.
+    libraries: Mutex<Libraries>,
+    /// How many primaries the target keeps up with.
+    ready: AtomicUsize,
+    failure: OnceLock<Error>,
+}
+
+/// Copies and follows until `cut-over` ends it.
+pub fn run(arguments: &Arguments) -> Result<()> {
+    let (source, target) = (arguments.servers.source()?, arguments.servers.target()?);
+    let primaries = Source::connect(&source)?.primaries;
+    marker::require_empty(&mut Target::connect(target.clone())?.server)?;
+    let spools = primaries.iter().map(|_| Spool::new(&arguments.work_dir, u64::from(arguments.spool_gib) << 30)).collect::<Result<_>>()?;
+    let run =
+        Run { source, target, spools, claim: OnceLock::new(), libraries: Mutex::default(), ready: 0.into(), failure: OnceLock::new() };
+    thread::scope(|scope| {
+        for (primary, spool) in primaries.into_iter().zip(&run.spools) {
+            run.spawn(scope, "follower", || run.follow(primary, spool));
+        }
+    });
+    match run.failure.into_inner() {
+        Some(error) if matches!(run.claim.get(), Some(Ok(_))) => Err(error.incomplete()),
+        Some(error) => Err(error),
+        None => {
+            say("stopped following at the request of cut-over");
+            Ok(())
+        }
+    }
+}
+
+impl Run {
+    /// Does work whose failure ends the run.
+    fn guard(&self, work: impl FnOnce() -> Result<()>) {
+        let done = std::panic::catch_unwind(std::panic::AssertUnwindSafe(work));
+        if let Err(error) = done.unwrap_or_else(|_| Err(Error::Failed("a thread panicked: please report this".to_owned()))) {
+            // Later failures follow from the first.
+            self.failure.get_or_init(|| error);
+            self.spools.iter().for_each(Spool::close);
+        }
+    }
+
+    fn spawn<'scope>(&'scope self, scope: &'scope Scope<'scope, '_>, name: &str, work: impl FnOnce() -> Result<()> + Send + 'scope) {
+        let spawned = thread::Builder::new().name(name.to_owned()).spawn_scoped(scope, || self.guard(work));
+        self.guard(|| spawned.map(drop).map_err(|error| Error::Failed(format!("cannot start a thread: {error}"))));
+    }
+
+    fn follow(&self, mut primary: Server, spool: &Spool) -> Result<()> {
+        // A replica is refused before it makes a snapshot.
+        primary.offset()?;
+        let (slots, endpoint) = (own_slots(&mut primary)?, primary.endpoint.clone());
+        log(format!("{endpoint}: waiting for a snapshot"));
+        let link = Link::open(endpoint.clone())?;
+        let (offset, mut mark, applied) = (link.offset, vec![0; link.mark_bytes()], AtomicU64::new(0));
+        thread::scope(|scope| {
+            self.spawn(scope, "link", || link.run(spool, &applied));
+            self.guard(|| {
+                let mut input = BufReader::with_capacity(READ_BYTES, spool);
+                let mut snapshot = Reader::new(&mut input);
+                snapshot.version().map_err(|error| unreadable(&endpoint, error))?;
+                let mut target = Target::connect(self.target.clone())?;
+                let claim = self.claim.get_or_init(|| Claim::take(&mut target.server)).as_ref().map_err(Error::clone)?;
+                self.copy_libraries(&mut target)?;
+                let mut follower =
+                    Follower { run: self, claim, spool, primary, slots, target, replay: Default::default(), offset, commands: 0 };
+                follower.copy(&mut snapshot)?;
+                input.read_exact(&mut mark).map_err(|error| unreadable(&endpoint, error))?;
+                follower.follow(&mut input, &applied)
+            });
+            spool.close();
+        });
+        Ok(())
+    }
+
+    /// Each primary has libraries of its own, and the target has one set. So they are read from all primaries, and not from snapshot or stream.
+    fn copy_libraries(&self, target: &mut Target) -> Result<()> {
+        let mut copied = self.libraries.lock().expect("a panic ends the run");
+        let now = Source::connect(&self.source)?.libraries()?;
+        target.put_libraries(&copied, &now)?;
+        *copied = now;
+        Ok(())
+    }
+}
+
+fn unreadable(primary: &Endpoint, error: impl std::fmt::Display) -> Error {
+    primary.fails(format!("sent what cannot be read: {error}"))
+}

@@ -1,0 +1,267 @@
+//! Applies the snapshot and the stream of one primary to the target.
+
+use super::{Run, unreadable};
+use crate::{
+    Result,
+    clock::{Timer, pause},
+    compare,
+    key::{Content, Key},
+    limits::{BATCH_BYTES_MAX, BATCH_MAX, NAMED_KEYS_MAX, PAGE_KEYS, POLL, PROGRESS, READY_LAG_MAX},
+    marker::{self, Claim, Position},
+    output::{Tally, log, size},
+    replay::{Batch, Replay},
+    server::Server,
+    source::own_slots,
+    spool::Spool,
+    target::Target,
+    wire::{self, Reply, Request},
+};
+use std::{
+    io::{BufReader, Read},
+    sync::atomic::{AtomicU64, Ordering},
+    time::Duration,
+};
+use strata_rdb::{Item, Reader};
+
+pub struct Follower<'a> {
+    pub run: &'a Run,
+    pub claim: &'a Claim,
+    pub spool: &'a Spool,
+    pub primary: Server,
+    /// The slots of the primary before its snapshot.
+    pub slots: String,
+    pub target: Target,
+    pub replay: Replay,
+    /// Where the last command ends that was read. Between batches the target has every write up to here.
+    pub offset: u64,
+    pub commands: u64,
+}
+
+/// Measures how long the target takes to reach an offset that the primary had.
+struct Lag {
+    offset: u64,
+    since: Timer,
+    reached_after: Option<Duration>,
+    /// The last measurement, or the age of one that takes longer.
+    latest: Duration,
+    is_ready: bool,
+}
+
+impl Follower<'_> {
+    fn log(&self, line: impl std::fmt::Display) {
+        log(format!("{}: {line}", self.primary.endpoint));
+    }
+
+    /// Writes all keys of the snapshot.
+    pub fn copy(&mut self, snapshot: &mut Reader<impl Read>) -> Result<()> {
+        let (started, mut progress) = (Timer::start(), Timer::start());
+        let (mut items, mut count, mut batch_start) = (Vec::new(), 0_u64, 0);
+        while let Some(item) = snapshot.read().map_err(|error| unreadable(&self.primary.endpoint, error))? {
+            match item {
+                Item::Key { database, key, value, expire_ms } => {
+                    let key = Key { database, name: key };
+                    let content = Content::of(&key, value, expire_ms);
+                    items.push((key, content));
+                    count += 1;
+                }
+                Item::ModuleData => self.log("left out: data that a module keeps outside of keys"),
+                Item::Library(_) => {}
+            }
+            if items.len() >= BATCH_MAX || snapshot.offset() - batch_start >= BATCH_BYTES_MAX {
+                self.put(std::mem::take(&mut items), &[])?;
+                self.check()?;
+                batch_start = snapshot.offset();
+                if progress.every(PROGRESS) {
+                    self.log(format!("copying: {count} keys, {} done, {} waiting", size(batch_start), size(self.spool.bytes_waiting())));
+                }
+            }
+        }
+        self.put(items, &[])?;
+        self.log(format!("snapshot copied: {count} keys in {:.1} s", started.elapsed().as_secs_f64()));
+        Ok(())
+    }
+
+    /// Writes keys, each of which was read at its offset. Those of the snapshot have none.
+    fn put(&mut self, mut items: Vec<(Key, Content)>, offsets: &[u64]) -> Result<()> {
+        self.target.put(&mut items)?;
+        items.into_iter().enumerate().for_each(|(nth, (key, content))| self.replay.copied(key, content, offsets.get(nth).copied()));
+        Ok(())
+    }
+
+    /// Applies the stream until `cut-over` asks to stop.
+    pub fn follow(&mut self, input: &mut BufReader<&Spool>, applied: &AtomicU64) -> Result<()> {
+        let offset = self.primary.offset()?;
+        let mut lag = Lag { offset, since: Timer::start(), reached_after: None, latest: Duration::ZERO, is_ready: false };
+        let (mut progress, mut published) = (Timer::start(), None);
+        self.name_left_out();
+        let mut named = self.replay.left_out.len();
+        while !self.claim.is_asked_to_stop(&mut self.target.server)? {
+            // A little patience makes batches, each of which costs the target its fsyncs.
+            if self.spool.bytes_waiting() < BATCH_BYTES_MAX && input.buffer().is_empty() {
+                pause(POLL);
+            }
+            let batch = self.read_batch(input)?;
+            self.apply(batch)?;
+            applied.store(self.offset, Ordering::Relaxed);
+            let position = self.position();
+            if published.replace(position) != Some(position) {
+                marker::publish(&mut self.target.server, &self.primary, position)?;
+            }
+            self.measure(&mut lag)?;
+            if progress.every(PROGRESS) {
+                self.log(format!(
+                    "following: {} ms behind, {} waiting; {}",
+                    lag.latest.as_millis(),
+                    size(self.spool.bytes_waiting()),
+                    self.counts()
+                ));
+                if std::mem::replace(&mut named, self.replay.left_out.len()) != named {
+                    self.name_left_out();
+                }
+            }
+        }
+        self.finish()
+    }
+
+    /// Reads the commands that have arrived, up to the limits of a batch.
+    fn read_batch(&mut self, input: &mut BufReader<&Spool>) -> Result<Batch> {
+        let consumed = |input: &BufReader<&Spool>| self.spool.bytes_read() - input.buffer().len() as u64;
+        let (mut batch, start_offset, start_bytes) = (Batch::default(), self.offset, consumed(input));
+        while batch.writes.len() + batch.foreign.len() < BATCH_MAX
+            && self.offset - start_offset < BATCH_BYTES_MAX
+            && batch.flush.is_none()
+            && (!input.buffer().is_empty() || self.spool.is_readable())
+        {
+            let command = wire::decode(input).map_err(|error| unreadable(&self.primary.endpoint, error))?;
+            self.offset = start_offset + (consumed(input) - start_bytes);
+            self.commands += 1;
+            self.replay.take(command.items().iter().filter_map(Reply::bytes).collect(), self.offset, &mut batch)?;
+        }
+        Ok(batch)
+    }
+
+    fn apply(&mut self, batch: Batch) -> Result<()> {
+        self.resolve(&batch.foreign)?;
+        if !batch.writes.is_empty() {
+            let replies = self.target.write(&batch.writes.iter().map(|write| write.request.clone()).collect::<Vec<_>>())?;
+            let now_ms = self.target.server.now_ms()?;
+            for (write, reply) in batch.writes.iter().zip(&replies) {
+                if reply.is_unknown() {
+                    self.target.doubted.extend(write.written().iter().cloned());
+                }
+                self.replay.settle(write, reply, now_ms);
+            }
+        }
+        if let Some(flush) = &batch.flush {
+            if self.run.spools.len() > 1 {
+                return Err(self.primary.endpoint.fails("was flushed, which cannot be followed for one primary of several"));
+            }
+            self.target.insist(flush)?;
+            self.claim.renew(&mut self.target.server)?;
+        }
+        if batch.changes_libraries {
+            self.run.copy_libraries(&mut self.target)?;
+        }
+        self.copy_stale()
+    }
+
+    /// Asks the primary for the keys of commands that Strata does not know.
+    fn resolve(&mut self, foreign: &[(Request, u64)]) -> Result<()> {
+        let questions: Vec<Request> =
+            foreign.iter().map(|(request, _)| Request::new("COMMAND GETKEYS").all(request.arguments.clone())).collect();
+        for ((request, offset), names) in foreign.iter().zip(self.primary.ask_all(&questions)?) {
+            let keys: Vec<Key> =
+                names.items().iter().filter_map(Reply::bytes).map(|name| Key { database: request.database, name }).collect();
+            if keys.is_empty() {
+                return Err(self
+                    .primary
+                    .endpoint
+                    .fails(format!("ran {}, which names no keys and cannot be followed: avoid it", request.name())));
+            }
+            self.replay.copy_again(&keys, *offset, &request.name());
+        }
+        Ok(())
+    }
+
+    fn copy_stale(&mut self) -> Result<()> {
+        for keys in self.replay.take_stale(self.offset).chunks(PAGE_KEYS) {
+            let (contents, offsets): (Vec<Content>, Vec<u64>) = self.primary.read_at_offsets(keys)?.into_iter().unzip();
+            self.put(keys.iter().cloned().zip(contents).collect(), &offsets)?;
+        }
+        Ok(())
+    }
+
+    /// Fails if following on would not give a true copy, or would take too much memory.
+    fn check(&mut self) -> Result<()> {
+        // A key that moves is deleted in one stream and created in another, and the two have no order.
+        if own_slots(&mut self.primary)? != self.slots {
+            return Err(self.primary.endpoint.fails("has other slots than at the start: do not reshard or fail over meanwhile"));
+        }
+        if self.replay.is_full() || self.target.doubted.len() > NAMED_KEYS_MAX {
+            return Err(self.primary.endpoint.fails("has too many keys that expire, do not fit or must be copied again: use a bulk load"));
+        }
+        self.claim.is_asked_to_stop(&mut self.target.server).map(drop)
+    }
+
+    /// Updates the lag, and says when the run becomes ready for the cut-over or ceases to be.
+    fn measure(&mut self, lag: &mut Lag) -> Result<()> {
+        let age = lag.since.elapsed();
+        lag.reached_after = lag.reached_after.or((self.offset >= lag.offset).then_some(age));
+        // If the next measurement is overdue, a batch has stalled for at least that long.
+        lag.latest = lag.reached_after.unwrap_or(lag.latest.max(age)).max(age.saturating_sub(READY_LAG_MAX));
+        let is_ready = lag.latest < READY_LAG_MAX && (lag.is_ready || lag.reached_after.is_some());
+        if is_ready != std::mem::replace(&mut lag.is_ready, is_ready) {
+            let all = self.run.spools.len();
+            if is_ready && self.run.ready.fetch_add(1, Ordering::Relaxed) + 1 == all {
+                log("ready to cut over: the target is less than a second behind");
+            } else if !is_ready && self.run.ready.fetch_sub(1, Ordering::Relaxed) == all {
+                log("the target has fallen behind: wait with the cut-over");
+            }
+        }
+        if age >= READY_LAG_MAX {
+            self.check()?;
+            if lag.reached_after.take().is_some() {
+                (lag.offset, lag.since) = (self.primary.offset()?, Timer::start());
+            }
+        }
+        Ok(())
+    }
+
+    /// The source takes no more writes, and the target has all. Looks once more at the keys that a late write may have changed.
+    fn finish(&mut self) -> Result<()> {
+        let doubted: Vec<Key> = std::mem::take(&mut self.target.doubted).into_iter().collect();
+        for keys in doubted.chunks(PAGE_KEYS) {
+            let differing = compare::differing(&mut self.primary, &mut self.target.server, keys)?;
+            self.replay.invalidate(&differing, "late");
+        }
+        self.copy_stale()?;
+        self.check()?;
+        let position = Position { is_stopped: true, ..self.position() };
+        marker::publish(&mut self.target.server, &self.primary, position)?;
+        self.log(format!("stopped: {}", self.counts()));
+        self.name_left_out();
+        Ok(())
+    }
+
+    fn position(&self) -> Position {
+        Position { offset: self.offset, left_out: self.replay.left_out.len() as u64, is_stopped: false }
+    }
+
+    fn counts(&self) -> String {
+        let mut text = format!("{} commands, {} keys left out", self.commands, self.replay.left_out.len());
+        let copies: Vec<String> = self.replay.copies.iter().map(|(reason, count)| format!("{reason} {count}")).collect();
+        if !copies.is_empty() {
+            text += &format!("; copied again: {}", copies.join(", "));
+        }
+        if self.replay.cross_slot > 0 {
+            text += &format!("; {} writes need spec.slots: One", self.replay.cross_slot);
+        }
+        text
+    }
+
+    fn name_left_out(&self) {
+        let mut tally = Tally::default();
+        self.replay.left_out.iter().for_each(|(key, reason)| tally.add(reason, key));
+        tally.say("left out");
+    }
+}

@@ -1,0 +1,153 @@
+//! RESP2 from a client's side. The replication stream is read as replies are: its commands may exceed what a node takes as a request.
+
+use crate::limits::{DEPTH_MAX, LINE_BYTES_MAX};
+use bytes::Bytes;
+use std::{
+    borrow::Cow,
+    io::{self, BufRead, Read},
+};
+
+/// A command, and the database that it is for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Request {
+    pub database: u64,
+    pub arguments: Vec<Bytes>,
+}
+
+impl Request {
+    pub fn new(words: &'static str) -> Request {
+        Request { database: 0, arguments: Vec::new() }.words(words)
+    }
+
+    pub fn on(self, database: u64) -> Request {
+        Request { database, ..self }
+    }
+
+    pub fn all(mut self, arguments: impl IntoIterator<Item = Bytes>) -> Request {
+        self.arguments.extend(arguments);
+        self
+    }
+
+    pub fn words(self, words: &'static str) -> Request {
+        self.all(words.split(' ').map(Bytes::from))
+    }
+
+    pub fn bytes(self, argument: &Bytes) -> Request {
+        self.all([argument.clone()])
+    }
+
+    pub fn text(self, argument: impl ToString) -> Request {
+        self.all([argument.to_string().into()])
+    }
+
+    /// The name of the command, in upper case.
+    pub fn name(&self) -> String {
+        self.arguments.first().map(|name| String::from_utf8_lossy(name).to_ascii_uppercase()).unwrap_or_default()
+    }
+
+    pub fn encode(&self, out: &mut bytes::BytesMut) {
+        let arguments = self.arguments.iter().cloned().map(strata_kv::Reply::Bulk).collect();
+        strata_kv::Reply::Array(arguments).encode(strata_kv::Protocol::default(), out);
+    }
+}
+
+/// What a server sends.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Reply {
+    /// A status or a bulk string.
+    Bytes(Bytes),
+    /// An error, without its `-`.
+    Error(String),
+    /// An integer.
+    Integer(i64),
+    /// No value.
+    Null,
+    /// An array.
+    Array(Vec<Reply>),
+}
+
+impl Reply {
+    /// The items of an array; none of anything else.
+    pub(crate) fn items(&self) -> &[Reply] {
+        if let Reply::Array(items) = self { items } else { &[] }
+    }
+
+    pub(crate) fn bytes(&self) -> Option<Bytes> {
+        if let Reply::Bytes(bytes) = self { Some(bytes.clone()) } else { None }
+    }
+
+    /// A string as text; empty for anything else.
+    pub(crate) fn text(&self) -> Cow<'_, str> {
+        if let Reply::Bytes(bytes) = self { String::from_utf8_lossy(bytes) } else { Cow::Borrowed("") }
+    }
+
+    /// An integer that is not negative, or a string with one.
+    pub(crate) fn number(&self) -> Option<u64> {
+        if let Reply::Integer(number) = self { u64::try_from(*number).ok() } else { self.text().parse().ok() }
+    }
+
+    pub(crate) fn error(&self) -> Option<&str> {
+        if let Reply::Error(error) = self { Some(error) } else { None }
+    }
+
+    /// The first word of an error.
+    pub(crate) fn code(&self) -> Option<&str> {
+        self.error()?.split(' ').next()
+    }
+
+    /// Whether the command may or may not have been applied.
+    pub(crate) fn is_unknown(&self) -> bool {
+        self.code() == Some("UNKNOWN")
+    }
+
+    /// Whether it is an error that is about the state of the server, and not about the command.
+    pub(crate) fn is_temporary(&self) -> bool {
+        const CODES: &[&str] = &["UNKNOWN", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "BUSY", "OOM", "MISCONF"];
+        self.code().is_some_and(|code| CODES.contains(&code)) || self.error().is_some_and(|error| error.ends_with("try again"))
+    }
+}
+
+/// Reads one reply. Memory is allocated as bytes arrive.
+pub fn decode(input: &mut impl BufRead) -> io::Result<Reply> {
+    nested(input, DEPTH_MAX)
+}
+
+fn nested(input: &mut impl BufRead, depth_left: usize) -> io::Result<Reply> {
+    let line = line(input)?;
+    let (kind, rest) = line.split_at_checked(1).ok_or_else(not_resp)?;
+    Ok(match (kind, rest.parse::<i64>()) {
+        ("+", _) => Reply::Bytes(rest.to_owned().into()),
+        ("-", _) => Reply::Error(rest.to_owned()),
+        (":", Ok(number)) => Reply::Integer(number),
+        ("$" | "*", Ok(-1)) => Reply::Null,
+        ("$", Ok(length @ 0..)) => {
+            let (mut bytes, mut end) = (Vec::new(), [0; 2]);
+            input.take(length.unsigned_abs()).read_to_end(&mut bytes)?;
+            input.read_exact(&mut end)?;
+            (end == *b"\r\n").then(|| Reply::Bytes(bytes.into())).ok_or_else(not_resp)?
+        }
+        ("*", Ok(count @ 0..)) if depth_left > 0 => {
+            Reply::Array((0..count).map(|_| nested(input, depth_left - 1)).collect::<io::Result<_>>()?)
+        }
+        _ => return Err(not_resp()),
+    })
+}
+
+/// Reads a line, and drops its end.
+pub(crate) fn line(input: &mut impl BufRead) -> io::Result<String> {
+    let mut line = Vec::new();
+    input.take(LINE_BYTES_MAX).read_until(b'\n', &mut line)?;
+    match line.last() {
+        Some(b'\n') => Ok(String::from_utf8_lossy(line.trim_ascii_end()).into_owned()),
+        Some(_) => Err(not_resp()),
+        None => Err(closed()),
+    }
+}
+
+pub(crate) fn closed() -> io::Error {
+    io::Error::other("the connection was closed")
+}
+
+fn not_resp() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "the reply is not in the Redis protocol")
+}
