@@ -64,7 +64,7 @@ impl Inputs {
             return Err(failed("it is not a Parquet file: leave out --key-prefix and the flags that name columns".to_owned()));
         }
         let mistake = |error: InputError| LoadError::Input { file: name.clone(), error };
-        if begin.starts_with(rdb::MAGIC) {
+        if strata_rdb::is_rdb(begin) {
             let mut rows = Rows::new(input, self.rdb);
             rows.by_ref().try_for_each(|row| take(row.map_err(mistake)?))?;
             rows.skipped().iter().for_each(|(what, count)| *self.skipped.entry(what).or_default() += count);
