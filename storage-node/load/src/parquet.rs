@@ -151,7 +151,7 @@ impl Rows {
     fn read(&mut self) -> Result<Option<Row>, String> {
         let Some(record) = guarded(|| self.records.next().transpose())? else { return Ok(None) };
         let cells: Vec<&Field> = record.get_column_iter().map(|(_, cell)| cell).chain(&self.partitions).collect();
-        let mut row = Row { key: Bytes::new(), value: Value::Hash(Vec::new()), expire_ms: None };
+        let mut row = Row { database: 0, key: Bytes::new(), value: Value::Hash(Vec::new()), expire_ms: None };
         for (role, position, column) in &self.columns {
             let taken = self.put(&mut row, *role, column, cells[*position]);
             taken.map_err(|mistake| format!("column {:?} {mistake}", String::from_utf8_lossy(&column.name)))?;
