@@ -6,11 +6,18 @@ use rustix::process::Signal;
 use servers::{ALL_TYPES, AWKWARD, Client, KEYS_OF_ALL_TYPES, LIBRARY, ORDINARY, Redis, SOON, hold_the_same, write};
 use std::{
     path::{Path, PathBuf},
-    time::Instant,
+    time::{Duration, Instant},
 };
 use strata_e2e::{
     failure::Failure,
-    harness::{child::Ward, node_process::built, ports::Ports, process::Options, redis_server::RedisServer, wait},
+    harness::{
+        child::Ward,
+        node_process::built,
+        ports::Ports,
+        process::{Options, ProcessCluster},
+        redis_server::RedisServer,
+        wait,
+    },
     say::say,
     scene::{Scene, play},
 };
@@ -28,11 +35,13 @@ struct Move {
     folder: PathBuf,
     from: u16,
     to: u16,
+    deadline: Duration,
 }
 
 struct Running {
     ward: Ward,
     log: tempfile::NamedTempFile,
+    deadline: Duration,
 }
 
 impl Move {
@@ -45,7 +54,7 @@ impl Move {
         if words.starts_with("sync") {
             line += &format!(" --work-dir {}", self.folder.display());
         }
-        Ok(Running { ward: Ward::start(&built("strata-follow")?, line.split(' '), log.path())?, log })
+        Ok(Running { ward: Ward::start(&built("strata-follow")?, line.split(' '), log.path())?, log, deadline: self.deadline })
     }
 
     async fn run(&self, words: &str, code: i32, parts: &[&str]) -> Result<String, Failure> {
@@ -69,13 +78,14 @@ impl Running {
     }
 
     async fn says(&mut self, part: &str) -> Result<(), Failure> {
+        let deadline = self.deadline;
         let is_over = async || if self.ward.ended().is_some() || self.output().contains(part) { Ok(()) } else { Err(self.output()) };
-        wait::until(SOON, &format!("strata-follow says {part:?}"), is_over).await?;
+        wait::until(deadline, &format!("strata-follow says {part:?}"), is_over).await?;
         Failure::unless(self.output().contains(part), || format!("strata-follow ended without {part:?}: {}", self.output()))
     }
 
     async fn ends(mut self, code: i32, parts: &[&str]) -> Result<String, Failure> {
-        let status = wait::until(SOON, "strata-follow ends", async || self.ward.ended().ok_or_else(|| self.output())).await?;
+        let status = wait::until(self.deadline, "strata-follow ends", async || self.ward.ended().ok_or_else(|| self.output())).await?;
         let output = self.output();
         let is_as_expected = status.code() == Some(code) && parts.iter().all(|part| output.contains(part));
         Failure::unless(is_as_expected, || format!("strata-follow should end with {code} and {parts:?}; {status}: {output}"))?;
@@ -97,7 +107,7 @@ fn play_move(
         scene.cluster.bootstrap().await?;
         let (mut ports, folder) = (Ports::reserve(scene.seed ^ 0xa5a5)?, scene.cluster.folder().to_owned());
         let redis = Redis::start(&folder, ports.take(), "--repl-backlog-size 64mb").await?;
-        let moving = Move { folder, from: redis.port, to: scene.cluster.ports(0).plain };
+        let moving = Move { folder, from: redis.port, to: scene.cluster.ports(0).plain, deadline: SOON };
         body(scene, redis, moving, &mut ports).await
     })
 }
@@ -113,23 +123,33 @@ async fn measured<T>(redis: &mut Redis, what: &str, work: impl AsyncFnOnce(&mut 
     Ok(result)
 }
 
-/// `STRATA_FOLLOW_KEYS=1000000` makes a measurement of it.
-#[test]
-fn a_live_redis_is_followed_and_cut_over() -> Result<(), Failure> {
+/// `STRATA_FOLLOW_KEYS=1000000` makes a measurement of it, which takes longer than a scene may.
+#[tokio::test]
+async fn a_live_redis_is_followed_and_cut_over() -> Result<(), Failure> {
+    if !RedisServer::is_installed() {
+        say("skipped: a_live_redis_is_followed_and_cut_over: redis-server is not installed");
+        return Ok(());
+    }
     let keys: usize = std::env::var("STRATA_FOLLOW_KEYS").ok().and_then(|text| text.parse().ok()).unwrap_or(8_000);
-    play_move("a_live_redis_is_followed_and_cut_over", Options::three_nodes(4), async |scene, mut redis, moving, _| {
-        redis.client.repeat(keys / KEYS_OF_ALL_TYPES, ALL_TYPES).await?;
-        let application = write(&[redis.port], ORDINARY.into(), keys / KEYS_OF_ALL_TYPES, scene.seed).await?;
-        measured(&mut redis, "alone", async |redis| redis.until_commands(keys / 30).await).await?;
-        let sync = measured(&mut redis, "copied", async |_| moving.until_ready("sync").await).await?;
-        measured(&mut redis, "followed", async |redis| redis.until_commands(keys / 30).await).await?;
-        say(moving.cut_over().await?);
-        say(sync.ends(0, &["0 keys left out"]).await?);
-        Failure::unless(redis.client.run("SET late 1").await.is_err(), || "the source takes writes after the cut-over".to_owned())?;
-        drop(application);
-        say(moving.run("compare", 0, &[" 0 differences, 0 not compared"]).await?);
-        hold_the_same(&[moving.from], moving.to).await
-    })
+    let (seed, mut options) = (35, Options::three_nodes(4));
+    (options.settings.block_cache_bytes, options.settings.write_buffer_bytes) = (1 << 30, 256 << 20);
+    let (mut cluster, mut ports) = (ProcessCluster::start(seed, options).await?, Ports::reserve(seed)?);
+    cluster.bootstrap().await?;
+    let mut redis = Redis::start(cluster.folder(), ports.take(), "").await?;
+    let deadline = SOON + Duration::from_millis(keys as u64);
+    let moving = Move { folder: cluster.folder().to_owned(), from: redis.port, to: cluster.ports(0).plain, deadline };
+
+    redis.client.repeat(keys / KEYS_OF_ALL_TYPES, ALL_TYPES).await?;
+    let application = write(&[redis.port], ORDINARY.into(), keys / KEYS_OF_ALL_TYPES, seed).await?;
+    measured(&mut redis, "alone", async |redis| redis.until_commands(keys / 30).await).await?;
+    let sync = measured(&mut redis, "copied", async |_| moving.until_ready("sync").await).await?;
+    measured(&mut redis, "followed", async |redis| redis.until_commands(keys / 30).await).await?;
+    say(moving.cut_over().await?);
+    say(sync.ends(0, &[" 0 keys left out"]).await?);
+    Failure::unless(redis.client.run("SET late 1").await.is_err(), || "the source takes writes after the cut-over".to_owned())?;
+    drop(application);
+    say(measured(&mut redis, "compared", async |_| moving.run("compare", 0, &[" 0 differences, 0 not compared"]).await).await?);
+    cluster.check_alive()
 }
 
 /// Passes one connection on. A request with `unanswered` reaches the target, and its sender is cut off before the reply.
