@@ -333,3 +333,19 @@ fn what_cannot_be_followed_ends_with_a_remedy() -> Result<(), Failure> {
         sync.ends(1, &["source 127.0.0.1", "the target is incomplete"]).await.map(drop)
     })
 }
+
+#[test]
+fn a_cut_over_that_was_killed_is_finished_by_the_next() -> Result<(), Failure> {
+    play_move("a_cut_over_that_was_killed_is_finished_by_the_next", Options::one_node(1), async |_, mut redis, moving, _| {
+        redis.client.run("SET kept 1").await?;
+        let sync = moving.until_ready("sync").await?;
+        redis.client.run("CONFIG SET min-replicas-to-write 1000000").await?;
+        Client::connect(moving.to).await?.run("HSET strata-follow:incomplete stop 1").await?;
+        sync.ends(0, &["stopped"]).await?;
+        // It moves the offset of the source, as a key that expires would.
+        redis.client.run("PUBLISH news late").await?;
+        moving.cut_over().await?;
+        let refusal = moving.run("sync", 1, &["may be cut over already"]).await?;
+        Failure::unless(!refusal.contains("FLUSHALL"), || format!("a Job that is applied again advises to empty production: {refusal}"))
+    })
+}

@@ -59,23 +59,47 @@ pub fn run(arguments: &Arguments) -> Result<()> {
         return Err(target.endpoint.fails("follows no source: it was cut over already, or `strata-follow sync` has not begun"));
     }
     let mut cut_over = CutOver { arguments, primaries, target, before: Vec::new() };
-    // What fails here would also fail while writes stand still.
-    cut_over.catch_up()?;
+    let is_resumed = cut_over.was_interrupted()?;
+    if !is_resumed {
+        // What fails here would also fail while writes stand still.
+        cut_over.catch_up()?;
+    }
     let timer = Timer::start();
-    let left_out = cut_over.switch().inspect_err(|_| cut_over.unfence())?;
+    let left_out = cut_over.switch(is_resumed).map_err(|error| cut_over.give_up(error))?;
+    marker::remove(&mut cut_over.target).map_err(|error| Error::Failed(format!("{error}; the copy is complete: run `cut-over` again")))?;
     say(format!("cut over in {} ms, {left_out} keys left out: point the clients to the target now", timer.elapsed().as_millis()));
     Ok(())
 }
 
 impl CutOver<'_> {
+    /// Whether an earlier run has told `sync` to stop, and the source has refused writes since. Its offsets go on all the same, as keys expire.
+    fn was_interrupted(&mut self) -> Result<bool> {
+        if !marker::has(&mut self.target, "stop")? {
+            return Ok(false);
+        }
+        let fences = self.primaries.iter_mut().map(|primary| setting(primary, FENCE)).collect::<Result<Vec<_>>>()?;
+        Ok(fences.iter().all(|fence| *fence == Some(FENCED)))
+    }
+
+    /// Lets the source take writes again, unless clients may be writing to the target by now.
+    fn give_up(&mut self, error: Error) -> Error {
+        if marker::exists(&mut self.target) == Ok(false) {
+            return self.target.endpoint.fails("was cut over by another run, or emptied: the source still refuses writes; run `compare`");
+        }
+        self.unfence();
+        error
+    }
+
     /// Returns how many keys were left out.
-    fn switch(&mut self) -> Result<u64> {
+    fn switch(&mut self, is_resumed: bool) -> Result<u64> {
         // Writers do not wait for a target that is down.
         let patience = std::mem::replace(&mut self.target.endpoint.patience, Duration::from_secs(self.arguments.timeout_seconds));
         if !self.arguments.writers_stopped {
             self.fence()?;
         }
-        self.catch_up()?;
+        if !is_resumed {
+            self.catch_up()?;
+        }
         // From here on `sync` cannot go on, so giving up costs the whole copy.
         self.target.endpoint.patience = patience;
         self.stop(patience).map_err(Error::incomplete)
@@ -83,9 +107,7 @@ impl CutOver<'_> {
 
     fn stop(&mut self, patience: Duration) -> Result<u64> {
         marker::ask_to_stop(&mut self.target)?;
-        let left_out = self.wait(patience, "stopped following", |_, position| position.is_stopped)?;
-        marker::remove(&mut self.target)?;
-        Ok(left_out)
+        self.wait(patience, "stopped following", |_, position| position.is_stopped)
     }
 
     /// Waits until the target has what the source has now.
@@ -122,13 +144,14 @@ impl CutOver<'_> {
 
     fn fence(&mut self) -> Result<()> {
         for primary in &mut self.primaries {
-            let mut get = |name| primary.try_ask(Request::new("CONFIG GET").words(name)).map(|reply| reply.items().get(1)?.number());
-            // A maximum lag of 0 switches the other setting off.
-            let (Some(before), Some(1..)) = (get(FENCE)?, get("min-replicas-max-lag")?) else {
+            // A maximum lag of 0 switches the other setting off; and before Redis 7, scripts write despite it.
+            let major = primary.fact("redis_version").split('.').next().and_then(|major| major.parse::<u32>().ok());
+            let (Some(7..), Some(before), Some(1..)) = (major, setting(primary, FENCE)?, setting(primary, "min-replicas-max-lag")?) else {
                 return Err(primary
                     .endpoint
                     .fails(format!("cannot refuse writes by {FENCE}: stop the writers, and add --writers-stopped")));
             };
+            let before = marker::remember_setting(&mut self.target, primary, before)?;
             log(format!("{}: refusing writes from now on; to undo: CONFIG SET {FENCE} {before}", primary.endpoint));
             self.before.push(before);
             primary.ask(Request::new("CONFIG SET").words(FENCE).text(FENCED))?;
@@ -144,4 +167,8 @@ impl CutOver<'_> {
             }
         }
     }
+}
+
+fn setting(primary: &mut Server, name: &'static str) -> Result<Option<u64>> {
+    primary.try_ask(Request::new("CONFIG GET").words(name)).map(|reply| reply.items().get(1)?.number())
 }

@@ -5,6 +5,7 @@
 //! | `owner` | the run that writes to this target |
 //! | `offset:RUN_ID` | the target has all writes of that primary up to this offset |
 //! | `left-out:RUN_ID` | how many of its keys the target lacks |
+//! | `setting:RUN_ID` | what undoes the refusal of writes on that primary |
 //! | `stop` | set by `cut-over` when the source takes no more writes |
 //! | `stopped:RUN_ID` | nothing more is written for that primary |
 
@@ -29,7 +30,9 @@ pub fn require_empty(target: &mut Server) -> Result<()> {
         return Err(target.endpoint.fails("holds the incomplete copy of another run: if that has ended, empty the target with FLUSHALL"));
     }
     target.scan(|target, keys| {
-        Err(target.endpoint.fails(format!("is not empty (it has {}): name another target, or empty it with FLUSHALL", keys[0])))
+        Err(target
+            .endpoint
+            .fails(format!("is not empty (it has {}): it may be cut over already, or in use; name an empty target", keys[0])))
     })
 }
 
@@ -74,7 +77,18 @@ pub fn position(target: &mut Server, primary: &Server) -> Result<Option<Position
 }
 
 pub fn exists(target: &mut Server) -> Result<bool> {
-    Ok(target.ask(KEY.request("EXISTS"))?.number() == Some(1))
+    has(target, "owner")
+}
+
+pub fn has(target: &mut Server, field: &'static str) -> Result<bool> {
+    Ok(target.ask(KEY.request("HEXISTS").words(field))?.number() == Some(1))
+}
+
+/// The setting that a primary had before the first cut-over changed it: `current`, unless an earlier run has left it here.
+pub fn remember_setting(target: &mut Server, primary: &Server, current: u64) -> Result<u64> {
+    let field = format!("setting:{}", primary.fact("run_id"));
+    target.ask(KEY.request("HSETNX").text(&field).text(current))?;
+    Ok(target.ask(KEY.request("HGET").text(&field))?.number().unwrap_or(current))
 }
 
 pub fn ask_to_stop(target: &mut Server) -> Result<()> {

@@ -146,7 +146,8 @@ impl Follower<'_> {
             let replies = self.target.write(&batch.writes.iter().map(|write| write.request.clone()).collect::<Vec<_>>())?;
             let now_ms = self.target.server.now_ms()?;
             for (write, reply) in batch.writes.iter().zip(&replies) {
-                if reply.is_unknown() {
+                // What a late write has changed may be moved or copied to other keys.
+                if reply.is_unknown() || write.keys.iter().any(|key| self.target.doubted.contains(key)) {
                     self.target.doubted.extend(write.written().iter().cloned());
                 }
                 self.replay.settle(write, reply, now_ms);
