@@ -249,8 +249,8 @@ fn all_types_databases_and_functions_of_a_redis_are_loaded() -> Result<(), Failu
         hold_the_same(&[redis.port], scene.cluster.ports(0).plain).await?;
         Client::connect(scene.cluster.ports(0).plain).await?.run("FCALL answer 0").await.map(drop)
     };
-    play_archived(NAME, Options::one_node(SHARDS), &body)?;
-    play_archived(NAME, Options { is_one_slot: true, ..Options::one_node(1) }, &body)
+    play_archived(NAME, Options::one_node(SHARDS), body)?;
+    play_archived(NAME, Options { is_one_slot: true, ..Options::one_node(1) }, body)
 }
 
 #[test]
