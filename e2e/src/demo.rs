@@ -8,6 +8,7 @@
 //! The last line is for machines: `demo: ok …` with the figures, or `demo: failed step=… reason=…` and a non-zero exit.
 
 mod backup;
+mod cold;
 pub mod comparison;
 mod declare;
 mod farewell;
@@ -83,6 +84,8 @@ async fn play(stage: &mut Stage, wish: &Wish) -> Result<Figures, Stopped> {
     let packages = stage.step("packages", "finds the package index of Debian's main", packages::find()).await?;
     let model = stage.step("load", "loads it through a Redis Cluster client", load::load(&cluster, packages)).await?;
     stage.step("backup", "takes a KVBackup", backup::take(&cluster, wish)).await?;
+    let freeze = cold::freeze(&cluster, &manifest, &model, wish);
+    let manifest = stage.step("freeze", "adds tiering to the manifest: values unused for a minute move to the bucket", freeze).await?;
     let writer = stage.step("write", "goes on writing, with a log of what was acknowledged", writer::start(&cluster)).await?;
 
     figures.failover_seconds = stage.step("kill-leader", "kills the pod that leads most shards", leader::kill(&lab, &cluster)).await?;
@@ -101,6 +104,7 @@ async fn play(stage: &mut Stage, wish: &Wish) -> Result<Figures, Stopped> {
     let acks = stage.step("stop-writing", "ends the writer", writer.finish()).await?;
 
     figures.restore_seconds = stage.step("restore", "applies the same manifest again", restore::again(&cluster, &grown.manifest)).await?;
+    stage.step("read-cold", "reads values that were cold when the cluster was lost", cold::after_restore(&cluster, &model)).await?;
     let found =
         stage.step("compare", "compares all data with what was acknowledged", comparison::run(&cluster, &model, &acks, &known)).await?;
     figures.keys = found.keys;

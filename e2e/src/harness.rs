@@ -4,6 +4,7 @@ pub mod archive;
 pub mod certificates;
 pub mod child;
 pub mod cpu_share;
+pub mod folder;
 pub mod hand;
 pub mod kubernetes;
 pub mod node_client;

@@ -15,7 +15,7 @@ use std::path::PathBuf;
 const BUCKET: &str = "strata";
 
 /// Where the demo's bucket lies on this machine: a plain folder.
-fn folder(lab: &str) -> Result<PathBuf, Failure> {
+pub(super) fn folder(lab: &str) -> Result<PathBuf, Failure> {
     let cache = match (std::env::var_os("STRATA_CACHE"), std::env::var_os("HOME")) {
         (Some(cache), _) => PathBuf::from(cache),
         (None, Some(home)) => PathBuf::from(home).join(".cache/strata"),

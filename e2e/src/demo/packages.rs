@@ -80,7 +80,7 @@ fn generated() -> (String, String) {
     let mut random = fastrand::Rng::with_seed(1);
     let sections = ["admin", "devel", "doc", "games", "libs", "net", "python", "sound", "utils", "web"];
     let stanza = |number: u64| {
-        let words: Vec<String> = (0..30).map(|_| format!("{:x}", random.u32(..))).collect();
+        let words: Vec<String> = (0..60).map(|_| format!("{:x}", random.u32(..))).collect();
         format!(
             "Package: package-{number}\nVersion: {}.{}-{}\nSection: {}\nInstalled-Size: {}\nSize: {}\nDescription: {}\nSHA256: {:032x}{:032x}",
             random.u8(..),
