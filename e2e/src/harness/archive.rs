@@ -268,7 +268,7 @@ impl ProcessCluster {
     }
 
     /// Someone who reads the bucket, with the nodes' credentials, at `endpoint`.
-    fn reader(&self, endpoint: &str) -> BucketReader {
+    pub fn reader(&self, endpoint: &str) -> BucketReader {
         let archive = self.archive();
         let settings = config::Archive {
             endpoint: endpoint.to_owned(),

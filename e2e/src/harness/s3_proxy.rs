@@ -1,4 +1,4 @@
-//! A proxy before an S3 server: it counts requests and bytes, bounds the rate, and plays the faults that a stopped server cannot.
+//! A proxy before an S3 server: it counts requests and bytes, bounds the rate, adds latency, and plays the faults that a stopped server cannot.
 //!
 //! Requests are understood as far as counting needs: HTTP/1.1, whose bodies have a length. Bytes pass unchanged, signatures too, because
 //! the host that a client signs is the proxy's own.
@@ -61,12 +61,19 @@ pub struct Traffic {
     pub bytes_up: u64,
     /// Bytes from the server, heads included.
     pub bytes_down: u64,
+    /// Bytes of segments that were asked for by offset and length.
+    pub segment_bytes: u64,
 }
 
 impl Traffic {
     /// How many requests had this method.
     pub fn count(&self, method: &str) -> u64 {
         self.requests.iter().filter(|((of, _), _)| of == method).map(|(_, count)| count).sum()
+    }
+
+    /// How many requests for segments had this method.
+    pub fn of_segments(&self, method: &str) -> u64 {
+        self.requests.iter().filter(|((of, path), _)| of == method && path.contains("/seg/")).map(|(_, count)| count).sum()
     }
 
     /// What has passed since `earlier`.
@@ -76,6 +83,7 @@ impl Traffic {
             requests: requests.filter(|(_, count)| *count > 0).collect(),
             bytes_up: self.bytes_up - earlier.bytes_up,
             bytes_down: self.bytes_down - earlier.bytes_down,
+            segment_bytes: self.segment_bytes - earlier.segment_bytes,
         }
     }
 }
@@ -86,6 +94,8 @@ struct Shared {
     requests: Mutex<BTreeMap<(String, String), u64>>,
     bytes_up: AtomicU64,
     bytes_down: AtomicU64,
+    segment_bytes: AtomicU64,
+    delay: Mutex<Option<Duration>>,
     bytes_per_second: Option<u64>,
     /// When the next byte from the server may pass.
     next: Mutex<Instant>,
@@ -109,6 +119,8 @@ impl S3Proxy {
             requests: Mutex::default(),
             bytes_up: AtomicU64::new(0),
             bytes_down: AtomicU64::new(0),
+            segment_bytes: AtomicU64::new(0),
+            delay: Mutex::default(),
             bytes_per_second,
             next: Mutex::new(Instant::now()),
         });
@@ -127,11 +139,21 @@ impl S3Proxy {
         self.mode.send_replace(mode);
     }
 
+    /// Holds each answer back for this long from now on.
+    pub fn set_delay(&self, delay: Duration) {
+        *locked(&self.shared.delay) = Some(delay);
+    }
+
     /// What has passed so far.
     pub fn traffic(&self) -> Traffic {
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         let requests = locked(&self.shared.requests).clone();
-        Traffic { requests, bytes_up: load(&self.shared.bytes_up), bytes_down: load(&self.shared.bytes_down) }
+        Traffic {
+            requests,
+            bytes_up: load(&self.shared.bytes_up),
+            bytes_down: load(&self.shared.bytes_down),
+            segment_bytes: load(&self.shared.segment_bytes),
+        }
     }
 }
 
@@ -199,6 +221,10 @@ async fn pass_down(from: &mut (impl AsyncRead + Unpin), to: &mut (impl AsyncWrit
     let mut is_list = false;
     loop {
         let mut piece = read(from).await?;
+        let delay = locked(&shared.delay).filter(|_| piece.starts_with(b"HTTP/1.1 "));
+        if let Some(delay) = delay {
+            wait::pause(delay).await;
+        }
         shared.pace(piece.len() as u64).await;
         shared.bytes_down.fetch_add(piece.len() as u64, Ordering::Relaxed);
         match mode {
@@ -321,8 +347,17 @@ fn begin(head: &str, shared: &Shared) -> io::Result<u64> {
         if name.eq_ignore_ascii_case("content-length") {
             length = value.trim().parse().map_err(io::Error::other)?;
         }
+        if name.eq_ignore_ascii_case("range") && target.contains("/seg/") {
+            shared.segment_bytes.fetch_add(range_bytes(value).unwrap_or(0), Ordering::Relaxed);
+        }
     }
     Ok(length)
+}
+
+/// The length of a range such as `bytes=10-19`.
+fn range_bytes(range: &str) -> Option<u64> {
+    let (first, last) = range.trim().strip_prefix("bytes=")?.split_once('-')?;
+    Some(last.parse::<u64>().ok()?.checked_sub(first.parse().ok()?)? + 1)
 }
 
 #[cfg(test)]

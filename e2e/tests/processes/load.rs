@@ -10,7 +10,8 @@ use std::{
 };
 use strata_e2e::{
     failure::Failure,
-    harness::{child::Ward, node_process::built, ports::Ports, process::Options, redis_server::RedisServer, wait},
+    harness::{archive::Restoring, child::Ward, node_process::built, ports::Ports, process::Options, redis_server::RedisServer, wait},
+    place::repository,
     say::say,
     scene::{Ground, Scene, play_archived},
     workload::{
@@ -22,6 +23,7 @@ use strata_engine::tier::{
     layout::{FileKind, Layout},
     restore::Target,
 };
+use strata_node_api::RestoreState;
 
 /// How long something that is about to happen may take.
 const SOON: Duration = Duration::from_secs(60);
@@ -271,4 +273,78 @@ async fn a_damaged_file_is_named(scene: &Scene, ground: &Ground, plan: &strata_e
     scene.cluster.begin_restore_from(layout(), Target::Latest).await?;
     let why = scene.cluster.until_fetched().await.expect_err("an object is damaged").to_string();
     Failure::unless(why.contains(&key), || format!("{key} is damaged, and the restore says {why}"))
+}
+
+/// The seed chooses when the build is killed, which file is spoiled and how, and which node is killed while it fetches.
+#[test]
+fn a_load_that_is_killed_repeated_and_damaged_is_whole_or_nothing() -> Result<(), Failure> {
+    const ROWS: usize = 200;
+    play_archived("a_load_that_is_killed_repeated_and_damaged_is_whole_or_nothing", Options::three_nodes(SHARDS), async |scene, ground| {
+        let mut rng = fastrand::Rng::with_seed(scene.seed);
+        let lines: String = (0..ROWS).map(|number| format!("{{\"key\": \"{number}\", \"value\": \"{number}\"}}\n")).collect();
+        let files = [write(scene.cluster.folder(), "rows.jsonl", &lines)?, repository().join("storage-node/load/testdata/parquet/users")];
+        let building = Ward::start(&built("strata-load")?, arguments(scene, &files), &scene.cluster.folder().join("strata-load.log"))?;
+        // Each shard takes at least five.
+        let puts = rng.u64(1..=5 * u64::from(SHARDS) + 2);
+        let has_put = async || if ground.proxy.traffic().count("PUT") >= puts { Ok(()) } else { Err("it has not".to_owned()) };
+        wait::until(SOON, &format!("the build has sent {puts} PUTs"), has_put).await?;
+        drop(building);
+        let left = scene.cluster.plan_restore_from(layout(), Target::Latest).await.map_err(Failure::of("read the bucket"))?;
+        let again = built_well(scene, &files).await?;
+        // An archive that the killed build left is not written again, so it is the one that must be whole below.
+        let is_whole_or_nothing = left.as_ref().map_or_else(|error| error.class() == "NoCluster", |_| again.contains("nothing to do"));
+        Failure::unless(is_whole_or_nothing, || format!("a killed build left {left:?}, and the next one said {again}"))?;
+
+        let restoring = restore_with_a_spoiled_file(scene, ground, &mut rng).await?;
+        scene.cluster.order_fetch(&restoring).await?;
+        let node = rng.usize(scene.cluster.indexes());
+        scene.cluster.kill(node);
+        scene.cluster.restart(node).await?;
+        scene.cluster.order_fetch(&restoring).await?;
+        scene.cluster.until_fetched().await?;
+        scene.cluster.finish_restore(&restoring).await?;
+
+        let text = |text: &str| Value::BulkString(text.into());
+        let mut expected = vec![
+            (redis::cmd("DBSIZE"), Value::Int(ROWS as i64 + 2)),
+            (Cmd::hget("ada", "city"), text("São Paulo")),
+            (Cmd::hvals("grace"), Value::Array(vec![text("2026-03-01T00:00:00Z")])),
+        ];
+        expected.extend((0..ROWS).map(|number| (Cmd::get(number), text(&number.to_string()))));
+        let mut client = scene.client(Door::Plain, 0);
+        for (command, value) in expected {
+            let found = client.ask(&command).await;
+            Failure::unless(found.as_ref() == Ok(&value), || format!("{value:?} was loaded, and is {found:?}"))?;
+        }
+        Ok(())
+    })
+}
+
+/// Begins a restore while a file has a flipped bit, is half there, or is gone: it fails by name and serves nothing. Then repairs the file.
+async fn restore_with_a_spoiled_file(scene: &Scene, ground: &Ground, rng: &mut fastrand::Rng) -> Result<Restoring, Failure> {
+    let plan = scene.cluster.plan_restore_from(layout(), Target::Latest).await.map_err(Failure::of("read the bucket"))?;
+    let own = layout().incarnation_prefix(plan.map_err(Failure::of("plan the restore"))?.parent.incarnation);
+    let tables: Vec<String> = ground.store.keys(&own)?.into_iter().filter(|key| key.contains(".sst")).collect();
+    let key = rng.choice(&tables).ok_or_else(|| Failure::broken("the archive has no table file"))?;
+    let (object, aside) = (ground.store.object(key), ground.store.object("aside"));
+    let whole = std::fs::read(&object).map_err(Failure::of("read an object"))?;
+    match rng.u8(..3) {
+        0 => ground.store.damage(key)?,
+        1 => ground.store.change(key, |bytes| bytes.truncate(bytes.len() / 2))?,
+        _ => std::fs::rename(&object, &aside).map_err(Failure::of("move an object"))?,
+    }
+    let restoring = scene.cluster.begin_restore_from(layout(), Target::Latest).await?;
+    for node in scene.cluster.indexes() {
+        let has_failed = async || match scene.cluster.report(node).await?.restore.map(|restore| restore.state) {
+            Some(RestoreState::Failed { message, .. }) if message.contains(key) => Ok(()),
+            state => Err(format!("{state:?}")),
+        };
+        wait::until(SOON, &format!("the restore of node {node} fails for {key}"), has_failed).await?;
+    }
+    let found = scene.client(Door::Plain, 0).ask(&Cmd::get(0)).await;
+    Failure::unless(found.is_err(), || format!("the restore failed, and a read is answered with {found:?}"))?;
+    // The server keeps an object's metadata with its file, so it must be the same file.
+    let repaired = if aside.exists() { std::fs::rename(&aside, &object) } else { std::fs::write(&object, whole) };
+    repaired.map_err(Failure::of("repair an object"))?;
+    Ok(restoring)
 }

@@ -13,7 +13,7 @@ use strata_e2e::{
         wait,
     },
     say::say,
-    scene::{Scene, play_archived},
+    scene::{Ground, Scene, play_archived},
     workload::client::{Door, RedisClient},
 };
 use strata_engine::tier::restore::Target;
@@ -71,7 +71,7 @@ async fn until_frozen(cluster: &ProcessCluster, wanted: u64) -> Result<(), Failu
 
 /// How often values were read from segments.
 fn reads(traffic: &Traffic) -> u64 {
-    traffic.requests.iter().filter(|((method, path), _)| method == "GET" && path.contains("/seg/")).map(|(_, count)| count).sum()
+    traffic.of_segments("GET")
 }
 
 fn must(is_so: bool, sentence: impl FnOnce() -> String) -> Result<(), Failure> {
@@ -214,4 +214,37 @@ fn what_is_too_old_leaves_the_bucket() -> Result<(), Failure> {
         }
         Ok(())
     })
+}
+
+#[test]
+fn missing_and_damaged_segments_are_found_from_the_bucket_alone() -> Result<(), Failure> {
+    play_archived("missing_and_damaged_segments_are_found_from_the_bucket_alone", options(), async |scene, ground| {
+        scene.cluster.bootstrap_archived().await?;
+        freeze(scene, &mut scene.client(Door::Plain, 0)).await?;
+        scene.cluster.until_archived().await?;
+        spoiled_segments_are_named(scene, ground, "the log").await?;
+
+        scene.cluster.checkpoint_all().await?;
+        scene.cluster.lose_everything().await?;
+        let log = ground.store.keys("scenario/tiering")?.into_iter().filter(|key| key.contains("/log/"));
+        log.map(|key| ground.store.object(&key)).try_for_each(std::fs::remove_file).map_err(Failure::of("remove the log"))?;
+        spoiled_segments_are_named(scene, ground, "checkpoints").await
+    })
+}
+
+/// Removes one segment, flips a bit in another and lengthens a third; then repairs them.
+async fn spoiled_segments_are_named(scene: &Scene, ground: &Ground, named_by: &str) -> Result<(), Failure> {
+    let store = &ground.store;
+    let segments: Vec<String> = store.keys("scenario/tiering")?.into_iter().filter(|key| key.contains("/seg/")).collect();
+    let [gone, flipped, longer, ..] = &segments[..] else { return Err(Failure::broken(format!("four shards wrote {segments:?}"))) };
+    std::fs::rename(store.object(gone), store.object("aside")).map_err(Failure::of("move a segment"))?;
+    store.damage(flipped)?;
+    store.change(longer, |bytes| bytes.push(0))?;
+    let report = scene.cluster.verify_bucket().await?;
+    must(report.missing.iter().eq([gone]) && report.damaged.keys().eq([flipped, longer]), || format!("by {named_by}: {report:#?}"))?;
+
+    std::fs::rename(store.object("aside"), store.object(gone)).map_err(Failure::of("move a segment"))?;
+    store.damage(flipped)?;
+    store.change(longer, |bytes| bytes.truncate(bytes.len() - 1))?;
+    super::archive::is_sound_but_for_orphans(scene).await
 }
