@@ -47,10 +47,10 @@ impl MemoryObjects {
         }
     }
 
-    /// A copy of all objects as of now; unfinished uploads are left out.
+    /// A copy of all objects as of now, which remembers what was deleted; unfinished uploads are left out.
     pub fn fork(&self) -> MemoryObjects {
-        let objects = self.state().objects.clone();
-        MemoryObjects { state: Mutex::new(State { objects, ..State::default() }) }
+        let State { objects, deleted, .. } = &*self.state();
+        MemoryObjects { state: Mutex::new(State { objects: objects.clone(), deleted: deleted.clone(), ..State::default() }) }
     }
 
     /// A copy as if nothing had ever been deleted by request.
