@@ -56,7 +56,7 @@ mod tiering;
 mod walks;
 
 /// Every row's name; the last one is only measured where it is named.
-pub const ROWS: [&str; 18] = [
+pub const ROWS: [&str; 21] = [
     "idle_16_shards",
     "get_3x_vs_redis",
     "get_3x_p16_vs_redis",
@@ -68,7 +68,10 @@ pub const ROWS: [&str; 18] = [
     "set_1x_beside_keys",
     "get_cold_vs_rocksdb",
     "write_amplification",
-    tiering::NAME,
+    tiering::SPACE,
+    tiering::READS,
+    tiering::FREEZING,
+    tiering::OUTAGE,
     "restore",
     "bulk_load_vs_set",
     "leader_move",
@@ -98,6 +101,10 @@ pub struct Wish {
     pub write_keys: u32,
     /// What the restored cluster holds, counted once, in MiB.
     pub restore_mib: u64,
+    /// What the cluster holds whose values become cold, counted once, in MiB.
+    pub tiering_mib: u64,
+    /// How long the store is unreachable.
+    pub outage: Duration,
     /// Rows that are loaded in bulk.
     pub load_rows: u32,
     /// What the shard holds that is copied, in MiB.
@@ -192,9 +199,7 @@ pub async fn run(wish: Wish) -> Result<(), Failure> {
     if wish.has("follower_reads_vs_leader") {
         replicas::follower_reads(&ground).await?;
     }
-    if wish.has(tiering::NAME) {
-        tiering::tiering(&mut ground).await?;
-    }
+    tiering::rows(&mut ground).await?;
     if wish.has("copy_5g") {
         moves::copy(&ground).await?;
     }

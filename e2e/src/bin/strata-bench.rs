@@ -38,6 +38,12 @@ struct Arguments {
     /// What the restored cluster holds, counted once, in MiB.
     #[arg(long, default_value_t = 4_096)]
     restore_mib: u64,
+    /// What the cluster holds whose values become cold, counted once, in MiB.
+    #[arg(long, default_value_t = 160, value_parser = clap::value_parser!(u64).range(1..=65_536))]
+    tiering_mib: u64,
+    /// How long the store is unreachable, in seconds.
+    #[arg(long, default_value_t = 30)]
+    outage_seconds: u64,
     /// Rows that are loaded in bulk.
     #[arg(long, default_value_t = 4_000_000)]
     load_rows: u32,
@@ -76,6 +82,8 @@ impl Arguments {
             read_keys: self.read_keys,
             write_keys: self.write_keys,
             restore_mib: self.restore_mib,
+            tiering_mib: self.tiering_mib,
+            outage: Duration::from_secs(self.outage_seconds),
             load_rows: self.load_rows,
             copy_mib: self.copy_mib,
             copy_mib_per_second: self.copy_mib_per_second,
