@@ -74,7 +74,10 @@ pub const ROWS: &[&str] = &[
     queue::NAME,
     "get_cold_vs_rocksdb",
     "write_amplification",
-    tiering::NAME,
+    tiering::SPACE,
+    tiering::READS,
+    tiering::FREEZING,
+    tiering::OUTAGE,
     "restore",
     "bulk_load_vs_set",
     "leader_move",
@@ -110,6 +113,10 @@ pub struct Wish {
     pub elements: u32,
     /// Jobs that go through the queue.
     pub jobs: usize,
+    /// What the cluster holds whose values become cold, counted once, in MiB.
+    pub tiering_mib: u64,
+    /// How long the store is unreachable.
+    pub outage: Duration,
     /// Rows that are loaded in bulk.
     pub load_rows: u32,
     /// What the shard holds that is copied, in MiB.
@@ -209,9 +216,7 @@ pub async fn run(wish: Wish) -> Result<(), Failure> {
     if wish.has("follower_reads_vs_leader") {
         replicas::follower_reads(&ground).await?;
     }
-    if wish.has(tiering::NAME) {
-        tiering::tiering(&mut ground).await?;
-    }
+    tiering::rows(&mut ground).await?;
     if wish.has("copy_5g") {
         moves::copy(&ground).await?;
     }
