@@ -95,6 +95,7 @@ const DIFFERENCES: &[Difference] = &[
         theirs: "*",
         reason: "the judge finds keys in a call that it would refuse",
     },
+    Difference { request: "SAVE", ours: "+OK", theirs: "already in progress", reason: "the judge is still busy with a BGSAVE" },
     Difference { request: "MEMORY USAGE", ours: ":", theirs: ":", reason: "values lie on disk, and take other bytes there" },
     Difference { request: "COMMAND COUNT", ours: ":", theirs: ":", reason: "later issues add commands" },
     Difference { request: "ACL GENPASS", ours: "$", theirs: "$", reason: "both are random" },
