@@ -42,6 +42,9 @@ fn scripts_run_where_their_keys_are() -> Result<(), Failure> {
         ask(&mut client, &["EXISTS", "a"], ":0 ").await?;
         let library = "#!lua name=tools\nredis.register_function('twice', function(keys) return redis.call('incrby', keys[1], 2) end)";
         ask(&mut client, &["FUNCTION", "LOAD", library], "$5 tools ").await?;
+        let reader =
+            "#!lua name=views\nredis.register_function{function_name = 'one', callback = function() return 1 end, flags = {'no-writes'}}";
+        ask(&mut client, &["FUNCTION", "LOAD", reader], "$5 views ").await?;
         // Whoever knows it calls it, by any node and any port, also after the nodes have restarted.
         for node in scene.cluster.indexes() {
             scene.cluster.restart(node).await?;
@@ -49,6 +52,7 @@ fn scripts_run_where_their_keys_are() -> Result<(), Failure> {
         scene.cluster.until_whole().await?;
         for (number, node) in scene.cluster.indexes().enumerate() {
             let mut client = Socket::connect(scene.cluster.ports(node).plain).await?;
+            ask(&mut client, &["FCALL_RO", "one", "0"], ":1 ").await?;
             ask(&mut client, &["FCALL", "twice", "1", "count"], &format!(":{} ", 2 * number + 2)).await?;
         }
         Ok(())

@@ -27,8 +27,8 @@ const BIG_NUMBER: u8 = 16;
 /// Replies nest this deep at most: those of scripts as far as `strata_lua::DEPTH_MAX`, and a transaction lies around them.
 const DEPTH_MAX: u8 = 120;
 
-/// Statuses that a shard's commands answer; a status is a constant of the program.
-const STATUSES: &[&str] = &["OK", "string", "hash", "zset", "list", "set", "stream", "none", "QUEUED", "PONG"];
+/// Statuses that a shard's commands answer; a status is a constant of the program. Any that a node looks for in a reply must be here.
+const STATUSES: &[&str] = &["OK", "string", "hash", "zset", "list", "set", "stream", "none", "QUEUED", "PONG", "no-writes"];
 
 /// Formats of verbatim texts.
 const FORMATS: &[&str] = &["txt", "mkd"];
