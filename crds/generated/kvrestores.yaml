@@ -325,6 +325,11 @@ spec:
                 - retryable
                 - since
                 type: object
+              sourceUnusedSince:
+                description: Since when the restored cluster reads no cold values from the source any more. The source keeps what the restore needs until a day after that.
+                format: date-time
+                nullable: true
+                type: string
               startedAt:
                 description: Start time.
                 format: date-time
