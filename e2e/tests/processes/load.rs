@@ -260,11 +260,17 @@ fn a_build_that_is_killed_leaves_nothing_and_is_repeated() -> Result<(), Failure
     play_archived("a_build_that_is_killed_leaves_nothing_and_is_repeated", Options::three_nodes(SHARDS), async |scene, ground| {
         let rows: String = (0..50_000).map(|number| row(number).line).collect();
         let files = [write(scene.cluster.folder(), "rows.jsonl", &rows)?];
+        let other_archive = ground.store.object(&format!("{PATH}/monday"));
+        std::fs::create_dir_all(&other_archive).map_err(Failure::of("make a folder in the bucket"))?;
+        write(&other_archive, "OWNER", "{}")?;
+        refused(scene, &files, "is not empty").await?;
+        std::fs::remove_dir_all(&other_archive).map_err(Failure::of("remove a folder of the bucket"))?;
         for until in ["/OWNER", "/ckpt/"] {
             kill_build(scene, ground, &files, until).await?;
         }
         let mistaken =
             write(scene.cluster.folder(), "mistaken.jsonl", "{\"key\": \"a\", \"value\": \"b\"}\n{\"key\": \"a\", \"ttl\": 5}\n")?;
+        refused(scene, &[write(scene.cluster.folder(), "blank.jsonl", "\n")?], "would have no keys").await?;
         refused(scene, &[mistaken], "mistaken.jsonl: line 2: unknown field `ttl`").await?;
         let said = built_well(scene, &files).await?;
         Failure::unless(said.contains("50000 keys"), || format!("strata-load said {said}"))?;

@@ -36,7 +36,7 @@ impl Spool {
     pub fn new(folder: &Path, bytes_max: u64) -> Result<Spool> {
         let spool =
             Spool { folder: folder.to_owned(), bytes_max, segment_bytes: SEGMENT_BYTES, state: Mutex::default(), changed: Condvar::new() };
-        tempfile::tempfile_in(folder).map_err(|error| spool.unusable(&error))?;
+        std::fs::create_dir_all(folder).and_then(|()| tempfile::tempfile_in(folder)).map_err(|error| spool.unusable(&error))?;
         Ok(spool)
     }
 

@@ -69,6 +69,13 @@ impl Archive {
         {
             return Ok(Found::Finished(Box::new(document)));
         }
+        // Whoever deletes this archive one day deletes everything below its path.
+        if before.is_none()
+            && let Response::Page { objects, .. } = self.ask(Request::List { prefix: self.layout.prefix(), after: None }).await?
+            && let Some(object) = objects.iter().find(|object| !object.key.ends_with('/'))
+        {
+            return Err(LoadError::Refused(format!("{path} is not empty (it has {}): choose another path with --path", object.key)));
+        }
         let owner = Owner {
             cluster: cluster.to_owned(),
             namespace_uid: String::new(),

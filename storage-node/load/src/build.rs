@@ -160,6 +160,12 @@ fn build(arguments: &Arguments, settings: &config::Archive) -> Result<String, Lo
     }
     let rows = build.read()?;
     let shards = build.write(&rows.sorted)?;
+    if shards.iter().all(|shard| shard.keys == 0) {
+        let rows = rows.count;
+        return Err(LoadError::Refused(format!(
+            "the archive would have no keys, from {rows} rows: check the files and their expire times"
+        )));
+    }
     let document = build.document(cluster, &shards, &rows);
     let plan = build.runtime.block_on(build.archive.publish(&document))?;
     if plan.shards.len() != shards.len() {
@@ -193,10 +199,12 @@ impl Build<'_> {
         let mut inputs = self.inputs();
         self.parts.iter().try_for_each(|part| inputs.sum(part))?;
         if document.settings.get(LOADED) == Some(&json!(hex(inputs.digest))) {
-            return Ok(format!("{path} already holds an archive of the same files: nothing to do\n"));
+            return Ok(format!(
+                "{path} already holds an archive of the same files: nothing to do; `strata-node verify-bucket --deep` checks it\n"
+            ));
         }
         Err(LoadError::Refused(format!(
-            "{path} already holds an archive of other files: choose another path with --path, such as one with today's date"
+            "{path} already holds an archive of other files or options: choose another path with --path, such as one with today's date"
         )))
     }
 
@@ -348,6 +356,7 @@ struct WorkFolder {
 
 impl WorkFolder {
     fn new(parent: &Path) -> Result<WorkFolder, LoadError> {
+        fs::create_dir_all(parent)?;
         let lock = File::options().create(true).write(true).truncate(false).open(parent.join("strata-load.lock"))?;
         match lock.try_lock() {
             Ok(()) => {}

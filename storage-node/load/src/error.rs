@@ -30,7 +30,7 @@ pub enum LoadError {
     #[error("cannot write to the bucket: {0}")]
     Store(#[from] ObjectError),
     /// The work folder cannot be used.
-    #[error("cannot use the work folder: {0}")]
+    #[error("cannot use the work folder (--work-dir): {0}")]
     Disk(#[from] io::Error),
     /// A tablet cannot be written.
     #[error(transparent)]
