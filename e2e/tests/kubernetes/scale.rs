@@ -30,12 +30,16 @@ pub async fn nodes_are_added_and_removed_under_load(world: &mut World) -> Result
             load.turn_page();
             load.until_acknowledged(200).await?;
             let before = watch.so_far();
+            if nodes == 3 {
+                // Removed pods take about as long to end as the cluster is watched, and the status names them for a moment then.
+                until_gone(cluster).await?;
+            }
             wait::pause(QUIET).await;
             is_balanced(&cluster.status().await?, nodes).map_err(Failure::Broken)?;
             let moved = watch.so_far() - before;
             Failure::unless(moved.replicas == 0, || format!("{} replicas moved when all nodes held their share", moved.replicas))?;
         }
-        until_gone(cluster).await
+        Ok(())
     });
     scaled.await
 }

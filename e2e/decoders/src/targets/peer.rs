@@ -33,7 +33,7 @@ pub(super) const ENVELOPES: Target = Target {
 pub(super) const FORWARD_REQUESTS: Target = Target {
     name: "forward_requests",
     from: "other nodes",
-    sources: &["storage-node/src/shell/forward.rs", "storage-node/kv/src/acl/rights.rs"],
+    sources: &["storage-node/src/shell/forward.rs", "storage-node/kv/src/acl/rights.rs", "storage-node/kv/src/acl/selector.rs"],
     play: forward_requests,
     samples: forward_request_samples,
 };
