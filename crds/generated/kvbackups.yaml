@@ -217,6 +217,8 @@ spec:
                     - WrongVersion
                     - ObjectRejected
                     - InvalidSchedule
+                    - InvalidTable
+                    - Superseded
                     - Internal
                     type: string
                   message:

@@ -533,6 +533,80 @@ spec:
                 - fieldPath: .className
                   message: 'spec.storage.className cannot be changed: volumes keep their class; create a new cluster and restore into it'
                   rule: has(self.className) == has(oldSelf.className) && (!has(self.className) || self.className == oldSelf.className)
+              tables:
+                default: []
+                description: 'Tables beside the default one, which `spec.shards`, `spec.slots` and `spec.replicationFactor` describe. A client sees the table of the user it authenticates as. Tables are added, changed and dropped without a restart. Default: none.'
+                items:
+                  description: A keyspace with its own shards, replicas, users, channels and functions.
+                  properties:
+                    name:
+                      description: Name of the table, and of its user.
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: 'spec.tables[].name is not a name of a table: write lowercase letters, digits and ''-'', and not default, which every cluster has'
+                        rule: self != 'default' && self.matches('^[a-z0-9][-a-z0-9]*$')
+                    passwordSecretRef:
+                      description: 'Secret entry with the password of a user who has the table''s name, and may do everything in it but administer the cluster. A new password applies within seconds. Default: no such user; `ACL SETUSER USER table=NAME` binds any user to the table.'
+                      nullable: true
+                      properties:
+                        key:
+                          default: password
+                          description: 'Entry of the Secret. Default: password.'
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        name:
+                          description: Name of the Secret.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                      required:
+                      - name
+                      type: object
+                    replicationFactor:
+                      description: 'Number of replicas of each shard, an odd number. Can be changed while the table serves. Default: `spec.replicationFactor`.'
+                      format: int32
+                      maximum: 9.0
+                      minimum: 1.0
+                      nullable: true
+                      type: integer
+                    shards:
+                      default: 16
+                      description: 'Number of shards that the table is created with; a KVLoad brings its own number. All tables of a cluster together have at most 512. Default: 16. Immutable.'
+                      format: int32
+                      maximum: 511.0
+                      minimum: 1.0
+                      type: integer
+                      x-kubernetes-validations:
+                      - message: 'spec.tables[].shards cannot be changed: this version cannot split shards; a KVLoad can bring another number'
+                        rule: self == oldSelf
+                    slots:
+                      default: All
+                      description: 'How keys are spread over slots, as in `spec.slots`. Default: All. Immutable.'
+                      enum:
+                      - All
+                      - One
+                      type: string
+                      x-kubernetes-validations:
+                      - message: 'spec.tables[].slots cannot be changed: declare another table, and copy the data into it'
+                        rule: self == oldSelf
+                    state:
+                      default: Active
+                      description: 'Dropped deletes the table with all its keys. Only then can it be removed from the list. Default: Active.'
+                      enum:
+                      - Active
+                      - Dropped
+                      type: string
+                  required:
+                  - name
+                  type: object
+                maxItems: 32
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               tiering:
                 description: Moves values that nobody uses from the volumes to the bucket of `spec.archive`, which is required. Without it, data stays on the volumes, and what is in the bucket comes back as it is used.
                 nullable: true
@@ -605,6 +679,12 @@ spec:
             - fieldPath: .archive
               message: 'spec.archive cannot be added or removed: create a new cluster and load the data into it'
               rule: has(self.archive) == has(oldSelf.archive)
+            - fieldPath: .tables
+              message: 'spec.tables lacks a table that is Active: put it back; to delete it with its keys, set its state to Dropped first'
+              rule: oldSelf.tables.all(old, old.state == 'Dropped' || self.tables.exists(table, table.name == old.name))
+            - fieldPath: .tables
+              message: 'spec.tables[].replicationFactor must be odd and at most spec.nodes: choose 1, 3 or 5, or raise spec.nodes'
+              rule: self.tables.all(t, t.state == 'Dropped' || !has(t.replicationFactor) || (t.replicationFactor % 2 == 1 && t.replicationFactor <= self.nodes))
             - fieldPath: .tiering
               message: 'spec.tiering needs a bucket: add spec.archive, or remove spec.tiering'
               rule: '!has(self.tiering) || has(self.archive)'
@@ -789,6 +869,8 @@ spec:
                       - WrongVersion
                       - ObjectRejected
                       - InvalidSchedule
+                      - InvalidTable
+                      - Superseded
                       - Internal
                       type: string
                     message:
@@ -906,6 +988,125 @@ spec:
                     format: int32
                     type: integer
                 type: object
+              tables:
+                description: The tables beside the default one.
+                items:
+                  description: A table.
+                  properties:
+                    load:
+                      description: The load that is to replace it.
+                      nullable: true
+                      properties:
+                        message:
+                          default: ''
+                          description: What is being done, and how far that is.
+                          type: string
+                        problem:
+                          description: Why it is waiting, or why it failed.
+                          nullable: true
+                          properties:
+                            attempts:
+                              description: Number of attempts so far.
+                              format: int32
+                              type: integer
+                            class:
+                              description: Class of the problem.
+                              enum:
+                              - AccessDenied
+                              - NoSuchBucket
+                              - NotFound
+                              - Dns
+                              - Tls
+                              - ClockSkew
+                              - Throttled
+                              - Timeout
+                              - Unreachable
+                              - NotS3
+                              - Damaged
+                              - ForeignOwner
+                              - ArchiveMissing
+                              - VolumesBehind
+                              - Forked
+                              - SecretMissing
+                              - ReferenceMissing
+                              - NodesSilent
+                              - ForeignStore
+                              - AmbiguousBootstrap
+                              - AmbiguousLineage
+                              - BucketInUse
+                              - NothingToRestore
+                              - TargetBeyondEnd
+                              - TargetTooEarly
+                              - QuorumLost
+                              - UnderReplicated
+                              - DiskFull
+                              - DiskSlow
+                              - CopyTooSlow
+                              - ReplicaStopped
+                              - WrongVersion
+                              - ObjectRejected
+                              - InvalidSchedule
+                              - InvalidTable
+                              - Superseded
+                              - Internal
+                              type: string
+                            message:
+                              description: What is wrong, and what to do about it.
+                              type: string
+                            retryable:
+                              description: Whether the operator tries again by itself.
+                              type: boolean
+                            since:
+                              description: When it was first seen.
+                              format: date-time
+                              type: string
+                          required:
+                          - attempts
+                          - class
+                          - message
+                          - retryable
+                          - since
+                          type: object
+                        uid:
+                          default: ''
+                          description: UID of the KVLoad.
+                          type: string
+                      type: object
+                    loadedBy:
+                      description: UID of the KVLoad that did so.
+                      nullable: true
+                      type: string
+                    loadedFrom:
+                      description: Path of the load that filled it last.
+                      nullable: true
+                      type: string
+                    name:
+                      default: ''
+                      description: Name of the table.
+                      type: string
+                    phase:
+                      default: Creating
+                      description: Whether clients reach it.
+                      enum:
+                      - Creating
+                      - Serving
+                      - Switching
+                      - Undeclared
+                      - Dropping
+                      - Dropped
+                      type: string
+                    replicas:
+                      default: 0
+                      description: Fewest voting replicas that one of its shards has.
+                      format: int32
+                      type: integer
+                    shards:
+                      default: 0
+                      description: Number of its shards.
+                      format: int32
+                      type: integer
+                  type: object
+                type: array
               tiering:
                 description: Values that `spec.tiering` has moved to the bucket.
                 nullable: true

@@ -306,6 +306,8 @@ spec:
                     - WrongVersion
                     - ObjectRejected
                     - InvalidSchedule
+                    - InvalidTable
+                    - Superseded
                     - Internal
                     type: string
                   message:

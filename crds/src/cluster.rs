@@ -1,11 +1,13 @@
 //! `KVCluster`: one cluster, declared.
 
 mod status;
+mod tables;
 
 pub use status::{
     ClusterPhase, KVClusterStatus, MemberState, MemberStatus, RecoveryStatus, RestoreProgress, RolloutStatus, ShardsStatus, TieringStatus,
     WorkStatus,
 };
+pub use tables::{DeclaredState, LoadProgress, TablePhase, TableSpec, TableStatus};
 
 use crate::{
     Period, Reference, SecretKeyReference, Size,
@@ -65,6 +67,9 @@ use std::collections::BTreeMap;
     validation = fits_nodes(),
     validation = has_node_per_zone(),
     validation = keeps_archive(),
+    validation = tables::guards_tables(),
+    validation = tables::keeps_tables(),
+    validation = tables::tables_fit_nodes(),
     validation = has_bucket_for_tiering(),
     validation = leaves_room_for_data()
 )]
@@ -113,6 +118,11 @@ pub struct KVClusterSpec {
     #[serde(default)]
     #[x_kube(validation = is_immutable("spec.slots", "create a new cluster, and copy the data into it by Redis clients"))]
     pub slots: Slots,
+    /// Tables beside the default one, which `spec.shards`, `spec.slots` and `spec.replicationFactor` describe. A client sees the table of the user it
+    /// authenticates as. Tables are added, changed and dropped without a restart. Default: none.
+    #[serde(default)]
+    #[schemars(length(max = 32), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
+    pub tables: Vec<TableSpec>,
     /// Whether the leader of a shard answers reads without asking the other replicas, for 300 ms after a majority last confirmed it. Reads are
     /// linearizable either way, and several times cheaper with leases. Set it to false where a virtual machine can be paused without its clocks
     /// catching up. A change restarts the nodes one by one. Default: true.

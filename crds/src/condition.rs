@@ -79,13 +79,17 @@ pub enum ErrorClass {
     ObjectRejected,
     /// A schedule of backups is malformed, never fires, or would keep too many. Correct `spec.schedule` or `spec.keepFor`.
     InvalidSchedule,
+    /// A table would have too many shards, or a load does not fit its table. The message says what to change.
+    InvalidTable,
+    /// A newer KVLoad of the same table, or a restore of the cluster, has taken the place of this load.
+    Superseded,
     /// Any other problem. The message describes it.
     Internal,
 }
 
 impl ErrorClass {
     /// The whole list.
-    pub const ALL: [ErrorClass; 35] = [
+    pub const ALL: [ErrorClass; 37] = [
         ErrorClass::AccessDenied,
         ErrorClass::NoSuchBucket,
         ErrorClass::NotFound,
@@ -120,6 +124,8 @@ impl ErrorClass {
         ErrorClass::WrongVersion,
         ErrorClass::ObjectRejected,
         ErrorClass::InvalidSchedule,
+        ErrorClass::InvalidTable,
+        ErrorClass::Superseded,
         ErrorClass::Internal,
     ];
 
@@ -150,7 +156,7 @@ pub struct Problem {
     pub attempts: i32,
 }
 
-/// Phase of a backup or restore.
+/// Phase of a backup, load or restore.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum JobPhase {
     /// Not started.

@@ -1,6 +1,6 @@
 //! The definitions as YAML: what `generated/` holds, and what the chart `strata-crds` is made of.
 
-use crate::{KVBackup, KVCluster, KVObjectStore, KVRestore, KVScheduledBackup};
+use crate::{KVBackup, KVCluster, KVLoad, KVObjectStore, KVRestore, KVScheduledBackup};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::core::CustomResourceExt;
 use serde_json::Value;
@@ -10,6 +10,7 @@ pub fn definitions() -> Vec<(&'static str, CustomResourceDefinition)> {
     let all = [
         ("kvbackups", KVBackup::crd()),
         ("kvclusters", KVCluster::crd()),
+        ("kvloads", KVLoad::crd()),
         ("kvobjectstores", KVObjectStore::crd()),
         ("kvrestores", KVRestore::crd()),
         ("kvscheduledbackups", KVScheduledBackup::crd()),

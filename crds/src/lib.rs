@@ -1,10 +1,10 @@
-//! The Kubernetes API of Strata: five kinds, one file each, and the YAML that is generated from them.
+//! The Kubernetes API of Strata: six kinds, one file each, and the YAML that is generated from them.
 //!
 //! ```text
 //!            KVCluster ──archive.objectStoreRef──► KVObjectStore ◄──source.objectStoreRef── KVRestore
 //!             ▲     └────────────bootstrap.restoreRef──────────────────────────────────────────▲
 //!         clusterRef
-//!             │
+//!             ├──────── KVLoad
 //!          KVBackup ◄──creates and deletes── KVScheduledBackup
 //! ```
 //!
@@ -37,7 +37,7 @@
 //! # Ok::<(), serde_yaml_ng::Error>(())
 //! ```
 //!
-//! Not done here, and why: tables and mirrors are not built yet, and
+//! Not done here, and why: mirrors are not built yet, and
 //! a field that nothing obeys would be a lie. No defaults are computed here but those that the schema itself can state.
 
 #![expect(
@@ -49,6 +49,7 @@ mod backup;
 mod cluster;
 mod condition;
 mod generated;
+mod load;
 mod object_store;
 mod quantity;
 mod reference;
@@ -57,13 +58,14 @@ mod scheduled_backup;
 
 pub use backup::{BackupCheckpoint, KVBackup, KVBackupSpec, KVBackupStatus};
 pub use cluster::{
-    Amounts, Archive, Auth, Balance, Bootstrap, BootstrapPolicy, Checkpoint, ClusterPhase, DeletionPolicy, ImagePullPolicy, KVCluster,
-    KVClusterSpec, KVClusterStatus, LeaderBalance, Limits, MemberState, MemberStatus, NetworkPolicySettings, OnStoreDown, PodTemplate,
-    ReadFrom, Reads, RecoveryStatus, Repair, Resources, RestoreProgress, RolloutStatus, ShardsStatus, Slots, Storage, Tiering,
-    TieringStatus, Update, VolumePolicy, WorkStatus,
+    Amounts, Archive, Auth, Balance, Bootstrap, BootstrapPolicy, Checkpoint, ClusterPhase, DeclaredState, DeletionPolicy, ImagePullPolicy,
+    KVCluster, KVClusterSpec, KVClusterStatus, LeaderBalance, Limits, LoadProgress, MemberState, MemberStatus, NetworkPolicySettings,
+    OnStoreDown, PodTemplate, ReadFrom, Reads, RecoveryStatus, Repair, Resources, RestoreProgress, RolloutStatus, ShardsStatus, Slots,
+    Storage, TablePhase, TableSpec, TableStatus, Tiering, TieringStatus, Update, VolumePolicy, WorkStatus,
 };
 pub use condition::{Condition, ErrorClass, JobPhase, Problem, time_of_millis};
 pub use generated::{definitions, yaml};
+pub use load::{KVLoad, KVLoadSpec, KVLoadStatus};
 pub use object_store::{KVObjectStore, KVObjectStoreSpec, KVObjectStoreStatus};
 pub use quantity::{Period, Size};
 pub use reference::{Reference, SecretKeyReference};

@@ -3,7 +3,7 @@
 use serde::{Serialize, de::DeserializeOwned};
 use serde_yaml_ng::Value;
 use std::{fs, path::Path};
-use strata_crds::{KVBackup, KVCluster, KVObjectStore, KVRestore, KVScheduledBackup, definitions, yaml};
+use strata_crds::{KVBackup, KVCluster, KVLoad, KVObjectStore, KVRestore, KVScheduledBackup, definitions, yaml};
 use strata_golden::{compare, expect_all, files};
 
 /// A template of the chart: the definition, kept when the chart is uninstalled, and nothing that Helm would interpret.
@@ -58,6 +58,7 @@ fn examples_are_what_the_types_say() {
                 "KVCluster" => check_type::<KVCluster>(&document),
                 "KVObjectStore" => check_type::<KVObjectStore>(&document),
                 "KVBackup" => check_type::<KVBackup>(&document),
+                "KVLoad" => check_type::<KVLoad>(&document),
                 "KVRestore" => check_type::<KVRestore>(&document),
                 "KVScheduledBackup" => check_type::<KVScheduledBackup>(&document),
                 "Secret" => Ok(()),
@@ -68,7 +69,7 @@ fn examples_are_what_the_types_say() {
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
-    assert_eq!(kinds.len(), 6, "there is an example of every kind, and a Secret: {kinds:?}");
+    assert_eq!(kinds.len(), 7, "there is an example of every kind, and a Secret: {kinds:?}");
 }
 
 /// Every message of every rule in a definition.

@@ -27,7 +27,7 @@ use strata_engine::{
     objects::{Credentials, ErrorClass, ObjectError, Objects, Request, Response},
     tier::{
         Answered, CallId, Cut, Place,
-        documents::{ClusterDocument, Document, Owner, ParentReference},
+        documents::{ClusterDocument, Document, Owner, ParentReference, TableDocument},
         layout::{Layout, Name},
         lineage::{self, LineageError},
         restore::{Options, Plan, PlanError, Planned, Planner, PlannerEvent, Target, plan},
@@ -131,8 +131,10 @@ pub struct Finding {
 pub struct PlannedRestore {
     /// The incarnation that is restored, and where it lies.
     pub parent: ParentReference,
-    /// Its shards, in the order of their slots.
+    /// Its shards, in the order of their tables and slots.
     pub shards: Vec<ShardCut>,
+    /// Their tables.
+    pub tables: Vec<TableDocument>,
     /// The last write that is restored.
     pub last_write: Hlc,
     /// The last write that the bucket reaches: the wanted moment may lie before it or behind.
@@ -158,6 +160,8 @@ pub struct ShardCut {
     pub cut: Cut,
     /// What lies behind the cut and cannot be reached: the last index before, and the first behind.
     pub gap: Option<(u64, u64)>,
+    /// Bytes of its checkpoint; 0 without one.
+    pub file_bytes: u64,
 }
 
 /// How far an inquiry is.
@@ -356,10 +360,11 @@ fn reduce(plan: Plan, end: Hlc, mut others: Vec<IncarnationId>) -> PlannedRestor
         slots: shard.slots,
         cut: shard.cut,
         gap: shard.gap,
+        file_bytes: shard.base.map_or(0, |(_, checkpoint)| checkpoint.size()),
     };
     let mut shards: Vec<ShardCut> = plan.shards.into_iter().map(cut).collect();
-    shards.sort_by_key(|shard| shard.slots);
-    PlannedRestore { parent: plan.parent, shards, last_write, end: end.max(last_write), file_bytes, log_bytes, others }
+    shards.sort_by_key(|shard| (shard.table, shard.slots));
+    PlannedRestore { parent: plan.parent, shards, tables: plan.tables, last_write, end: end.max(last_write), file_bytes, log_bytes, others }
 }
 
 /// Reads OWNER and the first document of an incarnation. What fails is repeated until it does not.

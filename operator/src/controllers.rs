@@ -2,6 +2,7 @@
 
 pub mod backup;
 pub mod cluster;
+pub mod load;
 pub mod object_store;
 pub mod restore;
 pub mod scheduled_backup;

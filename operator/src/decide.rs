@@ -10,7 +10,7 @@
 //! no incarnation yet, or all its disks are gone   adopt, restore, initialise, wait or refuse; what is decided is persisted, and nothing else done
 //! the epoch is another operator's                 a higher one is persisted, and nothing else is done
 //! otherwise                                       tell nodes of each other, and of the archive; restored shards wait until every node has
-//!                                                 all it needs; the planner's steps become orders;
+//!                                                 all it needs; the planner's steps become orders; tables follow their declaration;
 //!                                                 with no step left, one pod that is out of date is evicted or restarted
 //! ```
 //!
@@ -26,6 +26,7 @@ mod restore;
 mod retention;
 mod scale;
 mod status;
+mod tables;
 mod volumes;
 mod work;
 
@@ -197,6 +198,7 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) {
     decision.acts.extend(scale::release(seen, life));
     scale::tell(seen, &mut decision.status);
     status::of_shards(&view, &policy, seen, life, archive::is_open(seen, life, parts.as_ref()), &mut decision.status);
+    tables::go_on(seen, life, &view, decision);
     decision.status.waiting.extend(begin::not_started(seen, seen.pods.keys()));
     let is_still = plan.steps.is_empty();
     roll_out(seen, life, &view, is_still, decision);
@@ -232,7 +234,7 @@ fn roll_out(seen: &Observation, life: &Life, view: &View, is_still: bool, decisi
 pub fn question(seen: &Observation) -> Option<crate::bucket::Question> {
     match &seen.state {
         Err(_) => None,
-        Ok(Some(state)) if !begin::is_over(seen, state) => archive::question(seen, state),
+        Ok(Some(state)) if !begin::is_over(seen, state) => archive::question(seen, state).or_else(|| tables::question(seen)),
         Ok(_) => begin::question(seen),
     }
 }

@@ -43,4 +43,5 @@ pub mod resources;
 pub mod settings;
 pub mod state;
 pub mod status;
+pub mod tables;
 pub mod view;

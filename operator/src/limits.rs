@@ -88,3 +88,9 @@ pub const RESTORE_RETRY_LAST: Duration = Duration::from_secs(600);
 
 const _: () = assert!(LEASE_BEATS_HELD < LEASE_BEATS_EXPIRED, "a holder must give up before another one takes over");
 const _: () = assert!(PROBE_PERIOD.as_secs() + BUCKET_DEADLINE.as_secs() * 2 < 60, "a failing store has its class within a minute");
+
+/// Shards of all tables of a cluster together.
+pub const SHARDS_MAX: usize = 512;
+
+/// How far the clock that built a load may be ahead, in milliseconds: as far as that of a node.
+pub const LOAD_AHEAD_MILLIS_MAX: u64 = 500;

@@ -13,11 +13,11 @@ use kube::{
 };
 use serde::de::DeserializeOwned;
 use std::{collections::BTreeMap, fmt::Debug, net::Ipv4Addr, process::ExitCode, sync::Arc, sync::Mutex};
-use strata_crds::{KVBackup, KVCluster, KVObjectStore, KVRestore, KVScheduledBackup};
+use strata_crds::{KVBackup, KVCluster, KVLoad, KVObjectStore, KVRestore, KVScheduledBackup};
 use strata_operator::{
     bucket::Inquiries,
     context::{Context, back_off},
-    controllers::{backup, cluster, object_store, restore, scheduled_backup},
+    controllers::{backup, cluster, load, object_store, restore, scheduled_backup},
     error::Error,
     lease,
     limits::{LEASE_BEAT, RECONCILES_MAX},
@@ -117,6 +117,7 @@ async fn wait_for_kinds(client: &Client, settings: &Settings, readiness: &watch:
         problems.extend(problem(Api::<KVCluster>::namespaced(client.clone(), namespace), "KVCluster").await);
         problems.extend(problem(Api::<KVObjectStore>::namespaced(client.clone(), namespace), "KVObjectStore").await);
         problems.extend(problem(Api::<KVBackup>::namespaced(client.clone(), namespace), "KVBackup").await);
+        problems.extend(problem(Api::<KVLoad>::namespaced(client.clone(), namespace), "KVLoad").await);
         problems.extend(problem(Api::<KVRestore>::namespaced(client.clone(), namespace), "KVRestore").await);
         problems.extend(problem(Api::<KVScheduledBackup>::namespaced(client.clone(), namespace), "KVScheduledBackup").await);
         if problems.is_empty() {
@@ -146,6 +147,7 @@ async fn control_all(client: Client, settings: Settings, context: Arc<Context>) 
     tokio::join!(
         control_one(&client, &settings, object_store::reconcile, context.clone()),
         control_one(&client, &settings, backup::reconcile, context.clone()),
+        control_one(&client, &settings, load::reconcile, context.clone()),
         control_one(&client, &settings, restore::reconcile, context.clone()),
         control_one(&client, &settings, scheduled_backup::reconcile, context.clone()),
         control(client.clone(), settings.clone(), context.clone()),

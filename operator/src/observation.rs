@@ -9,7 +9,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::core::DynamicObject;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::StoreId;
-use strata_crds::{ErrorClass, KVBackup, KVCluster, KVObjectStoreSpec, KVRestore, Size};
+use strata_crds::{ErrorClass, KVBackup, KVCluster, KVLoad, KVObjectStoreSpec, KVRestore, Size};
 use strata_node_api::Report;
 
 /// What the operator was installed with.
@@ -60,6 +60,10 @@ pub struct Observation {
     pub backups: Vec<KVBackup>,
     /// Its KVRestores, likewise.
     pub restores: Vec<KVRestore>,
+    /// Its KVLoads, where the cluster has tables.
+    pub loads: Vec<KVLoad>,
+    /// The SHA-256 of the password of each table that has one, in hexadecimal digits, or why it cannot be read.
+    pub table_passwords: BTreeMap<String, Result<String, String>>,
     /// What buckets said to what was asked.
     pub answers: BTreeMap<Question, Inquiry>,
 }
@@ -203,6 +207,8 @@ impl Observation {
             restore: None,
             backups: Vec::new(),
             restores: Vec::new(),
+            loads: Vec::new(),
+            table_passwords: BTreeMap::new(),
             answers: BTreeMap::new(),
         }
     }

@@ -24,11 +24,12 @@ use k8s_openapi::{
 };
 use kube::{Api, Resource, ResourceExt, api::ListParams};
 use serde::de::DeserializeOwned;
+use sha2::{Digest, Sha256};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Debug,
 };
-use strata_crds::{ErrorClass, KVBackup, KVCluster, KVObjectStore, KVObjectStoreSpec, KVRestore, Size};
+use strata_crds::{ErrorClass, KVBackup, KVCluster, KVObjectStore, KVObjectStoreSpec, KVRestore, SecretKeyReference, Size};
 use strata_engine::objects::Credentials;
 use strata_node_api::Report;
 
@@ -99,12 +100,29 @@ pub async fn observe(context: &Context, name: &str) -> Result<Option<Seen>, Erro
         restore,
         backups,
         restores,
+        loads: if cluster.spec.tables.is_empty() { Vec::new() } else { all(context).await? },
+        table_passwords: table_passwords(context, &cluster).await?,
         answers: BTreeMap::new(),
         cluster,
     };
     ask(context, &mut observation, &access).await?;
     let uids = applied.uids;
     Ok(Some(Seen { observation, addresses, uids, client, state: state_object, authority, certificates }))
+}
+
+/// Only their hashes go on, into decisions and orders.
+async fn table_passwords(context: &Context, cluster: &KVCluster) -> Result<BTreeMap<String, Result<String, String>>, Error> {
+    let mut hashes = BTreeMap::new();
+    for table in &cluster.spec.tables {
+        let Some(SecretKeyReference { name, key }) = &table.password_secret_ref else { continue };
+        let secret = secret_and_version(context, name).await?;
+        let password = secret.as_ref().and_then(|(entries, _)| entries.get(key)).map(|text| text.trim_end_matches(['\r', '\n']));
+        let hash =
+            password.filter(|text| !text.is_empty()).map(|text| Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect());
+        let missing = || format!("the password of table {} is missing: create the Secret {name} with the entry {key}", table.name);
+        hashes.insert(table.name.clone(), hash.ok_or_else(missing));
+    }
+    Ok(hashes)
 }
 
 type State = (Result<Option<OperatorState>, String>, Option<ObjectMeta>);

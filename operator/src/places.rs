@@ -13,13 +13,14 @@
 use crate::{
     names::{self, Names},
     observation::Observation,
+    tables,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{
-    SLOT_COUNT, StoreId,
+    SLOT_COUNT, ShardId, StoreId, TableId,
     planted::{Mistake, planted},
 };
-use strata_node_api::{Report, ShardRole};
+use strata_node_api::{Report, ShardRole, Table};
 
 /// A pod that a cluster has, or is to have.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,8 +56,11 @@ impl Needed {
     pub fn of(seen: &Observation) -> Needed {
         let replicas = || seen.reports.values().flat_map(|report: &Report| &report.shards);
         let led = replicas().filter(|replica| replica.role == ShardRole::Leader && !replica.is_joint);
-        let slots: BTreeMap<u16, u32> = led.map(|replica| (replica.slots.first(), replica.slots.served_count())).collect();
-        let is_whole = slots.values().sum::<u32>() == u32::from(SLOT_COUNT);
+        let ids: BTreeSet<ShardId> = led.clone().map(|replica| replica.shard).collect();
+        let has_tables = tables::catalog(seen).tables.iter().flat_map(Table::shard_ids).all(|shard| ids.contains(&shard));
+        let default = led.filter(|replica| replica.table == TableId::DEFAULT);
+        let slots: BTreeMap<u16, u32> = default.map(|replica| (replica.slots.first(), replica.slots.served_count())).collect();
+        let is_whole = has_tables && slots.values().sum::<u32>() == u32::from(SLOT_COUNT);
         Needed(is_whole.then(|| replicas().flat_map(|replica| &replica.members).map(|member| member.store).collect()))
     }
 

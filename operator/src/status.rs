@@ -1,7 +1,7 @@
 //! What all statuses share: conditions that remember when they changed, and problems that remember since when.
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use strata_crds::{Condition, ErrorClass, KVBackup, KVObjectStore, KVRestore, KVScheduledBackup, Problem};
+use strata_crds::{Condition, ErrorClass, KVBackup, KVLoad, KVObjectStore, KVRestore, KVScheduledBackup, Problem};
 
 /// An object with conditions, whose changes are told.
 pub trait Told {
@@ -16,6 +16,12 @@ impl Told for KVObjectStore {
 }
 
 impl Told for KVBackup {
+    fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |status| &status.conditions)
+    }
+}
+
+impl Told for KVLoad {
     fn conditions(&self) -> &[Condition] {
         self.status.as_ref().map_or(&[], |status| &status.conditions)
     }

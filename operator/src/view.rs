@@ -5,10 +5,12 @@ use crate::{
     places::{Place, claim_of, places},
     resources,
     state::{OperatorState, PersistedPlan},
+    tables,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{Epoch, IncarnationId, PeerId, ShardId, StoreId, TableId};
 use strata_crds::{BootstrapPolicy, KVCluster};
+use strata_engine::tier::documents::{ClusterDocument, Document};
 use strata_node_api::{MemberRole, NodeState as ReportedState, ProblemClass, Report, ShardReport, ShardRole};
 use strata_planner::{
     Location, MemberView, NodeState, NodeView, PlannedShard, Policy, ShardView, View,
@@ -45,7 +47,9 @@ pub fn policy(cluster: &KVCluster) -> Policy {
 }
 
 /// The facts for the planner. Stores of another life are left out: they are neither given work nor counted.
-pub fn view(seen: &Observation, life: &Life, epoch: Epoch, planned: Vec<PlannedShard>) -> View {
+pub fn view(seen: &Observation, life: &Life, epoch: Epoch, mut planned: Vec<PlannedShard>) -> View {
+    let catalog = tables::catalog(seen);
+    planned.retain(|shard| !catalog.has_dropped(shard.table));
     let mut nodes = BTreeMap::new();
     for place in places(seen) {
         if let Some(report) = seen.reports.get(&place.pod).filter(|report| is_ours(report, life)) {
@@ -151,14 +155,17 @@ fn heard_age(seen: &Observation, store: StoreId) -> u64 {
 fn shards(seen: &Observation, life: &Life) -> Vec<ShardView> {
     let mut replicas: BTreeMap<ShardId, Vec<&ShardReport>> = BTreeMap::new();
     let ours = seen.reports.values().filter(|report| is_ours(report, life));
-    ours.flat_map(|report| &report.shards).for_each(|replica| replicas.entry(replica.shard).or_default().push(replica));
-    let mut shards: Vec<ShardView> = replicas.into_values().filter_map(|replicas| shard(&replicas)).collect();
+    let catalog = tables::catalog(seen);
+    let kept = ours.flat_map(|report| &report.shards).filter(|replica| !catalog.has_dropped(replica.table));
+    kept.for_each(|replica| replicas.entry(replica.shard).or_default().push(replica));
+    let factor = |table| tables::replication_factor(seen, &catalog.table(table)?.name);
+    let mut shards: Vec<ShardView> = replicas.into_values().filter_map(|replicas| shard(&replicas, factor(replicas[0].table))).collect();
     shards.sort_by_key(|shard| shard.slots);
     shards
 }
 
 /// A shard as its leader tells it, or as its newest replica does where none leads.
-fn shard(replicas: &[&ShardReport]) -> Option<ShardView> {
+fn shard(replicas: &[&ShardReport], replication_factor: Option<u8>) -> Option<ShardView> {
     let leads = |replica: &&&ShardReport| replica.role == ShardRole::Leader;
     let leader = replicas.iter().filter(leads).max_by_key(|replica| replica.term);
     let told = leader.or_else(|| replicas.iter().max_by_key(|replica| (replica.shard_epoch, replica.applied)))?;
@@ -189,6 +196,7 @@ fn shard(replicas: &[&ShardReport]) -> Option<ShardView> {
         leader: leader.map(|leader| leader.peer),
         committed: told.committed,
         file_bytes: told.file_bytes,
+        replication_factor,
     })
 }
 
@@ -225,19 +233,21 @@ fn store_fact(report: &Report) -> StoreFact {
             store: report.store,
             cluster: cluster.clone(),
             incarnation: *incarnation,
-            replicas: report.shards.iter().map(replica).collect(),
+            // The default table decides: it holds the catalog, and adopting takes nothing from the others.
+            replicas: report.shards.iter().filter(|shard| shard.table == TableId::DEFAULT).map(replica).collect(),
         },
     }
 }
 
-/// A plan as the operator's state keeps it.
+/// A plan as the operator's state keeps it. Other tables than the default one were restored, and are in the first document.
 pub fn to_persisted(planned: &[PlannedShard]) -> PersistedPlan {
     let members = |shard: &PlannedShard| {
         let members: Vec<String> = shard.members.iter().map(|(peer, store)| format!("{peer}:{store}")).collect();
         members.join(" ")
     };
-    let is_one_slot = planned.iter().any(|shard| shard.slots == strata_base::SlotRange::ONE);
-    PersistedPlan { members: planned.iter().map(members).collect(), is_one_slot, ..PersistedPlan::default() }
+    let planned = || planned.iter().filter(|shard| shard.table == TableId::DEFAULT);
+    let is_one_slot = planned().any(|shard| shard.slots == strata_base::SlotRange::ONE);
+    PersistedPlan { members: planned().map(members).collect(), is_one_slot, ..PersistedPlan::default() }
 }
 
 /// A plan as the planner reads it; `None` where the state does not hold what [`to_persisted`] wrote.
@@ -255,5 +265,13 @@ pub fn from_persisted(plan: &PersistedPlan, incarnation: IncarnationId) -> Optio
         let members = members.split(' ').map(member).collect::<Option<Vec<_>>>()?;
         Some(PlannedShard { shard: ShardId::derive(incarnation.0, table.0, ordinal), table, slots, members })
     };
-    (0..).zip(slots).zip(&plan.members).map(shard).collect()
+    (0..).zip(slots).zip(&plan.members).map(shard).chain(restored_tables(plan).map(Some)).collect()
+}
+
+fn restored_tables(plan: &PersistedPlan) -> impl Iterator<Item = PlannedShard> {
+    let document = plan.parent.as_ref().and(plan.document.as_ref()).and_then(|text| ClusterDocument::decode(text.as_bytes()).ok());
+    document.into_iter().flat_map(|document| document.shards).filter(|shard| shard.table != TableId::DEFAULT).map(|shard| {
+        let members = shard.members.iter().map(|member| (member.peer, member.store)).collect();
+        PlannedShard { shard: shard.shard, table: shard.table, slots: shard.slots, members }
+    })
 }

@@ -2,8 +2,8 @@
 //! and the place in its log at which replicas are compared.
 //!
 //! ```text
-//! agreement    version(1)=129 kind(1)=1,2 number(8) hlc(8) document
-//! comparison   version(1)=129 kind(1)=3   number(8) hlc(8)
+//! agreement    version(1)=129 kind(1)=1,2,4,5 number(8) hlc(8) document
+//! comparison   version(1)=129 kind(1)=3       number(8) hlc(8)
 //! ```
 //!
 //! The first byte tells them from an entry of commands ([`strata_kv::entry`]), whose version is below 128. `hlc` repeats the last that was handed out
@@ -26,17 +26,23 @@ pub enum AgreementKind {
     Cluster = 1,
     /// `ckpt/<shard>/<n>.json`.
     Checkpoint = 2,
+    /// The catalog of tables, agreed in the first shard.
+    Catalog = 4,
+    /// The shard answers no client any more, since its table was replaced or dropped. There is no document.
+    Closed = 5,
 }
 
 impl AgreementKind {
-    /// Both.
-    pub const ALL: [AgreementKind; 2] = [AgreementKind::Cluster, AgreementKind::Checkpoint];
+    /// Every kind.
+    pub const ALL: [AgreementKind; 4] = [AgreementKind::Cluster, AgreementKind::Checkpoint, AgreementKind::Catalog, AgreementKind::Closed];
 
     /// Where a tablet keeps the last one that counts, in its system family.
     pub const fn key(self) -> &'static [u8] {
         match self {
             AgreementKind::Cluster => b"agreed/cluster",
             AgreementKind::Checkpoint => b"agreed/checkpoint",
+            AgreementKind::Catalog => b"agreed/catalog",
+            AgreementKind::Closed => b"agreed/closed",
         }
     }
 }
@@ -189,7 +195,7 @@ mod tests {
     #[test]
     fn a_kind_of_a_later_build_is_refused() {
         let mut later = Comparison { number: 7, hlc: Hlc::from_millis(9) }.encode().to_vec();
-        later[1] = 4;
+        later[1] = 6;
         assert_eq!(LogEntry::decode(later.into()), Err("this build does not know the kind of an agreement".to_owned()));
     }
 

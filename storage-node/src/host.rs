@@ -72,6 +72,7 @@ mod retention;
 mod rounds;
 mod snapshot;
 mod start;
+mod tables;
 mod thaw;
 mod tier;
 mod upkeep;
@@ -95,6 +96,7 @@ pub use proof::LeadTerm;
 use proof::Proofs;
 use replica::{BarrierRound, Replica};
 use rounds::Rounds;
+use tables::Tables;
 pub use thaw::{opened, request_of};
 use tier::Tier;
 pub use tier::TierSettings;
@@ -177,6 +179,7 @@ pub struct Host<T> {
     tier: Option<Tier>,
     routes: RouteTable,
     routes_changed: bool,
+    tables: Tables,
     evicted_until_ms: u64,
     /// Whether the clocks of a majority were heard in this life: until then the time is one node's guess, and nothing is evaluated by it.
     is_time_known: bool,
@@ -220,6 +223,7 @@ impl<T> Host<T> {
         let nodes: Vec<NodeAddress> = serde_json::from_value(stores.identity.directory.clone()).unwrap_or_default();
         let mut routes = RouteTable::default();
         routes.set_nodes(&nodes);
+        routes.set_catalog(Arc::new(serde_json::from_value(stores.identity.catalog.clone()).unwrap_or_default()));
         let disk = DiskReport { reserve_bytes: settings.disk_reserve_bytes, ..DiskReport::default() };
         let tier = settings.tier.clone().map(Tier::new);
         let life = draws.u64(..);
@@ -243,6 +247,7 @@ impl<T> Host<T> {
             tier,
             routes,
             routes_changed: true,
+            tables: Tables::default(),
             evicted_until_ms: 0,
             is_time_known: false,
             notifications: Notifications::NONE,

@@ -320,6 +320,9 @@ pub const PEER_MESSAGE_BYTES_MAX: usize = 256 << 20;
 /// Milliseconds between two looks at what the nodes of the cluster share.
 pub const SHARED_PERIOD_MILLIS: u64 = 1_000;
 
+/// How much later than its cluster document says a table may be switched without another document correcting that, in milliseconds.
+pub const SWITCH_DELAY_MILLIS_MAX: u64 = 1_000;
+
 /// What the messages may take in memory that a client was told and has not taken, in bytes. Beyond that its connection ends.
 pub const MESSAGE_BYTES_MAX: usize = 32 << 20;
 

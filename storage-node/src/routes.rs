@@ -2,9 +2,15 @@
 
 use crate::host::ReadLease;
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, sync::Arc};
-use strata_base::{Epoch, ShardId, SlotRange, StoreId, TableId};
-use strata_node_api::NodeAddress;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+use strata_base::{
+    Epoch, ShardId, SlotRange, StoreId, TableId,
+    planted::{Mistake, planted},
+};
+use strata_node_api::{Catalog, NodeAddress, Table, TableState};
 
 /// What one node says of a shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,11 +38,25 @@ pub struct RouteTable {
     nodes: BTreeMap<StoreId, NodeAddress>,
     leases: BTreeMap<ShardId, Arc<ReadLease>>,
     follower_leases: BTreeMap<ShardId, Arc<ReadLease>>,
+    catalog: Arc<Catalog>,
+    /// Shards of closing tables whose leaders have said that they are closed.
+    closed: BTreeSet<ShardId>,
+}
+
+/// The shards of one table.
+#[derive(Clone, Copy, Debug)]
+pub struct TableRoutes<'a> {
+    /// Which table.
+    pub id: TableId,
+    all: &'a RouteTable,
 }
 
 impl RouteTable {
     /// Takes over what is newer than what is known; whether anything was.
     pub fn learn(&mut self, route: &Route) -> bool {
+        if self.catalog.has_dropped(route.table) {
+            return false;
+        }
         let is_newer = self.routes.get(&route.shard).is_none_or(|known| {
             let leader_is_news = route.leader.is_some() && route.leader != known.leader;
             (route.epoch, route.term) > (known.epoch, known.term)
@@ -96,24 +116,77 @@ impl RouteTable {
         self.nodes.values()
     }
 
-    /// The shard of a slot of the default table.
-    pub fn by_slot(&self, slot: u16) -> Option<&Route> {
-        self.routes.values().find(|route| route.table == TableId(0) && route.slots.served().contains(slot))
-    }
-
-    /// Whether all keys lie in one slot, so that any of them may meet in one call.
-    pub fn is_one_slot(&self) -> bool {
-        self.by_slot(0).is_some_and(|route| route.slots == SlotRange::ONE)
-    }
-
     /// What is known of a shard.
     pub fn by_shard(&self, shard: ShardId) -> Option<&Route> {
         self.routes.get(&shard)
     }
 
-    /// Every shard of the default table, in the order of its slots.
-    pub fn in_slot_order(&self) -> Vec<&Route> {
-        let mut routes: Vec<&Route> = self.routes.values().filter(|route| route.table == TableId(0)).collect();
+    /// The catalog in effect.
+    pub fn catalog(&self) -> &Arc<Catalog> {
+        &self.catalog
+    }
+
+    /// Replaces the catalog. Every shard in it has a route from now on, so that no call passes over one whose leader was not heard yet.
+    pub fn set_catalog(&mut self, catalog: Arc<Catalog>) {
+        self.routes.retain(|_, route| !catalog.has_dropped(route.table));
+        for (table, shard) in catalog.tables.iter().flat_map(|table| table.shards.iter().map(|shard| (table.id, shard))) {
+            let unheard =
+                Route { shard: shard.shard, table, slots: shard.slots, epoch: Epoch(0), term: 0, leader: None, stores: Vec::new() };
+            self.routes.entry(shard.shard).or_insert(unheard);
+        }
+        self.closed.retain(|shard| self.routes.contains_key(shard));
+        self.catalog = catalog;
+    }
+
+    /// The shards that are known to be closed.
+    pub fn closed(&self) -> &BTreeSet<ShardId> {
+        &self.closed
+    }
+
+    /// Takes note that a shard is closed; whether that is news.
+    pub fn learn_closed(&mut self, shard: ShardId) -> bool {
+        self.routes.contains_key(&shard) && self.closed.insert(shard)
+    }
+
+    /// The table that clients reach by a name, the default table by the empty one. None where there is no such table, and during a switch.
+    pub fn table(&self, name: &[u8]) -> Option<TableRoutes<'_>> {
+        if name.is_empty() {
+            return Some(TableRoutes { id: TableId::DEFAULT, all: self });
+        }
+        let table = self.named(name, TableState::Serving).next()?;
+        (!self.is_switching(name) || planted(Mistake::SwitchUnfenced)).then_some(TableRoutes { id: table.id, all: self })
+    }
+
+    /// The shards that clients are told of for a name, in the order of their slots: during a switch those that are about to serve.
+    pub fn announced(&self, name: &[u8]) -> Vec<&Route> {
+        let id = if name.is_empty() { Some(TableId::DEFAULT) } else { self.named(name, TableState::Serving).next().map(|table| table.id) };
+        id.map(|id| TableRoutes { id, all: self }.in_slot_order()).unwrap_or_default()
+    }
+
+    /// Whether an earlier table of a name may still answer somebody.
+    pub fn is_switching(&self, name: &[u8]) -> bool {
+        self.named(name, TableState::Closing).flat_map(Table::shard_ids).any(|shard| !self.closed.contains(&shard))
+    }
+
+    fn named(&self, name: &[u8], state: TableState) -> impl Iterator<Item = &Table> {
+        self.catalog.in_state(state).filter(move |table| table.name.as_bytes() == name)
+    }
+}
+
+impl<'a> TableRoutes<'a> {
+    /// The shard of a slot.
+    pub fn by_slot(self, slot: u16) -> Option<&'a Route> {
+        self.all.routes.values().find(|route| route.table == self.id && route.slots.served().contains(slot))
+    }
+
+    /// Whether all keys lie in one slot, so that any of them may meet in one call.
+    pub fn is_one_slot(self) -> bool {
+        self.by_slot(0).is_some_and(|route| route.slots == SlotRange::ONE)
+    }
+
+    /// Every shard, in the order of its slots.
+    pub fn in_slot_order(self) -> Vec<&'a Route> {
+        let mut routes: Vec<&Route> = self.all.routes.values().filter(|route| route.table == self.id).collect();
         routes.sort_by_key(|route| route.slots);
         routes
     }

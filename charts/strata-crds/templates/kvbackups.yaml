@@ -219,6 +219,8 @@ spec:
                     - WrongVersion
                     - ObjectRejected
                     - InvalidSchedule
+                    - InvalidTable
+                    - Superseded
                     - Internal
                     type: string
                   message:

@@ -202,6 +202,8 @@ spec:
                     - WrongVersion
                     - ObjectRejected
                     - InvalidSchedule
+                    - InvalidTable
+                    - Superseded
                     - Internal
                     type: string
                   message:

@@ -308,6 +308,8 @@ spec:
                     - WrongVersion
                     - ObjectRejected
                     - InvalidSchedule
+                    - InvalidTable
+                    - Superseded
                     - Internal
                     type: string
                   message:

@@ -20,10 +20,10 @@ metadata:
 rules:
   # What people declare: read, and given a status. Nothing of the spec is ever written.
   - apiGroups: [strata.dev]
-    resources: [kvclusters, kvobjectstores, kvbackups, kvrestores, kvscheduledbackups]
+    resources: [kvclusters, kvobjectstores, kvbackups, kvloads, kvrestores, kvscheduledbackups]
     verbs: [get, list, watch]
   - apiGroups: [strata.dev]
-    resources: [kvclusters/status, kvobjectstores/status, kvbackups/status, kvrestores/status, kvscheduledbackups/status]
+    resources: [kvclusters/status, kvobjectstores/status, kvbackups/status, kvloads/status, kvrestores/status, kvscheduledbackups/status]
     verbs: [get, update, patch]
   # Schedules create backups, and delete their own old ones.
   - apiGroups: [strata.dev]

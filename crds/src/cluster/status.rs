@@ -1,6 +1,6 @@
 //! What is known of a cluster.
 
-use crate::{Condition, Problem, Size};
+use crate::{Condition, Problem, Size, TableStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -38,6 +38,9 @@ pub struct KVClusterStatus {
     /// Summary of all shards.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shards: Option<ShardsStatus>,
+    /// The tables beside the default one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tables: Vec<TableStatus>,
     /// What can be restored from the bucket alone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,

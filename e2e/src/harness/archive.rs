@@ -161,7 +161,7 @@ impl ProcessCluster {
             parent,
             shards,
             lives: Vec::new(),
-            tables: vec![TableDocument { table: TableId(0), name: "default".to_owned(), settings: BTreeMap::new() }],
+            tables: vec![TableDocument::default()],
             settings: BTreeMap::new(),
             retention: None,
         }

@@ -54,6 +54,7 @@ mod scenes;
 mod schedule;
 mod shrink;
 mod steps;
+mod tables;
 mod upkeep;
 mod violation;
 mod volumes;
@@ -137,6 +138,7 @@ struct Simulation {
     network: Network,
     crowd: Crowd,
     hand: Hand,
+    loads: tables::Loads,
     /// Who founds and mends the cluster, where no hand does.
     operators: Option<Operators>,
     bucket: Option<Bucket>,
@@ -191,6 +193,7 @@ impl Simulation {
             nodes,
             network: Network::default(),
             hand: Hand::default(),
+            loads: tables::Loads::new(run.seed),
             operators: None,
             bucket: None,
             rival: None,
@@ -239,7 +242,7 @@ impl Simulation {
     fn played(self) -> Played {
         let (crowd, steps) = (&self.crowd, self.trace.steps());
         let summary = format!(
-            "{} nodes, {} shards: {} acknowledged, {} read by leases, {} from followers, {} from the bucket, {} unknown, {} refused by full disks, {} crashes, {} drained, {} replicas stopped, {} snapshots, {} restores ({} tablets compared), {} comparisons, {steps} steps",
+            "{} nodes, {} shards: {} acknowledged, {} read by leases, {} from followers, {} from the bucket, {} unknown, {} refused by full disks, {} crashes, {} drained, {} replicas stopped, {} snapshots, {} restores ({} tablets compared), {} comparisons, {} loads, {steps} steps",
             self.nodes.len(),
             self.options.shards,
             crowd.acknowledged,
@@ -255,6 +258,7 @@ impl Simulation {
             self.bucket.as_ref().map_or(0, |bucket| bucket.restores),
             self.bucket.as_ref().map_or(0, |bucket| bucket.compared),
             self.witness.compared,
+            self.loads.switches,
         );
         let counts = Counts {
             operations: crowd.acknowledged,
@@ -278,6 +282,9 @@ impl Simulation {
         }
         self.queue.after(0, Action::Hand);
         self.queue.after(0, Action::Look);
+        if self.options.has_table {
+            self.queue.after(0, Action::Table);
+        }
         let faults = std::mem::take(&mut self.schedule);
         self.plan_faults(faults);
         let faults_end = self.options.trouble_micros;
@@ -498,6 +505,7 @@ impl Simulation {
             Action::Order { node, life, order, ticket } if self.lives(node, life) => self.order_arrives(node, *order, ticket),
             Action::Client { number } => self.client_steps(number),
             Action::Abandon { token } => self.abandon(token),
+            Action::Table => self.use_table(),
             Action::Hand => self.hand_steps(),
             Action::Fault { era, fault } => self.break_something(era, &fault),
             Action::Drain { era, node, micros } => self.drain(era, node, micros),

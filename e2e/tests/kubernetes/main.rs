@@ -17,6 +17,7 @@ mod rollout;
 mod scale;
 mod schedules;
 mod serving;
+mod tables;
 mod volumes;
 mod world;
 
@@ -33,7 +34,7 @@ use strata_e2e::{
 use world::World;
 
 /// The stories, in the order in which they are played: what a cluster needs first comes first.
-const STORIES: [&str; 22] = [
+const STORIES: [&str; 23] = [
     "a_cluster_is_declared_and_becomes_ready",
     "what_makes_no_sense_is_refused_in_a_sentence",
     "both_ports_serve_what_the_other_wrote",
@@ -53,6 +54,7 @@ const STORIES: [&str; 22] = [
     "everything_is_lost_but_the_bucket",
     "a_second_cluster_goes_back_before_a_flushall",
     "a_cluster_begins_from_rows_that_a_job_loaded",
+    "a_table_is_replaced_under_load_and_restored",
     "a_schedule_makes_a_backup_and_deletes_an_old_one",
     "wrong_credentials_are_named_and_right_ones_heal",
     "a_path_with_a_living_owner_is_refused",
@@ -88,12 +90,18 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
         "wrong_credentials_are_named_and_right_ones_heal" => bucket::wrong_credentials_are_named_and_right_ones_heal(world).await,
         "a_path_with_a_living_owner_is_refused" => bucket::a_path_with_a_living_owner_is_refused(world).await,
         "a_schedule_makes_a_backup_and_deletes_an_old_one" => schedules::a_schedule_makes_a_backup_and_deletes_an_old_one(world).await,
+        "a_table_is_replaced_under_load_and_restored" => tables::a_table_is_replaced_under_load_and_restored(world).await,
         other => Err(Failure::broken(format!("no story is called {other}"))),
     }
 }
 
 /// How long a story may take.
 const STORY_DEADLINE: Duration = Duration::from_secs(300);
+
+/// How many trials a story of trials has, where that is chosen; each may take as long as a story.
+fn trials() -> Option<u32> {
+    std::env::var("STRATA_TRIALS").ok()?.parse().ok()
+}
 
 /// The argument that says: we are within the lab of this name.
 const INSIDE: &str = "--inside";
@@ -149,8 +157,9 @@ async fn play_all(stories: &[&str], lab: Lab) -> ExitCode {
     for story in stories {
         let start = Instant::now();
         world.begin(story);
-        let played = tokio::time::timeout(STORY_DEADLINE, play(story, &mut world)).await;
-        let late = || Failure::broken(format!("the story did not end within {} s", STORY_DEADLINE.as_secs()));
+        let deadline = STORY_DEADLINE * trials().unwrap_or(1);
+        let played = tokio::time::timeout(deadline, play(story, &mut world)).await;
+        let late = || Failure::broken(format!("the story did not end within {} s", deadline.as_secs()));
         let played = played.unwrap_or_else(|_| Err(late()));
         let verdict = if played.is_ok() { "ok" } else { "FAILED" };
         say(format!("test {story} ... {verdict}, {:.1} s", start.elapsed().as_secs_f64()));

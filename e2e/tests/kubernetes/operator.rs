@@ -57,7 +57,7 @@ async fn has_come(world: &World, cluster: &Cluster, moment: &str) -> Result<(), 
     if has { Ok(()) } else { Err("not yet".to_owned()) }
 }
 
-async fn kill_operator(world: &World) -> Result<(), Failure> {
+pub async fn kill_operator(world: &World) -> Result<(), Failure> {
     let names: Vec<String> = install::operators(&world.kube).await?.into_iter().filter_map(|pod| pod.metadata.name).collect();
     world.lab.kill(&names.iter().map(String::as_str).collect::<Vec<_>>()).await
 }

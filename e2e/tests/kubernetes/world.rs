@@ -25,8 +25,10 @@ pub struct World {
     /// The API server.
     pub kube: Kube,
     story: String,
-    seed: u64,
-    folder: PathBuf,
+    /// The seed of the story.
+    pub seed: u64,
+    /// Its files, those of the bucket among them.
+    pub folder: PathBuf,
 }
 
 /// The cluster that most stories share.

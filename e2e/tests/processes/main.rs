@@ -29,6 +29,7 @@ mod serving;
 mod siege;
 mod standalone;
 mod strangers;
+mod tables;
 mod tiering;
 mod transactions;
 mod volumes;

@@ -142,7 +142,7 @@ pub fn check(view: &View, policy: &Policy, plan: &Plan) -> Vec<Violation> {
                     verdict.hold(Rule::AddresseeLeads, leads(found, *from), step);
                     verdict.hold(Rule::NeverDuringJoint, !found.is_joint, step);
                     check_heir(view, policy, found, (*to, *to_store), step, verdict);
-                    let has_spare = found.members.iter().filter(|member| member.is_voter).count() > usize::from(policy.replication_factor);
+                    let has_spare = found.members.iter().filter(|member| member.is_voter).count() > policy.voters_of(found);
                     let learns = has_spare || found.members.iter().any(|member| !member.is_voter && keeps_up(found, member, policy));
                     verdict.hold(Rule::MakesWayForLearner, step.reason != Reason::LeaderLeaves || learns, step);
                 });
@@ -244,7 +244,7 @@ fn check_change(view: &View, policy: &Policy, shard: &ShardView, step: &Step, ve
     let is_able = |store: &StoreId| {
         view.nodes.get(store).is_some_and(|node| node.state == NodeState::Member && reports(node, policy) && !node.is_leaving)
     };
-    let declared = usize::from(policy.replication_factor);
+    let declared = policy.voters_of(shard);
     let voters = || shard.members.iter().filter(|member| member.is_voter);
     // Ids of later members are tied to the epoch they were decided on, so those of the past are below too.
     let past = shard.members.iter().map(|member| member.peer.0).max().unwrap_or(0).max(shard.epoch.0);
@@ -331,7 +331,7 @@ fn check_zones(view: &View, policy: &Policy, shard: &ShardView, store: StoreId, 
         let taken = room.entry(&node.location.zone).or_default();
         *taken = (*taken + 1).min(beside);
     }
-    let is_crowded = beside > 0 && room.values().sum::<usize>() >= usize::from(policy.replication_factor);
+    let is_crowded = beside > 0 && room.values().sum::<usize>() >= policy.voters_of(shard);
     verdict.hold(Rule::ReplacementSpreads, !is_crowded, step);
 }
 
@@ -423,7 +423,7 @@ fn kept<'a>(view: &View, policy: &Policy, shard: &'a ShardView, store: StoreId) 
         member.is_voter && works && view.nodes.get(&member.store).is_none_or(|node| !node.is_leaving)
     };
     let mut kept: Vec<&MemberView> = shard.members.iter().filter(stays).collect();
-    if kept.len() >= usize::from(policy.replication_factor) {
+    if kept.len() >= policy.voters_of(shard) {
         let crowds = |member: &&MemberView| match (location(member.store), location(store)) {
             (Some(one), Some(other)) => (one.shares_machine(other), one.zone == other.zone),
             _ => (false, false),

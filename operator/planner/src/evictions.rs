@@ -45,6 +45,5 @@ fn is_whole(view: &View, pods: &[PodView], policy: &Policy, shard: &ShardView) -
         let applied = member.applied.is_some_and(|applied| applied.saturating_add(policy.lag_entries_max) >= shard.committed);
         applied && !member.is_stopped && view.is_able(member.store, policy)
     };
-    shard.voters().count() >= usize::from(policy.replication_factor)
-        && shard.voters().all(|member| has_all(member) || is_seen_away(member.store))
+    shard.voters().count() >= policy.voters_of(shard) && shard.voters().all(|member| has_all(member) || is_seen_away(member.store))
 }

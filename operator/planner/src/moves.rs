@@ -96,11 +96,11 @@ impl<'a> Moves<'a> {
     }
 
     fn lacks_voter(&self, shard: &ShardView) -> bool {
-        shard.voters().count() < usize::from(self.policy.replication_factor)
+        shard.voters().count() < self.policy.voters_of(shard)
     }
 
     fn has_spare_voter(&self, shard: &ShardView) -> bool {
-        shard.voters().count() > usize::from(self.policy.replication_factor)
+        shard.voters().count() > self.policy.voters_of(shard)
     }
 
     /// The voter that can stay least, if there is one that cannot; the leader last, since another voter must lead before it goes. Whoever leads goes on,
@@ -226,7 +226,7 @@ impl<'a> Moves<'a> {
     /// Decides who makes way in every shard that has a member too many. Each is judged as if all other moves were finished, which takes a second look: the first
     /// one cannot know who makes way in the shards behind it.
     fn finish_in_mind(&mut self) {
-        let has_many = |shard: &&ShardView| shard.members.len() > usize::from(self.policy.replication_factor);
+        let has_many = |shard: &&ShardView| shard.members.len() > self.policy.voters_of(shard);
         let under_way: Vec<&ShardView> = self.view.shards.iter().filter(has_many).collect();
         for shard in under_way.iter().chain(&under_way) {
             self.makes_way.remove(&shard.shard).iter().for_each(|(member, _)| self.stores.add(member.store, shard));
@@ -309,7 +309,7 @@ impl<'a> Moves<'a> {
     /// The voter that crowds a zone or a machine needlessly, and the store where it would not.
     fn crowded<'s>(&self, shard: &'s ShardView) -> Option<(&'s MemberView, StoreId)> {
         let now = self.stores.crowding(shard.voters().map(|voter| voter.store));
-        if self.stores.is_spread(now) {
+        if self.stores.is_spread(shard, now) {
             return None;
         }
         let better = |voter: &'s MemberView| {

@@ -1,9 +1,11 @@
 //! What is wanted: the declared shape of the cluster, and the bounds that the planner keeps.
 
+use crate::view::ShardView;
+
 /// What is wanted of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Policy {
-    /// Voters per shard; odd, between 1 and [`REPLICATION_FACTOR_MAX`].
+    /// Voters per shard, unless its table says otherwise; odd, between 1 and [`REPLICATION_FACTOR_MAX`].
     pub replication_factor: u8,
     /// How many leaders a node may have above or below its expectation before any is moved; at least 1.
     pub leader_tolerance: u32,
@@ -54,9 +56,14 @@ impl Policy {
         voters / 2 + 1
     }
 
+    /// How many voters a shard is to have.
+    pub fn voters_of(&self, shard: &ShardView) -> usize {
+        usize::from(shard.replication_factor.unwrap_or(self.replication_factor))
+    }
+
     /// How many voters of one shard may lie in one zone, given the number of stores in each zone: as few as can be.
-    pub fn voters_per_zone_max(&self, stores_per_zone: &[usize]) -> usize {
-        let factor = usize::from(self.replication_factor);
+    pub fn voters_per_zone_max(&self, shard: &ShardView, stores_per_zone: &[usize]) -> usize {
+        let factor = self.voters_of(shard);
         let places = |most: usize| stores_per_zone.iter().map(|stores| (*stores).min(most)).sum::<usize>();
         (1..factor).find(|most| places(*most) >= factor).unwrap_or(factor)
     }

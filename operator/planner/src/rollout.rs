@@ -157,8 +157,12 @@ pub fn gate(view: &View, pod: &PodView, pods: &[PodView], policy: &Policy) -> Ve
         unmet.push(Unmet::ArchiveBehind);
     }
     // A shard with one voter has nobody to lead it meanwhile: its leader goes down with the pod.
-    let leads = pod.store.map_or(0, |store| leaders(view, store));
-    if leads > 0 && policy.replication_factor > 1 {
+    let leads = view
+        .shards
+        .iter()
+        .filter(|shard| policy.voters_of(shard) > 1 && shard.leading().is_some_and(|leader| Some(leader.store) == pod.store))
+        .count();
+    if leads > 0 {
         unmet.push(Unmet::Leads { shards: leads });
     }
     unmet
@@ -176,7 +180,7 @@ fn shards_at_risk(view: &View, pod: &PodView, policy: &Policy) -> Vec<Unmet> {
             if voters > 1 && well_without < Policy::quorum(voters) {
                 at_risk.push(shard.shard);
             }
-        } else if shard.voters().filter(is_well).count() < usize::from(policy.replication_factor) {
+        } else if shard.voters().filter(is_well).count() < policy.voters_of(shard) {
             under_replicated.push(shard.shard);
         }
     }

@@ -46,10 +46,8 @@ pub(crate) struct Stores<'a> {
     held: BTreeMap<StoreId, Held>,
     /// How full the disks of all stores that stay are together, in hundredths of a percent. No move between them changes it.
     disk_mean: u64,
-    /// How many voters of one shard a zone has to take.
-    zone_max: usize,
-    /// How many pairs of replicas have to share a zone.
-    zone_pairs_min: usize,
+    /// How many stores that stay each zone has.
+    stores_per_zone: Vec<usize>,
 }
 
 /// How many pairs of replicas share a zone where they are spread as far as the zones allow.
@@ -78,21 +76,19 @@ impl<'a> Stores<'a> {
                 let held = held.entry(member.store).or_default();
                 (held.replicas, held.bytes) = (held.replicas + 1, held.bytes.saturating_add(shard.file_bytes));
             }
-            bytes = bytes.saturating_add(shard.file_bytes.saturating_mul(u64::from(policy.replication_factor)));
+            bytes = bytes.saturating_add(shard.file_bytes.saturating_mul(policy.voters_of(shard) as u64));
         }
         // A lost store counts for its zone: its pod comes back there, and waiting for it beats giving one zone a quorum.
         let mut stores_per_zone: BTreeMap<&str, usize> = BTreeMap::new();
         let stays = |node: &&NodeView| !node.is_leaving && !node.is_missing(policy);
         view.nodes.values().filter(stays).for_each(|node| *stores_per_zone.entry(&node.location.zone).or_default() += 1);
         let stores_per_zone: Vec<usize> = stores_per_zone.into_values().collect();
-        let zone_max = policy.voters_per_zone_max(&stores_per_zone);
-        let zone_pairs_min = pairs_min(&stores_per_zone, usize::from(policy.replication_factor));
         let disks = || view.nodes.values().filter(stays).filter(|node| node.state == NodeState::Member).map(|node| node.disk_bytes);
         // A node that does not report has a disk all the same, as large as those of others.
         let known = disks().filter(|disk_bytes| *disk_bytes > 0).count().max(1) as u64;
         let disk_bytes = (disks().sum::<u64>() / known).saturating_mul(disks().count() as u64);
         let disk_mean = share(bytes, disk_bytes).unwrap_or_default();
-        Stores { view, policy, held, disk_mean, zone_max, zone_pairs_min }
+        Stores { view, policy, held, disk_mean, stores_per_zone }
     }
 
     pub(crate) fn replicas(&self, store: StoreId) -> usize {
@@ -195,8 +191,8 @@ impl<'a> Stores<'a> {
     }
 
     /// Whether replicas are as spread as zones and machines allow.
-    pub(crate) fn is_spread(&self, crowding: Crowding) -> bool {
-        crowding.in_zones <= self.zone_pairs_min && crowding.on_machines == 0
+    pub(crate) fn is_spread(&self, shard: &ShardView, crowding: Crowding) -> bool {
+        crowding.in_zones <= pairs_min(&self.stores_per_zone, self.policy.voters_of(shard)) && crowding.on_machines == 0
     }
 
     /// Whether a store may get a replica of a shard.
@@ -231,6 +227,7 @@ impl<'a> Stores<'a> {
             replicas: self.replicas(*store),
             store: *store,
         });
-        claims.filter(|claim| claim.shard_replicas_in_zone < self.zone_max).min().map(|claim| claim.store)
+        let zone_max = self.policy.voters_per_zone_max(shard, &self.stores_per_zone);
+        claims.filter(|claim| claim.shard_replicas_in_zone < zone_max).min().map(|claim| claim.store)
     }
 }

@@ -112,6 +112,8 @@ pub struct ShardView {
     pub committed: u64,
     /// The size of its files on the store that tells of it, in bytes. Its other replicas take about as much.
     pub file_bytes: u64,
+    /// The replication factor of its table, where that has one of its own.
+    pub replication_factor: Option<u8>,
 }
 
 /// A member of a shard.

@@ -17,6 +17,7 @@ use crate::{
     observation::Observation,
     observe, origin,
     status::{self, Change},
+    tables,
     view::{self, Life},
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
@@ -145,7 +146,14 @@ fn go_on(now: Timestamp, seen: &Observation, status: &mut KVBackupStatus, orders
     let started = u64::try_from(started.0.as_millisecond()).unwrap_or_default();
     let life = Life { cluster: document.cluster.clone(), incarnation: document.incarnation };
     let epoch = Epoch(state.epoch);
-    let shards: Vec<ShardId> = document.shards.iter().map(|shard| shard.shard).collect();
+    if !view::ours(seen, &life).flat_map(|(_, report)| &report.shards).any(|held| held.role == ShardRole::Leader && tables::is_first(held))
+    {
+        // Others may not have heard of the newest table.
+        return Err(Held::Works("waiting for a leader of the first shard".to_owned()));
+    }
+    let shards = Vec::from_iter(tables::serving_shards(seen, &document));
+    // A table that was replaced meanwhile is backed up as its successor.
+    status.checkpoints.retain(|kept| shards.iter().any(|shard| shard.to_string() == kept.shard));
     let trouble = checkpoints(seen, &life, epoch, &shards, started, status, orders);
     let count = status.checkpoints.len();
     status.shards = Some(format!("{count}/{}", shards.len()));

@@ -6,6 +6,7 @@ use crate::{
     observation::Observation,
     origin,
     state::{OperatorState, PersistedPlan},
+    tables,
     view::{self, Life},
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::SignedDuration};
@@ -13,7 +14,7 @@ use std::collections::BTreeSet;
 use strata_base::{Epoch, ShardId};
 use strata_crds::{ErrorClass, RecoveryStatus, time_of_millis};
 use strata_engine::tier::documents::{ClusterDocument, Document};
-use strata_node_api::{ArchiveClaim, ClaimState, OrderKind, Report, ShardArchive, ShardRole};
+use strata_node_api::{ArchiveClaim, ClaimState, OrderKind, Report, ShardArchive, ShardRole, Table, TableState};
 use strata_planner::PlannedShard;
 
 /// What the first document of the incarnation says, and what else was decided when it began.
@@ -73,7 +74,7 @@ pub(super) fn parts(seen: &Observation, life: &Life, plan: &PersistedPlan) -> Re
                 return Err(NotYet::Wrong(format!("{message}, and it is restored again")));
             }
             let Some(planned) = as_reported(seen, life) else { return Ok(None) };
-            begin::document(seen, &life.cluster, life.incarnation, None, &planned, &[])
+            begin::document(seen, &life.cluster, life.incarnation, None, &planned)
         }
     };
     Err(NotYet::Persist(Box::new(PersistedPlan { document: Some(text), continues: true, gone, ..plan.clone() })))
@@ -197,7 +198,8 @@ fn leaders<'a>(seen: &'a Observation, life: &Life, shards: &BTreeSet<ShardId>) -
 /// What the bucket alone brings back. Never better than the truth: where a shard has no leader that reports, the last known moment stays.
 /// It is written anew when it moved by half a second: every write of a status calls for a pass, which must not call for the next write.
 fn recovery(seen: &Observation, life: &Life, parts: &Parts, old: Option<RecoveryStatus>) -> Option<RecoveryStatus> {
-    let shards: BTreeSet<ShardId> = parts.document.shards.iter().map(|shard| shard.shard).collect();
+    let mut shards = tables::serving_shards(seen, &parts.document);
+    shards.extend(tables::catalog(seen).in_state(TableState::Closing).flat_map(Table::shard_ids));
     let leaders = leaders(seen, life, &shards);
     let is_complete = leaders.len() == shards.len();
     let mut now = old.clone().unwrap_or_default();

@@ -2,16 +2,16 @@
 
 use super::{Decision, hold_epoch, status};
 use crate::{
-    bucket::{Question, ShardCut},
+    bucket::{PlannedRestore, Question, ShardCut},
     names::fingerprint,
     observation::Observation,
     origin::{self, Chosen},
     places::places,
     state::{OperatorState, PersistedPlan},
-    view,
+    tables, view,
 };
 use std::collections::BTreeMap;
-use strata_base::{Epoch, IncarnationId, SlotRange, TableId};
+use strata_base::{Epoch, IncarnationId, SlotRange};
 use strata_crds::{ClusterPhase, ErrorClass, KVClusterStatus, Slots};
 use strata_engine::tier::{
     Cut,
@@ -19,7 +19,7 @@ use strata_engine::tier::{
 };
 use strata_node_api::{NodeState, Report};
 use strata_planner::{
-    PlannedShard,
+    PlannedShard, Policy,
     bootstrap::{self, Bootstrap, BootstrapRefusal, BootstrapWait, BucketFact},
     place,
 };
@@ -143,14 +143,26 @@ fn new_incarnation(seen: &Observation) -> IncarnationId {
     seed.parse().unwrap_or(IncarnationId(1))
 }
 
-/// The first replicas of this many shards; a problem is said where there is no place for them.
-fn placed(seen: &Observation, decision: &mut Decision, incarnation: IncarnationId, slots: Vec<SlotRange>) -> Option<Vec<PlannedShard>> {
+/// What is wanted of the shards of a table.
+pub(super) fn policy_of(seen: &Observation, table: &str) -> Policy {
+    let policy = view::policy(&seen.cluster);
+    Policy { replication_factor: tables::replication_factor(seen, table).unwrap_or(policy.replication_factor), ..policy }
+}
+
+/// The first replicas of the shards of a table; a problem is said where there is no place for them.
+fn placed(
+    seen: &Observation,
+    decision: &mut Decision,
+    incarnation: IncarnationId,
+    table: &TableDocument,
+    slots: Vec<SlotRange>,
+) -> Option<Vec<PlannedShard>> {
     // Whoever is to leave again holds nothing from the beginning.
     let staying = places(seen).into_iter().filter(|place| !place.is_leaving());
     let zones: BTreeMap<String, String> = staying.map(|place| (place.pod, place.zone)).collect();
     let stores = seen.reports.iter().filter_map(|(pod, report)| Some((report.store, view::location(seen, pod, zones.get(pod)?.clone()))));
     let stores = stores.collect();
-    match place(incarnation, TableId(0), slots, &stores, &view::policy(&seen.cluster)) {
+    match place(incarnation, table.table, slots, &stores, &policy_of(seen, &table.name)) {
         Ok(planned) => Some(planned),
         Err(error) => {
             status::problem(seen, &mut decision.status, ErrorClass::NodesSilent, error.to_string(), true);
@@ -164,10 +176,10 @@ fn initialise(seen: &Observation, decision: &mut Decision) {
     let incarnation = new_incarnation(seen);
     let shards = seen.cluster.spec.shards.clamp(1, i32::from(strata_base::SLOT_COUNT)) as u16;
     let slots = SlotRange::of_table(shards, seen.cluster.spec.slots == Slots::One);
-    let Some(planned) = placed(seen, decision, incarnation, slots) else { return };
+    let Some(planned) = placed(seen, decision, incarnation, &TableDocument::default(), slots) else { return };
     let mut plan = view::to_persisted(&planned);
     if seen.cluster.spec.archive.is_some() {
-        plan.document = Some(document(seen, &cluster, incarnation, None, &planned, &[]));
+        plan.document = Some(document(seen, &cluster, incarnation, None, &planned));
     }
     decision.status.phase = ClusterPhase::Creating;
     persist(seen, decision, cluster, incarnation, plan);
@@ -176,16 +188,18 @@ fn initialise(seen: &Observation, decision: &mut Decision) {
 fn restore(seen: &Observation, decision: &mut Decision, chosen: &Chosen) {
     let Chosen { source, finding, plan: found } = chosen;
     let incarnation = new_incarnation(seen);
-    let wanted = u16::try_from(found.shards.len()).unwrap_or_default();
-    let is_one_slot = found.shards.iter().any(|shard| shard.slots == SlotRange::ONE);
-    let slots = SlotRange::of_table(wanted.max(1), is_one_slot);
-    if wanted == 0 || !found.shards.iter().map(|shard| &shard.slots).eq(&slots) {
-        let message =
-            format!("incarnation {} has shards that this version does not support: use a newer version", found.parent.incarnation);
-        decision.status.phase = ClusterPhase::Refused;
-        return status::problem(seen, &mut decision.status, ErrorClass::WrongVersion, message, false);
+    let mut planned = Vec::new();
+    for table in &found.tables {
+        let slots: Vec<SlotRange> = found.shards.iter().filter(|shard| shard.table == table.table).map(|shard| shard.slots).collect();
+        if slots != SlotRange::of_table(u16::try_from(slots.len()).unwrap_or_default().max(1), slots.contains(&SlotRange::ONE)) {
+            let message =
+                format!("incarnation {} has shards that this version does not support: use a newer version", found.parent.incarnation);
+            decision.status.phase = ClusterPhase::Refused;
+            return status::problem(seen, &mut decision.status, ErrorClass::WrongVersion, message, false);
+        }
+        let Some(shards) = placed(seen, decision, incarnation, table, slots) else { return };
+        planned.extend(shards);
     }
-    let Some(planned) = placed(seen, decision, incarnation, slots) else { return };
     let owner = finding.owner.as_ref().filter(|_| source.is_own);
     // Below another path it is another cluster; below its own it stays the one it was.
     let uid = seen.cluster.metadata.uid.clone().unwrap_or_default();
@@ -194,7 +208,7 @@ fn restore(seen: &Observation, decision: &mut Decision, chosen: &Chosen) {
     plan.parent = Some(found.parent.incarnation.to_string());
     let own_bucket = seen.archive_store().map(crate::bucket::place).unwrap_or_default();
     let parent = found.parent.clone().named_in(&own_bucket);
-    plan.document = Some(document(seen, &cluster, incarnation, Some(parent), &planned, &found.shards));
+    plan.document = Some(document(seen, &cluster, incarnation, Some((parent, found)), &planned));
     plan.continues = source.is_own;
     plan.gone = owner.and_then(|owner| origin::gone(seen, owner));
     plan.retire = if source.is_own { found.others.iter().map(ToString::to_string).collect() } else { Vec::new() };
@@ -218,10 +232,10 @@ pub(super) fn document(
     seen: &Observation,
     cluster: &str,
     incarnation: IncarnationId,
-    parent: Option<ParentReference>,
+    restored: Option<(ParentReference, &PlannedRestore)>,
     planned: &[PlannedShard],
-    cuts: &[ShardCut],
 ) -> String {
+    let (parent, found) = restored.unzip();
     let member = |(peer, store): &(strata_base::PeerId, strata_base::StoreId)| MemberDocument { peer: *peer, store: *store, voter: true };
     let shard = |(planned, cut): (&PlannedShard, Option<&ShardCut>)| ShardDocument {
         shard: planned.shard,
@@ -233,11 +247,10 @@ pub(super) fn document(
         origin: cut.map(|cut| Origin { shard: cut.shard, cut: cut.cut }),
         start: if cut.is_some() { Cut::default() } else { BEGINNING },
     };
-    let cuts = cuts.iter().map(Some).chain(std::iter::repeat(None));
+    let cuts = found.iter().flat_map(|found| &found.shards).map(Some).chain(std::iter::repeat(None));
     let mut shards: Vec<ShardDocument> = planned.iter().zip(cuts).map(shard).collect();
     shards.sort_by_key(|shard| shard.shard);
     let settings = [("replicationFactor".to_owned(), seen.cluster.spec.replication_factor.into())].into();
-    let table = TableDocument { table: TableId(0), name: "default".to_owned(), settings: BTreeMap::new() };
     let document = ClusterDocument {
         cluster: cluster.to_owned(),
         incarnation,
@@ -245,7 +258,7 @@ pub(super) fn document(
         parent,
         shards,
         lives: Vec::new(),
-        tables: vec![table],
+        tables: found.map_or_else(|| vec![TableDocument::default()], |found| found.tables.clone()),
         settings,
         retention: None,
     };

@@ -10,12 +10,14 @@
 use crate::{
     limits::{BEHIND_MILLIS_MAX, LEADERLESS_MILLIS_MAX, SILENT_SECONDS_MAX},
     observation::{Observation, PodFact},
+    places::places,
+    tables,
     view::{self, Life},
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{ShardId, StoreId};
 use strata_crds::{ErrorClass, KVClusterStatus, MemberStatus};
-use strata_node_api::{MemberRole, ShardReport, ShardRole};
+use strata_node_api::{MemberRole, ShardReport, ShardRole, Table, TableState};
 use strata_planner::Policy;
 
 /// Shards by what is known of them.
@@ -37,13 +39,20 @@ pub(super) fn of(seen: &Observation, life: &Life, policy: &Policy) -> Health {
     }
     let gone = not_running(seen);
     let mut health = Health::default();
-    for replicas in shards.values() {
+    let catalog = tables::catalog(seen);
+    for replicas in shards.values().filter(|replicas| tables::is_in_use(catalog, replicas[0].1.table)) {
         match leadership(replicas, &gone) {
             Leadership::Led => health.led += 1,
             Leadership::None { millis } => health.leaderless.push(millis),
             Leadership::Unknown => {}
         }
-        health.lacking.extend(lacking(replicas, policy));
+        let own = catalog.table(replicas[0].1.table).and_then(|table| tables::replication_factor(seen, &table.name));
+        health.lacking.extend(lacking(replicas, own.unwrap_or(policy.replication_factor)));
+    }
+    // With one replica, a shard that lost its volume is reported by nobody.
+    if places(seen).iter().all(|place| seen.reports.contains_key(&place.pod)) {
+        let lost = catalog.in_state(TableState::Serving).flat_map(Table::shard_ids).filter(|shard| !shards.contains_key(shard));
+        health.leaderless.extend(lost.map(|_| u64::MAX));
     }
     health
 }
@@ -78,12 +87,12 @@ fn leadership(replicas: &[(StoreId, &ShardReport)], gone: &BTreeSet<StoreId>) ->
 }
 
 /// For how long a shard has had fewer replicas than declared, as its leader knows; none where it has them all, or the leader is not heard.
-fn lacking(replicas: &[(StoreId, &ShardReport)], policy: &Policy) -> Option<u64> {
+fn lacking(replicas: &[(StoreId, &ShardReport)], replication_factor: u8) -> Option<u64> {
     let leads = |replica: &&&ShardReport| replica.role == ShardRole::Leader;
     let leader = replicas.iter().map(|(_, replica)| replica).filter(leads).max_by_key(|replica| replica.term)?;
     let voters = leader.members.iter().filter(|member| member.role == MemberRole::Voter).map(|member| member.peer);
     let voters: Vec<_> = voters.filter(|peer| *peer != leader.peer).collect();
-    if voters.len() + 1 < usize::from(policy.replication_factor) {
+    if voters.len() + 1 < usize::from(replication_factor) {
         return Some(u64::MAX);
     }
     let behind = leader.progress.iter().filter(|progress| voters.contains(&progress.peer)).filter_map(|progress| progress.behind_millis);

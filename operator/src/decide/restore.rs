@@ -84,7 +84,7 @@ fn is_failure(class: ErrorClass) -> bool {
     matches!(class, Damaged | Forked | NotFound | NothingToRestore | TargetTooEarly)
 }
 
-fn class_of(name: &str) -> ErrorClass {
+pub(super) fn class_of(name: &str) -> ErrorClass {
     match name {
         "Missing" | "CutUnreachable" => ErrorClass::NotFound,
         "NoCluster" | "NoSuchIncarnation" => ErrorClass::NothingToRestore,

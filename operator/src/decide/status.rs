@@ -5,16 +5,18 @@ use crate::{
     names::{LABEL_CLUSTER, Names},
     observation::Observation,
     places::{Place, places},
+    tables,
     view::{self, Life},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use strata_base::TableId;
 use strata_crds::{
     ClusterPhase, Condition, ErrorClass, KVClusterStatus, MemberState, MemberStatus, Period, Problem, RolloutStatus, ShardsStatus, Slots,
     TieringStatus,
 };
 use strata_node_api::{Frozen, NodeState, ProblemClass, Report, ShardRole};
 use strata_planner::{
-    Policy, View,
+    Policy, ShardView, View,
     rollout::{PodView, Rollout},
 };
 
@@ -131,16 +133,39 @@ pub(super) fn problem(seen: &Observation, status: &mut KVClusterStatus, class: E
     });
 }
 
+fn table_of(shard: &ShardView, life: &Life) -> TableId {
+    shard.shard.table_in(life.incarnation).unwrap_or(TableId::DEFAULT)
+}
+
+/// How many shards the default table has. A restored one has as many as its parent had, whatever is declared.
+pub(super) fn default_shards(seen: &Observation, view: &View, life: &Life) -> usize {
+    let planned = Some(view.planned.iter().filter(|shard| shard.table == TableId::DEFAULT).count()).filter(|planned| *planned > 0);
+    let declared = if seen.cluster.spec.slots == Slots::One { 1 } else { usize::try_from(seen.cluster.spec.shards).unwrap_or_default() };
+    planned.unwrap_or(declared).max(view.shards.iter().filter(|shard| table_of(shard, life) == TableId::DEFAULT).count())
+}
+
+/// How many more or fewer shards a node leads than its share: one in so many of its replicas as their shards have.
+fn leader_skew(view: &View, policy: &Policy, member: &MemberStatus) -> i32 {
+    // Divisible by every replication factor.
+    const WHOLE: usize = 2_520;
+    let node = member.store.as_ref().and_then(|store| view.nodes.get(&store.parse().ok()?));
+    let held = view.shards.iter().filter(|shard| node.is_some_and(|node| node.replicas.contains(&shard.shard)));
+    (member.leaders - (held.map(|shard| WHOLE / policy.voters_of(shard)).sum::<usize>() / WHOLE) as i32).abs()
+}
+
 /// How the shards are, and with them the phase.
 pub(super) fn of_shards(view: &View, policy: &Policy, seen: &Observation, life: &Life, is_open: bool, status: &mut KVClusterStatus) {
     let number = |count: usize| i32::try_from(count).unwrap_or(i32::MAX);
-    // A restored cluster has as many shards as its parent had, whatever is declared.
-    let planned = Some(view.planned.len()).filter(|planned| *planned > 0);
-    let declared = if seen.cluster.spec.slots == Slots::One { 1 } else { usize::try_from(seen.cluster.spec.shards).unwrap_or_default() };
-    let total = planned.unwrap_or(declared).max(view.shards.len());
-    let serving = view.shards.iter().filter(|shard| shard.leading().is_some()).count();
+    let catalog = tables::catalog(seen);
+    let restored = view.planned.iter().filter(|shard| shard.table > catalog.last_table).count();
+    let named: usize = catalog.tables.iter().filter(|table| tables::is_in_use(catalog, table.id)).map(|table| table.shards.len()).sum();
+    let total = default_shards(seen, view, life) + restored + named;
+    let led = view.shards.iter().filter(|shard| shard.leading().is_some());
+    let serving = led.clone().filter(|shard| tables::is_in_use(catalog, table_of(shard, life))).count();
+    // Adopted volumes wait for no named table: one that is lost can only be dropped while the cluster runs.
+    let is_adopted = view.planned.is_empty() && led.filter(|shard| table_of(shard, life) == TableId::DEFAULT).count() == total - named;
     let health = health::of(seen, life, policy);
-    let skew = status.members.iter().map(|member| (member.leaders - member.replicas / i32::from(policy.replication_factor)).abs());
+    let skew = status.members.iter().map(|member| leader_skew(view, policy, member));
     status.shards = Some(ShardsStatus {
         total: number(total),
         led: number(health.led),
@@ -148,7 +173,7 @@ pub(super) fn of_shards(view: &View, policy: &Policy, seen: &Observation, life: 
         under_replicated: number(health.lacking.len()),
         leader_skew: skew.max().unwrap_or_default(),
     });
-    if serving == total && (is_open || status.phase == ClusterPhase::Running) {
+    if (serving == total || is_adopted) && (is_open || status.phase == ClusterPhase::Running) {
         status.phase = ClusterPhase::Running;
         status.restore = None;
     } else if serving == total && status.waiting.is_empty() && status.problems.is_empty() {

@@ -82,6 +82,7 @@ struct World {
 
 fn empty_node(store: StoreId, pod: &str) -> Report {
     Report {
+        tables: None,
         version: "0.1.0".to_owned(),
         store,
         life: 1,
@@ -128,6 +129,8 @@ impl World {
             restore: None,
             backups: Vec::new(),
             restores: Vec::new(),
+            loads: Vec::new(),
+            table_passwords: BTreeMap::new(),
             answers: BTreeMap::new(),
         };
         World {

@@ -19,7 +19,7 @@ use strata_operator::{
     origin,
 };
 
-fn yaml<T: serde::de::DeserializeOwned>(text: &str) -> T {
+pub fn yaml<T: serde::de::DeserializeOwned>(text: &str) -> T {
     serde_yaml_ng::from_str(text).expect("the fixture is what the type says")
 }
 
@@ -70,7 +70,7 @@ fn a_store_is_probed_when_its_time_is_over_or_its_credentials_are_others() {
 }
 
 /// A cluster that archives and serves.
-fn serving() -> Observation {
+pub fn serving() -> Observation {
     seen_after(
         "archive
          pod orders-a-0 holds a1

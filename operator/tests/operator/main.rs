@@ -5,3 +5,4 @@ mod builders;
 mod decide;
 mod jobs;
 mod schedules;
+mod tables;

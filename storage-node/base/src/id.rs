@@ -106,12 +106,23 @@ impl fmt::Display for Epoch {
     }
 }
 
+impl TableId {
+    /// The table that every cluster has, and whose first shard holds what the nodes agree on.
+    pub const DEFAULT: TableId = TableId(0);
+}
+
 impl ShardId {
     /// The id of a shard follows from its incarnation, table and ordinal, so that creating it twice is the same creation.
     ///
     /// The mixing function is the finaliser of SplitMix64 (Steele et al., 2014), applied once per part.
     pub const fn derive(incarnation: u64, table: u32, ordinal: u32) -> ShardId {
         ShardId(mix(mix(incarnation) ^ ((table as u64) << 32 | ordinal as u64)))
+    }
+
+    /// The table that [`ShardId::derive`] made this id for; none for an id that is not of this incarnation.
+    pub const fn table_in(self, incarnation: IncarnationId) -> Option<TableId> {
+        let parts = unmix(self.0) ^ mix(incarnation.0);
+        if (parts as u32) < crate::SLOT_COUNT as u32 { Some(TableId((parts >> 32) as u32)) } else { None }
     }
 }
 
@@ -122,9 +133,24 @@ const fn mix(input: u64) -> u64 {
     word ^ (word >> 31)
 }
 
+/// The inverse of [`mix`]: its steps backwards, with the inverses of its factors modulo 2^64.
+const fn unmix(word: u64) -> u64 {
+    let word = (word ^ (word >> 31) ^ (word >> 62)).wrapping_mul(0x3196_42b2_d24d_8ec3);
+    let word = (word ^ (word >> 27) ^ (word >> 54)).wrapping_mul(0x96de_1b17_3f11_9089);
+    (word ^ (word >> 30) ^ (word >> 60)).wrapping_sub(0x9e37_79b9_7f4a_7c15)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_id_of_a_shard_tells_its_table() {
+        for (table, ordinal) in [(0, 0), (0, 511), (7, 3), (u32::MAX, 16_383)] {
+            let shard = ShardId::derive(99, table, ordinal);
+            assert_eq!([99, 98].map(|of| shard.table_in(IncarnationId(of))), [Some(TableId(table)), None]);
+        }
+    }
 
     #[test]
     fn an_id_survives_its_text() {

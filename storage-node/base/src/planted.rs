@@ -155,6 +155,10 @@ mistakes! {
     RolloutUngated = "rollout-ungated",
     /// Pods may be evicted whatever copies are missing.
     BudgetOpen = "budget-open",
+    /// Clients reach a table before the one that it replaces is closed.
+    SwitchUnfenced = "switch-unfenced",
+    /// Clients reach a table before the bucket knows of it.
+    SwitchUnpublished = "switch-unpublished",
 }
 
 #[cfg(feature = "planted")]

@@ -35,6 +35,9 @@ pub struct Identity {
     /// Whether `cluster/0` of the incarnation was seen in the bucket.
     #[serde(default)]
     pub is_published: bool,
+    /// The newest catalog of tables that the node has heard of, opaque to this room.
+    #[serde(default, skip_serializing_if = "serde_json::Value::is_null")]
+    pub catalog: serde_json::Value,
 }
 
 /// Whose a store is.
@@ -50,8 +53,8 @@ pub struct Membership {
 impl Identity {
     /// The identity of a disk that is used for the first time.
     pub fn new(store: StoreId) -> Identity {
-        let (directory, archive) = (serde_json::Value::Null, serde_json::Value::Null);
-        Identity { format: FORMAT, store, membership: None, epoch: Epoch(0), directory, archive, is_published: false }
+        let (directory, archive, catalog) = Default::default();
+        Identity { format: FORMAT, store, membership: None, epoch: Epoch(0), directory, archive, is_published: false, catalog }
     }
 
     /// Reads the identity in `folder`; `None` where the folder is empty or missing. A folder with other content is refused untouched.

@@ -102,11 +102,23 @@ pub struct User {
     passwords: Vec<String>,
     /// What all rules outside of parentheses say, and then each pair of them. A call is allowed where one of them allows all of it.
     selectors: Vec<Selector>,
+    /// The name of the table that the user's commands go to; empty for the default table.
+    table: Bytes,
 }
 
 const SYNTAX: &str = "Syntax error";
 const NO_SUCH_PASSWORD: &str = "The password you are trying to remove from the user does not exist";
 const NO_HASH: &str = "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";
+
+/// How the rule begins that binds a user to a table. Redis has no such rule.
+const TABLE: &[u8] = b"table=";
+
+fn table_name(name: &[u8]) -> Result<Bytes, &'static str> {
+    if !(1..=63).contains(&name.len()) || !name.iter().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-')) {
+        return Err("The name of a table has 1 to 63 lowercase letters, digits and dashes");
+    }
+    Ok(if name == b"default" { Bytes::new() } else { Bytes::copy_from_slice(name) })
+}
 
 fn hash(password: &[u8]) -> String {
     Sha256::digest(password).iter().map(|byte| format!("{byte:02x}")).collect()
@@ -121,7 +133,14 @@ fn given_hash(digits: &[u8]) -> Result<String, &'static str> {
 impl User {
     /// A new user, who may do nothing.
     fn new() -> User {
-        User { is_on: false, takes_any_password: false, checks_payloads: None, passwords: Vec::new(), selectors: vec![Selector::default()] }
+        User {
+            is_on: false,
+            takes_any_password: false,
+            checks_payloads: None,
+            passwords: Vec::new(),
+            selectors: vec![Selector::default()],
+            table: Bytes::new(),
+        }
     }
 
     fn apply(&mut self, rule: &[u8], names: Names) -> Result<(), &'static str> {
@@ -134,6 +153,7 @@ impl User {
             (b"skip-sanitize-payload", _) => self.checks_payloads = Some(false),
             (b"clearselectors", _) => self.selectors.truncate(1),
             (b"reset", _) => *self = User { checks_payloads: Some(true), ..User::new() },
+            (lower, _) if lower.starts_with(TABLE) => self.table = table_name(&rule[TABLE.len()..])?,
             (_, [b'>', password @ ..]) => self.add_password(hash(password)),
             (_, [b'#', digits @ ..]) => self.add_password(given_hash(digits)?),
             (_, [b'<', password @ ..]) => self.remove_password(&hash(password))?,
@@ -171,6 +191,11 @@ impl User {
         denial.map_or(Ok(()), Err)
     }
 
+    /// The name of the user's table; empty for the default table.
+    pub fn table(&self) -> &Bytes {
+        &self.table
+    }
+
     /// Whether any password is right for the user.
     pub fn takes_any_password(&self) -> bool {
         self.takes_any_password
@@ -199,6 +224,7 @@ impl User {
     fn describe(&self) -> Vec<u8> {
         let mut words: Vec<Vec<u8>> = self.flags().into_iter().map(|flag| flag.as_bytes().to_vec()).collect();
         words.extend(self.passwords.iter().map(|hash| format!("#{hash}").into_bytes()));
+        words.extend((!self.table.is_empty()).then(|| [TABLE, &self.table].concat()));
         for (place, selector) in self.selectors.iter().enumerate() {
             let rules = selector.describe();
             words.push(if place == 0 { rules } else { [b"(", &rules[..], b")"].concat() });
@@ -384,6 +410,18 @@ mod tests {
         let eve = users.get(b"eve").expect("she is there");
         assert_eq!(eve.check(&call("GET key")), Ok(()));
         assert_eq!(eve.check(&call("SET key x")), Err(Denial::Command("set")));
+    }
+
+    #[test]
+    fn a_user_is_bound_to_a_table_until_a_rule_says_otherwise() {
+        let with = |users: &Users, rule: &'static str| users.with(&"eve".into(), &[rule.into()]);
+        let table = |users: &Users| users.get(b"eve").expect("she is there").table().clone();
+        let bound = with(&Users::default(), "table=features").expect("it is a rule");
+        assert_eq!(table(&Users::parse(bound.to_string().as_bytes()).expect("they read back")), "features");
+        for rule in ["table=default", "reset"] {
+            assert_eq!(table(&with(&bound, rule).expect("it is a rule")), "");
+        }
+        assert!(["table=", "table=a b", "table=A"].iter().all(|rule| with(&bound, rule).is_err()));
     }
 
     #[test]

@@ -61,6 +61,11 @@ pub struct Listeners {
 }
 
 impl Listeners {
+    /// Whether nobody listens.
+    pub fn is_empty(&self) -> bool {
+        self.by_name.is_empty()
+    }
+
     /// A connection begins to listen.
     pub fn add(&mut self, client: u64, kind: Kind, name: Bytes) {
         self.by_name.entry((kind, name)).or_default().insert(client);

@@ -72,6 +72,8 @@ pub struct Session {
     pub is_authenticated: bool,
     /// Whose rules hold for it.
     pub user: Bytes,
+    /// The name of that user's table, as of the last call; empty for the default table.
+    pub table: Bytes,
     /// The name given by CLIENT SETNAME.
     pub name: Bytes,
     /// Given by CLIENT SETINFO.
@@ -132,6 +134,9 @@ impl Session {
             return Err(ErrorReply::NO_AUTH);
         };
         self.check(user, call, node).map_err(|denial| denial.error(&self.user))?;
+        if self.table != user.table() {
+            self.table = user.table().clone();
+        }
         if Rights::matter_for(call) {
             call.rights = users.rights_of(&self.user);
         }

@@ -24,9 +24,6 @@ use strata_engine::{
 use strata_node::shell::{bucket::BucketReader, clock::SystemClock, objects::ObjectStores};
 use tokio::task::JoinSet;
 
-/// How OWNER names a build, in place of the UID of a KVCluster.
-const BUILDER: &str = "strata-load";
-
 /// The pause before a request is repeated, and between looks at an upload.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -58,7 +55,7 @@ impl Archive {
     pub async fn claim(&self, cluster: &str, incarnation: IncarnationId) -> Result<Found, LoadError> {
         let path = self.layout.path();
         let before = self.document::<Owner>(Name::Owner).await?;
-        if let Some(owner) = before.as_ref().filter(|owner| owner.kv_cluster_uid != BUILDER) {
+        if let Some(owner) = before.as_ref().filter(|owner| owner.kv_cluster_uid != Owner::BUILDER) {
             let (cluster, uid) = (&owner.cluster, &owner.kv_cluster_uid);
             return Err(LoadError::Refused(format!(
                 "{path} belongs to cluster {cluster} (KVCluster {uid}): choose another path with --path"
@@ -79,7 +76,7 @@ impl Archive {
         let owner = Owner {
             cluster: cluster.to_owned(),
             namespace_uid: String::new(),
-            kv_cluster_uid: BUILDER.to_owned(),
+            kv_cluster_uid: Owner::BUILDER.to_owned(),
             incarnation,
             incarnations: vec![OwnedIncarnation { id: incarnation, parent: None, retired: false }],
         };

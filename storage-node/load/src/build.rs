@@ -25,7 +25,7 @@ use std::{
     sync::atomic::{AtomicU16, Ordering},
     thread::{Builder, available_parallelism},
 };
-use strata_base::{Epoch, Hlc, IncarnationId, ShardId, SlotRange, TableId};
+use strata_base::{Epoch, IncarnationId, ShardId, SlotRange, TableId};
 use strata_engine::{
     tablet::{RocksSettings, RocksTabletStore},
     tier::{
@@ -43,7 +43,6 @@ use strata_node::{
     run::seed,
     shell::{clock::SystemClock, objects::ObjectStores},
 };
-use strata_raft_group::Start;
 
 /// The table of a cluster.
 const TABLE: TableId = TableId(0);
@@ -306,7 +305,8 @@ impl Build<'_> {
             members: Vec::new(),
             forks: Vec::new(),
             origin: None,
-            start: Cut { fork_epoch: 0, index: Start::ORIGIN, term: Start::ORIGIN, hlc: Hlc::ZERO },
+            // Not empty: without its checkpoint a restore fails.
+            start: at,
         };
         Ok(Uploaded { document, keys: loaded.applied.counts.total().keys, bytes, expired: loaded.expired, libraries: loaded.libraries })
     }
@@ -319,7 +319,7 @@ impl Build<'_> {
             parent: None,
             shards: shards.iter().map(|shard| shard.document.clone()).collect(),
             lives: Vec::new(),
-            tables: vec![TableDocument { table: TABLE, name: "default".to_owned(), settings: BTreeMap::new() }],
+            tables: vec![TableDocument::default()],
             settings: [(LOADED.to_owned(), json!(rows.digest))].into(),
             retention: None,
         }

@@ -14,9 +14,11 @@
 //!
 //! Not done here, and why: no client and no server. Both sides own their I/O; this crate is what they must agree on.
 
+mod catalog;
 mod order;
 mod report;
 
+pub use catalog::{Catalog, Load, Table, TableShard, TableState, TablesReport};
 pub use order::{
     Answer, ArchiveClaim, ArchivePlace, Member, MemberChange, MemberRole, NodeAddress, Order, OrderKind, RefusalClass, RestoreOrder,
     RestoreShard, ShardOrigin,

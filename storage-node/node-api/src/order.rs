@@ -1,5 +1,6 @@
 //! Orders: what the operator asks of one node.
 
+use crate::Catalog;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
@@ -107,6 +108,12 @@ pub enum OrderKind {
         shard: ShardId,
         /// Names the comparison: drawn at random by who asks for it, so that its outcome is told from that of others.
         comparison: u64,
+    },
+    /// Agree on the next version of the catalog. For the leader of the first shard; reports show when it is in effect. All nodes must be of a version that
+    /// knows tables.
+    ChangeCatalog {
+        /// All of it. Refused unless its version follows the one in effect.
+        catalog: Catalog,
     },
 }
 

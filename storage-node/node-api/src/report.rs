@@ -1,6 +1,6 @@
 //! Reports: what a node says of itself. Every number is as of one moment.
 
-use crate::{Member, ShardOrigin};
+use crate::{Member, ShardOrigin, TablesReport};
 use serde::{Deserialize, Serialize};
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 
@@ -43,6 +43,9 @@ pub struct Report {
     /// Its certificate, and whose certificates it accepts.
     #[serde(default)]
     pub trust: Trust,
+    /// None while the catalog is empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tables: Option<TablesReport>,
 }
 
 /// The certificate that a node shows to other nodes and to the operator, and whose certificates it accepts. Certificates are told by their

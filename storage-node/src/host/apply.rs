@@ -1,6 +1,6 @@
 //! Applying committed entries: bytes into the tablet, in one batch with the applied index; then the replies.
 
-use super::{Host, Outcome, event::Effect, news::HostEvent, order::ChangeContext, replica::Replica, tier::archived_entry};
+use super::{Host, Outcome, news::HostEvent, order::ChangeContext, replica::Replica, tier::archived_entry};
 use crate::{
     agreement::{Agreed, Agreement, Comparison, LogEntry},
     bridge::apply_effect,
@@ -107,7 +107,7 @@ impl<T> Host<T> {
             replica.overlay.applied(pending.round);
         }
         if !pending.told.is_empty() {
-            self.effects.push(Effect::Tell(pending.told));
+            self.tell_subscribers(replica.shard, pending.told);
         }
         for (token, reply) in pending.replies {
             self.done(token, Outcome::Reply(reply));

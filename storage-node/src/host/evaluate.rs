@@ -106,6 +106,7 @@ impl<T> Host<T> {
             self.tell_lead(replica);
             self.open_lease(replica);
         }
+        self.refuse_if_closed(replica);
         self.learn_own_route(replica);
     }
 
@@ -185,7 +186,7 @@ impl<T> Host<T> {
             || (replica.aside.is_some() && !planted(Mistake::AsideOvertaken))
             || replica.must_drain
             || replica.overlay.bytes() > limits::OVERLAY_BYTES_MAX;
-        replica.is_serving() && self.knows_time() && !is_held
+        replica.is_serving() && self.knows_time() && !is_held && !replica.is_closed()
     }
 
     /// Proposes the effects of a step that the leader takes by itself.
@@ -306,7 +307,7 @@ impl<T> Host<T> {
             Self::pass_on(replica, woken);
         }
         if is_idle && !evaluation.told.is_empty() {
-            self.effects.push(event::Effect::Tell(std::mem::take(&mut evaluation.told)));
+            self.tell_subscribers(replica.shard, std::mem::take(&mut evaluation.told));
         }
         if is_idle && !evaluation.needs_tick {
             return result.idle.push((queued.command.token, reply, queued.deadline_ms));

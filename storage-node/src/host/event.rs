@@ -31,7 +31,7 @@ use strata_kv::{
     pubsub::Publication,
     tiering::{Frame, Wanted},
 };
-use strata_node_api::{Answer, Order};
+use strata_node_api::{Answer, Catalog, Order};
 
 /// A command for a shard that this node is believed to lead. `token` is whatever names the waiting client.
 #[derive(Debug)]
@@ -220,6 +220,27 @@ pub enum PeerMessage {
     },
     /// Somebody published something: it is for the connections of the receiver, and no matter of its host.
     Published(Publication),
+    /// Likewise, for the connections of a named table.
+    PublishedIn {
+        /// The table's name.
+        table: Bytes,
+        /// What was published.
+        publication: Publication,
+    },
+    /// What the sender knows of tables.
+    Tables {
+        /// The version of its catalog.
+        version: u64,
+        /// Shards of closing tables that are closed.
+        closed: Vec<ShardId>,
+    },
+    /// A catalog that is in effect, for a node that has an older one.
+    Catalog {
+        /// The sender's incarnation.
+        incarnation: IncarnationId,
+        /// All of it.
+        catalog: Arc<Catalog>,
+    },
 }
 
 /// How far a shard is, as its leader tells the other nodes.
@@ -463,7 +484,12 @@ pub enum Effect<T> {
     /// Read from the disk what the host needs in memory; comes back as [`Event::Warmed`].
     Warm(Box<Warming>),
     /// Tell clients that listen, on all nodes, what became of keys.
-    Tell(Vec<Publication>),
+    Tell {
+        /// The name of their table; empty for the default table.
+        table: Bytes,
+        /// What they hear.
+        publications: Vec<Publication>,
+    },
     /// Answer an order.
     Answer {
         /// Whose.

@@ -82,7 +82,7 @@ impl<T> Host<T> {
 
     /// A follower has a lease as long as it follows, and another one for each tablet: a snapshot brings a new one.
     fn open_follower_lease(&mut self, replica: &mut Replica<T>) {
-        let follows = !replica.group.is_leader() && replica.stopped.is_none();
+        let follows = !replica.group.is_leader() && replica.stopped.is_none() && !replica.is_closed();
         let generation = replica.tablet.is_some().then_some(replica.generation).filter(|_| follows);
         let known = replica.follower_lease.as_ref().map(|lease| lease.generation);
         if generation != known {

@@ -26,7 +26,9 @@ impl<T> Host<T> {
             }
             PeerMessage::ArchiveEnds { ends } => self.note_ends(ends.into_iter().collect()),
             PeerMessage::VolumesBehind { archived_until_ms } => self.volumes_are_behind(archived_until_ms),
-            PeerMessage::Published(_) => {}
+            PeerMessage::Published(_) | PeerMessage::PublishedIn { .. } => {}
+            PeerMessage::Tables { version, closed } => self.on_tables(from_store, version, &closed),
+            PeerMessage::Catalog { incarnation, catalog } => self.on_catalog(incarnation, catalog),
             PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, floor_ms } => {
                 self.note_floor(floor_ms);
                 self.clock.hear(self.now, from_store, wall_ms);
@@ -83,7 +85,7 @@ impl<T> Host<T> {
     /// A leader speaks to a member that is not here: it was added, and its snapshot will come. Ids are never used again, so one that was
     /// removed stays away.
     fn await_snapshot(&mut self, shard: ShardId, peer: PeerId) {
-        if self.gone.get(&shard).is_some_and(|gone| *gone >= peer) || self.stores.identity.membership.is_none() {
+        if self.gone.get(&shard).is_some_and(|gone| *gone >= peer) || self.stores.identity.membership.is_none() || self.is_dropped(shard) {
             return;
         }
         // What is being restored here has its files in the place where the snapshot's would go.

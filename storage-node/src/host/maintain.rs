@@ -62,6 +62,7 @@ impl<T> Host<T> {
             }
             self.touch(shard);
         }
+        self.run_tables();
         self.keep_leases();
         self.keep_follower_reads();
         self.repeat_proofs();
@@ -232,7 +233,7 @@ impl<T> Host<T> {
     }
 
     /// Removes a replica that its shard removed: its id is remembered, its data is not.
-    fn remove_replica(&mut self, shard: ShardId) {
+    pub(super) fn remove_replica(&mut self, shard: ShardId) {
         let Some(mut replica) = self.replicas.remove(&shard) else { return };
         self.close_lease(&mut replica);
         self.routes.set_follower_lease(shard, None);

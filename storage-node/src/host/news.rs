@@ -5,9 +5,9 @@
 
 use super::{Host, copies::outrun, event::Effect, replica::Replica};
 use crate::limits;
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 use strata_base::{Epoch, PeerId, ShardId, StoreId};
-use strata_node_api::{Member, MemberRole};
+use strata_node_api::{Catalog, Member, MemberRole};
 use strata_raft_group::Role;
 
 /// A shard, and a term of it.
@@ -92,6 +92,8 @@ pub enum HostEvent {
         /// How many bytes a second would have sufficed, where that is known.
         sufficient: Option<u64>,
     },
+    /// The node acts on another version of the catalog.
+    CatalogChanged(Arc<Catalog>),
     /// The log took long to sync, so that writes waited.
     SlowDisk {
         /// The longest time since this was told last, in microseconds.
@@ -119,7 +121,7 @@ impl HostEvent {
                 (Some(*shard), None, None)
             }
             HostEvent::SnapshotSent { shard, store } => (Some(*shard), None, Some(*store)),
-            HostEvent::SlowDisk { .. } => (None, None, None),
+            HostEvent::CatalogChanged(_) | HostEvent::SlowDisk { .. } => (None, None, None),
         }
     }
 
@@ -147,6 +149,10 @@ impl fmt::Display for HostEvent {
             HostEvent::SnapshotInstalled { shard, index, .. } => write!(out, "snapshot of shard {shard} installed, up to index {index}"),
             HostEvent::SnapshotSent { shard, store } => write!(out, "snapshot of shard {shard} sent to store {store}"),
             HostEvent::CopyOutrun { shard, peer, sufficient } => out.write_str(&outrun(*shard, *peer, *sufficient)),
+            HostEvent::CatalogChanged(catalog) => {
+                write!(out, "catalog version {}", catalog.version)?;
+                catalog.tables.iter().try_for_each(|table| write!(out, "; table {} (id {}) is {:?}", table.name, table.id, table.state))
+            }
             HostEvent::SlowDisk { micros, syncs } => {
                 write!(out, "slow disk: log fsync took {} ms, {syncs} of them above the bound since the last warning", micros / 1_000)
             }

@@ -79,7 +79,7 @@ impl<T> Host<T> {
                 self.set_directory(nodes)
             }
             OrderKind::CreateShard { shard, table, slots, members, origin } => {
-                match self.create_shard(ticket, Descriptor::create(shard, table, slots, &members), origin) {
+                match self.create_shard(Some(ticket), Descriptor::create(shard, table, slots, &members), origin) {
                     Ok(()) => return,
                     Err(answer) => answer,
                 }
@@ -95,6 +95,7 @@ impl<T> Host<T> {
             OrderKind::Checkpoint { shard, not_before_millis } => self.order_checkpoint(shard, not_before_millis),
             OrderKind::TrimArchive { before_millis, keep, retention_millis } => self.order_trim(before_millis, keep, retention_millis),
             OrderKind::Compare { shard, comparison } => self.order_comparison(shard, comparison),
+            OrderKind::ChangeCatalog { catalog } => self.order_catalog(&catalog),
         };
         self.effects.push(Effect::Answer { ticket, answer });
     }
@@ -152,8 +153,8 @@ impl<T> Host<T> {
         }
     }
 
-    /// Creates a replica, unless it is here: the order is answered once that is durable. `Err` says why it cannot be.
-    pub(super) fn create_shard(&mut self, ticket: u64, descriptor: Descriptor, origin: Option<ShardOrigin>) -> Result<(), Answer> {
+    /// Creates a replica, unless it is here: the order, if there is one, is answered once that is durable. `Err` says why it cannot be.
+    pub(super) fn create_shard(&mut self, ticket: Option<u64>, descriptor: Descriptor, origin: Option<ShardOrigin>) -> Result<(), Answer> {
         let (own, shard) = (self.stores.identity.store, descriptor.shard);
         let Some(peer) = descriptor.stores.iter().find(|(_, store)| *store == own).map(|(peer, _)| *peer) else {
             return Err(refused(RefusalClass::Invalid, format!("store {own} is not among the members of shard {shard}")));
@@ -165,7 +166,7 @@ impl<T> Host<T> {
         if let Some(existing) = self.replicas.get(&shard).filter(|_| !planted(Mistake::CreatedTwice)) {
             return match (&existing.descriptor, &existing.stopped) {
                 (Some(known), _) if (known.table, known.slots) == (descriptor.table, descriptor.slots) && existing.group.peer() == peer => {
-                    self.once_durable(Effect::Answer { ticket, answer: Answer::Done });
+                    ticket.into_iter().for_each(|ticket| self.once_durable(Effect::Answer { ticket, answer: Answer::Done }));
                     Ok(())
                 }
                 (Some(_), _) => Err(is_other()),
@@ -179,7 +180,7 @@ impl<T> Host<T> {
             if creation.descriptor != descriptor {
                 return Err(is_other());
             }
-            creation.tickets.push(ticket);
+            creation.tickets.extend(ticket);
             return Ok(());
         }
         let restored = origin.map(|origin| self.take_restored(shard, &origin)).transpose()?;
@@ -189,7 +190,7 @@ impl<T> Host<T> {
         let inherited = restored.map(|restored| Inherited { tablet: restored.tablet, origins: restored.origins });
         let making = Making::ordered(shard, FIRST_GENERATION, inherited, changes);
         self.effects.push(Effect::Make(Box::new(making)));
-        self.creations.insert(shard, Creation { peer, descriptor, tickets: vec![ticket] });
+        self.creations.insert(shard, Creation { peer, descriptor, tickets: Vec::from_iter(ticket) });
         Ok(())
     }
 

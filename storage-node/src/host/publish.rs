@@ -23,10 +23,11 @@ use super::{
     tier::Machine,
 };
 use crate::{
-    agreement::{Agreed, Agreement, AgreementKind},
+    agreement::{Agreement, AgreementKind},
     limits,
 };
 use bytes::Bytes;
+use std::sync::Arc;
 use strata_base::{
     Hlc, ShardId,
     planted::{Mistake, planted},
@@ -55,7 +56,7 @@ pub(super) struct Publication {
     /// Whether the parent names it, so that it is found whatever becomes of OWNER.
     is_named: bool,
     /// The last document that reads back.
-    written: Option<u64>,
+    written: Option<Arc<ClusterDocument>>,
     /// The lives that it names.
     pub(super) lives: Option<Vec<LifeId>>,
     pub(super) stage: Stage,
@@ -148,7 +149,7 @@ impl Publication {
 
     /// Whether a document of this number reads back.
     pub(super) fn has_written(&self, number: u64) -> bool {
-        self.written == Some(number)
+        self.written.as_ref().is_some_and(|written| written.number == number)
     }
 
     /// What keeps a machine from going on that asks by itself; none where it goes on.
@@ -329,7 +330,7 @@ impl<T> Host<T> {
                 self.propose_document(first, 0, orphan.encode());
             }
             None => self.propose_document(first, 0, Bytes::from(document)),
-            Some(agreed) if publication.written != Some(agreed.number) => {
+            Some(agreed) if !publication.has_written(agreed.number) => {
                 publication.proposed_ms = None;
                 if publication.may_ask(now_ms) {
                     let put = planted(Mistake::VolumesTrusted).then_some(agreed.document);
@@ -338,7 +339,7 @@ impl<T> Host<T> {
                 }
             }
             Some(agreed) => {
-                let next = self.next_document(&agreed);
+                let next = self.next_document(first);
                 let registered = self.open().and_then(|open| open.publication.lives.clone());
                 let has_new_lives = next.as_ref().is_some_and(|next| Some(lives_of(next)) != registered);
                 if (has_new_lives || self.ends_version() == 0) && !self.check_volumes(&agreed) {
@@ -423,7 +424,7 @@ impl<T> Host<T> {
             publication.is_present = true;
         } else if agreed.as_ref().is_some_and(|agreed| agreed.number == document.number && agreed.document == *bytes) {
             let lives = lives_of(&document);
-            (publication.written, publication.lives) = (Some(document.number), Some(lives.clone()));
+            (publication.written, publication.lives) = (Some(Arc::new(document)), Some(lives.clone()));
             self.note_registered(&lives);
         } else if agreed.is_none_or(|agreed| agreed.number <= document.number) {
             self.found_newer(&document);
@@ -481,10 +482,17 @@ impl<T> Host<T> {
         is_taken
     }
 
+    /// The document that the first shard agreed on last, once it reads back.
+    pub(super) fn published_document(&self, first: ShardId) -> Option<Arc<ClusterDocument>> {
+        let agreed = self.replicas.get(&first)?.agreed.get(&AgreementKind::Cluster)?;
+        self.tier.as_ref()?.open.as_ref()?.publication.written.clone().filter(|written| written.number == agreed.number)
+    }
+
     /// The document that should follow, if anything changed.
-    fn next_document(&self, agreed: &Agreed) -> Option<ClusterDocument> {
-        let last = ClusterDocument::decode(&agreed.document).ok()?;
-        let mut next = ClusterDocument { number: last.number + 1, ..last.clone() };
+    fn next_document(&mut self, first: ShardId) -> Option<ClusterDocument> {
+        let last = self.published_document(first)?;
+        let mut next = ClusterDocument { number: last.number + 1, ..ClusterDocument::clone(&last) };
+        self.describe_tables(first, &mut next);
         let own = (self.stores.identity.store, LifeId(self.life));
         let known = self.nodes.iter().map(|node| node.store).filter_map(|store| Some((store, *self.lives.get(&store)?)));
         for (store, life) in known.chain([own]) {
@@ -507,7 +515,8 @@ impl<T> Host<T> {
         }
         let retaining = self.tier.as_ref().and_then(|tier| tier.open.as_ref()).map(|open| &open.retaining);
         next.retention = retaining.and_then(|retaining| retaining.next(last.retention.as_ref()));
-        let is_same = next.lives == last.lives && next.shards == last.shards && next.retention == last.retention;
+        let is_same =
+            next.lives == last.lives && next.shards == last.shards && next.tables == last.tables && next.retention == last.retention;
         (!is_same).then_some(next)
     }
 }

@@ -6,7 +6,7 @@ use super::{
     replica::{Lead, Replica},
 };
 use crate::limits;
-use strata_base::{Epoch, SlotRange, TableId};
+use strata_base::{Epoch, SlotRange};
 use strata_node_api::{Heard, NodeState, Problem, ProblemClass, Progress, Report, ShardReport, ShardRole, Trust};
 use strata_raft_group::Role;
 
@@ -42,9 +42,10 @@ impl<T> Host<T> {
             heard: self.heard.iter().map(|(store, tick)| Heard { store: *store, millis_ago: ago(*tick) }).collect(),
             problems: self.problems(),
             archive,
-            restore: self.report_restore(),
+            restore: self.report_restore().filter(|_| !self.is_loading()),
             // The shell knows it.
             trust: Trust::default(),
+            tables: self.report_tables(),
         }
     }
 
@@ -117,7 +118,7 @@ impl<T> Host<T> {
         let counts = replica.applied.counts.total();
         ShardReport {
             shard: replica.shard,
-            table: descriptor.map_or(TableId(0), |descriptor| descriptor.table),
+            table: descriptor.map_or(self.table_of(replica.shard), |descriptor| descriptor.table),
             slots: replica.slots(),
             shard_epoch: descriptor.map_or(Epoch(0), |descriptor| descriptor.epoch),
             peer: own,

@@ -15,6 +15,7 @@ use super::{
     event::Effect,
     files::{FilesDone, FilesWork},
     making::Origins,
+    order::FIRST_GENERATION,
     tier::Machine,
 };
 use crate::descriptor::Applied;
@@ -189,7 +190,8 @@ impl<T> Host<T> {
                 FetchEffect::ShardReady { shard } => self.seal_restored(attempt, shard),
                 FetchEffect::Failed { key, error } => {
                     let class = error.class.name().to_owned();
-                    self.fail_restore(attempt, class, format!("{key}: {}", error.message));
+                    let message = if error.message.contains(&key) { error.message } else { format!("{key}: {}", error.message) };
+                    self.fail_restore(attempt, class, message);
                 }
             }
         }
@@ -234,6 +236,13 @@ impl<T> Host<T> {
 
     /// Work with fetched files is done.
     pub(super) fn on_fetched_files(&mut self, done: FilesDone) {
+        let done = match done {
+            FilesDone::Built { shard, result: Ok((tablet, _)) } if self.is_dropped(shard) => {
+                return self.discard_built(shard, Some(tablet));
+            }
+            FilesDone::Replayed { shard, .. } | FilesDone::Sealed { shard, .. } if self.is_dropped(shard) => return,
+            done => done,
+        };
         let Some(restore) = self.tier.as_mut().and_then(|tier| tier.restore.as_mut()) else { return };
         let attempt = restore.attempt;
         // What comes before this attempt knows what is there was asked for by an earlier one.
@@ -325,8 +334,33 @@ impl<T> Host<T> {
         restore.created.insert(shard);
         restore.tablets.retain(|parent, _| restore.wanted.get(parent).is_none_or(|wanted| wanted.shard != shard));
         if restore.wanted.values().all(|wanted| restore.created.contains(&wanted.shard)) {
-            self.effects.push(Effect::Files(FilesWork::ClearFetched));
+            self.clear_fetched();
         }
+    }
+
+    pub(super) fn clear_fetched(&mut self) {
+        self.effects.push(Effect::Files(FilesWork::ClearFetched));
+    }
+
+    /// What this node restores, or restored last.
+    pub(super) fn restore_order(&self) -> Option<&RestoreOrder> {
+        Some(&self.tier.as_ref()?.restore.as_ref()?.order)
+    }
+
+    /// Forgets the restore, and removes its tablets that became no replicas.
+    pub(super) fn abandon_restore(&mut self) {
+        let Some(mut restore) = self.tier.as_mut().and_then(|tier| tier.restore.take()) else { return };
+        for (parent, RestoreShard { shard, .. }) in restore.wanted {
+            if !restore.created.contains(&shard) && !self.creations.contains_key(&shard) && !self.replicas.contains_key(&shard) {
+                self.discard_built(shard, restore.tablets.remove(&parent).map(|(tablet, _)| tablet));
+            }
+        }
+    }
+
+    fn discard_built(&mut self, shard: ShardId, closes: Option<Arc<dyn Tablet>>) {
+        // A snapshot of the shard may come here before the files are gone: its generation is a later one.
+        self.generations_gone.entry(shard).or_insert(FIRST_GENERATION);
+        self.effects.push(Effect::RetainTablet { shard, keep: Some(FIRST_GENERATION + 1), closes });
     }
 
     pub(super) fn report_restore(&self) -> Option<RestoreReport> {
@@ -348,7 +382,7 @@ pub(super) fn problem_of(error: &ObjectError) -> ObjectProblem {
     ObjectProblem { class: error.class.name().to_owned(), message: error.message.clone(), millis: 0, attempts: 1 }
 }
 
-fn cut_of(origin: &ShardOrigin) -> Cut {
+pub(super) fn cut_of(origin: &ShardOrigin) -> Cut {
     Cut { fork_epoch: origin.fork_epoch, index: origin.index, term: origin.term, hlc: origin.hlc }
 }
 

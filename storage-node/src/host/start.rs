@@ -173,7 +173,7 @@ pub(super) mod tests {
         let members: Vec<Member> =
             (1..=voters).map(|number| Member { peer: PeerId(number), store: StoreId(number), role: MemberRole::Voter }).collect();
         let descriptor = Descriptor::create(ShardId(1), TableId(0), SlotRange::ALL, &members);
-        assert_eq!(host.create_shard(1, descriptor, None), Ok(()));
+        assert_eq!(host.create_shard(Some(1), descriptor, None), Ok(()));
         for effect in std::mem::take(&mut host.effects) {
             if let Effect::Make(making) = effect {
                 let made = making.perform(&*host.stores.tablets);
@@ -247,7 +247,7 @@ pub(super) mod tests {
         assert!(stopped.contains("hard state"), "{stopped}");
         let members = [Member { peer: PeerId(1), store: StoreId(1), role: MemberRole::Voter }];
         let Err(Answer::Refused { message, .. }) =
-            host.create_shard(1, Descriptor::create(shard, TableId(0), SlotRange::ALL, &members), None)
+            host.create_shard(Some(1), Descriptor::create(shard, TableId(0), SlotRange::ALL, &members), None)
         else {
             panic!("it was created over the one that stopped")
         };

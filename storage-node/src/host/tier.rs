@@ -22,6 +22,7 @@ use super::{
     replica::{Closing, Lead, Replica},
     restore::Restore,
     retention::Retaining,
+    tables::document::first_catalog,
 };
 use crate::{agreement::LogEntry, limits};
 use std::collections::BTreeMap;
@@ -191,6 +192,7 @@ impl<T> Host<T> {
         if tier.open.as_ref().is_some_and(|open| open.claim == claim) {
             return Answer::Done;
         }
+        let restored_tables = first_catalog(&first).into();
         let settings = ArchiveSettings {
             place: tier.settings.place.clone(),
             layout: tier.settings.layout.clone(),
@@ -227,6 +229,7 @@ impl<T> Host<T> {
                 led.into_iter().for_each(|event| tier.tell(event));
             }
         }
+        self.adopt_catalog(restored_tables);
         let value = serde_json::to_value(&claim).expect("a claim is plain data");
         if self.stores.identity.archive != value {
             self.stores.identity.archive = value;
@@ -478,7 +481,7 @@ impl<T> Host<T> {
     pub(super) fn first_shard_led(&self) -> Option<ShardId> {
         let is_first = |replica: &&Replica<T>| {
             let descriptor = replica.descriptor.as_ref();
-            descriptor.is_some_and(|descriptor| descriptor.table == TableId(0) && descriptor.slots.contains(0))
+            descriptor.is_some_and(|descriptor| descriptor.table == TableId::DEFAULT && descriptor.slots.contains(0))
         };
         let first = self.replicas.values().map(|replica| &**replica).find(is_first)?;
         leads(first).then_some(first.shard)

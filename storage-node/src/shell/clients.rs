@@ -7,6 +7,7 @@
 
 use super::peer_client::Peers;
 use crate::limits;
+use bytes::Bytes;
 use std::{
     collections::BTreeMap,
     sync::{
@@ -40,7 +41,8 @@ struct Door {
 /// Every connection.
 pub struct Clients {
     doors: Mutex<BTreeMap<u64, Door>>,
-    listeners: Mutex<Listeners>,
+    /// By the name of their table.
+    listeners: Mutex<BTreeMap<Bytes, Listeners>>,
     scripts: Mutex<Scripts>,
     peers: Peers,
 }
@@ -98,8 +100,14 @@ impl Clients {
         self.doors().retain(|_, door| !is_to_end(&door.session));
     }
 
-    /// Who listens to what.
-    pub fn listeners(&self) -> MutexGuard<'_, Listeners> {
+    /// Shows who listens to what in a table.
+    pub fn with_listeners(&self, table: &Bytes, see: &mut dyn FnMut(&mut Listeners)) {
+        let mut listeners = self.listeners();
+        see(listeners.entry(table.clone()).or_default());
+        listeners.retain(|_, listeners| !listeners.is_empty());
+    }
+
+    fn listeners(&self) -> MutexGuard<'_, BTreeMap<Bytes, Listeners>> {
         self.listeners.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -109,17 +117,17 @@ impl Clients {
     }
 
     /// Tells a publication to all nodes; how many connections of this one hear it.
-    pub fn publish(&self, publication: Publication) -> u64 {
-        let heard = self.hear(&publication);
-        self.peers.publish(&publication);
+    pub fn publish(&self, table: &Bytes, publication: Publication) -> u64 {
+        let heard = self.hear(table, &publication);
+        self.peers.publish(table, &publication);
         heard
     }
 
     /// Tells a publication to the connections of this node that listen; how many do.
-    pub fn hear(&self, publication: &Publication) -> u64 {
+    pub fn hear(&self, table: &[u8], publication: &Publication) -> u64 {
         // Until all have it nobody ends to listen: what comes behind the reply to that would be taken for another reply.
         let listeners = self.listeners();
-        let heard = listeners.hear(publication);
+        let heard = listeners.get(table).map(|listeners| listeners.hear(publication)).unwrap_or_default();
         let count = heard.len() as u64;
         if count > 0 {
             let mut doors = self.doors();

@@ -1,5 +1,7 @@
 //! One client connection: requests in, replies out in their order.
 
+mod table;
+
 use super::{
     clients::Seat,
     deadline,
@@ -26,7 +28,7 @@ use strata_kv::{
     pubsub,
     resp::RequestReader,
     script,
-    session::{Node, Port, QUEUED, Session},
+    session::{Port, QUEUED, Session},
     statistics::Finished,
 };
 use tokio::{
@@ -45,6 +47,8 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// A reply that is known, or under way.
 enum Waiting {
     Known(Reply),
+    /// Read by a lease.
+    Read(Call, Reply),
     /// With the time at which it was begun, in microseconds.
     Begun(Begun, u64),
 }
@@ -119,7 +123,7 @@ impl Connection {
     /// Serves it.
     pub async fn run(mut self) -> io::Result<()> {
         let result = self.serve().await;
-        pubsub::leave(&mut self.session, &*self.node);
+        pubsub::leave(&mut self.session, &self.node.in_table(self.router.table_name()));
         result
     }
 
@@ -176,7 +180,9 @@ impl Connection {
     /// Serves the whole requests in `input`, up to a bound; whether all of them were.
     async fn serve_batch(&mut self, reader: &mut RequestReader, input: &mut BytesMut, output: &mut BytesMut) -> io::Result<bool> {
         let mut pipeline = Pipeline::new(self.router.routes());
-        self.session.keyspace.is_one_slot = pipeline.routes.is_one_slot();
+        if let Some(table) = self.router.table(&pipeline.routes) {
+            self.session.keyspace.is_one_slot = table.is_one_slot();
+        }
         // All commands of a batch together wait no longer than one. On the plain port the leader is asked instead, which is quicker.
         let patience = if self.session.port == Port::Cluster { limits::FOLLOWER_READ_MILLIS_MAX } else { 0 };
         let follower_deadline = deadline::after(Duration::from_millis(patience));
@@ -199,7 +205,11 @@ impl Connection {
             if arguments.is_empty() {
                 continue;
             }
-            let Some(call) = self.understand(arguments) else { break };
+            let call = match self.understand(arguments) {
+                Some(Ok(call)) => self.enter_table(call, &mut pipeline, output).await?,
+                Some(refused) => refused,
+                None => break,
+            };
             let call = match call.map_err(Reply::Error).and_then(|call| self.take(call, &pipeline.routes)) {
                 Ok(call) => call,
                 Err(reply) => {
@@ -224,7 +234,7 @@ impl Connection {
         (input, output): (&mut BytesMut, &mut BytesMut),
         follower_deadline: Instant,
     ) -> io::Result<ControlFlow<()>> {
-        let mut call = script::resolve(call, &*self.node);
+        let mut call = script::resolve(call, &self.node.in_table(self.router.table_name()));
         if script::needs_libraries(&call) {
             // One of those before it may be about libraries.
             self.answer(pipeline, output).await?;
@@ -247,7 +257,7 @@ impl Connection {
             Leased::Reply(reply) => {
                 self.record(&call, begun, &reply);
                 pipeline.room.take(&reply);
-                pipeline.waiting.push(Waiting::Known(reply));
+                pipeline.waiting.push(Waiting::Read(call, reply));
                 return Ok(ControlFlow::Continue(()));
             }
             Leased::Disk(grant) => Some(grant),
@@ -297,7 +307,12 @@ impl Connection {
     fn understand(&mut self, arguments: Vec<Bytes>) -> Option<Result<Call, ErrorReply>> {
         let name = arguments[0].clone();
         match command::parse(arguments) {
-            Ok(mut call) => Some(self.session.admit(&mut call, &*self.node).map(|()| call).inspect_err(|_| self.session.refuse())),
+            Ok(mut call) => Some(
+                self.session
+                    .admit(&mut call, &self.node.in_table(self.router.table_name()))
+                    .map(|()| call)
+                    .inspect_err(|_| self.session.refuse()),
+            ),
             Err(_) if is_http(&name) => {
                 tracing::warn!(client = self.session.address, "closed a connection that sent an HTTP request to a Redis port");
                 self.session.is_closing = true;
@@ -337,10 +352,18 @@ impl Connection {
         }
         if call.patience().is_some() || matches!(call.spec.run, Run::UntilArchived(_)) {
             self.flush(output).await?;
-            return Ok(self.wait(call, input).await);
+            loop {
+                let reply = self.wait(call.clone(), input).await;
+                if !reply.as_ref().is_some_and(|reply| self.router.is_replaced(reply)) {
+                    return Ok(reply);
+                }
+                if let Err(refusal) = self.enter_successor().await {
+                    return Ok(Some(refusal));
+                }
+            }
         }
         let watching = matches!(call.spec.run, Run::Watch(_)).then(|| call.clone());
-        let reply = self.router.route(self.port_for(&call), call).await;
+        let reply = self.route_in_table(self.port_for(&call), call).await;
         Ok(Some(match watching {
             Some(call) => self.session.watch(&call, reply),
             None => reply,
@@ -386,14 +409,14 @@ impl Connection {
     }
 
     /// Every library of functions, or why there is none to be had.
-    async fn libraries(&self) -> Result<Reply, Reply> {
-        match self.router.route(Port::Plain, script::libraries_call()).await {
+    async fn libraries(&mut self) -> Result<Reply, Reply> {
+        match self.route_in_table(Port::Plain, script::libraries_call()).await {
             refusal @ Reply::Error(_) => Err(refusal),
             libraries => Ok(libraries),
         }
     }
 
-    /// The port whose manners a call is answered with. Libraries lie in one shard, and whoever loads one on every node means the cluster.
+    /// The port whose manners a call is answered with. Libraries lie in one shard of the table, and whoever loads one on every node means the cluster.
     fn port_for(&self, call: &Call) -> Port {
         if call.spec.keys == Keys::LIBRARIES { Port::Plain } else { self.session.port }
     }
@@ -406,7 +429,8 @@ impl Connection {
         let may_change = changes(call.spec.name) || (is_exec && self.session.transaction.as_ref().is_some_and(|queue| queue.has(changes)));
         // One after the other, so that each hears what became of its own change.
         let _alone = if may_change { Some(node.shared.changing.lock().await) } else { None };
-        let reply = if is_exec { self.execute().await } else { call.answer(&mut self.session, &*self.node) };
+        let reply =
+            if is_exec { self.execute().await } else { call.answer(&mut self.session, &self.node.in_table(self.router.table_name())) };
         if !matches!(reply, Reply::Error(_)) {
             self.router.share_scripts(call).await;
         }
@@ -421,8 +445,8 @@ impl Connection {
         const NEEDS_ALL_KEYS: ErrorReply = ErrorReply::fixed(
             "ERR KEYS, SCAN, DBSIZE, RANDOMKEY and FLUSHALL cannot be part of a transaction in a cluster of several shards; nothing was executed",
         );
-        let mut execution = match self.session.execute(&*self.node) {
-            Ok(execution) => execution.with_scripts(&*self.node),
+        let mut execution = match self.session.execute(&self.node.in_table(self.router.table_name())) {
+            Ok(execution) => execution.with_scripts(&self.node.in_table(self.router.table_name())),
             Err(error) => return Reply::Error(error),
         };
         if execution.needs_libraries() {
@@ -431,7 +455,7 @@ impl Connection {
                 Err(refusal) => return refusal,
             }
         }
-        if execution.needs_all_keys() && self.router.routes().in_slot_order().len() != 1 {
+        if execution.needs_all_keys() && self.router.routes().announced(self.router.table_name()).len() != 1 {
             return Reply::Error(NEEDS_ALL_KEYS);
         }
         let reply = match execution.for_shard() {
@@ -440,10 +464,10 @@ impl Connection {
                 if call.spec.is_write() {
                     self.writes.begin();
                 }
-                Some(self.router.route(self.session.port, call).await)
+                Some(self.route_in_table(self.session.port, call).await)
             }
         };
-        execution.finish(reply, &mut self.session, &*self.node)
+        execution.finish(reply, &mut self.session, &self.node.in_table(self.router.table_name()))
     }
 
     /// Whether followers may answer: a cluster client says so, and for plain clients a setting.
@@ -484,18 +508,23 @@ impl Connection {
         self.router.submit(&mut pipeline.begun);
         let Pipeline { waiting, order, .. } = std::mem::replace(pipeline, Pipeline::new(self.router.routes()));
         let has_writes = order.has_writes();
-        let mut waiting = waiting.into_iter();
+        let (mut waiting, mut switched) = (waiting.into_iter(), None);
         while let Some(next) = waiting.next() {
             let reply = match next {
                 Waiting::Known(reply) => Some(reply),
+                Waiting::Read(_, reply) if switched.is_none() => Some(reply),
+                Waiting::Read(call, _) => Some(self.repeat_in_successor(&call, &mut switched).await),
                 Waiting::Begun(mut begun, since) => {
                     let call = begun.call.clone();
                     let behind = waiting.as_mut_slice().iter_mut();
                     let behind = behind.filter_map(|waiting| if let Waiting::Begun(begun, _) = waiting { Some(begun) } else { None });
-                    let reply = match begun.refusal(self.session.port, behind).await {
-                        Some(reply) => Some(reply),
-                        None => self.router.finish(self.session.port, begun, !has_writes).await,
+                    let mut reply = match begun.refusal(self.session.port, behind).await {
+                        Some(reply) if switched.is_none() && self.router.table(&self.router.routes()).is_some() => Some(reply),
+                        _ => self.router.finish(self.session.port, begun, !has_writes).await,
                     };
+                    if reply.as_ref().is_some_and(|reply| switched.is_some() || self.router.is_replaced(reply)) {
+                        reply = Some(self.repeat_in_successor(&call, &mut switched).await);
+                    }
                     reply.inspect(|reply| self.record(&call, since, reply))
                 }
             };

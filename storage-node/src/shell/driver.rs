@@ -373,9 +373,9 @@ impl Looper {
                 self.send_snapshot(snapshot::Head { to, shard, from_peer, generation, to_peer, bytes }, tablet, begun_ms);
             }
             Effect::PaceCopies(bytes_per_second) => self.pace.set(bytes_per_second),
-            Effect::Tell(publications) => {
+            Effect::Tell { table, publications } => {
                 for publication in publications {
-                    self.around.clients.publish(publication);
+                    self.around.clients.publish(&table, publication);
                 }
             }
             Effect::Flush { shard, generation, applied, tablet } => {

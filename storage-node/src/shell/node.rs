@@ -9,6 +9,7 @@ use super::{
 };
 use bytes::Bytes;
 use std::{
+    ops::Deref,
     path::PathBuf,
     sync::{
         Arc, Mutex, PoisonError,
@@ -75,7 +76,31 @@ pub struct NodeView {
     pub data_dir: PathBuf,
 }
 
+/// A node as the connections of one table see it: shards, counts of keys and channels are those of the table.
+pub struct NodeInTable<'a> {
+    node: &'a NodeView,
+    table: &'a Bytes,
+}
+
+impl Deref for NodeInTable<'_> {
+    type Target = NodeView;
+
+    fn deref(&self) -> &NodeView {
+        self.node
+    }
+}
+
 impl NodeView {
+    /// For the connections of a table; the default table has the empty name.
+    pub fn in_table<'a>(&'a self, table: &'a Bytes) -> NodeInTable<'a> {
+        NodeInTable { node: self, table }
+    }
+
+    /// Milliseconds since the Unix epoch.
+    pub fn now_ms(&self) -> u64 {
+        self.clock.now().wall_ms
+    }
+
     /// Counts a reply.
     pub fn count(&self, reply: &Reply) {
         self.counters.commands.fetch_add(1, Relaxed);
@@ -85,14 +110,14 @@ impl NodeView {
     }
 }
 
-impl Node for NodeView {
+impl Node for NodeInTable<'_> {
     fn now_ms(&self) -> u64 {
-        self.clock.now().wall_ms
+        self.node.now_ms()
     }
 
     fn facts(&self) -> NodeFacts {
         let routes = self.host.routes.borrow().clone();
-        let all = routes.in_slot_order();
+        let all = routes.announced(self.table);
         let (resident, peak) = memory_bytes();
         let (cpu_user_us, cpu_system_us) = cpu_micros();
         let (disk_total_bytes, disk_free_bytes) = disk_bytes(&self.data_dir).unwrap_or_default();
@@ -141,7 +166,7 @@ impl Node for NodeView {
             is_me: node.store == self.host.store,
             is_connected: true,
         });
-        let all = routes.in_slot_order();
+        let all = routes.announced(self.table);
         let ranges: Vec<LedRange> = all
             .iter()
             .filter_map(|route| {
@@ -167,8 +192,7 @@ impl Node for NodeView {
         if self.users() != *from {
             return Err(CHANGED);
         }
-        self.shared.change_users(&to);
-        Ok(())
+        self.shared.change_users(to)
     }
 
     fn settings(&self) -> Settings {
@@ -208,11 +232,11 @@ impl Node for NodeView {
     }
 
     fn with_listeners(&self, see: &mut dyn FnMut(&mut Listeners)) {
-        see(&mut self.clients.listeners());
+        self.clients.with_listeners(self.table, see);
     }
 
     fn publish(&self, publication: Publication) -> u64 {
-        self.clients.publish(publication)
+        self.clients.publish(self.table, publication)
     }
 
     fn other_clients(&self, me: u64) -> Vec<Session> {
@@ -225,7 +249,7 @@ impl Node for NodeView {
 
     fn replicas_holding_writes(&self) -> u64 {
         let routes = self.host.routes.borrow().clone();
-        routes.in_slot_order().iter().map(|route| route.stores.len() as u64 / 2).min().unwrap_or(0)
+        routes.announced(self.table).iter().map(|route| route.stores.len() as u64 / 2).min().unwrap_or(0)
     }
 }
 

@@ -92,14 +92,18 @@ impl Peers {
     }
 
     /// Tells every other node what was published, or loses it.
-    pub fn publish(&self, publication: &Publication) {
+    pub fn publish(&self, table: &Bytes, publication: &Publication) {
+        let message = match publication.clone() {
+            publication if table.is_empty() => PeerMessage::Published(publication),
+            publication => PeerMessage::PublishedIn { table: table.clone(), publication },
+        };
         for link in self.links().values() {
             // Large ones are bounded by what many of them would take.
             let waiting = limits::PUBLICATIONS_MAX - link.publications.capacity();
             if publication.message.len().saturating_mul(waiting) > limits::MESSAGE_BYTES_MAX {
                 continue;
             }
-            let _ = link.publications.try_send(vec![PeerMessage::Published(publication.clone())]);
+            let _ = link.publications.try_send(vec![message.clone()]);
         }
     }
 
@@ -183,7 +187,7 @@ impl Outgoing {
             if let Some(message) = self.taken.pop_front() {
                 bytes += match &message {
                     PeerMessage::Raft { bytes, .. } => bytes.len(),
-                    PeerMessage::Published(publication) => publication.message.len(),
+                    PeerMessage::Published(publication) | PeerMessage::PublishedIn { publication, .. } => publication.message.len(),
                     _ => 0,
                 };
                 envelope.push(message);

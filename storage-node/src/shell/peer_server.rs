@@ -42,7 +42,8 @@ impl Peer for PeerServer {
             let mut messages = Vec::with_capacity(envelope.messages.len());
             for message in envelope.messages.into_iter().filter_map(wire::from_wire) {
                 match message {
-                    PeerMessage::Published(publication) => drop(self.clients.hear(&publication)),
+                    PeerMessage::Published(publication) => drop(self.clients.hear(b"", &publication)),
+                    PeerMessage::PublishedIn { table, publication } => drop(self.clients.hear(&table, &publication)),
                     message => messages.push(message),
                 }
             }

@@ -31,8 +31,10 @@ use tokio::{
 use tracing::Instrument;
 
 mod archived;
+mod table;
 mod waiting;
 
+use table::{Binding, REPLACED};
 pub(super) use waiting::Abandoned;
 pub use waiting::WaitingCall;
 
@@ -44,6 +46,7 @@ const HOLD: Duration = Duration::from_millis(20);
 pub struct Router {
     host: HostHandle,
     peers: Peers,
+    table: Binding,
 }
 
 /// Where a part of a call goes.
@@ -109,9 +112,9 @@ impl Begun {
 pub type Outgoing = (StoreId, Command<Token>);
 
 impl Router {
-    /// A router over a host and its peers.
+    /// A router for the default table, over a host and its peers.
     pub fn new(host: HostHandle, peers: Peers) -> Router {
-        Router { host, peers }
+        Router { host, peers, table: Binding::DEFAULT }
     }
 
     /// Has the other nodes repeat a SCRIPT LOAD or SCRIPT FLUSH that succeeded here. Other calls are ignored.
@@ -148,7 +151,7 @@ impl Router {
     fn lease_for(&self, call: &Call, is_read_only: bool, may_pass: impl Fn(ShardId) -> bool) -> Option<Arc<ReadLease>> {
         let slot = call.slot().ok()??;
         let routes = self.host.routes.borrow();
-        let shard = routes.by_slot(slot).map(|route| route.shard).filter(|shard| may_pass(*shard))?;
+        let shard = self.table(&routes)?.by_slot(slot).map(|route| route.shard).filter(|shard| may_pass(*shard))?;
         routes.lease(shard).or_else(|| routes.follower_lease(shard).filter(|_| is_read_only)).cloned()
     }
 
@@ -177,7 +180,7 @@ impl Router {
     /// Reads from the disk what memory lacks.
     async fn read_granted(&self, call: &Call, grant: Box<Grant>) -> Option<Reply> {
         let (token, mut outcome) = oneshot::channel();
-        let shard = self.routes().by_slot(call.slot().ok()??)?.shard;
+        let shard = self.table(&self.routes())?.by_slot(call.slot().ok()??)?.shard;
         let command = Command { shard, call: call.clone(), is_beside_queue: true, grant: Some(grant), room: ReplyRoom::default(), token };
         self.host.submit(vec![command]);
         match outcome_of(call, &mut outcome, command_deadline()).await {
@@ -199,7 +202,7 @@ impl Router {
         let own = self.host.store;
         let slot = if let (Run::Keyed { .. }, None) = (call.spec.run, call.patience()) { call.slot().ok().flatten() } else { None };
         let Some((slot, shard, leader)) = slot.and_then(|slot| {
-            let route = routes.by_slot(slot)?;
+            let route = self.table(routes)?.by_slot(slot)?;
             Some((slot, route.shard, route.leader.filter(|leader| *leader == own || port == Port::Plain)?))
         }) else {
             return Err(call);
@@ -284,8 +287,10 @@ impl Router {
     }
 
     async fn route_slot(&self, port: Port, call: Call, slot: u16, deadline: Instant) -> Reply {
-        match self.await_route(deadline, |routes| routes.by_slot(slot).map(|route| route.shard)).await {
-            Some(shard) => self.route_one(port, call, Target { shard, slot }, deadline).await,
+        let find = |routes: &RouteTable| self.table(routes).map_or(Some(Err(REPLACED)), |table| Some(Ok(table.by_slot(slot)?.shard)));
+        match self.await_route(deadline, find).await {
+            Some(Ok(shard)) => self.route_one(port, call, Target { shard, slot }, deadline).await,
+            Some(Err(replaced)) => replaced,
             None => nobody_leads(port),
         }
     }
@@ -300,24 +305,26 @@ impl Router {
         if port == Port::Plain {
             return self.route_slot(port, call, slot, deadline).await;
         }
-        let own = self.host.store;
-        let next_of = |routes: &RouteTable, slot: u16| {
-            let mine = routes.in_slot_order().into_iter().filter(|route| route.stores.first() == Some(&own)).map(|route| route.slots);
+        let (own, routes) = (self.host.store, self.routes());
+        let Some(table) = self.table(&routes) else { return REPLACED };
+        let next_of = |slot: u16| {
+            let mine = table.in_slot_order().into_iter().filter(|route| route.stores.first() == Some(&own)).map(|route| route.slots);
             mine.filter(|slots| slots.last() >= slot).map(|slots| slots.first().max(slot)).min()
         };
-        match next_of(&self.routes(), slot) {
+        match next_of(slot) {
             None => return Reply::Array(vec![Reply::bulk("0"), Reply::Array(Vec::new())]),
             Some(next) if next == slot => {}
             Some(next) => call.arguments[1] = Cursor::at_slot(next).as_u64().to_string().into(),
         }
-        let slot = next_of(&self.routes(), slot).unwrap_or(slot);
+        let slot = next_of(slot).unwrap_or(slot);
         let reply = self.route_slot(Port::Plain, call, slot, deadline).await;
-        scan::redirect(reply, |slot| next_of(&self.routes(), slot))
+        scan::redirect(reply, next_of)
     }
 
     async fn route_split(&self, call: Call, deadline: Instant) -> Reply {
         let routes = self.routes();
-        let order = routes.in_slot_order();
+        let Some(table) = self.table(&routes) else { return REPLACED };
+        let order = table.in_slot_order();
         let shard_of = |slot: u16| order.iter().position(|route| route.slots.served().contains(slot)).unwrap_or(usize::MAX);
         let parts = match call.split(shard_of) {
             Ok(parts) => parts,
@@ -338,7 +345,8 @@ impl Router {
 
     async fn route_everywhere(&self, port: Port, call: Call, deadline: Instant) -> Reply {
         let routes = self.routes();
-        let all = routes.in_slot_order();
+        let Some(table) = self.table(&routes) else { return REPLACED };
+        let all = table.in_slot_order();
         let own = |route: &&&Route| port == Port::Plain || route.leader == Some(self.host.store);
         if all.is_empty() {
             return nobody_leads(port);
@@ -356,7 +364,8 @@ impl Router {
         let routes = self.routes();
         let own = |route: &&&Route| port == Port::Plain || route.leader == Some(self.host.store);
         let mut reply = Reply::Null;
-        for route in routes.in_slot_order().iter().filter(own) {
+        let Some(table) = self.table(&routes) else { return REPLACED };
+        for route in table.in_slot_order().iter().filter(own) {
             let target = Target { shard: route.shard, slot: route.slots.first() };
             reply = self.route_one(Port::Plain, call.clone(), target, deadline).await;
             if reply != Reply::Null {
@@ -370,7 +379,12 @@ impl Router {
     async fn route_one(&self, port: Port, call: Call, target: Target, deadline: Instant) -> Reply {
         let mut routes = self.host.routes.clone();
         loop {
-            let leader = routes.borrow_and_update().by_shard(target.shard).and_then(|route| route.leader);
+            let leader = {
+                let routes = routes.borrow_and_update();
+                let is_current = |route: &&Route| self.table(&routes).is_some_and(|table| table.id == route.table);
+                let Some(route) = routes.by_shard(target.shard).filter(is_current) else { return REPLACED };
+                route.leader
+            };
             let mut why = NotDone::NotLeader(None);
             if let Some(leader) = leader {
                 if leader != self.host.store && port == Port::Cluster {
@@ -420,7 +434,7 @@ impl Router {
             Ok(slot) => slot?,
             Err(error) => return Some(error),
         };
-        let leader = routes.by_slot(slot)?.leader.filter(|leader| *leader != self.host.store)?;
+        let leader = self.table(routes)?.by_slot(slot)?.leader.filter(|leader| *leader != self.host.store)?;
         if let Reply::Error(error) = self.moved(slot, leader) { Some(error) } else { None }
     }
 

@@ -63,7 +63,7 @@ pub async fn serve(listener: TcpListener, port: Port, router: Router, node: Arc<
         let id = counters.accepted.fetch_add(1, Relaxed) + 1;
         // Replies are whole when they are written; waiting for more to send only delays them.
         let _ = stream.set_nodelay(true);
-        let mut session = Session::new(id, port, &*node);
+        let mut session = Session::new(id, port, &node.in_table(router.table_name()));
         session.address = address.to_string();
         session.local_address = stream.local_addr().map(|address| address.to_string()).unwrap_or_default();
         open.insert(id);

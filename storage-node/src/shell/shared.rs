@@ -7,6 +7,7 @@ use super::{driver::Input, node::NodeView, router::Router};
 use crate::{host::Event, limits};
 use bytes::Bytes;
 use std::{
+    collections::BTreeMap,
     fs,
     io::Write,
     path::{Path, PathBuf},
@@ -34,7 +35,9 @@ struct Known {
     /// How often something was changed here: what was asked before is old.
     changes: u64,
     notifications: Bytes,
-    /// With the password of the configuration.
+    /// The rules of the users that the KVCluster declares, by name.
+    declared: BTreeMap<String, String>,
+    /// With these, and the password of the configuration.
     made: Arc<Users>,
     password: Arc<Option<Vec<u8>>>,
 }
@@ -90,13 +93,20 @@ impl Shared {
     }
 
     /// Makes these the users, here and then in the cluster.
-    pub fn change_users(&self, to: &Users) {
+    pub fn change_users(&self, mut to: Users) -> Result<(), ErrorReply> {
         let mut known = self.known();
-        let to = text_of(to);
+        for name in known.declared.keys() {
+            if to.get(name.as_bytes()) != known.made.get(name.as_bytes()) {
+                return Err(ErrorReply::new(format!("ERR user {name} is declared by the KVCluster: change it there")));
+            }
+            (to, _) = to.without(name.as_bytes());
+        }
+        let to = text_of(&to);
         known.changes += 1;
         self.changes.lock().unwrap_or_else(PoisonError::into_inner).push(Change { name: USERS, from: known.users.clone(), to: to.clone() });
         known.users = to;
         known.make();
+        Ok(())
     }
 
     /// Chooses which changes of keys are told, in the cluster.
@@ -119,11 +129,18 @@ impl Shared {
 impl Known {
     fn make(&mut self) {
         let users = if self.users.is_empty() { Ok(Users::default()) } else { Users::parse(&self.users) };
-        let Ok(users) =
+        let Ok(mut users) =
             users.inspect_err(|error| tracing::error!(%error, "the users of the cluster cannot be read: those before them stay"))
         else {
             return;
         };
+        for (name, rules) in &self.declared {
+            let rules: Vec<Bytes> = ["reset"].into_iter().chain(rules.split(' ')).map(|rule| rule.to_owned().into()).collect();
+            match users.with(&name.clone().into(), &rules) {
+                Ok(more) => users = more,
+                Err(error) => tracing::error!(user = name, %error, "cannot apply the rules of a declared user"),
+            }
+        }
         self.made = Arc::new(match &*self.password {
             Some(password) => users.with_password(Some(password)),
             None => users,
@@ -137,7 +154,7 @@ pub async fn keep(node: &NodeView, router: &Router) -> Result<(), ErrorReply> {
     if changes.is_empty() {
         return Ok(());
     }
-    let mut result = Ok(());
+    let (mut result, router) = (Ok(()), &router.of_table(Bytes::new()));
     for Change { name, from, to } in changes {
         if let Reply::Error(error) = router.route(Port::Plain, shared::change_call(name, from, to)).await {
             result = Err(error);
@@ -174,12 +191,32 @@ async fn learn(node: &NodeView, router: &Router) {
         (before, known.made.clone())
     };
     if !Arc::ptr_eq(&before, &now) {
-        // Who listens sends no command that could be refused.
-        let is_other = |session: &Session| before.get(&session.user) != now.get(&session.user);
-        node.clients.close_where(|session| now.get(&session.user).is_none() || (!session.subscriptions.is_empty() && is_other(session)));
+        close_outdated(node, &before, &now);
     }
     // A host that is busy hears of it the next time.
     let _ = node.host.offer(Input::Event(Event::Notifications(node.shared.notifications())));
+}
+
+/// Ends the connections of deleted users, and those of changed users that listen: they send no command that could be refused.
+fn close_outdated(node: &NodeView, before: &Users, now: &Users) {
+    let is_other = |session: &Session| before.get(&session.user) != now.get(&session.user);
+    node.clients.close_where(|session| now.get(&session.user).is_none() || (!session.subscriptions.is_empty() && is_other(session)));
+}
+
+/// Takes over the users of the catalog.
+fn declare(node: &NodeView, declared: &BTreeMap<String, String>) {
+    let mut known = node.shared.known();
+    if known.declared != *declared {
+        let before = known.made.clone();
+        let earlier = std::mem::replace(&mut known.declared, declared.clone());
+        known.make();
+        let now = known.made.clone();
+        drop(known);
+        // A declared user hides one of the same name that ACL SETUSER made, and nobody may become the other without its password.
+        let is_exchanged = |name: &str| earlier.contains_key(name) != declared.contains_key(name);
+        node.clients.close_where(|session| str::from_utf8(&session.user).is_ok_and(is_exchanged));
+        close_outdated(node, &before, &now);
+    }
 }
 
 /// Exchanges a small file as a whole.
@@ -195,8 +232,18 @@ fn replace(file: &Path, text: &[u8]) -> std::io::Result<()> {
 /// Follows what the cluster has, for as long as the process lives.
 pub async fn follow(node: Arc<NodeView>, router: Router) {
     let mut beat = interval(Duration::from_millis(limits::SHARED_PERIOD_MILLIS));
-    loop {
-        beat.tick().await;
-        learn(&node, &router).await;
-    }
+    let agreed = async {
+        loop {
+            beat.tick().await;
+            learn(&node, &router).await;
+        }
+    };
+    let mut routes = node.host.routes.clone();
+    routes.mark_changed();
+    let declared = async {
+        while routes.changed().await.is_ok() {
+            declare(&node, &router.routes().catalog().users);
+        }
+    };
+    futures_util::future::join(agreed, declared).await;
 }

@@ -7,6 +7,7 @@ use crate::{
     routes::Route,
 };
 use bytes::{Bytes, BytesMut};
+use std::sync::Arc;
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, StoreId};
 use strata_engine::tier::{Cut, layout::LifeId};
 use strata_kv::{ErrorReply, Reply, pubsub::Publication};
@@ -57,6 +58,17 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
         PeerMessage::Published(Publication { is_sharded, channel, message }) => {
             proto::message::Kind::Published(proto::Publication { is_sharded, channel, message })
         }
+        PeerMessage::PublishedIn { table, publication: Publication { is_sharded, channel, message } } => {
+            let publication = Some(proto::Publication { is_sharded, channel, message });
+            proto::message::Kind::PublishedIn(proto::PublishedIn { table, publication })
+        }
+        PeerMessage::Tables { version, closed } => {
+            proto::message::Kind::Tables(proto::Tables { version, closed: closed.into_iter().map(|shard| shard.0).collect() })
+        }
+        PeerMessage::Catalog { incarnation, catalog } => {
+            let json = serde_json::to_vec(&*catalog).expect("a catalog is plain data").into();
+            proto::message::Kind::Catalog(proto::Catalog { incarnation: incarnation.0, json })
+        }
     };
     proto::Message { kind: Some(kind) }
 }
@@ -98,6 +110,17 @@ pub fn from_wire(message: proto::Message) -> Option<PeerMessage> {
         proto::message::Kind::Published(proto::Publication { is_sharded, channel, message }) => {
             PeerMessage::Published(Publication { is_sharded, channel, message })
         }
+        proto::message::Kind::PublishedIn(told) => {
+            let proto::Publication { is_sharded, channel, message } = told.publication?;
+            PeerMessage::PublishedIn { table: told.table, publication: Publication { is_sharded, channel, message } }
+        }
+        proto::message::Kind::Tables(told) => {
+            PeerMessage::Tables { version: told.version, closed: told.closed.into_iter().map(ShardId).collect() }
+        }
+        proto::message::Kind::Catalog(told) => PeerMessage::Catalog {
+            incarnation: IncarnationId(told.incarnation),
+            catalog: Arc::new(serde_json::from_slice(&told.json).ok()?),
+        },
     })
 }
 

@@ -54,6 +54,7 @@ fn done(peer: u64, digest: &str) -> ShardReport {
 fn answers(replica: ShardReport) -> Seen {
     let (node, store) = (format!("node-{}:6391", replica.peer), StoreId(replica.peer.0));
     let report = Report {
+        tables: None,
         version: "0.1.0".to_owned(),
         store,
         life: 1,

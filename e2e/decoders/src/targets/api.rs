@@ -5,10 +5,10 @@ use crate::check::steady_json;
 use std::collections::BTreeMap;
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 use strata_node_api::{
-    Answer, ArchiveClaim, ArchivePlace, ArchiveReport, CheckpointReport, Checkpointing, ClaimState, ComparisonReport, ComparisonState,
-    Copied, DiskReport, Frozen, Heard, Member, MemberChange, MemberRole, NodeAddress, NodeState, ObjectProblem, Order, OrderKind, Problem,
-    ProblemClass, Progress, RefusalClass, Report, RestoreOrder, RestoreReport, RestoreShard, RestoreState, ShardArchive, ShardOrigin,
-    ShardReport, ShardRole, Trust,
+    Answer, ArchiveClaim, ArchivePlace, ArchiveReport, Catalog, CheckpointReport, Checkpointing, ClaimState, ComparisonReport,
+    ComparisonState, Copied, DiskReport, Frozen, Heard, Load, Member, MemberChange, MemberRole, NodeAddress, NodeState, ObjectProblem,
+    Order, OrderKind, Problem, ProblemClass, Progress, RefusalClass, Report, RestoreOrder, RestoreReport, RestoreShard, RestoreState,
+    ShardArchive, ShardOrigin, ShardReport, ShardRole, Table, TableShard, TableState, TablesReport, Trust,
 };
 
 pub(super) const ORDERS: Target = Target {
@@ -45,6 +45,20 @@ fn member(peer: u64, role: MemberRole) -> Member {
     Member { peer: PeerId(peer), store: StoreId(100 + peer), role }
 }
 
+pub(super) fn catalog() -> Catalog {
+    let source = ArchivePlace { store: "https://s3.example.org".to_owned(), bucket: "archive".to_owned(), path: "loads/monday".to_owned() };
+    let load = Some(Load { request: "5e0c".to_owned(), source, build: IncarnationId(9) });
+    let shard =
+        TableShard { shard: ShardId(8), slots: SlotRange::ALL, members: vec![member(1, MemberRole::Voter)], origin: Some(origin()) };
+    let table = Table { id: TableId(2), name: "features".to_owned(), state: TableState::Staged, shards: vec![shard], load };
+    Catalog {
+        version: 4,
+        last_table: TableId(2),
+        tables: vec![table],
+        users: [("features".to_owned(), "on table=features".to_owned())].into(),
+    }
+}
+
 fn orders() -> Vec<(&'static str, OrderKind)> {
     let shard = ShardId(7);
     let members = vec![member(1, MemberRole::Voter), member(2, MemberRole::Voter)];
@@ -70,6 +84,7 @@ fn orders() -> Vec<(&'static str, OrderKind)> {
     let shards = vec![RestoreShard { shard, stores: vec![StoreId(101)], origin: origin() }];
     vec![
         ("join", OrderKind::Join),
+        ("change_catalog", OrderKind::ChangeCatalog { catalog: catalog() }),
         ("directory", OrderKind::Directory { nodes: vec![node], copy_bytes_per_second: Some(100 << 20) }),
         ("create_shard", create(None)),
         ("create_shard_restored", create(Some(origin()))),
@@ -186,6 +201,7 @@ fn report() -> Report {
         problem: Some(problem()),
     };
     Report {
+        tables: Some(TablesReport { catalog: catalog(), closed: [ShardId(6)].into(), load: None }),
         version: "0.1.0".to_owned(),
         store: StoreId(101),
         life: 11,

@@ -251,7 +251,7 @@ fn cluster() -> ClusterDocument {
             start: Cut::default(),
         }],
         lives: vec![LifeDocument { life: LifeId(11), store: StoreId(101) }],
-        tables: vec![TableDocument { table: TableId(0), name: "default".to_owned(), settings: BTreeMap::new() }],
+        tables: vec![TableDocument::default()],
         settings: BTreeMap::from([("archive.flushInterval".to_owned(), serde_json::json!({ "seconds": 1, "parts": [true, null, "x"] }))]),
         retention: Some(Retention {
             floor_ms: 1_700_000_000_000,

@@ -87,7 +87,7 @@ fn heard(from: u64, messages: &[PeerMessage]) {
         clock.step(now);
     }
     assert!(clock.peek_ms(now) < 1 << 49, "a clock that was heard stays within what the hybrid clock holds");
-    assert!(table.in_slot_order().iter().all(|route| route.slots.first() <= route.slots.last()), "a range of slots is one");
+    assert!(table.announced(b"").iter().all(|route| route.slots.first() <= route.slots.last()), "a range of slots is one");
 }
 
 fn forward_requests(bytes: &[u8]) -> Verdict {
@@ -134,6 +134,7 @@ fn envelope_samples() -> Vec<(&'static str, Vec<u8>)> {
     };
     let sighting = HeardSighting { incarnation: IncarnationId(1), beat: Some("a beat".into()), stood_ms: 60_000, age_ms: 5_000 };
     let end = Cut { fork_epoch: 0, index: 40, term: 9, hlc: Hlc::from_millis(1_700_000_000_000) };
+    let publication = Publication { is_sharded: false, channel: "news".into(), message: "one".into() };
     let kinds = [
         ("raft", PeerMessage::Raft { shard, from: PeerId(1), to: peer, bytes: "a message of the group".into() }),
         ("gone", PeerMessage::Gone { shard, peer, epoch: Epoch(4) }),
@@ -145,7 +146,10 @@ fn envelope_samples() -> Vec<(&'static str, Vec<u8>)> {
         ("confirmed", PeerMessage::Confirmed { round: 1, leads }),
         ("archived", PeerMessage::Archived { shard, index: 40, hlc: Hlc::from_millis(1_700_000_000_000) }),
         ("archive_ends", PeerMessage::ArchiveEnds { ends: vec![(shard, end)] }),
-        ("published", PeerMessage::Published(Publication { is_sharded: false, channel: "news".into(), message: "one".into() })),
+        ("published", PeerMessage::Published(publication.clone())),
+        ("published_in", PeerMessage::PublishedIn { table: "features".into(), publication }),
+        ("tables", PeerMessage::Tables { version: 4, closed: vec![shard] }),
+        ("catalog", PeerMessage::Catalog { incarnation: IncarnationId(1), catalog: super::api::catalog().into() }),
         ("volumes_behind", PeerMessage::VolumesBehind { archived_until_ms: 1_700_000_000_000 }),
     ];
     let envelope = |messages: Vec<PeerMessage>| {

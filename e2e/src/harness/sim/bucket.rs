@@ -131,7 +131,7 @@ pub(super) fn document(
         parent: plan.map(|plan| plan.parent.clone().named_in(&place())),
         shards: shards.iter().map(shard).collect(),
         lives: Vec::new(),
-        tables: vec![TableDocument { table: TableId(0), name: "default".to_owned(), settings: BTreeMap::new() }],
+        tables: vec![TableDocument::default()],
         settings: BTreeMap::new(),
         retention: None,
     }
@@ -375,6 +375,10 @@ impl Simulation {
         let began = |shard: ShardId| bucket.first.shard(shard).and_then(|shard| shard.origin).map_or(START, |origin| origin.cut);
         for (shard, promised) in promised {
             let planned = plan.shards.iter().find(|planned| planned.shard == shard);
+            // A named table may have been replaced, or never have served: its own client judges which one comes back.
+            if planned.is_none() && shard.table_in(bucket.first.incarnation).is_some_and(|table| table != TableId::DEFAULT) {
+                continue;
+            }
             let cut = planned.map_or_else(|| began(shard), |planned| planned.cut);
             if let Some(sentence) = self.witness.broken_promise(shard, cut, promised + too_much)
                 && self.options.time_is_sound
@@ -396,7 +400,7 @@ impl Simulation {
     fn judge_plan_to(&self, target_ms: u64, plan: Result<Plan, PlanError>, covered: &BTreeSet<ShardId>) -> Result<(), Violation> {
         let plan = match plan {
             Ok(plan) => plan,
-            Err(PlanError::TooEarly { .. }) => return Ok(()),
+            Err(PlanError::TooEarly { .. } | PlanError::OtherTables { .. }) => return Ok(()),
             Err(error) => return Err(Check::Bucket.says(format!("{target_ms} ms was promised, and cannot be restored: {error}"))),
         };
         for planned in plan.shards {
@@ -533,7 +537,7 @@ impl super::node::Node {
 }
 
 /// All records of a tablet as bytes, and how far it is.
-fn dump(tablet: &dyn Tablet) -> Result<(Bytes, Applied), strata_engine::EngineError> {
+pub(super) fn dump(tablet: &dyn Tablet) -> Result<(Bytes, Applied), strata_engine::EngineError> {
     let mut out = BytesMut::new();
     for family in TabletFamily::ALL {
         tablet.scan(family, &[], &[0xff; 64], &mut |key, value| {

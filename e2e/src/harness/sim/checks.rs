@@ -275,6 +275,7 @@ impl Simulation {
         if let Some((node, reason)) = hosts.find_map(|(node, host)| Some((node, host.unready()?))) {
             return Err(format!("node {node} is not ready: {reason}"));
         }
+        self.has_no_dropped_replica()?;
         for (shard, _) in &self.hand.shards {
             let (_, leader) = self.leader(*shard).ok_or_else(|| format!("nobody leads shard {shard}"))?;
             if leader.is_joint || leader.applied != leader.last_index {

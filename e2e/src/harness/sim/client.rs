@@ -374,7 +374,7 @@ impl Simulation {
 
     /// A node says what became of a command.
     pub(super) fn command_done(&mut self, token: Token, outcome: &Outcome) {
-        let Some(pending) = self.crowd.pending.remove(&token) else { return };
+        let Some(pending) = self.crowd.pending.remove(&token) else { return self.table_answered(token, outcome) };
         let believed = self.planted == Some(Planted::RefusalsBelieved) && pending.call.name == "set";
         let fate = match outcome {
             Outcome::Reply(reply) if is_refusal(reply) => Fate::Failed,

@@ -114,7 +114,7 @@ impl Simulation {
             Effect::Files(work) => self.work_with_files(node, work),
             Effect::Publish(routes) => self.nodes[node].routes = routes,
             // A simulated disk is read in no time.
-            Effect::PaceCopies(_) | Effect::Tell(_) => {}
+            Effect::PaceCopies(_) | Effect::Tell { .. } => {}
             Effect::Log(event) => self.tell(format!("node {node}: {event}")),
         }
     }

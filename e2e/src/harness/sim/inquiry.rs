@@ -8,7 +8,10 @@ use super::{
 use std::{collections::BTreeMap, sync::Arc};
 use strata_engine::{
     objects::{ErrorClass, ObjectError, Request, Response, SimulatedObjects},
-    tier::restore::{Options, Planner, PlannerEvent},
+    tier::{
+        layout::Layout,
+        restore::{Options, Planner, PlannerEvent},
+    },
 };
 use strata_operator::{
     bucket::{Ask, Finding, Inquiry, Question, document_keys, found, found_document},
@@ -62,7 +65,8 @@ impl Bucket {
         match &question.ask {
             Ask::Plan { moment, incarnation } => {
                 let options = Options { incarnation: *incarnation, accept_damage: false, compares_entries: true };
-                self.survey(now, Planner::new(place(), layout(), moment.target(), options.clone()), &options)
+                let layout = Layout::new(&question.path).expect("it is a path");
+                self.survey(now, Planner::new(place(), layout, moment.target(), options.clone()), &options)
             }
             Ask::Document { incarnation } => {
                 let [owner, first] = document_keys(&layout(), *incarnation);

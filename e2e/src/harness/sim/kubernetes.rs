@@ -114,6 +114,9 @@ fn declared(options: &Options, zones: usize, uid: u64) -> KVCluster {
             "repair": { "after": "1m" },
         },
     });
+    if options.has_table {
+        manifest["spec"]["tables"] = json!([{ "name": super::tables::TABLE, "shards": 2 }]);
+    }
     if options.store.is_some() {
         manifest["spec"]["archive"] = json!({ "objectStoreRef": { "name": OBJECT_STORE }, "path": "simulated/cluster" });
     }

@@ -406,6 +406,8 @@ impl Simulation {
             restore: None,
             backups: Vec::new(),
             restores: Vec::new(),
+            loads: Vec::from_iter(self.loads.request.clone()),
+            table_passwords: BTreeMap::new(),
             answers: BTreeMap::new(),
         })
     }

@@ -75,6 +75,9 @@ pub struct Options {
     /// The operators that found and mend the cluster, and what goes wrong around them; without them a hand does their part.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operator: Option<OperatorTrouble>,
+    /// Whether they also keep a named table, which is replaced by loads where there is a bucket.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_table: bool,
 }
 
 impl Options {
@@ -270,6 +273,7 @@ impl Options {
             retention_millis: None,
             reads_followers: false,
             operator: None,
+            has_table: false,
         };
         options.part_bytes = draw_part_bytes(draws).filter(|_| has_bucket);
         options.store = options.store.map(|trouble| trouble.of_parts(options.part_bytes));

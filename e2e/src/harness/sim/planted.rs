@@ -87,7 +87,12 @@ impl Planted {
     pub fn needs_operators(self) -> bool {
         use Mistake::{BudgetOpen, EpochIgnored, EpochShared, JoinsTheDead, MinorityAdopted, RolloutUngated};
         let of_operators = [BudgetOpen, EpochIgnored, EpochShared, JoinsTheDead, MinorityAdopted, RolloutUngated];
-        self == Planted::BlindWrites || self.rule().is_some_and(|rule| of_operators.contains(&rule))
+        self == Planted::BlindWrites || self.needs_table() || self.rule().is_some_and(|rule| of_operators.contains(&rule))
+    }
+
+    /// Whether it can only show where a table is replaced.
+    pub(super) fn needs_table(self) -> bool {
+        matches!(self.rule(), Some(Mistake::SwitchUnfenced | Mistake::SwitchUnpublished))
     }
 
     /// Whether it can only show where leaders read by leases, or where they do not.
@@ -129,7 +134,7 @@ impl Planted {
             UploadTrusted,
             VolumesTrusted,
         ];
-        self == Planted::PromisesTooMuch || self.rule().is_some_and(|rule| of_tier.contains(&rule))
+        self == Planted::PromisesTooMuch || self.needs_table() || self.rule().is_some_and(|rule| of_tier.contains(&rule))
     }
 }
 

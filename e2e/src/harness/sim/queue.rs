@@ -136,6 +136,8 @@ pub(super) enum Action {
     },
     /// The operator's hand does what is next.
     Hand,
+    /// The client of the named table takes a step.
+    Table,
     /// An operator does what is next in a pass.
     Operator {
         process: u64,
@@ -290,7 +292,9 @@ impl Trace {
                 }
                 PeerMessage::ArchiveEnds { ends } => ends.iter().for_each(|(shard, end)| self.note((shard.0, end.index, end.term))),
                 PeerMessage::VolumesBehind { archived_until_ms } => self.note(*archived_until_ms),
-                PeerMessage::Published(publication) => self.note(&publication.channel),
+                PeerMessage::Tables { version, closed } => self.note((version, closed.len())),
+                PeerMessage::Catalog { catalog, .. } => self.note(catalog.version),
+                PeerMessage::Published(publication) | PeerMessage::PublishedIn { publication, .. } => self.note(&publication.channel),
             }
         }
     }

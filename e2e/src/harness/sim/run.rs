@@ -103,6 +103,7 @@ impl Run {
         options.draw_value_bytes(&mut root);
         options.draw_cold_after(&mut root);
         options.draw_retention(&mut root);
+        options.has_table = options.operator.is_some() && (root.bool() || planted.is_some_and(Planted::needs_table));
         faults.sort_by_key(|timed| timed.at_micros);
         Run { about: format!("drawn from seed {seed}"), planted, expects: None, seed: draws, seeds: 1, options, faults, losses }
     }

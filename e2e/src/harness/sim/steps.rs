@@ -95,7 +95,7 @@ impl Step {
             | Effect::Answer { .. }
             | Effect::Publish(_)
             | Effect::Log(_)
-            | Effect::Tell(_)
+            | Effect::Tell { .. }
             | Effect::PaceCopies(_) => None,
         }
     }

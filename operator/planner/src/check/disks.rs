@@ -77,7 +77,7 @@ fn fill(view: &View, plan: &Plan, store: StoreId) -> (f64, f64) {
 
 /// How much of any disk shards are to take at most.
 fn fill_max(view: &View, policy: &Policy) -> f64 {
-    let bytes = view.shards.iter().map(|shard| shard.file_bytes).sum::<u64>() * u64::from(policy.replication_factor);
+    let bytes = view.shards.iter().map(|shard| shard.file_bytes * policy.voters_of(shard) as u64).sum();
     let stay = view.nodes.values().filter(|node| node.state == NodeState::Member && !node.is_leaving && !is_silent(node, policy));
     let mean = percent(bytes, stay.map(|node| node.disk_bytes).sum());
     f64::from(policy.disk_plenty_percent).max(mean + f64::from(policy.disk_band_points))

@@ -399,6 +399,20 @@ proptest! {
     }
 
     #[test]
+    fn tables_reach_replication_factors_of_their_own(seeds in seeds(), factor in prop_oneof![Just(1u8), Just(3), Just(5)]) {
+        let Some(mut world) = well_world(&seeds).filter(|world| world.view.nodes.len() >= usize::from(factor)) else { return Ok(()) };
+        rest(&mut world);
+        for own in [Some(factor), None] {
+            world.view.shards.iter_mut().step_by(2).for_each(|shard| shard.replication_factor = own);
+            rest(&mut world);
+            for (nth, found) in world.view.shards.iter().enumerate() {
+                let wanted = usize::from(own.filter(|_| nth % 2 == 0).unwrap_or(seeds.factor));
+                prop_assert_eq!((found.members.len(), found.voters().count()), (wanted, wanted));
+            }
+        }
+    }
+
+    #[test]
     fn another_replication_factor_is_reached(seeds in seeds(), factor in prop_oneof![Just(1u8), Just(3), Just(5)]) {
         let Some(mut world) = well_world(&seeds) else { return Ok(()) };
         rest(&mut world);

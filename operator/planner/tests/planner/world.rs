@@ -48,6 +48,7 @@ pub fn voter(peer: u64, store: StoreId) -> MemberView {
 /// A shard of the default table, the `ordinal`-th of `count`.
 pub fn shard(ordinal: u16, count: u16, members: Vec<MemberView>, leader: Option<PeerId>) -> ShardView {
     ShardView {
+        replication_factor: None,
         shard: ShardId::derive(INCARNATION.0, 0, u32::from(ordinal)),
         slots: SlotRange::split_evenly(count)[usize::from(ordinal)],
         epoch: Epoch(1),

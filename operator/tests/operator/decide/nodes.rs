@@ -13,6 +13,7 @@ impl World {
         match &order.order {
             OrderKind::Join => node.state = NodeState::Member { cluster: order.cluster.clone(), incarnation: order.incarnation },
             OrderKind::Directory { .. } => {}
+            OrderKind::ChangeCatalog { catalog } => node.tables.get_or_insert_default().catalog = catalog.clone(),
             OrderKind::ChangeMembers { shard, changes, .. } => self.change_members(*shard, order.store, changes),
             OrderKind::Checkpoint { .. } | OrderKind::TrimArchive { .. } | OrderKind::Compare { .. } => {}
             OrderKind::OpenArchive { .. } => drop(node.archive.get_or_insert_with(|| archiving(&["claiming"]))),

@@ -18,12 +18,13 @@
 mod history;
 mod planner;
 mod shard;
+mod tables;
 
 pub use planner::{Planner, PlannerEvent};
 
 use super::{
     Cut, Entry,
-    documents::{CheckpointDocument, Origin, ParentReference},
+    documents::{CheckpointDocument, Origin, ParentReference, TableDocument},
     layout::Name,
     lineage::{self, LineageError},
     log_object::{LogPlace, RunSummary},
@@ -119,6 +120,8 @@ pub struct Plan {
     pub parent: ParentReference,
     /// Its shards, in the order of their ids.
     pub shards: Vec<ShardPlan>,
+    /// Their tables, for the first document of the new incarnation.
+    pub tables: Vec<TableDocument>,
 }
 
 /// How one shard is restored.
@@ -184,6 +187,14 @@ pub enum PlanError {
         /// What was asked for.
         target_ms: u64,
     },
+    /// The moment lies before the restore that began this incarnation, when the cluster had other tables.
+    #[error("before {} the cluster had other tables: choose a later time, or restore from incarnation {parent}", rfc3339(*earliest_ms))]
+    OtherTables {
+        /// Since when it has had these, in milliseconds since the Unix epoch.
+        earliest_ms: u64,
+        /// The incarnation that knows the others.
+        parent: IncarnationId,
+    },
     /// The bucket no longer reaches the cut that was planned.
     #[error("the archived log of shard {shard} ends at index {reached}, before the planned index {}", cut.index)]
     CutUnreachable {
@@ -228,7 +239,7 @@ impl PlanError {
             PlanError::Lineage(LineageError::AmbiguousLineage { .. }) => "AmbiguousLineage",
             PlanError::Lineage(LineageError::Damaged { .. }) | PlanError::Damaged { .. } => "Damaged",
             PlanError::Lineage(LineageError::ParentMissing { .. }) | PlanError::Missing { .. } => "Missing",
-            PlanError::TooEarly { .. } => "TooEarly",
+            PlanError::TooEarly { .. } | PlanError::OtherTables { .. } => "TooEarly",
             PlanError::CutUnreachable { .. } => "CutUnreachable",
             PlanError::Forked { .. } => "Forked",
             PlanError::ShardNotNamed { .. } => "ShardNotNamed",
@@ -249,7 +260,8 @@ pub fn plan(survey: &Survey, target: &Target, options: &Options, heads: &Heads) 
     }
     let mut shards = Vec::new();
     let mut need = BTreeSet::new();
-    for described in &document.shards {
+    let tables = tables::choose(document, target)?;
+    for described in document.shards.iter().filter(|shard| tables.iter().any(|chosen| chosen.table == shard.table)) {
         let past = lineage::stretches(survey, &parent, described.shard);
         let scope = shard::Scope { survey, target, options, heads, past: &past, shard: described.shard };
         match scope.plan(described.table, described.slots)? {
@@ -258,7 +270,7 @@ pub fn plan(survey: &Survey, target: &Target, options: &Options, heads: &Heads) 
         }
     }
     shards.sort_by_key(|shard| shard.shard);
-    if need.is_empty() { Ok(Planned::Plan(Plan { parent, shards })) } else { Ok(Planned::Need(need)) }
+    if need.is_empty() { Ok(Planned::Plan(Plan { parent, shards, tables })) } else { Ok(Planned::Need(need)) }
 }
 
 impl Plan {

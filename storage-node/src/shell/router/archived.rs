@@ -1,6 +1,6 @@
 //! WAITARCHIVED: asks every shard until its writes are in the bucket.
 
-use super::{Router, Target, command_deadline, nobody_leads};
+use super::{REPLACED, Router, Target, command_deadline, nobody_leads};
 use crate::shell::deadline;
 use std::time::Duration;
 use strata_kv::{
@@ -23,8 +23,10 @@ impl Router {
             Ok(patience) => deadline::after(patience),
             Err(error) => return Reply::Error(error),
         };
+        let routes = self.routes();
+        let Some(table) = self.table(&routes) else { return REPLACED };
         let shards: Vec<Target> =
-            self.routes().in_slot_order().iter().map(|route| Target { shard: route.shard, slot: route.slots.first() }).collect();
+            table.in_slot_order().iter().map(|route| Target { shard: route.shard, slot: route.slots.first() }).collect();
         if shards.is_empty() {
             return nobody_leads(Port::Plain);
         }

@@ -82,7 +82,7 @@ pub struct ShardDocument {
     pub forks: Vec<Fork>,
     /// What it continues; none for a shard that began empty at index 0. The same in all documents of an incarnation.
     pub origin: Option<Origin>,
-    /// Where its log begins if it began empty: the position before its first entry.
+    /// Where its log begins if it has no origin: the position before its first entry. With an HLC it was loaded, and only its checkpoints have that data.
     pub start: Cut,
 }
 
@@ -138,6 +138,42 @@ pub struct TableDocument {
     pub name: String,
     /// Its settings, as its declaration words them.
     pub settings: BTreeMap<String, serde_json::Value>,
+    /// When clients reached it. A table stays in the document after that, for restores to earlier moments.
+    #[serde(default, skip_serializing_if = "Lifetime::is_always")]
+    pub lifetime: Lifetime,
+}
+
+impl Default for TableDocument {
+    fn default() -> TableDocument {
+        TableDocument { table: TableId::DEFAULT, name: "default".to_owned(), settings: BTreeMap::new(), lifetime: Lifetime::default() }
+    }
+}
+
+/// When clients reached a table, in milliseconds since the Unix epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Lifetime {
+    /// None while it is being filled, and for ever if that is given up.
+    pub since_ms: Option<u64>,
+    /// When it was replaced, dropped or given up.
+    pub until_ms: Option<u64>,
+}
+
+impl Default for Lifetime {
+    fn default() -> Lifetime {
+        Lifetime { since_ms: Some(0), until_ms: None }
+    }
+}
+
+impl Lifetime {
+    fn is_always(&self) -> bool {
+        *self == Lifetime::default()
+    }
+
+    /// Whether a restore to a moment has the table.
+    pub fn contains(&self, moment_ms: u64) -> bool {
+        self.since_ms.is_some_and(|since| since <= moment_ms) && self.until_ms.is_none_or(|until| moment_ms < until)
+    }
 }
 
 impl Document for ClusterDocument {
@@ -163,6 +199,17 @@ impl ClusterDocument {
     /// The first log object of a life that is kept.
     pub fn first_log(&self, life: LifeId) -> u64 {
         self.retention.as_ref().and_then(|kept| kept.log.get(&life)).copied().unwrap_or(0)
+    }
+
+    /// The table of this id.
+    pub fn table(&self, table: TableId) -> Option<&TableDocument> {
+        self.tables.iter().find(|candidate| candidate.table == table)
+    }
+
+    /// When a table last began or ceased to serve, up to a moment; both in milliseconds since the Unix epoch.
+    pub fn tables_changed_ms(&self, moment_ms: u64) -> u64 {
+        let served = self.tables.iter().map(|table| table.lifetime).filter(|lifetime| lifetime.since_ms.is_some());
+        served.flat_map(|lifetime| [lifetime.since_ms, lifetime.until_ms]).flatten().filter(|ms| *ms <= moment_ms).max().unwrap_or(0)
     }
 
     /// The shard of this id.

@@ -60,6 +60,11 @@ impl ParentReference {
     }
 }
 
+impl Owner {
+    /// How a build of `strata-load` names itself, in place of the UID of a KVCluster.
+    pub const BUILDER: &'static str = "strata-load";
+}
+
 impl Document for Owner {
     const FORMAT: &'static str = "strata/owner";
 }

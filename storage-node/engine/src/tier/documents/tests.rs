@@ -47,7 +47,7 @@ fn cluster() -> ClusterDocument {
             start: Cut::default(),
         }],
         lives: vec![LifeDocument { life: LifeId(11), store: StoreId(101) }],
-        tables: vec![TableDocument { table: TableId(0), name: "default".into(), settings: BTreeMap::new() }],
+        tables: vec![TableDocument::default()],
         settings: BTreeMap::from([("archive.flushInterval".to_owned(), serde_json::json!("1s"))]),
         retention: None,
     }

@@ -213,6 +213,18 @@ impl Scope<'_> {
     fn check_beginning(&self, cut: Cut) -> Result<(), PlanError> {
         if let Some(oldest) = self.past.first() {
             lineage::require_parent(self.survey, oldest)?;
+            // What was loaded is in no log.
+            if oldest.origin.is_none() && oldest.start.hlc != Hlc::ZERO {
+                let (earliest_ms, key) =
+                    (oldest.start.hlc.millis(), oldest.at.path.key(Name::Checkpoint(oldest.at.incarnation, oldest.shard, 0)));
+                return Err(match (self.target, self.survey.damaged.get(&(oldest.at.place.clone(), key.clone()))) {
+                    (&Target::Time(target_ms), _) if target_ms < earliest_ms => {
+                        PlanError::TooEarly { shard: self.shard, earliest_ms, target_ms }
+                    }
+                    (_, Some(what)) => PlanError::Damaged { key, what: what.clone() },
+                    (_, None) => PlanError::Missing { key },
+                });
+            }
         }
         let earliest = self.checkpoints().map(|(_, document)| document.at).min_by_key(|at| at.index);
         match (self.target, earliest) {

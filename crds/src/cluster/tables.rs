@@ -1,0 +1,123 @@
+//! `spec.tables` and `status.tables` of a KVCluster.
+
+use super::{Slots, default_shards};
+use crate::{Problem, SecretKeyReference, quantity::is_immutable};
+use kube::{KubeSchema, core::Rule};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// A keyspace with its own shards, replicas, users, channels and functions.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TableSpec {
+    /// Name of the table, and of its user.
+    #[schemars(length(min = 1, max = 63))]
+    #[x_kube(validation = Rule::new("self != 'default' && self.matches('^[a-z0-9][-a-z0-9]*$')")
+        .message("spec.tables[].name is not a name of a table: write lowercase letters, digits and '-', and not default, which every cluster has"))]
+    pub name: String,
+    /// Number of shards that the table is created with; a KVLoad brings its own number. All tables of a cluster together have at most 512.
+    /// Default: 16. Immutable.
+    #[serde(default = "default_shards")]
+    #[schemars(range(min = 1, max = 511))]
+    #[x_kube(validation = is_immutable("spec.tables[].shards", "this version cannot split shards; a KVLoad can bring another number"))]
+    pub shards: i32,
+    /// How keys are spread over slots, as in `spec.slots`. Default: All. Immutable.
+    #[serde(default)]
+    #[x_kube(validation = is_immutable("spec.tables[].slots", "declare another table, and copy the data into it"))]
+    pub slots: Slots,
+    /// Number of replicas of each shard, an odd number. Can be changed while the table serves. Default: `spec.replicationFactor`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 9))]
+    pub replication_factor: Option<i32>,
+    /// Secret entry with the password of a user who has the table's name, and may do everything in it but administer the cluster. A new password
+    /// applies within seconds. Needs `spec.auth`. Default: no such user; `ACL SETUSER USER table=NAME` binds any user to the table.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub password_secret_ref: Option<SecretKeyReference>,
+    /// Dropped deletes the table with all its keys. Only then can it be removed from the list. Default: Active.
+    #[serde(default)]
+    pub state: DeclaredState,
+}
+
+/// Whether a table is to exist.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum DeclaredState {
+    /// It exists.
+    #[default]
+    Active,
+    /// It is deleted. Only a restore to an earlier time brings its keys back.
+    Dropped,
+}
+
+/// So that a line that is lost from a manifest deletes nothing.
+pub(super) fn keeps_tables() -> Rule {
+    Rule::new("oldSelf.tables.all(old, old.state == 'Dropped' || self.tables.exists(table, table.name == old.name))")
+        .message("spec.tables lacks a table that is Active: put it back; to delete it with its keys, set its state to Dropped first")
+        .field_path(".tables")
+}
+
+/// Whoever is `default` can make a user of any table.
+pub(super) fn guards_tables() -> Rule {
+    Rule::new("has(self.auth) || self.tables.all(table, !has(table.passwordSecretRef))")
+        .message("spec.tables[].passwordSecretRef protects nothing while the user default has no password: set spec.auth, too")
+        .field_path(".auth")
+}
+
+pub(super) fn tables_fit_nodes() -> Rule {
+    Rule::new("self.tables.all(t, t.state == 'Dropped' || !has(t.replicationFactor) || (t.replicationFactor % 2 == 1 && t.replicationFactor <= self.nodes))")
+        .message("spec.tables[].replicationFactor must be odd and at most spec.nodes: choose 1, 3 or 5, or raise spec.nodes")
+        .field_path(".tables")
+}
+
+/// A table.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct TableStatus {
+    /// Name of the table.
+    pub name: String,
+    /// Whether clients reach it.
+    pub phase: TablePhase,
+    /// Number of its shards.
+    pub shards: i32,
+    /// Fewest voting replicas that one of its shards has.
+    pub replicas: i32,
+    /// Path of the load that filled it last.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub loaded_from: Option<String>,
+    /// UID of the KVLoad that did so.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub loaded_by: Option<String>,
+    /// The load that is to replace it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub load: Option<LoadProgress>,
+}
+
+/// Whether clients reach a table.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum TablePhase {
+    /// Not yet; `status.waiting` says why.
+    #[default]
+    Creating,
+    /// They do.
+    Serving,
+    /// Their commands are held while a load takes its place.
+    Switching,
+    /// It keeps its keys and serves, though `spec.tables` does not list it: it was restored or adopted. List it, as Active or as Dropped.
+    Undeclared,
+    /// It is being deleted.
+    Dropping,
+    /// It is deleted, and can be removed from `spec.tables`.
+    Dropped,
+}
+
+/// Progress of a KVLoad.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct LoadProgress {
+    /// UID of the KVLoad.
+    pub uid: String,
+    /// What is being done, and how far that is.
+    pub message: String,
+    /// Why it is waiting, or why it failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<Problem>,
+}

@@ -1,0 +1,64 @@
+//! `KVLoad`: a table of a running cluster, replaced.
+
+use crate::{Condition, JobPhase, Problem, Reference, quantity::is_immutable};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Replaces all keys of a table by those that `strata-load build` wrote to the bucket. The old keys serve until the new ones are complete, and clients
+/// see either all of the old ones or all of the new ones.
+///
+/// Runs once, and stays Complete or Failed. Deleting it before the switch cancels it, and so does a newer KVLoad of the same table. Immutable.
+#[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "strata.dev",
+    version = "v1alpha1",
+    kind = "KVLoad",
+    namespaced,
+    status = "KVLoadStatus",
+    derive = "PartialEq",
+    shortname = "kvl",
+    category = "strata",
+    doc = "Replaces a table of a running cluster by files in its bucket.",
+    printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
+    printcolumn(name = "Table", type_ = "string", json_path = ".spec.table"),
+    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(name = "Message", type_ = "string", json_path = r#".status.conditions[?(@.type=="Complete")].message"#)
+)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = is_immutable("spec", "a load runs once; create another KVLoad"))]
+pub struct KVLoadSpec {
+    /// The KVCluster. It must have `spec.archive`.
+    pub cluster_ref: Reference,
+    /// Name of one of its `spec.tables`.
+    #[schemars(length(min = 1, max = 63))]
+    #[x_kube(validation = Rule::new("self != 'default'")
+        .message("spec.table is the default table, which cannot be replaced: declare a table in spec.tables of the KVCluster, and name that"))]
+    pub table: String,
+    /// The `--path` of `strata-load build`, in the bucket of the cluster's archive. It is only read, and can be deleted once the load is Complete.
+    #[schemars(length(min = 1, max = 512))]
+    #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*$')")
+        .message("spec.path is not a path: write names of letters, digits, '.', '_' and '-', with '/' between them, such as loads/features/monday"))]
+    pub path: String,
+}
+
+/// Progress of a load.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct KVLoadStatus {
+    /// The `metadata.generation` that this status describes.
+    pub observed_generation: i64,
+    /// Phase of the load.
+    pub phase: JobPhase,
+    /// When it completed or failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ended_at: Option<Time>,
+    /// Why it is waiting, or why it failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<Problem>,
+    /// `Complete` and `Failed`; their message says how far it is.
+    #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
+    pub conditions: Vec<Condition>,
+}

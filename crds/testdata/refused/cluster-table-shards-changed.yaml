@@ -1,0 +1,24 @@
+# refused: spec.tables[].shards cannot be changed: this version cannot split shards; a KVLoad can bring another number
+apiVersion: strata.dev/v1alpha1
+kind: KVCluster
+metadata:
+  name: refused
+spec:
+  version: 0.1.0
+  nodes: 3
+  storage:
+    size: 20Gi
+  tables:
+  - {name: features}
+---
+apiVersion: strata.dev/v1alpha1
+kind: KVCluster
+metadata:
+  name: refused
+spec:
+  version: 0.1.0
+  nodes: 3
+  storage:
+    size: 20Gi
+  tables:
+  - {name: features, shards: 4}

@@ -1,0 +1,180 @@
+//! The catalog: the named tables of a cluster, and the users that its declaration gives.
+//!
+//! ```text
+//! Staged ──► Serving ──► Closing ──► not listed: dropped
+//!    └───────────────────────────────────▲
+//! ```
+//!
+//! The operator proposes each version, the first shard agrees on it, and all nodes act on it. A table is replaced by one version that makes it `Closing`
+//! and a staged table of the same name `Serving`. The default table is not listed: it holds the catalog, and is never replaced.
+
+use crate::{ArchivePlace, Member, RestoreReport, ShardOrigin};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use strata_base::{IncarnationId, ShardId, SlotRange, TableId};
+
+/// One version of the catalog.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Catalog {
+    /// Grows by one with every change; 0 is the empty catalog.
+    pub version: u64,
+    /// The highest id that a table ever had. Ids are not used again, so a lower one that is not listed was dropped.
+    pub last_table: TableId,
+    /// In the order of their ids.
+    pub tables: Vec<Table>,
+    /// The ACL rules of each declared user, by name, with passwords as hashes.
+    pub users: BTreeMap<String, String>,
+}
+
+/// A named keyspace with shards of its own.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Table {
+    /// A replacement has the same name and a new id.
+    pub id: TableId,
+    /// What users are bound to.
+    pub name: String,
+    /// Whether clients reach it.
+    pub state: TableState,
+    /// In the order of their slots.
+    pub shards: Vec<TableShard>,
+    /// What it was filled from; none if it began empty.
+    pub load: Option<Load>,
+}
+
+/// Whether clients reach a table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum TableState {
+    /// Its first members create their replicas, and no client sees it.
+    Staged,
+    /// Clients reach it by its name, once every closing table of that name is closed.
+    Serving,
+    /// It is being replaced or dropped: each shard commits an entry after which it answers nothing.
+    Closing,
+}
+
+/// A shard of a table.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct TableShard {
+    /// Follows from incarnation, table and position.
+    pub shard: ShardId,
+    /// Its slots.
+    pub slots: SlotRange,
+    /// Its first members, while the table is staged.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<Member>,
+    /// The shard of the load that fills it, while the table is staged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<ShardOrigin>,
+}
+
+/// What a table is filled from: an archive that `strata-load` built.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Load {
+    /// The UID of the KVLoad that asked for it last.
+    pub request: String,
+    /// Where the archive lies.
+    pub source: ArchivePlace,
+    /// Tells one build at that place from another.
+    pub build: IncarnationId,
+}
+
+/// What a node knows of tables.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TablesReport {
+    /// The newest version that it acts on.
+    pub catalog: Catalog,
+    /// The shards of closing tables that are known to be closed.
+    pub closed: BTreeSet<ShardId>,
+    /// How far it is with fetching the staged load of that version.
+    pub load: Option<RestoreReport>,
+}
+
+impl Catalog {
+    /// The table of an id.
+    pub fn table(&self, id: TableId) -> Option<&Table> {
+        self.tables.iter().find(|table| table.id == id)
+    }
+
+    /// The tables in a state.
+    pub fn in_state(&self, state: TableState) -> impl Iterator<Item = &Table> {
+        self.tables.iter().filter(move |table| table.state == state)
+    }
+
+    /// The table of a name in a state.
+    pub fn named(&self, name: &str, state: TableState) -> Option<&Table> {
+        self.in_state(state).find(|table| table.name == name)
+    }
+
+    /// The table that is being loaded: nodes fetch one at a time.
+    pub fn loading(&self) -> Option<&Table> {
+        self.in_state(TableState::Staged).find(|table| table.load.is_some())
+    }
+
+    /// Whether a table is gone for good. One that is newer than this version is not.
+    pub fn has_dropped(&self, id: TableId) -> bool {
+        id != TableId::DEFAULT && id <= self.last_table && self.table(id).is_none()
+    }
+
+    /// Why `next` may not follow this version. Nodes ask before they agree, so that no mistake of an operator deletes a table that serves.
+    pub fn check_next(&self, next: &Catalog) -> Result<(), String> {
+        let require = |holds: bool, sentence: &str| if holds { Ok(()) } else { Err(sentence.to_owned()) };
+        require(self.last_table <= next.last_table && next.tables.is_sorted_by(|one, other| one.id < other.id), "ids of tables must rise")?;
+        require(next.in_state(TableState::Staged).filter(|table| table.load.is_some()).count() <= 1, "two tables would load at once")?;
+        require(self.in_state(TableState::Serving).all(|table| next.table(table.id).is_some()), "a table must close before it is dropped")?;
+        for table in &next.tables {
+            let follows = match self.table(table.id) {
+                Some(before) => before.state <= table.state && before.name == table.name && before.shard_ids().eq(table.shard_ids()),
+                None => table.state == TableState::Staged && self.last_table < table.id && table.id <= next.last_table,
+            };
+            require(follows, &format!("table {} ({}) does not follow from version {}", table.name, table.id, self.version))?;
+            let is_only = table.state == TableState::Closing || next.named(&table.name, table.state) == Some(table);
+            require(is_only, &format!("two tables are called {}", table.name))?;
+        }
+        Ok(())
+    }
+}
+
+impl Table {
+    /// The ids of its shards.
+    pub fn shard_ids(&self) -> impl Iterator<Item = ShardId> {
+        self.shards.iter().map(|shard| shard.shard)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{TableState::*, *};
+
+    fn catalog(last: u32, tables: &[(u32, TableState)]) -> Catalog {
+        let table =
+            |&(id, state): &(u32, TableState)| Table { id: TableId(id), name: "features".into(), state, shards: vec![], load: None };
+        Catalog { last_table: TableId(last), tables: tables.iter().map(table).collect(), ..Catalog::default() }
+    }
+
+    #[test]
+    fn tables_only_move_forward() {
+        let before = catalog(3, &[(2, Serving), (3, Staged)]);
+        assert_eq!(before.check_next(&catalog(3, &[(2, Closing), (3, Serving)])), Ok(()));
+        assert_eq!(before.check_next(&catalog(4, &[(2, Serving), (4, Staged)])), Ok(()));
+        for (next, why) in [
+            (catalog(3, &[(3, Serving)]), "must close"),
+            (catalog(3, &[(2, Serving), (3, Serving)]), "two tables"),
+            (catalog(3, &[(2, Staged)]), "does not follow"),
+            (catalog(3, &[(1, Staged), (2, Serving)]), "does not follow"),
+            (catalog(4, &[(2, Closing), (4, Serving)]), "does not follow"),
+            (catalog(2, &[(2, Serving)]), "must rise"),
+        ] {
+            assert!(before.check_next(&next).is_err_and(|sentence| sentence.contains(why)), "{next:?}");
+        }
+    }
+
+    #[test]
+    fn neither_the_default_table_nor_a_newer_one_is_dropped() {
+        assert_eq!([0, 1, 2, 3].map(|id| catalog(2, &[(2, Serving)]).has_dropped(TableId(id))), [false, true, false, false]);
+    }
+}
