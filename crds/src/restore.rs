@@ -88,7 +88,7 @@ pub struct RestoreTarget {
     /// For type Time: a time with its zone, such as `2026-03-01T12:00:00Z`. Writes before it are restored, later ones are not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<Time>,
-    /// For type Backup: the name of a KVBackup of this namespace that is Complete.
+    /// For type Backup: the name of a KVBackup of this namespace that is Complete or, where there is no such object, of a backup that the bucket records.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub backup: Option<String>,

@@ -111,6 +111,8 @@ pub enum Moment {
         /// Up to when the log counts, in milliseconds since the Unix epoch.
         until_millis: u64,
     },
+    /// That of a backup which only the bucket knows, by its name.
+    Named(String),
 }
 
 /// What a bucket answered.
@@ -412,6 +414,7 @@ impl Moment {
     /// Up to where a restore to it goes.
     pub fn target(&self) -> Target {
         match self {
+            Moment::Named(name) => Target::Named(name.clone()),
             Moment::Latest => Target::Latest,
             Moment::Time(millis) => Target::Time(*millis),
             Moment::Backup { checkpoints, until_millis } => Target::Backup { checkpoints: checkpoints.clone(), until_ms: *until_millis },

@@ -29,7 +29,7 @@ mod status;
 mod volumes;
 mod work;
 
-pub(crate) use retention::needs_its_source;
+pub(crate) use retention::{needs_its_source, record_backup};
 
 pub use begin::gaps;
 pub use status::reject;
@@ -175,7 +175,7 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) {
     };
     let is_restored = restore::go_on(seen, state, parts.as_ref(), &planned, decision);
     archive::go_on(seen, life, epoch, parts.as_ref(), decision);
-    decision.acts.extend(retention::trim(seen, life, epoch));
+    decision.acts.extend(retention::go_on(seen, life, epoch));
     let policy = view::policy(&seen.cluster);
     let is_created = seen.cluster.status.as_ref().is_some_and(|status| status.phase == ClusterPhase::Running);
     let view = View { awaits_restore: !is_restored, is_created, ..view::view(seen, life, epoch, planned) };

@@ -8,6 +8,13 @@ pub const SCHEDULE_PASS: Duration = Duration::from_secs(15);
 /// The most backups that a schedule may keep: every pass over a cluster with a retention lists them. Hourly ones for a month fit.
 pub const SCHEDULED_BACKUPS_MAX: usize = 1_000;
 
+/// How long a backup outlives its KVBackup, in milliseconds. A namespace that is deleted loses its KVBackups before its nodes stop, and must not lose
+/// the backups.
+pub const BACKUP_GRACE_MILLIS: u64 = 15 * 60_000;
+
+/// How many backups one pass orders to be recorded, and how many to be released; the others wait for later passes.
+pub const BACKUP_ORDERS_MAX: usize = 16;
+
 /// Clusters that are looked at side by side. The controller's own default has no bound.
 pub const RECONCILES_MAX: u16 = 4;
 

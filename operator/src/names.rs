@@ -25,6 +25,8 @@ pub const LABEL_ZONE: &str = "strata.dev/zone";
 pub const ANNOTATION_FINGERPRINT: &str = "strata.dev/fingerprint";
 /// What a pod's configuration was made from: a change of it restarts the pods one by one.
 pub const ANNOTATION_CONFIGURATION: &str = "strata.dev/configuration";
+/// On a KVCluster: a time. Backups before it that have no KVBackup are released, also those of a namespace that was lost.
+pub const ANNOTATION_RELEASE_BACKUPS: &str = "strata.dev/release-backups-before";
 /// Asks for a new certificate authority: any value that it did not have before.
 pub const ANNOTATION_ROTATE: &str = "strata.dev/rotate-certificates";
 /// The label of Kubernetes that a zone is matched with.

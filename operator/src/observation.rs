@@ -56,7 +56,7 @@ pub struct Observation {
     pub stores: BTreeMap<String, StoreFact>,
     /// The KVRestore that the cluster refers to.
     pub restore: Option<RestoreFact>,
-    /// The KVBackups of the namespace, where something may be removed from the archive.
+    /// The KVBackups of the namespace, where the cluster has an archive.
     pub backups: Vec<KVBackup>,
     /// Its KVRestores, likewise.
     pub restores: Vec<KVRestore>,

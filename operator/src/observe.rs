@@ -75,7 +75,7 @@ pub async fn observe(context: &Context, name: &str) -> Result<Option<Seen>, Erro
     let now = Timestamp::now();
     let restore = restore(context, &cluster).await?;
     let (stores, access) = stores(context, &cluster, restore.as_ref()).await?;
-    let (backups, restores) = if cluster.spec.archive.as_ref().is_some_and(|archive| archive.retention.is_some()) {
+    let (backups, restores) = if cluster.spec.archive.is_some() {
         (all::<KVBackup>(context).await?, all::<KVRestore>(context).await?)
     } else {
         (Vec::new(), Vec::new())

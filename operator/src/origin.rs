@@ -16,9 +16,9 @@ use crate::{
     observation::{Observation, RestoreFact},
 };
 use kube::ResourceExt;
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 use strata_base::{IncarnationId, ShardId};
-use strata_crds::{BeyondEnd, ErrorClass, JobPhase, KVBackup, KVCluster, KVRestore, RestoreMode, TargetKind};
+use strata_crds::{BeyondEnd, ErrorClass, JobPhase, KVBackup, KVBackupStatus, KVCluster, KVRestore, RestoreMode, TargetKind};
 use strata_engine::tier::{documents::Owner, lineage::LineageError, restore::PlanError};
 use strata_planner::bootstrap::BucketFact;
 
@@ -137,25 +137,28 @@ pub fn moment(fact: &RestoreFact) -> Result<(Moment, Option<IncarnationId>), Tro
     let target = &restore.spec.target;
     match (target.kind, &target.time, &target.backup) {
         (TargetKind::Time, Some(time), _) => Ok((Moment::Time(u64::try_from(time.0.as_millisecond()).unwrap_or_default()), named)),
-        (TargetKind::Backup, _, Some(name)) => {
-            of_backup(name, fact.backup.as_ref()).map(|(moment, incarnation)| (moment, Some(incarnation)))
-        }
+        (TargetKind::Backup, _, Some(name)) => fact.backup.as_ref().map_or_else(|| Ok((Moment::Named(name.clone()), named)), of_backup),
         _ => Ok((Moment::Latest, named)),
     }
 }
 
-fn of_backup(name: &str, backup: Option<&KVBackup>) -> Result<(Moment, IncarnationId), Trouble> {
-    let missing = |message: String| (ErrorClass::ReferenceMissing, message);
-    let backup = backup.ok_or_else(|| missing(format!("spec.target.backup names the KVBackup {name}, which does not exist")))?;
+fn of_backup(backup: &KVBackup) -> Result<(Moment, Option<IncarnationId>), Trouble> {
     let status = backup.status.clone().unwrap_or_default();
     let incarnation = status.incarnation.as_ref().and_then(|text| text.parse().ok());
-    let (JobPhase::Complete, Some(incarnation), Some(time)) = (status.phase, incarnation, status.time) else {
-        return Err(missing(format!("the KVBackup {name} is {:?}: only a Complete one can be restored", status.phase)));
+    let (Some(_), Some((until_millis, checkpoints))) = (incarnation, backup_contents(&status)) else {
+        let message = format!("the KVBackup {} is {:?}: only a Complete one can be restored", backup.name_any(), status.phase);
+        return Err((ErrorClass::ReferenceMissing, message));
     };
-    let number = |number: i64| u64::try_from(number).unwrap_or_default();
-    let checkpoint = |kept: &strata_crds::BackupCheckpoint| Some((kept.shard.parse::<ShardId>().ok()?, number(kept.number)));
-    let checkpoints = status.checkpoints.iter().filter_map(checkpoint).collect();
-    Ok((Moment::Backup { checkpoints, until_millis: number(time.0.as_millisecond()) }, incarnation))
+    Ok((Moment::Backup { checkpoints, until_millis }, incarnation))
+}
+
+/// The moment of a complete backup, in milliseconds since the Unix epoch, and the checkpoint of each shard.
+pub(crate) fn backup_contents(status: &KVBackupStatus) -> Option<(u64, BTreeMap<ShardId, u64>)> {
+    let time = status.time.as_ref().filter(|_| status.phase == JobPhase::Complete)?;
+    // Kubernetes stores whole seconds, and a checkpoint may hold a write of later in that second.
+    let moment = status.checkpoints.iter().map(|kept| kept.last_write_millis).fold(time.0.as_millisecond(), i64::max);
+    let checkpoints = status.checkpoints.iter().map(|kept| Some((kept.shard.parse().ok()?, u64::try_from(kept.number).ok()?)));
+    Some((u64::try_from(moment).ok()?, checkpoints.collect::<Option<_>>()?))
 }
 
 /// The next question to ask, for a cluster that has not begun; none when the answers suffice or are waited for.
@@ -259,6 +262,7 @@ pub fn class_of(error: &PlanError) -> ErrorClass {
     match error.class() {
         "NoCluster" | "NoSuchIncarnation" => ErrorClass::NothingToRestore,
         "AmbiguousLineage" => ErrorClass::AmbiguousLineage,
+        "NoSuchBackup" => ErrorClass::ReferenceMissing,
         "Damaged" => ErrorClass::Damaged,
         "Missing" | "CutUnreachable" => ErrorClass::NotFound,
         "TooEarly" => ErrorClass::TargetTooEarly,

@@ -17,7 +17,7 @@ use strata_engine::{
     tier::{
         Place,
         layout::Layout,
-        verify::{Depth, Report, Restorable, Verifier},
+        verify::{BackupRestorable, Depth, Report, Restorable, Verifier},
     },
 };
 
@@ -112,6 +112,10 @@ fn as_text(report: &Report, settings: &config::Archive) -> String {
     for one in &report.incarnations {
         describe(one, &mut text);
     }
+    for BackupRestorable { name, incarnation, time_ms, bytes } in &report.backups {
+        let state = bytes.as_ref().map_or_else(|why| format!("cannot be restored: {why}"), |bytes| format!("{bytes} bytes"));
+        let _ = writeln!(text, "backup {name}: {}, incarnation {incarnation}, {state}", rfc3339(*time_ms));
+    }
     let _ = match &report.choice {
         Ok(incarnation) => writeln!(text, "incarnation restored by default: {incarnation}"),
         Err(why) => writeln!(text, "no incarnation can be restored by default: {why}"),
@@ -174,6 +178,10 @@ fn as_json(report: &Report, settings: &config::Archive) -> Value {
         }
         value
     };
+    let backup = |one: &BackupRestorable| {
+        let (bytes, error) = (one.bytes.as_ref().ok(), one.bytes.as_ref().err());
+        json!({ "name": one.name, "incarnation": one.incarnation, "timeMillis": one.time_ms, "bytes": bytes, "error": error })
+    };
     let choice = match &report.choice {
         Ok(incarnation) => json!({ "incarnation": incarnation }),
         Err(why) => json!({ "error": why }),
@@ -187,6 +195,7 @@ fn as_json(report: &Report, settings: &config::Archive) -> Value {
         "objects": report.objects,
         "bytes": report.bytes,
         "incarnations": report.incarnations.iter().map(incarnation).collect::<Vec<_>>(),
+        "backups": report.backups.iter().map(backup).collect::<Vec<_>>(),
         "choice": choice,
         "damaged": damaged,
         "missing": report.missing,

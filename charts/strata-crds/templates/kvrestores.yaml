@@ -116,7 +116,7 @@ spec:
                 description: Which state to restore. Immutable.
                 properties:
                   backup:
-                    description: 'For type Backup: the name of a KVBackup of this namespace that is Complete.'
+                    description: 'For type Backup: the name of a KVBackup of this namespace that is Complete or, where there is no such object, of a backup that the bucket records.'
                     maxLength: 253
                     minLength: 1
                     nullable: true

@@ -90,9 +90,14 @@ pub const FORMATS: &[Format] = &[
     format(
         "cluster documents",
         Bucket,
-        &["storage-node/engine/testdata/format/v1/cluster.json", "storage-node/engine/testdata/format/v1/cluster_checked.json"],
+        &[
+            "storage-node/engine/testdata/format/v1/cluster.json",
+            "storage-node/engine/testdata/format/v1/cluster_checked.json",
+            "storage-node/engine/testdata/format/v1/cluster_trimmed.json",
+        ],
         "clusters",
     ),
+    format("segment rows of checkpoints", Bucket, &["storage-node/testdata/format/v1/segment_rows.txt"], "segments"),
     format(
         "checkpoint documents",
         Bucket,

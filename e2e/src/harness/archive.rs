@@ -257,11 +257,16 @@ impl ProcessCluster {
 
     /// Nobody will restore a moment before this one any more, in milliseconds since the Unix epoch.
     pub async fn trim_archive(&self, before_millis: u64) -> Result<(), String> {
+        self.order_path_holder(OrderKind::TrimArchive { before_millis, keep: BTreeMap::new(), retention_millis: 0 }).await
+    }
+
+    /// Gives an order to the leader of the first shard; an error unless it is done.
+    pub async fn order_path_holder(&self, order: OrderKind) -> Result<(), String> {
         let view = self.view().await;
         let owns =
             |node: &usize| view.report(*node).and_then(|report| report.archive.as_ref()).is_some_and(|at| at.claim == ClaimState::Taken);
         let owner = self.indexes().find(owns).ok_or("nobody holds the path")?;
-        match self.order(owner, OrderKind::TrimArchive { before_millis, keep: BTreeMap::new(), retention_millis: 0 }).await? {
+        match self.order(owner, order).await? {
             Answer::Done => Ok(()),
             answer => Err(format!("the order is answered with {answer:?}")),
         }

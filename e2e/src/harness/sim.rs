@@ -22,6 +22,7 @@
 //! stand before the hosts, and the process scenarios judge them.
 
 mod account;
+mod backups;
 mod bucket;
 mod checks;
 mod client;

@@ -17,6 +17,7 @@ use strata_e2e::{
     workload::client::{Door, RedisClient},
 };
 use strata_engine::tier::restore::Target;
+use strata_node_api::{OrderKind, RecordedBackup};
 
 /// How long values may take to move.
 const MOVED_DEADLINE: Duration = Duration::from_secs(90);
@@ -214,6 +215,70 @@ fn what_is_too_old_leaves_the_bucket() -> Result<(), Failure> {
         }
         Ok(())
     })
+}
+
+#[test]
+fn a_backup_outlives_the_retention_with_its_cold_values() -> Result<(), Failure> {
+    play_archived("a_backup_outlives_the_retention_with_its_cold_values", options(), async |scene, ground| {
+        scene.cluster.bootstrap_archived().await?;
+        let mut client = scene.client(Door::Plain, 0);
+        let segments =
+            || Ok::<Vec<_>, Failure>(ground.store.keys("scenario/tiering")?.into_iter().filter(|key| key.contains("/seg/")).collect());
+        freeze(scene, &mut client).await?;
+        let (kept, of_kept) = (back_up(scene, "kept").await?, segments()?);
+        overwrite(scene, &mut client, 700).await?;
+        let (released, mut garbage) = (back_up(scene, "released").await?, segments()?);
+        garbage.retain(|key| !of_kept.contains(key));
+        let abandoned = format!("{}{:032x}", &of_kept[0][..of_kept[0].len() - 32], 1);
+        std::fs::write(ground.store.object(&abandoned), "no row").map_err(Failure::of("write a segment"))?;
+        garbage.push(abandoned);
+        overwrite(scene, &mut client, 800).await?;
+        scene.cluster.checkpoint_all().await?;
+
+        let is_trimmed = wait::until(MOVED_DEADLINE, "what no backup needs has left the bucket", async || {
+            // The first of these never outlasts its grace period.
+            let _accepted =
+                scene.cluster.order_path_holder(OrderKind::ReleaseBackup { backup: kept.clone(), grace_millis: 3_600_000 }).await;
+            scene.cluster.order_path_holder(OrderKind::ReleaseBackup { backup: released.clone(), grace_millis: 100 }).await?;
+            scene.cluster.trim_archive(unix_millis() - 100).await?;
+            garbage.iter().find(|key| ground.store.object(key).exists()).map_or(Ok(()), |key| Err(format!("{key} is there")))
+        });
+        is_trimmed.await?;
+        scene.cluster.lose_everything().await?;
+        let report = scene.cluster.verify_bucket().await?;
+        must(report.is_sound() && report.backups.iter().map(|backup| &backup.name).eq(["kept"]), || format!("{report:#?}"))?;
+        ground.store.damage(&of_kept[0])?;
+        must(scene.cluster.verify_bucket().await?.damaged.contains_key(&of_kept[0]), || "segments of backups are verified".to_owned())?;
+        ground.store.damage(&of_kept[0])?;
+
+        scene.cluster.restore(Target::Named(kept.name)).await?;
+        let mut client = scene.client(Door::Plain, 1);
+        for number in 0..STRINGS {
+            let found = ask(&mut client, &[b"GET", format!("value:{number}").as_bytes()]).await?;
+            must(found == Value::BulkString(value(number)), || format!("value:{number} is not that of the backup"))?;
+        }
+        must(ask(&mut client, &[b"GET", b"backup"]).await? == Value::BulkString(b"kept".to_vec()), || "its log was replayed".to_owned())
+    })
+}
+
+/// Replaces all data by more strings than there were, and waits until they lie in the bucket.
+async fn overwrite(scene: &Scene, client: &mut RedisClient, strings: usize) -> Result<(), Failure> {
+    ask(client, &[b"DEL", b"cart"]).await?;
+    for number in 0..strings {
+        ask(client, &[b"SET", format!("value:{number}").as_bytes(), &value(strings)]).await?;
+    }
+    until_frozen(&scene.cluster, strings as u64).await
+}
+
+/// Records a backup with a write that only the log has.
+async fn back_up(scene: &Scene, name: &str) -> Result<RecordedBackup, Failure> {
+    let checkpoints = scene.cluster.checkpoint_all().await?.into_iter().map(|(shard, made)| (shard, made.number)).collect();
+    ask(&mut scene.client(Door::Plain, 0), &[b"SET", b"backup", name.as_bytes()]).await?;
+    let time_millis = scene.cluster.until_archived().await?.latest();
+    let backup = RecordedBackup { name: name.to_owned(), time_millis, namespace_uid: String::new() };
+    let order = OrderKind::RecordBackup { backup: backup.clone(), checkpoints };
+    wait::until(MOVED_DEADLINE, "the backup is recorded", async || scene.cluster.order_path_holder(order.clone()).await).await?;
+    Ok(backup)
 }
 
 #[test]

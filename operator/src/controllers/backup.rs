@@ -6,12 +6,12 @@
 //!
 //! - Which checkpoints belong to it is written down as they come, and stays: later ones do not replace them.
 //! - What holds it up is said with its class, and passes: nothing but another life of the cluster makes it fail.
-//!
-//! Not done here, and why: nothing is written to the bucket. The status of the object is the record.
+//! - Once complete, it is ordered to be recorded in the bucket. Passes over the cluster repeat that order until it is (`decide/retention.rs`).
 
 use crate::{
     act,
     context::{Context, within_deadline},
+    decide::record_backup,
     decision::Act,
     error::Error,
     observation::Observation,
@@ -59,7 +59,7 @@ async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
 /// What to order, and what to say.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decision {
-    /// Checkpoints to make.
+    /// Checkpoints to make, or the record of the complete backup.
     pub orders: Vec<Act>,
     /// How far it is.
     pub status: KVBackupStatus,
@@ -109,6 +109,7 @@ pub fn decide(now: Timestamp, backup: &KVBackup, seen: Option<&Observation>) -> 
         status.problem = None;
     }
     status.phase = phase;
+    orders.extend(seen.and_then(|seen| record_backup(seen, backup.name_any(), &status)));
     let change = Change { now, generation: backup.metadata.generation, reason, message };
     status.conditions = [("Complete", JobPhase::Complete), ("Failed", JobPhase::Failed)]
         .map(|(kind, wanted)| status::condition(&old.conditions, &change, kind, phase == wanted))

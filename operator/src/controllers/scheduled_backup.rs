@@ -4,7 +4,7 @@
 //! - One backup at a time: while one is held up, later runs wait, and are then made up for by one.
 //! - The newest complete backup stays however old it is: a month of failures must not leave a cluster without any.
 //!
-//! Not done here, and why: nothing is deleted in the bucket. Nodes do that once no KVBackup holds the archive back (`decide/retention.rs`).
+//! Not done here, and why: nothing is deleted in the bucket. Nodes do that once a KVBackup is gone (`decide/retention.rs`).
 
 use crate::{
     act,

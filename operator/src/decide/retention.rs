@@ -1,26 +1,80 @@
 //! What the archive need not keep any more: older than `spec.archive.retention`, and needed by no backup and no restore under way.
+//!
+//! A backup holds the floor back until the bucket records it. From then on nodes keep what it needs, until they are told to release it.
 
 use super::{Act, orders};
-use crate::{observation::Observation, origin, view, view::Life};
+use crate::{
+    limits::{BACKUP_GRACE_MILLIS, BACKUP_ORDERS_MAX},
+    names::ANNOTATION_RELEASE_BACKUPS,
+    observation::Observation,
+    origin, view,
+    view::Life,
+};
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use kube::ResourceExt;
 use std::collections::BTreeMap;
-use strata_base::{Epoch, ShardId};
-use strata_crds::{KVBackup, KVRestore};
-use strata_node_api::{ClaimState, OrderKind};
+use strata_base::{Epoch, ShardId, StoreId};
+use strata_crds::{JobPhase, KVBackup, KVBackupStatus, KVRestore};
+use strata_node_api::{ArchiveReport, ClaimState, OrderKind, RecordedBackup};
 
 /// A restored cluster needs its source until it has checkpoints of its own, which takes hours at most, in milliseconds.
 const NEEDED_AFTERWARDS_MILLIS: u64 = 24 * 3_600_000;
 
-/// The order to trim the archive. It is given in every pass, so that the node knows of a backup or a restore as soon as there is one.
-pub(super) fn trim(seen: &Observation, life: &Life, epoch: Epoch) -> Option<Act> {
-    let retention_ms = seen.cluster.spec.archive.as_ref()?.retention.as_ref()?.millis()?;
-    let backups = || seen.backups.iter().filter(|backup| is_of_life(backup, seen, life));
-    let held = backups().filter_map(began).chain(seen.restores.iter().filter_map(|restore| needed_since(restore, seen)));
-    let before_millis = held.chain([millis(&Time(seen.now)).saturating_sub(retention_ms)]).min()?;
-    let (pod, report, archive) = view::ours(seen, life).find_map(|(pod, report)| {
+/// The orders that record backups in the bucket, release those that were deleted, and trim the archive.
+pub(super) fn go_on(seen: &Observation, life: &Life, epoch: Epoch) -> Vec<Act> {
+    let Some((pod, store, archive)) = path_holder(seen, life) else { return Vec::new() };
+    let is_recorded = |backup: &KVBackup| archive.backups.iter().any(|record| is_record_of(record, backup));
+    let has_failed = |backup: &KVBackup| backup.status.as_ref().is_some_and(|status| status.phase == JobPhase::Failed);
+    let unrecorded: Vec<&KVBackup> =
+        seen.backups.iter().filter(|backup| is_of_life(backup, seen, life) && !has_failed(backup) && !is_recorded(backup)).collect();
+    let records = unrecorded.iter().filter_map(|backup| record_backup(seen, backup.name_any(), backup.status.as_ref()?));
+    let order = |kind, reason| orders::order(life, epoch, pod.clone(), store, kind, reason);
+    let releases = archive.backups.iter().filter(|record| is_released(record, seen)).map(|record| {
+        let kind = OrderKind::ReleaseBackup { backup: record.clone(), grace_millis: BACKUP_GRACE_MILLIS };
+        order(kind, format!("release backup {}: its KVBackup was deleted", record.name))
+    });
+    let trim = trim(seen, archive, &unrecorded).map(|kind| order(kind, "remove what is older than spec.archive.retention".to_owned()));
+    records.take(BACKUP_ORDERS_MAX).chain(releases.take(BACKUP_ORDERS_MAX)).chain(trim).collect()
+}
+
+/// The leader of the first shard, once the path is its cluster's.
+fn path_holder<'a>(seen: &'a Observation, life: &'a Life) -> Option<(&'a String, StoreId, &'a ArchiveReport)> {
+    view::ours(seen, life).find_map(|(pod, report)| {
         let archive = report.archive.as_ref().filter(|archive| archive.claim == ClaimState::Taken)?;
-        Some((pod, report, archive))
-    })?;
+        Some((pod, report.store, archive))
+    })
+}
+
+/// The order to record a backup of the cluster's present life, if it is complete.
+pub(crate) fn record_backup(seen: &Observation, name: String, status: &KVBackupStatus) -> Option<Act> {
+    let (time_millis, checkpoints) = origin::backup_contents(status)?;
+    let state = seen.state()?;
+    let life = Life::of(state);
+    let (pod, store, _) = path_holder(seen, &life)?;
+    let reason = format!("record backup {name} in the bucket");
+    let backup = RecordedBackup { name, time_millis, namespace_uid: seen.namespace_uid.clone() };
+    Some(orders::order(&life, Epoch(state.epoch), pod.clone(), store, OrderKind::RecordBackup { backup, checkpoints }, reason))
+}
+
+fn is_record_of(record: &RecordedBackup, backup: &KVBackup) -> bool {
+    let moment = || backup.status.as_ref().and_then(origin::backup_contents).map(|(moment, _)| moment);
+    backup.metadata.name.as_ref() == Some(&record.name) && moment() == Some(record.time_millis)
+}
+
+/// Whether somebody deleted the KVBackup of a record, and no restore reads it. One that was lost with its namespace was not deleted.
+fn is_released(record: &RecordedBackup, seen: &Observation) -> bool {
+    let before = seen.cluster.annotations().get(ANNOTATION_RELEASE_BACKUPS).and_then(|text| text.parse().ok());
+    let is_ours = record.namespace_uid == seen.namespace_uid || before.is_some_and(|before| record.time_millis < millis(&Time(before)));
+    let is_read = readers(seen).any(|restore| restore.spec.target.backup.as_ref() == Some(&record.name));
+    is_ours && !is_read && !seen.backups.iter().any(|backup| is_record_of(record, backup))
+}
+
+/// The order to trim the archive. It is given in every pass, so that the node knows of a backup or a restore as soon as there is one.
+fn trim(seen: &Observation, archive: &ArchiveReport, unrecorded: &[&KVBackup]) -> Option<OrderKind> {
+    let retention_millis = seen.cluster.spec.archive.as_ref()?.retention.as_ref()?.millis()?;
+    let backups = || unrecorded.iter().copied();
+    let held = backups().filter_map(began).chain(readers(seen).filter_map(|restore| needed_since(restore, archive)));
+    let before_millis = held.chain([millis(&Time(seen.now)).saturating_sub(retention_millis)]).min()?;
     if before_millis <= archive.floor_millis {
         return None;
     }
@@ -31,8 +85,7 @@ pub(super) fn trim(seen: &Observation, life: &Life, epoch: Epoch) -> Option<Act>
         let first = keep.entry(shard).or_insert(number);
         *first = number.min(*first);
     }
-    let kind = OrderKind::TrimArchive { before_millis, keep, retention_millis: retention_ms };
-    Some(orders::order(life, epoch, pod.clone(), report.store, kind, "remove what is older than spec.archive.retention".to_owned()))
+    Some(OrderKind::TrimArchive { before_millis, keep, retention_millis })
 }
 
 /// Whether a backup lies in the archive of the cluster's present life; those of earlier lives lie where nothing is removed.
@@ -48,11 +101,17 @@ fn began(backup: &KVBackup) -> Option<u64> {
     started.or(backup.metadata.creation_timestamp.as_ref()).map(millis)
 }
 
-/// From when on a restore under way needs the archive of this cluster. The same path in another bucket counts, too: two KVObjectStores may be one bucket.
-fn needed_since(restore: &KVRestore, seen: &Observation) -> Option<u64> {
-    let is_from_here = restore.spec.source.path == origin::path(&seen.cluster);
-    let target = restore.spec.target.time.as_ref().or(restore.metadata.creation_timestamp.as_ref());
-    target.filter(|_| is_from_here && needs_its_source(restore, seen.now)).map(millis)
+/// The restores that need the archive of this cluster. The same path in another bucket counts, too: two KVObjectStores may be one bucket.
+fn readers(seen: &Observation) -> impl Iterator<Item = &KVRestore> {
+    let path = origin::path(&seen.cluster);
+    seen.restores.iter().filter(move |restore| restore.spec.source.path == path && needs_its_source(restore, seen.now))
+}
+
+/// From when on a restore needs the archive. That of a backup holds the floor, too: nodes may start from a later checkpoint than the backup's.
+fn needed_since(restore: &KVRestore, archive: &ArchiveReport) -> Option<u64> {
+    let target = &restore.spec.target;
+    let record = archive.backups.iter().find(|record| target.backup.as_ref() == Some(&record.name));
+    record.map(|record| record.time_millis).or_else(|| target.time.as_ref().or(restore.metadata.creation_timestamp.as_ref()).map(millis))
 }
 
 /// Whether a restore is under way, or its cluster may still depend on what it was restored from.

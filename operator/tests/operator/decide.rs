@@ -446,6 +446,7 @@ fn archiving(words: &[&str]) -> ArchiveReport {
         claim,
         refuses_writes: false,
         objects: 0,
+        backups: Vec::new(),
         floor_millis: 0,
         removed: 0,
         problem: class.map(problem),

@@ -9,7 +9,7 @@ use strata_crds::{
     time_of_millis,
 };
 use strata_engine::objects::{self, MemoryObjects, ObjectError};
-use strata_node_api::{ArchiveReport, CheckpointReport, ClaimState, ObjectProblem, OrderKind, ShardOrigin, ShardRole};
+use strata_node_api::{ArchiveReport, CheckpointReport, ClaimState, ObjectProblem, OrderKind, RecordedBackup, ShardOrigin, ShardRole};
 use strata_operator::{
     bucket::Inquiry,
     controllers::{backup, object_store, restore},
@@ -134,6 +134,7 @@ fn a_backup_waits_with_the_class_of_the_store_and_goes_on() {
         claim: ClaimState::Taken,
         refuses_writes: false,
         objects: 0,
+        backups: Vec::new(),
         floor_millis: 0,
         removed: 0,
         problem: Some(problem),
@@ -258,4 +259,56 @@ fn the_archive_keeps_its_retention_and_what_backups_and_restores_need() {
     seen.backups[0].spec.cluster_ref.name = "another".to_owned();
     seen.backups.pop();
     assert_eq!(trimmed(&seen), Some((93, vec![])), "those of others do not count");
+}
+
+#[test]
+fn a_backup_without_a_kvbackup_is_looked_for_in_the_bucket() {
+    let (fact, answer) = asked("Plan", "{type: Backup, backup: nightly}", "");
+    let problem = restore::decide(at(1), &fact, &StoreFact::default(), Some(&answer), None).problem.expect("the bucket has none");
+    assert_eq!(problem.class, ErrorClass::ReferenceMissing);
+    assert!(problem.message.starts_with("there is no backup nightly below shop/carts"), "{}", problem.message);
+}
+
+/// The orders about backups and the floor, where the bucket records the backup `nightly` for a namespace, or nothing.
+fn retention_orders(seen: &Observation, recorded_for: Option<&str>) -> Vec<String> {
+    let mut seen = seen.clone();
+    let record = recorded_for.map(|uid| RecordedBackup { name: "nightly".to_owned(), time_millis: 7_400, namespace_uid: uid.to_owned() });
+    for archive in seen.reports.values_mut().filter_map(|report| report.archive.as_mut()) {
+        (archive.claim, archive.backups) = (ClaimState::Taken, record.iter().cloned().collect());
+    }
+    let orders = decide(&seen).acts.into_iter().filter_map(|act| if let Act::Order { order, .. } = act { Some(order.order) } else { None });
+    let shown = |order| match order {
+        OrderKind::RecordBackup { backup, .. } => Some(format!("record {}", backup.time_millis)),
+        OrderKind::ReleaseBackup { backup, .. } => Some(format!("release {}", backup.time_millis)),
+        OrderKind::TrimArchive { before_millis, .. } => Some(format!("trim {before_millis}")),
+        _ => None,
+    };
+    orders.filter_map(shown).collect()
+}
+
+#[test]
+fn a_backup_holds_the_floor_until_it_is_recorded_and_is_released_only_if_it_was_deleted() {
+    let mut seen = serving();
+    let uid = seen.namespace_uid.clone();
+    seen.now = at(86_400_000 + 90_000);
+    seen.cluster.spec.archive.as_mut().expect("it archives").retention = Some(Period("24h".to_owned()));
+    let checkpoints = vec![BackupCheckpoint { shard: ShardId(1).to_string(), number: 3, bytes: 1, last_write_millis: 7_400 }];
+    let (started_at, time) = (Some(time_of_millis(5_000)), Some(time_of_millis(7_000)));
+    let complete = KVBackupStatus { phase: JobPhase::Complete, started_at, time, checkpoints, ..KVBackupStatus::default() };
+    seen.backups = vec![backup_of(Some(complete.clone()))];
+    assert_eq!(retention_orders(&seen, None), ["record 7400", "trim 5000"], "status.time has lost its milliseconds");
+    assert_eq!(retention_orders(&seen, Some(&uid)), ["trim 90000"]);
+    seen.backups = vec![backup_of(Some(KVBackupStatus { phase: JobPhase::Failed, ..complete }))];
+    assert_eq!(retention_orders(&seen, None), ["trim 90000"], "one that failed holds nothing");
+
+    seen.backups.clear();
+    assert_eq!(retention_orders(&seen, Some(&uid)), ["release 7400", "trim 90000"]);
+    assert_eq!(retention_orders(&seen, Some("lost")), ["trim 90000"]);
+    for (before, orders) in [("1970-01-01T00:00:07Z", 1), ("yesterday", 1), ("1970-01-01T00:00:08Z", 2)] {
+        seen.cluster.metadata.annotations = Some([("strata.dev/release-backups-before".to_owned(), before.to_owned())].into());
+        assert_eq!(retention_orders(&seen, Some("lost")).len(), orders, "{before}");
+    }
+    seen.restores.extend(asked("NewCluster", "{type: Backup, backup: nightly}", "").0.found);
+    seen.restores[0].spec.source.path = "shop/orders".to_owned();
+    assert_eq!(retention_orders(&seen, Some(&uid)), ["trim 7400"], "a restore reads it");
 }

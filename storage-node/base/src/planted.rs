@@ -139,6 +139,10 @@ mistakes! {
     SegmentNumberReused = "segment-number-reused",
     /// The archive is trimmed up to the newest checkpoint, whatever must stay restorable.
     TrimmedTooFar = "trimmed-too-far",
+    /// The log between the checkpoints of a backup and its moment is trimmed.
+    BackupLogRemoved = "backup-log-removed",
+    /// Segments are removed by the floor alone, whatever backups need.
+    BackupSegmentsRemoved = "backup-segments-removed",
     /// A segment counts as garbage though more was put into it since somebody looked.
     SegmentDetachedInUse = "segment-detached-in-use",
     /// A value is frozen though somebody wrote to its key since it was looked at.

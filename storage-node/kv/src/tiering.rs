@@ -104,7 +104,7 @@ pub struct Segment {
     pub object: u128,
     /// Its size, in bytes.
     pub bytes: u32,
-    /// When the shard took it.
+    /// When the first values were put into it, plus one tick for each later round.
     pub attached: Hlc,
     /// When the shard needed it no more; zero while it does.
     pub detached: Hlc,
@@ -352,7 +352,8 @@ impl Uploaded {
 /// shard has given its number to another one, since each stub names its segment by that, or needs it no more.
 pub fn freeze(view: &mut View<'_>, number: u32, segment: &Segment, values: &[Uploaded]) -> Result<usize, Failure> {
     let is_open = |known: &Segment| known.object == segment.object && known.detached == Hlc::ZERO;
-    if !view.segment(number)?.as_ref().is_none_or(is_open) && !planted(Mistake::SegmentNumberReused) {
+    let known = view.segment(number)?;
+    if !known.as_ref().is_none_or(is_open) && !planted(Mistake::SegmentNumberReused) {
         return Ok(0);
     }
     let mut frozen = 0;
@@ -364,7 +365,9 @@ pub fn freeze(view: &mut View<'_>, number: u32, segment: &Segment, values: &[Upl
         }
     }
     if frozen > 0 {
-        view.put_segment(number, &Segment { attached: view.hlc(), ..segment.clone() })?;
+        // Backups need the time of the first stub, and `detach` needs a row that changes with every round.
+        let attached = known.map_or(view.hlc(), |known| known.attached.next(0));
+        view.put_segment(number, &Segment { attached, ..segment.clone() })?;
     }
     Ok(frozen)
 }

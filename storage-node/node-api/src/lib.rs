@@ -18,8 +18,8 @@ mod order;
 mod report;
 
 pub use order::{
-    Answer, ArchiveClaim, ArchivePlace, Member, MemberChange, MemberRole, NodeAddress, Order, OrderKind, RefusalClass, RestoreOrder,
-    RestoreShard, ShardOrigin,
+    Answer, ArchiveClaim, ArchivePlace, Member, MemberChange, MemberRole, NodeAddress, Order, OrderKind, RecordedBackup, RefusalClass,
+    RestoreOrder, RestoreShard, ShardOrigin,
 };
 pub use report::{
     ArchiveReport, CheckpointReport, Checkpointing, ClaimState, ComparisonReport, ComparisonState, Copied, DiskReport, Frozen, Heard,

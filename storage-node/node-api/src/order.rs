@@ -20,6 +20,18 @@ pub struct Order {
     pub order: OrderKind,
 }
 
+/// A backup that the bucket records.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RecordedBackup {
+    /// The name of its KVBackup.
+    pub name: String,
+    /// It holds every write up to this moment, in milliseconds since the Unix epoch.
+    pub time_millis: u64,
+    /// The UID of the namespace of its KVBackup.
+    pub namespace_uid: String,
+}
+
 /// What to do.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields, tag = "kind")]
@@ -94,11 +106,26 @@ pub enum OrderKind {
     TrimArchive {
         /// The earliest moment that must stay restorable, in milliseconds since the Unix epoch.
         before_millis: u64,
-        /// Checkpoints of backups, the first of each shard: it stays, with all that follow.
+        /// Checkpoints of backups that are not recorded, the first of each shard: it stays, with all that follow.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         keep: BTreeMap<ShardId, u64>,
         /// Nothing younger than this is removed, by the node's own clock, in milliseconds. The archive is trimmed eight times in it.
         retention_millis: u64,
+    },
+    /// Record a complete backup in the bucket, and keep what it needs however far the archive is trimmed. For the leader of the first shard; done
+    /// when its report names the backup.
+    RecordBackup {
+        /// Its name and moment. The log must be archived up to that moment.
+        backup: RecordedBackup,
+        /// The checkpoint of each shard; none holds a later write.
+        checkpoints: BTreeMap<ShardId, u64>,
+    },
+    /// Forget a backup, and remove what only it needs. For the leader of the first shard.
+    ReleaseBackup {
+        /// As reported.
+        backup: RecordedBackup,
+        /// The order takes effect when it is given again at least this much later, in milliseconds.
+        grace_millis: u64,
     },
     /// Have every replica of a shard that this node leads digest what it holds at one entry of the shard's log. Nothing of the data changes. Reports
     /// show what each replica found. No node of an earlier version may have a replica of the shard: it would stop at an entry that it does not know.

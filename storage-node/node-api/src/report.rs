@@ -76,6 +76,9 @@ pub struct ArchiveReport {
     /// Objects that this process removed, since nobody can need them any more.
     #[serde(default)]
     pub removed: u64,
+    /// On the leader of the first shard: the backups that the bucket records.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backups: Vec<crate::RecordedBackup>,
     /// What keeps it from going on; none in health.
     pub problem: Option<ObjectProblem>,
 }

@@ -143,7 +143,7 @@ impl<T> Host<T> {
         if is_child && has_none {
             self.want_checkpoint(shard, 1);
         }
-        let floor_ms = self.floor_ms();
+        let floor_ms = self.horizon().floor_ms;
         let written = self.open().and_then(|open| open.checkpoints.written.get(&shard).copied());
         let applied = self.replicas.get(&shard).map_or(0, |replica| replica.applied.index);
         if let Some(written) = written.filter(|written| written.covers_ms < floor_ms && written.at.index < applied) {

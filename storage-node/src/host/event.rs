@@ -22,7 +22,7 @@ use strata_engine::{
     identity::Identity,
     log::LogBatch,
     tablet::Tablet,
-    tier::{self, Answered, CallId, Cut, layout::LifeId, ownership::Sighting},
+    tier::{self, Answered, CallId, Cut, layout::LifeId, ownership::Sighting, retention::Horizon},
 };
 use strata_kv::{
     Reply,
@@ -161,8 +161,8 @@ pub enum PeerMessage {
         registered: Option<Vec<LifeId>>,
         /// From the leader of the first shard, while it watches whether the owner of the path lives: what it saw, for whoever leads next.
         sighting: Option<HeardSighting>,
-        /// Nothing before this moment can be restored from the archive any more, in milliseconds since the Unix epoch.
-        floor_ms: u64,
+        /// Which moments can still be restored from the archive.
+        horizon: Horizon,
     },
     /// The time that the sender's shards live in, and how far the shards are that it leads. Sent beside the gossip.
     Standing {

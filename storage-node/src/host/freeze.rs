@@ -10,10 +10,11 @@
 //! - A value that was written meanwhile stays where it is.
 //! - Where the store fails, nothing is frozen, and nothing else is harmed.
 //! - While the disk is nearly full, values count as old sooner with each walk.
-//! - What was detached before all moments that can be restored is removed from the bucket.
+//! - Segments that no restorable moment needs are removed from the bucket, and so are those that no shard knows.
 //! - A cluster that was restored from another path reads that one's segments, and moves what it needs of them into its own.
 
 mod packed;
+mod removal;
 
 pub use packed::{Packed, pack};
 
@@ -73,6 +74,8 @@ struct Walked {
     adopted_ms: Option<u64>,
     /// Values that nobody used for so long are old, in milliseconds.
     age_ms: u64,
+    /// The numbers of segments before this one were tried. The next walk goes on behind them, so rows are written in the order of their numbers.
+    number_min: u32,
     frozen: Option<Frozen>,
     /// Segments of which the next walk moves the rest.
     sparse: Arc<BTreeSet<u32>>,
@@ -138,18 +141,6 @@ impl Run {
         self.segments().filter(|(_, segment)| !segment.origin.is_empty()).map(|(number, _)| number)
     }
 
-    /// Segments that nobody can need any more, now that nothing before this moment can be restored, and that they were given up is archived. The last one tells which
-    /// numbers are taken, and stays.
-    fn removable(&self, floor_ms: u64, archived: Hlc) -> VecDeque<(u32, Segment)> {
-        let known = self.segments.iter().flatten();
-        let last = known.clone().next_back().map(|(number, _)| *number);
-        let is_removable = |(number, segment): &(&u32, &Segment)| {
-            let is_over = segment.detached.millis() < floor_ms && segment.detached <= archived;
-            segment.detached != Hlc::ZERO && is_over && Some(**number) != last
-        };
-        known.filter(is_removable).map(|(number, segment)| (*number, segment.clone())).collect()
-    }
-
     fn frozen(&self, age_ms: u64) -> Frozen {
         let mut all = Live::default();
         self.live.values().for_each(|live| all += *live);
@@ -171,6 +162,8 @@ enum Stage {
     Gathering { packed: Packed, left: VecDeque<Remains> },
     /// They are on their way into the bucket.
     Uploading { object: Bytes, values: Vec<Uploaded>, next: Option<Bytes>, number: u32, segment: Segment, key: String },
+    /// The shard's segments in the bucket are listed, to find those without a row.
+    Listing { left: VecDeque<(u32, Segment)> },
     /// Segments that nobody needs are removed from the bucket.
     Removing { left: VecDeque<(u32, Segment)>, removed: Vec<(u32, Segment)> },
     /// The shard has not agreed on all steps.
@@ -226,7 +219,7 @@ impl<T> Host<T> {
                 // Whoever begins to lead a shard looks through it after a while.
                 let due_ms = now_ms + cold_after_ms / limits::FREEZE_LOOKS;
                 let adopted_ms = is_restored.then_some(now_ms);
-                let new = || Walked { due_ms, adopted_ms, age_ms: cold_after_ms, frozen: None, sparse: Arc::default() };
+                let new = || Walked { due_ms, adopted_ms, age_ms: cold_after_ms, number_min: 0, frozen: None, sparse: Arc::default() };
                 for (shard, _) in &led {
                     shards.entry(*shard).or_insert_with(new);
                 }
@@ -315,6 +308,7 @@ impl<T> Host<T> {
     fn begin_walk(&mut self) {
         let Some(freezing) = self.tier.as_mut().map(|tier| &mut tier.freezing) else { return };
         let Some(run) = &mut freezing.run else { return };
+        run.number_min = freezing.shards.get(&run.shard).map_or(0, |walked| walked.number_min);
         let elsewhere: Vec<u32> = run.elsewhere().collect();
         if elsewhere.is_empty() {
             if let Some(walked) = freezing.shards.get_mut(&run.shard) {
@@ -366,6 +360,7 @@ impl<T> Host<T> {
         match self.tier.as_mut().and_then(|tier| tier.freezing.run.as_mut().filter(is_it)).map(|run| &run.stage) {
             Some(Stage::Gathering { .. }) => self.on_gathered(answered),
             Some(Stage::Uploading { .. }) => self.on_uploaded(id, answered),
+            Some(Stage::Listing { .. }) => self.on_listed(answered),
             Some(Stage::Removing { .. }) => self.on_removed(answered),
             _ => {}
         }
@@ -413,6 +408,7 @@ impl<T> Host<T> {
                 let step = |values| Upkeep::Freeze(Arc::new((*number, segment.clone(), values)));
                 let (left, then) = (rounds(values).into_iter().map(step).collect(), Then::Walk(next.take()));
                 run.number_min = *number + 1;
+                tier.freezing.shards.entry(shard).and_modify(|walked| walked.number_min = run.number_min);
                 run.stage = Stage::Agreeing { left, then };
                 self.agree_on_steps();
             }
@@ -463,50 +459,6 @@ impl<T> Host<T> {
         self.agree_on_steps();
     }
 
-    fn remove_segments(&mut self) {
-        let floor_ms = self.floor_ms();
-        let Some(run) = self.tier.as_mut().and_then(|tier| tier.freezing.run.as_mut()) else { return };
-        let archived = self.replicas.get(&run.shard).map_or(Hlc::ZERO, |replica| replica.archived.hlc);
-        run.stage = Stage::Removing { left: run.removable(floor_ms, archived), removed: Vec::new() };
-        self.remove_next();
-    }
-
-    /// Removes the next segment from the bucket, if this incarnation wrote it there, or has the shard forget all that are gone.
-    fn remove_next(&mut self) {
-        let Some(tier) = &mut self.tier else { return };
-        let (Some(open), Some(run)) = (&tier.open, &mut tier.freezing.run) else { return };
-        let Stage::Removing { left, removed } = &mut run.stage else { return };
-        while let Some((number, segment)) = left.front() {
-            let incarnation = open.first.incarnation;
-            if segment.incarnation == incarnation.0 && segment.origin.is_empty() {
-                let name = Name::Segment(incarnation, ShardId(segment.shard), (*number).into(), ObjectId(segment.object));
-                let request = Request::Delete { key: tier.settings.layout.key(name) };
-                let call = Call { id: REMOVE, place: tier.settings.place.clone(), request };
-                let machine = Machine::Freeze(run.attempt);
-                return self.call(machine, call);
-            }
-            removed.extend(left.pop_front());
-        }
-        let steps = removed.chunks(limits::DETACHED_AT_ONCE).map(|some| Upkeep::Forget(some.into())).collect();
-        run.stage = Stage::Agreeing { left: steps, then: Then::End };
-        self.agree_on_steps();
-    }
-
-    fn on_removed(&mut self, answered: Answered) {
-        let Some(tier) = &mut self.tier else { return };
-        let Some(run) = &mut tier.freezing.run else { return };
-        let Stage::Removing { left, removed } = &mut run.stage else { return };
-        match answered {
-            Err(error) if !error.is_not_found() => {
-                // What is garbage today is so at the next walk.
-                run.problem = Some(format!("cannot remove old segments: {}: {}", error.class.name(), error.message));
-                left.clear();
-            }
-            _ => removed.extend(left.pop_front()),
-        }
-        self.remove_next();
-    }
-
     fn end_walk(&mut self) {
         let now_ms = self.now.monotonic_ms;
         let Some(freezing) = self.tier.as_mut().map(|tier| &mut tier.freezing) else { return };
@@ -542,6 +494,7 @@ const PUT: CallId = CallId(0);
 const READ_BACK: CallId = CallId(1);
 const GATHER: CallId = CallId(2);
 const REMOVE: CallId = CallId(3);
+const LIST: CallId = CallId(4);
 
 /// In which term a replica may move values into the bucket, if it may.
 fn serving_term<T>(replica: &Replica<T>) -> Option<u64> {

@@ -27,8 +27,8 @@ impl<T> Host<T> {
             PeerMessage::ArchiveEnds { ends } => self.note_ends(ends.into_iter().collect()),
             PeerMessage::VolumesBehind { archived_until_ms } => self.volumes_are_behind(archived_until_ms),
             PeerMessage::Published(_) => {}
-            PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, floor_ms } => {
-                self.note_floor(floor_ms);
+            PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, horizon } => {
+                self.note_horizon(horizon);
                 self.clock.hear(self.now, from_store, wall_ms);
                 self.lives.insert(from_store, life);
                 if let Some(lives) = registered {
@@ -173,13 +173,13 @@ impl<T> Host<T> {
         let publication = self.tier.as_ref().and_then(|tier| Some(&tier.open.as_ref()?.publication));
         let registered = publication.and_then(|publication| publication.lives.clone());
         let sighting = publication.and_then(|publication| publication.sighting_told(self.now.monotonic_ms));
-        let (news, floor_ms) = (self.archive_news(), self.floor_ms());
+        let (news, horizon) = (self.archive_news(), self.horizon());
         for store in others {
             if let Some(news) = &news {
                 self.queue_message(store, news.clone());
             }
             let (routes, registered, sighting) = (routes.clone(), registered.clone(), sighting.clone());
-            self.queue_message(store, PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, floor_ms });
+            self.queue_message(store, PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, horizon: horizon.clone() });
             self.queue_message(store, PeerMessage::Standing { time_ms, led: led.clone() });
         }
     }

@@ -93,6 +93,8 @@ impl<T> Host<T> {
             OrderKind::OpenArchive { claim } => self.open_archive(claim),
             OrderKind::Restore { restore } => self.order_restore(restore),
             OrderKind::Checkpoint { shard, not_before_millis } => self.order_checkpoint(shard, not_before_millis),
+            OrderKind::RecordBackup { backup, checkpoints } => self.order_record(backup, checkpoints),
+            OrderKind::ReleaseBackup { backup, grace_millis } => self.order_release(backup, grace_millis),
             OrderKind::TrimArchive { before_millis, keep, retention_millis } => self.order_trim(before_millis, keep, retention_millis),
             OrderKind::Compare { shard, comparison } => self.order_comparison(shard, comparison),
         };

@@ -7,15 +7,18 @@
 //!
 //! The leader of the first shard does it, while the path is its cluster's. Where it changes, the next one begins anew, with what was agreed.
 
+mod backups;
+
 use super::{Host, order::refused, tier::Machine};
 use crate::{agreement::AgreementKind, limits};
+use backups::BackupOrders;
 use std::collections::BTreeMap;
 use strata_base::ShardId;
 use strata_engine::{
     objects::ObjectError,
     tier::{
         documents::{ClusterDocument, Document, Retention},
-        retention::{RetentionEvent, Review, Subject, Sweep},
+        retention::{Horizon, RetentionEvent, Review, Subject, Sweep},
     },
 };
 use strata_node_api::{Answer, RefusalClass};
@@ -27,13 +30,18 @@ pub(super) struct Retaining {
     wanted_ms: u64,
     /// The archive is trimmed when this much can go, in milliseconds.
     step_ms: u64,
-    /// The first checkpoint of each shard that a backup needs.
+    /// The first checkpoint of each shard that a backup needs which is not recorded.
     pinned: BTreeMap<ShardId, u64>,
-    /// The same as agreed and published, as far as this node was told.
-    pub(super) floor_ms: u64,
+    /// What can be restored, as agreed and published, as far as this node was told.
+    pub(super) horizon: Horizon,
+    /// The last cluster document that read back while this node led.
+    published: Option<ClusterDocument>,
+    backups: BackupOrders,
     work: Option<(u64, Work)>,
     /// What a review found; the next cluster document says it.
     found: Option<Retention>,
+    /// The floor of the document that was reviewed. After another review's result, this one's could name objects that are gone.
+    reviewed_ms: u64,
     /// What was swept by last.
     swept: Option<Retention>,
     /// Why the last sweep was given up; none where it came to its end.
@@ -60,11 +68,10 @@ impl Work {
 impl Retaining {
     /// What the next cluster document says is kept, after one that says `last`.
     pub(super) fn next(&self, last: Option<&Retention>) -> Option<Retention> {
-        let last_ms = last.map_or(0, |last| last.floor_ms);
-        match self.found.as_ref().filter(|found| found.floor_ms > last_ms) {
-            Some(found) => Some(last.cloned().unwrap_or_default().and(found)),
-            None => last.cloned(),
-        }
+        let kept = self.backups.apply(last.cloned().unwrap_or_default());
+        let found = self.found.as_ref().filter(|_| self.reviewed_ms == kept.floor_ms);
+        let next = found.and_then(|found| kept.after_review(found)).unwrap_or(kept);
+        (last.is_some() || next != Retention::default()).then_some(next)
     }
 
     /// How many objects this process removed.
@@ -100,34 +107,40 @@ impl<T> Host<T> {
         let Some(open) = &mut tier.open else { return };
         if first.is_none() {
             // Orders are for the leader, and old when this node leads again.
-            let Retaining { floor_ms, removed, .. } = open.retaining;
-            open.retaining = Retaining { floor_ms, removed, ..Retaining::default() };
+            let Retaining { horizon, removed, .. } = std::mem::take(&mut open.retaining);
+            open.retaining = Retaining { horizon, removed, ..Retaining::default() };
             return;
         }
         let Some(agreed) = agreed.filter(|agreed| open.holds_path() && open.publication.has_written(agreed.number)) else {
             open.retaining.work = None;
             return;
         };
+        if open.retaining.published.as_ref().is_none_or(|known| known.number != agreed.number) {
+            // What was agreed was a document when it was proposed.
+            let Ok(document) = ClusterDocument::decode(&agreed.document) else { return };
+            open.retaining.horizon = Horizon::of(&document);
+            open.retaining.backups.settle(&document);
+            open.retaining.published = Some(document);
+        }
         if let Some((attempt, _)) = open.retaining.work {
             return self.step_retention(attempt, RetentionEvent::Tick);
         }
-        // What was agreed was a document when it was proposed.
-        let Ok(document) = ClusterDocument::decode(&agreed.document) else { return };
+        let retaining = &mut open.retaining;
+        let Some(document) = &retaining.published else { return };
         let (place, layout, incarnation) = (tier.settings.place.clone(), tier.settings.layout.clone(), document.incarnation);
         let floor_ms = document.floor_ms();
-        let retaining = &mut open.retaining;
-        retaining.floor_ms = floor_ms;
         let work = match &document.retention {
             Some(kept) if retaining.swept.as_ref() != Some(kept) => {
                 Work::Sweep(Box::new(Sweep::new(place, layout, incarnation, kept)), kept.clone())
             }
             _ if retaining.wanted_ms > floor_ms + retaining.step_ms
-                && retaining.found.as_ref().is_none_or(|found| found.floor_ms <= floor_ms) =>
+                && retaining.next(document.retention.as_ref()) == document.retention =>
             {
+                (retaining.found, retaining.reviewed_ms) = (None, floor_ms);
                 Work::Review(Box::new(Review::new(Subject {
                     place,
                     layout,
-                    document,
+                    document: document.clone(),
                     floor_ms: retaining.wanted_ms,
                     pinned: retaining.pinned.clone(),
                 })))
@@ -174,15 +187,15 @@ impl<T> Host<T> {
         Some(format!("{}: {}", error.class.name(), error.message))
     }
 
-    /// Nothing before this moment can be restored any more, says the leader of the first shard, in milliseconds since the Unix epoch.
-    pub(super) fn note_floor(&mut self, floor_ms: u64) {
-        if let Some(open) = self.open() {
-            open.retaining.floor_ms = open.retaining.floor_ms.max(floor_ms);
+    /// Another node tells what can be restored. A floor counts only together with the backups of the same document.
+    pub(super) fn note_horizon(&mut self, horizon: Horizon) {
+        if let Some(open) = self.open().filter(|open| open.retaining.horizon.floor_ms < horizon.floor_ms) {
+            open.retaining.horizon = horizon;
         }
     }
 
-    /// The same, as this node knows it.
-    pub(super) fn floor_ms(&self) -> u64 {
-        self.tier.as_ref().and_then(|tier| tier.open.as_ref()).map_or(0, |open| open.retaining.floor_ms)
+    /// What can be restored, as this node knows it.
+    pub(super) fn horizon(&self) -> Horizon {
+        self.tier.as_ref().and_then(|tier| tier.open.as_ref()).map(|open| open.retaining.horizon.clone()).unwrap_or_default()
     }
 }

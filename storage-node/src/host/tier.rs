@@ -505,7 +505,8 @@ impl<T> Host<T> {
             claim: open.publication.claim_state(),
             refuses_writes: open.refuses_writes,
             objects: status.objects,
-            floor_millis: open.retaining.floor_ms,
+            floor_millis: open.retaining.horizon.floor_ms,
+            backups: open.retaining.recorded(),
             removed: open.retaining.removed(),
             problem: open.behind_until_ms.map(behind::problem).or(problem).or_else(|| open.publication.problem(self.now.monotonic_ms)),
         };

@@ -8,7 +8,7 @@ use crate::{
 };
 use bytes::{Bytes, BytesMut};
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, StoreId};
-use strata_engine::tier::{Cut, layout::LifeId};
+use strata_engine::tier::{Cut, layout::LifeId, retention::Horizon};
 use strata_kv::{ErrorReply, Reply, pubsub::Publication};
 
 /// Wall clocks from here on are none: the hybrid clock has 48 bits for milliseconds since the Unix epoch.
@@ -23,7 +23,7 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
         PeerMessage::Gone { shard, peer, epoch } => {
             proto::message::Kind::Gone(proto::Gone { shard: shard.0, peer: peer.0, epoch: epoch.0 })
         }
-        PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, floor_ms } => {
+        PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, horizon } => {
             let routes = Bytes::from(serde_json::to_vec(&routes).expect("routes are plain data"));
             let registered = registered.map(|lives| proto::Registered { lives: lives.into_iter().map(|life| life.0).collect() });
             proto::message::Kind::Gossip(proto::Gossip {
@@ -32,7 +32,9 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
                 life: life.0,
                 registered,
                 sighting: sighting.map(sighting_to_wire),
-                floor_ms,
+                floor_ms: horizon.earliest_ms(),
+                window_ms: if horizon.backups_ms.is_empty() { 0 } else { horizon.floor_ms },
+                backups_ms: horizon.backups_ms,
             })
         }
         PeerMessage::Standing { time_ms, led } => {
@@ -75,8 +77,8 @@ pub fn from_wire(message: proto::Message) -> Option<PeerMessage> {
             let routes: Vec<Route> = serde_json::from_slice(&gossip.routes).ok()?;
             let registered = gossip.registered.map(|registered| registered.lives.into_iter().map(LifeId).collect());
             let sighting = gossip.sighting.map(sighting_from_wire);
-            let (life, floor_ms) = (LifeId(gossip.life), gossip.floor_ms);
-            PeerMessage::Gossip { wall_ms: gossip.wall_ms, routes, life, registered, sighting, floor_ms }
+            let horizon = Horizon { floor_ms: gossip.floor_ms.max(gossip.window_ms), backups_ms: gossip.backups_ms };
+            PeerMessage::Gossip { wall_ms: gossip.wall_ms, routes, life: LifeId(gossip.life), registered, sighting, horizon }
         }
         proto::message::Kind::Standing(standing) if standing.time_ms.is_some_and(|time_ms| time_ms >= WALL_MS_END) => return None,
         proto::message::Kind::Standing(standing) => {
@@ -203,7 +205,7 @@ mod tests {
     use super::*;
 
     fn gossip(wall_ms: u64, routes: &'static [u8]) -> Option<PeerMessage> {
-        let gossip = proto::Gossip { wall_ms, routes: Bytes::from_static(routes), life: 1, registered: None, sighting: None, floor_ms: 0 };
+        let gossip = proto::Gossip { wall_ms, routes: Bytes::from_static(routes), life: 1, ..proto::Gossip::default() };
         from_wire(proto::Message { kind: Some(proto::message::Kind::Gossip(gossip)) })
     }
 

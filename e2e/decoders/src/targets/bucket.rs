@@ -12,8 +12,8 @@ use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId
 use strata_engine::tier::{
     Cut, Entry, Place,
     documents::{
-        Beat, CheckpointDocument, ChildDocument, ClusterDocument, Document, FileDocument, Fork, LifeDocument, MemberDocument, Origin,
-        OwnedIncarnation, Owner, ParentReference, Retention, ShardDocument, TableDocument,
+        Backup, Beat, CheckpointDocument, ChildDocument, ClusterDocument, Document, FileDocument, Fork, LifeDocument, MemberDocument,
+        Origin, OwnedIncarnation, Owner, ParentReference, Retention, ShardDocument, TableDocument,
     },
     layout::{FileKind, Layout, LifeId, Name, ObjectId},
     log_object::{self, LogPlace, Run, TAIL_BYTES},
@@ -63,9 +63,13 @@ pub(super) const CHILDREN: Target = Target {
 pub(super) const CLUSTERS: Target = Target {
     name: "clusters",
     from: "the bucket, orders, and the log of the first shard",
-    sources: &["storage-node/engine/src/tier/documents.rs", "storage-node/engine/src/tier/documents/cluster.rs"],
+    sources: &[
+        "storage-node/engine/src/tier/documents.rs",
+        "storage-node/engine/src/tier/documents/cluster.rs",
+        "storage-node/engine/src/tier/documents/backup.rs",
+    ],
     play: document::<ClusterDocument>,
-    samples: || vec![("restored", cluster().encode().to_vec())],
+    samples: || vec![("restored", cluster().encode().to_vec()), ("with_backup", with_backup().encode().to_vec())],
 };
 
 pub(super) const CHECKPOINTS: Target = Target {
@@ -258,8 +262,22 @@ fn cluster() -> ClusterDocument {
             checkpoints: BTreeMap::from([(ShardId(7), 3)]),
             log: BTreeMap::from([(LifeId(11), 70)]),
             first_document: None,
+            backups: Vec::new(),
         }),
     }
+}
+
+fn with_backup() -> ClusterDocument {
+    let mut document = cluster();
+    document.retention.get_or_insert_default().backups.push(Backup {
+        name: "nightly".to_owned(),
+        time_ms: 1_600_000_000_000,
+        recorded_ms: 1_600_000_005_000,
+        namespace_uid: owner().namespace_uid,
+        checkpoints: BTreeMap::from([(ShardId(7), 1)]),
+        log: BTreeMap::from([(LifeId(11), vec![(20, 23)])]),
+    });
+    document
 }
 
 pub(super) fn checkpoint() -> CheckpointDocument {

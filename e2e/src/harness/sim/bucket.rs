@@ -224,7 +224,7 @@ impl Bucket {
     }
 
     /// What could be restored if nothing had been removed since it was not needed any more.
-    fn plan_from_all(&self, now_ms: u64, target: Target) -> Result<Plan, PlanError> {
+    pub(super) fn plan_from_all(&self, now_ms: u64, target: Target) -> Result<Plan, PlanError> {
         let whole = self.store.inner().undeleted();
         for key in whole.keys().iter().filter(|key| matches!(layout().parse(key), Ok(Name::Cluster(..)))) {
             whole.tamper(key, |bytes| {
@@ -236,7 +236,7 @@ impl Bucket {
     }
 }
 
-fn plan_from(store: &impl SimulatedObjects, now_ms: u64, target: Target) -> Result<Plan, PlanError> {
+pub(super) fn plan_from(store: &impl SimulatedObjects, now_ms: u64, target: Target) -> Result<Plan, PlanError> {
     let mut planner = Planner::new(place(), layout(), target, Options { compares_entries: true, ..Options::default() });
     let mut calls = planner.step(now_ms, PlannerEvent::Tick);
     loop {
@@ -335,6 +335,7 @@ impl Simulation {
     /// there was anything to restore.
     pub(super) fn lose_everything(&mut self) -> Result<bool, Violation> {
         self.look_now();
+        self.judge_backups()?;
         self.tell("every process and every disk is lost");
         let now_ms = self.queue.now() / MILLI;
         for node in 0..self.nodes.len() {
@@ -550,7 +551,7 @@ fn dump(tablet: &dyn Tablet) -> Result<(Bytes, Applied), strata_engine::EngineEr
 }
 
 /// Reads what [`dump`] wrote into an empty tablet.
-fn load(tablet: &dyn Tablet, mut bytes: Bytes) -> Result<Applied, String> {
+pub(super) fn load(tablet: &dyn Tablet, mut bytes: Bytes) -> Result<Applied, String> {
     let mut changes = Vec::new();
     while bytes.has_remaining() {
         let family = TabletFamily::ALL[usize::from(bytes.get_u8())];

@@ -2,6 +2,7 @@
 
 use super::{
     Check, Simulation,
+    backups::Backups,
     bucket::{self, Bucket},
     node::{Disk, EPOCH_MILLIS, Node},
     queue::{Action, MILLI, SECOND},
@@ -48,6 +49,7 @@ pub(super) struct Hand {
     next_ticket: u64,
     /// The earliest moment that must stay restorable, in milliseconds since the Unix epoch.
     pub(super) floor_ms: u64,
+    pub(super) backups: Backups,
     /// The highest member id ever used.
     taken: BTreeMap<ShardId, u64>,
     replacement: Option<Replacement>,
@@ -189,7 +191,7 @@ impl Simulation {
     }
 
     /// Gives an order once; the answer comes back under the ticket.
-    fn order(&mut self, node: usize, order: OrderKind) -> u64 {
+    pub(super) fn order(&mut self, node: usize, order: OrderKind) -> u64 {
         self.hand.next_ticket += 1;
         let ticket = self.hand.next_ticket;
         let (cluster, incarnation) = self.life();
@@ -269,6 +271,7 @@ impl Simulation {
             let before_millis = EPOCH_MILLIS + (self.queue.now() / MILLI).saturating_sub(retention_ms);
             self.hand.floor_ms = self.hand.floor_ms.max(before_millis);
             self.order(leader, OrderKind::TrimArchive { before_millis, keep: BTreeMap::new(), retention_millis: 0 });
+            self.step_backups(leader);
         }
     }
 

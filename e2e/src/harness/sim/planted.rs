@@ -103,15 +103,18 @@ impl Planted {
     /// Whether it can only show beside a bucket.
     pub fn needs_bucket(self) -> bool {
         use Mistake::{
-            ArchivedAssumed, CheckpointIndexLate, CutBeforeArchive, CutPerReplica, DocumentBeforeFiles, FrozenOverWrite, JoinsTheDead,
-            ListingBelieved, MinorityAdopted, OldestForLeaf, OwnerUnwatched, ParentForgotten, PromiseWithoutProof, SegmentDetachedInUse,
-            SegmentNumberReused, SnapshotAmidRestore, StoreTrusted, TrimmedTooFar, UploadTrusted, VolumesTrusted,
+            ArchivedAssumed, BackupLogRemoved, BackupSegmentsRemoved, CheckpointIndexLate, CutBeforeArchive, CutPerReplica,
+            DocumentBeforeFiles, FrozenOverWrite, JoinsTheDead, ListingBelieved, MinorityAdopted, OldestForLeaf, OwnerUnwatched,
+            ParentForgotten, PromiseWithoutProof, SegmentDetachedInUse, SegmentNumberReused, SnapshotAmidRestore, StoreTrusted,
+            TrimmedTooFar, UploadTrusted, VolumesTrusted,
         };
         let of_tier = [
             FrozenOverWrite,
             SegmentDetachedInUse,
             SegmentNumberReused,
             TrimmedTooFar,
+            BackupLogRemoved,
+            BackupSegmentsRemoved,
             ArchivedAssumed,
             CheckpointIndexLate,
             CutBeforeArchive,

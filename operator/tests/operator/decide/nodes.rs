@@ -14,6 +14,7 @@ impl World {
             OrderKind::Join => node.state = NodeState::Member { cluster: order.cluster.clone(), incarnation: order.incarnation },
             OrderKind::Directory { .. } => {}
             OrderKind::ChangeMembers { shard, changes, .. } => self.change_members(*shard, order.store, changes),
+            OrderKind::RecordBackup { .. } | OrderKind::ReleaseBackup { .. } => {}
             OrderKind::Checkpoint { .. } | OrderKind::TrimArchive { .. } | OrderKind::Compare { .. } => {}
             OrderKind::OpenArchive { .. } => drop(node.archive.get_or_insert_with(|| archiving(&["claiming"]))),
             OrderKind::Restore { restore } => {

@@ -10,7 +10,7 @@
 //! - The document is written last. Number and bytes are first agreed by an entry of the shard, and exactly those are uploaded;
 //!   whoever leads on may upload them again ([`Checkpoint::resume`]).
 //! - The names of new files are drawn: they follow from a random number given for this attempt, and are never used again. An attempt that
-//!   was given up leaves files that nothing names.
+//!   was given up leaves files that nothing names; their names tell a sweep which checkpoint they were for.
 //!
 //! Not done here, and why: no links and no reads. The host makes the checkpoint on disk, keeps it until [`CheckpointEffect::Written`], and
 //! reads parts of files when asked.
@@ -19,7 +19,7 @@ use super::{
     Answered, Call, CallId, Cut, Place,
     calls::{Backoff, Calls},
     documents::{CheckpointDocument, Digest, Document, FileDocument},
-    layout::{FileKind, Layout, Name, ObjectId},
+    layout::{FileKind, Layout, Name, ObjectId, checkpoint_tag},
     limits::CHECKPOINT_PARTS_MAX,
 };
 use crate::objects::{ErrorClass, ObjectError, Part, Request, Response};
@@ -187,7 +187,7 @@ impl Checkpoint {
         let mut uploads = Vec::new();
         for (local, ordinal) in files.into_iter().zip(0_u64..) {
             let same = known.get(local.name.as_str()).filter(|file| (file.size, file.crc32) == (local.size, local.crc32));
-            let object = same.map_or_else(|| draw_id(nonce, ordinal), |file| file.object);
+            let object = same.map_or_else(|| draw_id(nonce, ordinal, checkpoint_tag(shard, number)), |file| file.object);
             documents.push(FileDocument { name: local.name.clone(), object, size: local.size, crc32: local.crc32 });
             if same.is_none() {
                 let key = layout.key(Name::File(incarnation, object, FileKind::of(&local.name)));
@@ -457,12 +457,12 @@ impl FileUpload {
     }
 }
 
-fn draw_id(nonce: u128, ordinal: u64) -> ObjectId {
+fn draw_id(nonce: u128, ordinal: u64, tag: u64) -> ObjectId {
     let mut hasher = Sha256::new();
     hasher.update(nonce.to_be_bytes());
     hasher.update(ordinal.to_be_bytes());
     let digest: [u8; 32] = hasher.finalize().into();
-    ObjectId(digest[..16].iter().fold(0, |id, byte| id << 8 | u128::from(*byte)))
+    ObjectId(digest[..8].iter().chain(&tag.to_be_bytes()).fold(0, |id, byte| id << 8 | u128::from(*byte)))
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@
 //! beside sorted and blob files (`CURRENT`, `MANIFEST-…`, `OPTIONS-…`).
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
 use std::fmt;
 use strata_base::{IncarnationId, ShardId};
 
@@ -156,6 +157,21 @@ impl Layout {
         format!("{}/{incarnation}/ckpt/{shard}/", self.path)
     }
 
+    /// What the keys of a shard's segments begin with.
+    pub fn segment_prefix(&self, incarnation: IncarnationId, shard: ShardId) -> String {
+        format!("{}/{incarnation}/seg/{shard}/", self.path)
+    }
+
+    /// What the keys of all tablet files begin with.
+    pub fn file_prefix(&self, incarnation: IncarnationId) -> String {
+        format!("{}/{incarnation}/file/", self.path)
+    }
+
+    /// What the log objects of all lives begin with.
+    pub fn lives_prefix(&self, incarnation: IncarnationId) -> String {
+        format!("{}/{incarnation}/log/", self.path)
+    }
+
     /// The key of a name. Numbers are at most [`NUMBER_MAX`].
     pub fn key(&self, name: Name) -> String {
         let path = &self.path;
@@ -216,7 +232,20 @@ fn number(text: &str) -> Option<u64> {
     if text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_digit()) { text.parse().ok() } else { None }
 }
 
+/// The low half of the id of a file that is uploaded for a checkpoint: a hash of the shard, plus the number. By it a sweep knows files that no
+/// document will ever name.
+pub(super) fn checkpoint_tag(shard: ShardId, number: u64) -> u64 {
+    let digest = Sha256::digest(shard.0.to_be_bytes());
+    let hash = u64::from_be_bytes(*digest.first_chunk().expect("a digest has 32 bytes"));
+    (hash >> 1).saturating_add(number)
+}
+
 impl ObjectId {
+    /// The [`checkpoint_tag`] of a file. That of a file of an earlier build is random.
+    pub(super) fn tag(self) -> u64 {
+        self.0 as u64
+    }
+
     fn shelf(self) -> String {
         format!("{:02x}", self.0 >> 120)
     }

@@ -53,6 +53,16 @@ pub const REVIEWED_AHEAD: u64 = 16;
 /// How many log objects of a life one review passes at most: what it finds is removed before the next one. A busy node writes 90,000 a day.
 pub const REVIEWED_MAX: u64 = 5_000_000;
 
+/// How many checkpoints the backups of a cluster document name together: it is one Raft entry, and these take about 400 KB of it. A backup beyond
+/// that is not recorded, and holds the floor back.
+pub const BACKUP_CHECKPOINTS_MAX: usize = 10_000;
+
+/// How many needless log objects a backup keeps between two that it needs, so that few ranges name them.
+pub const BACKUP_LOG_GAP_MAX: u64 = 8;
+
+/// From this many ranges in a cluster document on, a review joins those of a backup and a life across any gap.
+pub const BACKUP_RANGES_MAX: usize = 5_000;
+
 /// How many requests a sweep has on their way at once: it has time, and the store has others to serve.
 pub const SWEEP_CALLS_MAX: usize = 4;
 

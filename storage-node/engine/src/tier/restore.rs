@@ -15,6 +15,7 @@
 //! - A time is cut by HLC within a run, and runs that overlap are compared, so such runs must be read first: [`Planned::Need`] names them.
 //!   [`Planner`] is the machine that surveys, reads them, and plans.
 
+mod backup;
 mod history;
 mod planner;
 mod shard;
@@ -46,6 +47,8 @@ pub enum Target {
         /// Milliseconds since the Unix epoch.
         until_ms: u64,
     },
+    /// The newest backup of this name that the bucket records.
+    Named(String),
     /// Exactly these ends, by the shards of the chosen incarnation: what was planned before.
     Cuts(BTreeMap<ShardId, Cut>),
 }
@@ -174,6 +177,14 @@ pub enum PlanError {
         /// Its key.
         key: String,
     },
+    /// The bucket records no backup of a name.
+    #[error("there is no backup {name} below {path}: strata-node verify-bucket lists the backups")]
+    NoSuchBackup {
+        /// What was asked for.
+        name: String,
+        /// The path.
+        path: String,
+    },
     /// Nothing reaches back that far.
     #[error("shard {shard} can be restored to {} or later, not to {}", rfc3339(*earliest_ms), rfc3339(*target_ms))]
     TooEarly {
@@ -228,6 +239,7 @@ impl PlanError {
             PlanError::Lineage(LineageError::AmbiguousLineage { .. }) => "AmbiguousLineage",
             PlanError::Lineage(LineageError::Damaged { .. }) | PlanError::Damaged { .. } => "Damaged",
             PlanError::Lineage(LineageError::ParentMissing { .. }) | PlanError::Missing { .. } => "Missing",
+            PlanError::NoSuchBackup { .. } => "NoSuchBackup",
             PlanError::TooEarly { .. } => "TooEarly",
             PlanError::CutUnreachable { .. } => "CutUnreachable",
             PlanError::Forked { .. } => "Forked",
@@ -238,6 +250,10 @@ impl PlanError {
 
 /// Plans. `heads` holds what an earlier [`Planned::Need`] asked for.
 pub fn plan(survey: &Survey, target: &Target, options: &Options, heads: &Heads) -> Result<Planned, PlanError> {
+    if let Target::Named(name) = target {
+        let (target, options) = backup::resolve(survey, name, options)?;
+        return plan(survey, &target, &options, heads);
+    }
     let parent = lineage::choose(survey, options.incarnation)?;
     let document = survey.incarnations.get(&parent).and_then(|found| found.newest());
     let missing = || LineageError::ParentMissing { parent: Box::new(parent.clone()) };

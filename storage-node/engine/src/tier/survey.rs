@@ -16,19 +16,21 @@
 //! - Any other failure of the store is repeated for ever, and shown.
 
 mod documents;
+mod held;
 mod life;
 
 use super::{
     Answered, Call, CallId, Place,
     calls::{Backoff, Calls},
     documents::{CheckpointDocument, ChildDocument, ClusterDocument, Document, Owner, ParentReference},
-    layout::{Layout, LifeId, Name},
+    layout::{Layout, LifeId, NUMBER_MAX, Name},
     limits::{DAMAGED_READS_MAX, FOOTER_GUESS_BYTES, SURVEY_CALLS_MAX},
     log_object::{self, End, Footer, LogPlace},
 };
 use crate::objects::{ErrorClass, ObjectError, Range, Request, Response};
 use bytes::Bytes;
 use documents::DocumentWalk;
+pub use held::Held;
 pub use life::LifeSurvey;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use strata_base::{IncarnationId, ShardId};
@@ -59,6 +61,8 @@ pub struct IncarnationSurvey {
     pub checkpoints: BTreeMap<ShardId, BTreeMap<u64, CheckpointDocument>>,
     /// Its log, by life.
     pub lives: BTreeMap<LifeId, LifeSurvey>,
+    /// What only its backups keep.
+    pub held: Held,
 }
 
 /// What happened.
@@ -83,6 +87,8 @@ enum Ask {
     Checkpoint(ParentReference, ShardId, u64),
     /// The first checkpoint of a shard that is there.
     Oldest(ParentReference, ShardId),
+    /// The next life that has log objects, behind a key; and whether the newest cluster document could be read.
+    Lives(ParentReference, Option<String>, bool),
     List(ParentReference, LifeId, Option<String>),
     LogEnd(ParentReference, LifeId, u64, u64),
 }
@@ -169,12 +175,13 @@ impl Surveyor {
     fn request(&self, ask: &Ask) -> (Place, Request) {
         let place = match ask {
             Ask::Owner => self.survey.place.clone(),
-            Ask::Child(at, _) | Ask::Cluster(at, _) => at.place.clone(),
+            Ask::Child(at, _) | Ask::Cluster(at, _) | Ask::Lives(at, ..) => at.place.clone(),
             Ask::Checkpoint(at, ..) | Ask::Oldest(at, _) | Ask::List(at, ..) | Ask::LogEnd(at, ..) => at.place.clone(),
         };
         let request = match ask {
             Ask::Oldest(at, shard) => Request::List { prefix: at.path.checkpoint_prefix(at.incarnation, *shard), after: None },
             Ask::List(at, life, after) => Request::List { prefix: at.path.log_prefix(at.incarnation, *life), after: after.clone() },
+            Ask::Lives(_, after, _) => Request::List { prefix: self.key(ask), after: after.clone() },
             Ask::LogEnd(_, _, _, length) => Request::Get { key: self.key(ask), range: Range::Last(*length) },
             _ => Request::get(self.key(ask)),
         };
@@ -188,6 +195,7 @@ impl Surveyor {
             Ask::Cluster(at, n) => at.path.key(Name::Cluster(at.incarnation, *n)),
             Ask::Checkpoint(at, shard, n) => at.path.key(Name::Checkpoint(at.incarnation, *shard, *n)),
             Ask::LogEnd(at, life, seq, _) => at.path.key(Name::Log(at.incarnation, *life, *seq)),
+            Ask::Lives(at, ..) => at.path.lives_prefix(at.incarnation),
             Ask::List(at, life, _) => at.path.log_prefix(at.incarnation, *life),
             Ask::Oldest(at, shard) => at.path.checkpoint_prefix(at.incarnation, *shard),
         }
@@ -208,11 +216,21 @@ impl Surveyor {
                 Ok(())
             }
             (Ask::Oldest(at, shard), Response::Page { objects, .. }) => {
-                let first = objects.iter().find_map(|object| match at.path.parse(&object.key) {
+                let numbers = objects.iter().filter_map(|object| match at.path.parse(&object.key) {
                     Ok(Name::Checkpoint(_, _, number)) => Some(number),
                     _ => None,
                 });
-                self.queue.push_back((Ask::Checkpoint(at.clone(), *shard, first.unwrap_or(0)), 0));
+                // Those before the last hole are of backups.
+                let first = numbers.rev().reduce(|first, number| if number + 1 == first { number } else { first });
+                self.ask_checkpoints(at, *shard, first.unwrap_or(0));
+                Ok(())
+            }
+            (Ask::Lives(at, _, is_known), Response::Page { objects, .. }) => {
+                if let Some(Name::Log(_, life, _)) = objects.iter().find_map(|object| at.path.parse(&object.key).ok()) {
+                    self.begin_life(at, life, *is_known);
+                    let after = at.path.key(Name::Log(at.incarnation, life, NUMBER_MAX));
+                    self.queue.push_back((Ask::Lives(at.clone(), Some(after), *is_known), 0));
+                }
                 Ok(())
             }
             (_, Response::Bytes { bytes, size }) => {
@@ -229,6 +247,7 @@ impl Surveyor {
     /// The store has no such object.
     fn absent(&mut self, ask: Ask) {
         match ask {
+            _ if self.is_held(&ask) => {}
             Ask::Cluster(at, n) if self.begun.get(&at).is_some_and(DocumentWalk::is_going_back) => {
                 self.damaged(Ask::Cluster(at, n), "it is missing, and later ones exist".to_owned());
             }
@@ -237,7 +256,7 @@ impl Surveyor {
                 self.life(&at, life).absent(seq);
                 self.probe(at, life);
             }
-            Ask::Owner | Ask::Child(..) | Ask::Checkpoint(..) | Ask::Oldest(..) | Ask::List(..) => {}
+            Ask::Owner | Ask::Child(..) | Ask::Checkpoint(..) | Ask::Oldest(..) | Ask::Lives(..) | Ask::List(..) => {}
         }
     }
 
@@ -265,7 +284,7 @@ impl Surveyor {
                     End::Longer(length) => self.queue.push_front((Ask::LogEnd(at.clone(), *life, *seq, length), reads)),
                 })
             }
-            Ask::Oldest(..) | Ask::List(..) => Err("a list is no object".to_owned()),
+            Ask::Oldest(..) | Ask::Lives(..) | Ask::List(..) => Err("a list is no object".to_owned()),
         };
         if let Err(message) = result {
             if reads + 1 < DAMAGED_READS_MAX {
@@ -282,6 +301,7 @@ impl Surveyor {
         self.survey.damaged.insert((place, key), message);
         // It is there, so whatever follows it may be there, too.
         match ask {
+            _ if self.is_held(&ask) => {}
             Ask::Child(at, n) => self.queue.push_back((Ask::Child(at, n + 1), 0)),
             Ask::Cluster(at, n) => self.next_cluster(at, n, true),
             Ask::Checkpoint(at, shard, n) => self.queue.push_back((Ask::Checkpoint(at, shard, n + 1), 0)),
@@ -289,7 +309,7 @@ impl Surveyor {
                 self.life(&at, life).damaged(seq);
                 self.probe(at, life);
             }
-            Ask::Owner | Ask::Oldest(..) | Ask::List(..) => {}
+            Ask::Owner | Ask::Oldest(..) | Ask::Lives(..) | Ask::List(..) => {}
         }
     }
 
@@ -359,28 +379,40 @@ impl Surveyor {
         let last = self.survey.incarnations.get(&at).and_then(|found| found.newest()).map(|newest| newest.number);
         // Where the newest one cannot be read, nobody says what is kept. What is listed first is: a list only lags behind what is new.
         let is_known = !last.is_some_and(|last| is_damaged(last + 1));
-        let Some(found) = self.survey.incarnations.get_mut(&at) else { return };
+        // A document that cannot be read may be the only one to name a life.
+        if last.is_some_and(|last| (oldest..=last + 1).any(is_damaged)) {
+            self.queue.push_back((Ask::Lives(at.clone(), None, is_known), 0));
+        }
+        let Some(found) = self.survey.incarnations.get(&at) else { return };
         let shards: BTreeSet<ShardId> = found.clusters.values().flat_map(|document| &document.shards).map(|shard| shard.shard).collect();
         let lives: BTreeSet<LifeId> =
             found.clusters.range(oldest..).flat_map(|(_, document)| &document.lives).map(|life| life.life).collect();
         // What the newest one does not keep may be gone, or be on its way out.
         let newest = found.clusters.values().next_back().cloned();
-        let first_log = |life: LifeId| newest.as_ref().map_or(0, |newest| newest.first_log(life));
-        let first_checkpoint = |shard: ShardId| newest.as_ref().map_or(0, |newest| newest.first_checkpoint(shard));
-        found.lives = lives.iter().map(|life| (*life, LifeSurvey::from(first_log(*life), is_known))).collect();
-        self.queue.extend(shards.into_iter().map(|shard| {
-            let first = Ask::Checkpoint(at.clone(), shard, first_checkpoint(shard));
-            (if is_known { first } else { Ask::Oldest(at.clone(), shard) }, 0)
-        }));
-        self.queue.extend(lives.into_iter().map(|life| {
-            let before = first_log(life).checked_sub(1).map(|seq| at.path.key(Name::Log(at.incarnation, life, seq)));
-            (Ask::List(at.clone(), life, before), 0)
-        }));
+        for shard in shards {
+            match newest.as_ref().filter(|_| is_known) {
+                Some(newest) => self.ask_checkpoints(&at, shard, newest.first_checkpoint(shard)),
+                None => self.queue.push_back((Ask::Oldest(at.clone(), shard), 0)),
+            }
+        }
+        lives.into_iter().for_each(|life| self.begin_life(&at, life, is_known));
+        self.ask_held_log(&at);
+    }
+
+    fn begin_life(&mut self, at: &ParentReference, life: LifeId, is_known: bool) {
+        let Some(found) = self.survey.incarnations.get_mut(at).filter(|found| !found.lives.contains_key(&life)) else { return };
+        let first = found.newest().map_or(0, |newest| newest.first_log(life));
+        found.lives.insert(life, LifeSurvey::from(first, is_known));
+        let before = first.checked_sub(1).map(|seq| at.path.key(Name::Log(at.incarnation, life, seq)));
+        self.queue.push_back((Ask::List(at.clone(), life, before), 0));
     }
 
     fn found_checkpoint(&mut self, at: ParentReference, document: CheckpointDocument) {
-        self.queue.push_back((Ask::Checkpoint(at.clone(), document.shard, document.number + 1), 0));
-        let found = self.survey.incarnations.entry(at).or_default();
+        let found = self.survey.incarnations.entry(at.clone()).or_default();
+        if let Some(held) = found.held.checkpoints.get_mut(&(document.shard, document.number)) {
+            return *held = Some(document);
+        }
+        self.queue.push_back((Ask::Checkpoint(at, document.shard, document.number + 1), 0));
         found.checkpoints.entry(document.shard).or_default().insert(document.number, document);
     }
 
@@ -399,6 +431,9 @@ impl Surveyor {
     }
 
     fn found_log(&mut self, at: ParentReference, life: LifeId, footer: Footer, size: u64) {
+        if let Some(held) = self.survey.incarnations.get_mut(&at).and_then(|found| found.held.log.get_mut(&(life, footer.at.seq))) {
+            return *held = Some(footer);
+        }
         self.life(&at, life).present(footer, size);
         self.probe(at, life);
     }

@@ -6,8 +6,10 @@
 //!
 //! A list that lags can make an object look unlisted, never missing: what a document names is asked for by name.
 
+mod backups;
 mod segments;
 
+pub use backups::BackupRestorable;
 pub use segments::{RowDecoder, SEGMENTS_FILE, SegmentRow};
 
 use super::{
@@ -55,6 +57,8 @@ pub enum VerifyEvent {
 pub struct Report {
     /// What each incarnation of the path can be restored to, oldest first.
     pub incarnations: Vec<Restorable>,
+    /// The backups of all of them, oldest first.
+    pub backups: Vec<BackupRestorable>,
     /// What a restore would do that names no incarnation.
     pub choice: Result<IncarnationId, String>,
     /// Objects that are not what was stored, by key, with the reason.
@@ -94,7 +98,8 @@ pub struct ShardRestorable {
 impl Report {
     /// Whether everything that is named is there and whole, and something can be restored.
     pub fn is_sound(&self) -> bool {
-        self.damaged.is_empty() && self.missing.is_empty() && self.choice.is_ok() && self.incarnations.iter().all(|one| one.shards.is_ok())
+        let is_restorable = self.incarnations.iter().all(|one| one.shards.is_ok()) && self.backups.iter().all(|one| one.bytes.is_ok());
+        self.damaged.is_empty() && self.missing.is_empty() && self.choice.is_ok() && is_restorable
     }
 }
 
@@ -112,6 +117,8 @@ enum Ask {
     Rows {
         key: String,
         incarnation: IncarnationId,
+        /// The moment of the backup that it is read for.
+        backup_ms: Option<u64>,
     },
     Segment {
         key: String,
@@ -130,6 +137,8 @@ pub struct Verifier {
     decoder: RowDecoder,
     /// Segment rows that were read, until their segments are asked for.
     rows: segments::Rows,
+    /// The runs in which backups end.
+    heads: Heads,
     listed: BTreeMap<String, u64>,
     named: BTreeSet<String>,
     damaged: BTreeMap<String, String>,
@@ -151,6 +160,7 @@ impl Verifier {
             surveyed: false,
             decoder,
             rows: segments::Rows::default(),
+            heads: Heads::new(),
             listed: BTreeMap::new(),
             named: BTreeSet::new(),
             damaged: BTreeMap::new(),
@@ -192,6 +202,7 @@ impl Verifier {
         if !self.surveyed && self.surveyor.finished().is_some() {
             self.surveyed = true;
             self.follow();
+            self.follow_backups();
         }
         if self.queue.is_empty() && self.calls.len() == 0 {
             self.follow_rows();
@@ -234,13 +245,15 @@ impl Verifier {
         for (at, found) in survey.incarnations.iter().filter(|(at, _)| at.place == self.place && at.path == *layout) {
             named.insert(layout.key(Name::Beat(at.incarnation)));
             named.extend(found.clusters.keys().map(|n| layout.key(Name::Cluster(at.incarnation, *n))));
-            for document in found.checkpoints.values().flat_map(|documents| documents.values()) {
+            for document in
+                found.checkpoints.values().flat_map(|documents| documents.values()).chain(found.held.checkpoints.values().flatten())
+            {
                 named.insert(layout.key(Name::Checkpoint(at.incarnation, document.shard, document.number)));
                 for file in &document.files {
                     let key = layout.key(Name::File(at.incarnation, file.object, file.kind()));
                     named.insert(key.clone());
-                    if file.name == SEGMENTS_FILE {
-                        asks.insert(Ask::Rows { key: key.clone(), incarnation: at.incarnation });
+                    if file.name == SEGMENTS_FILE && !found.held.checkpoints.contains_key(&(document.shard, document.number)) {
+                        asks.insert(Ask::Rows { key: key.clone(), incarnation: at.incarnation, backup_ms: None });
                     }
                     asks.insert(Ask::File { key, size: file.size, crc32: file.crc32 });
                 }
@@ -249,10 +262,10 @@ impl Verifier {
                 let key = |seq| layout.key(Name::Log(at.incarnation, *life, seq));
                 self.missing.extend(log.missing().map(key));
                 named.extend(log.unreadable().map(key));
-                for (footer, _) in log.objects() {
-                    named.insert(key(footer.at.seq));
-                    asks.insert(Ask::Log(footer.at));
-                }
+            }
+            for footer in found.footers() {
+                named.insert(self.log_key(footer.at));
+                asks.insert(Ask::Log(footer.at));
             }
         }
         let damaged = survey.damaged.iter().filter(|((place, _), _)| *place == self.place);
@@ -277,11 +290,12 @@ impl Verifier {
     /// Checks a log object, and takes the segment rows that it writes.
     fn read_log(&mut self, at: LogPlace, bytes: &Bytes) -> Result<(), String> {
         let (footer, runs) = log_object::decode(bytes, at).map_err(|error| error.to_string())?;
+        self.read_for_backups(&footer, &runs);
         let found = self.surveyor.finished().and_then(|survey| survey.incarnations.get(&survey.at(at.incarnation)));
         for (run, entries) in footer.runs.iter().zip(runs) {
             let after = found.map_or(0, |found| segments::kept_after(found, run.shard));
             let payloads = entries.iter().filter(|entry| entry.index > after).map(|entry| &entry.payload);
-            self.rows.add(at.incarnation, payloads.flat_map(self.decoder.of_entry));
+            self.rows.add(at.incarnation, None, payloads.flat_map(self.decoder.of_entry));
         }
         Ok(())
     }
@@ -302,8 +316,8 @@ impl Verifier {
                 None
             }
             (Ask::Log(at), Ok(Response::Bytes { bytes, .. })) => self.read_log(*at, &bytes).err(),
-            (Ask::Rows { incarnation, .. }, Ok(Response::Bytes { bytes, .. })) => segment::frames(&bytes)
-                .map(|frames| self.rows.add(*incarnation, frames.into_iter().filter_map(self.decoder.of_frame)))
+            (Ask::Rows { incarnation, backup_ms, .. }, Ok(Response::Bytes { bytes, .. })) => segment::frames(&bytes)
+                .map(|frames| self.rows.add(*incarnation, *backup_ms, frames.into_iter().filter_map(self.decoder.of_frame)))
                 .err(),
             (Ask::Segment { size, .. }, Ok(Response::Size { size: found } | Response::Bytes { size: found, .. })) if found != *size => {
                 Some(format!("it has {found} bytes, and its shard says {size}"))
@@ -354,6 +368,7 @@ impl Verifier {
         let incarnations = known.into_iter().filter(exists).map(|incarnation| self.restorable(&survey, incarnation)).collect();
         Some(Report {
             incarnations,
+            backups: self.backups(&survey),
             choice: lineage::choose(&survey, None).map(|at| at.incarnation).map_err(|error| error.to_string()),
             damaged: self.damaged.clone(),
             missing: self.missing.clone(),
@@ -369,23 +384,23 @@ impl Verifier {
     }
 
     fn restorable(&self, survey: &Survey, incarnation: IncarnationId) -> Restorable {
-        let options = Options { incarnation: Some(incarnation), ..Options::default() };
-        let shards = match restore::plan(survey, &Target::Latest, &options, &Heads::new()) {
-            Ok(Planned::Plan(plan)) => self.check_needed(&plan).map(|()| {
-                let shard = |shard: &restore::ShardPlan| ShardRestorable {
-                    shard: shard.shard,
-                    index: shard.cut.index,
-                    last_write_ms: shard.cut.hlc.millis(),
-                    gap: shard.gap,
-                };
-                plan.shards.iter().map(shard).collect()
-            }),
-            Ok(Planned::Need(places)) => {
-                Err(PlanError::Missing { key: places.iter().next().map(restore::RunPlace::key).unwrap_or_default() })
-            }
-            Err(error) => Err(error),
+        let shard = |shard: &restore::ShardPlan| ShardRestorable {
+            shard: shard.shard,
+            index: shard.cut.index,
+            last_write_ms: shard.cut.hlc.millis(),
+            gap: shard.gap,
         };
-        Restorable { incarnation, shards: shards.map_err(|error| error.to_string()) }
+        let shards = self.plan(survey, incarnation, &Target::Latest).map(|plan| plan.shards.iter().map(shard).collect());
+        Restorable { incarnation, shards }
+    }
+
+    fn plan(&self, survey: &Survey, incarnation: IncarnationId, target: &Target) -> Result<restore::Plan, String> {
+        let options = Options { incarnation: Some(incarnation), ..Options::default() };
+        let checked = restore::plan(survey, target, &options, &self.heads).and_then(|planned| match planned {
+            Planned::Plan(plan) => self.check_needed(&plan).map(|()| plan),
+            Planned::Need(places) => Err(PlanError::Missing { key: places.iter().next().map(restore::RunPlace::key).unwrap_or_default() }),
+        });
+        checked.map_err(|error| error.to_string())
     }
 
     /// A plan is worth something only if what it needs is there and whole.

@@ -1,6 +1,6 @@
 //! `cluster/<n>.json`: what a cluster is. Each is first agreed as an entry of shard 0; the first one makes its incarnation exist.
 
-use super::{Document, ParentReference};
+use super::{Backup, Document, ParentReference};
 use crate::tier::{Cut, layout::LifeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -44,12 +44,15 @@ pub struct Retention {
     /// Every life whose log a restore may need is named by the cluster document of this number, or by a later one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_document: Option<u64>,
+    /// What these need is kept, too. In the order of [`Backup::id`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backups: Vec<Backup>,
 }
 
 impl Retention {
-    /// What is kept if both are agreed on, one after the other.
+    /// What is kept if both are agreed on, one after the other, backups aside.
     #[must_use]
-    pub fn and(mut self, other: &Retention) -> Retention {
+    pub(super) fn and(mut self, other: &Retention) -> Retention {
         fn raise<K: Ord + Copy>(kept: &mut BTreeMap<K, u64>, other: &BTreeMap<K, u64>) {
             for (of, first) in other {
                 let known = kept.entry(*of).or_insert(*first);

@@ -95,6 +95,17 @@ fn fixtures_of_version_1_open() {
 }
 
 #[test]
+fn the_fixture_of_a_trimmed_archive_with_a_backup_opens() {
+    let (shard, life) = (ShardId(7), LifeId(11));
+    let (checkpoints, log) = ([(shard, 1)].into(), [(life, vec![(20, 23)])].into());
+    let backups =
+        vec![Backup { name: "nightly".into(), time_ms: 5_000, recorded_ms: 6_000, namespace_uid: "uid".into(), checkpoints, log }];
+    let kept = Retention { floor_ms: 9_000, checkpoints: [(shard, 3)].into(), log: [(life, 70)].into(), first_document: Some(2), backups };
+    let fixture = include_bytes!("../../../testdata/format/v1/cluster_trimmed.json");
+    check(&ClusterDocument { retention: Some(kept), ..cluster() }, fixture, fixture);
+}
+
+#[test]
 fn no_bit_can_flip_in_a_document() {
     for whole in [cluster().encode(), checkpoint().encode(), owner().encode()] {
         for bit in 0..whole.len() * 8 {

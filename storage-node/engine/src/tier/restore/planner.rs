@@ -118,8 +118,7 @@ impl Planner {
     }
 
     fn run_of(&self, place: &RunPlace) -> Option<RunSummary> {
-        let life = self.surveyor.finished()?.incarnations.get(&place.at)?.lives.get(&place.object.life)?;
-        let footer = life.objects().map(|(footer, _)| footer).find(|footer| footer.at == place.object)?;
+        let footer = self.surveyor.finished()?.incarnations.get(&place.at)?.footers().find(|footer| footer.at == place.object)?;
         footer.runs.get(place.run).cloned()
     }
 

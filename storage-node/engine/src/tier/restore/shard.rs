@@ -27,9 +27,9 @@ type Need = BTreeSet<RunPlace>;
 
 impl Scope<'_> {
     pub(super) fn plan(&self, table: TableId, slots: SlotRange) -> Result<Result<ShardPlan, Need>, PlanError> {
-        let base = self.base()?;
-        let start = base.as_ref().map_or(self.start(), |(_, document)| document.at);
         let pieces = self.pieces();
+        let base = self.base(&pieces)?;
+        let start = base.as_ref().map_or(self.start(), |(_, document)| document.at);
         let (mut steps, torn) = contiguous(&pieces, start.index);
         let reached = steps.last().map_or(start.index, |step| step.to);
         let cut = match self.cut(start, &mut steps) {
@@ -48,7 +48,8 @@ impl Scope<'_> {
         if base.is_none() {
             self.check_beginning(cut)?;
         }
-        let gap = if cut.index < reached { None } else { torn.or_else(|| self.known_behind(reached)) };
+        let gap =
+            if cut.index < reached || self.ends_with_backup(&pieces, reached) { None } else { torn.or_else(|| self.known_behind(reached)) };
         Ok(Ok(ShardPlan { shard: self.shard, table, slots, base, steps, cut, gap }))
     }
 
@@ -67,6 +68,7 @@ impl Scope<'_> {
     fn bounds(&self) -> Result<(Hlc, u64), PlanError> {
         let until = |ms: u64| Hlc::from_u64(Hlc::from_millis(ms.saturating_add(1)).as_u64() - 1);
         match self.target {
+            Target::Named(_) => unreachable!("a name is resolved before shards are planned"),
             Target::Latest => Ok((Hlc::MAX, u64::MAX)),
             Target::Time(ms) | Target::Backup { until_ms: ms, .. } => Ok((until(*ms), u64::MAX)),
             Target::Cuts(cuts) => {
@@ -94,20 +96,19 @@ impl Scope<'_> {
         })
     }
 
-    fn base(&self) -> Result<Base, PlanError> {
+    fn base(&self, pieces: &[Step]) -> Result<Base, PlanError> {
         if let Target::Backup { checkpoints, .. } = self.target {
+            let checkpoints = self.recorded().map_or(checkpoints, |(.., backup)| &backup.checkpoints);
             let number = checkpoints.get(&self.shard).ok_or(PlanError::ShardNotNamed { shard: self.shard })?;
             let own = self.past.last().ok_or(PlanError::ShardNotNamed { shard: self.shard })?;
-            let key = own.at.path.key(Name::Checkpoint(own.at.incarnation, own.shard, *number));
             let found = self.checkpoints().find(|(stretch, document)| stretch.at == own.at && document.number == *number);
-            return match (found, self.survey.damaged.get(&(own.at.place.clone(), key.clone()))) {
-                (Some((stretch, document)), _) => Ok(Some((stretch.at.clone(), document.clone()))),
-                (None, Some(what)) => Err(PlanError::Damaged { key, what: what.clone() }),
-                (None, None) => Err(PlanError::Missing { key }),
-            };
+            let found = found.map(|(_, document)| document).or_else(|| self.recorded()?.1.checkpoint(own.shard, *number));
+            let document = found.ok_or_else(|| self.unreadable(&own.at, Name::Checkpoint(own.at.incarnation, own.shard, *number)))?;
+            return Ok(Some((own.at.clone(), document.clone())));
         }
         let (until, last) = self.bounds()?;
         let reachable = self.checkpoints().filter(|(_, document)| document.at.hlc <= until && document.at.index <= last);
+        let reachable = reachable.chain(self.held_base(pieces, until, last));
         let newest = reachable.max_by_key(|(_, document)| (document.at.index, document.at.fork_epoch, document.number));
         if !self.options.accept_damage {
             self.check_kept(newest.map(|(stretch, _)| &stretch.at))?;
@@ -122,14 +123,19 @@ impl Scope<'_> {
             let kept = found.newest().and_then(|newest| newest.retention.as_ref()?.checkpoints.get(&stretch.shard));
             let is_there = |number: &u64| found.checkpoints.get(&stretch.shard).is_some_and(|known| known.contains_key(number));
             if let Some(number) = kept.filter(|number| !is_there(number)) {
-                let key = stretch.at.path.key(Name::Checkpoint(stretch.at.incarnation, stretch.shard, *number));
-                return Err(match self.survey.damaged.get(&(stretch.at.place.clone(), key.clone())) {
-                    Some(what) => PlanError::Damaged { key, what: what.clone() },
-                    None => PlanError::Missing { key },
-                });
+                return Err(self.unreadable(&stretch.at, Name::Checkpoint(stretch.at.incarnation, stretch.shard, *number)));
             }
         }
         Ok(())
+    }
+
+    /// The error for an object that the survey does not have.
+    pub(super) fn unreadable(&self, at: &ParentReference, name: Name) -> PlanError {
+        let key = at.path.key(name);
+        match self.survey.damaged.get(&(at.place.clone(), key.clone())) {
+            Some(what) => PlanError::Damaged { key, what: what.clone() },
+            None => PlanError::Missing { key },
+        }
     }
 
     fn lives(&self) -> impl Iterator<Item = (&Stretch, &LifeSurvey, LifeId)> {
@@ -142,8 +148,8 @@ impl Scope<'_> {
     /// Everything of the log that counts, as steps of whole runs cut to the stretches they count in.
     fn pieces(&self) -> Vec<Step> {
         let mut pieces = Vec::new();
-        for (stretch, survey, _) in self.lives() {
-            for (footer, _) in survey.objects() {
+        for stretch in self.past {
+            for footer in self.survey.incarnations.get(&stretch.at).into_iter().flat_map(|found| found.footers()) {
                 for (run, number) in footer.runs.iter().zip(0..).filter(|(run, _)| run.shard == stretch.shard) {
                     let Some((after, until)) = stretch.bounds_of(run.fork_epoch) else { continue };
                     let (from, to) = (run.first.max(after + 1), run.last.min(until));
@@ -230,16 +236,13 @@ impl Scope<'_> {
 
     /// Refuses what may be lost in damaged or missing objects: all but those that hold nothing later than the base.
     fn check_damage(&self, base: Hlc) -> Result<(), PlanError> {
+        self.check_held_log()?;
         for (stretch, survey, life) in self.lives() {
             for seq in survey.unreadable().chain(survey.missing()) {
-                if survey.behind(seq).is_some_and(|behind| behind.made <= base) {
+                if survey.behind(seq).is_some_and(|behind| behind.made <= base) || self.is_after_backup(survey, seq) {
                     continue;
                 }
-                let key = stretch.at.path.key(Name::Log(stretch.at.incarnation, life, seq));
-                return Err(match self.survey.damaged.get(&(stretch.at.place.clone(), key.clone())) {
-                    Some(what) => PlanError::Damaged { key, what: what.clone() },
-                    None => PlanError::Missing { key },
-                });
+                return Err(self.unreadable(&stretch.at, Name::Log(stretch.at.incarnation, life, seq)));
             }
         }
         Ok(())
@@ -247,7 +250,7 @@ impl Scope<'_> {
 }
 
 /// The steps that follow `start` without a gap, each index once; and the gap behind them, if anything lies beyond.
-fn contiguous(pieces: &[Step], start: u64) -> (Vec<Step>, Option<(u64, u64)>) {
+pub(super) fn contiguous(pieces: &[Step], start: u64) -> (Vec<Step>, Option<(u64, u64)>) {
     let mut steps: Vec<Step> = Vec::new();
     let mut reached = start;
     let mut best: Option<&Step> = None;

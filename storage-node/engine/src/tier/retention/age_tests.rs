@@ -142,7 +142,20 @@ fn no_single_damaged_document_hides_a_life() {
         archive.replace(Name::Cluster(INCARNATION, number), Some("no such thing"));
         let (survey, _) = archive.survey(Surveyor::new(place(), layout()));
         let lives: Vec<u64> = survey.incarnations[&at(1)].lives.keys().map(|life| life.0).collect();
-        assert_eq!(lives, [4, 5], "without document {number}");
+        assert!(lives.ends_with(&[4, 5]), "without document {number}: {lives:?}");
+    }
+}
+
+#[test]
+fn a_life_that_only_an_unreadable_document_names_is_restored() {
+    for (bytes, later_documents) in [(None, 1), (Some("no such thing"), 1), (Some("no such thing"), 0)] {
+        let mut archive = Archive::new();
+        archive.restart();
+        archive.world.put_log(1, 2, 0, &[(1, 0, entries(1, 5))]);
+        (0..later_documents).for_each(|_| archive.restart());
+        archive.replace(Name::Cluster(INCARNATION, 1), bytes);
+        let planned = plan(&archive.survey(Surveyor::new(place(), layout())).0, &Target::Latest, &Options::default(), &Heads::new());
+        assert!(matches!(&planned, Ok(Planned::Plan(plan)) if plan.shards[0].cut == cut(0, 5)), "{planned:?}");
     }
 }
 

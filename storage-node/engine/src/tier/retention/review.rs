@@ -1,6 +1,6 @@
 //! How far an archive may be trimmed: reads checkpoints and the ends of log objects, each once in its life.
 
-use super::RetentionEvent;
+use super::{RetentionEvent, held::HeldLog};
 use crate::{
     objects::{ErrorClass, ObjectError, Range, Request, Response},
     tier::{
@@ -32,7 +32,7 @@ pub struct Subject {
     pub document: ClusterDocument,
     /// The earliest moment that must stay restorable, in milliseconds since the Unix epoch.
     pub floor_ms: u64,
-    /// The first checkpoint of each shard that a backup needs.
+    /// The first checkpoint of each shard that a backup needs which the document does not record.
     pub pinned: BTreeMap<ShardId, u64>,
 }
 
@@ -40,6 +40,8 @@ pub struct Subject {
 enum Ask {
     Cluster(u64),
     Checkpoint(ShardId, u64),
+    /// A checkpoint of a backup.
+    Held(ShardId, u64),
     /// The end of a log object: so many of its last bytes.
     Log(LifeId, u64, u64),
     /// Whether a life has log objects behind this one: a long row of lost objects looks like its end.
@@ -123,6 +125,7 @@ pub struct Review {
     log: BTreeMap<LifeId, Life>,
     /// The cluster documents that count and could be read, by number.
     documents: BTreeMap<u64, Named>,
+    held: HeldLog,
     queue: VecDeque<(Ask, u32)>,
     calls: Calls<(Ask, u32)>,
     backoff: Backoff,
@@ -138,7 +141,9 @@ impl Review {
         let mut queue: VecDeque<(Ask, u32)> =
             (document.first_document()..document.number).map(|number| (Ask::Cluster(number), 0)).collect();
         queue.extend(document.shards.iter().map(|shard| (Ask::Checkpoint(shard.shard, first(shard.shard)), 0)));
+        queue.extend(known.backup_checkpoints().into_iter().map(|(shard, number)| (Ask::Held(shard, number), 0)));
         Review {
+            held: HeldLog::default(),
             documents: BTreeMap::from([(document.number, Named::by(document))]),
             subject,
             checkpoints: BTreeMap::new(),
@@ -165,6 +170,7 @@ impl Review {
             kept.checkpoints.extend(self.checkpoints.iter().map(|(shard, (number, _))| (*shard, *number)));
             kept.log.extend(self.log.iter().map(|(life, log)| (*life, log.kept())).filter(|(_, first)| *first > 0));
             kept.first_document = Some(self.first_document()).filter(|first| *first > 0);
+            self.held.add_to(&mut kept, |life| self.subject.document.first_log(life));
             kept
         })
     }
@@ -176,7 +182,8 @@ impl Review {
     /// Passes each cluster document whose lives are spent or named by the next one, too.
     fn first_document(&self) -> u64 {
         let newest = &self.subject.document;
-        let is_spent = |life: &LifeId| self.log.get(life).is_some_and(|log| log.is_spent);
+        // A backup does not name the last objects of a life, which stay anyway: surveys find them only while the life counts.
+        let is_spent = |life: &LifeId| self.log.get(life).is_some_and(|log| log.is_spent && !self.held.has_from(*life, log.kept()));
         let mut first = newest.first_document();
         while let (Some(named), Some(next)) = (self.documents.get(&first), self.documents.get(&(first + 1)))
             // Late gossip can replace a life that still runs, until it is heard again: only one that was replaced before the last trim has ended.
@@ -215,7 +222,7 @@ impl Review {
         {
             let key = self.subject.layout.key(self.name(ask));
             let request = match ask {
-                Ask::Cluster(_) | Ask::Checkpoint(..) => Request::get(key),
+                Ask::Cluster(_) | Ask::Checkpoint(..) | Ask::Held(..) => Request::get(key),
                 Ask::Log(_, _, length) => Request::Get { key, range: Range::Last(length) },
                 Ask::Behind(life, _) => {
                     Request::List { prefix: self.subject.layout.log_prefix(self.incarnation(), life), after: Some(key) }
@@ -234,7 +241,7 @@ impl Review {
     fn name(&self, ask: Ask) -> Name {
         match ask {
             Ask::Cluster(number) => Name::Cluster(self.incarnation(), number),
-            Ask::Checkpoint(shard, number) => Name::Checkpoint(self.incarnation(), shard, number),
+            Ask::Checkpoint(shard, number) | Ask::Held(shard, number) => Name::Checkpoint(self.incarnation(), shard, number),
             Ask::Log(life, seq, _) | Ask::Behind(life, seq) => Name::Log(self.incarnation(), life, seq),
         }
     }
@@ -286,6 +293,9 @@ impl Review {
     fn read(&mut self, ask: Ask, bytes: Bytes, size: u64) -> bool {
         match ask {
             Ask::Behind(..) => false,
+            Ask::Held(shard, number) => {
+                CheckpointDocument::decode(&bytes).map(|document| self.held.indexes.insert((shard, number), document.at.index)).is_ok()
+            }
             Ask::Cluster(number) => {
                 ClusterDocument::decode(&bytes).map(|document| self.documents.insert(number, Named::by(&document))).is_ok()
             }
@@ -294,6 +304,7 @@ impl Review {
                 let is_pinned = self.subject.pinned.get(&shard).is_some_and(|first| *first < number);
                 let is_old = document.at.hlc.millis() <= self.subject.floor_ms || planted(Mistake::TrimmedTooFar);
                 if is_old && !is_pinned {
+                    self.held.advance(&mut self.subject.document.retention.get_or_insert_default().backups, &document);
                     self.checkpoints.insert(shard, (number, document.at));
                     self.queue.push_back((Ask::Checkpoint(shard, number + 1), 0));
                 }
@@ -302,7 +313,10 @@ impl Review {
             Ask::Log(life, seq, _) => {
                 let at = LogPlace { incarnation: self.incarnation(), life, seq };
                 match log_object::decode_end(bytes, size, at) {
-                    Ok(End::Footer(footer)) if self.is_needless(&footer) => self.note(life, seq, Finding::Needless),
+                    Ok(End::Footer(footer)) if self.is_needless(&footer) => {
+                        self.held.note(self.subject.document.backups(), &footer);
+                        self.note(life, seq, Finding::Needless);
+                    }
                     Ok(End::Footer(_)) => self.note(life, seq, Finding::Needed),
                     Ok(End::Longer(length)) => self.queue.push_front((Ask::Log(life, seq, length), 0)),
                     Err(_) => return false,

@@ -2,16 +2,16 @@
 
 use super::RetentionEvent;
 use crate::{
-    objects::{ErrorClass, ObjectError, Request, Response},
+    objects::{ErrorClass, Listed, ObjectError, Request, Response},
     tier::{
         Answered, Call, Place,
         calls::{Backoff, Calls},
         documents::{CheckpointDocument, Document, Retention},
-        layout::{Layout, LifeId, Name, ObjectId},
+        layout::{Layout, LifeId, Name, ObjectId, checkpoint_tag},
         limits::{DAMAGED_READS_MAX, SWEEP_CALLS_MAX},
     },
 };
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use strata_base::{IncarnationId, ShardId};
 
 /// How often a request is repeated before the sweep is given up: some minutes.
@@ -19,14 +19,18 @@ const TRIES_MAX: u32 = 60;
 
 #[derive(Clone, Debug)]
 enum Ask {
-    /// The first checkpoint that is kept.
+    /// The first checkpoint that is kept, or one of a backup before it.
     Kept(ShardId, u64),
-    /// Which checkpoints of a shard there are before that one, behind a key.
+    /// One after the first that is kept, if there is one.
+    Later(ShardId, u64),
+    /// Which checkpoints of a shard there are before the first that is kept, behind a key.
     Checkpoints(ShardId, u64, Option<String>),
     /// One of these.
     Old(ShardId, u64),
     /// Which log objects there are before the first that is kept, behind a key.
     Log(LifeId, u64, Option<String>),
+    /// Which files there are, behind a key.
+    Files(Option<String>),
     Delete(String),
 }
 
@@ -34,6 +38,8 @@ enum Ask {
 #[derive(Clone, Debug)]
 enum Step {
     Shard(ShardId, u64),
+    Checkpoints(ShardId, u64),
+    Files(Option<String>),
     Old(ShardId, u64),
     Document(ShardId, u64),
     Life(LifeId, u64, Option<String>),
@@ -46,8 +52,16 @@ pub struct Sweep {
     layout: Layout,
     incarnation: IncarnationId,
     steps: VecDeque<Step>,
-    /// The files of the first kept checkpoint of the shard at hand, and those that were removed.
+    /// What backups keep.
+    held_checkpoints: BTreeSet<(ShardId, u64)>,
+    held_log: BTreeSet<(LifeId, u64)>,
+    /// The files of the kept checkpoints that were read.
     kept: BTreeSet<ObjectId>,
+    /// How many of the checkpoints that [`Ask::Kept`] asked for were not read.
+    unread: usize,
+    /// Ranges of tags, first and last: a file that was uploaded for one of these checkpoints is in `kept`, or is garbage.
+    settled: BTreeMap<u64, u64>,
+    /// The files of the shard at hand that were removed.
     removed: BTreeSet<ObjectId>,
     objects: u64,
     queue: VecDeque<(Ask, u32)>,
@@ -60,13 +74,17 @@ pub struct Sweep {
 impl Sweep {
     /// By an agreed document that reads back. Begins with the first [`RetentionEvent::Tick`].
     pub fn new(place: Place, layout: Layout, incarnation: IncarnationId, retention: &Retention) -> Sweep {
-        let shards = retention.checkpoints.iter().filter(|(_, first)| **first > 0).map(|(shard, first)| Step::Shard(*shard, *first));
+        let shards = retention.checkpoints.iter().map(|(shard, first)| Step::Shard(*shard, *first));
         let lives = retention.log.iter().map(|(life, first)| Step::Life(*life, *first, None));
         Sweep {
             place,
             layout,
             incarnation,
-            steps: shards.chain(lives).collect(),
+            steps: shards.chain(lives).chain([Step::Files(None)]).collect(),
+            held_checkpoints: retention.backup_checkpoints(),
+            held_log: retention.backup_log(),
+            unread: 0,
+            settled: BTreeMap::new(),
             kept: BTreeSet::new(),
             removed: BTreeSet::new(),
             objects: 0,
@@ -114,6 +132,7 @@ impl Sweep {
                         self.failure = self.problem.clone();
                         self.steps.clear();
                         self.queue.clear();
+                        self.calls.retain(|_| false);
                     }
                 }
             }
@@ -138,10 +157,22 @@ impl Sweep {
     fn begin(&mut self, step: Step) {
         let ask = match step {
             Step::Shard(shard, first) => {
-                self.kept.clear();
                 self.removed.clear();
+                self.queue
+                    .extend(self.held_checkpoints.range((shard, 0)..(shard, first)).map(|(_, number)| (Ask::Kept(shard, *number), 0)));
+                self.unread = self.queue.len() + 1;
+                self.steps.push_front(Step::Checkpoints(shard, first));
                 Ask::Kept(shard, first)
             }
+            // A kept checkpoint that cannot be read might name any file of its shard.
+            Step::Checkpoints(..) if self.unread > 0 => return,
+            Step::Checkpoints(shard, first) => {
+                self.settled.insert(checkpoint_tag(shard, 0), checkpoint_tag(shard, first));
+                self.queue.push_back((Ask::Later(shard, first + 1), 0));
+                Ask::Checkpoints(shard, first, None)
+            }
+            Step::Files(_) if self.settled.is_empty() => return,
+            Step::Files(after) => Ask::Files(after),
             Step::Old(shard, number) => Ask::Old(shard, number),
             Step::Document(shard, number) => self.removal(Name::Checkpoint(self.incarnation, shard, number)),
             Step::Life(life, first, after) => Ask::Log(life, first, after),
@@ -156,11 +187,12 @@ impl Sweep {
     fn request(&self, ask: &Ask) -> Request {
         let get = |shard: ShardId, number: u64| Request::get(self.layout.key(Name::Checkpoint(self.incarnation, shard, number)));
         match ask {
-            Ask::Kept(shard, number) | Ask::Old(shard, number) => get(*shard, *number),
+            Ask::Kept(shard, number) | Ask::Later(shard, number) | Ask::Old(shard, number) => get(*shard, *number),
             Ask::Checkpoints(shard, _, after) => {
                 Request::List { prefix: self.layout.checkpoint_prefix(self.incarnation, *shard), after: after.clone() }
             }
             Ask::Log(life, _, after) => Request::List { prefix: self.layout.log_prefix(self.incarnation, *life), after: after.clone() },
+            Ask::Files(after) => Request::List { prefix: self.layout.file_prefix(self.incarnation), after: after.clone() },
             Ask::Delete(key) => Request::Delete { key: key.clone() },
         }
     }
@@ -171,13 +203,16 @@ impl Sweep {
             // Keys are in the order of numbers: a page that ends before the first that is kept is followed by another one.
             (Ask::Log(life, first, _), Ok(Response::Page { objects, more })) => {
                 let names = objects.iter().filter_map(|object| self.layout.parse(&object.key).ok());
-                let old = names.filter(|name| matches!(name, Name::Log(_, _, seq) if seq < first));
-                let removals: Vec<Ask> = old.map(|name| self.removal(name)).collect();
-                if more && removals.len() == objects.len() {
+                let old = names.filter_map(|name| if let Name::Log(_, _, seq) = name { Some(seq) } else { None });
+                let old: Vec<u64> = old.filter(|seq| seq < first).collect();
+                if more && old.len() == objects.len() {
                     self.steps.push_front(Step::Life(*life, *first, objects.last().map(|object| object.key.clone())));
                 }
-                self.queue.extend(removals.into_iter().map(|ask| (ask, 0)));
+                for seq in old.into_iter().filter(|seq| !self.held_log.contains(&(*life, *seq))) {
+                    self.queue.push_back((self.removal(Name::Log(self.incarnation, *life, seq)), 0));
+                }
             }
+            (Ask::Files(_), Ok(Response::Page { objects, more })) => self.remove_abandoned(objects, more),
             (Ask::Checkpoints(shard, first, _), Ok(Response::Page { objects, more })) => {
                 let names = objects.iter().filter_map(|object| self.layout.parse(&object.key).ok());
                 let old = names.filter_map(|name| if let Name::Checkpoint(_, _, number) = name { Some(number) } else { None });
@@ -186,17 +221,24 @@ impl Sweep {
                     let after = objects.last().map(|object| object.key.clone());
                     self.queue.push_back((Ask::Checkpoints(*shard, *first, after), 0));
                 }
-                old.into_iter().rev().for_each(|number| self.steps.push_front(Step::Old(*shard, number)));
+                let unheld = old.into_iter().filter(|number| !self.held_checkpoints.contains(&(*shard, *number)));
+                unheld.rev().for_each(|number| self.steps.push_front(Step::Old(*shard, number)));
             }
-            (Ask::Kept(shard, number) | Ask::Old(shard, number), Ok(Response::Bytes { bytes, .. })) => {
+            (Ask::Kept(shard, number) | Ask::Later(shard, number) | Ask::Old(shard, number), Ok(Response::Bytes { bytes, .. })) => {
                 match CheckpointDocument::decode(&bytes) {
+                    Ok(document) if (document.shard, document.number) != (*shard, *number) => {}
                     Ok(document) if matches!(ask, Ask::Kept(..)) => {
-                        self.kept = document.files.iter().map(|file| file.object).collect();
-                        self.queue.push_back((Ask::Checkpoints(*shard, *number, None), 0));
+                        self.kept.extend(document.files.iter().map(|file| file.object));
+                        self.unread -= 1;
+                    }
+                    Ok(CheckpointDocument { shard, number, files, .. }) if matches!(ask, Ask::Later(..)) => {
+                        self.kept.extend(files.iter().map(|file| file.object));
+                        self.settled.insert(checkpoint_tag(shard, 0), checkpoint_tag(shard, number));
+                        self.queue.push_back((Ask::Later(shard, number + 1), 0));
                     }
                     Ok(document) => self.remove_files(&document),
                     Err(_) if reads % DAMAGED_READS_MAX + 1 < DAMAGED_READS_MAX => self.queue.push_back((ask.clone(), reads + 1)),
-                    // It keeps what it might name.
+                    // It stays.
                     Err(_) => {}
                 }
             }
@@ -208,6 +250,19 @@ impl Sweep {
             }
         }
         Ok(())
+    }
+
+    /// Removes listed files of attempts whose number another checkpoint took.
+    fn remove_abandoned(&mut self, objects: Vec<Listed>, more: bool) {
+        if let Some(last) = objects.last().filter(|_| more) {
+            self.steps.push_front(Step::Files(Some(last.key.clone())));
+        }
+        let is_settled = |tag: u64| self.settled.range(..=tag).next_back().is_some_and(|(_, last)| tag <= *last);
+        for Listed { key, .. } in objects {
+            if matches!(self.layout.parse(&key), Ok(Name::File(_, object, _)) if is_settled(object.tag()) && !self.kept.contains(&object)) {
+                self.queue.push_back((Ask::Delete(key), 0));
+            }
+        }
     }
 
     /// Removes the files that only old checkpoints name, and then the one that names them.

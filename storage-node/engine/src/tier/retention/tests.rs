@@ -65,7 +65,7 @@ fn put_checkpoint(world: &World, shard: u64, number: u64, at: Cut) {
 }
 
 /// Runs a machine against a store that fails, until `finished` says something.
-fn run<M, R>(
+pub(super) fn run<M, R>(
     bucket: MemoryObjects,
     seed: u64,
     machine: &mut M,

@@ -30,22 +30,23 @@ pub struct RowDecoder {
     pub of_frame: fn(&[u8]) -> Option<SegmentRow>,
 }
 
-/// The last state of each row, by the incarnation that has it: a child may need what its parent detached.
+/// The last state of each row, by the incarnation that has it: a child may need what its parent detached. Each backup has rows of its own, under
+/// its moment.
 #[derive(Debug, Default)]
-pub(super) struct Rows(BTreeMap<(IncarnationId, Name), SegmentRow>);
+pub(super) struct Rows(BTreeMap<(IncarnationId, Option<u64>, Name), SegmentRow>);
 
 impl Rows {
-    pub(super) fn add(&mut self, incarnation: IncarnationId, rows: impl Iterator<Item = SegmentRow>) {
+    pub(super) fn add(&mut self, incarnation: IncarnationId, backup_ms: Option<u64>, rows: impl Iterator<Item = SegmentRow>) {
         for row in rows {
-            let known = self.0.entry((incarnation, row.name)).or_insert(row);
+            let known = self.0.entry((incarnation, backup_ms, row.name)).or_insert(row);
             known.detached = known.detached.max(row.detached);
         }
     }
 
-    /// Those that some moment from the floor of their incarnation on needs.
+    /// Those that a backup or some moment from the floor of their incarnation on needs.
     pub(super) fn needed(self, floor_ms: impl Fn(IncarnationId) -> u64) -> impl Iterator<Item = SegmentRow> {
         let is_needed = move |of, row: &SegmentRow| row.detached == Hlc::ZERO || row.detached.millis() >= floor_ms(of);
-        self.0.into_iter().filter_map(move |((of, _), row)| is_needed(of, &row).then_some(row))
+        self.0.into_iter().filter_map(move |((of, ..), row)| is_needed(of, &row).then_some(row))
     }
 }
 

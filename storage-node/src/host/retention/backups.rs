@@ -1,0 +1,99 @@
+//! The orders that record and release backups. They change the next cluster document, and are forgotten with the lead.
+
+use super::{Host, Retaining, refused};
+use std::collections::BTreeMap;
+use strata_base::ShardId;
+use strata_engine::tier::documents::{Backup, ClusterDocument, Retention};
+use strata_node_api::{Answer, RecordedBackup, RefusalClass};
+
+/// What was ordered and is not published yet. Both parts are bounded by what a document may record.
+#[derive(Default)]
+pub(super) struct BackupOrders {
+    records: Vec<Backup>,
+    /// By moment and name.
+    releases: BTreeMap<(u64, String), Release>,
+}
+
+struct Release {
+    /// When it was first ordered, in monotonic milliseconds.
+    since_ms: u64,
+    /// Whether it was ordered again after its grace period.
+    is_due: bool,
+}
+
+impl BackupOrders {
+    /// What is kept once these orders are obeyed.
+    pub(super) fn apply(&self, mut kept: Retention) -> Retention {
+        for ((time_ms, name), _) in self.releases.iter().filter(|(_, release)| release.is_due) {
+            kept.backups.retain(|backup| backup.id() != (*time_ms, name));
+        }
+        for backup in &self.records {
+            // A trim may have been agreed since the order. Whoever repeats the order is told.
+            let _refusal = kept.record(backup);
+        }
+        kept
+    }
+
+    /// Forgets the orders that a published document has obeyed, or made impossible.
+    pub(super) fn settle(&mut self, document: &ClusterDocument) {
+        self.records.retain(|backup| !is_recorded(document, backup.id()) && backup.time_ms >= document.floor_ms());
+        self.releases.retain(|(time_ms, name), _| is_recorded(document, (*time_ms, name)));
+    }
+}
+
+fn is_recorded(document: &ClusterDocument, id: (u64, &str)) -> bool {
+    document.backups().iter().any(|backup| backup.id() == id)
+}
+
+impl Retaining {
+    /// The backups that the bucket records, on the leader of the first shard.
+    pub(in crate::host) fn recorded(&self) -> Vec<RecordedBackup> {
+        let reported = |backup: &Backup| RecordedBackup {
+            name: backup.name.clone(),
+            time_millis: backup.time_ms,
+            namespace_uid: backup.namespace_uid.clone(),
+        };
+        self.published.iter().flat_map(ClusterDocument::backups).map(reported).collect()
+    }
+}
+
+impl<T> Host<T> {
+    pub(in crate::host) fn order_record(&mut self, backup: RecordedBackup, checkpoints: BTreeMap<ShardId, u64>) -> Answer {
+        let RecordedBackup { name, time_millis: time_ms, namespace_uid } = backup;
+        let backup = Backup { name, time_ms, recorded_ms: self.now_ms().max(time_ms), namespace_uid, checkpoints, log: BTreeMap::new() };
+        self.with_backups(|orders, document| {
+            if is_recorded(document, backup.id()) {
+                return Answer::Done;
+            }
+            if let Err(refusal) = orders.apply(document.retention.clone().unwrap_or_default()).record(&backup) {
+                return refused(RefusalClass::NotReady, format!("backup {} cannot be recorded, since {refusal}", backup.name));
+            }
+            if orders.records.iter().all(|ordered| ordered.id() != backup.id()) {
+                orders.records.push(backup);
+            }
+            Answer::Accepted
+        })
+    }
+
+    pub(in crate::host) fn order_release(&mut self, backup: RecordedBackup, grace_ms: u64) -> Answer {
+        let now_ms = self.now.monotonic_ms;
+        self.with_backups(|orders, document| {
+            if !is_recorded(document, (backup.time_millis, &backup.name)) {
+                return Answer::Done;
+            }
+            let release = orders.releases.entry((backup.time_millis, backup.name)).or_insert(Release { since_ms: now_ms, is_due: false });
+            release.is_due |= now_ms.saturating_sub(release.since_ms) >= grace_ms;
+            Answer::Accepted
+        })
+    }
+
+    fn with_backups(&mut self, obey: impl FnOnce(&mut BackupOrders, &ClusterDocument) -> Answer) -> Answer {
+        if self.first_shard_led().is_none() {
+            return refused(RefusalClass::NotLeader, "this node does not lead the first shard");
+        }
+        match self.open().map(|open| &mut open.retaining) {
+            Some(Retaining { backups, published: Some(document), .. }) => obey(backups, document),
+            _ => refused(RefusalClass::NotReady, "the cluster document has not been read back from the bucket yet: try again"),
+        }
+    }
+}
