@@ -11,6 +11,7 @@ mod formats;
 pub mod host;
 pub mod limits;
 pub mod pipeline;
+pub mod remove_archive;
 pub mod routes;
 #[cfg(feature = "disk")]
 pub mod run;

@@ -2,7 +2,7 @@
 
 use clap::{Parser, Subcommand};
 use std::{io::Write, path::PathBuf, process::ExitCode};
-use strata_node::{config::Config, standalone, verify_bucket, verify_replicas};
+use strata_node::{config::Config, remove_archive, standalone, verify_bucket, verify_replicas};
 
 /// For RocksDB, too: blocks of the cache come and go on many threads, and with the system's allocator a node kept four times the memory it was given.
 #[global_allocator]
@@ -32,6 +32,10 @@ enum Command {
     ///
     /// Exit codes: 0 if the archive is sound, 1 if it is not, 2 if it cannot be read.
     VerifyBucket(verify_bucket::Arguments),
+    /// Deletes the archive of a cluster that is gone for good, with its backups and cold values. Without --delete it only checks.
+    ///
+    /// Exit codes: 0 if the path is removed or could be, 1 if it is still in use, 2 if the bucket fails.
+    RemoveArchive(remove_archive::Arguments),
     /// Compares the replicas of a running cluster, each shard at the same log entry, and reports those that differ.
     ///
     /// Exit codes: 0 if all are equal, 1 if some differ, 2 if some could not be compared.
@@ -44,6 +48,7 @@ fn main() -> ExitCode {
     match &arguments.command {
         Some(Command::Standalone(standalone)) => return ended(standalone::run(standalone)),
         Some(Command::VerifyBucket(bucket)) => return verify_bucket::run(bucket, std::env::vars()),
+        Some(Command::RemoveArchive(archive)) => return remove_archive::run(archive, std::env::vars()),
         Some(Command::VerifyReplicas(cluster)) => return verify_replicas::run(cluster, std::env::vars()),
         Some(Command::CheckConfig) | None => {}
     }
