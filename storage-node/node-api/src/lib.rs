@@ -20,8 +20,8 @@ mod report;
 
 pub use catalog::{Catalog, Load, Table, TableShard, TableState, TablesReport};
 pub use order::{
-    Answer, ArchiveClaim, ArchivePlace, Member, MemberChange, MemberRole, NodeAddress, Order, OrderKind, RefusalClass, RestoreOrder,
-    RestoreShard, ShardOrigin,
+    Answer, ArchiveClaim, ArchivePlace, Member, MemberChange, MemberRole, NodeAddress, Order, OrderKind, RecordedBackup, RefusalClass,
+    RestoreOrder, RestoreShard, ShardOrigin,
 };
 pub use report::{
     ArchiveReport, CheckpointReport, Checkpointing, ClaimState, ComparisonReport, ComparisonState, Copied, DiskReport, Frozen, Heard,

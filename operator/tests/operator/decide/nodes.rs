@@ -15,6 +15,7 @@ impl World {
             OrderKind::Directory { .. } => {}
             OrderKind::ChangeCatalog { catalog } => node.tables.get_or_insert_default().catalog = catalog.clone(),
             OrderKind::ChangeMembers { shard, changes, .. } => self.change_members(*shard, order.store, changes),
+            OrderKind::RecordBackup { .. } | OrderKind::ReleaseBackup { .. } => {}
             OrderKind::Checkpoint { .. } | OrderKind::TrimArchive { .. } | OrderKind::Compare { .. } => {}
             OrderKind::OpenArchive { .. } => drop(node.archive.get_or_insert_with(|| archiving(&["claiming"]))),
             OrderKind::Restore { restore } => {

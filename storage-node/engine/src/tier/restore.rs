@@ -15,6 +15,7 @@
 //! - A time is cut by HLC within a run, and runs that overlap are compared, so such runs must be read first: [`Planned::Need`] names them.
 //!   [`Planner`] is the machine that surveys, reads them, and plans.
 
+mod backup;
 mod history;
 mod planner;
 mod shard;
@@ -47,6 +48,8 @@ pub enum Target {
         /// Milliseconds since the Unix epoch.
         until_ms: u64,
     },
+    /// The newest backup of this name that the bucket records.
+    Named(String),
     /// Exactly these ends, by the shards of the chosen incarnation: what was planned before.
     Cuts(BTreeMap<ShardId, Cut>),
 }
@@ -177,6 +180,14 @@ pub enum PlanError {
         /// Its key.
         key: String,
     },
+    /// The bucket records no backup of a name.
+    #[error("there is no backup {name} below {path}: strata-node verify-bucket lists the backups")]
+    NoSuchBackup {
+        /// What was asked for.
+        name: String,
+        /// The path.
+        path: String,
+    },
     /// Nothing reaches back that far.
     #[error("shard {shard} can be restored to {} or later, not to {}", rfc3339(*earliest_ms), rfc3339(*target_ms))]
     TooEarly {
@@ -240,6 +251,7 @@ impl PlanError {
             PlanError::Lineage(LineageError::Damaged { .. }) | PlanError::Damaged { .. } => "Damaged",
             PlanError::Lineage(LineageError::ParentMissing { .. }) | PlanError::Missing { .. } => "Missing",
             PlanError::TooEarly { .. } | PlanError::OtherTables { .. } => "TooEarly",
+            PlanError::NoSuchBackup { .. } => "NoSuchBackup",
             PlanError::CutUnreachable { .. } => "CutUnreachable",
             PlanError::Forked { .. } => "Forked",
             PlanError::ShardNotNamed { .. } => "ShardNotNamed",
@@ -249,6 +261,10 @@ impl PlanError {
 
 /// Plans. `heads` holds what an earlier [`Planned::Need`] asked for.
 pub fn plan(survey: &Survey, target: &Target, options: &Options, heads: &Heads) -> Result<Planned, PlanError> {
+    if let Target::Named(name) = target {
+        let (target, options) = backup::resolve(survey, name, options)?;
+        return plan(survey, &target, &options, heads);
+    }
     let parent = lineage::choose(survey, options.incarnation)?;
     let document = survey.incarnations.get(&parent).and_then(|found| found.newest());
     let missing = || LineageError::ParentMissing { parent: Box::new(parent.clone()) };
