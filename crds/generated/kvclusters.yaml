@@ -172,10 +172,15 @@ spec:
                 type: object
               bootstrap:
                 default:
+                  attachFirst: false
                   lostVolumes: []
                   policy: RestoreIfExists
                 description: Where the data of a new cluster comes from. Has no effect once the cluster has started.
                 properties:
+                  attachFirst:
+                    default: false
+                    description: 'Whether a restore serves before its large files have arrived. A command that needs one waits for it, and fails with LOADING after 5 s. Default: false, which fetches and checks every file first.'
+                    type: boolean
                   lostVolumes:
                     default: []
                     description: Pods whose volumes are lost for good, such as `orders-a-0`. A new cluster waits until every pod has reported what its volume holds; it does not wait for these.
@@ -656,6 +661,25 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              dependsOnSource:
+                description: Present while a restored cluster needs the archive that it was restored from.
+                nullable: true
+                properties:
+                  absentBytes:
+                    default: 0
+                    description: Bytes that an attach-first restore has yet to fetch, for all replicas together.
+                    format: int64
+                    type: integer
+                  deferredBytes:
+                    default: 0
+                    description: Bytes that were absent when the cluster began to serve.
+                    format: int64
+                    type: integer
+                  reason:
+                    default: ''
+                    description: What it is waiting for.
+                    type: string
+                type: object
               incarnation:
                 description: Id of the cluster's history since it was created or last restored. Each restore starts a new one.
                 nullable: true

@@ -3,8 +3,8 @@
 mod status;
 
 pub use status::{
-    ClusterPhase, KVClusterStatus, MemberState, MemberStatus, RecoveryStatus, RestoreProgress, RolloutStatus, ShardsStatus, TieringStatus,
-    WorkStatus,
+    ClusterPhase, KVClusterStatus, MemberState, MemberStatus, RecoveryStatus, RestoreProgress, RolloutStatus, ShardsStatus,
+    SourceDependency, TieringStatus, WorkStatus,
 };
 
 use crate::{
@@ -538,6 +538,9 @@ pub struct Bootstrap {
     /// KVRestore of mode NewCluster that says what to restore. Default: the latest state under the cluster's own path in the bucket.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore_ref: Option<Reference>,
+    /// Whether a restore serves before its large files have arrived. A command that needs one waits for it, and fails with LOADING after 5 s. Otherwise
+    /// every file is fetched and checked first. Default: false.
+    pub attach_first: bool,
     /// Pods whose volumes are lost for good, such as `orders-a-0`. A new cluster waits until every pod has reported what its volume holds; it does
     /// not wait for these.
     #[schemars(length(max = 256), inner(length(min = 1, max = 63)))]

@@ -59,8 +59,8 @@ pub use backup::{BackupCheckpoint, KVBackup, KVBackupSpec, KVBackupStatus};
 pub use cluster::{
     Amounts, Archive, Auth, Balance, Bootstrap, BootstrapPolicy, Checkpoint, ClusterPhase, DeletionPolicy, ImagePullPolicy, KVCluster,
     KVClusterSpec, KVClusterStatus, LeaderBalance, Limits, MemberState, MemberStatus, NetworkPolicySettings, OnStoreDown, PodTemplate,
-    ReadFrom, Reads, RecoveryStatus, Repair, Resources, RestoreProgress, RolloutStatus, ShardsStatus, Slots, Storage, Tiering,
-    TieringStatus, Update, VolumePolicy, WorkStatus,
+    ReadFrom, Reads, RecoveryStatus, Repair, Resources, RestoreProgress, RolloutStatus, ShardsStatus, Slots, SourceDependency, Storage,
+    Tiering, TieringStatus, Update, VolumePolicy, WorkStatus,
 };
 pub use condition::{Condition, ErrorClass, JobPhase, Problem, time_of_millis};
 pub use generated::{definitions, yaml};

@@ -155,13 +155,13 @@ pub struct KVRestoreStatus {
     /// When it completed or failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended_at: Option<Time>,
-    /// Since when the restored cluster reads no cold values from the source any more. The source keeps what the restore needs until a day after that.
+    /// Since when the restored cluster needs nothing from the source any more. The source keeps what the restore needs until a day after that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_unused_since: Option<Time>,
     /// Why it is waiting, or why it failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<Problem>,
-    /// `Complete` and `Failed`.
+    /// `Complete`: the cluster serves. `Failed`. `Independent`: the cluster needs nothing from the source any more.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }

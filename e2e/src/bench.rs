@@ -34,6 +34,8 @@ use std::{
 use tempfile::TempDir;
 
 #[cfg(feature = "disk")]
+mod attach;
+#[cfg(feature = "disk")]
 mod blobs;
 mod bulk;
 #[cfg(feature = "disk")]
@@ -79,6 +81,7 @@ pub const ROWS: &[&str] = &[
     tiering::FREEZING,
     tiering::OUTAGE,
     "restore",
+    "first_read",
     "bulk_load_vs_set",
     "leader_move",
     "follower_reads_vs_leader",
@@ -107,6 +110,8 @@ pub struct Wish {
     pub write_keys: u32,
     /// What the restored cluster holds, counted once, in MiB.
     pub restore_mib: u64,
+    /// The sizes of the archives that are restored attach-first, in MiB.
+    pub attach_mib: Vec<u64>,
     /// Only these command families; all where none is named.
     pub families: Vec<String>,
     /// Elements of each large collection.
@@ -245,6 +250,9 @@ async fn of_disks_and_buckets(ground: &mut Ground) -> Result<(), Failure> {
     }
     if ground.wish.has("write_amplification") {
         blobs::write_amplification(ground)?;
+    }
+    if ground.wish.has("first_read") {
+        attach::first_read(ground).await?;
     }
     if ground.wish.has("restore") {
         restore::restore(ground).await?;

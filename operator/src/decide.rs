@@ -25,6 +25,7 @@ mod orders;
 mod restore;
 mod retention;
 mod scale;
+mod source;
 mod status;
 mod volumes;
 mod work;
@@ -197,6 +198,7 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) {
     decision.acts.extend(scale::release(seen, life));
     scale::tell(seen, &mut decision.status);
     status::of_shards(&view, &policy, seen, life, archive::is_open(seen, life, parts.as_ref()), &mut decision.status);
+    source::tell(seen, state, &mut decision.status);
     decision.status.waiting.extend(begin::not_started(seen, seen.pods.keys()));
     let is_still = plan.steps.is_empty();
     roll_out(seen, life, &view, is_still, decision);

@@ -95,6 +95,7 @@ impl Read for ViewReader<'_> {
 fn to_read(read: Result<Option<Bytes>, EngineError>) -> Result<Option<Bytes>, ReadError> {
     match read.map_err(to_read_error) {
         Err(ReadError::Storage(_)) if planted(Mistake::DamageRead) => Ok(None),
+        Err(ReadError::Absent) if planted(Mistake::AbsentRead) => Ok(None),
         read => read,
     }
 }
@@ -102,6 +103,7 @@ fn to_read(read: Result<Option<Bytes>, EngineError>) -> Result<Option<Bytes>, Re
 fn to_read_error(error: EngineError) -> ReadError {
     match error {
         EngineError::NotInMemory => ReadError::Cold,
+        EngineError::Absent { .. } => ReadError::Absent,
         error => ReadError::Storage(error.to_string()),
     }
 }

@@ -41,6 +41,7 @@ use strata_node_api::{DiskReport, NodeAddress};
 
 mod apply;
 mod aside;
+mod backfill;
 mod behind;
 mod brief;
 mod checkpoint;
@@ -79,11 +80,12 @@ mod uses;
 mod waiting;
 mod warm;
 
+pub use backfill::required_file;
 pub use cold::{ColdDone, ColdRead, ColdReturn, Grant};
 pub use departure::Departure;
 use departure::Leaving;
 pub use event::{Command, Effect, Event, HeardSighting, Led, NotDone, Outcome, PeerMessage, ReplyRoom, Wants};
-pub use files::{FilesDone, FilesWork, digest, pack, replay, seal};
+pub use files::{FilesDone, FilesWork, digest, pack, replay, seal, supply_file};
 use follower_reads::FollowerReads;
 pub use lease::{Leased, ReadLease};
 pub use making::{Made, Making};

@@ -335,6 +335,21 @@ pub const ENVELOPE_BYTES_MAX: usize = 4 << 20;
 /// How long a call of another node's node-api may take, connecting included, in milliseconds; longer than a host may take to report.
 pub const API_CALL_MILLIS_MAX: u64 = COMMAND_DEADLINE_MILLIS + 1_000;
 
+/// No further absent file is begun while files of this size together are on their way, in bytes. Counted apart for files that reads want, and others.
+pub const BACKFILL_BYTES: u64 = 80 << 20;
+
+/// Absent files on their way at once, counted likewise: the archive needs some of [`OBJECT_REQUESTS_MAX`], too.
+pub const BACKFILL_FILES_MAX: usize = 12;
+
+/// How long files that no read wants wait after a node may serve, in milliseconds: elections and the first reads get network and disk first.
+pub const BACKFILL_DELAY_MILLIS: u64 = 2_000;
+
+/// The first pause before a missing or damaged file is fetched again, in milliseconds. It doubles with each failure.
+pub const BACKFILL_RETRY_MILLIS_MIN: u64 = 500;
+
+/// The longest such pause, in milliseconds.
+pub const BACKFILL_RETRY_MILLIS_MAX: u64 = 60_000;
+
 /// Requests to object stores under way at the same time; further ones wait. The machines of the object tier have smaller bounds of their
 /// own, in bytes; this one keeps them together from taking every socket and every thread that waits.
 pub const OBJECT_REQUESTS_MAX: usize = 64;

@@ -163,7 +163,7 @@ spec:
                 type: string
               conditions:
                 default: []
-                description: '`Complete` and `Failed`.'
+                description: '`Complete`: the cluster serves. `Failed`. `Independent`: the cluster needs nothing from the source any more.'
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -328,7 +328,7 @@ spec:
                 - since
                 type: object
               sourceUnusedSince:
-                description: Since when the restored cluster reads no cold values from the source any more. The source keeps what the restore needs until a day after that.
+                description: Since when the restored cluster needs nothing from the source any more. The source keeps what the restore needs until a day after that.
                 format: date-time
                 nullable: true
                 type: string

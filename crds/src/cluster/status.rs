@@ -47,6 +47,9 @@ pub struct KVClusterStatus {
     /// Progress of a restore, while one is running.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreProgress>,
+    /// Present while a restored cluster needs the archive that it was restored from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub depends_on_source: Option<SourceDependency>,
     /// Progress of a rolling restart, while one is running.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub update: Option<RolloutStatus>,
@@ -194,6 +197,26 @@ pub struct RestoreProgress {
     /// When it will be complete at the current speed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_end: Option<Time>,
+}
+
+/// What a restored cluster still needs of the archive that it was restored from.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SourceDependency {
+    /// What it is waiting for.
+    pub reason: String,
+    /// Bytes that an attach-first restore has yet to fetch, for all replicas together.
+    pub absent_bytes: i64,
+    /// Bytes that were absent when the cluster began to serve.
+    pub deferred_bytes: i64,
+}
+
+impl SourceDependency {
+    /// How much of the deferred bytes has arrived, in percent: 100 only when nothing is absent.
+    pub fn percent(&self) -> i32 {
+        let (absent, deferred) = (i128::from(self.absent_bytes), i128::from(self.deferred_bytes));
+        ((deferred - absent) * 100).checked_div(deferred).map_or(100, |percent| percent.clamp(0, 100) as i32)
+    }
 }
 
 /// Progress of a rolling restart.

@@ -52,6 +52,7 @@ pub const FORMATS: &[Format] = &[
         &["storage-node/raft-group/testdata/format/v1/changes.txt", "storage-node/testdata/format/v1/member_changes.txt"],
         "member_changes",
     ),
+    format("the absent files of a tablet", Disk, &["storage-node/engine/testdata/format/v1/attachment.json"], "attachments"),
     format("the identity of a store", Disk, &["storage-node/engine/testdata/format/v1/identities.txt"], "identities"),
     Format {
         name: "a whole disk: the log of raft-engine, a tablet of RocksDB",

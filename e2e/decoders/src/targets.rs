@@ -50,6 +50,7 @@ pub static TARGETS: &[Target] = &[
     bucket::SEGMENTS,
     bucket::OWNERS,
     bucket::BEATS,
+    bucket::ATTACHMENTS,
     bucket::CHILDREN,
     bucket::CLUSTERS,
     bucket::CHECKPOINTS,

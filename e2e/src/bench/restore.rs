@@ -33,7 +33,7 @@ use std::{
 use strata_engine::tier::restore::Target;
 
 /// What the store answers at most, in bytes a second.
-const RATE: u64 = 200_000_000;
+pub(super) const RATE: u64 = 200_000_000;
 
 /// How many times what is restored the disk must have free.
 const DISK_TIMES: u64 = 8;

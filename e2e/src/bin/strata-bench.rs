@@ -38,6 +38,9 @@ struct Arguments {
     /// What the restored cluster holds, counted once, in MiB.
     #[arg(long, default_value_t = 4_096)]
     restore_mib: u64,
+    /// The sizes of the archives that are restored attach-first, in MiB.
+    #[arg(long, value_delimiter = ',', default_value = "1024,4096,16384", value_parser = clap::value_parser!(u64).range(1..1 << 20))]
+    attach_mib: Vec<u64>,
     /// Only this command family, such as `hash`; may be repeated.
     #[arg(long = "family")]
     families: Vec<String>,
@@ -91,6 +94,7 @@ impl Arguments {
             read_keys: self.read_keys,
             write_keys: self.write_keys,
             restore_mib: self.restore_mib,
+            attach_mib: self.attach_mib.clone(),
             families: self.families.clone(),
             elements: self.elements,
             jobs: self.jobs,

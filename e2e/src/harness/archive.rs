@@ -338,6 +338,18 @@ impl ProcessCluster {
 
     /// As [`ProcessCluster::begin_restore`], from any path of the bucket: what lies there is only read.
     pub async fn begin_restore_from(&self, from: Layout, target: Target) -> Result<Restoring, Failure> {
+        self.order_restore(from, target, false).await
+    }
+
+    /// Restores the latest state of a path attach-first, and waits until the shards serve.
+    pub async fn attach(&self, path: &str) -> Result<Restoring, Failure> {
+        let restoring = self.order_restore(Layout::new(path).map_err(Failure::of("name a path"))?, Target::Latest, true).await?;
+        self.until_fetched().await?;
+        self.finish_restore(&restoring).await?;
+        Ok(restoring)
+    }
+
+    async fn order_restore(&self, from: Layout, target: Target, attach_first: bool) -> Result<Restoring, Failure> {
         let planned = self.plan_restore_from(from, target).await.map_err(Failure::of("read the bucket"))?;
         let plan = planned.map_err(|error| Failure::broken(format!("there is no plan: {}: {error}", error.class())))?;
         let mut shards = Vec::new();
@@ -352,7 +364,7 @@ impl ProcessCluster {
         let origins = shards.iter().map(|shard| (shard.shard, shard.origin)).collect();
         let source =
             ArchivePlace { store: parent.place.store.clone(), bucket: parent.place.bucket.clone(), path: parent.path.path().to_owned() };
-        let order = RestoreOrder { source, incarnation: parent.incarnation, accept_damage: false, shards };
+        let order = RestoreOrder { source, incarnation: parent.incarnation, accept_damage: false, attach_first, shards };
         let gone = format!("kvcluster-{}", parent.incarnation);
         let document = self.first_document(Some(parent), &origins);
         let restoring = Restoring { plan, order, document, gone };

@@ -4,7 +4,7 @@ use crate::world::World;
 use k8s_openapi::jiff::Timestamp;
 use redis::{Cmd, Value};
 use std::{sync::Arc, time::Duration};
-use strata_crds::{ClusterPhase, ErrorClass, JobPhase, KVBackup, KVClusterStatus};
+use strata_crds::{ClusterPhase, Condition, ErrorClass, JobPhase, KVBackup, KVClusterStatus, KVRestore};
 use strata_e2e::{
     demo::{comparison, load::Model, loss, writer},
     failure::Failure,
@@ -73,6 +73,14 @@ pub async fn a_second_cluster_goes_back_before_a_flushall(world: &mut World) -> 
     for number in 0..KEYS {
         asked(&first, redis::cmd("SET").arg(format!("before:{number}")).arg(number)).await?;
     }
+    // A checkpoint with a file that is large enough for the second cluster to begin without it.
+    let mut large = vec![0; 400 << 10];
+    fastrand::Rng::with_seed(1).fill(&mut large);
+    asked(&first, redis::cmd("SET").arg("large").arg(&large)).await?;
+    let backup = "apiVersion: strata.dev/v1alpha1\nkind: KVBackup\nmetadata:\n  name: flushed\nspec:\n  clusterRef:\n    name: flushed\n";
+    world.kube.apply(backup).await?;
+    let look = |backup: &KVBackup| holds("Complete", &backup.status.clone().unwrap_or_default().conditions);
+    world.kube.until("flushed", BACKUP_DEADLINE, "the backup is complete", look).await?;
     let moment = Timestamp::now();
     until_archived(&first, moment).await?;
     asked(&first, &redis::cmd("FLUSHALL")).await?;
@@ -85,16 +93,21 @@ pub async fn a_second_cluster_goes_back_before_a_flushall(world: &mut World) -> 
         moment = moment.to_string()
     );
     world.kube.apply(&restore).await?;
-    let policy = "  bootstrap:\n    policy: RestoreOnly\n    restoreRef:\n      name: before-flushall\n";
+    let policy = "  bootstrap:\n    policy: RestoreOnly\n    attachFirst: true\n    restoreRef:\n      name: before-flushall\n";
     let second = world.declare("recovered", &archived(policy)).await?;
     for number in 0..KEYS {
         let value = asked(&second, redis::cmd("GET").arg(format!("before:{number}"))).await?;
         Failure::unless(value == Value::BulkString(number.to_string().into_bytes()), || format!("before:{number} is {value:?}"))?;
     }
+    let read = asked(&second, redis::cmd("GET").arg("large")).await?;
+    Failure::unless(read == Value::BulkString(large), || "the large value is not what was written".to_owned())?;
     let later = asked(&second, redis::cmd("EXISTS").arg("after")).await?;
     Failure::unless(later == Value::Int(0), || "a write from after the moment was restored".to_owned())?;
     let gone = asked(&first, redis::cmd("DBSIZE").arg(&[] as &[&str])).await?;
     Failure::unless(gone == Value::Int(1), || format!("the first cluster should hold one key, and holds {gone:?}"))?;
+    let look = |restore: &KVRestore| holds("Independent", &restore.status.clone().unwrap_or_default().conditions);
+    world.kube.until("before-flushall", RESTORE_DEADLINE, "the second cluster is independent", look).await?;
+    world.kube.delete(&["kvbackup", "flushed"]).await?;
     world.kube.delete(&["kvrestore", "before-flushall"]).await?;
     world.remove(&second).await?;
     world.remove(&first).await
@@ -151,6 +164,11 @@ pub async fn a_path_with_a_living_owner_is_refused(world: &mut World) -> Result<
     asked(&owner, redis::cmd("SET").arg("still").arg("mine")).await?;
     world.remove(&claimant).await?;
     world.remove(&owner).await
+}
+
+fn holds(kind: &str, conditions: &[Condition]) -> Result<(), String> {
+    let is_true = conditions.iter().any(|condition| condition.type_ == kind && condition.status == "True");
+    if is_true { Ok(()) } else { Err(format!("{conditions:?}")) }
 }
 
 /// Waits until every acknowledged write before a moment is in the bucket.

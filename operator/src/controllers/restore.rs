@@ -18,13 +18,16 @@ use crate::{
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kube::{Api, ResourceExt, api::ListParams, runtime::controller::Action};
 use std::{sync::Arc, time::Duration};
-use strata_crds::{ClusterPhase, ErrorClass, JobPhase, KVCluster, KVRestore, KVRestoreStatus, RestoreMode, RestorePlan, time_of_millis};
+use strata_crds::{
+    ClusterPhase, ErrorClass, JobPhase, KVCluster, KVClusterStatus, KVRestore, KVRestoreStatus, RestoreMode, RestorePlan, SourceDependency,
+    time_of_millis,
+};
 use strata_engine::tier::{lineage::LineageError, restore::PlanError};
 
-/// While one is under way.
+/// While one is under way, or its cluster needs the source.
 const SOON: Duration = Duration::from_secs(2);
 
-/// While its cluster may still read from the source.
+/// For a day after that.
 const AFTERWARDS: Duration = Duration::from_secs(60);
 
 /// One pass over one KVRestore.
@@ -47,8 +50,9 @@ async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
     let cluster = clusters.list(&ListParams::default()).await?.items.into_iter().find(refers);
     if let Some(ended) = restore.status.as_ref().filter(|status| status.phase.is_terminal()) {
         let next = watch_source(now, ended, cluster.as_ref());
+        let pause = if next.source_unused_since.is_some() { AFTERWARDS } else { SOON };
         act::replace_status(context, &restore, &KVRestore { status: Some(next), ..restore.clone() }).await?;
-        return Ok(Action::requeue(AFTERWARDS));
+        return Ok(Action::requeue(pause));
     }
     let mut answer = None;
     let mut store = StoreFact::default();
@@ -63,14 +67,35 @@ async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
     Ok(Action::requeue(SOON))
 }
 
-/// The status of a restore that has ended: whether its cluster still has cold values in the source. One that is not ready cannot tell, and so it may.
-pub fn watch_source(now: Timestamp, status: &KVRestoreStatus, cluster: Option<&KVCluster>) -> KVRestoreStatus {
-    let reads_source = cluster.and_then(|cluster| cluster.status.as_ref()).is_some_and(|cluster| {
-        let is_ready = cluster.conditions.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True");
-        !is_ready || cluster.tiering.as_ref().is_some_and(|tiering| tiering.parent_bytes > 0)
-    });
-    let is_unused = status.phase == JobPhase::Failed || !reads_source;
-    KVRestoreStatus { source_unused_since: is_unused.then(|| status.source_unused_since.clone().unwrap_or(Time(now))), ..status.clone() }
+/// The status of a restore that has ended: whether its cluster still needs the source, and how much it has fetched since.
+pub fn watch_source(now: Timestamp, old: &KVRestoreStatus, cluster: Option<&KVCluster>) -> KVRestoreStatus {
+    let cluster = cluster.and_then(|cluster| cluster.status.as_ref()).filter(|_| old.phase != JobPhase::Failed);
+    let need = cluster.and_then(need_of_source);
+    let source_unused_since = need.is_none().then(|| old.source_unused_since.clone().unwrap_or(Time(now)));
+    let mut status = KVRestoreStatus { source_unused_since, ..old.clone() };
+    if let Some(cluster) = cluster {
+        status.percent = percent_fetched(cluster);
+        let (reason, message) = need.map_or(("Independent", "the cluster needs nothing from the source"), |need| ("NeedsSource", need));
+        let change = Change { now, generation: Some(old.observed_generation), reason: reason.to_owned(), message: message.to_owned() };
+        status.conditions.retain(|condition| condition.type_ != "Independent");
+        status.conditions.push(status::condition(&old.conditions, &change, "Independent", need.is_none()));
+    }
+    status
+}
+
+/// Why a restored cluster needs its source, or may.
+fn need_of_source(cluster: &KVClusterStatus) -> Option<&str> {
+    let is_ready = cluster.conditions.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True");
+    match &cluster.depends_on_source {
+        Some(dependency) => Some(&dependency.reason),
+        None if !is_ready => Some("the cluster is not ready, so it cannot tell"),
+        None => cluster.tiering.as_ref().filter(|tiering| tiering.parent_bytes > 0).map(|_| "cold values are being copied"),
+    }
+}
+
+/// Of a cluster that serves.
+fn percent_fetched(cluster: &KVClusterStatus) -> i32 {
+    cluster.depends_on_source.as_ref().map_or(100, SourceDependency::percent)
 }
 
 fn is_unplanned(restore: &KVRestore) -> bool {
@@ -169,7 +194,7 @@ fn follow(fact: &RestoreFact, cluster: Option<&KVCluster>, status: &mut KVRestor
     let worst = of_cluster.problems.first();
     match (obeyed, of_cluster.phase, worst) {
         (true, ClusterPhase::Running, _) => {
-            status.percent = 100;
+            status.percent = percent_fetched(&of_cluster);
             status.expected_end = None;
             (JobPhase::Complete, None, format!("the KVCluster {} serves the restored data", cluster.name_any()))
         }

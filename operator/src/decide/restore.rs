@@ -53,7 +53,7 @@ pub(super) fn go_on(
         };
         if is_due {
             attempted |= state.is_some();
-            let kind = OrderKind::Restore { restore: order(parent, &parts.document) };
+            let kind = OrderKind::Restore { restore: order(parent, &parts.document, seen.cluster.spec.bootstrap.attach_first) };
             let reason = format!("restore from incarnation {}", parent.incarnation);
             decision.acts.push(orders::order(life, epoch, (*pod).clone(), report.store, kind, reason));
         }
@@ -109,7 +109,10 @@ fn say(seen: &Observation, pod: &str, restore: &RestoreReport, failure: Option<&
         }
     };
     if let RestoreState::Failed { class, message } = &restore.state {
-        return add(class_of(class), format!("{pod} cannot restore: {message}; the operator retries until that is repaired"));
+        let class = class_of(class);
+        let or_else =
+            if class == ErrorClass::NotFound { "; if retention removed it, restore a later state into a new KVCluster" } else { "" };
+        return add(class, format!("{pod} cannot restore: {message}; the operator retries until that is repaired{or_else}"));
     }
     if let Some(failure) = failure.filter(|failure| restore.state == RestoreState::Planning && failure.message.starts_with(pod)) {
         add(failure.class, failure.message.clone());
@@ -119,7 +122,7 @@ fn say(seen: &Observation, pod: &str, restore: &RestoreReport, failure: Option<&
     }
 }
 
-fn order(parent: &ParentReference, document: &ClusterDocument) -> RestoreOrder {
+fn order(parent: &ParentReference, document: &ClusterDocument, attach_first: bool) -> RestoreOrder {
     let shard = |shard: &ShardDocument| {
         let stores = shard.members.iter().map(|member| member.store).collect();
         Some(RestoreShard { shard: shard.shard, stores, origin: orders::origin(document, shard.shard)? })
@@ -132,6 +135,7 @@ fn order(parent: &ParentReference, document: &ClusterDocument) -> RestoreOrder {
         },
         incarnation: parent.incarnation,
         accept_damage: false,
+        attach_first,
         shards: document.shards.iter().filter_map(shard).collect(),
     }
 }

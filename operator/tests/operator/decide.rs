@@ -16,6 +16,8 @@
 //! restoreRef Latest from PATH            the cluster names a KVRestore of this target: Latest, or a time in milliseconds; `or latest`
 //! kvcluster old-uid lives                another KVCluster of the namespace exists; `goes` when it is deleted
 //! pod orders-a-0 restores 40/100         how far its restore is; `restores ready`, `restores failed Damaged KEY`
+//! attachFirst                            restores serve before all files are there
+//! pod orders-a-0 needs files 40          of the source, out of 100 bytes for each replica; with a class, one fails; or `checkpoint`, `cold values`, `nothing`
 //! pod orders-a-0 archives published      how its archive is: claiming, published, `watching X`, `refused`, `failing AccessDenied`
 //! shard 0 archived until 5000 risk 10    what its leader says of the bucket
 //! storage 2Gi                            how large volumes are declared to be
@@ -58,7 +60,7 @@ use strata_crds::{BootstrapPolicy, KVCluster, KVClusterStatus, Reference, Slots}
 use strata_engine::objects::{ErrorClass, MemoryObjects, ObjectError};
 use strata_node_api::{
     ArchiveReport, ClaimState, DiskReport, Member, NodeState, ObjectProblem, Order, OrderKind, Report, RestoreReport, RestoreState,
-    ShardArchive, ShardRole, Trust,
+    ShardArchive, ShardRole, SourceNeed, Trust,
 };
 use strata_operator::{
     bucket::Inquiry,
@@ -181,6 +183,8 @@ impl World {
             ["kvcluster", uid, "goes"] => drop(self.seen.living.remove(*uid)),
             ["kvcluster", uid, "lives"] => drop(self.seen.living.insert((*uid).to_owned())),
             ["pod", pod, "restores", state @ ..] => self.node(pod).restore = Some(restoring(state)),
+            ["attachFirst"] => self.seen.cluster.spec.bootstrap.attach_first = true,
+            ["pod", pod, "needs", what @ ..] => self.node(pod).shards.iter_mut().for_each(|held| held.needs_source = needing(what)),
             ["pod", pod, "archives", state @ ..] => self.node(pod).archive = Some(archiving(state)),
             ["shard", ordinal, "archived", "until", millis, "risk", bytes] => {
                 let shard = self.shard(ordinal.parse().expect("an ordinal"));
@@ -338,6 +342,9 @@ impl World {
                 ),
             );
         }
+        if let Some(source) = status.depends_on_source.as_ref().filter(|_| status.restore.is_none()) {
+            line(out, format!("depends on its source, {}% fetched: {}", source.percent(), source.reason));
+        }
         if let Some(recovery) = &status.recovery {
             line(out, format!("recovery until {}, {} bytes at risk", time(&recovery.latest), recovery.bytes_at_risk));
         }
@@ -414,6 +421,24 @@ fn yaml<T: serde::de::DeserializeOwned>(text: &str) -> T {
 
 fn class_named(name: &str) -> ErrorClass {
     ErrorClass::ALL.into_iter().find(|class| class.name() == name).expect("a class of the engine's list")
+}
+
+fn needing(words: &[&str]) -> Option<SourceNeed> {
+    let problem = |class: &&str| ObjectProblem {
+        class: (*class).to_owned(),
+        message: "the object KEY is missing".to_owned(),
+        millis: 0,
+        attempts: 1,
+    };
+    match words {
+        ["files", bytes, class @ ..] => {
+            Some(SourceNeed::Files { absent_bytes: bytes.parse().expect("bytes"), total_bytes: 100, problem: class.first().map(problem) })
+        }
+        ["checkpoint"] => Some(SourceNeed::Checkpoint),
+        ["cold", "values"] => Some(SourceNeed::ColdValues),
+        ["nothing"] => None,
+        _ => panic!("no replica needs {words:?}"),
+    }
 }
 
 fn restoring(words: &[&str]) -> RestoreReport {

@@ -238,13 +238,18 @@ fn the_archive_keeps_its_retention_and_what_backups_and_restores_need() {
     restore.metadata.creation_timestamp = Some(time_of_millis(92 * DAY_MILLIS));
     seen.restores = vec![restore];
     assert_eq!(trimmed(&seen), Some((92, vec![])), "a restore is under way");
-    for (ready, parent_bytes, day) in [("True", 7, 92), ("False", 0, 92), ("True", 0, 93)] {
+    for (ready, parent_bytes, lacks_files, day) in
+        [("True", 7, false, 92), ("False", 0, false, 92), ("True", 0, true, 92), ("True", 0, false, 93)]
+    {
         let mut restored = seen.cluster.clone();
         let ready = format!("{{type: Ready, status: '{ready}', reason: r, message: m, lastTransitionTime: '1970-01-01T00:00:00Z'}}");
         let status = restored.status.get_or_insert_default();
         (status.conditions, status.tiering.get_or_insert_default().parent_bytes) = (vec![yaml(&ready)], parent_bytes);
+        status.depends_on_source = lacks_files.then(|| yaml("{absentBytes: 3, deferredBytes: 4}"));
         let complete = KVRestoreStatus { phase: JobPhase::Complete, ..KVRestoreStatus::default() };
-        seen.restores[0].status = Some(restore::watch_source(at(98 * DAY_MILLIS), &complete, Some(&restored)));
+        let watched = seen.restores[0].status.insert(restore::watch_source(at(98 * DAY_MILLIS), &complete, Some(&restored)));
+        let is_independent = watched.conditions.iter().any(|condition| condition.type_ == "Independent" && condition.status == "True");
+        assert_eq!((is_independent, watched.percent), (day == 93, if lacks_files { 25 } else { 100 }));
         assert_eq!(trimmed(&seen), Some((day, vec![])), "two days ago its cluster had {parent_bytes} bytes here, and was {ready}");
     }
 

@@ -89,6 +89,8 @@ mistakes! {
     CopyOutrun = "copy-outrun",
     /// A record that cannot be read is told to be absent.
     DamageRead = "damage-read",
+    /// A record in a file that a restore has not fetched yet is told not to exist.
+    AbsentRead = "absent-read",
     /// A snapshot is installed without its last HLC.
     SnapshotWithoutHlc = "snapshot-without-hlc",
     /// The old tablets of a replica that was removed go late, and with them what came since.

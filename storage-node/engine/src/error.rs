@@ -17,6 +17,12 @@ pub enum EngineError {
     /// The disk would have to be read, and only memory was asked.
     #[error("what was asked for is not in memory")]
     NotInMemory,
+    /// A file of an attach-first restore is needed and has not arrived. Unlike the other errors, this one passes.
+    #[error("the restore has not fetched the file {file} yet")]
+    Absent {
+        /// Its name in the tablet's folder.
+        file: String,
+    },
     /// What was read does not make sense.
     #[error("{what} is damaged: {reason}")]
     Damaged {

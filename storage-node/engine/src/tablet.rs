@@ -5,7 +5,7 @@
 //! together, made of it; it may have flushed by itself, between any two batches. It says itself how far that is: the host writes the applied
 //! index into the same batch.
 
-use crate::EngineError;
+use crate::{EngineError, tier::documents::AttachmentDocument};
 use bytes::Bytes;
 use std::{
     ops::ControlFlow,
@@ -14,11 +14,13 @@ use std::{
 };
 use strata_base::ShardId;
 
+mod attachment;
 mod digest;
 mod memory;
 #[cfg(feature = "disk")]
 mod rocks;
 
+pub use attachment::{Attachment, Supply};
 pub use digest::TabletDigest;
 pub use memory::{MemoryTablet, MemoryTabletStore};
 #[cfg(feature = "disk")]
@@ -180,6 +182,12 @@ pub trait Tablet: Send + Sync {
 
     /// The size of its files, in bytes. Waits for no disk.
     fn file_bytes(&self) -> u64;
+
+    /// The files that it lacks; none once it has them all. Until then it is not compacted, and cannot be verified or checkpointed.
+    fn attachment(&self) -> Option<&Attachment>;
+
+    /// Takes a step of an absent file; any other file is ignored. Waits for the disk.
+    fn supply(&self, name: &str, supply: Supply) -> Result<(), EngineError>;
 }
 
 /// The tablets of one node. A replica's tablet has a generation: an installed snapshot is a new one, and replaces the old as a whole.
@@ -194,8 +202,14 @@ pub trait TabletStore: Send + Sync {
     fn adopt(&self, shard: ShardId, generation: u64, tablet: &Arc<dyn Tablet>) -> Result<Arc<dyn Tablet>, EngineError>;
 
     /// Makes a tablet of files that were fetched: paths, and the names under which the tablet knows them. What was left of an unfinished attempt
-    /// is removed. Waits for the disk.
-    fn build(&self, shard: ShardId, generation: u64, files: &[(PathBuf, String)]) -> Result<Arc<dyn Tablet>, EngineError>;
+    /// is removed. The files that `absent` names are supplied later. Waits for the disk.
+    fn build(
+        &self,
+        shard: ShardId,
+        generation: u64,
+        files: &[(PathBuf, String)],
+        absent: Option<&AttachmentDocument>,
+    ) -> Result<Arc<dyn Tablet>, EngineError>;
 
     /// A value in the files of a checkpoint, without changing them. Waits for the disk.
     fn peek(&self, checkpoint: &Path, family: TabletFamily, key: &[u8]) -> Result<Option<Bytes>, EngineError>;

@@ -108,6 +108,9 @@ pub enum ReadError {
     /// A payload lies in the bucket: evaluate again once it was fetched.
     #[error("the value lies in the object store")]
     Frozen(Box<Wanted>),
+    /// A file of the tablet is still in the bucket, and was asked for: evaluate again later.
+    #[error("the restore has not fetched the record yet")]
+    Absent,
     /// A record does not decode; the replica must stop and be replaced.
     #[error("the record of key {key:?} is damaged: {reason}")]
     Corrupt {

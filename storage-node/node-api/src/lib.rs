@@ -24,7 +24,7 @@ pub use order::{
 pub use report::{
     ArchiveReport, CheckpointReport, Checkpointing, ClaimState, ComparisonReport, ComparisonState, Copied, DiskReport, Frozen, Heard,
     NodeState, ObjectProblem, Problem, ProblemClass, Progress, Report, RestoreReport, RestoreState, ShardArchive, ShardReport, ShardRole,
-    Trust,
+    SourceNeed, Trust,
 };
 
 /// Where a node serves its report.

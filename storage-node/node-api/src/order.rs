@@ -153,6 +153,9 @@ pub struct RestoreOrder {
     /// Whether the plan was made without objects that are damaged or missing.
     #[serde(default)]
     pub accept_damage: bool,
+    /// Whether shards are ready without their large files, which they then fetch while they serve. Otherwise everything is fetched first.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub attach_first: bool,
     /// All shards of the new incarnation; the node fetches those that have it as a member.
     pub shards: Vec<RestoreShard>,
 }

@@ -267,6 +267,28 @@ pub struct ShardReport {
     /// On the leader: what lay in the bucket when the shard was last looked through for old values.
     #[serde(default)]
     pub frozen: Option<Frozen>,
+    /// What it still needs the source of its restore for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needs_source: Option<SourceNeed>,
+}
+
+/// Why a restored replica depends on the archive that it was restored from; the first reason that applies.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase", tag = "for")]
+pub enum SourceNeed {
+    /// Files of an attach-first restore have not arrived.
+    Files {
+        /// Their size, in bytes.
+        absent_bytes: u64,
+        /// The size of all files that it began without, in bytes.
+        total_bytes: u64,
+        /// Why one of them cannot be fetched; it is tried again for ever.
+        problem: Option<ObjectProblem>,
+    },
+    /// On the leader: the shard has no checkpoint of its own in the bucket.
+    Checkpoint,
+    /// On the leader: cold values may lie under another path.
+    ColdValues,
 }
 
 /// Values that lie in the bucket.

@@ -200,5 +200,5 @@ fn the_files_of_a_checkpoint_of_version_2_become_a_tablet() {
     let store = tablets(&disk);
     let peeked = store.peek(&from, TabletFamily::System, APPLIED_KEY).expect("files can be looked into");
     assert_eq!(peeked.and_then(|bytes| Applied::decode(&bytes)), Some(applied()));
-    expect_content(&store.build(ShardId(8), 1, &files).expect("old files make a tablet"));
+    expect_content(&store.build(ShardId(8), 1, &files, None).expect("old files make a tablet"));
 }

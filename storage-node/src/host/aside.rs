@@ -92,11 +92,7 @@ impl<T> Host<T> {
                 self.conclude(&mut replica, &mut result, (hlc, queued, reply), evaluation);
                 self.end_round(&mut replica, round, result);
             }
-            Err(ReadError::Frozen(wanted)) => {
-                queued.command.room.halt();
-                self.refuse(queued.command.token, NotDone::Frozen);
-                self.begin_thaw(&mut replica, *wanted);
-            }
+            Err(error @ (ReadError::Frozen(_) | ReadError::Absent)) => self.refuse_until_fetched(&mut replica, queued, error),
             Err(ReadError::Cold | ReadError::Long) => self.refuse(queued.command.token, NotDone::Deadline),
             Err(error) => {
                 self.stop(&mut replica, format!("cannot evaluate: {error}"));

@@ -200,7 +200,7 @@ impl<T> Host<T> {
             // The last one covers the moment as soon as the quorum has confirmed that nothing was written up to it.
             return;
         }
-        let Some(tablet) = replica.tablet.clone() else { return };
+        let Some(tablet) = replica.tablet.clone().filter(|tablet| tablet.attachment().is_none()) else { return };
         checkpoints.runs.insert(shard, Run { attempt, covers_ms: now_ms, machine: None, proposal: None });
         let source = source(self.stores.identity.store, replica);
         let files = last_document(replica).filter(|document| document.source == source).map(|document| document.files).unwrap_or_default();
@@ -216,6 +216,7 @@ impl<T> Host<T> {
             }
             FilesDone::Digested { shard, index, result } => self.on_digested(shard, index, result),
             FilesDone::Packed { shard, attempt, result } => self.on_packed(shard, attempt, result),
+            FilesDone::Supplied { attempt, offset, result } => self.on_supplied(attempt, offset, result),
             done => self.on_fetched_files(done),
         }
     }

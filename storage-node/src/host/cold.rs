@@ -162,6 +162,7 @@ impl<T> ColdRead<T> {
         };
         match found {
             Err(ReadError::Cold | ReadError::Long) => ColdDone::Refused { token: command.token, why: NotDone::Deadline },
+            Err(ReadError::Absent) => ColdDone::Refused { token: command.token, why: NotDone::Loading },
             // What has seen its one moment cannot see it again: it comes anew.
             Err(ReadError::Frozen(_)) if is_kept => ColdDone::Refused { token: command.token, why: NotDone::Frozen },
             Err(ReadError::Frozen(first)) => {
@@ -341,7 +342,7 @@ impl<T> Host<T> {
                 replica.queue_bytes += size(&queued);
                 replica.queue.push_back(queued);
             }
-            Err(error @ (ReadError::Cold | ReadError::Long | ReadError::Frozen(_))) => {
+            Err(error @ (ReadError::Cold | ReadError::Long | ReadError::Frozen(_) | ReadError::Absent)) => {
                 let (tablet, is_long) = (tablet.clone(), error == ReadError::Long || brief.lacked_records());
                 let facts = Facts { script_steps_max: u64::MAX, ..facts };
                 let uses = replica.uses.clone();

@@ -61,6 +61,9 @@ impl<T> Host<T> {
             let digests = self.digests;
             return Err(format!("it digests {digests} tablets already, some perhaps for nobody any more: ask again when that has ended"));
         }
+        if replica.attachment().is_some() {
+            return Err("its restore still fetches files: ask again when that has ended".to_owned());
+        }
         let tablet = replica.tablet.clone().ok_or("it has no tablet: wait until its leader has sent one")?;
         let moment = tablet.moment(Access::Sequential).map_err(|error| error.to_string())?;
         self.digests += 1;

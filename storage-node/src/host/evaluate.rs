@@ -260,11 +260,8 @@ impl<T> Host<T> {
                         ControlFlow::Break(()) => break,
                     }
                 }
-                Err(Failure::Read(ReadError::Frozen(wanted))) => {
-                    // Nor may any that its connection has sent behind it: they would pass it.
-                    queued.command.room.halt();
-                    self.refuse(queued.command.token, NotDone::Frozen);
-                    self.begin_thaw(replica, *wanted);
+                Err(Failure::Read(error @ (ReadError::Frozen(_) | ReadError::Absent))) => {
+                    self.refuse_until_fetched(replica, queued, error);
                     continue;
                 }
                 Err(Failure::Read(error)) => {
@@ -281,6 +278,15 @@ impl<T> Host<T> {
             self.conclude(replica, &mut result, (hlc, queued, reply), evaluation);
         }
         Some(result)
+    }
+
+    /// Refuses a command that needs a value or a file from the bucket; its router repeats it.
+    pub(super) fn refuse_until_fetched(&mut self, replica: &mut Replica<T>, queued: Queued<T>, lacks: ReadError) {
+        // What its connection has sent behind it must not pass it.
+        queued.command.room.halt();
+        let ReadError::Frozen(wanted) = lacks else { return self.refuse(queued.command.token, NotDone::Loading) };
+        self.refuse(queued.command.token, NotDone::Frozen);
+        self.begin_thaw(replica, *wanted);
     }
 
     /// What becomes of a command that was evaluated: it waits for its keys, or for the round's entry, or is done.

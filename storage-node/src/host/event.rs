@@ -124,6 +124,8 @@ pub enum NotDone {
     Stopped,
     /// It needs a value from the bucket, which is on its way; or it was sent behind such a command.
     Frozen,
+    /// It needs a file that an attach-first restore has not fetched yet.
+    Loading,
 }
 
 /// A message between two nodes about one shard, or about all.

@@ -11,8 +11,13 @@ use bytes::Bytes;
 use std::{collections::BTreeSet, sync::Arc};
 use strata_base::ShardId;
 use strata_engine::{
-    tablet::{Tablet, TabletChange, TabletDigest, TabletFamily, TabletMoment},
-    tier::{Entry, checkpoint::LocalFile, documents::FileDocument, layout::ObjectId},
+    tablet::{Supply, Tablet, TabletChange, TabletDigest, TabletFamily, TabletMoment},
+    tier::{
+        Entry,
+        checkpoint::LocalFile,
+        documents::{AttachmentDocument, FileDocument},
+        layout::ObjectId,
+    },
 };
 use strata_kv::tiering::Search;
 
@@ -66,12 +71,25 @@ pub enum FilesWork {
         /// Which file.
         object: ObjectId,
     },
-    /// Make a tablet of fetched files; an empty one of none. Comes back as [`FilesDone::Built`].
+    /// Make a tablet of fetched files; an empty one of none. Comes back as [`FilesDone::Built`] or [`FilesDone::Requires`].
     Build {
         /// The new shard.
         shard: ShardId,
         /// Its files.
         files: Vec<FileDocument>,
+        /// Those of them that were not fetched.
+        absent: Option<Box<AttachmentDocument>>,
+    },
+    /// Give a tablet a step of a file that it lacks. In order only among themselves. Comes back as [`FilesDone::Supplied`].
+    Supply {
+        /// Names the transfer.
+        attempt: u64,
+        /// Which tablet.
+        tablet: Arc<dyn Tablet>,
+        /// Which file.
+        name: String,
+        /// The step.
+        supply: Supply,
     },
     /// Replay entries. Comes back as [`FilesDone::Replayed`].
     Replay {
@@ -164,6 +182,22 @@ pub enum FilesDone {
         /// The tablet, and how far it is; nothing said for an empty one.
         result: Result<(Arc<dyn Tablet>, Option<Applied>), String>,
     },
+    /// No tablet was made, because it cannot begin without a file that was not fetched.
+    Requires {
+        /// The new shard.
+        shard: ShardId,
+        /// Which file.
+        name: String,
+    },
+    /// A step of an absent file is done.
+    Supplied {
+        /// Names the transfer.
+        attempt: u64,
+        /// Which part; none for the last step.
+        offset: Option<u64>,
+        /// Whether it is.
+        result: Result<(), String>,
+    },
     /// Entries were replayed.
     Replayed {
         /// The new shard.
@@ -214,6 +248,12 @@ pub fn pack(
     tell: impl FnOnce(FilesDone) + Send + 'static,
 ) {
     moment.read(Box::new(move |read| tell(FilesDone::Packed { shard, attempt, result: freeze::pack(read, &search) })));
+}
+
+/// Does [`FilesWork::Supply`].
+pub fn supply_file(attempt: u64, tablet: &dyn Tablet, name: &str, supply: Supply) -> FilesDone {
+    let offset = if let Supply::Part(offset, _) = supply { Some(offset) } else { None };
+    FilesDone::Supplied { attempt, offset, result: tablet.supply(name, supply).map_err(|error| error.to_string()) }
 }
 
 /// Applies archived entries to a tablet, as their shard applied them. What the parent agreed on is its own business.

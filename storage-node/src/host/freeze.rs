@@ -55,6 +55,11 @@ pub(super) struct Freezing {
 }
 
 impl Freezing {
+    /// Whether a walk has found that no cold value of a led shard lies under another path.
+    pub(super) fn has_adopted(&self, shard: ShardId) -> bool {
+        self.shards.get(&shard).is_some_and(|walked| walked.adopted_ms.is_none())
+    }
+
     /// Ends the walk, and begins another one soon.
     fn break_off(&mut self, shard: ShardId, reason: String, now_ms: u64) {
         (self.run, self.problem) = (None, Some((shard, reason)));
@@ -547,7 +552,7 @@ const REMOVE: CallId = CallId(3);
 fn serving_term<T>(replica: &Replica<T>) -> Option<u64> {
     match replica.lead {
         // Volumes that were rolled back freeze nothing: what the archive has is newer.
-        Lead::Serving(term) if replica.stopped.is_none() && replica.compared_ends > 0 => Some(term),
+        Lead::Serving(term) if replica.stopped.is_none() && replica.compared_ends > 0 && replica.attachment().is_none() => Some(term),
         _ => None,
     }
 }

@@ -62,6 +62,7 @@ impl<T> Host<T> {
             }
             self.touch(shard);
         }
+        self.run_backfill();
         self.keep_leases();
         self.keep_follower_reads();
         self.repeat_proofs();

@@ -143,6 +143,7 @@ impl<T> Host<T> {
             comparison: replica.compared.as_ref().map(Compared::report),
             stopped: replica.stopped.clone(),
             frozen: self.report_frozen(replica),
+            needs_source: self.report_source_need(replica),
         }
     }
 }

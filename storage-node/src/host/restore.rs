@@ -9,6 +9,7 @@
 //! - Nothing is served before an order names it, so a restore that fails shows nothing partial.
 //! - A store that fails is asked again for ever. A damaged or missing object ends the restore with its key; the same order begins it anew.
 //! - Files that were fetched whole are kept by the ids of their objects until all shards are created: interrupted, it does not fetch them twice.
+//! - An attach-first restore leaves large files in the bucket, for [`super::backfill`].
 
 use super::{
     Host,
@@ -199,7 +200,8 @@ impl<T> Host<T> {
         let Some(shard) = self.restoring(attempt).and_then(|restore| restore.wanted.get(&parent)).map(|wanted| wanted.shard) else {
             return;
         };
-        self.effects.push(Effect::Files(FilesWork::Build { shard, files }));
+        let absent = self.restoring(attempt).and_then(|restore| restore.fetch.as_ref()?.deferred(parent)).map(Box::new);
+        self.effects.push(Effect::Files(FilesWork::Build { shard, files, absent }));
     }
 
     fn replay_restored(&mut self, attempt: u64, parent: ShardId, entries: Vec<Entry>) {
@@ -258,6 +260,11 @@ impl<T> Host<T> {
                 }
                 Ok(None)
             }
+            FilesDone::Requires { shard, name } => {
+                let (Some(parent), Some(fetch)) = (parent_of(shard), &mut restore.fetch) else { return };
+                fetch.require(parent, &name);
+                Ok(None)
+            }
             FilesDone::Replayed { shard, result } => {
                 let (Some(parent), Ok(applied)) = (parent_of(shard), &result) else {
                     return self.fail_restore(attempt, "Damaged".to_owned(), result.err().unwrap_or_default());
@@ -274,7 +281,11 @@ impl<T> Host<T> {
                 }
                 None
             }),
-            FilesDone::Checkpointed { .. } | FilesDone::CheckpointRead { .. } | FilesDone::Digested { .. } | FilesDone::Packed { .. } => {
+            FilesDone::Checkpointed { .. }
+            | FilesDone::CheckpointRead { .. }
+            | FilesDone::Digested { .. }
+            | FilesDone::Packed { .. }
+            | FilesDone::Supplied { .. } => {
                 return;
             }
         };
@@ -292,7 +303,10 @@ impl<T> Host<T> {
         let Some(plan) = restore.plan.take() else { return };
         restore.origins = plan.shards.iter().map(|shard| (shard.shard, Origins::of(shard, own))).collect();
         let wanted = restore.wanted.keys().copied().collect();
-        restore.fetch = Some(Fetch::new(&plan, &wanted, finished, part_bytes));
+        let fetch = restore.fetch.insert(Fetch::new(&plan, &wanted, finished, part_bytes));
+        if restore.order.attach_first {
+            fetch.defer_large_files();
+        }
         restore.state = RestoreState::Fetching;
         self.step_fetch(attempt, FetchEvent::Tick);
     }

@@ -14,6 +14,7 @@
 
 use super::{
     Host, PeerMessage,
+    backfill::Backfill,
     behind::{self, Ends},
     checkpoint::Checkpoints,
     event::Effect,
@@ -77,6 +78,7 @@ pub(super) enum Machine {
     Checkpoint(ShardId, u64),
     Plan(u64),
     Fetch(u64),
+    Backfill(u64),
     Freeze(u64),
     Retention(u64),
     Thaw(ShardId, Stub),
@@ -97,6 +99,7 @@ pub(super) struct Tier {
     pub(super) open: Option<Open>,
     pub(super) restore: Option<Restore>,
     pub(super) freezing: Freezing,
+    pub(super) backfill: Backfill,
     calls: BTreeMap<CallId, (Machine, CallId)>,
     next_call: u64,
     /// Numbers checkpoints, plans and fetches, so that late answers to earlier ones are nobody's.
@@ -145,6 +148,7 @@ impl Tier {
             open: None,
             restore: None,
             freezing: Freezing::default(),
+            backfill: Backfill::default(),
             calls: BTreeMap::new(),
             next_call: 0,
             attempts: 0,
@@ -266,6 +270,7 @@ impl<T> Host<T> {
             Machine::Checkpoint(shard, attempt) => self.step_checkpoint(shard, attempt, CheckpointEvent::Answered { id, answered }),
             Machine::Plan(attempt) => self.step_plan(attempt, PlannerEvent::Answered { id, answered }),
             Machine::Fetch(attempt) => self.step_fetch(attempt, FetchEvent::Answered { id, answered }),
+            Machine::Backfill(attempt) => self.step_backfill(attempt, FetchEvent::Answered { id, answered }),
             Machine::Freeze(attempt) => self.on_segment(attempt, id, answered),
             Machine::Retention(attempt) => self.step_retention(attempt, RetentionEvent::Answered { id, answered }),
             Machine::Thaw(shard, stub) => self.on_thawed(shard, stub, &answered),

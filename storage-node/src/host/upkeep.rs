@@ -73,6 +73,7 @@ impl<T> Host<T> {
                 self.warm_upkeep(replica, upkeep.clone());
                 return None;
             }
+            Err(Failure::Read(ReadError::Absent)) => return None,
             // It is more than one entry may have, and will be: nobody tries again.
             Err(Failure::Reply(_)) => return Some(Kept::Done),
             Err(Failure::Read(error)) => {

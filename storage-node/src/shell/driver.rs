@@ -1,4 +1,4 @@
-//! The driver: the threads around a host. One runs its turns, one writes the log, one does the slow work of tablets, one that of files; many read
+//! The driver: the threads around a host. One runs its turns, one writes the log, one does the slow work of tablets, two that of files; many read
 //! what is not in memory.
 
 use super::{
@@ -227,6 +227,9 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
     let (files_sender, files_receiver) = crossbeam_channel::bounded(limits::EVENTS_MAX);
     let pace = Arc::new(Pace::new(around.clock));
     let files = FilesWorker { tablets: tablets.clone(), host: handle.clone(), data_dir: around.data_dir.clone(), pace: pace.clone() };
+    // Clients wait for absent files, so these do not queue behind the checkpoint of another shard.
+    let ((backfill_sender, backfill_receiver), backfill) = (crossbeam_channel::bounded(limits::EVENTS_MAX), files.clone());
+    spawn("backfill", Box::new(move || backfill.run(&backfill_receiver)));
     spawn("files", Box::new(move || files.run(&files_receiver)));
     let worker = SlowWorker { log, tablets, handle: handle.clone(), data_dir: around.data_dir.clone() };
     spawn("tablets", Box::new(move || worker.run(&slow_receiver)));
@@ -239,6 +242,7 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
         log: log_sender,
         slow: slow_sender,
         files: files_sender,
+        backfill: backfill_sender,
         pace,
         tickets: BTreeMap::new(),
         next_ticket: 0,
@@ -259,6 +263,7 @@ struct Looper {
     log: Sender<(LogBatch, u64)>,
     slow: Sender<Slow>,
     files: Sender<FilesWork>,
+    backfill: Sender<FilesWork>,
     pace: Arc<Pace>,
     tickets: BTreeMap<u64, oneshot::Sender<Answer>>,
     next_ticket: u64,
@@ -404,6 +409,7 @@ impl Looper {
                     objects.call(call, move |answered| handle.give(Input::Event(Event::Answered { id, answered })));
                 }
             }
+            Effect::Files(work @ FilesWork::Supply { .. }) => self.backfill.send(work).map_err(|_| gone(()))?,
             Effect::Files(work) => self.files.send(work).map_err(|_| gone(()))?,
             Effect::Log(event) => write_line(&event),
             Effect::Publish(routes) => {

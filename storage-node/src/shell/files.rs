@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     descriptor::{APPLIED_KEY, Applied},
-    host::{Event, FIRST_GENERATION, FilesDone, FilesWork, digest, pack, replay, seal},
+    host::{Event, FIRST_GENERATION, FilesDone, FilesWork, digest, pack, replay, required_file, seal, supply_file},
     segment_rows,
 };
 use bytes::Bytes;
@@ -30,7 +30,12 @@ use std::{
 use strata_base::ShardId;
 use strata_engine::{
     tablet::{Tablet, TabletFamily, TabletStore, is_immutable},
-    tier::{checkpoint::LocalFile, documents::FileDocument, layout::ObjectId, verify::SEGMENTS_FILE},
+    tier::{
+        checkpoint::LocalFile,
+        documents::{AttachmentDocument, FileDocument},
+        layout::ObjectId,
+        verify::SEGMENTS_FILE,
+    },
 };
 
 /// The folder of checkpoints on their way to the bucket.
@@ -40,6 +45,7 @@ pub const CHECKPOINTS: &str = "checkpoints";
 pub const RESTORE: &str = "restore";
 
 /// Works with files.
+#[derive(Clone)]
 pub struct FilesWorker {
     /// The node's tablets.
     pub tablets: Arc<dyn TabletStore>,
@@ -89,7 +95,10 @@ impl FilesWorker {
                 let result = self.finish_fetched(object).map_err(|error| format!("cannot sync a fetched file: {error}"));
                 FilesDone::FetchedFinished { object, result }
             }
-            FilesWork::Build { shard, files } => FilesDone::Built { shard, result: self.build(shard, &files) },
+            FilesWork::Build { shard, files, absent } => {
+                self.build(shard, &files, absent.as_deref()).unwrap_or_else(|error| FilesDone::Built { shard, result: Err(error) })
+            }
+            FilesWork::Supply { attempt, tablet, name, supply } => supply_file(attempt, tablet.as_ref(), &name, supply),
             FilesWork::Replay { shard, tablet, applied, entries } => {
                 FilesDone::Replayed { shard, result: replay(&tablet, *applied, entries) }
             }
@@ -193,19 +202,25 @@ impl FilesWorker {
         File::open(self.data_dir.join(RESTORE))?.sync_all()
     }
 
-    fn build(&self, shard: ShardId, files: &[FileDocument]) -> Result<(Arc<dyn Tablet>, Option<Applied>), String> {
+    fn build(&self, shard: ShardId, files: &[FileDocument], absent: Option<&AttachmentDocument>) -> Result<FilesDone, String> {
         if files.is_empty() {
-            return self.tablets.create(shard, FIRST_GENERATION).map(|tablet| (tablet, None)).map_err(|error| error.to_string());
+            let tablet = self.tablets.create(shard, FIRST_GENERATION).map_err(|error| error.to_string())?;
+            return Ok(FilesDone::Built { shard, result: Ok((tablet, None)) });
         }
         // The names come from a bucket: none may lead out of the tablet's folder.
         if let Some(file) = files.iter().find(|file| !is_plain_name(&file.name)) {
             return Err(format!("the checkpoint names a file {:?}, which is no plain file name: it was tampered with", file.name));
         }
-        let placed: Vec<(PathBuf, String)> = files.iter().map(|file| (self.fetched(file.object), file.name.clone())).collect();
-        let tablet = self.tablets.build(shard, FIRST_GENERATION, &placed).map_err(|error| error.to_string())?;
+        let deferred: BTreeSet<ObjectId> = absent.iter().flat_map(|absent| &absent.files).map(|file| file.object).collect();
+        let fetched = files.iter().filter(|file| !deferred.contains(&file.object));
+        let placed: Vec<(PathBuf, String)> = fetched.map(|file| (self.fetched(file.object), file.name.clone())).collect();
+        let tablet = self.tablets.build(shard, FIRST_GENERATION, &placed, absent).map_err(|error| error.to_string())?;
+        if let Some(name) = required_file(&tablet) {
+            return Ok(FilesDone::Requires { shard, name });
+        }
         let applied = tablet.get(TabletFamily::System, APPLIED_KEY).map_err(|error| error.to_string())?;
         let applied = applied.and_then(|bytes| Applied::decode(&bytes)).ok_or("the checkpoint does not say what it holds")?;
-        Ok((tablet, Some(applied)))
+        Ok(FilesDone::Built { shard, result: Ok((tablet, Some(applied))) })
     }
 }
 

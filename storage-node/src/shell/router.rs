@@ -477,6 +477,9 @@ fn overdue(port: Port, why: NotDone) -> Reply {
     match (port, why) {
         (_, NotDone::NotLeader(_) | NotDone::Stopped) => nobody_leads(port),
         (_, NotDone::Frozen) => Reply::Error(segments::UNAVAILABLE),
+        (_, NotDone::Loading) => Reply::Error(ErrorReply::fixed(
+            "LOADING the restore has not fetched this data yet; the command was not executed, try again or see the conditions of the KVCluster",
+        )),
         (Port::Cluster, NotDone::Busy | NotDone::Deadline) => {
             Reply::Error(ErrorReply::fixed("TRYAGAIN shard is busy; the command was not executed"))
         }

@@ -164,6 +164,7 @@ pub fn outcome_to_wire(id: u64, outcome: &Outcome) -> proto::ForwardReply {
                 NotDone::Deadline => (Why::Deadline, 0),
                 NotDone::Stopped => (Why::Stopped, 0),
                 NotDone::Frozen => (Why::Frozen, 0),
+                NotDone::Loading => (Why::Loading, 0),
             };
             proto::forward_reply::Outcome::NotDone(proto::NotDone { why: why.into(), leader })
         }
@@ -192,6 +193,7 @@ pub fn outcome_from_wire(reply: proto::ForwardReply) -> Outcome {
             Why::Deadline => NotDone::Deadline,
             Why::Stopped => NotDone::Stopped,
             Why::Frozen => NotDone::Frozen,
+            Why::Loading => NotDone::Loading,
         }),
         Some(proto::forward_reply::Outcome::Unknown(_)) => Outcome::Unknown("the leader does not know its fate"),
         None => Outcome::Unknown("the leader's answer is of an unknown kind"),

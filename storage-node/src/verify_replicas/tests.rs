@@ -38,6 +38,7 @@ fn replica(peer: u64) -> ShardReport {
         comparison: None,
         stopped: None,
         frozen: None,
+        needs_source: None,
     }
 }
 

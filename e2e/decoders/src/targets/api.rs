@@ -77,7 +77,12 @@ fn orders() -> Vec<(&'static str, OrderKind)> {
         ("evict_leaders", OrderKind::EvictLeaders { for_millis: 30_000 }),
         ("change_members", OrderKind::ChangeMembers { shard, shard_epoch: Epoch(2), changes }),
         ("open_archive", OrderKind::OpenArchive { claim }),
-        ("restore", OrderKind::Restore { restore: RestoreOrder { source, incarnation: IncarnationId(1), accept_damage: true, shards } }),
+        (
+            "restore",
+            OrderKind::Restore {
+                restore: RestoreOrder { source, incarnation: IncarnationId(1), accept_damage: true, attach_first: false, shards },
+            },
+        ),
         ("checkpoint", OrderKind::Checkpoint { shard, not_before_millis: 1_700_000_000_000 }),
         (
             "trim",
@@ -170,6 +175,7 @@ fn shard_report() -> ShardReport {
         comparison: Some(comparison(ComparisonState::Done { records: 14, digest: "a7".repeat(32) })),
         stopped: None,
         frozen: Some(Frozen { keys: 3, bytes: 9_000, dead_bytes: 70, elsewhere_bytes: 9, age_millis: 60_000 }),
+        needs_source: None,
     }
 }
 

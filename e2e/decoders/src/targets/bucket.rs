@@ -12,8 +12,8 @@ use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId
 use strata_engine::tier::{
     Cut, Entry, Place,
     documents::{
-        Beat, CheckpointDocument, ChildDocument, ClusterDocument, Document, FileDocument, Fork, LifeDocument, MemberDocument, Origin,
-        OwnedIncarnation, Owner, ParentReference, Retention, ShardDocument, TableDocument,
+        AttachmentDocument, Beat, CheckpointDocument, ChildDocument, ClusterDocument, Document, FileDocument, Fork, LifeDocument,
+        MemberDocument, Origin, OwnedIncarnation, Owner, ParentReference, Retention, ShardDocument, TableDocument,
     },
     layout::{FileKind, Layout, LifeId, Name, ObjectId},
     log_object::{self, LogPlace, Run, TAIL_BYTES},
@@ -50,6 +50,14 @@ pub(super) const BEATS: Target = Target {
     sources: &["storage-node/engine/src/tier/documents.rs", "storage-node/engine/src/tier/documents/beat.rs"],
     play: document::<Beat>,
     samples: || vec![("third", Beat { incarnation: IncarnationId(2), life: LifeId(11), count: 3 }.encode().to_vec())],
+};
+
+pub(super) const ATTACHMENTS: Target = Target {
+    name: "attachments",
+    from: "the disk",
+    sources: &["storage-node/engine/src/tier/documents.rs", "storage-node/engine/src/tier/documents/attachment.rs"],
+    play: document::<AttachmentDocument>,
+    samples: || vec![("one_file", include_bytes!("../../../../storage-node/engine/testdata/format/v1/attachment.json").to_vec())],
 };
 
 pub(super) const CHILDREN: Target = Target {

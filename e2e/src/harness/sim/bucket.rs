@@ -30,17 +30,17 @@ use strata_engine::{
         Call, Cut, Place,
         archive::WhenFull,
         checkpoint::LocalFile,
-        documents::{ClusterDocument, Document, MemberDocument, Origin, ShardDocument, TableDocument},
+        documents::{AttachmentDocument, ClusterDocument, Document, FileDocument, MemberDocument, Origin, ShardDocument, TableDocument},
         layout::{Layout, Name, ObjectId},
-        limits::PART_BYTES,
+        limits::{PART_BYTES, SMALL_FILES_PER_PART},
         restore::{Options, Plan, PlanError, Planner, PlannerEvent, Target},
     },
 };
 use strata_node::{
     descriptor::{APPLIED_KEY, Applied},
-    host::{Event, FIRST_GENERATION, FilesDone, FilesWork, TierSettings, digest, pack, replay, seal},
+    host::{Event, FIRST_GENERATION, FilesDone, FilesWork, TierSettings, digest, pack, replay, seal, supply_file},
 };
-use strata_node_api::{ArchiveClaim, ArchivePlace, ClaimState, RestoreOrder, RestoreShard, ShardOrigin};
+use strata_node_api::{ArchiveClaim, ArchivePlace, ClaimState, RestoreOrder, RestoreShard, ShardOrigin, SourceNeed};
 
 /// Beside the nodes: the store, and what the cluster promised of it.
 pub(super) struct Bucket {
@@ -166,7 +166,7 @@ impl Bucket {
     }
 
     /// What nodes are ordered to fetch; nothing for an incarnation that began empty.
-    pub(super) fn restore_order(&self) -> Option<RestoreOrder> {
+    pub(super) fn restore_order(&self, attach_first: bool) -> Option<RestoreOrder> {
         let parent = self.first.parent.clone()?.read_in(&place());
         let shard = |document: &ShardDocument| {
             let stores: Vec<StoreId> = document.members.iter().map(|member| member.store).collect();
@@ -175,7 +175,7 @@ impl Bucket {
         let source =
             ArchivePlace { store: parent.place.store.clone(), bucket: parent.place.bucket.clone(), path: parent.path.path().to_owned() };
         let shards = self.first.shards.iter().filter_map(shard).collect();
-        Some(RestoreOrder { source, incarnation: parent.incarnation, accept_damage: false, shards })
+        Some(RestoreOrder { source, incarnation: parent.incarnation, accept_damage: false, attach_first, shards })
     }
 
     /// What a shard continues.
@@ -297,7 +297,8 @@ impl Simulation {
     /// A node works with files.
     pub(super) fn work_with_files(&mut self, node: usize, work: FilesWork) {
         if let FilesWork::Seal { shard, tablet } = &work {
-            self.judge_restored(*shard, tablet);
+            let whole = self.nodes[node].disk.tablets.newest(*shard).filter(|_| tablet.attachment().is_some());
+            self.judge_restored(*shard, &whole.map_or(tablet.clone(), |whole| whole));
         }
         let work = match work {
             FilesWork::Checkpoint { shard, attempt, tablet, known } => {
@@ -307,7 +308,7 @@ impl Simulation {
             }
             work => work,
         };
-        let done = self.nodes[node].work_with_files(work);
+        let done = self.nodes[node].work_with_files(work, &self.options);
         let now = self.queue.now();
         let delay = self.draws.store.u64(100..5 * MILLI);
         let files = &mut self.nodes[node].disk.files;
@@ -425,6 +426,9 @@ impl Simulation {
             if archived < leader.applied {
                 return Err(format!("shard {shard} is archived up to {archived}, and has applied {}", leader.applied));
             }
+            if let Some(need @ SourceNeed::Files { .. }) = &leader.needs_source {
+                return Err(format!("shard {shard} has not fetched all its files: {need:?}"));
+            }
             if let Some(problem) = leader.checkpointing.as_ref().and_then(|under_way| under_way.problem.as_ref()) {
                 return Err(format!("the checkpoint of shard {shard} does not go on: {}", problem.message));
             }
@@ -468,16 +472,44 @@ impl Simulation {
     }
 }
 
+/// The files of a checkpoint. The first has all records. For attach-first restores others follow, just large enough to be deferred: each stands for a
+/// share of the records, which cannot be read while it is absent.
+fn files_of(records: Bytes, options: &super::Options) -> BTreeMap<String, Bytes> {
+    const SHARES: u8 = 3;
+    let size = options.part_bytes.unwrap_or(PART_BYTES) / SMALL_FILES_PER_PART + 1;
+    let share = |number: u8| (format!("share-{number}.blob"), Bytes::from(vec![number; size as usize]));
+    let shares = (0..SHARES).filter(|_| options.attach_first).map(share);
+    shares.chain([(format!("{:08x}.sst", crc32fast::hash(&records)), records)]).collect()
+}
+
 impl super::node::Node {
-    fn work_with_files(&mut self, work: FilesWork) -> Option<FilesDone> {
-        let (files, tablets) = (&mut self.disk.files, &self.disk.tablets);
+    fn build(&self, shard: ShardId, files: &[FileDocument], absent: Option<Box<AttachmentDocument>>) -> FilesDone {
+        if let Some(records) = files.first().filter(|file| absent.as_ref().is_some_and(|absent| absent.files.contains(file))) {
+            return FilesDone::Requires { shard, name: records.name.clone() };
+        }
+        let records = files.first().and_then(|file| self.disk.files.fetched.get(&file.object)).cloned();
+        let result = self.disk.tablets.create(shard, FIRST_GENERATION).map_err(|error| error.to_string()).and_then(|tablet| {
+            let applied = records.map(|records| load(tablet.as_ref(), records)).transpose()?;
+            let attached = absent.map_or(Ok(tablet), |absent| self.disk.tablets.attach(shard, FIRST_GENERATION, *absent));
+            Ok((attached.map_err(|error| error.to_string())?, applied))
+        });
+        FilesDone::Built { shard, result }
+    }
+
+    fn work_with_files(&mut self, work: FilesWork, options: &super::Options) -> Option<FilesDone> {
+        let files = &mut self.disk.files;
         Some(match work {
             FilesWork::Checkpoint { shard, attempt, tablet, .. } => {
                 let result = dump(tablet.as_ref()).map_err(|error| error.to_string()).map(|(bytes, applied)| {
-                    let crc32 = crc32fast::hash(&bytes);
-                    let (name, size) = (format!("{crc32:08x}.sst"), bytes.len() as u64);
-                    files.checkpoints.insert((shard, attempt), BTreeMap::from([(name.clone(), bytes)]));
-                    (vec![LocalFile { name, size, crc32 }], applied)
+                    let made = files_of(bytes, options);
+                    let local = |(name, bytes): (&String, &Bytes)| LocalFile {
+                        name: name.clone(),
+                        size: bytes.len() as u64,
+                        crc32: crc32fast::hash(bytes),
+                    };
+                    let listed = made.iter().map(local).collect();
+                    files.checkpoints.insert((shard, attempt), made);
+                    (listed, applied)
                 });
                 FilesDone::Checkpointed { shard, attempt, result }
             }
@@ -501,14 +533,8 @@ impl super::node::Node {
                 files.fetched.insert(object, Bytes::from(whole));
                 FilesDone::FetchedFinished { object, result: Ok(()) }
             }
-            FilesWork::Build { shard, files: documents } => {
-                let blob = documents.first().and_then(|file| files.fetched.get(&file.object)).cloned();
-                let result = tablets.create(shard, FIRST_GENERATION).map_err(|error| error.to_string()).and_then(|tablet| match blob {
-                    None => Ok((tablet, None)),
-                    Some(blob) => load(tablet.as_ref(), blob).map(|applied| (tablet, Some(applied))),
-                });
-                FilesDone::Built { shard, result }
-            }
+            FilesWork::Build { shard, files, absent } => self.build(shard, &files, absent),
+            FilesWork::Supply { attempt, tablet, name, supply } => supply_file(attempt, tablet.as_ref(), &name, supply),
             FilesWork::Replay { shard, tablet, applied, entries } => {
                 FilesDone::Replayed { shard, result: replay(&tablet, *applied, entries) }
             }

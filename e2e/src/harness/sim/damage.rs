@@ -102,8 +102,11 @@ impl Simulation {
         self.queue.after(micros, Action::Fault { era, fault });
     }
 
-    /// A tablet whose files are about to be copied; none where they cannot be read in whole, which its host hears.
+    /// A tablet whose files are about to be copied; none where some are absent, or where they cannot be read in whole, which its host hears.
     pub(super) fn whole(&mut self, node: usize, shard: ShardId, tablet: &Arc<dyn Tablet>) -> Option<Arc<dyn Tablet>> {
+        if tablet.attachment().is_some() {
+            return None;
+        }
         let Err(error) = tablet.verify() else { return Some(tablet.clone()) };
         if self.planted == Some(Planted::DamageSpread) {
             return self.nodes[node].disk.tablets.newest(shard).map(|tablet| readable(&tablet));

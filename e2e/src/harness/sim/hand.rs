@@ -133,7 +133,11 @@ impl Simulation {
     fn order_founding(&mut self, shards: &[(ShardId, SlotRange, Vec<Member>)]) {
         let directory = self.directory();
         let archive = self.bucket.as_ref().map(|bucket| OrderKind::OpenArchive { claim: bucket.claim() });
-        let restore = self.bucket.as_ref().and_then(Bucket::restore_order).map(|restore| OrderKind::Restore { restore });
+        let restore = self
+            .bucket
+            .as_ref()
+            .and_then(|bucket| bucket.restore_order(self.options.attach_first))
+            .map(|restore| OrderKind::Restore { restore });
         let mut desks: Vec<Desk> = self.nodes.iter().map(|_| Desk::default()).collect();
         for (desk, node) in desks.iter_mut().zip(&self.nodes) {
             desk.todo.extend([OrderKind::Join, OrderKind::Directory { nodes: directory.clone(), copy_bytes_per_second: None }]);
@@ -231,7 +235,7 @@ impl Simulation {
                 if matches!(desk.todo.front(), Some(OrderKind::CreateShard { origin: Some(_), .. })) =>
             {
                 // The process that had restored it is gone: the next one is told anew.
-                let restore = self.bucket.as_ref().and_then(Bucket::restore_order);
+                let restore = self.bucket.as_ref().and_then(|bucket| bucket.restore_order(self.options.attach_first));
                 desk.asked = None;
                 restore.into_iter().for_each(|restore| desk.todo.push_front(OrderKind::Restore { restore }));
             }

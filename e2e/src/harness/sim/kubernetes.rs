@@ -112,6 +112,7 @@ fn declared(options: &Options, zones: usize, uid: u64) -> KVCluster {
             "shards": options.shards,
             "storage": { "size": "1Gi" },
             "repair": { "after": "1m" },
+            "bootstrap": { "attachFirst": options.attach_first },
         },
     });
     if options.store.is_some() {

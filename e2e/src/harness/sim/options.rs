@@ -69,6 +69,9 @@ pub struct Options {
     /// For how long every moment must stay restorable, in milliseconds, where not all of them do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention_millis: Option<u64>,
+    /// Whether restores serve before all files have arrived.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub attach_first: bool,
     /// Whether clients read followers, too.
     #[serde(default)]
     pub reads_followers: bool,
@@ -268,6 +271,7 @@ impl Options {
             value_bytes: None,
             cold_after_millis: None,
             retention_millis: None,
+            attach_first: false,
             reads_followers: false,
             operator: None,
         };

@@ -103,15 +103,16 @@ impl Planted {
     /// Whether it can only show beside a bucket.
     pub fn needs_bucket(self) -> bool {
         use Mistake::{
-            ArchivedAssumed, CheckpointIndexLate, CutBeforeArchive, CutPerReplica, DocumentBeforeFiles, FrozenOverWrite, JoinsTheDead,
-            ListingBelieved, MinorityAdopted, OldestForLeaf, OwnerUnwatched, ParentForgotten, PromiseWithoutProof, SegmentDetachedInUse,
-            SegmentNumberReused, SnapshotAmidRestore, StoreTrusted, TrimmedTooFar, UploadTrusted, VolumesTrusted,
+            AbsentRead, ArchivedAssumed, CheckpointIndexLate, CutBeforeArchive, CutPerReplica, DocumentBeforeFiles, FrozenOverWrite,
+            JoinsTheDead, ListingBelieved, MinorityAdopted, OldestForLeaf, OwnerUnwatched, ParentForgotten, PromiseWithoutProof,
+            SegmentDetachedInUse, SegmentNumberReused, SnapshotAmidRestore, StoreTrusted, TrimmedTooFar, UploadTrusted, VolumesTrusted,
         };
         let of_tier = [
             FrozenOverWrite,
             SegmentDetachedInUse,
             SegmentNumberReused,
             TrimmedTooFar,
+            AbsentRead,
             ArchivedAssumed,
             CheckpointIndexLate,
             CutBeforeArchive,

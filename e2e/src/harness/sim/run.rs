@@ -103,6 +103,8 @@ impl Run {
         options.draw_value_bytes(&mut root);
         options.draw_cold_after(&mut root);
         options.draw_retention(&mut root);
+        // Only where parts are small are simulated files large enough to be deferred.
+        options.attach_first = options.part_bytes.is_some() && root.u8(..4) > 0;
         faults.sort_by_key(|timed| timed.at_micros);
         Run { about: format!("drawn from seed {seed}"), planted, expects: None, seed: draws, seeds: 1, options, faults, losses }
     }

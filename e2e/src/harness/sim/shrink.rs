@@ -173,7 +173,7 @@ impl<P: FnMut(&Run) -> Option<Violation>> Search<P> {
 
     /// Nothing special that is not needed.
     fn plainer_options(&mut self) {
-        let changes: [fn(&mut Run); 17] = [
+        let changes: [fn(&mut Run); 18] = [
             |run| run.options.operator = None,
             |run| run.options.operator = run.options.operator.map(|_| OperatorTrouble::default()),
             |run| run.options.abandons = false,
@@ -184,6 +184,7 @@ impl<P: FnMut(&Run) -> Option<Violation>> Search<P> {
             |run| run.options.archive_bound = None,
             |run| run.options.command_bound = None,
             |run| run.options.value_bytes = None,
+            |run| run.options.attach_first = false,
             |run| run.options.part_bytes = None,
             |run| run.options.cold_after_millis = None,
             |run| run.options.retention_millis = None,

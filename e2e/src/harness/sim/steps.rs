@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use strata_engine::{
     log::{LogBatch, LogState, LogStore, ReplicaBatch},
     objects::Request,
+    tablet::Supply,
     tier::layout::{Layout, Name},
 };
 use strata_node::{
@@ -106,6 +107,8 @@ impl Step {
             FilesWork::DropCheckpoint { .. } => Step::DropCheckpoint,
             FilesWork::WriteFetched { .. } => Step::WriteFetched,
             FilesWork::FinishFetched { .. } => Step::FinishFetched,
+            FilesWork::Supply { supply: Supply::Part(..), .. } => Step::WriteFetched,
+            FilesWork::Supply { supply: Supply::Finish, .. } => Step::FinishFetched,
             FilesWork::Build { .. } => Step::BuildTablet,
             FilesWork::Replay { .. } => Step::Replay,
             FilesWork::Seal { .. } => Step::Seal,

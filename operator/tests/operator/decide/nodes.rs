@@ -18,6 +18,7 @@ impl World {
             OrderKind::OpenArchive { .. } => drop(node.archive.get_or_insert_with(|| archiving(&["claiming"]))),
             OrderKind::Restore { restore } => {
                 assert!(restore.shards.iter().all(|shard| shard.origin.index > 0), "a shard is restored up to its cut");
+                assert_eq!(restore.attach_first, self.seen.cluster.spec.bootstrap.attach_first);
                 node.restore = Some(restoring(&["planning"]));
             }
             OrderKind::EvictLeaders { for_millis } => node.evicted_millis = *for_millis,
@@ -57,6 +58,7 @@ impl World {
                     comparison: None,
                     stopped: None,
                     frozen: None,
+                    needs_source: None,
                 };
                 node.shards.push(held);
                 let first = members[0].store;

@@ -1,8 +1,10 @@
 //! Tablets in memory, with the crash behaviour of the real ones: what was not flushed is gone, families are flushed together, and a tablet may
-//! flush by itself between any two batches. Their files can rot.
+//! flush by itself between any two batches. Their files can rot, or be absent.
 
-use super::{Access, MomentReader, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletStore, TabletVisitor};
-use crate::EngineError;
+use super::{
+    Access, Attachment, MomentReader, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletStore, TabletVisitor,
+};
+use crate::{EngineError, tier::documents::AttachmentDocument};
 use bytes::Bytes;
 use std::{
     collections::BTreeMap,
@@ -21,7 +23,8 @@ type Families = [Arc<BTreeMap<Vec<u8>, Bytes>>; TabletFamily::ALL.len()];
 /// A tablet in memory.
 #[derive(Debug, Default)]
 pub struct MemoryTablet {
-    state: Mutex<State>,
+    state: Arc<Mutex<State>>,
+    attachment: Option<Arc<Attachment>>,
     /// How often somebody asked whether it is stalled.
     looks: AtomicU32,
 }
@@ -97,7 +100,12 @@ fn make(families: &mut Families, change: &TabletChange) {
 
 impl MemoryTablet {
     fn of(state: State) -> MemoryTablet {
-        MemoryTablet { state: Mutex::new(state), looks: AtomicU32::default() }
+        MemoryTablet { state: Arc::new(Mutex::new(state)), ..MemoryTablet::default() }
+    }
+
+    /// The same records, of which those in the absent files of `attachment` cannot be read.
+    fn lacking(&self, attachment: Option<Attachment>) -> Arc<MemoryTablet> {
+        Arc::new(MemoryTablet { state: self.state.clone(), attachment: attachment.map(Arc::new), looks: AtomicU32::default() })
     }
 
     /// What a crash leaves of it: the last flush, and the first `kept` batches after it, since a real tablet may have flushed by itself between
@@ -134,7 +142,13 @@ impl MemoryTablet {
 
     fn at_once(&self, is_in_memory: bool) -> Moment {
         let state = self.lock();
-        Moment { now: state.now.clone(), flushed: state.flushed.clone(), rot: state.rot.clone(), is_in_memory }
+        Moment {
+            now: state.now.clone(),
+            flushed: state.flushed.clone(),
+            rot: state.rot.clone(),
+            attachment: self.attachment.clone(),
+            is_in_memory,
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -147,7 +161,21 @@ struct Moment {
     now: Families,
     flushed: Families,
     rot: Vec<Rot>,
+    attachment: Option<Arc<Attachment>>,
     is_in_memory: bool,
+}
+
+/// Fails if the file that a key belongs to is absent. Which file that is follows from the key. What a restore fetches before it serves is in none of
+/// them: the family of the host, and the keys behind all databases.
+fn refuse_absent(attachment: Option<&Attachment>, family: TabletFamily, key: &[u8], is_in_memory: bool) -> Result<(), EngineError> {
+    let is_deferred = family != TabletFamily::System && !key.starts_with(&[0xff]);
+    let Some(attachment) = attachment.filter(|attachment| is_deferred && !attachment.is_complete()) else { return Ok(()) };
+    let file = &attachment.files()[crc32fast::hash(key) as usize % attachment.files().len()];
+    match attachment.is_absent(&file.name) {
+        true if is_in_memory => Err(EngineError::NotInMemory),
+        true => attachment.want(&file.name).map_or(Ok(()), Err),
+        false => Ok(()),
+    }
 }
 
 impl Moment {
@@ -189,6 +217,7 @@ impl Moment {
     /// key: of what was flushed one record in `one_in` is not there, and of what never was, one in some more.
     fn refuse_cold(&self, family: TabletFamily, key: &[u8], one_in: u32) -> Result<(), EngineError> {
         const ONE_ABSENT_IN: u32 = 16;
+        refuse_absent(self.attachment.as_deref(), family, key, self.is_in_memory)?;
         if !self.is_in_memory {
             return Ok(());
         }
@@ -247,6 +276,7 @@ impl TabletMoment for Moment {
 
 impl Tablet for MemoryTablet {
     fn get(&self, family: TabletFamily, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        refuse_absent(self.attachment(), family, key, false)?;
         let state = self.lock();
         let value = state.now[family as usize].get(key);
         match value {
@@ -301,6 +331,7 @@ impl Tablet for MemoryTablet {
     }
 
     fn verify(&self) -> Result<(), EngineError> {
+        self.attachment().map_or(Ok(()), Attachment::require_all)?;
         let moment = self.at_once(false);
         let mut records =
             TabletFamily::ALL.into_iter().flat_map(|family| moment.now[family as usize].iter().map(move |record| (family, record)));
@@ -317,6 +348,14 @@ impl Tablet for MemoryTablet {
         // Files of this moment hold what was flushed for them.
         state.flush();
         Some(Arc::new(MemoryTablet::of(state.clone())))
+    }
+
+    fn attachment(&self) -> Option<&Attachment> {
+        self.attachment.as_deref().filter(|attachment| !attachment.is_complete())
+    }
+
+    fn supply(&self, name: &str, supply: Supply) -> Result<(), EngineError> {
+        self.attachment().filter(|_| supply == Supply::Finish).map_or(Ok(()), |attachment| attachment.arrived(name, || Ok(())))
     }
 
     fn file_bytes(&self) -> u64 {
@@ -341,14 +380,20 @@ impl MemoryTabletStore {
         let copy = |(place, tablet): (&(ShardId, u64), &Arc<MemoryTablet>)| {
             let before = tablet.lock();
             let state = State { rot: before.rot.clone(), ..State::durable(before.flushed.clone()) };
-            (*place, Arc::new(MemoryTablet::of(state)))
+            (*place, MemoryTablet::of(state).lacking(tablet.attachment().map(Attachment::fork)))
         };
         MemoryTabletStore { tablets: Mutex::new(self.lock().iter().map(copy).collect()) }
     }
 
-    /// The tablet of a shard with the highest generation.
+    /// From now on a tablet lacks these files, and with each a share of its records.
+    pub fn attach(&self, shard: ShardId, generation: u64, absent: AttachmentDocument) -> Result<Arc<dyn Tablet>, EngineError> {
+        self.lock().entry((shard, generation)).and_modify(|tablet| *tablet = tablet.lacking(Some(Attachment::new(absent, |_| true))));
+        self.open(shard, generation)
+    }
+
+    /// The tablet of a shard with the highest generation, as if it lacked no file.
     pub fn newest(&self, shard: ShardId) -> Option<Arc<MemoryTablet>> {
-        self.lock().range((shard, 0)..=(shard, u64::MAX)).next_back().map(|(_, tablet)| tablet.clone())
+        self.lock().range((shard, 0)..=(shard, u64::MAX)).next_back().map(|(_, tablet)| tablet.lacking(None))
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<(ShardId, u64), Arc<MemoryTablet>>> {
@@ -385,7 +430,7 @@ impl TabletStore for MemoryTabletStore {
         Ok(adopted)
     }
 
-    fn build(&self, _: ShardId, _: u64, _: &[(PathBuf, String)]) -> Result<Arc<dyn Tablet>, EngineError> {
+    fn build(&self, _: ShardId, _: u64, _: &[(PathBuf, String)], _: Option<&AttachmentDocument>) -> Result<Arc<dyn Tablet>, EngineError> {
         Err(EngineError::Failed { doing: "cannot build a tablet", reason: "tablets in memory have no files".to_owned() })
     }
 

@@ -3,8 +3,11 @@
 //! The write-ahead log is off and flushes are atomic over all families. All tablets of a node share one block cache and one budget of
 //! memtables, so that an idle tablet costs little; and the threads that flush and compact, so that one busy tablet does not hold up the others.
 
-use super::{Access, MomentReader, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletStore, TabletVisitor, is_immutable};
-use crate::EngineError;
+use super::{
+    Access, Attachment, MomentReader, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletStore, TabletVisitor,
+    is_immutable,
+};
+use crate::{EngineError, tier::documents::AttachmentDocument};
 use bytes::Bytes;
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType, Env, ErrorKind, FlushOptions, IteratorMode,
@@ -25,6 +28,7 @@ use std::{
 };
 use strata_base::ShardId;
 
+mod attached;
 mod sorted;
 
 pub use sorted::SortedWriter;
@@ -103,7 +107,7 @@ impl RocksTabletStore {
         let families = TabletFamily::ALL.map(|family| ColumnFamilyDescriptor::new(family.name(), options_of(family, &self.options)));
         let opened = DB::open_cf_descriptors_read_only(&self.options, path, families, false);
         let db = opened.map_err(EngineError::failed("cannot open a tablet for reading"))?;
-        Ok(Arc::new(RocksTablet::new(db, WriteOptions::default(), path, false)))
+        Ok(Arc::new(RocksTablet::new(db, WriteOptions::default(), path, false, None)))
     }
 
     fn open_at(&self, path: &Path, is_temporary: bool) -> Result<Arc<dyn Tablet>, EngineError> {
@@ -111,12 +115,16 @@ impl RocksTabletStore {
     }
 
     fn open_files(&self, path: &Path, is_temporary: bool) -> Result<RocksTablet, EngineError> {
-        let families = TabletFamily::ALL.map(|family| ColumnFamilyDescriptor::new(family.name(), options_of(family, &self.options)));
-        let db = DB::open_cf_descriptors(&self.options, path, families).map_err(EngineError::failed("cannot open a tablet"))?;
+        let (attachment, mut options) = (attached::load(path)?, self.options.clone());
+        if attachment.is_some() {
+            attached::tolerate_absence(&mut options);
+        }
+        let families = TabletFamily::ALL.map(|family| ColumnFamilyDescriptor::new(family.name(), options_of(family, &options)));
+        let db = DB::open_cf_descriptors(&options, path, families).map_err(EngineError::failed("cannot open a tablet"))?;
         size_pools()?;
         let mut write_options = WriteOptions::default();
         write_options.disable_wal(true);
-        Ok(RocksTablet::new(db, write_options, path, is_temporary))
+        Ok(RocksTablet::new(db, write_options, path, is_temporary, attachment))
     }
 }
 
@@ -231,7 +239,13 @@ impl TabletStore for RocksTabletStore {
         self.open_at(&path, false)
     }
 
-    fn build(&self, shard: ShardId, generation: u64, files: &[(PathBuf, String)]) -> Result<Arc<dyn Tablet>, EngineError> {
+    fn build(
+        &self,
+        shard: ShardId,
+        generation: u64,
+        files: &[(PathBuf, String)],
+        absent: Option<&AttachmentDocument>,
+    ) -> Result<Arc<dyn Tablet>, EngineError> {
         let path = self.path(shard, generation);
         remove_folder(&path)?;
         fs::create_dir_all(&path).map_err(EngineError::failed("cannot create the folder of a tablet"))?;
@@ -240,6 +254,7 @@ impl TabletStore for RocksTabletStore {
             let linked = if is_immutable(name) { fs::hard_link(fetched, path.join(name)) } else { copy(fetched, &path.join(name)) };
             linked.map_err(EngineError::failed("cannot place a file of a tablet"))?;
         }
+        absent.map_or(Ok(()), |document| attached::record(&path, document))?;
         sync_folder(&path)?;
         path.parent().map_or(Ok(()), sync_folder)?;
         sync_folder(&self.folder)?;
@@ -318,6 +333,8 @@ struct RocksTablet {
     path: PathBuf,
     /// Whether the folder goes with the tablet.
     is_temporary: bool,
+    /// What it lacked when it was opened.
+    attachment: Option<Attachment>,
 }
 
 impl Drop for RocksTablet {
@@ -330,9 +347,9 @@ impl Drop for RocksTablet {
 }
 
 impl RocksTablet {
-    fn new(db: DB, write_options: WriteOptions, path: &Path, is_temporary: bool) -> RocksTablet {
+    fn new(db: DB, write_options: WriteOptions, path: &Path, is_temporary: bool, attachment: Option<Attachment>) -> RocksTablet {
         let (anywhere, in_memory) = (ReadOptions::default(), in_memory_options(SKIPPED_RECORDS_MAX));
-        RocksTablet { db, write_options, anywhere, in_memory, deleted: Mutex::default(), path: path.to_owned(), is_temporary }
+        RocksTablet { db, write_options, anywhere, in_memory, deleted: Mutex::default(), path: path.to_owned(), is_temporary, attachment }
     }
 
     fn family(&self, family: TabletFamily) -> &ColumnFamily {
@@ -340,7 +357,8 @@ impl RocksTablet {
     }
 
     fn get_by(&self, options: &ReadOptions, family: TabletFamily, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        let value = self.db.get_pinned_cf_opt(self.family(family), key, options).map_err(read_error("cannot read a tablet"))?;
+        let failed = read_error("cannot read a tablet", self.attachment());
+        let value = self.db.get_pinned_cf_opt(self.family(family), key, options).map_err(failed)?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
 
@@ -355,6 +373,7 @@ impl RocksTablet {
         if from >= to {
             return Ok(());
         }
+        let failed = read_error("cannot scan a tablet", self.attachment());
         options.set_iterate_lower_bound(from);
         options.set_iterate_upper_bound(to);
         // The raw iterator lends keys and values, where the other one copies each.
@@ -367,14 +386,15 @@ impl RocksTablet {
         while records.item().is_some_and(|(key, value)| visit(key, value).is_continue()) {
             if is_ascending { records.next() } else { records.prev() }
         }
-        records.status().map_err(read_error("cannot scan a tablet"))
+        records.status().map_err(failed)
     }
 }
 
-fn read_error(doing: &'static str) -> impl FnOnce(rocksdb::Error) -> EngineError {
+/// `attachment` is taken before the read: the last file may arrive between a read that missed it and its error.
+fn read_error(doing: &'static str, attachment: Option<&Attachment>) -> impl FnOnce(rocksdb::Error) -> EngineError {
     move |error| match error.kind() {
         ErrorKind::Incomplete => EngineError::NotInMemory,
-        _ => EngineError::Failed { doing, reason: error.to_string() },
+        _ => attachment.and_then(|lacks| attached::absence(lacks, &error)).unwrap_or_else(|| EngineError::failed(doing)(error)),
     }
 }
 
@@ -544,6 +564,7 @@ impl Tablet for RocksTablet {
     }
 
     fn verify(&self) -> Result<(), EngineError> {
+        self.attachment().map_or(Ok(()), Attachment::require_all)?;
         let mut options = ReadOptions::default();
         options.fill_cache(false);
         options.set_readahead_size(VERIFY_READAHEAD_BYTES);
@@ -551,6 +572,7 @@ impl Tablet for RocksTablet {
     }
 
     fn checkpoint(&self, folder: &Path) -> Result<(), EngineError> {
+        self.attachment().map_or(Ok(()), Attachment::require_all)?;
         self.flush()?;
         let checkpoint = Checkpoint::new(&self.db).map_err(EngineError::failed("cannot begin a checkpoint"))?;
         checkpoint.create_checkpoint(folder).map_err(EngineError::failed("cannot make a checkpoint"))
@@ -558,6 +580,14 @@ impl Tablet for RocksTablet {
 
     fn duplicate(&self) -> Option<Arc<dyn Tablet>> {
         None
+    }
+
+    fn attachment(&self) -> Option<&Attachment> {
+        self.attachment.as_ref().filter(|attachment| !attachment.is_complete())
+    }
+
+    fn supply(&self, name: &str, supply: Supply) -> Result<(), EngineError> {
+        self.supply_file(name, supply)
     }
 
     fn file_bytes(&self) -> u64 {

@@ -12,12 +12,14 @@
 //! - Numbered documents are agreed as (number, bytes) by an entry of the shard before they are written, and exactly the agreed bytes are uploaded.
 //! - Fixtures of every version lie in `testdata/format/` and must open for ever.
 
+mod attachment;
 mod beat;
 mod checkpoint;
 mod child;
 mod cluster;
 mod owner;
 
+pub use attachment::AttachmentDocument;
 pub use beat::Beat;
 pub use checkpoint::{CheckpointDocument, FileDocument};
 pub use child::ChildDocument;

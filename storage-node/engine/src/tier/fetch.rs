@@ -15,11 +15,12 @@
 //! Not done here, and why: no files and no tablets: the host writes, links and applies.
 
 mod file;
+mod partial;
 
 use super::{
     Answered, Call, CallId, Entry, Place,
     calls::{Backoff, Calls},
-    documents::FileDocument,
+    documents::{FileDocument, ParentReference},
     layout::{Name, ObjectId},
     limits::{DAMAGED_READS_MAX, FETCH_BYTES_MAX},
     log_object,
@@ -88,7 +89,7 @@ pub enum FetchEffect {
     FilesReady {
         /// Which shard, as the parent names it.
         shard: ShardId,
-        /// The files; none for a shard that begins empty.
+        /// The files, deferred ones included; none for a shard that begins empty.
         files: Vec<FileDocument>,
     },
     /// Apply these entries in order and answer with [`FetchEvent::Applied`]. One at a time for each shard.
@@ -139,6 +140,8 @@ struct ShardFetch {
     plan: ShardPlan,
     /// Files that are not finished.
     unfinished: BTreeSet<ObjectId>,
+    /// Files that are left in the bucket.
+    deferred: Vec<FileDocument>,
     opened: bool,
     /// Runs that wait for their turn.
     fetched: BTreeMap<usize, Vec<Entry>>,
@@ -169,7 +172,15 @@ impl Fetch {
     /// A fetch of `wanted` shards of a plan; begins with the first [`FetchEvent::Tick`]. `finished` names the files the node already has. Files are
     /// read in parts of `part_bytes`: [`super::limits::PART_BYTES`], but in a simulation.
     pub fn new(plan: &Plan, wanted: &BTreeSet<ShardId>, finished: &BTreeSet<ObjectId>, part_bytes: u64) -> Fetch {
-        let mut fetch = Fetch {
+        let mut fetch = Fetch::empty(part_bytes);
+        for shard in plan.shards.iter().filter(|shard| wanted.contains(&shard.shard)) {
+            fetch.add(shard, finished);
+        }
+        fetch
+    }
+
+    fn empty(part_bytes: u64) -> Fetch {
+        Fetch {
             shards: BTreeMap::new(),
             files: BTreeMap::new(),
             queue: VecDeque::new(),
@@ -181,11 +192,13 @@ impl Fetch {
             progress: Progress::default(),
             problem: None,
             failed: false,
-        };
-        for shard in plan.shards.iter().filter(|shard| wanted.contains(&shard.shard)) {
-            fetch.add(shard, finished);
         }
-        fetch
+    }
+
+    fn add_file(&mut self, shard: ShardId, at: &ParentReference, file: &FileDocument) {
+        self.queue.extend(parts(file, self.part_bytes).map(|(offset, length)| Ask::Part { object: file.object, offset, length }));
+        let key = at.path.key(Name::File(at.incarnation, file.object, file.kind()));
+        self.files.insert(file.object, FileFetch::new(at.place.clone(), key, file.clone(), shard));
     }
 
     fn add(&mut self, plan: &ShardPlan, finished: &BTreeSet<ObjectId>) {
@@ -197,9 +210,7 @@ impl Fetch {
                 continue;
             }
             unfinished.insert(file.object);
-            self.queue.extend(parts(file, self.part_bytes).map(|(offset, length)| Ask::Part { object: file.object, offset, length }));
-            let key = at.path.key(Name::File(at.incarnation, file.object, file.kind()));
-            self.files.insert(file.object, FileFetch::new(at.place.clone(), key, file.clone(), plan.shard));
+            self.add_file(plan.shard, at, file);
         }
         for (step, number) in plan.steps.iter().zip(0..) {
             self.progress.total_bytes += step.run.length;
@@ -208,6 +219,7 @@ impl Fetch {
         let shard = ShardFetch {
             plan: plan.clone(),
             unfinished,
+            deferred: Vec::new(),
             opened: false,
             fetched: BTreeMap::new(),
             next_apply: 0,
@@ -276,8 +288,9 @@ impl Fetch {
         if fits {
             return self.queue.pop_front();
         }
-        let busy =
-            self.calls.len() > 0 || self.shards.values().any(|shard| shard.applying) || self.files.values().any(FileFetch::is_writing);
+        let busy = self.calls.len() > 0
+            || self.shards.values().any(|shard| shard.applying && shard.opened)
+            || self.files.values().any(FileFetch::is_writing);
         if busy {
             return None;
         }

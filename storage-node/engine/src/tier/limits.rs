@@ -59,6 +59,9 @@ pub const SWEEP_CALLS_MAX: usize = 4;
 /// How much of a log object's end is read to find its footer, in bytes; a longer footer costs a second read.
 pub const FOOTER_GUESS_BYTES: u64 = 16 << 10;
 
+/// An attach-first restore fetches a file before it serves if this many such files fit into one part: up to 256 KiB.
+pub const SMALL_FILES_PER_PART: u64 = 32;
+
 /// How many bytes a restore has on their way or waiting to be written at once.
 pub const FETCH_BYTES_MAX: u64 = 96 << 20;
 

@@ -175,7 +175,7 @@ pub enum PlanError {
         key: String,
     },
     /// Nothing reaches back that far.
-    #[error("shard {shard} can be restored to {} or later, not to {}", rfc3339(*earliest_ms), rfc3339(*target_ms))]
+    #[error("shard {shard} can be restored to {} or later, not to {}: the archive does not keep that state; choose a later time, or a backup", rfc3339(*earliest_ms), rfc3339(*target_ms))]
     TooEarly {
         /// The shard.
         shard: ShardId,
