@@ -80,7 +80,7 @@ mod uses;
 mod waiting;
 mod warm;
 
-pub use backfill::required_file;
+pub use backfill::required_files;
 pub use cold::{ColdDone, ColdRead, ColdReturn, Grant};
 pub use departure::Departure;
 use departure::Leaving;

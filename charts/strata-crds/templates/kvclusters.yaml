@@ -181,7 +181,7 @@ spec:
                 properties:
                   attachFirst:
                     default: false
-                    description: 'Whether a restore serves before its large files have arrived. A command that needs one waits for it, and fails with LOADING after 5 s. Default: false, which fetches and checks every file first.'
+                    description: 'Whether a restore serves before its large files have arrived. A command that needs one waits for it, and fails with LOADING after 5 s. Otherwise every file is fetched and checked first. Default: false.'
                     type: boolean
                   lostVolumes:
                     default: []

@@ -138,9 +138,7 @@ fn fill_checkpoint(shard: &ShardPlan, keys: u32, store: &ObjectStore, folder: &P
         let (entry, object) = (entry?, ObjectId(u128::from(shard.shard.0) << 64 | number));
         let (name, bytes) = (entry.file_name().to_string_lossy().into_owned(), fs::read(entry.path())?);
         let file = FileDocument { name, object, size: bytes.len() as u64, crc32: crc32fast::hash(&bytes) };
-        let path = store.object(&at.path.key(Name::File(at.incarnation, object, file.kind())));
-        path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        fs::hard_link(entry.path(), path)?;
+        store.link(&at.path.key(Name::File(at.incarnation, object, file.kind())), &entry.path())?;
         document.files.push(file);
     }
     document.files.sort_by(|one, other| one.name.cmp(&other.name));

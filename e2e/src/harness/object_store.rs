@@ -81,6 +81,15 @@ impl ObjectStore {
         self.bucket_folder().join(key)
     }
 
+    /// Makes a file of the same file system an object, without copying it.
+    pub fn link(&self, key: &str, file: &Path) -> std::io::Result<()> {
+        let path = self.object(key);
+        path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+        std::fs::hard_link(file, &path)?;
+        // Where the server keeps the ETag, without which nodes believe no answer.
+        Ok(rustix::fs::setxattr(&path, "user.etag", b"\"linked\"", rustix::fs::XattrFlags::empty())?)
+    }
+
     /// The keys of all objects that begin with `prefix`, in order, as the folder has them: nobody is asked.
     pub fn keys(&self, prefix: &str) -> Result<Vec<String>, Failure> {
         let root = self.bucket_folder();

@@ -97,6 +97,20 @@ fn what_is_lost_comes_back_from_the_bucket() -> Result<(), Failure> {
 }
 
 #[test]
+fn restores_that_attach_first_keep_every_promise() -> Result<(), Failure> {
+    let (first, count) = (number("STRATA_SEED")?.unwrap_or(21), number("STRATA_SEEDS")?.unwrap_or(3));
+    for (seed, _) in (first..).filter(|seed| Run::of(*seed, true, None).options.attach_first).zip(0..count) {
+        let played = hold_restores(seed, None)?;
+        // Some clusters are lost before they ever served.
+        if played.counts.operations > 0 {
+            judge(seed, &played)?;
+        }
+        say(format!("simulation: seed {seed} holds with attach-first restores"));
+    }
+    Ok(())
+}
+
+#[test]
 fn a_life_goes_on_from_what_the_one_before_left() -> Result<(), Failure> {
     let mut gone_on = 0;
     for seed in INHERITING {

@@ -182,13 +182,13 @@ impl<T> Host<T> {
     }
 }
 
-/// An absent file that a tablet needs before it serves. Its own state and its segment rows are read where nothing can be repeated, and until a node
+/// The absent files that a tablet needs before it serves. Its own state and its segment rows are read where nothing can be repeated, and until a node
 /// has read the users of the cluster, it lets in whom its configuration allows. Waits for the disk.
-pub fn required_file(tablet: &Arc<dyn Tablet>) -> Option<String> {
-    let attachment = tablet.attachment()?;
+pub fn required_files(tablet: &Arc<dyn Tablet>) -> Vec<String> {
+    let Some(attachment) = tablet.attachment() else { return Vec::new() };
     // Only what these reads want matters here. Whoever needs the records meets any other failure again.
     let _ = tablet.scan(TabletFamily::System, &[], &[0xff], &mut |_, _| ControlFlow::Continue(()));
     let _ = segment_rows::file_of(tablet.as_ref());
     let _ = cold::read(&TabletReader(tablet.clone()), &shared::read_call(), (Hlc::ZERO, Facts::default()), None);
-    attachment.next_wanted(|_| true).map(|file| file.name.clone())
+    attachment.wanted()
 }

@@ -182,12 +182,12 @@ pub enum FilesDone {
         /// The tablet, and how far it is; nothing said for an empty one.
         result: Result<(Arc<dyn Tablet>, Option<Applied>), String>,
     },
-    /// No tablet was made, because it cannot begin without a file that was not fetched.
+    /// No tablet was made, because it cannot begin without files that were not fetched.
     Requires {
         /// The new shard.
         shard: ShardId,
-        /// Which file.
-        name: String,
+        /// Which files.
+        names: Vec<String>,
     },
     /// A step of an absent file is done.
     Supplied {

@@ -260,9 +260,9 @@ impl<T> Host<T> {
                 }
                 Ok(None)
             }
-            FilesDone::Requires { shard, name } => {
+            FilesDone::Requires { shard, names } => {
                 let (Some(parent), Some(fetch)) = (parent_of(shard), &mut restore.fetch) else { return };
-                fetch.require(parent, &name);
+                names.iter().for_each(|name| fetch.require(parent, name));
                 Ok(None)
             }
             FilesDone::Replayed { shard, result } => {

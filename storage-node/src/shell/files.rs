@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     descriptor::{APPLIED_KEY, Applied},
-    host::{Event, FIRST_GENERATION, FilesDone, FilesWork, digest, pack, replay, required_file, seal, supply_file},
+    host::{Event, FIRST_GENERATION, FilesDone, FilesWork, digest, pack, replay, required_files, seal, supply_file},
     segment_rows,
 };
 use bytes::Bytes;
@@ -215,8 +215,9 @@ impl FilesWorker {
         let fetched = files.iter().filter(|file| !deferred.contains(&file.object));
         let placed: Vec<(PathBuf, String)> = fetched.map(|file| (self.fetched(file.object), file.name.clone())).collect();
         let tablet = self.tablets.build(shard, FIRST_GENERATION, &placed, absent).map_err(|error| error.to_string())?;
-        if let Some(name) = required_file(&tablet) {
-            return Ok(FilesDone::Requires { shard, name });
+        let names = required_files(&tablet);
+        if !names.is_empty() {
+            return Ok(FilesDone::Requires { shard, names });
         }
         let applied = tablet.get(TabletFamily::System, APPLIED_KEY).map_err(|error| error.to_string())?;
         let applied = applied.and_then(|bytes| Applied::decode(&bytes)).ok_or("the checkpoint does not say what it holds")?;

@@ -485,7 +485,7 @@ fn files_of(records: Bytes, options: &super::Options) -> BTreeMap<String, Bytes>
 impl super::node::Node {
     fn build(&self, shard: ShardId, files: &[FileDocument], absent: Option<Box<AttachmentDocument>>) -> FilesDone {
         if let Some(records) = files.first().filter(|file| absent.as_ref().is_some_and(|absent| absent.files.contains(file))) {
-            return FilesDone::Requires { shard, name: records.name.clone() };
+            return FilesDone::Requires { shard, names: vec![records.name.clone()] };
         }
         let records = files.first().and_then(|file| self.disk.files.fetched.get(&file.object)).cloned();
         let result = self.disk.tablets.create(shard, FIRST_GENERATION).map_err(|error| error.to_string()).and_then(|tablet| {

@@ -57,6 +57,11 @@ impl Attachment {
         self.lock().absent.iter().map(|at| self.files()[*at].size).sum()
     }
 
+    /// The names of the absent files that reads are waiting for.
+    pub fn wanted(&self) -> Vec<String> {
+        self.lock().wanted.iter().map(|at| self.files()[*at].name.clone()).collect()
+    }
+
     /// Of the eligible files, the one that reads have been waiting for longest.
     pub fn next_wanted(&self, is_eligible: impl Fn(&FileDocument) -> bool) -> Option<&FileDocument> {
         self.lock().wanted.iter().map(|at| &self.files()[*at]).find(|file| is_eligible(file))

@@ -121,6 +121,7 @@ impl RocksTabletStore {
         }
         let families = TabletFamily::ALL.map(|family| ColumnFamilyDescriptor::new(family.name(), options_of(family, &options)));
         let db = DB::open_cf_descriptors(&options, path, families).map_err(EngineError::failed("cannot open a tablet"))?;
+        attachment.iter().try_for_each(|attachment| attached::want_newest_keys(attachment, &db))?;
         size_pools()?;
         let mut write_options = WriteOptions::default();
         write_options.disable_wal(true);

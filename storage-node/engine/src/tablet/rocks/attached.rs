@@ -14,7 +14,7 @@ use crate::{
     tablet::{Attachment, Supply, Tablet, TabletFamily},
     tier::documents::{AttachmentDocument, Document},
 };
-use rocksdb::{ErrorKind, Options};
+use rocksdb::{DB, ErrorKind, Options};
 use std::{
     fs::{self, File, OpenOptions},
     io::{self, Write},
@@ -55,6 +55,15 @@ pub(super) fn tolerate_absence(options: &mut Options) {
     options.set_paranoid_checks(false);
     options.set_skip_stats_update_on_db_open(true);
     options.set_disable_auto_compactions(true);
+}
+
+/// Wants the files that any read of a key looks into: level 0 of the meta family. Reads would name them only one by one.
+pub(super) fn want_newest_keys(attachment: &Attachment, db: &DB) -> Result<(), EngineError> {
+    let files = db.live_files().map_err(EngineError::failed("cannot list the files of a tablet"))?;
+    for file in files.iter().filter(|file| file.level == 0 && file.column_family_name == TabletFamily::Meta.name()) {
+        attachment.want(file.name.trim_start_matches('/'));
+    }
+    Ok(())
 }
 
 /// The error of a read that met an absent file; none for any other failure.

@@ -154,6 +154,7 @@ fn with_its_last_file_a_tablet_compacts_again_and_reopens_as_an_ordinary_one() {
     drop(original.attach(|| true));
     let store = original.store();
     let tablet = store.open_files(&store.path(SHARD, 1), false).expect("it opens");
+    assert_eq!(tablet.attachment().map(|lacks| lacks.wanted().len()), Some(3), "level 0 is wanted before any read");
     for _ in 0..2 {
         write(rng, [&tablet, &original.model], 20);
         tablet.flush().expect("it flushes");
