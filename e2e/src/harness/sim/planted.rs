@@ -108,7 +108,7 @@ impl Planted {
     /// Whether it can only show beside a bucket.
     pub fn needs_bucket(self) -> bool {
         use Mistake::{
-            ArchivedAssumed, BackupLogRemoved, BackupSegmentsRemoved, CheckpointIndexLate, CutBeforeArchive, CutPerReplica,
+            AbsentRead, ArchivedAssumed, BackupLogRemoved, BackupSegmentsRemoved, CheckpointIndexLate, CutBeforeArchive, CutPerReplica,
             DocumentBeforeFiles, FrozenOverWrite, JoinsTheDead, ListingBelieved, MinorityAdopted, OldestForLeaf, OwnerUnwatched,
             ParentForgotten, PromiseWithoutProof, SegmentDetachedInUse, SegmentNumberReused, SnapshotAmidRestore, StoreTrusted,
             TrimmedTooFar, UploadTrusted, VolumesTrusted,
@@ -118,6 +118,7 @@ impl Planted {
             SegmentDetachedInUse,
             SegmentNumberReused,
             TrimmedTooFar,
+            AbsentRead,
             BackupLogRemoved,
             BackupSegmentsRemoved,
             ArchivedAssumed,

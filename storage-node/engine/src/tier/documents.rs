@@ -12,6 +12,7 @@
 //! - Numbered documents are agreed as (number, bytes) by an entry of the shard before they are written, and exactly the agreed bytes are uploaded.
 //! - Fixtures of every version lie in `testdata/format/` and must open for ever.
 
+mod attachment;
 mod backup;
 mod beat;
 mod checkpoint;
@@ -19,6 +20,7 @@ mod child;
 mod cluster;
 mod owner;
 
+pub use attachment::AttachmentDocument;
 pub use backup::{Backup, BackupRefusal};
 pub use beat::Beat;
 pub use checkpoint::{CheckpointDocument, FileDocument};
