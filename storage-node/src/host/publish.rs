@@ -515,6 +515,7 @@ impl<T> Host<T> {
         }
         let retaining = self.tier.as_ref().and_then(|tier| tier.open.as_ref()).map(|open| &open.retaining);
         next.retention = retaining.and_then(|retaining| retaining.next(last.retention.as_ref()));
+        next.forget_gone();
         let is_same =
             next.lives == last.lives && next.shards == last.shards && next.tables == last.tables && next.retention == last.retention;
         (!is_same).then_some(next)

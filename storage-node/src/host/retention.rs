@@ -137,10 +137,14 @@ impl<T> Host<T> {
                 && retaining.next(document.retention.as_ref()) == document.retention =>
             {
                 (retaining.found, retaining.reviewed_ms) = (None, floor_ms);
+                let mut document = document.clone();
+                if let Some(swept) = document.retention.as_mut().filter(|_| retaining.failure.is_none()) {
+                    swept.gone.clear();
+                }
                 Work::Review(Box::new(Review::new(Subject {
                     place,
                     layout,
-                    document: document.clone(),
+                    document,
                     floor_ms: retaining.wanted_ms,
                     pinned: retaining.pinned.clone(),
                 })))

@@ -271,6 +271,7 @@ fn cluster() -> ClusterDocument {
             log: BTreeMap::from([(LifeId(11), 70)]),
             first_document: None,
             backups: Vec::new(),
+            gone: Default::default(),
         }),
     }
 }

@@ -20,6 +20,7 @@ use std::{
 use strata_base::{Hlc, IncarnationId, ShardId, SlotRange};
 use strata_crds::KVLoad;
 use strata_engine::{
+    identity::{Identity, Membership},
     objects::{MemoryObjects, Request, SimulatedObjects},
     tablet::{MemoryTablet, Tablet, TabletChange, TabletFamily, TabletStore},
     tier::{
@@ -34,6 +35,7 @@ use strata_node::{
     descriptor::{APPLIED_KEY, Applied},
     host::{Command, Event, Leased, Outcome, ReplyRoom},
 };
+use strata_node_api::{Order, OrderKind};
 
 /// The name of the table.
 pub(super) const TABLE: &str = "nightly";
@@ -81,6 +83,7 @@ impl Simulation {
         // Old volumes rightly show old tables.
         if !self.are_volumes_old {
             self.ask_table();
+            self.trim_tables();
         }
         let is_switch_near = self.loads.newest < self.loads.count && !self.loads.damaged.contains(&self.loads.count);
         let pause = self.loads.draws.u64(MILLI..if is_switch_near { 20 * MILLI } else { 200 * MILLI });
@@ -105,6 +108,19 @@ impl Simulation {
         });
         loads.request = Some(serde_json::from_value(request).expect("it is a KVLoad"));
         self.tell(format!("load {number} is built{}", if self.loads.damaged.contains(&number) { ", and damaged" } else { "" }));
+    }
+
+    /// Now and then old tables are to leave the bucket. Operators would keep them for a day at least.
+    fn trim_tables(&mut self) -> Option<()> {
+        let retention_ms = self.options.retention_millis.filter(|_| self.era == 0 && self.loads.draws.u8(..64) == 0)?;
+        let (_, node, _) = self.nth_leader(0)?;
+        let Identity { store, epoch, membership, .. } = self.nodes[node].disk.identity.clone();
+        let Membership { cluster, incarnation } = membership?;
+        let before_millis = EPOCH_MILLIS + (self.queue.now() / MILLI).saturating_sub(retention_ms);
+        self.hand.floor_ms = self.hand.floor_ms.max(before_millis);
+        let order = OrderKind::TrimArchive { before_millis, keep: BTreeMap::new(), retention_millis: 0 };
+        self.arrive(node, Event::Order { order: Box::new(Order { epoch, cluster, incarnation, store, order }), ticket: u64::MAX });
+        Some(())
     }
 
     /// Does what a connection to some node would.

@@ -384,7 +384,7 @@ impl Surveyor {
             self.queue.push_back((Ask::Lives(at.clone(), None, is_known), 0));
         }
         let Some(found) = self.survey.incarnations.get(&at) else { return };
-        let shards: BTreeSet<ShardId> = found.clusters.values().flat_map(|document| &document.shards).map(|shard| shard.shard).collect();
+        let shards: BTreeSet<ShardId> = found.newest().into_iter().flat_map(|document| &document.shards).map(|shard| shard.shard).collect();
         let lives: BTreeSet<LifeId> =
             found.clusters.range(oldest..).flat_map(|(_, document)| &document.lives).map(|life| life.life).collect();
         // What the newest one does not keep may be gone, or be on its way out.

@@ -33,6 +33,8 @@ pub(super) fn follow(document: &mut ClusterDocument, catalog: &Catalog, now_ms: 
             described.lifetime.until_ms = Some(now_ms);
         }
     }
+    // So a second document tells of each switch: the loss of one does not bring the old table back.
+    document.shards.iter_mut().filter(|shard| catalog.has_dropped(shard.table)).for_each(|shard| shard.members.clear());
 }
 
 /// Moves the last change of tables to the time at which it took effect.

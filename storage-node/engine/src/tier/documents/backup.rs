@@ -57,7 +57,7 @@ impl Retention {
     /// Adds a backup, unless it is there. All that it needs must be kept without it: a sweep by an earlier document may still be running.
     pub fn record(&mut self, backup: &Backup) -> Result<(), BackupRefusal> {
         let Err(place) = self.backups.binary_search_by_key(&backup.id(), Backup::id) else { return Ok(()) };
-        let is_gone = |(shard, number)| self.checkpoints.get(shard).is_some_and(|first| first > number);
+        let is_gone = |(shard, number)| self.gone.contains(shard) || self.checkpoints.get(shard).is_some_and(|first| first > number);
         if backup.time_ms < self.floor_ms || backup.checkpoints.iter().any(is_gone) {
             return Err(BackupRefusal::Trimmed);
         }

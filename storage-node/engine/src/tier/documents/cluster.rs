@@ -3,7 +3,7 @@
 use super::{Backup, Document, ParentReference};
 use crate::tier::{Cut, layout::LifeId};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{Epoch, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 
 /// What a cluster is, as of one moment.
@@ -47,6 +47,9 @@ pub struct Retention {
     /// What these need is kept, too. In the order of [`Backup::id`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub backups: Vec<Backup>,
+    /// Shards of which nothing is kept: their tables ended before the floor, and are in no backup. They are listed until a sweep has removed them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub gone: BTreeSet<ShardId>,
 }
 
 impl Retention {
@@ -63,6 +66,8 @@ impl Retention {
         self.first_document = self.first_document.max(other.first_document);
         raise(&mut self.checkpoints, &other.checkpoints);
         raise(&mut self.log, &other.log);
+        self.gone.clone_from(&other.gone);
+        self.checkpoints.retain(|shard, _| !self.gone.contains(shard));
         self
     }
 }
@@ -213,6 +218,24 @@ impl ClusterDocument {
     pub fn tables_changed_ms(&self, moment_ms: u64) -> u64 {
         let served = self.tables.iter().map(|table| table.lifetime).filter(|lifetime| lifetime.since_ms.is_some());
         served.flat_map(|lifetime| [lifetime.since_ms, lifetime.until_ms]).flatten().filter(|ms| *ms <= moment_ms).max().unwrap_or(0)
+    }
+
+    /// Whether the table of a shard ended before a moment, in milliseconds since the Unix epoch. A table that is newer than the document did not.
+    pub fn has_ended(&self, shard: ShardId, before_ms: u64) -> bool {
+        let Some(id) = shard.table_in(self.incarnation).filter(|id| *id != TableId::DEFAULT) else { return false };
+        match self.table(id) {
+            Some(table) => table.lifetime.until_ms.is_some_and(|until_ms| until_ms < before_ms),
+            None => self.tables.iter().any(|later| later.table > id),
+        }
+    }
+
+    /// Leaves out the shards that are gone, and their tables. The last table stays, since its id says which ones were taken.
+    pub fn forget_gone(&mut self) {
+        let Some(kept) = self.retention.as_ref().filter(|kept| !kept.gone.is_empty()) else { return };
+        self.shards.retain(|shard| !kept.gone.contains(&shard.shard));
+        let named: BTreeSet<TableId> =
+            self.shards.iter().map(|shard| shard.table).chain(self.tables.last().map(|last| last.table)).collect();
+        self.tables.retain(|table| named.contains(&table.table));
     }
 
     /// The shard of this id.

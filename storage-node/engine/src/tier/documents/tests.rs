@@ -100,7 +100,14 @@ fn the_fixture_of_a_trimmed_archive_with_a_backup_opens() {
     let (checkpoints, log) = ([(shard, 1)].into(), [(life, vec![(20, 23)])].into());
     let backups =
         vec![Backup { name: "nightly".into(), time_ms: 5_000, recorded_ms: 6_000, namespace_uid: "uid".into(), checkpoints, log }];
-    let kept = Retention { floor_ms: 9_000, checkpoints: [(shard, 3)].into(), log: [(life, 70)].into(), first_document: Some(2), backups };
+    let kept = Retention {
+        floor_ms: 9_000,
+        checkpoints: [(shard, 3)].into(),
+        log: [(life, 70)].into(),
+        first_document: Some(2),
+        backups,
+        gone: Default::default(),
+    };
     let fixture = include_bytes!("../../../testdata/format/v1/cluster_trimmed.json");
     check(&ClusterDocument { retention: Some(kept), ..cluster() }, fixture, fixture);
 }

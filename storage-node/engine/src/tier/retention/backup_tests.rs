@@ -1,4 +1,4 @@
-//! Weeks of overwrites with a retention of seven days and a backup every night, through the real checkpoint, review, sweep, planner and verifier.
+//! Weeks of overwrites with a retention of seven days and a backup and a new table every night, through the real checkpoint, review, sweep, planner and verifier.
 
 use super::{tests::run, *};
 use crate::{
@@ -6,8 +6,10 @@ use crate::{
     tier::{
         Call, Cut, Entry,
         checkpoint::{Checkpoint, CheckpointEffect, CheckpointEvent, CheckpointRequest, LocalFile},
-        documents::{Backup, BackupRefusal, CheckpointDocument, ClusterDocument, Document, Retention},
-        layout::{LifeId, Name},
+        documents::{
+            Backup, BackupRefusal, CheckpointDocument, ClusterDocument, Document, Lifetime, Retention, ShardDocument, TableDocument,
+        },
+        layout::{LifeId, Name, ObjectId},
         limits::PART_BYTES,
         log_object,
         restore::{Head, Heads, Options, Plan, PlanError, Planned, RunPlace, Target, plan},
@@ -18,7 +20,7 @@ use crate::{
 };
 use bytes::Bytes;
 use std::{collections::BTreeMap, io::Write};
-use strata_base::ShardId;
+use strata_base::{ShardId, TableId};
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
@@ -58,14 +60,18 @@ impl Cluster {
     }
 
     fn run_hour(&mut self) {
-        let runs = [1, 2, IDLE].map(|shard| (shard, 0, vec![self.write(shard, 1), self.write(shard, 2)]));
+        if self.hour % 24 == 5 {
+            self.replace_table();
+        }
+        let shards = shards_at(self.hour * HOUR_MS);
+        let runs: Vec<_> = shards.iter().copied().map(|shard| (shard, 0, vec![self.write(shard, 1), self.write(shard, 2)])).collect();
         self.world.put_log(1, self.newest.lives[0].life.0, self.seq, &runs);
         (self.hour, self.seq) = (self.hour + 1, self.seq + 1);
         if self.hour.is_multiple_of(31) {
             self.upload(1, false);
         }
         if self.hour.is_multiple_of(6) {
-            [1, 2, IDLE].into_iter().for_each(|shard| self.upload(shard, true));
+            shards.into_iter().for_each(|shard| self.upload(shard, true));
         }
         if self.hour % 24 == 8 {
             self.back_up();
@@ -77,6 +83,22 @@ impl Cluster {
             (self.newest.lives[0].life, self.seq) = (LifeId(self.hour), 0);
             self.publish();
         }
+    }
+
+    /// The table of the day takes the place of yesterday's, which leaves entries behind its last checkpoint.
+    fn replace_table(&mut self) {
+        let (now_ms, table) = (self.hour * HOUR_MS, table_at(self.hour * HOUR_MS));
+        if let Some(old) = self.newest.tables.last_mut() {
+            old.lifetime.until_ms = Some(now_ms);
+            self.checkpoints.remove(&shard_of(old.table).0);
+        }
+        let lifetime = Lifetime { since_ms: Some(now_ms), until_ms: None };
+        self.newest.tables.push(TableDocument { table, name: "nightly".into(), lifetime, ..TableDocument::default() });
+        self.newest.shards.push(ShardDocument { shard: shard_of(table), table, ..self.newest.shards[0].clone() });
+        if table == TableId(1) {
+            self.world.put(Name::Segment(INCARNATION, shard_of(table), 0, ObjectId(1)), "cold values".into());
+        }
+        self.publish();
     }
 
     fn write(&mut self, shard: u64, third: u64) -> Entry {
@@ -152,6 +174,7 @@ impl Cluster {
         let kept = self.newest.retention.take().unwrap_or_default().after_review(&found).expect("no backup came meanwhile");
         let mut sweep = Sweep::new(place(), layout(), INCARNATION, &kept);
         self.newest.retention = Some(kept);
+        self.newest.forget_gone();
         self.publish();
         self.world.bucket = run(self.world.bucket.fork(), self.hour, &mut sweep, Sweep::step, Sweep::finished).1;
     }
@@ -179,7 +202,8 @@ impl Cluster {
                 }
             }
         };
-        for (shard, log) in planned.shards.iter().zip(self.logs.values()) {
+        assert_eq!(planned.shards.len(), 4, "{target:?}");
+        for (shard, log) in planned.shards.iter().zip(shards_at(moment_ms.min(self.hour * HOUR_MS)).iter().map(|shard| &self.logs[shard])) {
             let files = shard.base.iter().flat_map(|(_, document)| &document.files);
             let mut state = files
                 .map(|file| (file.name.clone(), self.read(&layout().key(Name::File(INCARNATION, file.object, file.kind())))))
@@ -213,6 +237,20 @@ impl Cluster {
     }
 }
 
+/// A named table is replaced at five every morning.
+fn table_at(moment_ms: u64) -> TableId {
+    TableId(((moment_ms + 19 * HOUR_MS) / DAY_MS) as u32)
+}
+
+fn shard_of(table: TableId) -> ShardId {
+    ShardId::derive(INCARNATION.0, table.0, 0)
+}
+
+fn shards_at(moment_ms: u64) -> Vec<u64> {
+    let named = Some(table_at(moment_ms)).filter(|table| *table != TableId::DEFAULT);
+    [1, 2, IDLE].into_iter().chain(named.map(|table| shard_of(table).0)).collect()
+}
+
 fn moment_of(night: u64) -> u64 {
     night * DAY_MS + 8 * HOUR_MS - HOUR_MS / 2
 }
@@ -229,6 +267,7 @@ fn forty_days_leave_a_week_of_moments_and_a_month_of_backups() {
     assert!(report.is_sound() && report.backups.len() == 30, "{report:#?}");
     assert!(cluster.newest.backups().iter().all(|backup| backup.log_objects().count() <= 2), "the idle shard holds no log");
     assert_eq!(report.unreferenced, Default::default());
+    assert_eq!(cluster.newest.tables.len(), 30, "a replaced table stays for as long as its backup");
     let line = format!(
         "retention: days=40 moments={moments}/505 backups={}/30 unnamed={} objects={} written={}",
         nights.len(),

@@ -170,9 +170,18 @@ impl Review {
             kept.checkpoints.extend(self.checkpoints.iter().map(|(shard, (number, _))| (*shard, *number)));
             kept.log.extend(self.log.iter().map(|(life, log)| (*life, log.kept())).filter(|(_, first)| *first > 0));
             kept.first_document = Some(self.first_document()).filter(|first| *first > 0);
+            kept.gone.extend(self.gone());
             self.held.add_to(&mut kept, |life| self.subject.document.first_log(life));
             kept
         })
+    }
+
+    /// The shards that no moment and no backup needs any more.
+    fn gone(&self) -> impl Iterator<Item = ShardId> {
+        let Subject { document, floor_ms, pinned, .. } = &self.subject;
+        let is_held =
+            |shard: &ShardId| pinned.contains_key(shard) || document.backups().iter().any(|backup| backup.checkpoints.contains_key(shard));
+        document.shards.iter().map(|shard| shard.shard).filter(move |shard| document.has_ended(*shard, *floor_ms) && !is_held(shard))
     }
 
     fn lives(&self) -> BTreeSet<LifeId> {
@@ -326,11 +335,13 @@ impl Review {
         }
     }
 
-    /// Whether the checkpoints that are kept hold all entries of a log object.
+    /// Whether the checkpoints that are kept hold all entries of a log object, but for those of tables that ended before the floor.
     fn is_needless(&self, footer: &Footer) -> bool {
         footer.runs.iter().all(|run| {
             let base = self.checkpoints.get(&run.shard);
-            base.is_some_and(|(_, at)| run.fork_epoch <= at.fork_epoch && run.last <= at.index)
+            let has_ended =
+                self.subject.document.has_ended(run.shard, self.subject.floor_ms) && !self.subject.pinned.contains_key(&run.shard);
+            has_ended || base.is_some_and(|(_, at)| run.fork_epoch <= at.fork_epoch && run.last <= at.index)
         })
     }
 

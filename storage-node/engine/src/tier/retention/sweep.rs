@@ -17,6 +17,9 @@ use strata_base::{IncarnationId, ShardId};
 /// How often a request is repeated before the sweep is given up: some minutes.
 const TRIES_MAX: u32 = 60;
 
+/// The files of a shard that is gone are looked for up to this checkpoint: one a minute for two years.
+const GONE_CHECKPOINTS_MAX: u64 = 1 << 20;
+
 #[derive(Clone, Debug)]
 enum Ask {
     /// The first checkpoint that is kept, or one of a backup before it.
@@ -31,6 +34,8 @@ enum Ask {
     Log(LifeId, u64, Option<String>),
     /// Which files there are, behind a key.
     Files(Option<String>),
+    /// What lies below a prefix of a shard that is gone, behind a key.
+    Gone(String, Option<String>),
     Delete(String),
 }
 
@@ -42,6 +47,7 @@ enum Step {
     Files(Option<String>),
     Old(ShardId, u64),
     Document(ShardId, u64),
+    Gone(String, Option<String>),
     Life(LifeId, u64, Option<String>),
 }
 
@@ -76,15 +82,17 @@ impl Sweep {
     pub fn new(place: Place, layout: Layout, incarnation: IncarnationId, retention: &Retention) -> Sweep {
         let shards = retention.checkpoints.iter().map(|(shard, first)| Step::Shard(*shard, *first));
         let lives = retention.log.iter().map(|(life, first)| Step::Life(*life, *first, None));
+        let prefixes = |shard: &ShardId| [layout.checkpoint_prefix(incarnation, *shard), layout.segment_prefix(incarnation, *shard)];
+        let gone: Vec<Step> = retention.gone.iter().flat_map(prefixes).map(|prefix| Step::Gone(prefix, None)).collect();
         Sweep {
             place,
             layout,
             incarnation,
-            steps: shards.chain(lives).chain([Step::Files(None)]).collect(),
+            steps: shards.chain(gone).chain(lives).chain([Step::Files(None)]).collect(),
             held_checkpoints: retention.backup_checkpoints(),
             held_log: retention.backup_log(),
             unread: 0,
-            settled: BTreeMap::new(),
+            settled: retention.gone.iter().map(|shard| (checkpoint_tag(*shard, 0), checkpoint_tag(*shard, GONE_CHECKPOINTS_MAX))).collect(),
             kept: BTreeSet::new(),
             removed: BTreeSet::new(),
             objects: 0,
@@ -173,6 +181,7 @@ impl Sweep {
             }
             Step::Files(_) if self.settled.is_empty() => return,
             Step::Files(after) => Ask::Files(after),
+            Step::Gone(prefix, after) => Ask::Gone(prefix, after),
             Step::Old(shard, number) => Ask::Old(shard, number),
             Step::Document(shard, number) => self.removal(Name::Checkpoint(self.incarnation, shard, number)),
             Step::Life(life, first, after) => Ask::Log(life, first, after),
@@ -193,6 +202,7 @@ impl Sweep {
             }
             Ask::Log(life, _, after) => Request::List { prefix: self.layout.log_prefix(self.incarnation, *life), after: after.clone() },
             Ask::Files(after) => Request::List { prefix: self.layout.file_prefix(self.incarnation), after: after.clone() },
+            Ask::Gone(prefix, after) => Request::List { prefix: prefix.clone(), after: after.clone() },
             Ask::Delete(key) => Request::Delete { key: key.clone() },
         }
     }
@@ -211,6 +221,12 @@ impl Sweep {
                 for seq in old.into_iter().filter(|seq| !self.held_log.contains(&(*life, *seq))) {
                     self.queue.push_back((self.removal(Name::Log(self.incarnation, *life, seq)), 0));
                 }
+            }
+            (Ask::Gone(prefix, _), Ok(Response::Page { objects, more })) => {
+                if let Some(last) = objects.last().filter(|_| more) {
+                    self.steps.push_front(Step::Gone(prefix.clone(), Some(last.key.clone())));
+                }
+                self.queue.extend(objects.into_iter().map(|object| (Ask::Delete(object.key), 0)));
             }
             (Ask::Files(_), Ok(Response::Page { objects, more })) => self.remove_abandoned(objects, more),
             (Ask::Checkpoints(shard, first, _), Ok(Response::Page { objects, more })) => {

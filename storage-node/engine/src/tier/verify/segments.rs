@@ -52,6 +52,9 @@ impl Rows {
 
 /// The index behind which all of a shard's log is kept. An earlier entry may attach a segment that an entry detached which is gone.
 pub(super) fn kept_after(found: &IncarnationSurvey, shard: ShardId) -> u64 {
+    if found.newest().is_some_and(|newest| newest.has_ended(shard, newest.floor_ms())) {
+        return u64::MAX;
+    }
     let is_trimmed = found.newest().and_then(|newest| newest.retention.as_ref()).is_some_and(|kept| kept.checkpoints.contains_key(&shard));
     let oldest = found.checkpoints.get(&shard).and_then(|documents| documents.values().next());
     if is_trimmed { oldest.map_or(u64::MAX, |document| document.at.index) } else { 0 }
