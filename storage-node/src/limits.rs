@@ -347,6 +347,9 @@ pub const BACKFILL_FILES_MAX: usize = 12;
 /// How long files that no read wants wait after a node may serve, in milliseconds: elections and the first reads get network and disk first.
 pub const BACKFILL_DELAY_MILLIS: u64 = 2_000;
 
+/// How long the store may refuse a file before others get its turn, in milliseconds.
+pub const BACKFILL_STUCK_MILLIS: u64 = 4_000;
+
 /// The first pause before a missing or damaged file is fetched again, in milliseconds. It doubles with each failure.
 pub const BACKFILL_RETRY_MILLIS_MIN: u64 = 500;
 

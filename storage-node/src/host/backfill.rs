@@ -44,6 +44,8 @@ struct Transfer {
     file: FileDocument,
     is_wanted: bool,
     fetch: Fetch,
+    /// When it last had no problem, in monotonic milliseconds.
+    sound_ms: u64,
 }
 
 struct Failure {
@@ -86,6 +88,19 @@ impl Backfill {
         self.failures.insert((shard, file.object), Failure { error, pause_ms, retry_ms: now_ms + pause_ms });
     }
 
+    /// Gives up the transfers that the store keeps refusing, since they take the room of others.
+    fn fail_stuck(&mut self, now_ms: u64) {
+        let mut stuck = Vec::new();
+        for (attempt, transfer) in &mut self.transfers {
+            match transfer.fetch.problem() {
+                None => transfer.sound_ms = now_ms,
+                Some(error) if now_ms > transfer.sound_ms + limits::BACKFILL_STUCK_MILLIS => stuck.push((*attempt, error.clone())),
+                Some(_) => {}
+            }
+        }
+        stuck.into_iter().for_each(|(attempt, error)| self.fail(attempt, error, now_ms));
+    }
+
     fn problem(&self, shard: ShardId) -> Option<&ObjectError> {
         let failed = self.failures.iter().find(|((of, _), _)| *of == shard).map(|(_, failure)| &failure.error);
         failed.or_else(|| self.transfers.values().filter(|transfer| transfer.shard == shard).find_map(|transfer| transfer.fetch.problem()))
@@ -110,6 +125,7 @@ impl<T> Host<T> {
         // A replica may have been removed, or replaced by a snapshot.
         tier.backfill.transfers.retain(|_, transfer| attachment_of(transfer.shard).is_some());
         tier.backfill.failures.retain(|(shard, _), _| attachment_of(*shard).is_some());
+        tier.backfill.fail_stuck(now_ms);
         if self.stores.identity.is_published {
             tier.backfill.background_from_ms.get_or_insert(now_ms + limits::BACKFILL_DELAY_MILLIS);
         }
@@ -121,7 +137,7 @@ impl<T> Host<T> {
             let mut source = attachment.source().clone();
             source.place.store.clone_from(&tier.settings.place.store);
             let (attempt, fetch) = (tier.next_attempt(), Fetch::of_file(shard, &source, file, tier.settings.part_bytes));
-            tier.backfill.transfers.insert(attempt, Transfer { shard, file: file.clone(), is_wanted, fetch });
+            tier.backfill.transfers.insert(attempt, Transfer { shard, file: file.clone(), is_wanted, fetch, sound_ms: now_ms });
             tier.backfill.last_shard = Some(shard);
         }
         let attempts: Vec<u64> = tier.backfill.transfers.keys().copied().collect();
@@ -163,6 +179,16 @@ impl<T> Host<T> {
                 self.run_backfill();
             }
         }
+    }
+
+    /// A replica that lacks files can send no snapshot, so it keeps its log for members that are away, within the bounds that copies have.
+    pub(super) fn keeps_log_while_fetching(&self, replica: &Replica<T>) -> bool {
+        let entries = replica.applied.index.saturating_sub(replica.group.truncated().0);
+        replica.attachment().is_some()
+            && self.disk.log_bytes <= self.disk.free_bytes / limits::COPY_LOG_DISK_SHARE
+            // At this bound the node would refuse writes.
+            && self.log_bound().is_some_and(|bound| self.disk.log_bytes < bound / 2)
+            && entries <= (limits::COPY_LOG_ENTRIES_MAX / self.replicas.len().max(1)) as u64
     }
 
     /// What a replica still needs the source of its restore for.

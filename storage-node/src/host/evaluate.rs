@@ -262,6 +262,7 @@ impl<T> Host<T> {
                     }
                 }
                 Err(Failure::Read(error @ (ReadError::Frozen(_) | ReadError::Absent))) => {
+                    replica.warmth.found();
                     self.refuse_until_fetched(replica, queued, error);
                     continue;
                 }

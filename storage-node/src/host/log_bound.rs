@@ -33,7 +33,7 @@ impl<T> Host<T> {
     }
 
     /// How much unarchived log this node may keep, in bytes.
-    fn log_bound(&self) -> Option<u64> {
+    pub(super) fn log_bound(&self) -> Option<u64> {
         let declared = self.tier.as_ref()?.settings.local_log_bound_bytes;
         let half = if self.disk.total_bytes > 0 { self.disk.total_bytes / 2 } else { u64::MAX };
         Some(declared.min(half))

@@ -208,6 +208,9 @@ impl<T> Host<T> {
     /// Up to where the log may be cut once the tablet has flushed so much: nobody else needs it. Members that lag a little are waited for, unless the log is
     /// over its budget: then they get a snapshot. Those that are sent one are waited for in any case.
     fn cut_bound(&self, replica: &Replica<T>, is_over_budget: bool) -> u64 {
+        if self.keeps_log_while_fetching(replica) {
+            return 0;
+        }
         let mut bound = replica.applied.index.min(replica.group.persisted_index()).min(replica.copies.keeps_after());
         if !is_over_budget {
             let slowest = replica.group.progress().iter().filter(|member| member.is_active).map(|member| member.matched).min();

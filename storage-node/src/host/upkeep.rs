@@ -73,7 +73,10 @@ impl<T> Host<T> {
                 self.warm_upkeep(replica, upkeep.clone());
                 return None;
             }
-            Err(Failure::Read(ReadError::Absent)) => return None,
+            Err(Failure::Read(ReadError::Absent)) => {
+                replica.upkeep_warmth.found();
+                return None;
+            }
             // It is more than one entry may have, and will be: nobody tries again.
             Err(Failure::Reply(_)) => return Some(Kept::Done),
             Err(Failure::Read(error)) => {
@@ -93,7 +96,9 @@ impl<T> Host<T> {
     /// Removes keys whose time has come, and what nothing names any more; whether more is due, or may be.
     pub(super) fn expire_due(&mut self, replica: &mut Replica<T>) -> bool {
         let work = expiry::Work { from_ms: replica.due_from_ms, records_max: crate::limits::REMOVED_PER_ROUND };
-        let Some(Kept::Due(step)) = self.keep_up(replica, &Upkeep::Due(work)) else { return replica.is_serving() };
+        let Some(Kept::Due(step)) = self.keep_up(replica, &Upkeep::Due(work)) else {
+            return replica.is_serving() && replica.attachment().is_none();
+        };
         // What comes later is due no earlier than the last time that was given out: this step's own is forgotten where nothing in the log holds it.
         replica.due_from_ms = step.done_until_ms.min(replica.hlc.millis());
         let now_ms = self.now_ms();

@@ -24,6 +24,9 @@ use std::{
 
 const DOCUMENT: &str = "ATTACHMENT";
 
+/// With so many files in level 0, RocksDB slows writes down, and stops them: its defaults.
+const STALL_FILES: [u64; 2] = [20, 36];
+
 /// Writes down what the tablet in `folder` lacks. The caller syncs the folder.
 pub(super) fn record(folder: &Path, document: &AttachmentDocument) -> Result<(), EngineError> {
     let written =
@@ -97,7 +100,14 @@ impl RocksTablet {
 
     fn resume_compactions(&self) -> Result<(), EngineError> {
         forget(&self.path)?;
-        let resume = |family| self.db.set_options_cf(self.family(family), &[("disable_auto_compactions", "false")]);
+        let resume = |family| {
+            // The files that piled up meanwhile must not stall writes.
+            let piled = self.db.property_int_value_cf(self.family(family), "rocksdb.num-files-at-level0")?.unwrap_or(0);
+            let [slow, stop] = STALL_FILES.map(|files| (piled + files).to_string());
+            let options =
+                [("level0_slowdown_writes_trigger", &*slow), ("level0_stop_writes_trigger", &*stop), ("disable_auto_compactions", "false")];
+            self.db.set_options_cf(self.family(family), &options)
+        };
         TabletFamily::ALL.into_iter().try_for_each(resume).map_err(EngineError::failed("cannot resume compactions"))
     }
 }

@@ -155,7 +155,7 @@ fn with_its_last_file_a_tablet_compacts_again_and_reopens_as_an_ordinary_one() {
     let store = original.store();
     let tablet = store.open_files(&store.path(SHARD, 1), false).expect("it opens");
     assert_eq!(tablet.attachment().map(|lacks| lacks.wanted().len()), Some(3), "level 0 is wanted before any read");
-    for _ in 0..2 {
+    for _ in 0..37 {
         write(rng, [&tablet, &original.model], 20);
         tablet.flush().expect("it flushes");
     }
@@ -163,11 +163,13 @@ fn with_its_last_file_a_tablet_compacts_again_and_reopens_as_an_ordinary_one() {
         tablet.db.wait_for_compact(&rocksdb::WaitForCompactOptions::default()).expect("compactions end");
         tablet.db.property_int_value_cf(tablet.family(TabletFamily::Meta), "rocksdb.num-files-at-level0").expect("it counts them")
     };
-    assert_eq!(level_0(&tablet), Some(5));
+    assert_eq!(level_0(&tablet), Some(40));
     while let Some(file) = tablet.attachment().and_then(|lacks| lacks.next_absent(|_| true)) {
         original.supply(&tablet, &file.name);
     }
     assert!(level_0(&tablet) < Some(5));
+    let log = fs::read_to_string(tablet.path.join("LOG")).expect("RocksDB has a log");
+    assert!(!log.contains("Stopping writes") && !log.contains("Stalling writes"), "{log}");
     drop(tablet);
     assert!(store.open(SHARD, 1).expect("it opens").attachment().is_none(), "files that were compacted away are not absent");
 }
