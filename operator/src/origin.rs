@@ -137,7 +137,15 @@ pub fn moment(fact: &RestoreFact) -> Result<(Moment, Option<IncarnationId>), Tro
     let target = &restore.spec.target;
     match (target.kind, &target.time, &target.backup) {
         (TargetKind::Time, Some(time), _) => Ok((Moment::Time(u64::try_from(time.0.as_millisecond()).unwrap_or_default()), named)),
-        (TargetKind::Backup, _, Some(name)) => fact.backup.as_ref().map_or_else(|| Ok((Moment::Named(name.clone()), named)), of_backup),
+        (TargetKind::Backup, _, Some(name)) => {
+            // A KVBackup of that name may be of another cluster, or an old manifest that was applied again.
+            let source = &restore.spec.source;
+            let is_meant = |status: &KVBackupStatus| {
+                status.path.as_ref() == Some(&source.path) && (named.is_none() || status.incarnation == source.incarnation)
+            };
+            let backup = fact.backup.as_ref().filter(|backup| backup.status.as_ref().is_some_and(is_meant));
+            backup.map_or_else(|| Ok((Moment::Named(name.clone()), named)), of_backup)
+        }
         _ => Ok((Moment::Latest, named)),
     }
 }

@@ -155,6 +155,8 @@ impl<Ask: AsyncFn(Request) -> Answered> Removal<'_, Ask> {
         if self.contents().await? != contents {
             return Err(NotRemoved::Alive(path.clone()));
         }
+        // One may have begun meanwhile.
+        self.refuse_clones().await?;
         if !self.options.delete {
             return Ok(format!("would remove {path}: objects={objects} bytes={bytes}; pass --delete to do it"));
         }

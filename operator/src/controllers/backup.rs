@@ -4,7 +4,7 @@
 //! started ─► each leader is ordered a checkpoint, until one covers the start ─► the bucket has the log up to the last of them ─► Complete
 //! ```
 //!
-//! - Which checkpoints belong to it is written down as they come, and stays: later ones do not replace them.
+//! - Which checkpoints belong to it is written down as they come, and stays: later ones replace them only after a gap in the log.
 //! - What holds it up is said with its class, and passes: nothing but another life of the cluster makes it fail.
 //! - Once complete, it is ordered to be recorded in the bucket. Passes over the cluster repeat that order until it is (`decide/retention.rs`).
 
@@ -130,6 +130,11 @@ fn go_on(now: Timestamp, seen: &Observation, status: &mut KVBackupStatus, orders
     let (Some(state), Some(document)) = (state, document) else {
         return Err(Held::Works("the cluster has not started".to_owned()));
     };
+    let is_clone = document.parent.as_ref().is_some_and(|parent| parent.path.path() != origin::path(&seen.cluster));
+    if let Some(dependency) = of_cluster.depends_on_source.as_ref().filter(|_| is_clone) {
+        // The source would not keep what this backup needs of it.
+        return Err(Held::Works(format!("waiting until the cluster is independent of its source: {}", dependency.reason)));
+    }
     let incarnation = document.incarnation.to_string();
     if status.incarnation.as_ref().is_some_and(|begun| *begun != incarnation) {
         let message =
@@ -188,12 +193,17 @@ fn checkpoints(
 ) -> Option<ObjectProblem> {
     let mut trouble = None;
     for shard in shards {
-        if status.checkpoints.iter().any(|kept| kept.shard == shard.to_string()) {
-            continue;
-        }
         let replicas: Vec<_> = view::ours(seen, life)
             .flat_map(|(pod, report)| report.shards.iter().filter(|held| held.shard == *shard).map(move |held| (pod, report, held)))
             .collect();
+        if let Some(kept) = status.checkpoints.iter_mut().find(|kept| kept.shard == shard.to_string()) {
+            // Where log was dropped, only the checkpoint that covers the gap leads to the moment of the backup.
+            let torn = replicas.iter().filter(|(_, _, held)| held.archive.as_ref().is_some_and(|archive| !archive.gaps.is_empty()));
+            if let Some(later) = torn.filter_map(|(_, _, held)| covering(held, started)).find(|later| later.number > kept.number) {
+                *kept = later;
+            }
+            continue;
+        }
         if let Some(kept) = replicas.iter().find_map(|(_, _, held)| covering(held, started)) {
             status.checkpoints.push(kept);
             continue;

@@ -72,6 +72,12 @@ fn is_released(record: &RecordedBackup, seen: &Observation) -> bool {
 /// The order to trim the archive. It is given in every pass, so that the node knows of a backup or a restore as soon as there is one.
 fn trim(seen: &Observation, archive: &ArchiveReport, unrecorded: &[&KVBackup]) -> Option<OrderKind> {
     let retention_millis = seen.cluster.spec.archive.as_ref()?.retention.as_ref()?.millis()?;
+    // Even a floor before its moment could take away the checkpoint that a restore reads, if the shard is idle. This order also ends a review.
+    if readers(seen)
+        .any(|restore| restore.status.as_ref().is_some_and(|status| status.plan.is_some() && status.source_unused_since.is_none()))
+    {
+        return Some(OrderKind::TrimArchive { before_millis: archive.floor_millis, keep: BTreeMap::new(), retention_millis });
+    }
     let backups = || unrecorded.iter().copied();
     let held = backups().filter_map(began).chain(readers(seen).filter_map(|restore| needed_since(restore, archive)));
     let before_millis = held.chain([millis(&Time(seen.now)).saturating_sub(retention_millis)]).min()?;

@@ -124,6 +124,20 @@ fn a_backup_begins_before_it_orders_and_is_complete_when_the_log_reaches_its_las
 }
 
 #[test]
+fn a_backup_takes_the_checkpoint_behind_a_gap() {
+    let mut seen = serving();
+    let begun = backup::decide(at(5_000), &backup_of(None), Some(&seen)).status;
+    checkpointed(&mut seen, 4, 7_000);
+    let waits = backup::decide(at(7_000), &backup_of(Some(begun)), Some(&seen)).status;
+    checkpointed(&mut seen, 5, 9_000);
+    for held in seen.reports.values_mut().flat_map(|report| &mut report.shards) {
+        held.archive = Some(yaml("{archived: 9, recoveryLatestMillis: 0, lagMillis: 0, bytesAtRisk: 0, gaps: [[5, 8]]}"));
+    }
+    let retaken = backup::decide(at(9_000), &backup_of(Some(waits)), Some(&seen)).status;
+    assert_eq!(retaken.checkpoints.iter().map(|kept| kept.number).collect::<Vec<_>>(), [5, 5]);
+}
+
+#[test]
 fn a_backup_waits_with_the_class_of_the_store_and_goes_on() {
     let mut seen = serving();
     let begun = backup::decide(at(5_000), &backup_of(None), Some(&seen)).status;
@@ -202,8 +216,12 @@ fn a_backup_that_is_not_complete_is_no_target() {
         "{apiVersion: strata.dev/v1alpha1, kind: KVRestore, metadata: {name: back},
           spec: {mode: Plan, source: {objectStoreRef: {name: s3}, path: shop/carts}, target: {type: Backup, backup: nightly}}}",
     );
-    let fact = RestoreFact { name: "back".to_owned(), found: Some(found), backup: Some(backup_of(None)) };
-    let (class, message) = origin::source(&fact).expect_err("it is refused");
+    let source = |path: Option<&str>| {
+        let backup = backup_of(Some(KVBackupStatus { path: path.map(str::to_owned), ..KVBackupStatus::default() }));
+        origin::source(&RestoreFact { name: "back".to_owned(), found: Some(found.clone()), backup: Some(backup) })
+    };
+    assert!(source(None).is_ok() && source(Some("staging/carts")).is_ok(), "a namesake leaves the answer to the bucket");
+    let (class, message) = source(Some("shop/carts")).expect_err("it is refused");
     assert_eq!(class, ErrorClass::ReferenceMissing);
     assert!(message.contains("nightly"), "{message}");
 }
@@ -239,6 +257,9 @@ fn the_archive_keeps_its_retention_and_what_backups_and_restores_need() {
     restore.metadata.creation_timestamp = Some(time_of_millis(92 * DAY_MILLIS));
     seen.restores = vec![restore];
     assert_eq!(trimmed(&seen), Some((92, vec![])), "a restore is under way");
+    let (fact, answer) = asked("NewCluster", "{type: Latest}", "");
+    seen.restores[0].status = Some(restore::decide(at(1), &fact, &StoreFact::default(), Some(&answer), None));
+    assert_eq!(trimmed(&seen), Some((0, vec![])), "its plan names checkpoints of any age");
     for (ready, parent_bytes, lacks_files, day) in
         [("True", 7, false, 92), ("False", 0, false, 92), ("True", 0, true, 92), ("True", 0, false, 93)]
     {

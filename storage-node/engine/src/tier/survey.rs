@@ -341,7 +341,9 @@ impl Surveyor {
         let needed = |found: &IncarnationSurvey| {
             let document = found.newest()?;
             let has_own = |shard: ShardId| found.checkpoints.get(&shard).is_some_and(|documents| !documents.is_empty());
-            let complete = document.shards.iter().all(|shard| shard.origin.is_none() || has_own(shard.shard));
+            // A table that was dropped never gets a checkpoint.
+            let mut in_use = document.shards.iter().filter(|shard| !document.has_ended(shard.shard, u64::MAX));
+            let complete = in_use.all(|shard| shard.origin.is_none() || has_own(shard.shard));
             document.parent.clone().filter(|parent| !complete || self.survey.is_here(parent))
         };
         let parents: Vec<ParentReference> = self.survey.incarnations.values().filter_map(needed).collect();
