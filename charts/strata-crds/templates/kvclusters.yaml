@@ -555,7 +555,7 @@ spec:
                       - message: 'spec.tables[].name is not a name of a table: write lowercase letters, digits and ''-'', and not default, which every cluster has'
                         rule: self != 'default' && self.matches('^[a-z0-9][-a-z0-9]*$')
                     passwordSecretRef:
-                      description: 'Secret entry with the password of a user who has the table''s name, and may do everything in it but administer the cluster. A new password applies within seconds. Default: no such user; `ACL SETUSER USER table=NAME` binds any user to the table.'
+                      description: 'Secret entry with the password of a user who has the table''s name, and may do everything in it but administer the cluster. A new password applies within seconds. Needs `spec.auth`. Default: no such user; `ACL SETUSER USER table=NAME` binds any user to the table.'
                       nullable: true
                       properties:
                         key:
@@ -686,6 +686,9 @@ spec:
             - fieldPath: .archive
               message: 'spec.archive cannot be added or removed: create a new cluster and load the data into it'
               rule: has(self.archive) == has(oldSelf.archive)
+            - fieldPath: .auth
+              message: 'spec.tables[].passwordSecretRef protects nothing while the user default has no password: set spec.auth, too'
+              rule: has(self.auth) || self.tables.all(table, !has(table.passwordSecretRef))
             - fieldPath: .tables
               message: 'spec.tables lacks a table that is Active: put it back; to delete it with its keys, set its state to Dropped first'
               rule: oldSelf.tables.all(old, old.state == 'Dropped' || self.tables.exists(table, table.name == old.name))
