@@ -28,6 +28,7 @@ mod checks;
 mod client;
 mod damage;
 mod draws;
+mod dump;
 mod effects;
 mod evidence;
 mod faults;

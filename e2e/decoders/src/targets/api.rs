@@ -14,7 +14,13 @@ use strata_node_api::{
 pub(super) const ORDERS: Target = Target {
     name: "orders",
     from: "the operator, and `verify-replicas`",
-    sources: &["storage-node/node-api/src/order.rs", "storage-node/src/shell/api.rs"],
+    // The catalog and its loads are kept as an order brought them.
+    sources: &[
+        "storage-node/node-api/src/order.rs",
+        "storage-node/src/shell/api.rs",
+        "storage-node/src/host/tables.rs",
+        "storage-node/src/host/tables/document.rs",
+    ],
     play: steady_json::<Order>,
     samples: order_samples,
 };

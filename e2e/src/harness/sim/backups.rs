@@ -2,7 +2,8 @@
 
 use super::{
     Check, Simulation, Violation,
-    bucket::{layout, load, plan_from},
+    bucket::{layout, plan_from},
+    dump::load,
     queue::MILLI,
 };
 use std::collections::BTreeMap;

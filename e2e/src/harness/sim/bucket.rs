@@ -10,22 +10,22 @@
 use super::{
     Check, Simulation, Violation,
     checks::{Shown, shown},
+    dump::{dump, load},
     node::Disk,
     options::ArchiveBound,
     planted::Planted,
     queue::{Action, MILLI},
     steps::Step,
 };
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::ControlFlow,
     sync::{Arc, mpsc::sync_channel},
 };
 use strata_base::{Epoch, IncarnationId, ShardId, SlotRange, StoreId, TableId};
 use strata_engine::{
     objects::{Answer, ErrorClass, FaultyObjects, MemoryObjects, PerMille, Request, SimulatedObjects},
-    tablet::{Tablet, TabletChange, TabletFamily, TabletStore},
+    tablet::{Tablet, TabletStore},
     tier::{
         Call, Cut, Place,
         archive::WhenFull,
@@ -36,10 +36,7 @@ use strata_engine::{
         restore::{Options, Plan, PlanError, Planner, PlannerEvent, Target},
     },
 };
-use strata_node::{
-    descriptor::{APPLIED_KEY, Applied},
-    host::{Event, FIRST_GENERATION, FilesDone, FilesWork, TierSettings, digest, pack, replay, seal, supply_file},
-};
+use strata_node::host::{Event, FIRST_GENERATION, FilesDone, FilesWork, TierSettings, digest, pack, replay, seal, supply_file};
 use strata_node_api::{ArchiveClaim, ArchivePlace, ClaimState, RestoreOrder, RestoreShard, ShardOrigin, SourceNeed};
 
 /// Beside the nodes: the store, and what the cluster promised of it.
@@ -561,36 +558,4 @@ impl super::node::Node {
             }
         })
     }
-}
-
-/// All records of a tablet as bytes, and how far it is.
-pub(super) fn dump(tablet: &dyn Tablet) -> Result<(Bytes, Applied), strata_engine::EngineError> {
-    let mut out = BytesMut::new();
-    for family in TabletFamily::ALL {
-        tablet.scan(family, &[], &[0xff; 64], &mut |key, value| {
-            out.put_u8(family as u8);
-            out.put_u32(key.len() as u32);
-            out.put_slice(key);
-            out.put_u32(value.len() as u32);
-            out.put_slice(value);
-            ControlFlow::Continue(())
-        })?;
-    }
-    let applied = tablet.get(TabletFamily::System, APPLIED_KEY)?.and_then(|bytes| Applied::decode(&bytes));
-    Ok((out.freeze(), applied.unwrap_or_default()))
-}
-
-/// Reads what [`dump`] wrote into an empty tablet.
-pub(super) fn load(tablet: &dyn Tablet, mut bytes: Bytes) -> Result<Applied, String> {
-    let mut changes = Vec::new();
-    while bytes.has_remaining() {
-        let family = TabletFamily::ALL[usize::from(bytes.get_u8())];
-        let length = bytes.get_u32() as usize;
-        let key = bytes.split_to(length);
-        let length = bytes.get_u32() as usize;
-        changes.push(TabletChange::Put(family, key, bytes.split_to(length)));
-    }
-    tablet.write(changes).map_err(|error| error.to_string())?;
-    let applied = tablet.get(TabletFamily::System, APPLIED_KEY).map_err(|error| error.to_string())?;
-    applied.and_then(|bytes| Applied::decode(&bytes)).ok_or_else(|| "the checkpoint does not say what it holds".to_owned())
 }

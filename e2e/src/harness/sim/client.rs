@@ -321,7 +321,7 @@ impl Simulation {
 
     /// What a connection makes of a pipeline.
     fn send_commands(&mut self, node: usize, tokens: &[Token], calls: &[(String, Call)]) {
-        let (mut order, mut commands) = (PipelineOrder::default(), Vec::new());
+        let (mut order, mut commands, room) = (PipelineOrder::default(), Vec::new(), ReplyRoom::default());
         for (token, (key, call)) in tokens.iter().zip(calls) {
             let is_torn = self.planted == Some(Planted::PairsTorn) && call.name == "mset";
             let arguments = if is_torn { &call.arguments[..1] } else { &call.arguments[..] };
@@ -332,7 +332,7 @@ impl Simulation {
             let (shard, is_write) = (self.shard_of(key), call.spec.is_write());
             // A read that was forwarded in vain goes through the queue the second time.
             let is_beside_queue = order.is_beside_queue(shard, is_write) && self.draws.clients.u8(..4) > 0;
-            commands.push(Command { shard, call, is_beside_queue, grant: None, room: ReplyRoom::default(), token: *token });
+            commands.push(Command { shard, call, is_beside_queue, grant: None, room: room.clone(), token: *token });
             order.begin(shard, is_write, &mut commands);
         }
         let life = self.nodes[node].life;

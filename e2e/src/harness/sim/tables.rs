@@ -5,7 +5,8 @@
 
 use super::{
     Check, Simulation,
-    bucket::{document, dump, layout},
+    bucket::{document, layout},
+    dump::dump,
     kubernetes::time,
     node::EPOCH_MILLIS,
     queue::{Action, MILLI, SECOND, Token},
