@@ -23,6 +23,7 @@ spec:
   zones: [a, b, c]
   storage:
     size: 20Gi
+  # If the source has auth or tables, declare them here, too, with Secrets for staging.
   archive:
     objectStoreRef:
       name: s3

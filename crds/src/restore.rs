@@ -172,7 +172,7 @@ pub struct KVRestoreStatus {
 pub struct RestorePlan {
     /// The incarnation that is restored.
     pub parent: String,
-    /// The time that the restore reaches.
+    /// The time of the last write that is restored. It is before the target if nothing was written in between.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reachable: Option<Time>,
     /// Number of shards.

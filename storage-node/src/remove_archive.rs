@@ -146,7 +146,7 @@ impl<Ask: AsyncFn(Request) -> Answered> Removal<'_, Ask> {
         let (path, contents) = (&self.layout, self.contents().await?);
         let Contents { objects, bytes, .. } = contents;
         if objects == 0 {
-            return Ok(format!("there is no archive below {path}"));
+            return Ok(format!("there is no archive at {path}"));
         }
         (self.tell)(&format!("{path} has {objects} objects; searching the bucket for clusters that were restored from it"));
         self.refuse_clones().await?;

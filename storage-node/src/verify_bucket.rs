@@ -136,16 +136,17 @@ fn as_text(report: &Report, settings: &config::Archive) -> String {
 }
 
 fn describe(one: &Restorable, text: &mut String) {
+    let written = |ms| if ms == 0 { "never written".to_owned() } else { format!("last write at {}", rfc3339(ms)) };
     // Writing into a text does not fail.
     let _ = match &one.shards {
         Ok(shards) => {
             let last = shards.iter().map(|shard| shard.last_write_ms).max().unwrap_or(0);
-            writeln!(text, "incarnation {}: {} shards, last write at {}", one.incarnation, shards.len(), rfc3339(last))
+            writeln!(text, "incarnation {}: {} shards, {}", one.incarnation, shards.len(), written(last))
         }
         Err(why) => writeln!(text, "incarnation {}: cannot be restored: {why}", one.incarnation),
     };
     for shard in one.shards.iter().flatten() {
-        let _ = write!(text, "  shard {}: index {}, last write at {}", shard.shard, shard.index, rfc3339(shard.last_write_ms));
+        let _ = write!(text, "  shard {}: index {}, {}", shard.shard, shard.index, written(shard.last_write_ms));
         let _ = match shard.gap {
             Some((before, behind)) => {
                 writeln!(text, "; the log entries {} to {} are missing, and all later ones are lost", before + 1, behind - 1)

@@ -82,6 +82,7 @@ fn judge(load: &KVLoad, all: &[KVLoad], cluster: Option<&KVCluster>) -> (JobPhas
         Some(cluster) if !cluster.spec.tables.iter().any(|table| table.name == *name && table.state == DeclaredState::Active) => {
             missing(format!("the KVCluster {of} has no active table {name}: add it to spec.tables, or delete this load"))
         }
+        Some(_) if table.is_some_and(|table| table.phase == TablePhase::Serving) => (JobPhase::Pending, None, "about to start".to_owned()),
         Some(_) => (JobPhase::Pending, None, format!("starts when table {name} serves")),
     }
 }

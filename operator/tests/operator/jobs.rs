@@ -138,6 +138,24 @@ fn a_backup_takes_the_checkpoint_behind_a_gap() {
 }
 
 #[test]
+fn a_backup_of_a_clone_waits_for_its_independence() {
+    let mut seen = seen_after(
+        "archive
+         bucket holds 7 of other-uid until 9000 at shop/production
+         restoreRef Latest from shop/production
+         pod orders-a-0 holds a1
+         pod orders-b-0 holds b1
+         pod orders-c-0 holds c1
+         > pass
+         > pass",
+    );
+    for depends in [true, false] {
+        seen.cluster.status.get_or_insert_default().depends_on_source = depends.then(|| yaml("{absentBytes: 0, deferredBytes: 4}"));
+        assert_eq!(backup::decide(at(5_000), &backup_of(None), Some(&seen)).status.started_at.is_none(), depends);
+    }
+}
+
+#[test]
 fn a_backup_waits_with_the_class_of_the_store_and_goes_on() {
     let mut seen = serving();
     let begun = backup::decide(at(5_000), &backup_of(None), Some(&seen)).status;

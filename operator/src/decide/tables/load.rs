@@ -243,8 +243,9 @@ fn usable<'a>(seen: &Observation, request: &KVLoad, finding: &'a Finding, servin
         Some(Ok(found)) => found,
         Some(Err(error)) if error.class() != "NoCluster" => return Err(damaged(origin::class_of(error), &error.to_string())),
         _ => {
-            let message =
-                format!("the cluster's bucket has no finished build at {path}: run strata-load build, then create another KVLoad");
+            let message = format!(
+                "the cluster's bucket has no finished build at {path}: check the path or run strata-load build, then create another KVLoad"
+            );
             return Err(Step::Fails(ErrorClass::NothingToRestore, message));
         }
     };
