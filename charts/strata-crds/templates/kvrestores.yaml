@@ -253,7 +253,7 @@ spec:
                     description: The incarnation that is restored.
                     type: string
                   reachable:
-                    description: The time that the restore reaches.
+                    description: The time of the last write that is restored. It is before the target if nothing was written in between.
                     format: date-time
                     nullable: true
                     type: string
