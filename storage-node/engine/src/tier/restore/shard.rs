@@ -221,14 +221,10 @@ impl Scope<'_> {
             lineage::require_parent(self.survey, oldest)?;
             // What was loaded is in no log.
             if oldest.origin.is_none() && oldest.start.hlc != Hlc::ZERO {
-                let (earliest_ms, key) =
-                    (oldest.start.hlc.millis(), oldest.at.path.key(Name::Checkpoint(oldest.at.incarnation, oldest.shard, 0)));
-                return Err(match (self.target, self.survey.damaged.get(&(oldest.at.place.clone(), key.clone()))) {
-                    (&Target::Time(target_ms), _) if target_ms < earliest_ms => {
-                        PlanError::TooEarly { shard: self.shard, earliest_ms, target_ms }
-                    }
-                    (_, Some(what)) => PlanError::Damaged { key, what: what.clone() },
-                    (_, None) => PlanError::Missing { key },
+                let earliest_ms = oldest.start.hlc.millis();
+                return Err(match *self.target {
+                    Target::Time(target_ms) if target_ms < earliest_ms => PlanError::TooEarly { shard: self.shard, earliest_ms, target_ms },
+                    _ => self.unreadable(&oldest.at, Name::Checkpoint(oldest.at.incarnation, oldest.shard, 0)),
                 });
             }
         }
