@@ -10,14 +10,14 @@
 mod backups;
 
 use super::{Host, order::refused, tier::Machine};
-use crate::{agreement::AgreementKind, limits};
+use crate::limits;
 use backups::BackupOrders;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 use strata_base::ShardId;
 use strata_engine::{
     objects::ObjectError,
     tier::{
-        documents::{ClusterDocument, Document, Retention},
+        documents::{ClusterDocument, Retention},
         retention::{Horizon, RetentionEvent, Review, Subject, Sweep},
     },
 };
@@ -35,7 +35,7 @@ pub(super) struct Retaining {
     /// What can be restored, as agreed and published, as far as this node was told.
     pub(super) horizon: Horizon,
     /// The last cluster document that read back while this node led.
-    published: Option<ClusterDocument>,
+    published: Option<Arc<ClusterDocument>>,
     backups: BackupOrders,
     work: Option<(u64, Work)>,
     /// What a review found; the next cluster document says it.
@@ -102,7 +102,7 @@ impl<T> Host<T> {
     /// By the tick: goes on with a review or a sweep, or begins what is due.
     pub(super) fn run_retention(&mut self) {
         let first = self.first_shard_led().filter(|_| !self.is_behind());
-        let agreed = first.and_then(|first| self.replicas.get(&first)?.agreed.get(&AgreementKind::Cluster).cloned());
+        let published = first.and_then(|first| self.published_document(first));
         let Some(tier) = &mut self.tier else { return };
         let Some(open) = &mut tier.open else { return };
         if first.is_none() {
@@ -111,22 +111,19 @@ impl<T> Host<T> {
             open.retaining = Retaining { horizon, removed, ..Retaining::default() };
             return;
         }
-        let Some(agreed) = agreed.filter(|agreed| open.holds_path() && open.publication.has_written(agreed.number)) else {
+        let Some(document) = published.filter(|_| open.holds_path()) else {
             open.retaining.work = None;
             return;
         };
-        if open.retaining.published.as_ref().is_none_or(|known| known.number != agreed.number) {
-            // What was agreed was a document when it was proposed.
-            let Ok(document) = ClusterDocument::decode(&agreed.document) else { return };
+        if open.retaining.published.as_ref().is_none_or(|known| known.number != document.number) {
             open.retaining.horizon = Horizon::of(&document);
             open.retaining.backups.settle(&document);
-            open.retaining.published = Some(document);
+            open.retaining.published = Some(document.clone());
         }
         if let Some((attempt, _)) = open.retaining.work {
             return self.step_retention(attempt, RetentionEvent::Tick);
         }
         let retaining = &mut open.retaining;
-        let Some(document) = &retaining.published else { return };
         let (place, layout, incarnation) = (tier.settings.place.clone(), tier.settings.layout.clone(), document.incarnation);
         let floor_ms = document.floor_ms();
         let work = match &document.retention {
@@ -137,7 +134,7 @@ impl<T> Host<T> {
                 && retaining.next(document.retention.as_ref()) == document.retention =>
             {
                 (retaining.found, retaining.reviewed_ms) = (None, floor_ms);
-                let mut document = document.clone();
+                let mut document = ClusterDocument::clone(&document);
                 if let Some(swept) = document.retention.as_mut().filter(|_| retaining.failure.is_none()) {
                     swept.gone.clear();
                 }

@@ -53,7 +53,7 @@ impl Retaining {
             time_millis: backup.time_ms,
             namespace_uid: backup.namespace_uid.clone(),
         };
-        self.published.iter().flat_map(ClusterDocument::backups).map(reported).collect()
+        self.published.iter().flat_map(|document| document.backups()).map(reported).collect()
     }
 }
 
