@@ -407,7 +407,7 @@ impl Simulation {
                 self.until(begun + micros, |_| false)?;
                 continue;
             }
-            let founded = self.until(begun + RESTORED_BOUND, |simulation| simulation.is_ordered() || simulation.is_held())?;
+            let founded = self.until(begun + RESTORED_BOUND, |simulation| simulation.is_restore_ordered() || simulation.is_held())?;
             if self.is_held() {
                 self.tell("which incarnation goes on is for people to say");
                 return self.bucket.as_ref().map_or(Ok(()), Bucket::may_be_ambiguous);

@@ -95,6 +95,11 @@ impl Lives {
 }
 
 impl Simulation {
+    /// Whether a restore has begun, and nothing is left to order. A pass from before the loss may be at rest, too.
+    pub(super) fn is_restore_ordered(&self) -> bool {
+        self.is_ordered() && self.operators.as_ref().is_none_or(|operators| operators.lives.living.is_some())
+    }
+
     /// Kubernetes has a new status, of a pass that read or wrote this state: orders follow from both.
     pub(super) fn status_changed(&mut self, before: &KVClusterStatus, after: &KVClusterStatus, state: Option<&OperatorState>) {
         if before.phase != after.phase {

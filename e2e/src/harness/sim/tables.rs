@@ -36,7 +36,7 @@ use strata_node::{
     descriptor::{APPLIED_KEY, Applied},
     host::{Command, Event, Leased, Outcome, ReplyRoom},
 };
-use strata_node_api::{Order, OrderKind};
+use strata_node_api::{Order, OrderKind, TableState};
 
 /// The name of the table.
 pub(super) const TABLE: &str = "nightly";
@@ -75,7 +75,7 @@ impl Loads {
 }
 
 impl Simulation {
-    /// Builds the next load when it is due, and sends one command.
+    /// Builds the next load when it is due, and sends commands.
     pub(super) fn use_table(&mut self) {
         let now = self.queue.now();
         if now < self.options.trouble_micros && (self.loads.newest == self.loads.count || now >= self.loads.next_at) {
@@ -83,12 +83,19 @@ impl Simulation {
         }
         // Old volumes rightly show old tables.
         if !self.are_volumes_old {
-            self.ask_table();
+            (0..if self.is_switching() { 2 * KEYS } else { 1 }).for_each(|_| _ = self.ask_table());
             self.trim_tables();
         }
         let is_switch_near = self.loads.newest < self.loads.count && !self.loads.damaged.contains(&self.loads.count);
         let pause = self.loads.draws.u64(MILLI..if is_switch_near { 20 * MILLI } else { 200 * MILLI });
         self.queue.after(pause, Action::Table);
+    }
+
+    /// Whether some nodes close a table that others still serve. This is over within milliseconds, and a single command would seldom meet both.
+    fn is_switching(&self) -> bool {
+        let catalogs = || self.nodes.iter().filter(|node| node.host.is_some()).map(|node| node.routes.catalog());
+        let ids = |state| catalogs().flat_map(move |catalog| catalog.in_state(state).map(|table| table.id));
+        ids(TableState::Closing).any(|closing| ids(TableState::Serving).any(|serving| serving == closing))
     }
 
     fn build_load(&mut self) {
