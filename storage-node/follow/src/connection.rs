@@ -4,6 +4,7 @@ use crate::{
     Error,
     endpoint::Endpoint,
     limits::{CONNECT_MAX, READ_BYTES, SILENCE_MAX},
+    stream::Stream,
     wire::{self, Reply, Request},
 };
 use bytes::BytesMut;
@@ -17,8 +18,8 @@ use std::{
 const UNBLOCKED_BYTES_MAX: usize = 8 << 10;
 
 pub struct Connection {
-    pub input: BufReader<TcpStream>,
-    output: TcpStream,
+    pub input: BufReader<Stream>,
+    output: Stream,
     database: u64,
 }
 
@@ -33,13 +34,18 @@ impl Connection {
         output.set_nodelay(true)?;
         output.set_read_timeout(Some(SILENCE_MAX))?;
         output.set_write_timeout(Some(SILENCE_MAX))?;
-        let mut connection = Connection { input: BufReader::with_capacity(READ_BYTES, output.try_clone()?), output, database: 0 };
+        let output = Stream::new(output, endpoint.tls.as_ref(), endpoint.host())?;
+        let mut connection = Connection { input: BufReader::with_capacity(READ_BYTES, output.clone()), output, database: 0 };
         let greeting = match &endpoint.password {
             Some(password) => Request::new("AUTH").all(endpoint.user.clone().map(Into::into)).text(password),
             None => Request::new("PING"),
         };
         // Only the code is kept: an error may repeat the arguments.
-        match connection.call(&greeting)?.code() {
+        let reply = connection.call(&greeting)?;
+        if matches!(&reply, Reply::Error(error) if error.contains("requires TLS")) {
+            return Err(io::Error::other("it requires TLS, which rediss:// asks for"));
+        }
+        match reply.code() {
             Some(code) if code == "NOAUTH" || endpoint.password.is_some() => Err(io::Error::new(ErrorKind::PermissionDenied, code)),
             _ => Ok(connection),
         }
@@ -69,7 +75,7 @@ impl Connection {
             request.encode(&mut bytes);
             selects.push(select);
         }
-        let (input, mut output) = (&mut self.input, &self.output);
+        let (input, mut output) = (&mut self.input, self.output.clone());
         let read = |select: Option<u64>| {
             if let Some(database) = select
                 && let Reply::Error(error) = wire::decode(input)?
@@ -85,7 +91,7 @@ impl Connection {
         // A server stops reading while its replies are not read, so both happen at once. A failed write shows as a failed read.
         thread::scope(|scope| {
             thread::Builder::new().name("writer".to_owned()).spawn_scoped(scope, move || output.write_all(&bytes))?;
-            selects.into_iter().try_for_each(read).inspect_err(|_| drop(output.shutdown(Shutdown::Both)))
+            selects.into_iter().try_for_each(read).inspect_err(|_| drop(self.output.socket.shutdown(Shutdown::Both)))
         })
     }
 }
@@ -95,6 +101,9 @@ pub fn explain(endpoint: &Endpoint, error: &io::Error) -> Error {
     endpoint.fails(match error.kind() {
         ErrorKind::PermissionDenied => format!("refuses the login ({error}): {}", endpoint.side.password_remedy()),
         ErrorKind::Unsupported => format!("refuses {error}: it must have that database, and allow it to the user"),
+        _ if error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>()) => {
+            format!("fails the TLS handshake ({error}): check the host name, and the files in {}-tls-dir", endpoint.side.option)
+        }
         _ => format!("cannot be reached ({error}): check {}, and that the server runs", endpoint.side.option),
     })
 }

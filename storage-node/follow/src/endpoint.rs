@@ -1,21 +1,25 @@
 //! Where the servers are, and how to log in. Passwords come from files or the environment, never from arguments.
 
-use crate::{Error, Result};
+use crate::{Error, Result, tls};
 use clap::Args;
 use std::{
     fmt,
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
 #[derive(Args)]
 pub struct SourceArguments {
-    /// The source, as `redis://[USER@]HOST[:PORT]`: a primary, or any node of a Redis Cluster.
+    /// The source, as `redis://[USER@]HOST[:PORT]`, or `rediss://…` for TLS: a primary, or any node of a Redis Cluster.
     #[arg(long, value_name = "URL")]
     from: String,
     /// File with the password of the source. By default it is read from the variable SOURCE_PASSWORD.
     #[arg(long, value_name = "FILE")]
     from_password_file: Option<PathBuf>,
+    /// Folder with `ca.crt` to verify the source by, and with `tls.crt` and `tls.key` if it wants a client certificate. By default the system's authorities are trusted.
+    #[arg(long, value_name = "DIR")]
+    from_tls_dir: Option<PathBuf>,
     /// How long to retry temporary failures of a server, in seconds.
     #[arg(long, default_value_t = 120)]
     patience_seconds: u64,
@@ -25,17 +29,20 @@ pub struct SourceArguments {
 pub struct BothArguments {
     #[command(flatten)]
     source: SourceArguments,
-    /// The target, as `redis://[USER@]HOST[:PORT]`: the port of Strata for plain clients, or a single Redis.
+    /// The target, as `redis://[USER@]HOST[:PORT]`, or `rediss://…` for TLS: the port of Strata for plain clients, or a single Redis.
     #[arg(long, value_name = "URL")]
     to: String,
     /// File with the password of the target. By default it is read from the variable TARGET_PASSWORD.
     #[arg(long, value_name = "FILE")]
     to_password_file: Option<PathBuf>,
+    /// Folder with `ca.crt` to verify the target by, and with `tls.crt` and `tls.key` if it wants a client certificate. By default the system's authorities are trusted.
+    #[arg(long, value_name = "DIR")]
+    to_tls_dir: Option<PathBuf>,
 }
 
 impl SourceArguments {
     pub fn source(&self) -> Result<Endpoint> {
-        Endpoint::new(&SOURCE, &self.from, self.from_password_file.as_deref(), self.patience_seconds)
+        Endpoint::new(&SOURCE, &self.from, self.from_password_file.as_deref(), self.from_tls_dir.as_deref(), self.patience_seconds)
     }
 }
 
@@ -45,7 +52,7 @@ impl BothArguments {
     }
 
     pub fn target(&self) -> Result<Endpoint> {
-        Endpoint::new(&TARGET, &self.to, self.to_password_file.as_deref(), self.source.patience_seconds)
+        Endpoint::new(&TARGET, &self.to, self.to_password_file.as_deref(), self.to_tls_dir.as_deref(), self.source.patience_seconds)
     }
 }
 
@@ -72,19 +79,29 @@ pub struct Endpoint {
     pub address: String,
     pub user: Option<String>,
     pub password: Option<String>,
+    pub tls: Option<Arc<rustls::ClientConfig>>,
     /// How long temporary failures are retried.
     pub patience: Duration,
 }
 
 impl Endpoint {
     #[expect(clippy::disallowed_methods, reason = "the one place that reads the environment, for passwords")]
-    fn new(side: &'static Side, url: &str, password_file: Option<&Path>, patience_seconds: u64) -> Result<Endpoint> {
+    fn new(
+        side: &'static Side,
+        url: &str,
+        password_file: Option<&Path>,
+        tls_dir: Option<&Path>,
+        patience_seconds: u64,
+    ) -> Result<Endpoint> {
         // The URL is never repeated in a message: it may contain a password.
         let refused = |why: &str| Err(Error::Failed(format!("{} {why}", side.option)));
-        if url.starts_with("rediss://") {
-            return refused("asks for TLS, which is not supported: connect through a tunnel such as stunnel");
+        let secure = url.strip_prefix("rediss://");
+        if secure.is_none() && tls_dir.is_some() {
+            return refused("must begin with rediss:// to use TLS");
         }
-        let rest = url.strip_prefix("redis://").unwrap_or(url).trim_end_matches('/');
+        let tls = secure.map(|_| tls::configuration(tls_dir).map(Arc::new)).transpose();
+        let tls = tls.map_err(|why| Error::Failed(format!("{why}; check {}-tls-dir", side.option)))?;
+        let rest = secure.or(url.strip_prefix("redis://")).unwrap_or(url).trim_end_matches('/');
         let (user, host) = rest.rsplit_once('@').map_or((None, rest), |(user, host)| (Some(user.to_owned()), host));
         if user.as_ref().is_some_and(|user| user.contains(':')) {
             return refused(&format!("contains a password, which other processes can read: {}", side.password_remedy()));
@@ -99,7 +116,12 @@ impl Endpoint {
         };
         let password = password_file.map(read).transpose()?.or_else(|| std::env::var(side.variable).ok());
         let password = password.filter(|password| !password.is_empty());
-        Ok(Endpoint { side, address, user, password, patience: Duration::from_secs(patience_seconds) })
+        Ok(Endpoint { side, address, user, password, tls, patience: Duration::from_secs(patience_seconds) })
+    }
+
+    /// The name or the IP address, without port and brackets.
+    pub fn host(&self) -> &str {
+        self.address.rsplit_once(':').map_or(&*self.address, |(host, _)| host).trim_matches(['[', ']'])
     }
 
     /// An error whose sentence begins with this server.

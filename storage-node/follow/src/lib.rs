@@ -44,8 +44,10 @@ mod restore;
 mod server;
 mod source;
 mod spool;
+mod stream;
 pub mod sync;
 mod target;
+mod tls;
 pub mod wire;
 
 pub use error::{Error, Result};

@@ -132,7 +132,7 @@ impl Link {
 
     /// The outer error is that of the connection, the inner one that of the spool.
     fn receive(&mut self, spool: &Spool, applied: &AtomicU64) -> io::Result<Result<()>> {
-        self.connection.input.get_ref().set_read_timeout(Some(RETRY))?;
+        self.connection.input.get_ref().socket.set_read_timeout(Some(RETRY))?;
         let (mut heard, mut acknowledged) = (Timer::start(), Timer::start());
         while !spool.is_closed() {
             match self.connection.input.fill_buf() {
