@@ -199,6 +199,9 @@ spec:
                     - VolumesBehind
                     - Forked
                     - SecretMissing
+                    - InvalidCertificate
+                    - CertificateExpiring
+                    - InvalidUsers
                     - ReferenceMissing
                     - NodesSilent
                     - ForeignStore

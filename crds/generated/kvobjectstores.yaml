@@ -182,6 +182,9 @@ spec:
                     - VolumesBehind
                     - Forked
                     - SecretMissing
+                    - InvalidCertificate
+                    - CertificateExpiring
+                    - InvalidUsers
                     - ReferenceMissing
                     - NodesSilent
                     - ForeignStore

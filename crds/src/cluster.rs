@@ -1,8 +1,10 @@
 //! `KVCluster`: one cluster, declared.
 
+mod access;
 mod status;
 mod tables;
 
+pub use access::{AccessStatus, Auth, ClientTls, TlsMode};
 pub use status::{
     ClusterPhase, KVClusterStatus, MemberState, MemberStatus, RecoveryStatus, RestoreProgress, RolloutStatus, ShardsStatus,
     SourceDependency, TieringStatus, WorkStatus,
@@ -10,7 +12,7 @@ pub use status::{
 pub use tables::{DeclaredState, LoadProgress, TablePhase, TableSpec, TableStatus};
 
 use crate::{
-    Period, Reference, SecretKeyReference, Size,
+    Period, Reference, Size,
     quantity::{is_bytes, is_days, is_immutable, is_minutes, is_period, is_quantity, is_rate},
 };
 use k8s_openapi::api::core::v1::Toleration;
@@ -168,6 +170,9 @@ pub struct KVClusterSpec {
     /// Authentication of clients. Default: none, every client is accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<Auth>,
+    /// TLS on the client ports. Adding or removing it restarts the nodes one by one; a new certificate restarts nothing. Default: none, plaintext.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<ClientTls>,
     /// Which pods may connect to the storage nodes.
     #[serde(default)]
     pub network_policy: NetworkPolicySettings,
@@ -574,14 +579,6 @@ pub enum BootstrapPolicy {
     /// Restore from the bucket if it holds data, start empty if not.
     #[default]
     RestoreIfExists,
-}
-
-/// Authentication of clients.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct Auth {
-    /// Secret entry with the password of the user `default`.
-    pub password_secret_ref: SecretKeyReference,
 }
 
 /// Which pods may connect to the storage nodes.

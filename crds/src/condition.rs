@@ -42,6 +42,12 @@ pub enum ErrorClass {
     Forked,
     /// A Secret does not exist or lacks an entry.
     SecretMissing,
+    /// A certificate of `spec.tls` is malformed, expired, for other names, or does not fit its key. Nodes keep the previous one. Correct the Secret.
+    InvalidCertificate,
+    /// The certificate of the client ports expires soon, or has expired. Renew it.
+    CertificateExpiring,
+    /// A line in the Secret of `spec.auth.usersSecretRef` is malformed. Nodes keep the previous users. Correct the line.
+    InvalidUsers,
     /// A referenced object does not exist.
     ReferenceMissing,
     /// Pods do not report, or wait for their volumes. The operator does not assume that their volumes are empty, and waits for them.
@@ -89,7 +95,7 @@ pub enum ErrorClass {
 
 impl ErrorClass {
     /// The whole list.
-    pub const ALL: [ErrorClass; 37] = [
+    pub const ALL: [ErrorClass; 40] = [
         ErrorClass::AccessDenied,
         ErrorClass::NoSuchBucket,
         ErrorClass::NotFound,
@@ -106,6 +112,9 @@ impl ErrorClass {
         ErrorClass::VolumesBehind,
         ErrorClass::Forked,
         ErrorClass::SecretMissing,
+        ErrorClass::InvalidCertificate,
+        ErrorClass::CertificateExpiring,
+        ErrorClass::InvalidUsers,
         ErrorClass::ReferenceMissing,
         ErrorClass::NodesSilent,
         ErrorClass::ForeignStore,

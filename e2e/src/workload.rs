@@ -16,6 +16,7 @@ pub mod jobs;
 mod ledger;
 mod load;
 pub mod log_of_acks;
+pub mod logins;
 pub mod patient;
 pub mod registers;
 pub mod slot;

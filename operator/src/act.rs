@@ -1,6 +1,7 @@
 //! Does what was decided. The only writer to Kubernetes, and the only one who gives orders.
 
 use crate::{
+    access,
     certificates::{self, Entries},
     context::Context,
     decide::reject,
@@ -44,6 +45,7 @@ pub async fn act(context: &Context, seen: &Seen, decision: &mut Decision) -> Res
     for act in acts.iter() {
         match act {
             Act::Certificates(step) => outcome.note("the cluster's certificates", change_certificates(context, seen, *step).await),
+            Act::ClientAccess => outcome.note("the Secrets of the client ports", write_access(context, seen).await),
             Act::Apply(object) => outcome.note(&subject(object), apply(context, object).await),
             Act::Remove { kind, name } => outcome.note(&format!("{kind} {name}"), remove(context, seen, kind, name).await),
             Act::Grow { claim, size } => outcome.note(&format!("PersistentVolumeClaim {claim}"), grow(context, claim, size).await),
@@ -242,6 +244,13 @@ async fn change_certificates(context: &Context, seen: &Seen, step: CertificateSt
     write_secret(context, seen, names.certificates(), &changed, version(&seen.certificates)).await
 }
 
+async fn write_access(context: &Context, seen: &Seen) -> Result<(), Error> {
+    let (secrets, review) = &seen.client_access;
+    let (name, entries) = access::generate(&seen.observation.cluster, secrets, review, seen.observation.now)?;
+    let version = secrets.get(&name).map(|(_, version)| version.clone());
+    write_secret(context, seen, name, &entries, version).await
+}
+
 async fn write_secret(context: &Context, seen: &Seen, name: String, entries: &Entries, version: Option<String>) -> Result<(), Error> {
     let cluster = &seen.observation.cluster;
     let api: Api<Secret> = Api::namespaced(context.client.clone(), &context.settings.namespace);
@@ -253,7 +262,7 @@ async fn write_secret(context: &Context, seen: &Seen, name: String, entries: &En
     } else {
         api.create(&PostParams::default(), &secret).await?;
     }
-    tracing::info!(name, "certificates written");
+    tracing::info!(name, "Secret written");
     Ok(())
 }
 

@@ -29,11 +29,13 @@ use k8s_openapi::jiff::{Timestamp, tz::TimeZone};
 use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, date_time_ymd};
 use rustls::{
     RootCertStore,
-    client::{WebPkiServerVerifier, danger::ServerCertVerifier},
-    pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
+    client::verify_server_cert_signed_by_trust_anchor,
+    crypto::aws_lc_rs::default_provider,
+    pki_types::{CertificateDer, PrivateKeyDer, UnixTime, pem::PemObject},
+    server::ParsedCertificate,
 };
 use sha2::{Digest, Sha256};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 /// Certificates of authorities, in PEM.
 pub const CA: &str = "ca.crt";
@@ -90,10 +92,9 @@ fn fingerprint(certificate: &CertificateDer<'_>) -> String {
 
 fn is_issued_by(certificate: &CertificateDer<'_>, authority: &CertificateDer<'static>, now: Timestamp) -> bool {
     let mut roots = RootCertStore::empty();
-    let verifier = roots.add(authority.clone()).ok().and_then(|()| WebPkiServerVerifier::builder(Arc::new(roots)).build().ok());
-    let (Some(verifier), Ok(name)) = (verifier, ServerName::try_from(NODE_NAME)) else { return false };
+    let (Ok(()), Ok(leaf)) = (roots.add(authority.clone()), ParsedCertificate::try_from(certificate)) else { return false };
     let now = UnixTime::since_unix_epoch(Duration::from_secs(u64::try_from(now.as_second()).unwrap_or_default()));
-    verifier.verify_server_cert(certificate, &[], &name, &[], now).is_ok()
+    verify_server_cert_signed_by_trust_anchor(&leaf, &roots, &[], now, default_provider().signature_verification_algorithms.all).is_ok()
 }
 
 /// A new authority, asked for by the annotation's value, if any.
@@ -109,13 +110,16 @@ pub fn new_authority(names: &Names, now: Timestamp, rotation: Option<&String>) -
 
 /// The nodes' Secret with a new certificate of the authority. Whom nodes trusted before, they go on to trust.
 pub fn issue(names: &Names, authority: &Entries, nodes: Option<&Entries>) -> Result<Entries, rcgen::Error> {
-    let text = |key: &str| authority.get(key).cloned().unwrap_or_default();
-    let expires: Timestamp = text(EXPIRES).parse().unwrap_or(Timestamp::UNIX_EPOCH);
-    let year = year_of(expires) - YEARS;
-    let params = authority_params(names, year);
-    let (certificate, key) = issue_one(node_names(names), year, &Issuer::from_params(&params, &KeyPair::from_pem(&text(CA_KEY))?))?;
-    let trusted = nodes.map_or_else(|| text(CA), |nodes| trust(authority, nodes).remove(CA).unwrap_or_default());
-    Ok([(CA, trusted), (CERTIFICATE, certificate), (KEY, key)].map(|(key, value)| (key.to_owned(), value)).into())
+    // A node is a server to some and a client to others.
+    let usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    let mut entries = nodes.map_or_else(|| distrust_others(authority, &Entries::new()), |nodes| trust(authority, nodes));
+    entries.extend(issue_one(names, authority, node_names(names), usages)?);
+    Ok(entries)
+}
+
+/// A certificate and its key for the client ports.
+pub fn issue_for_clients(names: &Names, authority: &Entries, subjects: Vec<String>) -> Result<Entries, rcgen::Error> {
+    issue_one(names, authority, subjects, vec![ExtendedKeyUsagePurpose::ServerAuth])
 }
 
 /// The nodes' Secret with the authority on the list of those that are trusted, before the others.
@@ -151,16 +155,23 @@ fn authority_params(names: &Names, year: i32) -> CertificateParams {
     params
 }
 
-fn issue_one(subjects: Vec<String>, year: i32, issuer: &Issuer<'_, &KeyPair>) -> Result<(String, String), rcgen::Error> {
+fn issue_one(
+    names: &Names,
+    authority: &Entries,
+    subjects: Vec<String>,
+    usages: Vec<ExtendedKeyUsagePurpose>,
+) -> Result<Entries, rcgen::Error> {
+    let text = |key: &str| authority.get(key).map_or("", String::as_str);
+    let year = year_of(text(EXPIRES).parse().unwrap_or(Timestamp::UNIX_EPOCH)) - YEARS;
+    let issuer = Issuer::new(authority_params(names, year), KeyPair::from_pem(text(CA_KEY))?);
     let key = KeyPair::generate()?;
     let mut params = CertificateParams::new(subjects.clone())?;
     params.distinguished_name.push(DnType::CommonName, subjects.first().cloned().unwrap_or_default());
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    // A node is a server to some and a client to others.
-    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    params.extended_key_usages = usages;
     params.use_authority_key_identifier_extension = true;
     valid_for_years(&mut params, year);
-    Ok((params.signed_by(&key, issuer)?.pem(), key.serialize_pem()))
+    Ok([(CERTIFICATE.to_owned(), params.signed_by(&key, &issuer)?.pem()), (KEY.to_owned(), key.serialize_pem())].into())
 }
 
 fn valid_for_years(params: &mut CertificateParams, year: i32) {

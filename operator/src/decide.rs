@@ -17,6 +17,7 @@
 //! What is persisted ([`crate::state`]) is written with the resourceVersion that was observed, and then the status says which life it is about. Both are
 //! read back by the next pass before anything follows from them: a crash between any two writes, or a second operator, repeats the same.
 
+mod access;
 mod archive;
 mod begin;
 mod certificates;
@@ -66,7 +67,7 @@ const LATER: Duration = Duration::from_secs(5);
 pub fn decide(seen: &Observation) -> Decision {
     // First, since pods mount them.
     let (step, waiting) = certificates::next(seen);
-    let acts = step.map(Act::Certificates).into_iter().chain(objects(seen)).chain(stuck(seen)).collect();
+    let acts = step.map(Act::Certificates).into_iter().chain(access::acts(seen)).chain(objects(seen)).chain(stuck(seen)).collect();
     let mut decision = Decision { acts, status: status::begin(seen), look_again: SOON };
     decision.status.waiting.extend(waiting);
     match &seen.state {
@@ -87,6 +88,7 @@ pub fn decide(seen: &Observation) -> Decision {
         Ok(Some(state)) => go_on(seen, state, &mut decision),
     }
     volumes::tell(seen, &mut decision.status);
+    access::tell(seen, &mut decision.status);
     status::conclude(seen, &mut decision.status);
     decision
 }
@@ -106,7 +108,9 @@ fn objects(seen: &Observation) -> Vec<Act> {
         let kind = object.types.as_ref().map(|types| types.kind.clone()).unwrap_or_default();
         let name = object.metadata.name.clone().unwrap_or_default();
         let set = seen.sets.get(&name).filter(|_| kind == "StatefulSet");
-        if set.is_some_and(|set| set.is_going) {
+        if seen.access.is_incomplete && ["StatefulSet", "ConfigMap"].contains(&kind.as_str()) {
+            // A node made from them would not start.
+        } else if set.is_some_and(|set| set.is_going) {
             // It is applied once it is gone.
         } else if set.is_some() && growing.is_empty() && kept.claim_sizes.contains_key(&name) {
             acts.push(Act::Remove { kind, name });
@@ -205,7 +209,7 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) {
     let is_still = plan.steps.is_empty();
     roll_out(seen, life, &view, is_still, decision);
     if is_still {
-        let is_well = decision.status.phase == ClusterPhase::Running && decision.status.waiting.is_empty();
+        let is_well = decision.status.phase == ClusterPhase::Running && decision.status.waiting.is_empty() && !seen.access.is_outdated;
         let is_archived = seen.cluster.spec.archive.is_some();
         decision.look_again = if is_well && !is_archived && decision.status.update.is_none() { LATER } else { SOON };
     }

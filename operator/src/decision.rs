@@ -22,6 +22,8 @@ pub struct Decision {
 pub enum Act {
     /// Change the cluster's Secrets.
     Certificates(CertificateStep),
+    /// Write a Secret of the client ports, as [`crate::access`] has prepared it.
+    ClientAccess,
     /// Apply an object.
     Apply(Box<DynamicObject>),
     /// Delete an object that the operator made, and nothing that it owns: the pods of a StatefulSet go on running.

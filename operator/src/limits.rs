@@ -48,6 +48,9 @@ pub const EPOCHS_FORGOTTEN_MAX: u64 = 1_000;
 /// How many days before its end an authority is replaced. Long, since nothing replaces it while no operator runs.
 pub const AUTHORITY_DAYS_LEFT_MIN: i64 = 2 * 365;
 
+/// With fewer days left, the certificate of the client ports is a problem: enough to renew it on a working day.
+pub const CERTIFICATE_DAYS_LEFT_MIN: i64 = 7;
+
 /// How often the lease is renewed, or looked at.
 pub const LEASE_BEAT: Duration = Duration::from_secs(2);
 

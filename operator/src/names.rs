@@ -29,6 +29,8 @@ pub const ANNOTATION_CONFIGURATION: &str = "strata.dev/configuration";
 pub const ANNOTATION_RELEASE_BACKUPS: &str = "strata.dev/release-backups-before";
 /// Asks for a new certificate authority: any value that it did not have before.
 pub const ANNOTATION_ROTATE: &str = "strata.dev/rotate-certificates";
+/// Likewise, for the authority that clients trust.
+pub const ANNOTATION_ROTATE_TLS: &str = "strata.dev/rotate-tls-authority";
 /// The label of Kubernetes that a zone is matched with.
 pub const TOPOLOGY_ZONE: &str = "topology.kubernetes.io/zone";
 /// Whom server-side apply knows as the owner of the fields.
@@ -68,6 +70,26 @@ impl Names {
     /// The Secret with the cluster's authority, which only the operator reads.
     pub fn authority(&self) -> String {
         format!("{}-authority", self.cluster)
+    }
+
+    /// The Secret with the checked certificates and users of the client ports, which nodes mount.
+    pub fn access(&self) -> String {
+        format!("{}-nodes-access", self.cluster)
+    }
+
+    /// The Secret with the authority that clients trust, which only the operator reads. No other cluster's Secret can have this name.
+    pub fn tls_authority(&self) -> String {
+        format!("{}-tls-signer", self.cluster)
+    }
+
+    /// The ConfigMap with the authorities that clients are to trust.
+    pub fn tls_ca(&self) -> String {
+        format!("{}-tls-ca", self.cluster)
+    }
+
+    /// The host under which clients reach any ready node.
+    pub fn service_host(&self) -> String {
+        format!("{}.{}.svc", self.cluster, self.namespace)
     }
 
     /// The Secret with the certificates that nodes mount.

@@ -1,11 +1,14 @@
 //! What a pass knows: objects of Kubernetes and reports of nodes, all of one moment. Plain data; [`crate::observe`] fills it.
 
 use crate::{
+    access::AccessFact,
     bucket::{Inquiry, Question},
+    limits::AUTHORITY_DAYS_LEFT_MIN,
     names::ANNOTATION_FINGERPRINT,
+    places::places,
     state::OperatorState,
 };
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::core::DynamicObject;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::StoreId;
@@ -42,6 +45,8 @@ pub struct Observation {
     pub state: Result<Option<OperatorState>, String>,
     /// What the cluster's Secrets say.
     pub secrets: SecretsFact,
+    /// What those of the client ports say.
+    pub access: AccessFact,
     /// The pods that exist, by name.
     pub pods: BTreeMap<String, PodFact>,
     /// What nodes said a moment ago, by pod; silent ones are missing.
@@ -106,6 +111,14 @@ pub struct AuthorityFact {
     pub expires: Timestamp,
     /// The value of the annotation that asked for it.
     pub rotation: Option<String>,
+}
+
+impl AuthorityFact {
+    /// Whether it is to be replaced: an annotation asks for that, or it would expire.
+    pub fn is_due(&self, wanted: Option<&String>, now: Timestamp) -> bool {
+        let is_wanted = wanted.is_some() && wanted != self.rotation.as_ref();
+        is_wanted || self.expires.duration_since(now) < SignedDuration::from_hours(24 * AUTHORITY_DAYS_LEFT_MIN)
+    }
 }
 
 /// What the nodes mount.
@@ -177,6 +190,11 @@ impl Observation {
         self.stores.get(&archive.object_store_ref.name)?.spec.as_ref()
     }
 
+    /// The pods that may have read a Secret. One that has not run yet mounts what there is when it starts.
+    pub fn started_pods(&self) -> impl Iterator<Item = String> {
+        places(self).into_iter().map(|place| place.pod).filter(|pod| self.pods.get(pod).is_none_or(|fact| !fact.is_idle))
+    }
+
     /// Whether an object exists just as it is wanted.
     pub fn has_applied(&self, object: &DynamicObject) -> bool {
         let kind = object.types.as_ref().map(|types| types.kind.clone()).unwrap_or_default();
@@ -198,6 +216,7 @@ impl Observation {
             claims: BTreeMap::new(),
             state: Ok(None),
             secrets: SecretsFact::default(),
+            access: AccessFact::default(),
             pods: BTreeMap::new(),
             reports: BTreeMap::new(),
             unreached: BTreeMap::new(),

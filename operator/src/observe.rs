@@ -1,6 +1,7 @@
 //! Reads all that a decision needs: the cluster live, what exists of it, and what its nodes say.
 
 use crate::{
+    access::{self as client_access, AccessFact, Review, Secrets},
     bucket::{self, ACCESS_KEY, Access, SECRET_KEY},
     certificates::{self, Entries},
     context::Context,
@@ -24,7 +25,6 @@ use k8s_openapi::{
 };
 use kube::{Api, Resource, ResourceExt, api::ListParams};
 use serde::de::DeserializeOwned;
-use sha2::{Digest, Sha256};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Debug,
@@ -49,6 +49,8 @@ pub struct Seen {
     pub authority: Option<(Entries, String)>,
     /// The Secret that nodes mount, and its version.
     pub certificates: Option<(Entries, String)>,
+    /// The Secrets of the client ports, and what follows from them.
+    pub client_access: (Secrets, Review),
 }
 
 /// Reads a cluster. `None` where it is gone or going.
@@ -91,6 +93,7 @@ pub async fn observe(context: &Context, name: &str) -> Result<Option<Seen>, Erro
         claims: claims.iter().map(|claim| (claim.name_any(), claim_fact(claim))).collect(),
         state,
         secrets: certificates::facts(of(&authority).as_ref(), of(&certificates).as_ref(), now),
+        access: AccessFact::default(),
         pods: pods.iter().map(|pod| (pod.name_any(), fact(pod, &sets, &claims))).collect(),
         reports,
         unreached,
@@ -106,8 +109,21 @@ pub async fn observe(context: &Context, name: &str) -> Result<Option<Seen>, Erro
         cluster,
     };
     ask(context, &mut observation, &access).await?;
+    let client_access = review_access(context, &mut observation).await?;
     let uids = applied.uids;
-    Ok(Some(Seen { observation, addresses, uids, client, state: state_object, authority, certificates }))
+    Ok(Some(Seen { observation, addresses, uids, client, state: state_object, authority, certificates, client_access }))
+}
+
+async fn review_access(context: &Context, seen: &mut Observation) -> Result<(Secrets, Review), Error> {
+    let mut secrets = Secrets::new();
+    for name in client_access::secrets(&seen.cluster) {
+        secrets.extend(secret_and_version(context, &name).await?.map(|secret| (name, secret)));
+    }
+    let files = |pod: &String| seen.reports.get(pod).map(|report| report.trust.client_files.clone()).unwrap_or_default();
+    let in_use = seen.started_pods().map(|pod| (pod.clone(), files(&pod))).collect();
+    let review = client_access::review(&seen.cluster, &secrets, &in_use, seen.now);
+    seen.access = review.fact.clone();
+    Ok((secrets, review))
 }
 
 /// Only their hashes go on, into decisions and orders.
@@ -117,8 +133,7 @@ async fn table_passwords(context: &Context, cluster: &KVCluster) -> Result<BTree
         let Some(SecretKeyReference { name, key }) = &table.password_secret_ref else { continue };
         let secret = secret_and_version(context, name).await?;
         let password = secret.as_ref().and_then(|(entries, _)| entries.get(key)).map(|text| text.trim_end_matches(['\r', '\n']));
-        let hash =
-            password.filter(|text| !text.is_empty()).map(|text| Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect());
+        let hash = password.filter(|text| !text.is_empty()).map(client_access::digest);
         let missing = || format!("the password of table {} is missing: create the Secret {name} with the entry {key}", table.name);
         hashes.insert(table.name.clone(), hash.ok_or_else(missing));
     }

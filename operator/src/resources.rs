@@ -35,6 +35,11 @@ pub fn disruption_budget(cluster: &KVCluster, unavailable_max: u32) -> DynamicOb
     dynamic(disruption_budget::disruption_budget(cluster, unavailable_max))
 }
 
+/// The authorities that clients are to trust, in a ConfigMap that they can mount.
+pub fn tls_authorities(cluster: &KVCluster, pem: &str) -> DynamicObject {
+    dynamic(config_map::tls_authorities(cluster, pem))
+}
+
 /// Every object of a cluster but its Secrets and its budget for evictions, in the order of application; each with a fingerprint of itself. `store` is the
 /// bucket of its archive: while that is not known, what depends on it is left as it is. `kept` is what StatefulSets keep although something else is declared.
 pub fn objects(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>, defaults: &Defaults, kept: &Kept) -> Vec<DynamicObject> {

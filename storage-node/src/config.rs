@@ -56,6 +56,8 @@ pub struct Config {
     /// Who may connect as a client.
     #[serde(default)]
     pub auth: Auth,
+    /// TLS on both client ports. Without this section they speak plaintext.
+    pub client_tls: Option<ClientTls>,
     /// How much the node may take.
     #[serde(default)]
     pub limits: Limits,
@@ -108,6 +110,24 @@ pub struct Auth {
     /// File with the password of the user `default`; a trailing newline is ignored. The node reloads it when it changes, and connected clients stay
     /// authenticated. Default: none, clients need no password.
     pub password_file: Option<PathBuf>,
+    /// File with users in the format of Redis's ACL file, reloaded when it changes. The user `default` is disabled unless it is listed there or has
+    /// `password_file`. Default: none.
+    pub users_file: Option<PathBuf>,
+}
+
+/// TLS 1.2 and 1.3 on both client ports. The node reloads these PEM files when they change; existing connections stay open.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ClientTls {
+    /// The certificate that clients see, followed by its intermediate authorities.
+    pub certificate: PathBuf,
+    /// Its private key.
+    pub key: PathBuf,
+    /// Authorities of which a client must show a certificate. Default: none, clients need no certificate.
+    pub client_ca: Option<PathBuf>,
+    /// Whether the same ports also accept clients without TLS. Default: false.
+    #[serde(default)]
+    pub optional: bool,
 }
 
 /// Limits on the resources that the node uses.
@@ -219,6 +239,7 @@ impl Config {
             listen,
             tls,
             auth,
+            client_tls: None,
             limits,
             raft,
             archive: None,
@@ -276,6 +297,11 @@ const OVERRIDES: &[(&str, &str)] = &[
     ("TLS_CERTIFICATE", "tls.certificate"),
     ("TLS_KEY", "tls.key"),
     ("AUTH_PASSWORD_FILE", "auth.password_file"),
+    ("AUTH_USERS_FILE", "auth.users_file"),
+    ("CLIENT_TLS_CERTIFICATE", "client_tls.certificate"),
+    ("CLIENT_TLS_KEY", "client_tls.key"),
+    ("CLIENT_TLS_CLIENT_CA", "client_tls.client_ca"),
+    ("CLIENT_TLS_OPTIONAL", "client_tls.optional"),
     ("LIMITS_CONNECTIONS", "limits.connections"),
     ("LIMITS_CLIENT_WRITE_MILLIS", "limits.client_write_millis"),
     ("LIMITS_BLOCK_CACHE_BYTES", "limits.block_cache_bytes"),
@@ -305,7 +331,7 @@ const OVERRIDES: &[(&str, &str)] = &[
 const NUMBERS: &[&str] = &["_bytes", "_millis", "_seconds", "connections"];
 
 /// The keys that hold `true` or `false`.
-const SWITCHES: &[&str] = &["limits.direct_io", "raft.leases", "raft.plain_reads_followers"];
+const SWITCHES: &[&str] = &["client_tls.optional", "limits.direct_io", "raft.leases", "raft.plain_reads_followers"];
 
 fn key_of_variable(name: &str) -> Option<&'static str> {
     OVERRIDES.iter().find(|(variable, _)| *variable == name).map(|(_, key)| *key)

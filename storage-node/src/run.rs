@@ -5,13 +5,14 @@ use crate::{
     host::{HostSettings, Stores, TierSettings},
     limits,
     shell::{
+        access::ClientAccess,
         api::{self, Api},
         clients::Clients,
         clock::SystemClock,
         driver::{self, Fatal, HostHandle, Surroundings},
         files::clear_checkpoints,
         leave::Leaver,
-        mounted::{Mounted, PasswordFile, look_regularly},
+        mounted::look_regularly,
         node::{ClientCounters, NodeView},
         objects::ObjectStores,
         peer_client::Peers,
@@ -126,7 +127,8 @@ async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
     node.tasks.spawn(async move { Ok(transport.clone().add_service(service).serve_with_incoming(incoming).await?) });
 
     let incoming = TlsListener::new(listeners.api, certificates.clone(), |certificates| certificates.api_server.clone())?;
-    let api = axum::serve(incoming, api::router(Api { host: host.clone(), certificates: certificates.clone() }));
+    let api =
+        axum::serve(incoming, api::router(Api { host: host.clone(), certificates: certificates.clone(), access: node.access.clone() }));
     node.tasks.spawn(async move { Ok(api.await?) });
     let pages = status::router(Status { host, counters: node.counters.clone() });
     node.tasks.spawn(async move { Ok(axum::serve(listeners.status, pages).await?) });
@@ -144,7 +146,7 @@ pub(crate) struct Node {
     pub host: HostHandle,
     tablets: Arc<RocksTabletStore>,
     peers: Peers,
-    password: Arc<Mounted<PasswordFile>>,
+    access: Arc<ClientAccess>,
     counters: Arc<ClientCounters>,
     clients: Arc<Clients>,
     /// Tells connections that the node is shutting down.
@@ -159,28 +161,27 @@ impl Node {
     /// Starts the host over its disk. Without certificates it has no peers.
     pub fn start(config: &Config, disk: Disk, certificates: Option<Arc<Certificates>>) -> Result<Node, Failure> {
         let Disk { identity, clock, lock } = disk;
-        let password = Arc::new(Mounted::load(PasswordFile(config.auth.password_file.clone()))?);
+        let access = Arc::new(ClientAccess::load(config)?);
         let peers = Peers::new(identity.store, certificates, tokio::runtime::Handle::current());
         let tablets = open_tablets(config, clock)?;
         let clients = Arc::new(Clients::new(peers.clone()));
         let (host, fatal) = start_host(config, (identity, clock), (&peers, &clients), tablets.clone())?;
         peers.set_host(host.clone());
         let (closing, _) = watch::channel(false);
-        Ok(Node { host, tablets, peers, password, counters: Arc::default(), clients, closing, tasks: JoinSet::new(), fatal, _lock: lock })
+        Ok(Node { host, tablets, peers, access, counters: Arc::default(), clients, closing, tasks: JoinSet::new(), fatal, _lock: lock })
     }
 
     /// Lets clients in, on both ports.
     pub fn serve_clients(&mut self, config: &Config, plain: TcpListener, cluster: TcpListener, config_file: &Path) -> Result<(), Failure> {
-        let password = self.password.clone();
         let node = Arc::new(NodeView {
             host: self.host.clone(),
             clock: self.host.clock,
             counters: self.counters.clone(),
             clients: self.clients.clone(),
-            shared: Shared::open(&config.data_dir),
+            shared: Shared::open(&config.data_dir, self.access.users()),
             settings: Mutex::default(),
             statistics: Statistics::default(),
-            password: password.clone(),
+            access: self.access.clone(),
             ports: (plain.local_addr()?.port(), cluster.local_addr()?.port()),
             connections_max: server::seats(config.limits.connections as u64, open_files_max()),
             plain_staleness_millis: config.raft.plain_reads_followers.then(|| staleness_millis(config)).filter(|millis| *millis > 0),
@@ -188,8 +189,13 @@ impl Node {
             config_file: config_file.display().to_string(),
             data_dir: config.data_dir.clone(),
         });
+        let reloaded = node.clone();
+        let reload = move || {
+            reloaded.access.reload();
+            shared::take_listed(&reloaded);
+        };
         self.tasks.spawn(async move {
-            look_regularly(move || password.reload()).await;
+            look_regularly(reload).await;
             Ok(())
         });
         let router = Router::new(self.host.clone(), self.peers.clone());

@@ -4,7 +4,7 @@
 //! shard, it orders itself. Nobody else is known to it, so it opens only the two client ports.
 
 use crate::{
-    config::{Auth, Config, Limits, Listen, STANDALONE},
+    config::{Auth, ClientTls, Config, Limits, Listen, STANDALONE},
     run::{self, Failure, Node},
     shell::driver::{HostHandle, Input},
 };
@@ -45,6 +45,18 @@ pub struct Arguments {
     /// File with the password that clients must use
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
+    /// File with users, in the format of Redis's ACL file
+    #[arg(long, value_name = "FILE")]
+    users_file: Option<PathBuf>,
+    /// Certificate in PEM; with it both ports require TLS
+    #[arg(long, value_name = "FILE", requires = "tls_key")]
+    tls_certificate: Option<PathBuf>,
+    /// Its private key in PEM
+    #[arg(long, value_name = "FILE", requires = "tls_certificate")]
+    tls_key: Option<PathBuf>,
+    /// Authorities of which clients must show a certificate, in PEM
+    #[arg(long, value_name = "FILE", requires = "tls_certificate")]
+    tls_client_ca: Option<PathBuf>,
 }
 
 impl Arguments {
@@ -55,7 +67,9 @@ impl Arguments {
         let at = |port| SocketAddr::new(self.bind, port);
         let listen = Listen { plain: at(self.port), cluster: at(cluster_port), ..Listen::default() };
         let mut config = Config::without_peers(self.data.clone(), listen);
-        config.auth = Auth { password_file: self.password_file.clone() };
+        config.auth = Auth { password_file: self.password_file.clone(), users_file: self.users_file.clone() };
+        let tls = |(certificate, key)| ClientTls { certificate, key, client_ca: self.tls_client_ca.clone(), optional: false };
+        config.client_tls = self.tls_certificate.clone().zip(self.tls_key.clone()).map(tls);
         // One node has the machine's memory to itself, and one shard needs a larger share of it than one among sixteen.
         config.limits = Limits { block_cache_bytes: 256 << 20, ..Limits::default() };
         Ok(config)
@@ -73,7 +87,7 @@ async fn serve(config: Config) -> Result<(), Failure> {
         "standalone node: one copy of the data, on this disk only; it is not replicated and not archived. Deploy a KVCluster for data that must outlive \
          this machine"
     );
-    if !config.listen.plain.ip().is_loopback() && config.auth.password_file.is_none() {
+    if !config.listen.plain.ip().is_loopback() && config.auth.password_file.is_none() && config.auth.users_file.is_none() {
         tracing::warn!(address = %config.listen.plain, "clients on other machines can read and write without a password: set --password-file");
     }
     // Before anything is written: a second node by mistake finds the port taken, and leaves no folder behind.

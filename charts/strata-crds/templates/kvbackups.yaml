@@ -201,6 +201,9 @@ spec:
                     - VolumesBehind
                     - Forked
                     - SecretMissing
+                    - InvalidCertificate
+                    - CertificateExpiring
+                    - InvalidUsers
                     - ReferenceMissing
                     - NodesSilent
                     - ForeignStore

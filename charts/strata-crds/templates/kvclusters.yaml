@@ -125,6 +125,7 @@ spec:
                 properties:
                   passwordSecretRef:
                     description: Secret entry with the password of the user `default`.
+                    nullable: true
                     properties:
                       key:
                         default: password
@@ -140,9 +141,22 @@ spec:
                     required:
                     - name
                     type: object
-                required:
-                - passwordSecretRef
+                  usersSecretRef:
+                    description: 'Secret whose entry `users.acl` lists users as Redis''s ACL file does: `user NAME RULE…` on each line. The user `default` is disabled unless it is listed there or has `passwordSecretRef`.'
+                    nullable: true
+                    properties:
+                      name:
+                        description: Name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
                 type: object
+                x-kubernetes-validations:
+                - message: 'spec.auth is empty and would protect nothing: set passwordSecretRef or usersSecretRef'
+                  rule: has(self.passwordSecretRef) || has(self.usersSecretRef)
               balance:
                 default:
                   leaders:
@@ -627,6 +641,59 @@ spec:
                     - message: 'spec.tiering.coldAfter is not a time of 1m or more: write a whole number above zero with m or h, such as 168h'
                       rule: self.matches('^[1-9][0-9]*[mh]$')
                 type: object
+              tls:
+                description: 'TLS on the client ports. Adding or removing it restarts the nodes one by one; a new certificate restarts nothing. Default: none, plaintext.'
+                nullable: true
+                properties:
+                  authorityOverlap:
+                    default: 720h
+                    description: 'For how long a new authority of the operator is published before the nodes use it: the time that clients have to read the ConfigMap again. Default: 720h.'
+                    maxLength: 20
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'spec.tls.authorityOverlap is not a duration: write a whole number above zero with ms, s, m or h, such as 60s'
+                      rule: self.matches('^[1-9][0-9]*(ms|s|m|h)$')
+                  clientCASecretRef:
+                    description: 'Secret whose entry `ca.crt` lists certificate authorities. A client that uses TLS must show a certificate of one of them, and still authenticates as `spec.auth` says. Default: none, clients need no certificate.'
+                    nullable: true
+                    properties:
+                      name:
+                        description: Name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  mode:
+                    default: Required
+                    description: 'Whether clients must use TLS. A change restarts the nodes one by one. Default: Required.'
+                    enum:
+                    - Required
+                    - Optional
+                    type: string
+                  names:
+                    default: []
+                    description: DNS names or IP addresses that clients connect to. The operator's certificate has them beside those of the Services. One from `secretRef` must be valid for all of them; by default, for `NAME.NAMESPACE.svc` and `*.NAME-nodes.NAMESPACE.svc`.
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    maxItems: 64
+                    type: array
+                  secretRef:
+                    description: 'Secret with the certificate of the nodes in `tls.crt` and its key in `tls.key`, as cert-manager writes it. Default: the operator issues one, and publishes its authority in the ConfigMap `NAME-tls-ca`.'
+                    nullable: true
+                    properties:
+                      name:
+                        description: Name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
+                type: object
               tracesEndpoint:
                 description: 'OpenTelemetry collector that the storage nodes send traces to, by OTLP over gRPC, such as `http://collector.monitoring:4317`. A change restarts the nodes one by one. Default: none, no traces are recorded.'
                 maxLength: 512
@@ -705,13 +772,29 @@ spec:
             description: State of a cluster, as the operator last saw it. It is computed anew at every pass.
             nullable: true
             properties:
+              access:
+                description: The certificate and the users of the client ports, if any are declared.
+                nullable: true
+                properties:
+                  certificateExpires:
+                    description: When the certificate of the client ports expires.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  loaded:
+                    additionalProperties:
+                      type: string
+                    default: {}
+                    description: The resourceVersion that every node uses of each Secret of `spec.tls` and `spec.auth.usersSecretRef`, by its name. A Secret is absent while a change of it is on its way, or rejected.
+                    type: object
+                type: object
               clusterId:
                 description: UUID of the cluster. A restore keeps it.
                 nullable: true
                 type: string
               conditions:
                 default: []
-                description: '`Ready`, `Available`, `Progressing` and `Degraded`.'
+                description: '`Ready`, `Available`, `Progressing` and `Degraded`; with `spec.tls` or `spec.auth.usersSecretRef` also `ClientAccessReady`.'
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -880,6 +963,9 @@ spec:
                       - VolumesBehind
                       - Forked
                       - SecretMissing
+                      - InvalidCertificate
+                      - CertificateExpiring
+                      - InvalidUsers
                       - ReferenceMissing
                       - NodesSilent
                       - ForeignStore
@@ -1057,6 +1143,9 @@ spec:
                               - VolumesBehind
                               - Forked
                               - SecretMissing
+                              - InvalidCertificate
+                              - CertificateExpiring
+                              - InvalidUsers
                               - ReferenceMissing
                               - NodesSilent
                               - ForeignStore

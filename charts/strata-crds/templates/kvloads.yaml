@@ -170,6 +170,9 @@ spec:
                     - VolumesBehind
                     - Forked
                     - SecretMissing
+                    - InvalidCertificate
+                    - CertificateExpiring
+                    - InvalidUsers
                     - ReferenceMissing
                     - NodesSilent
                     - ForeignStore

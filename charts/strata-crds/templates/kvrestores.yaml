@@ -290,6 +290,9 @@ spec:
                     - VolumesBehind
                     - Forked
                     - SecretMissing
+                    - InvalidCertificate
+                    - CertificateExpiring
+                    - InvalidUsers
                     - ReferenceMissing
                     - NodesSilent
                     - ForeignStore

@@ -1,6 +1,6 @@
 //! What is known of a cluster.
 
-use crate::{Condition, Problem, Size, TableStatus};
+use crate::{AccessStatus, Condition, Problem, Size, TableStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -41,6 +41,9 @@ pub struct KVClusterStatus {
     /// The tables beside the default one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tables: Vec<TableStatus>,
+    /// The certificate and the users of the client ports, if any are declared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub access: Option<AccessStatus>,
     /// What can be restored from the bucket alone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,
@@ -62,7 +65,7 @@ pub struct KVClusterStatus {
     pub problems: Vec<Problem>,
     /// What the operator is waiting for, one sentence each.
     pub waiting: Vec<String>,
-    /// `Ready`, `Available`, `Progressing` and `Degraded`.
+    /// `Ready`, `Available`, `Progressing` and `Degraded`; with `spec.tls` or `spec.auth.usersSecretRef` also `ClientAccessReady`.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }

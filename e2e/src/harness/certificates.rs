@@ -85,7 +85,11 @@ impl Authority {
 
     /// Signs a certificate for whoever is called `name` and is reached on the loopback. It serves for both ends of a connection.
     pub fn sign(&self, name: &str) -> Result<Identity, Failure> {
-        let names = vec!["127.0.0.1".to_owned(), "localhost".to_owned()];
+        self.sign_for(name, vec!["127.0.0.1".to_owned(), "localhost".to_owned()])
+    }
+
+    /// Likewise, for whoever is reached by these names.
+    pub fn sign_for(&self, name: &str, names: Vec<String>) -> Result<Identity, Failure> {
         let mut params = CertificateParams::new(names).map_err(Failure::of("describe a certificate"))?;
         params.distinguished_name.push(DnType::CommonName, name);
         params.use_authority_key_identifier_extension = true;

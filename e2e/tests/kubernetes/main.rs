@@ -4,6 +4,7 @@
 //! starts itself again within its network; there it plays, and prints what libtest would. Where the lab cannot run, every story is skipped
 //! by name, with the reason.
 
+mod access;
 mod bucket;
 mod certificates;
 mod corrected;
@@ -34,7 +35,7 @@ use strata_e2e::{
 use world::World;
 
 /// The stories, in the order in which they are played: what a cluster needs first comes first.
-const STORIES: [&str; 23] = [
+const STORIES: [&str; 24] = [
     "a_cluster_is_declared_and_becomes_ready",
     "what_makes_no_sense_is_refused_in_a_sentence",
     "both_ports_serve_what_the_other_wrote",
@@ -43,6 +44,7 @@ const STORIES: [&str; 23] = [
     "a_disk_is_emptied_and_its_member_replaced",
     "a_changed_setting_rolls_through_without_a_failed_request",
     "a_lost_authority_cuts_nobody_off",
+    "passwords_and_certificates_rotate_without_a_refused_connection",
     "machines_are_drained_in_turn_with_their_disks",
     "nodes_are_added_and_removed_under_load",
     "the_replication_factor_changes_under_load",
@@ -72,6 +74,9 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
             rollout::a_changed_setting_rolls_through_without_a_failed_request(world).await
         }
         "a_lost_authority_cuts_nobody_off" => certificates::a_lost_authority_cuts_nobody_off(world).await,
+        "passwords_and_certificates_rotate_without_a_refused_connection" => {
+            access::passwords_and_certificates_rotate_without_a_refused_connection(world).await
+        }
         "machines_are_drained_in_turn_with_their_disks" => drains::machines_are_drained_in_turn_with_their_disks(world).await,
         "the_replication_factor_changes_under_load" => scale::the_replication_factor_changes_under_load(world).await,
         "nodes_are_added_and_removed_under_load" => scale::nodes_are_added_and_removed_under_load(world).await,

@@ -250,12 +250,13 @@ pub(super) fn conclude(seen: &Observation, status: &mut KVClusterStatus) {
         ("Progressing", value(is_moving && status.phase != ClusterPhase::Refused)),
         ("Degraded", value(worst.is_some())),
     ];
-    status.conditions = all.map(|(kind, value)| condition(seen, kind, value, &reason, &message)).into();
+    status.conditions.retain(|other| all.iter().all(|(kind, _)| other.type_ != *kind));
+    status.conditions.splice(..0, all.map(|(kind, value)| condition(seen, kind, value, &reason, &message)));
 }
 
-const TRUE: &str = "True";
-const FALSE: &str = "False";
-const UNKNOWN: &str = "Unknown";
+pub(super) const TRUE: &str = "True";
+pub(super) const FALSE: &str = "False";
+pub(super) const UNKNOWN: &str = "Unknown";
 
 /// Whether clients are served, as far as the operator knows. Where nobody can be asked, what was known stays for a while, since nodes need no operator.
 fn available(seen: &Observation, status: &KVClusterStatus) -> &'static str {
@@ -276,7 +277,7 @@ fn available(seen: &Observation, status: &KVClusterStatus) -> &'static str {
     }
 }
 
-fn condition(seen: &Observation, kind: &str, value: &str, reason: &str, message: &str) -> Condition {
+pub(super) fn condition(seen: &Observation, kind: &str, value: &str, reason: &str, message: &str) -> Condition {
     let before = seen.cluster.status.iter().flat_map(|status| &status.conditions).find(|condition| condition.type_ == kind);
     let since = before.filter(|before| before.status == value).map(|before| before.last_transition_time.clone());
     Condition {

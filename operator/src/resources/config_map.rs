@@ -1,9 +1,15 @@
 //! The nodes' configuration file. One for all zones: a pod's zone comes from its environment.
 
 use super::metadata;
-use crate::{bucket, names::Names, origin};
+use crate::{
+    access::{self, CLIENT_CA, USERS},
+    bucket,
+    certificates::{CA, CERTIFICATE, KEY},
+    names::Names,
+    origin,
+};
 use k8s_openapi::api::core::v1::ConfigMap;
-use strata_crds::{KVCluster, KVObjectStoreSpec, OnStoreDown, Period, ReadFrom, Reads, Size};
+use strata_crds::{KVCluster, KVObjectStoreSpec, OnStoreDown, Period, ReadFrom, Reads, Size, TlsMode};
 
 /// The file's name in the ConfigMap.
 pub(super) const FILE: &str = "node.toml";
@@ -13,6 +19,8 @@ pub(super) const DATA: &str = "/var/lib/strata";
 pub(super) const CONFIGURATION: &str = "/etc/strata/configuration";
 /// Where the certificates are mounted.
 pub(super) const CERTIFICATES: &str = "/etc/strata/certificates";
+/// Where the certificates and users of the client ports are mounted.
+pub(super) const ACCESS: &str = "/etc/strata/access";
 /// Where the password of clients is mounted.
 pub(super) const PASSWORD: &str = "/etc/strata/password";
 
@@ -30,6 +38,11 @@ pub(super) fn config_map(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>)
     ConfigMap { metadata, data: Some([(FILE.to_owned(), text)].into()), ..ConfigMap::default() }
 }
 
+pub(super) fn tls_authorities(cluster: &KVCluster, pem: &str) -> ConfigMap {
+    let metadata = metadata(cluster, Names::of(cluster).tls_ca());
+    ConfigMap { metadata, data: Some([(CA.to_owned(), pem.to_owned())].into()), ..ConfigMap::default() }
+}
+
 /// What a change of restarts pods.
 pub fn configuration(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>) -> String {
     file(cluster, store, None)
@@ -40,7 +53,6 @@ fn file(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>, log_bound: Optio
     let limits = &cluster.spec.limits;
     // The API server has refused what is not a size; an older one that has not, gets the node's own default by leaving the key out.
     let size = |key: &str, size: &Size| size.bytes().map(|bytes| format!("{key} = {bytes}\n")).unwrap_or_default();
-    let auth = cluster.spec.auth.as_ref().map(|_| format!("\n[auth]\npassword_file = \"{PASSWORD}/password\"\n"));
     // Only what differs from the default: another operator must not restart the pods, nor tell an older node what it does not know.
     let Reads { max_staleness, plain_port } = &cluster.spec.reads;
     let staleness = Some(max_staleness).filter(|staleness| **staleness != Reads::default().max_staleness).and_then(Period::millis);
@@ -59,7 +71,7 @@ fn file(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>, log_bound: Optio
          \n[limits]\n\
          connections = {}\n{}{}{}{}{}",
         traces.unwrap_or_default(),
-        auth.unwrap_or_default(),
+        client_access(cluster),
         cluster.spec.leases,
         limits.connections,
         size("block_cache_bytes", &limits.block_cache),
@@ -68,6 +80,20 @@ fn file(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>, log_bound: Optio
         size("disk_reserve_bytes", &limits.disk_reserve),
         store.map(|store| archive(cluster, store, log_bound)).unwrap_or_default(),
     )
+}
+
+/// Who gets in on the client ports.
+fn client_access(cluster: &KVCluster) -> String {
+    let (auth, tls) = (cluster.spec.auth.as_ref(), cluster.spec.tls.as_ref());
+    let lines = [
+        auth.map(|_| "\n[auth]\n".to_owned()),
+        auth.and_then(|auth| auth.password_secret_ref.as_ref()).map(|_| format!("password_file = \"{PASSWORD}/password\"\n")),
+        access::users_of(cluster).map(|_| format!("users_file = \"{ACCESS}/{USERS}\"\n")),
+        tls.map(|_| format!("\n[client_tls]\ncertificate = \"{ACCESS}/{CERTIFICATE}\"\nkey = \"{ACCESS}/{KEY}\"\n")),
+        tls.and_then(|tls| tls.client_ca_secret_ref.as_ref()).map(|_| format!("client_ca = \"{ACCESS}/{CLIENT_CA}\"\n")),
+        tls.filter(|tls| tls.mode == TlsMode::Optional).map(|_| "optional = true\n".to_owned()),
+    ];
+    lines.into_iter().flatten().collect()
 }
 
 /// Where the log and the checkpoints go.

@@ -2,9 +2,10 @@
 
 use super::{
     Kept,
-    config_map::{CERTIFICATES, CONFIGURATION, DATA, FILE, OBJECT_STORE, PASSWORD},
+    config_map::{ACCESS, CERTIFICATES, CONFIGURATION, DATA, FILE, OBJECT_STORE, PASSWORD},
     configuration, metadata,
 };
+use crate::access;
 use crate::bucket::{ACCESS_KEY, SECRET_KEY};
 use crate::names::{
     ANNOTATION_CONFIGURATION, LABEL_ZONE, Names, PORT_API, PORT_CLUSTER, PORT_PEER, PORT_PLAIN, PORT_STATUS, TOPOLOGY_ZONE, fingerprint,
@@ -29,7 +30,7 @@ use k8s_openapi::{
     },
 };
 use std::collections::BTreeMap;
-use strata_crds::{Amounts, KVCluster, KVObjectStoreSpec, Size, VolumePolicy};
+use strata_crds::{Amounts, KVCluster, KVObjectStoreSpec, SecretKeyReference, Size, VolumePolicy};
 
 /// The user that nodes run as. It owns nothing in the image.
 const USER: i64 = 65_532;
@@ -149,7 +150,8 @@ fn container(given: Given<'_>, zone: &str) -> Container {
     };
     let mut mounts =
         vec![mount("data", DATA, false), mount("configuration", CONFIGURATION, true), mount("certificates", CERTIFICATES, true)];
-    mounts.extend(cluster.spec.auth.as_ref().map(|_| mount("password", PASSWORD, true)));
+    mounts.extend(access::is_declared(cluster).then(|| mount("access", ACCESS, true)));
+    mounts.extend(password(cluster).map(|_| mount("password", PASSWORD, true)));
     mounts.extend(store.map(|_| mount("object-store", OBJECT_STORE, true)));
     let zone = if zone.is_empty() { "default" } else { zone };
     let image = cluster.spec.image.clone().unwrap_or_else(|| format!("{}:{}", defaults.node_image, cluster.spec.version));
@@ -200,6 +202,10 @@ fn resources(cluster: &KVCluster) -> Option<ResourceRequirements> {
     (requests.is_some() || limits.is_some()).then_some(ResourceRequirements { requests, limits, claims: None })
 }
 
+fn password(cluster: &KVCluster) -> Option<&SecretKeyReference> {
+    cluster.spec.auth.as_ref()?.password_secret_ref.as_ref()
+}
+
 fn volumes(given: Given<'_>) -> Vec<Volume> {
     let Given { cluster, store, .. } = given;
     let names = Names::of(cluster);
@@ -210,8 +216,9 @@ fn volumes(given: Given<'_>) -> Vec<Volume> {
         Volume { name: "configuration".to_owned(), config_map: Some(configuration), ..Volume::default() },
         secret("certificates", certificates),
     ];
-    volumes.extend(cluster.spec.auth.as_ref().map(|auth| {
-        let reference = &auth.password_secret_ref;
+    let checked = SecretVolumeSource { secret_name: Some(names.access()), ..SecretVolumeSource::default() };
+    volumes.extend(access::is_declared(cluster).then(|| secret("access", checked)));
+    volumes.extend(password(cluster).map(|reference| {
         let item = KeyToPath { key: reference.key.clone(), path: "password".to_owned(), mode: None };
         secret(
             "password",

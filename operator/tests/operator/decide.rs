@@ -132,6 +132,7 @@ impl World {
             backups: Vec::new(),
             restores: Vec::new(),
             loads: Vec::new(),
+            access: Default::default(),
             table_passwords: BTreeMap::new(),
             answers: BTreeMap::new(),
         };
@@ -288,6 +289,7 @@ impl World {
         let (mut directories, mut archives) = (0, 0);
         for act in &decision.acts {
             match act {
+                Act::ClientAccess => line(&mut out, "client access".to_owned()),
                 Act::Certificates(step) => line(&mut out, format!("certificates: {step:?}")),
                 Act::Apply(_) | Act::Remove { .. } | Act::Grow { .. } | Act::Release { .. } => line(&mut out, kubernetes::told(act)),
                 Act::Persist(state) => {
@@ -380,6 +382,7 @@ impl World {
         for act in &decision.acts {
             match act {
                 act if self.rejection(act).is_some() => {}
+                Act::ClientAccess => {}
                 Act::Certificates(step) => self.change_certificates(*step),
                 Act::Apply(object) => self.apply(object),
                 Act::Remove { kind, name } => self.remove(kind, name),

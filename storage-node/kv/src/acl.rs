@@ -12,6 +12,7 @@
 //! Rules may name commands of Redis that Strata does not have, so that the rules of a Redis server can be taken over.
 
 mod access;
+mod file;
 mod rights;
 mod selector;
 
@@ -22,6 +23,7 @@ use crate::{
     limits,
 };
 use bytes::Bytes;
+pub use file::UserFile;
 pub use rights::Rights;
 use selector::Selector;
 use sha2::{Digest, Sha256};
@@ -303,6 +305,19 @@ impl Users {
         let mut users = self.clone();
         users.0.insert(Bytes::from_static(DEFAULT_USER), Arc::new(user));
         users
+    }
+
+    /// These users, with one as it is among others; without it, if they have none of that name.
+    pub fn with_user_of(mut self, others: &Users, name: Bytes) -> Users {
+        self.0.remove(&name);
+        self.0.extend(others.0.get(&name).map(|user| (name, user.clone())));
+        self
+    }
+
+    /// Whether a user exists in both and may do the same there, whatever its passwords.
+    pub fn permit_the_same(&self, others: &Users, name: &[u8]) -> bool {
+        let both = self.get(name).zip(others.get(name));
+        both.is_some_and(|(one, other)| (one.is_on, &one.table) == (other.is_on, &other.table) && one.rules().eq(other.rules()))
     }
 
     /// These users without one; whether there was one.

@@ -57,6 +57,9 @@ pub struct Trust {
     pub certificate: String,
     /// The certificate authorities that it trusts.
     pub authorities: Vec<String>,
+    /// The SHA-256 of each file of users or certificates that its client ports use.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub client_files: Vec<String>,
 }
 
 /// How a node's archive is.

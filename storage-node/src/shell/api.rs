@@ -1,6 +1,7 @@
 //! The node-api: reports and orders, over mutual TLS.
 
 use super::{
+    access::ClientAccess,
     driver::{HostHandle, Input},
     tls::Certificates,
 };
@@ -13,7 +14,7 @@ use axum::{
     routing::{get, post},
 };
 use std::{sync::Arc, time::Duration};
-use strata_node_api::{Answer, BODY_BYTES_MAX, ORDERS_PATH, Order, REPORT_PATH, RefusalClass, Report};
+use strata_node_api::{Answer, BODY_BYTES_MAX, ORDERS_PATH, Order, REPORT_PATH, RefusalClass, Report, Trust};
 use tokio::{sync::oneshot, time::timeout};
 
 /// How long an order may take to be answered.
@@ -26,6 +27,8 @@ pub struct Api {
     pub host: HostHandle,
     /// The node's certificates, which reports tell of.
     pub certificates: Arc<Certificates>,
+    /// Those of the client ports, and the users, likewise.
+    pub access: Arc<ClientAccess>,
 }
 
 /// The routes of the node-api.
@@ -38,8 +41,9 @@ pub fn router(api: Api) -> Router {
 }
 
 async fn report(State(api): State<Api>) -> Response {
+    let trust = Trust { client_files: api.access.digests(), ..api.certificates.current().trust.clone() };
     match api.host.report().await {
-        Some(report) => Json(Report { trust: api.certificates.current().trust.clone(), ..report }).into_response(),
+        Some(report) => Json(Report { trust, ..report }).into_response(),
         None => {
             let seconds = limits::COMMAND_DEADLINE_MILLIS / 1_000;
             (StatusCode::SERVICE_UNAVAILABLE, format!("the node did not respond within {seconds} s: its disk may hang")).into_response()

@@ -3,6 +3,7 @@
 mod table;
 
 use super::{
+    client_stream::ClientStream,
     clients::Seat,
     deadline,
     node::NodeView,
@@ -33,7 +34,6 @@ use strata_kv::{
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
     sync::oneshot::error::TryRecvError,
     time::{Instant, timeout},
 };
@@ -94,7 +94,7 @@ impl Drop for Blocked {
 }
 
 /// Ends when the client has closed its connection. What it sends meanwhile is kept for later.
-async fn until_gone(stream: &mut TcpStream, input: &mut BytesMut) {
+async fn until_gone(stream: &mut ClientStream, input: &mut BytesMut) {
     while input.len() < BUFFER_BYTES {
         if !matches!(stream.read_buf(input).await, Ok(1..)) {
             return;
@@ -106,7 +106,7 @@ async fn until_gone(stream: &mut TcpStream, input: &mut BytesMut) {
 /// Serves a connection until the client leaves or breaks the protocol.
 pub struct Connection {
     /// Its socket.
-    pub stream: TcpStream,
+    pub stream: ClientStream,
     /// What it remembers.
     pub session: Session,
     /// The way to shards.
@@ -163,7 +163,7 @@ impl Connection {
             }
         }
         // The client sees its last reply before the connection ends.
-        self.stream.shutdown().await
+        timeout(Duration::from_millis(self.node.client_write_millis), self.stream.shutdown()).await?
     }
 
     /// Sends a message that the client listens for, and those behind it.
@@ -565,7 +565,11 @@ impl Connection {
         }
         let is_large = output.len() > 2 * BUFFER_BYTES;
         let deadline = Duration::from_millis(self.node.client_write_millis);
-        let written = timeout(deadline, self.stream.write_all_buf(output)).await;
+        let write = async {
+            self.stream.write_all_buf(output).await?;
+            self.stream.flush().await
+        };
+        let written = timeout(deadline, write).await;
         written.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "the client does not take its replies"))??;
         if is_large {
             *output = BytesMut::new();

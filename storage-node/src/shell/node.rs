@@ -1,10 +1,10 @@
 //! What a node tells its connections.
 
 use super::{
+    access::ClientAccess,
     clients::Clients,
     clock::SystemClock,
     driver::{HostHandle, disk_bytes},
-    mounted::{Mounted, PasswordFile},
     shared::Shared,
 };
 use bytes::Bytes;
@@ -38,6 +38,12 @@ pub struct ClientCounters {
     pub accepted: AtomicU64,
     /// Connections refused because there were too many.
     pub refused: AtomicU64,
+    /// Connections without TLS so far.
+    pub plaintext: AtomicU64,
+    /// Connections whose TLS handshake failed, or was missing.
+    pub failed_handshakes: AtomicU64,
+    /// When the next of those is logged, by the monotonic clock in milliseconds.
+    pub next_warning_ms: AtomicU64,
     /// Commands answered so far.
     pub commands: AtomicU64,
     /// Error replies so far.
@@ -60,8 +66,8 @@ pub struct NodeView {
     pub settings: Mutex<Settings>,
     /// What is counted of commands.
     pub statistics: Statistics,
-    /// The password of the default user, which may change. Whoever gave the one before stays authenticated, as in Redis.
-    pub password: Arc<Mounted<PasswordFile>>,
+    /// Who gets in.
+    pub access: Arc<ClientAccess>,
     /// The ports of plain and of cluster clients.
     pub ports: (u16, u16),
     /// Connections that are allowed at once.
@@ -185,7 +191,7 @@ impl Node for NodeInTable<'_> {
     }
 
     fn users(&self) -> Arc<Users> {
-        self.shared.users(&self.password.current())
+        self.shared.users(&self.access.password.current())
     }
 
     fn change_users(&self, from: &Arc<Users>, to: Users) -> Result<(), ErrorReply> {

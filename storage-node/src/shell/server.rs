@@ -1,10 +1,11 @@
 //! The two client ports.
 
-use super::{connection::Connection, node::NodeView, router::Router};
+use super::{client_stream, clients::Seat, connection::Connection, node::NodeView, router::Router};
 use crate::pipeline::OwnWrites;
 use std::{
     collections::BTreeSet,
     future::pending,
+    io,
     net::SocketAddr,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
@@ -68,9 +69,9 @@ pub async fn serve(listener: TcpListener, port: Port, router: Router, node: Arc<
         session.local_address = stream.local_addr().map(|address| address.to_string()).unwrap_or_default();
         open.insert(id);
         let seat = node.clients.enter(&session);
-        let connection = Connection { stream, session, router: router.clone(), node: node.clone(), seat, writes: OwnWrites::default() };
+        let connection = serve_one(stream, session, seat, router.clone(), node.clone());
         connections.spawn(async move {
-            if let Err(error) = connection.run().await {
+            if let Err(error) = connection.await {
                 tracing::debug!(%address, %error, "a client connection ended");
             }
             counters.connected.fetch_sub(1, Relaxed);
@@ -82,6 +83,26 @@ pub async fn serve(listener: TcpListener, port: Port, router: Router, node: Arc<
         node.clients.close(id);
     }
     while connections.join_next().await.is_some() {}
+}
+
+/// Serves a connection from its handshake to its end.
+async fn serve_one(socket: TcpStream, session: Session, mut seat: Seat, router: Router, node: Arc<NodeView>) -> io::Result<()> {
+    let opened = tokio::select! {
+        biased;
+        opened = client_stream::open(socket, &node) => opened,
+        _ = &mut seat.closing => return Ok(()),
+    };
+    let Some(stream) = opened.inspect_err(|error| note_failed_handshake(&node, &session.address, error))? else { return Ok(()) };
+    Connection { stream, session, router, node, seat, writes: OwnWrites::default() }.run().await
+}
+
+/// Counts every failure and logs few: a misconfigured client tries thousands of times a second.
+fn note_failed_handshake(node: &NodeView, client: &str, error: &io::Error) {
+    const QUIET_MILLIS: u64 = 10_000;
+    let (total, now_ms) = (node.counters.failed_handshakes.fetch_add(1, Relaxed) + 1, node.clock.monotonic_ms());
+    if node.counters.next_warning_ms.fetch_update(Relaxed, Relaxed, |next| (now_ms >= next).then_some(now_ms + QUIET_MILLIS)).is_ok() {
+        tracing::warn!(client, %error, total, "refused a client: TLS handshake failed");
+    }
 }
 
 /// Waits until a switch is set, or nobody is left who could set it.

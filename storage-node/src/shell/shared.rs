@@ -16,7 +16,7 @@ use std::{
 };
 use strata_kv::{
     ErrorReply, Reply,
-    acl::{DEFAULT_USER, Users},
+    acl::{DEFAULT_USER, UserFile, Users},
     notifications::Notifications,
     session::{Port, Session},
     shared::{self, NOTIFICATIONS, USERS},
@@ -35,11 +35,22 @@ struct Known {
     /// How often something was changed here: what was asked before is old.
     changes: u64,
     notifications: Bytes,
-    /// The rules of the users that the KVCluster declares, by name.
-    declared: BTreeMap<String, String>,
+    /// The rules of the users of tables, by name.
+    of_tables: BTreeMap<String, String>,
+    /// Those of `auth.users_file`, which hide all others of their names.
+    listed: Option<Arc<UserFile>>,
     /// With these, and the password of the configuration.
     made: Arc<Users>,
     password: Arc<Option<Vec<u8>>>,
+}
+
+/// What makes a user as it is, if no command does.
+#[derive(PartialEq, Eq)]
+enum Declaration {
+    Table,
+    File,
+    /// The file does not list `default`, which disables it.
+    Omission,
 }
 
 /// A change that a command has made here, and the cluster does not have yet.
@@ -70,10 +81,10 @@ fn text_of(users: &Users) -> Bytes {
 
 impl Shared {
     /// What was known when this data folder was used last.
-    pub fn open(data_dir: &Path) -> Shared {
+    pub fn open(data_dir: &Path, listed: Option<Arc<UserFile>>) -> Shared {
         let file = data_dir.join(FILE);
         let users = fs::read(&file).map(Bytes::from).unwrap_or_default();
-        let mut known = Known { users: users.clone(), filed: users, made: Arc::new(nobody()), ..Known::default() };
+        let mut known = Known { users: users.clone(), filed: users, listed, made: Arc::new(nobody()), ..Known::default() };
         known.make();
         Shared { known: Mutex::new(known), changes: Mutex::default(), changing: tokio::sync::Mutex::default(), file }
     }
@@ -95,11 +106,12 @@ impl Shared {
     /// Makes these the users, here and then in the cluster.
     pub fn change_users(&self, mut to: Users) -> Result<(), ErrorReply> {
         let mut known = self.known();
-        for name in known.declared.keys() {
-            if to.get(name.as_bytes()) != known.made.get(name.as_bytes()) {
-                return Err(ErrorReply::new(format!("ERR user {name} is declared by the KVCluster: change it there")));
+        let agreed = known.agreed()?;
+        for name in known.declared().into_keys() {
+            if to.get(&name) != known.made.get(&name) {
+                return Err(ErrorReply::new(format!("ERR user {} is declared by the KVCluster: change it there", name.escape_ascii())));
             }
-            (to, _) = to.without(name.as_bytes());
+            to = to.with_user_of(&agreed, name);
         }
         let to = text_of(&to);
         known.changes += 1;
@@ -127,23 +139,37 @@ impl Shared {
 }
 
 impl Known {
+    /// The users that commands have made.
+    fn agreed(&self) -> Result<Users, ErrorReply> {
+        if self.users.is_empty() { Ok(Users::default()) } else { Users::parse(&self.users) }
+    }
+
+    /// The users that no command may change, and what declares each.
+    fn declared(&self) -> BTreeMap<Bytes, Declaration> {
+        let of_tables = self.of_tables.keys().map(|name| (name.clone().into(), Declaration::Table));
+        let is_disabled = self.listed.is_some() && self.password.is_none();
+        let disabled = is_disabled.then_some((Bytes::from_static(DEFAULT_USER), Declaration::Omission));
+        let listed = self.listed.iter().flat_map(|file| file.names()).map(|name| (name.clone(), Declaration::File));
+        of_tables.chain(disabled).chain(listed).collect()
+    }
+
     fn make(&mut self) {
-        let users = if self.users.is_empty() { Ok(Users::default()) } else { Users::parse(&self.users) };
         let Ok(mut users) =
-            users.inspect_err(|error| tracing::error!(%error, "the users of the cluster cannot be read: those before them stay"))
+            self.agreed().inspect_err(|error| tracing::error!(%error, "the users of the cluster cannot be read: those before them stay"))
         else {
             return;
         };
-        for (name, rules) in &self.declared {
+        for (name, rules) in &self.of_tables {
             let rules: Vec<Bytes> = ["reset"].into_iter().chain(rules.split(' ')).map(|rule| rule.to_owned().into()).collect();
             match users.with(&name.clone().into(), &rules) {
                 Ok(more) => users = more,
                 Err(error) => tracing::error!(user = name, %error, "cannot apply the rules of a declared user"),
             }
         }
-        self.made = Arc::new(match &*self.password {
-            Some(password) => users.with_password(Some(password)),
-            None => users,
+        self.made = Arc::new(match (&self.listed, self.password.as_deref()) {
+            (Some(file), password) => users.with_file(file, password),
+            (None, Some(password)) => users.with_password(Some(password)),
+            (None, None) => users,
         });
     }
 }
@@ -197,26 +223,32 @@ async fn learn(node: &NodeView, router: &Router) {
     let _ = node.host.offer(Input::Event(Event::Notifications(node.shared.notifications())));
 }
 
-/// Ends the connections of deleted users, and those of changed users that listen: they send no command that could be refused.
+/// Ends the connections of deleted users, and those that listen of users whose permissions changed: they send no command that could be refused.
 fn close_outdated(node: &NodeView, before: &Users, now: &Users) {
-    let is_other = |session: &Session| before.get(&session.user) != now.get(&session.user);
+    let is_other = |session: &Session| !before.permit_the_same(now, &session.user);
     node.clients.close_where(|session| now.get(&session.user).is_none() || (!session.subscriptions.is_empty() && is_other(session)));
 }
 
-/// Takes over the users of the catalog.
-fn declare(node: &NodeView, declared: &BTreeMap<String, String>) {
-    let mut known = node.shared.known();
-    if known.declared != *declared {
-        let before = known.made.clone();
-        let earlier = std::mem::replace(&mut known.declared, declared.clone());
-        known.make();
-        let now = known.made.clone();
-        drop(known);
-        // A declared user hides one of the same name that ACL SETUSER made, and nobody may become the other without its password.
-        let is_exchanged = |name: &str| earlier.contains_key(name) != declared.contains_key(name);
-        node.clients.close_where(|session| str::from_utf8(&session.user).is_ok_and(is_exchanged));
-        close_outdated(node, &before, &now);
+/// Takes over the users of `auth.users_file` as they were last read.
+pub fn take_listed(node: &NodeView) {
+    let listed = node.access.users();
+    if node.shared.known().listed != listed {
+        declare(node, |known| known.listed = listed);
     }
+}
+
+/// Changes which users are declared.
+fn declare(node: &NodeView, change: impl FnOnce(&mut Known)) {
+    let mut known = node.shared.known();
+    let (before, declared) = (known.made.clone(), known.declared());
+    change(&mut known);
+    known.make();
+    let (now, declared_now) = (known.made.clone(), known.declared());
+    drop(known);
+    // One user may hide another of its name, and nobody gets the permissions of the other without its password.
+    let is_exchanged = |name: &Bytes| declared.get(name) != declared_now.get(name) && !before.permit_the_same(&now, name);
+    node.clients.close_where(|session| session.is_authenticated && is_exchanged(&session.user));
+    close_outdated(node, &before, &now);
 }
 
 /// Exchanges a small file as a whole.
@@ -242,7 +274,10 @@ pub async fn follow(node: Arc<NodeView>, router: Router) {
     routes.mark_changed();
     let declared = async {
         while routes.changed().await.is_ok() {
-            declare(&node, &router.routes().catalog().users);
+            let routes = router.routes();
+            if node.shared.known().of_tables != routes.catalog().users {
+                declare(&node, |known| known.of_tables.clone_from(&routes.catalog().users));
+            }
         }
     };
     futures_util::future::join(agreed, declared).await;

@@ -87,6 +87,7 @@ impl Source for Tls {
             trust: Trust {
                 certificate: chain.first().map(fingerprint).unwrap_or_default(),
                 authorities: authorities.iter().map(fingerprint).collect(),
+                client_files: Vec::new(),
             },
         })
     }
@@ -96,7 +97,7 @@ const CA: &str = "the authority tls.ca";
 const CERTIFICATE: &str = "the certificate tls.certificate";
 const KEY: &str = "the key tls.key";
 
-fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, rustls::pki_types::pem::Error> {
+pub(super) fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, rustls::pki_types::pem::Error> {
     CertificateDer::pem_slice_iter(pem).collect()
 }
 

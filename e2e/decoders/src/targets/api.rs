@@ -230,7 +230,7 @@ fn report() -> Report {
         problems: vec![Problem { class: ProblemClass::DiskSlow, message: "the disk takes long to sync: look at it".to_owned() }],
         archive: Some(archive),
         restore: Some(RestoreReport { state, done_bytes: 1, total_bytes: 2, millis: 3, problem: None }),
-        trust: Trust { certificate: "c1".repeat(32), authorities: vec!["a7".repeat(32)] },
+        trust: Trust { certificate: "c1".repeat(32), authorities: vec!["a7".repeat(32)], ..Trust::default() },
     }
 }
 

@@ -9,7 +9,7 @@ use crate::{
 use bytes::Bytes;
 use crc::{CRC_64_REDIS, Crc};
 use strata_kv::{
-    acl::Users,
+    acl::{UserFile, Users},
     notifications::Notifications,
     rdb::{self, Dumped, Value},
     script::{Library, LibraryFunction, payload},
@@ -70,10 +70,11 @@ pub(super) const LIBRARIES: Target = Target {
 pub(super) const USERS: Target = Target {
     name: "users",
     from: "disks, and other nodes",
-    sources: &["storage-node/kv/src/acl.rs", "storage-node/kv/src/notifications.rs"],
+    sources: &["storage-node/kv/src/acl.rs", "storage-node/kv/src/acl/file.rs", "storage-node/kv/src/notifications.rs"],
     play: |bytes| {
         let _ = Notifications::parse(bytes).map(|chosen| assert!(Notifications::parse(chosen.to_string().as_bytes()).is_some()));
         // A user has a yes or no for each command, whatever the text says.
+        let _ = bounded_by(PACKED_FACTOR, bytes, || UserFile::parse(bytes));
         let Ok(users) = bounded_by(PACKED_FACTOR, bytes, || Users::parse(bytes)) else { return Verdict::Refused };
         let text = users.lines().collect::<Vec<_>>().join(&b'\n');
         assert!(Users::parse(&text).is_ok_and(|again| again == users), "the users read back as they were written");

@@ -362,7 +362,7 @@ impl Simulation {
             Act::Restart { pod } => self.tell(format!("operator {process} restarts {pod}")),
             Act::Release { claim } => self.tell(format!("operator {process} deletes the claim {claim}")),
             Act::Discard { pod } => self.tell(format!("operator {process} gives up {pod}")),
-            Act::Certificates(_) | Act::Apply(_) | Act::Remove { .. } | Act::Grow { .. } => {}
+            Act::Certificates(_) | Act::ClientAccess | Act::Apply(_) | Act::Remove { .. } | Act::Grow { .. } => {}
         }
     }
 
@@ -407,6 +407,7 @@ impl Simulation {
             backups: Vec::new(),
             restores: Vec::new(),
             loads: Vec::from_iter(self.loads.request.clone()),
+            access: Default::default(),
             table_passwords: BTreeMap::new(),
             answers: BTreeMap::new(),
         })
@@ -571,7 +572,7 @@ impl Simulation {
 /// What nodes say of their certificates: none are replaced.
 fn trust() -> Trust {
     let nodes = issued().nodes.expect("they were issued");
-    Trust { certificate: nodes.fingerprint, authorities: nodes.trusted }
+    Trust { certificate: nodes.fingerprint, authorities: nodes.trusted, ..Trust::default() }
 }
 
 fn claim_fact(claim: ClaimObject) -> ClaimFact {

@@ -25,7 +25,7 @@ impl World {
             }
             ["pod", pod, "reloads"] => {
                 let mounted = self.seen.secrets.nodes.clone().expect("there are certificates");
-                self.node(pod).trust = Trust { certificate: mounted.fingerprint, authorities: mounted.trusted };
+                self.node(pod).trust = Trust { certificate: mounted.fingerprint, authorities: mounted.trusted, ..Trust::default() };
             }
             ["secret", "authority", "deleted"] => {
                 self.seen.secrets.authority = None;

@@ -30,6 +30,8 @@ impl Simulation {
         let Some(pass) = self.pass_of(process) else { return };
         let Some(act) = pass.acts.pop_front() else { return self.say(process) };
         match act {
+            // Simulated clients have no sockets, so no cluster declares any.
+            Act::ClientAccess => {}
             Act::Certificates(_) => {
                 let is_done = self.write(|kubernetes| kubernetes.secrets = issued());
                 if let Some(pass) = self.pass_of(process).filter(|_| !is_done) {

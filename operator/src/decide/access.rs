@@ -1,0 +1,47 @@
+//! What is done and said about the certificates and users of the client ports. [`crate::access`] has the picture.
+
+use super::status;
+use crate::{access, decision::Act, observation::Observation, resources};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use strata_crds::{AccessStatus, KVClusterStatus};
+
+/// The condition of clusters that declare any of it.
+const CONDITION: &str = "ClientAccessReady";
+
+/// Clients get an authority before nodes get its certificate.
+pub(super) fn acts(seen: &Observation) -> impl Iterator<Item = Act> {
+    let published = seen.access.authorities.as_ref().map(|pem| resources::tls_authorities(&seen.cluster, pem));
+    let publish = published.filter(|object| !seen.has_applied(object)).map(|object| Act::Apply(Box::new(object)));
+    publish.into_iter().chain(seen.access.is_outdated.then_some(Act::ClientAccess))
+}
+
+pub(super) fn tell(seen: &Observation, status: &mut KVClusterStatus) {
+    status.conditions.retain(|condition| condition.type_ != CONDITION);
+    status.access = None;
+    if !access::is_declared(&seen.cluster) {
+        return;
+    }
+    let fact = &seen.access;
+    status.access = Some(AccessStatus { certificate_expires: fact.expires.map(Time), loaded: fact.loaded.clone() });
+    let others = status.problems.len();
+    for (class, message) in &fact.problems {
+        status::problem(seen, status, *class, message.clone(), true);
+    }
+    if seen.pods.is_empty() {
+        // They are why there are no pods, from which the others follow.
+        status.problems.rotate_left(others);
+    }
+    let (value, reason, message) = if let Some((class, message)) = fact.problems.first() {
+        (status::FALSE, class.name(), message.clone())
+    } else if fact.is_outdated || seen.reports.is_empty() || !fact.late.is_empty() {
+        let pods = if fact.late.is_empty() { "the nodes".to_owned() } else { Vec::from_iter(fact.late.iter().cloned()).join(", ") };
+        (status::UNKNOWN, "Loading".to_owned(), format!("waiting for {pods} to load certificates and users, which can take two minutes"))
+    } else if status.update.is_some() {
+        (status::UNKNOWN, "Restarting".to_owned(), "pods are being restarted; old ones may have another spec.tls or spec.auth".to_owned())
+    } else if let Some(time) = fact.switches {
+        (status::TRUE, "AuthorityPublished".to_owned(), format!("a new authority is published; clients must trust it by {time:.0}"))
+    } else {
+        (status::TRUE, "Loaded".to_owned(), "every node uses the declared certificates and users".to_owned())
+    };
+    status.conditions.push(status::condition(seen, CONDITION, value, &reason, &message));
+}

@@ -1,0 +1,88 @@
+//! Users that somebody wrote into a file, in the format of Redis's `aclfile`, with comments.
+
+use super::{DEFAULT_USER, Names, User, Users, hash, joined};
+use bytes::Bytes;
+use std::{collections::BTreeMap, sync::Arc};
+
+/// The users of a file. Each is complete: nothing is inherited from a user of the same name.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UserFile(BTreeMap<Bytes, Arc<User>>);
+
+impl UserFile {
+    /// Reads lines of the form `user NAME RULE…`. The error names a position and quotes nothing, since any word may be a misplaced password.
+    pub fn parse(text: &[u8]) -> Result<UserFile, String> {
+        let mut users = BTreeMap::new();
+        for (line, number) in text.split(|byte| *byte == b'\n').zip(1..) {
+            let words: Vec<_> = line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty()).map(Bytes::copy_from_slice).collect();
+            let (name, rules) = match words.as_slice() {
+                [] => continue,
+                [comment, ..] if comment.starts_with(b"#") => continue,
+                [keyword, name, rules @ ..] if keyword == "user" && !name.contains(&0) => (name, rules),
+                _ => return Err(format!("line {number} does not begin with `user NAME`")),
+            };
+            let mut user = User::new();
+            for (rule, place) in joined(rules).map_err(|_| format!("line {number} has an unmatched parenthesis"))?.iter().zip(1..) {
+                // A template with an unset variable produces this.
+                let applied = if rule == b">" { Err("The password is empty") } else { user.apply(rule, Names::Known) };
+                applied.map_err(|reason| format!("line {number}, rule {place}: {reason}"))?;
+            }
+            if users.insert(name.clone(), Arc::new(user)).is_some() {
+                return Err(format!("line {number} repeats a user"));
+            }
+        }
+        Ok(UserFile(users))
+    }
+
+    /// The names, in their order.
+    pub fn names(&self) -> impl Iterator<Item = &Bytes> {
+        self.0.keys()
+    }
+}
+
+impl Users {
+    /// These users, replaced by those of a file. `password` is valid for `default` beside those that the file gives it. Where neither says anything of
+    /// `default`, it is disabled: Redis would let everybody in.
+    pub fn with_file(&self, file: &UserFile, password: Option<&[u8]>) -> Users {
+        let mut users = self.clone();
+        users.0.extend(file.0.clone());
+        let mut default = match file.0.get(DEFAULT_USER) {
+            Some(listed) => User::clone(listed),
+            None if password.is_some() => return users.with_password(password),
+            None => User::new(),
+        };
+        password.into_iter().for_each(|password| default.add_password(hash(password)));
+        users.0.insert(Bytes::from_static(DEFAULT_USER), Arc::new(default));
+        users
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn default_has_the_passwords_that_were_declared_and_no_others() {
+        let accepted = |text: &str, password: Option<&str>| {
+            let users = Users::default().with_file(&UserFile::parse(text.as_bytes()).expect("it is valid"), password.map(str::as_bytes));
+            ["old", "new", "any"].into_iter().filter(|given| users.authenticate(DEFAULT_USER, given.as_bytes())).collect::<Vec<_>>()
+        };
+        assert!(accepted("# the shop\r\n\r\n  user ada\ton >any ~* +@all\r\n", None).is_empty());
+        assert_eq!(accepted("", Some("old")), ["old"]);
+        assert_eq!(accepted("user default on >new", Some("old")), ["old", "new"]);
+        assert_eq!(accepted("user default on nopass", Some("old")), ["old"]);
+        assert_eq!(accepted("user default on nopass", None), ["old", "new", "any"]);
+    }
+
+    #[test]
+    fn an_error_names_the_position_and_no_password() {
+        for (text, error) in [
+            ("\nuser ada on secret", "line 2, rule 2: Syntax error"),
+            ("user ada on > secret", "line 1, rule 2: The password is empty"),
+            ("ada:secret", "line 1 does not begin with `user NAME`"),
+            ("user ada (secret", "line 1 has an unmatched parenthesis"),
+            ("user ada on\nuser ada off", "line 2 repeats a user"),
+        ] {
+            assert_eq!(UserFile::parse(text.as_bytes()), Err(error.to_owned()));
+        }
+    }
+}
