@@ -1,6 +1,6 @@
 //! Which bucket a program means that is no node: named by flags, by a node's configuration, or by both.
 
-use crate::config::{self, Config, ConfigError, OnStoreDown};
+use crate::config::{self, Config, ConfigError, EncryptionKind};
 use clap::Args;
 use std::path::PathBuf;
 
@@ -22,12 +22,39 @@ pub struct BucketArguments {
     /// Path of the cluster in the bucket, such as shop/orders.
     #[arg(long, required_unless_present = "config")]
     path: Option<String>,
-    /// File with the access key id.
-    #[arg(long, required_unless_present = "config")]
+    /// File with the access key id. Not needed with --role-arn or --ambient-credentials.
+    #[arg(long, required_unless_present_any = ["config", "role_arn", "ambient_credentials"])]
     access_key_id_file: Option<PathBuf>,
     /// File with the secret access key.
-    #[arg(long, required_unless_present = "config")]
+    #[arg(long, required_unless_present_any = ["config", "role_arn", "ambient_credentials"])]
     secret_access_key_file: Option<PathBuf>,
+    /// File with the session token of a temporary access key.
+    #[arg(long)]
+    session_token_file: Option<PathBuf>,
+    /// Role to assume with the token of --web-identity-token-file.
+    #[arg(long)]
+    role_arn: Option<String>,
+    /// File with an OpenID Connect token, such as that of a ServiceAccount.
+    #[arg(long)]
+    web_identity_token_file: Option<PathBuf>,
+    /// URL of the STS server that gets this token. Default: Amazon's for the region.
+    #[arg(long)]
+    sts_endpoint: Option<String>,
+    /// Use the default chain of the AWS SDK: AWS_ variables, a profile, IRSA, EKS Pod Identity, the instance's role.
+    #[arg(long)]
+    ambient_credentials: bool,
+    /// File with the PEM certificates that servers are checked against. Default: those of the system.
+    #[arg(long)]
+    ca_file: Option<PathBuf>,
+    /// Put the bucket into the host name of URLs, and not into the path.
+    #[arg(long)]
+    virtual_host: bool,
+    /// Server-side encryption that uploads ask for. Default: that of the bucket.
+    #[arg(long, ignore_case = true)]
+    encryption: Option<EncryptionKind>,
+    /// Id or ARN of the key for --encryption kms. Default: the store's default key.
+    #[arg(long)]
+    kms_key_id: Option<String>,
 }
 
 /// Arguments that name no bucket.
@@ -54,24 +81,23 @@ impl BucketArguments {
             }
             None => None,
         };
-        let base = base.unwrap_or(config::Archive {
-            endpoint: String::new(),
-            region: "us-east-1".to_owned(),
-            bucket: String::new(),
-            path: String::new(),
-            access_key_id_file: PathBuf::new(),
-            secret_access_key_file: PathBuf::new(),
-            flush_interval_millis: 1_000,
-            local_log_bound_bytes: 0,
-            on_store_down: OnStoreDown::default(),
-        });
+        let base = base.unwrap_or_default();
         let settings = config::Archive {
             endpoint: self.endpoint.clone().unwrap_or(base.endpoint),
             region: self.region.clone().unwrap_or(base.region),
             bucket: self.bucket.clone().unwrap_or(base.bucket),
             path: self.path.clone().unwrap_or(base.path),
-            access_key_id_file: self.access_key_id_file.clone().unwrap_or(base.access_key_id_file),
-            secret_access_key_file: self.secret_access_key_file.clone().unwrap_or(base.secret_access_key_file),
+            access_key_id_file: self.access_key_id_file.clone().or(base.access_key_id_file),
+            secret_access_key_file: self.secret_access_key_file.clone().or(base.secret_access_key_file),
+            session_token_file: self.session_token_file.clone().or(base.session_token_file),
+            role_arn: self.role_arn.clone().or(base.role_arn),
+            web_identity_token_file: self.web_identity_token_file.clone().or(base.web_identity_token_file),
+            sts_endpoint: self.sts_endpoint.clone().or(base.sts_endpoint),
+            ambient_credentials: self.ambient_credentials || base.ambient_credentials,
+            ca_file: self.ca_file.clone().or(base.ca_file),
+            virtual_host: self.virtual_host || base.virtual_host,
+            encryption: self.encryption.or(base.encryption),
+            kms_key_id: self.kms_key_id.clone().or(base.kms_key_id),
             ..base
         };
         settings.check().map_err(NoBucket::Settings)?;

@@ -4,7 +4,7 @@
 
 mod archive;
 
-pub use archive::{Archive, Checkpoint, OnStoreDown, Tiering};
+pub use archive::{Archive, Checkpoint, EncryptionKind, OnStoreDown, Tiering};
 
 use serde::Deserialize;
 use std::{
@@ -293,6 +293,15 @@ const OVERRIDES: &[(&str, &str)] = &[
     ("ARCHIVE_PATH", "archive.path"),
     ("ARCHIVE_ACCESS_KEY_ID_FILE", "archive.access_key_id_file"),
     ("ARCHIVE_SECRET_ACCESS_KEY_FILE", "archive.secret_access_key_file"),
+    ("ARCHIVE_SESSION_TOKEN_FILE", "archive.session_token_file"),
+    ("ARCHIVE_ROLE_ARN", "archive.role_arn"),
+    ("ARCHIVE_WEB_IDENTITY_TOKEN_FILE", "archive.web_identity_token_file"),
+    ("ARCHIVE_STS_ENDPOINT", "archive.sts_endpoint"),
+    ("ARCHIVE_AMBIENT_CREDENTIALS", "archive.ambient_credentials"),
+    ("ARCHIVE_CA_FILE", "archive.ca_file"),
+    ("ARCHIVE_VIRTUAL_HOST", "archive.virtual_host"),
+    ("ARCHIVE_ENCRYPTION", "archive.encryption"),
+    ("ARCHIVE_KMS_KEY_ID", "archive.kms_key_id"),
     ("ARCHIVE_FLUSH_INTERVAL_MILLIS", "archive.flush_interval_millis"),
     ("ARCHIVE_LOCAL_LOG_BOUND_BYTES", "archive.local_log_bound_bytes"),
     ("ARCHIVE_ON_STORE_DOWN", "archive.on_store_down"),
@@ -305,7 +314,8 @@ const OVERRIDES: &[(&str, &str)] = &[
 const NUMBERS: &[&str] = &["_bytes", "_millis", "_seconds", "connections"];
 
 /// The keys that hold `true` or `false`.
-const SWITCHES: &[&str] = &["limits.direct_io", "raft.leases", "raft.plain_reads_followers"];
+const SWITCHES: &[&str] =
+    &["archive.ambient_credentials", "archive.virtual_host", "limits.direct_io", "raft.leases", "raft.plain_reads_followers"];
 
 fn key_of_variable(name: &str) -> Option<&'static str> {
     OVERRIDES.iter().find(|(variable, _)| *variable == name).map(|(_, key)| *key)

@@ -20,7 +20,7 @@ use strata_engine::{
     },
 };
 use strata_node::{
-    config::{self, OnStoreDown},
+    config,
     shell::{bucket::BucketReader, clock::SystemClock, objects::ObjectStores},
 };
 use strata_node_api::{
@@ -280,11 +280,9 @@ impl ProcessCluster {
             region: "us-east-1".to_owned(),
             bucket: BUCKET.to_owned(),
             path: archive.path.clone(),
-            access_key_id_file: archive.credentials.access_key_id.clone(),
-            secret_access_key_file: archive.credentials.secret_access_key.clone(),
-            flush_interval_millis: archive.flush_interval_millis,
-            local_log_bound_bytes: archive.local_log_bound_bytes,
-            on_store_down: OnStoreDown::default(),
+            access_key_id_file: Some(archive.credentials.access_key_id.clone()),
+            secret_access_key_file: Some(archive.credentials.secret_access_key.clone()),
+            ..config::Archive::default()
         };
         let stores = ObjectStores::new(&settings, tokio::runtime::Handle::current());
         BucketReader { stores, clock: SystemClock::start(), patience_millis: PATIENCE_MILLIS }

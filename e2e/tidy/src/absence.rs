@@ -32,7 +32,7 @@ pub const ABSENCES: &[Absence] = &[
         instead: "the LogStore port; only the engine's log module names raft-engine",
     },
     Absence {
-        words: &["aws_sdk_s3"],
+        words: &["aws_config", "aws_sdk_s3", "aws_sdk_sts"],
         within: "",
         except: &["storage-node/engine/src/objects"],
         instead: "the Objects port; only the engine's objects module names the S3 client",

@@ -37,7 +37,7 @@ mod s3;
 mod slow;
 
 pub use counting::{CountingObjects, Counts};
-pub use credentials::Credentials;
+pub use credentials::{Credentials, Encryption, S3Options, Source, WebIdentity};
 pub use error::{ErrorClass, ObjectError};
 #[cfg(test)]
 pub(crate) use faulty::draws as faulty_draws;

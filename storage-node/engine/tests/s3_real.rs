@@ -1,4 +1,4 @@
-//! The S3 client against a real server: versitygw, found by `STRATA_VERSITYGW` or on the `PATH`. Without it this prints what it lacks.
+//! The S3 client against a real server: versitygw, found by `STRATA_VERSITYGW`, on the `PATH`, or built by the lab. Without it this prints what it lacks.
 #![cfg(feature = "s3")]
 
 use bytes::Bytes;
@@ -10,7 +10,8 @@ use std::{
     time::Duration,
 };
 use strata_engine::objects::{
-    Credentials, ErrorClass, Listed, ObjectError, Objects, Part, Range, Request, Response, S3Objects, S3Settings, Upload,
+    Credentials, Encryption, ErrorClass, Listed, ObjectError, Objects, Part, Range, Request, Response, S3Objects, S3Options, S3Settings,
+    Source, Upload, WebIdentity,
 };
 
 const ACCESS: &str = "strata-test";
@@ -34,14 +35,21 @@ impl Drop for Gateway {
 fn find_binary() -> Option<PathBuf> {
     let named = std::env::var_os("STRATA_VERSITYGW").map(PathBuf::from);
     let on_path = std::env::var_os("PATH").into_iter().flat_map(|path| std::env::split_paths(&path).collect::<Vec<_>>());
-    named.into_iter().chain(on_path.map(|folder| folder.join("versitygw"))).find(|candidate| candidate.is_file())
+    named.into_iter().chain(on_path.map(|folder| folder.join("versitygw"))).find(|candidate| candidate.is_file()).or_else(of_the_lab)
 }
 
-fn start(binary: &PathBuf) -> Gateway {
+fn of_the_lab() -> Option<PathBuf> {
+    let lab = |arguments: &[&str]| Command::new("../../e2e/lab/lab").args(arguments).output().ok().filter(|output| output.status.success());
+    let binary = PathBuf::from(String::from_utf8(lab(&["bin"])?.stdout).ok()?.trim()).join("versitygw");
+    (binary.is_file() || lab(&["build", "versitygw"]).is_some()).then_some(binary)
+}
+
+fn start(binary: &PathBuf, flags: &[String]) -> Gateway {
     let folder = tempfile::tempdir().expect("a folder for the gateway");
     std::fs::create_dir(folder.path().join("bucket")).expect("a folder is a bucket");
     let free = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a free port");
     let process = Command::new(binary)
+        .args(flags)
         .args(["--access", ACCESS, "--secret", SECRET, "--port", &free.to_string(), "posix"])
         .arg(folder.path())
         .stdout(Stdio::null())
@@ -65,7 +73,8 @@ fn settings(endpoint: String) -> S3Settings {
         endpoint,
         region: "us-east-1".into(),
         bucket: "bucket".into(),
-        credentials: Credentials::Given { access_key_id: ACCESS.into(), secret_access_key: SECRET.into() },
+        credentials: Credentials::given(ACCESS, SECRET),
+        options: S3Options::default(),
         connect_timeout: Duration::from_secs(3),
         deadline: Duration::from_secs(10),
     }
@@ -78,13 +87,13 @@ async fn ask(settings: &S3Settings, request: Request) -> Result<Response, Object
 #[test]
 fn a_real_store_answers_every_request() {
     let Some(binary) = find_binary() else {
-        #[expect(clippy::print_stderr, reason = "a skipped part says what it lacks")]
-        {
-            eprintln!("skipped: no versitygw: go install github.com/versity/versitygw/cmd/versitygw@v1.8.0, or set STRATA_VERSITYGW");
-        }
+        // Not by `eprintln!`, which libtest hides from the suite.
+        let skipped =
+            b"skipped: a_real_store_answers_every_request: no versitygw: run e2e/lab/lab build versitygw, or set STRATA_VERSITYGW\n";
+        std::io::Write::write_all(&mut std::io::stderr(), skipped).expect("standard error is open");
         return;
     };
-    let gateway = start(&binary);
+    let gateway = start(&binary, &[]);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
         let good = settings(format!("http://{}", gateway.address));
@@ -93,6 +102,8 @@ fn a_real_store_answers_every_request() {
         check_parts(&good).await;
         check_failures(&good).await;
         check_rotation(&good).await;
+        check_private_ca(&binary).await;
+        check_headers(&good).await;
     });
 }
 
@@ -193,7 +204,9 @@ fn crc32_of(bytes: &Bytes) -> u32 {
 }
 
 async fn check_failures(good: &S3Settings) {
-    let with = |access: &str, secret: &str| Credentials::Given { access_key_id: access.into(), secret_access_key: secret.into() };
+    let with = Credentials::given;
+    let role =
+        |token: Source, sts: String| Credentials::WebIdentity(WebIdentity { role_arn: "role".into(), token, sts_endpoint: Some(sts) });
     let not_s3 = not_s3_at_all();
     let closed = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a port that nobody listens on");
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port that accepts and says nothing");
@@ -201,6 +214,9 @@ async fn check_failures(good: &S3Settings) {
     let cases = [
         (ErrorClass::AccessDenied, S3Settings { credentials: with("nobody", SECRET), ..good.clone() }),
         (ErrorClass::AccessDenied, S3Settings { credentials: with(ACCESS, "wrong"), ..good.clone() }),
+        (ErrorClass::AccessDenied, S3Settings { credentials: role(Source::File("/none".into()), not_s3.clone()), ..good.clone() }),
+        (ErrorClass::Unreachable, S3Settings { credentials: role(Source::given("token"), format!("http://{closed}")), ..good.clone() }),
+        (ErrorClass::NotS3, S3Settings { credentials: role(Source::given("token"), not_s3.clone()), ..good.clone() }),
         (ErrorClass::NoSuchBucket, S3Settings { bucket: "no-such-bucket".into(), ..good.clone() }),
         (ErrorClass::Unreachable, S3Settings { endpoint: format!("http://{closed}"), ..good.clone() }),
         (ErrorClass::Dns, S3Settings { endpoint: "http://no-such-host.invalid:7070".into(), ..good.clone() }),
@@ -254,7 +270,11 @@ async fn check_rotation(good: &S3Settings) {
     let folder = tempfile::tempdir().expect("a folder for credentials");
     let (access, secret) = (folder.path().join("access"), folder.path().join("secret"));
     let write = |path: &PathBuf, text: &str| std::fs::write(path, format!("{text}\n")).expect("a file is written");
-    let credentials = Credentials::Files { access_key_id: access.clone(), secret_access_key: secret.clone() };
+    let credentials = Credentials::Keys {
+        access_key_id: Source::File(access.clone()),
+        secret_access_key: Source::File(secret.clone()),
+        session_token: None,
+    };
     let store = S3Objects::new(S3Settings { credentials, ..good.clone() });
     let denied = async || store.call(Request::get("a/b")).await.expect_err("not yet").class;
     assert_eq!(denied().await, ErrorClass::AccessDenied, "there are no files");
@@ -263,4 +283,55 @@ async fn check_rotation(good: &S3Settings) {
     assert_eq!(denied().await, ErrorClass::AccessDenied);
     write(&secret, SECRET);
     assert!(store.call(Request::get("a/b")).await.is_ok(), "rotated without a restart");
+}
+
+async fn check_private_ca(binary: &PathBuf) {
+    let folder = tempfile::tempdir().expect("a folder for certificates");
+    let write = |name: &str, text: &str| {
+        std::fs::write(folder.path().join(name), text).expect("a file is written");
+        format!("--{name}={}", folder.path().join(name).display())
+    };
+    let [ours, other] = [(); 2].map(|()| rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate"));
+    let gateway = start(binary, &[write("cert", &ours.cert.pem()), write("key", &ours.signing_key.serialize_pem())]);
+    let public = settings(format!("https://{}", gateway.address));
+    assert_eq!(ask(&public, Request::put("x", "y")).await.expect_err("the system does not trust it").class, ErrorClass::Tls);
+    let options = S3Options { ca: Some(Source::File(folder.path().join("ca"))), ..S3Options::default() };
+    let store = S3Objects::new(S3Settings { options, ..public });
+    let no_certificate = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----";
+    for (bundle, remedy) in [("", "PEM"), (no_certificate, "PEM"), (&ours.cert.pem()[..99], "PEM"), (&other.cert.pem(), "provide the CA")] {
+        write("ca", bundle);
+        let error = store.call(Request::put("x", "y")).await.expect_err("it is not trusted");
+        assert!(error.class == ErrorClass::Tls && error.message.contains(remedy), "{error}");
+    }
+    write("ca", &(other.cert.pem() + &ours.cert.pem()));
+    store.call(Request::put("x", "y")).await.expect("the bundle was replaced without a restart");
+}
+
+/// The gateway does not encrypt, so this reads what is sent.
+async fn check_headers(good: &S3Settings) {
+    use tokio::io::{AsyncBufReadExt, BufReader};
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let endpoint = format!("http://{}", listener.local_addr().expect("it has an address"));
+    let headers = async || {
+        let mut lines = BufReader::new(listener.accept().await.expect("the client connects").0).lines();
+        let mut found = Vec::new();
+        while let Some(line) = lines.next_line().await.expect("headers are text").filter(|line| !line.is_empty()) {
+            found.extend(line.strip_prefix("x-amz-server-side-").map(str::to_owned));
+        }
+        found.sort();
+        found
+    };
+    for (encryption, expected) in [
+        (None, &[][..]),
+        (Some(Encryption::S3), &["encryption: AES256"]),
+        (Some(Encryption::Kms(Some("ours".into()))), &["encryption-aws-kms-key-id: ours", "encryption: aws:kms"]),
+    ] {
+        let settings = S3Settings { endpoint: endpoint.clone(), options: S3Options { encryption, ..S3Options::default() }, ..good.clone() };
+        for request in
+            [Request::put("x", "y"), Request::Copy { from: "x".into(), to: "y".into() }, Request::BeginUpload { key: "x".into() }]
+        {
+            let (sent, _unanswered) = tokio::join!(tokio::time::timeout(good.deadline, headers()), ask(&settings, request.clone()));
+            assert_eq!(sent.expect("it is sent"), expected, "{request:?}");
+        }
+    }
 }

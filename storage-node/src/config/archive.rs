@@ -2,7 +2,10 @@
 
 use serde::Deserialize;
 use std::path::PathBuf;
-use strata_engine::tier::layout::Layout;
+use strata_engine::{
+    objects::{Credentials, Encryption, S3Options, Source, WebIdentity},
+    tier::layout::Layout,
+};
 
 /// S3 bucket for the log archive and the checkpoints of the cluster. Without this section nothing is archived.
 #[derive(Clone, Debug, Deserialize)]
@@ -17,10 +20,30 @@ pub struct Archive {
     pub bucket: String,
     /// Path in the bucket under which everything of the cluster is stored, such as `shop/orders`. Required.
     pub path: String,
-    /// File with the access key id, read before each request. Required.
-    pub access_key_id_file: PathBuf,
-    /// File with the secret access key, read before each request. Required.
-    pub secret_access_key_file: PathBuf,
+    /// File with the access key id, read before each request. Set either this, `role_arn` or `ambient_credentials`. Default: none.
+    pub access_key_id_file: Option<PathBuf>,
+    /// File with the secret access key, read before each request. Default: none.
+    pub secret_access_key_file: Option<PathBuf>,
+    /// File with the session token of a temporary access key, read before each request. Default: none.
+    pub session_token_file: Option<PathBuf>,
+    /// Role to assume with the token in `web_identity_token_file`. Default: none.
+    pub role_arn: Option<String>,
+    /// File with an OpenID Connect token, read whenever the role is assumed. Default: none.
+    pub web_identity_token_file: Option<PathBuf>,
+    /// URL of the STS server that gets this token. Default: Amazon's for the region.
+    pub sts_endpoint: Option<String>,
+    /// Whether credentials come from the default chain of the AWS SDK: `AWS_` variables, a profile, EKS Pod Identity, the instance's role. Default: false.
+    #[serde(default)]
+    pub ambient_credentials: bool,
+    /// File with the PEM certificates that `endpoint` and `sts_endpoint` are checked against, read before each request. Default: those of the system.
+    pub ca_file: Option<PathBuf>,
+    /// Whether URLs have the bucket in the host name and not in the path. Default: false.
+    #[serde(default)]
+    pub virtual_host: bool,
+    /// Server-side encryption that uploads ask for. Default: that of the bucket.
+    pub encryption: Option<EncryptionKind>,
+    /// Id or ARN of the key for SSE-KMS. Default: the store's default key.
+    pub kms_key_id: Option<String>,
     /// Longest time that committed entries are collected before they are uploaded, in milliseconds, 10 to 60000. They are uploaded earlier once they
     /// make 4 MiB. Default: 1000.
     #[serde(default = "default_flush_interval")]
@@ -32,6 +55,15 @@ pub struct Archive {
     /// What happens when that limit is reached. Default: `KeepThenRefuseWrites`.
     #[serde(default)]
     pub on_store_down: OnStoreDown,
+}
+
+/// Who keeps the keys of server-side encryption.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, clap::ValueEnum)]
+pub enum EncryptionKind {
+    /// SSE-S3, with keys of the store.
+    S3,
+    /// SSE-KMS, with a key of a key management service.
+    Kms,
 }
 
 /// What happens when the log that only the nodes have reaches its bound.
@@ -93,13 +125,76 @@ const fn default_local_log_bound() -> u64 {
     20 << 30
 }
 
+/// The defaults of the file; what is required there is empty.
+impl Default for Archive {
+    fn default() -> Archive {
+        Archive {
+            endpoint: String::new(),
+            region: default_region(),
+            bucket: String::new(),
+            path: String::new(),
+            access_key_id_file: None,
+            secret_access_key_file: None,
+            session_token_file: None,
+            role_arn: None,
+            web_identity_token_file: None,
+            sts_endpoint: None,
+            ambient_credentials: false,
+            ca_file: None,
+            virtual_host: false,
+            encryption: None,
+            kms_key_id: None,
+            flush_interval_millis: default_flush_interval(),
+            local_log_bound_bytes: default_local_log_bound(),
+            on_store_down: OnStoreDown::default(),
+        }
+    }
+}
+
+fn check_url(key: &str, url: &str) -> Result<(), String> {
+    let host = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
+    if host.is_none_or(|host| host.is_empty() || host.starts_with('/')) {
+        return Err(format!("archive.{key} is {url:?}: write a URL, such as https://s3.example.org or http://10.0.0.7:7070"));
+    }
+    Ok(())
+}
+
 impl Archive {
+    /// The credentials, if the keys describe exactly one kind.
+    pub fn credentials(&self) -> Result<Credentials, String> {
+        let file = |path: &Option<PathBuf>| path.clone().map(Source::File);
+        let keys = (file(&self.access_key_id_file), file(&self.secret_access_key_file), file(&self.session_token_file));
+        let role = (self.role_arn.clone(), file(&self.web_identity_token_file), self.sts_endpoint.clone());
+        match (keys, role, self.ambient_credentials) {
+            ((Some(access_key_id), Some(secret_access_key), session_token), (None, None, None), false) => {
+                Ok(Credentials::Keys { access_key_id, secret_access_key, session_token })
+            }
+            ((None, None, None), (Some(role_arn), Some(token), sts_endpoint), false) => {
+                Ok(Credentials::WebIdentity(WebIdentity { role_arn, token, sts_endpoint }))
+            }
+            ((None, None, None), (None, None, None), true) => Ok(Credentials::Ambient),
+            _ => Err("archive needs exactly one kind of credentials: set access_key_id_file and secret_access_key_file, or role_arn and \
+                      web_identity_token_file, or ambient_credentials"
+                .to_owned()),
+        }
+    }
+
+    /// Trust, addressing and encryption.
+    pub fn options(&self) -> S3Options {
+        let encryption = self.encryption.map(|kind| match kind {
+            EncryptionKind::S3 => Encryption::S3,
+            EncryptionKind::Kms => Encryption::Kms(self.kms_key_id.clone()),
+        });
+        S3Options { ca: self.ca_file.clone().map(Source::File), is_virtual_host: self.virtual_host, encryption }
+    }
+
     /// What is wrong with it, naming the key and the remedy.
     pub fn check(&self) -> Result<(), String> {
-        let host = self.endpoint.strip_prefix("http://").or_else(|| self.endpoint.strip_prefix("https://"));
-        if host.is_none_or(|host| host.is_empty() || host.starts_with('/')) {
-            let given = &self.endpoint;
-            return Err(format!("archive.endpoint is {given:?}: write a URL, such as https://s3.example.org or http://10.0.0.7:7070"));
+        check_url("endpoint", &self.endpoint)?;
+        self.sts_endpoint.iter().try_for_each(|url| check_url("sts_endpoint", url))?;
+        self.credentials()?;
+        if self.kms_key_id.is_some() && self.encryption != Some(EncryptionKind::Kms) {
+            return Err("archive.kms_key_id is for SSE-KMS: set archive.encryption to Kms, or remove the key".to_owned());
         }
         if self.region.is_empty() {
             return Err("archive.region is empty: leave the key out where the store has no regions".to_owned());
@@ -210,6 +305,10 @@ mod tests {
             (with("'archive'", "'archive/shop'"), "archive.path"),
             (with("shop/orders", "/shop/"), "archive.path"),
             (with("shop/orders", "shop/../orders"), "archive.path"),
+            (with("access_key_id_file", "session_token_file"), "one kind of credentials"),
+            (format!("{NODE}{ARCHIVE}ambient_credentials = true\n"), "one kind of credentials"),
+            (format!("{NODE}{ARCHIVE}sts_endpoint = 'sts'\n"), "archive.sts_endpoint"),
+            (format!("{NODE}{ARCHIVE}kms_key_id = 'ours'\n"), "archive.encryption"),
             (with("bucket", "bukket"), "bukket"),
             (with("path = 'shop/orders'\n", ""), "path"),
             (format!("{NODE}{ARCHIVE}region = ''\n"), "archive.region"),

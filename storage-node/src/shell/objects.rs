@@ -102,15 +102,13 @@ impl ObjectStores {
 #[cfg(feature = "s3")]
 fn open(settings: &config::Archive, bucket: &str) -> Result<Arc<dyn Objects>, ObjectError> {
     use std::time::Duration;
-    use strata_engine::objects::{Credentials, S3Objects, S3Settings};
+    use strata_engine::objects::{S3Objects, S3Settings};
     Ok(Arc::new(S3Objects::new(S3Settings {
         endpoint: settings.endpoint.clone(),
         region: settings.region.clone(),
         bucket: bucket.to_owned(),
-        credentials: Credentials::Files {
-            access_key_id: settings.access_key_id_file.clone(),
-            secret_access_key: settings.secret_access_key_file.clone(),
-        },
+        credentials: settings.credentials().map_err(|message| ObjectError::new(ErrorClass::AccessDenied, message))?,
+        options: settings.options(),
         connect_timeout: Duration::from_millis(limits::OBJECT_CONNECT_MILLIS_MAX),
         deadline: Duration::from_millis(limits::OBJECT_REQUEST_MILLIS_MAX),
     })))
@@ -135,11 +133,9 @@ mod tests {
             region: "us-east-1".into(),
             bucket: "ours".into(),
             path: "shop/orders".into(),
-            access_key_id_file: "/nowhere/id".into(),
-            secret_access_key_file: "/nowhere/secret".into(),
-            flush_interval_millis: 1_000,
-            local_log_bound_bytes: 1 << 30,
-            on_store_down: config::OnStoreDown::default(),
+            access_key_id_file: Some("/nowhere/id".into()),
+            secret_access_key_file: Some("/nowhere/secret".into()),
+            ..config::Archive::default()
         };
         ObjectStores::new(&settings, runtime)
     }

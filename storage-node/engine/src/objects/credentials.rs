@@ -1,31 +1,101 @@
-//! Who asks a store: plain data, whether this build has a client for it or not.
+//! Who asks a store, and how: plain data, whether this build has a client for it or not.
 
-use std::path::PathBuf;
+use std::{
+    path::PathBuf,
+    sync::{Arc, Mutex, PoisonError},
+};
 
-/// Who asks.
+/// A key, token or certificate that may be replaced while it is in use. It is read whenever it is needed, and never printed.
 #[derive(Clone)]
-pub enum Credentials {
-    /// Given once.
-    Given {
-        /// The access key id.
-        access_key_id: String,
-        /// The secret access key.
-        secret_access_key: String,
-    },
-    /// In files, as a mounted Secret has them; read before each request.
-    Files {
-        /// Holds the access key id.
-        access_key_id: PathBuf,
-        /// Holds the secret access key.
-        secret_access_key: PathBuf,
-    },
+pub enum Source {
+    /// In memory, shared with whoever renews it.
+    Memory(Arc<Mutex<String>>),
+    /// In a file, such as an entry of a mounted Secret.
+    File(PathBuf),
 }
 
-impl std::fmt::Debug for Credentials {
-    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+impl Source {
+    /// A text that stays as it is.
+    pub fn given(text: impl Into<String>) -> Source {
+        Source::Memory(Arc::new(Mutex::new(text.into())))
+    }
+
+    /// The current text, without surrounding white space. The error names the file.
+    pub fn read(&self) -> Result<String, String> {
         match self {
-            Credentials::Given { access_key_id, .. } => write!(out, "given, {access_key_id}"),
-            Credentials::Files { access_key_id, .. } => write!(out, "in files, {}", access_key_id.display()),
+            Source::Memory(text) => Ok(text.lock().unwrap_or_else(PoisonError::into_inner).trim().to_owned()),
+            Source::File(path) => {
+                std::fs::read_to_string(path).map(|text| text.trim().to_owned()).map_err(|error| format!("cannot read {self:?}: {error}"))
+            }
         }
     }
+}
+
+impl std::fmt::Debug for Source {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Source::Memory(_) => out.write_str("(in memory)"),
+            Source::File(path) => write!(out, "{}", path.display()),
+        }
+    }
+}
+
+/// Who asks.
+#[derive(Clone, Debug)]
+pub enum Credentials {
+    /// An access key, read before each request.
+    Keys {
+        /// The access key id.
+        access_key_id: Source,
+        /// The secret access key.
+        secret_access_key: Source,
+        /// What a temporary key needs in addition.
+        session_token: Option<Source>,
+    },
+    /// A role, assumed again before its session expires.
+    WebIdentity(WebIdentity),
+    /// What the default chain of the AWS SDK finds: variables, a profile, EKS Pod Identity, the role of the instance.
+    Ambient,
+}
+
+impl Credentials {
+    /// A permanent access key.
+    pub fn given(access_key_id: &str, secret_access_key: &str) -> Credentials {
+        Credentials::Keys {
+            access_key_id: Source::given(access_key_id),
+            secret_access_key: Source::given(secret_access_key),
+            session_token: None,
+        }
+    }
+}
+
+/// The arguments of `AssumeRoleWithWebIdentity`.
+#[derive(Clone, Debug)]
+pub struct WebIdentity {
+    /// Such as `arn:aws:iam::111122223333:role/strata`.
+    pub role_arn: String,
+    /// An OpenID Connect token, such as that of a ServiceAccount.
+    pub token: Source,
+    /// The server that gets the token; `None` for Amazon's in the region of the bucket.
+    pub sts_endpoint: Option<String>,
+}
+
+/// What differs between stores.
+#[derive(Clone, Debug, Default)]
+pub struct S3Options {
+    /// PEM certificates that are trusted instead of the system's, read before each request.
+    pub ca: Option<Source>,
+    /// Whether the bucket is part of the host name, and not of the path.
+    pub is_virtual_host: bool,
+    /// What uploads ask for; `None` leaves it to the bucket.
+    pub encryption: Option<Encryption>,
+}
+
+/// Server-side encryption.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Encryption {
+    /// SSE-S3.
+    S3,
+    /// SSE-KMS, with this key or with the store's default key.
+    Kms(Option<String>),
 }

@@ -1,25 +1,25 @@
-//! The store behind a network, by the AWS SDK: path style, no retries of its own, one deadline for each request.
+//! The store behind a network, by the AWS SDK: no retries of its own, one deadline for each request.
 //!
 //! - A request that fails is not repeated here: the machines of the tier know what a repetition means.
 //! - HEAD answers carry no body, so a missing bucket and a missing key look alike: sizes are asked by a read of one byte.
-//! - Credentials in files are read again before each request, so rotation needs no restart.
+//! - Keys and CA certificates in files are read again before each request, so rotation needs no restart.
 
 mod classify;
+mod connect;
 
-use super::{Credentials, ErrorClass, Listed, ObjectError, Objects, Part, Pending, Range, Request, Response, Upload};
+use super::{
+    Credentials, Encryption, ErrorClass, Listed, ObjectError, Objects, Part, Pending, Range, Request, Response, S3Options, Upload,
+};
 use aws_sdk_s3::{
     Client,
-    config::{
-        BehaviorVersion, Credentials as SdkCredentials, Region, RequestChecksumCalculation, ResponseChecksumValidation,
-        StalledStreamProtectionConfig, retry::RetryConfig, timeout::TimeoutConfig,
-    },
     operation::get_object::GetObjectOutput,
     primitives::ByteStream,
-    types::{ChecksumAlgorithm, CompletedMultipartUpload, CompletedPart},
+    types::{ChecksumAlgorithm, CompletedMultipartUpload, CompletedPart, ServerSideEncryption},
 };
 use bytes::Bytes;
 use classify::{base64_crc32, classify};
-use std::{path::PathBuf, sync::Mutex, time::Duration};
+use connect::{Material, connect, with_remedy};
+use std::{sync::Mutex, time::Duration};
 
 /// Where a bucket is and who asks.
 #[derive(Clone, Debug)]
@@ -32,33 +32,19 @@ pub struct S3Settings {
     pub bucket: String,
     /// Who asks.
     pub credentials: Credentials,
+    /// Trust, addressing and encryption.
+    pub options: S3Options,
     /// How long connecting may take. Default: 3 s.
     pub connect_timeout: Duration,
     /// How long a request may take, its bytes included. Default: 30 s.
     pub deadline: Duration,
 }
 
-type Keys = (String, String);
-
-impl Credentials {
-    fn read(&self) -> Result<Keys, ObjectError> {
-        let file = |path: &PathBuf| {
-            std::fs::read_to_string(path).map(|text| text.trim().to_owned()).map_err(|error| {
-                ObjectError::new(ErrorClass::AccessDenied, format!("cannot read the credentials in {}: {error}", path.display()))
-            })
-        };
-        match self {
-            Credentials::Given { access_key_id, secret_access_key } => Ok((access_key_id.clone(), secret_access_key.clone())),
-            Credentials::Files { access_key_id, secret_access_key } => Ok((file(access_key_id)?, file(secret_access_key)?)),
-        }
-    }
-}
-
 /// A bucket behind a network.
 #[derive(Debug)]
 pub struct S3Objects {
     settings: S3Settings,
-    client: Mutex<Option<(Keys, Client)>>,
+    client: Mutex<Option<(Material, Client)>>,
 }
 
 impl S3Objects {
@@ -68,13 +54,13 @@ impl S3Objects {
     }
 
     fn client(&self) -> Result<Client, ObjectError> {
-        let keys = self.settings.credentials.read()?;
+        let material = Material::read(&self.settings)?;
         let mut held = self.client.lock().expect("nobody panics while making a client");
         match &*held {
-            Some((known, client)) if *known == keys => Ok(client.clone()),
+            Some((known, client)) if *known == material => Ok(client.clone()),
             _ => {
-                let client = connect(&self.settings, &keys);
-                *held = Some((keys, client.clone()));
+                let client = connect(&self.settings, &material)?;
+                *held = Some((material, client.clone()));
                 Ok(client)
             }
         }
@@ -83,8 +69,8 @@ impl S3Objects {
     async fn ask(&self, request: Request) -> Result<Response, ObjectError> {
         let client = self.client()?;
         let what = format!("{} in bucket {} at {}", request.key(), self.settings.bucket, self.settings.endpoint);
-        match tokio::time::timeout(self.settings.deadline, answer(&client, &self.settings.bucket, request, &what)).await {
-            Ok(result) => result,
+        match tokio::time::timeout(self.settings.deadline, answer(&client, &self.settings, request, &what)).await {
+            Ok(result) => result.map_err(|error| with_remedy(error, &self.settings.credentials)),
             Err(_) => Err(ObjectError::new(ErrorClass::Timeout, format!("{what}: no answer within {:?}", self.settings.deadline))),
         }
     }
@@ -96,27 +82,21 @@ impl Objects for S3Objects {
     }
 }
 
-fn connect(settings: &S3Settings, keys: &Keys) -> Client {
-    let timeouts = TimeoutConfig::builder().connect_timeout(settings.connect_timeout).operation_timeout(settings.deadline).build();
-    let config = aws_sdk_s3::Config::builder()
-        .behavior_version(BehaviorVersion::latest())
-        .region(Region::new(settings.region.clone()))
-        .endpoint_url(&settings.endpoint)
-        .force_path_style(true)
-        .credentials_provider(SdkCredentials::new(&keys.0, &keys.1, None, None, "strata"))
-        .retry_config(RetryConfig::disabled())
-        .timeout_config(timeouts)
-        .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
-        .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
-        .response_checksum_validation(ResponseChecksumValidation::WhenRequired)
-        .build();
-    Client::from_conf(config)
+/// The headers that ask for server-side encryption: the algorithm and the key.
+fn encryption(settings: &S3Settings) -> (Option<ServerSideEncryption>, Option<String>) {
+    match &settings.options.encryption {
+        None => (None, None),
+        Some(Encryption::S3) => (Some(ServerSideEncryption::Aes256), None),
+        Some(Encryption::Kms(key)) => (Some(ServerSideEncryption::AwsKms), key.clone()),
+    }
 }
 
-async fn answer(client: &Client, bucket: &str, request: Request, what: &str) -> Result<Response, ObjectError> {
+async fn answer(client: &Client, settings: &S3Settings, request: Request, what: &str) -> Result<Response, ObjectError> {
+    let (bucket, (algorithm, kms_key)) = (&settings.bucket, encryption(settings));
     match request {
         Request::Put { key, bytes, crc32 } => {
             let put = client.put_object().bucket(bucket).key(key).checksum_crc32(base64_crc32(crc32)).body(bytes.into());
+            let put = put.set_server_side_encryption(algorithm).set_ssekms_key_id(kms_key);
             let output = put.send().await.map_err(|error| classify(&error, what))?;
             output.e_tag().map(|_| Response::Done).ok_or_else(|| not_s3(what))
         }
@@ -128,19 +108,22 @@ async fn answer(client: &Client, bucket: &str, request: Request, what: &str) -> 
         Request::List { prefix, after } => list(client, bucket, prefix, after, what).await,
         Request::Copy { from, to } => {
             let copy = client.copy_object().bucket(bucket).copy_source(format!("{bucket}/{from}")).key(to);
+            let copy = copy.set_server_side_encryption(algorithm).set_ssekms_key_id(kms_key);
             copy.send().await.map(|_| Response::Done).map_err(|error| classify(&error, what))
         }
         Request::Delete { key } => {
             client.delete_object().bucket(bucket).key(key).send().await.map(|_| Response::Done).map_err(|error| classify(&error, what))
         }
-        upload => in_parts(client, bucket, upload, what).await,
+        upload => in_parts(client, settings, upload, what).await,
     }
 }
 
-async fn in_parts(client: &Client, bucket: &str, request: Request, what: &str) -> Result<Response, ObjectError> {
+async fn in_parts(client: &Client, settings: &S3Settings, request: Request, what: &str) -> Result<Response, ObjectError> {
+    let (bucket, (algorithm, kms_key)) = (&settings.bucket, encryption(settings));
     match request {
         Request::BeginUpload { key } => {
             let begin = client.create_multipart_upload().bucket(bucket).key(key).checksum_algorithm(ChecksumAlgorithm::Crc32);
+            let begin = begin.set_server_side_encryption(algorithm).set_ssekms_key_id(kms_key);
             let output = begin.send().await.map_err(|error| classify(&error, what))?;
             output.upload_id.map(|upload| Response::UploadBegun { upload }).ok_or_else(|| not_s3(what))
         }

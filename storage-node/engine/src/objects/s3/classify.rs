@@ -12,6 +12,11 @@ pub(super) fn classify<E>(error: &SdkError<E, HttpResponse>, what: &str) -> Obje
 where
     E: ProvideErrorMetadata + Error + 'static,
 {
+    // There were no credentials to sign it with.
+    let mut causes = std::iter::successors(error.source(), |&cause| cause.source());
+    if let Some(cause) = causes.find_map(|cause| cause.downcast_ref::<ObjectError>()) {
+        return ObjectError::new(cause.class, format!("{what}: {}", cause.message));
+    }
     let text = chain(error);
     let class = match error {
         SdkError::TimeoutError(_) => ErrorClass::Timeout,
@@ -97,7 +102,7 @@ fn of_connection(text: &str) -> ErrorClass {
 }
 
 /// An error and all its causes, outermost first, each said once.
-fn chain(error: &dyn Error) -> String {
+pub(super) fn chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(next) = cause {
