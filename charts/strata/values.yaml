@@ -17,6 +17,16 @@ nodeImage:
   # Default: image.repository.
   repository: ""
 
+# Namespaces whose KVClusters the operator manages. They must exist, and each gets a Role. Default: the namespace of the release.
+watchNamespaces: []
+
+# Identities for buckets, other than keys in a Secret.
+s3:
+  # ServiceAccounts that a KVObjectStore may name in spec.webIdentity. The operator may request tokens for them in every managed namespace.
+  serviceAccounts: []
+  # Buckets that the operator may ask with its own AWS credentials, for spec.ambientCredentials, as a list of {namespace, endpoint, bucket}.
+  ambientBuckets: []
+
 # Number of operator pods. One is active, the others are on standby.
 replicas: 1
 
@@ -45,6 +55,37 @@ nodeSelector: {}
 
 # Tolerations of the operator's pods.
 tolerations: []
+
+# Affinity of the operator's pods.
+affinity: {}
+
+# Spread constraints of the operator's pods.
+topologySpreadConstraints: []
+
+# Additional environment variables of the operator, such as HTTPS_PROXY.
+env: []
+
+# Additional containers of the operator's pods.
+sidecars: []
+
+# Volumes of the operator's pods.
+volumes: []
+
+# Mounts of the operator's container.
+volumeMounts: []
+
+# Security context of the operator's pods. It names no user: the image has one, and OpenShift assigns its own.
+podSecurityContext:
+  runAsNonRoot: true
+  seccompProfile:
+    type: RuntimeDefault
+
+# Security context of the operator's container.
+containerSecurityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
 
 # PriorityClass of the operator's pods. Default: none.
 priorityClassName: ""

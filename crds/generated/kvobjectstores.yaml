@@ -44,8 +44,12 @@ spec:
             description: |-
               An S3 bucket and how to reach it, for the archives of clusters. KVClusters and KVRestores refer to it.
 
-              To rotate the credentials, change the Secret. Nodes read it from mounted files, which Kubernetes updates within about a minute, and need no restart. New credentials are not tested first: keep the old ones valid until then.
+              To rotate the credentials, change the Secret. Nodes read it from mounted files, which Kubernetes updates within about a minute, and need no restart. New credentials are not tested first: keep the old ones valid until then. A change of this object is tested first, and then restarts the nodes one by one.
             properties:
+              ambientCredentials:
+                default: false
+                description: 'Whether the nodes and the operator each use the credentials of their own pod or machine: EKS Pod Identity, or the instance''s role. The operator''s chart must list the bucket in `s3.ambientBuckets`. Default: false.'
+                type: boolean
               bucket:
                 description: Name of the bucket, which must exist. Immutable.
                 maxLength: 63
@@ -55,7 +59,7 @@ spec:
                 - message: 'spec.bucket cannot be changed: clusters would lose sight of their archive; create another KVObjectStore'
                   rule: self == oldSelf
               caSecretRef:
-                description: 'Secret whose entry `ca.crt` has the PEM certificates that the server''s certificate is checked against. Not supported by this version: leave it out. Default: the public certificate authorities.'
+                description: 'Secret whose entry `ca.crt` has the PEM certificates that `endpoint` and `webIdentity.stsEndpoint` are checked against. Default: the public certificate authorities.'
                 nullable: true
                 properties:
                   name:
@@ -67,7 +71,8 @@ spec:
                 - name
                 type: object
               credentialsSecretRef:
-                description: Secret with the entries `accessKeyID` and `secretAccessKey`.
+                description: Secret with the entries `accessKeyID` and `secretAccessKey`. Set either this, `webIdentity` or `ambientCredentials`.
+                nullable: true
                 properties:
                   name:
                     description: Name of the object.
@@ -77,6 +82,28 @@ spec:
                 required:
                 - name
                 type: object
+              encryption:
+                description: 'Server-side encryption that uploads ask for. Existing objects stay as they are. Default: that of the bucket.'
+                nullable: true
+                properties:
+                  kmsKeyID:
+                    description: 'Id or ARN of the key for SSE-KMS. Default: the store''s default key.'
+                    maxLength: 2048
+                    nullable: true
+                    pattern: ^[!-~]+$
+                    type: string
+                  type:
+                    description: 'Who keeps the keys: the store, or a key management service.'
+                    enum:
+                    - SSE-S3
+                    - SSE-KMS
+                    type: string
+                required:
+                - type
+                type: object
+                x-kubernetes-validations:
+                - message: 'spec.encryption.kmsKeyID is for SSE-KMS: set spec.encryption.type to SSE-KMS, or remove the key'
+                  rule: '!has(self.kmsKeyID) || self.type == ''SSE-KMS'''
               endpoint:
                 description: 'URL of the S3 server, such as `https://s3.example.com`. Default: Amazon''s for the region.'
                 maxLength: 512
@@ -88,7 +115,7 @@ spec:
                   rule: self.matches('^https?://[^/]+/?$')
               pathStyle:
                 default: true
-                description: 'Whether URLs have the bucket in the path and not in the host name. This version supports only `true`. Default: true.'
+                description: 'Whether URLs have the bucket in the path. If false, it is part of the host name (virtual-host addressing). Default: true.'
                 type: boolean
               region:
                 default: us-east-1
@@ -96,10 +123,43 @@ spec:
                 maxLength: 63
                 minLength: 1
                 type: string
+              sessionToken:
+                default: false
+                description: 'Whether the key in that Secret is temporary, with a third entry `sessionToken`. Default: false.'
+                type: boolean
+              webIdentity:
+                description: A role that is assumed with the token of a ServiceAccount, as with IAM roles for service accounts (IRSA).
+                nullable: true
+                properties:
+                  roleARN:
+                    description: The role, such as `arn:aws:iam::111122223333:role/strata`.
+                    maxLength: 2048
+                    pattern: ^arn:[!-~]+$
+                    type: string
+                  serviceAccountName:
+                    description: 'ServiceAccount of this namespace. The nodes run as it, and the operator requests tokens for it: its chart must list the name in `s3.serviceAccounts`.'
+                    maxLength: 253
+                    pattern: ^[a-z0-9][-a-z0-9.]*$
+                    type: string
+                  stsEndpoint:
+                    description: 'URL of the STS server, such as `https://sts.example.com`, which is also the audience of the tokens. Default: Amazon''s for the region, with the audience `sts.amazonaws.com`.'
+                    maxLength: 512
+                    nullable: true
+                    pattern: ^https?://[!-~]+$
+                    type: string
+                required:
+                - roleARN
+                - serviceAccountName
+                type: object
             required:
             - bucket
-            - credentialsSecretRef
             type: object
+            x-kubernetes-validations:
+            - message: 'spec needs exactly one kind of credentials: set credentialsSecretRef, webIdentity or ambientCredentials'
+              rule: '[has(self.credentialsSecretRef), has(self.webIdentity), self.ambientCredentials].exists_one(given, given)'
+            - fieldPath: .region
+              message: 'spec.region is not a region of Amazon: write one such as eu-central-1, or set spec.webIdentity.stsEndpoint'
+              rule: '!has(self.webIdentity) || has(self.webIdentity.stsEndpoint) || self.region.matches(''^[a-z]+(-[a-z]+)+-[0-9]+$'')'
           status:
             description: State of a bucket. The operator tests it every 30 seconds by writing, reading, listing and deleting a small object.
             nullable: true
@@ -142,7 +202,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               credentialsVersion:
-                description: The `metadata.resourceVersion` of the Secret that the last test used.
+                description: The `metadata.resourceVersion` of each Secret that the last test used.
                 nullable: true
                 type: string
               observedGeneration:
@@ -221,6 +281,11 @@ spec:
                 - retryable
                 - since
                 type: object
+              verifiedGeneration:
+                description: The last generation that passed a test. Running nodes are not given a later one.
+                format: int64
+                nullable: true
+                type: integer
             type: object
         required:
         - spec

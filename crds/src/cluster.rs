@@ -10,10 +10,15 @@ pub use status::{
 pub use tables::{DeclaredState, LoadProgress, TablePhase, TableSpec, TableStatus};
 
 use crate::{
-    Period, Reference, SecretKeyReference, Size,
+    Period, Reference, SecretKeyReference, ServiceSettings, Size,
     quantity::{is_bytes, is_days, is_immutable, is_minutes, is_period, is_quantity, is_rate},
 };
-use k8s_openapi::api::core::v1::Toleration;
+use k8s_openapi::api::{
+    core::v1::{
+        Affinity, Container, EnvVar, PodSecurityContext, SecurityContext, Toleration, TopologySpreadConstraint, Volume, VolumeMount,
+    },
+    networking::v1::NetworkPolicyPeer,
+};
 use kube::{CustomResource, KubeSchema, core::Rule};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -139,6 +144,9 @@ pub struct KVClusterSpec {
     /// Additions to the pods of the storage nodes. A change restarts the nodes one by one.
     #[serde(default)]
     pub pod_template: PodTemplate,
+    /// The Services that clients connect to. A change restarts nothing.
+    #[serde(default)]
+    pub service: ServiceSettings,
     /// How rolling restarts are done. They restart one pod at a time, and only while every shard keeps a majority without it.
     #[serde(default)]
     pub update: Update,
@@ -336,6 +344,33 @@ pub struct PodTemplate {
     pub image_pull_secrets: Vec<Reference>,
     /// When the image is pulled. Default: IfNotPresent.
     pub image_pull_policy: ImagePullPolicy,
+    /// Affinity, as in a Pod. It holds in addition to `spec.zones` and to the operator's preference for one pod per machine.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub affinity: Option<Affinity>,
+    /// Spread constraints, as in a Pod, instead of the operator's. One without a `labelSelector` selects the pods of this cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
+    /// Existing ServiceAccount that the pods run as. Default: that of the KVObjectStore's `webIdentity`, or else `NAME-nodes`, which the operator creates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service_account_name: Option<String>,
+    /// Security context of the pods, instead of the operator's. Default: user, group and fsGroup 65532, and the runtime's seccomp profile.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub security_context: Option<PodSecurityContext>,
+    /// Security context of the node's container, instead of the operator's. Default: a read-only root, no capabilities, no privilege escalation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub container_security_context: Option<SecurityContext>,
+    /// Additional environment variables of the node's container, as in a Pod.
+    #[schemars(length(max = 64))]
+    pub env: Vec<EnvVar>,
+    /// Additional containers, as in a Pod. They start before the node, and stop after it.
+    #[schemars(length(max = 8))]
+    pub sidecars: Vec<Container>,
+    /// Additional volumes, as in a Pod.
+    #[schemars(length(max = 16))]
+    pub volumes: Vec<Volume>,
+    /// Additional mounts of the node's container, as in a Pod.
+    #[schemars(length(max = 16))]
+    pub volume_mounts: Vec<VolumeMount>,
 }
 
 /// When an image is pulled.
@@ -588,14 +623,18 @@ pub struct Auth {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NetworkPolicySettings {
-    /// Whether the operator creates a NetworkPolicy: any pod may connect to the ports for clients, probes and metrics, and only storage nodes and the
+    /// Whether the operator creates a NetworkPolicy: `clients` may connect to the ports for clients, any pod to that for metrics, and only storage nodes and the
     /// operator to the internal ones. If false, the operator deletes the policy that it created. Default: true.
     pub enabled: bool,
+    /// Who may connect to the ports for clients, as in `from` of a NetworkPolicy. Default: everybody.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 32))]
+    pub clients: Option<Vec<NetworkPolicyPeer>>,
 }
 
 impl Default for NetworkPolicySettings {
     fn default() -> NetworkPolicySettings {
-        NetworkPolicySettings { enabled: true }
+        NetworkPolicySettings { enabled: true, clients: None }
     }
 }
 

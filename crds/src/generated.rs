@@ -5,6 +5,9 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::core::CustomResourceExt;
 use serde_json::Value;
 
+/// Fields of a spec whose own fields have types of Kubernetes. With the descriptions of those, a definition is too large for `kubectl apply`.
+const EMBEDDING: [&str; 2] = ["podTemplate", "networkPolicy"];
+
 /// The definition of every kind, and the name of its file without the ending.
 pub fn definitions() -> Vec<(&'static str, CustomResourceDefinition)> {
     let all = [
@@ -18,6 +21,11 @@ pub fn definitions() -> Vec<(&'static str, CustomResourceDefinition)> {
     let unwrapped = |definition: CustomResourceDefinition| {
         let mut value = serde_json::to_value(definition).expect("a definition is JSON");
         unwrap_descriptions(&mut value);
+        for field in EMBEDDING {
+            let fields =
+                value.pointer_mut(&format!("/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/{field}/properties"));
+            fields.and_then(Value::as_object_mut).into_iter().flat_map(|fields| fields.values_mut()).for_each(drop_inner_descriptions);
+        }
         serde_json::from_value(value).expect("it is a definition still")
     };
     all.into_iter().map(|(name, definition)| (name, unwrapped(definition))).collect()
@@ -34,6 +42,16 @@ fn unwrap_descriptions(value: &mut Value) {
         }),
         Value::Array(items) => items.iter_mut().for_each(unwrap_descriptions),
         _ => {}
+    }
+}
+
+/// Keeps the description of a schema, and drops those of its parts.
+fn drop_inner_descriptions(schema: &mut Value) {
+    for inner in schema.as_object_mut().into_iter().flat_map(|fields| fields.values_mut()) {
+        if let Some(fields) = inner.as_object_mut() {
+            fields.retain(|name, field| name != "description" || !field.is_string());
+        }
+        drop_inner_descriptions(inner);
     }
 }
 

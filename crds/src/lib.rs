@@ -55,6 +55,7 @@ mod quantity;
 mod reference;
 mod restore;
 mod scheduled_backup;
+mod service;
 
 pub use backup::{BackupCheckpoint, KVBackup, KVBackupSpec, KVBackupStatus};
 pub use cluster::{
@@ -66,13 +67,14 @@ pub use cluster::{
 pub use condition::{Condition, ErrorClass, JobPhase, Problem, time_of_millis};
 pub use generated::{definitions, yaml};
 pub use load::{KVLoad, KVLoadSpec, KVLoadStatus};
-pub use object_store::{KVObjectStore, KVObjectStoreSpec, KVObjectStoreStatus};
+pub use object_store::{Encryption, EncryptionKind, KVObjectStore, KVObjectStoreSpec, KVObjectStoreStatus, WebIdentity};
 pub use quantity::{Period, Size};
 pub use reference::{Reference, SecretKeyReference};
 pub use restore::{
     BeyondEnd, KVRestore, KVRestoreSpec, KVRestoreStatus, RestoreMode, RestorePlan, RestoreSource, RestoreTarget, TargetKind,
 };
 pub use scheduled_backup::{BackupSummary, KVScheduledBackup, KVScheduledBackupSpec, KVScheduledBackupStatus};
+pub use service::{PerNodeServices, ServiceSettings, ServiceType};
 
 /// The group of all kinds.
 pub const GROUP: &str = "strata.dev";

@@ -144,3 +144,12 @@ fn schemas_are_structural_and_keep_nothing_unknown() {
         }
     }
 }
+
+/// `kubectl apply` keeps a copy of the object in an annotation, and annotations may have 256 KiB.
+#[test]
+fn definitions_are_small_enough_for_kubectl_apply() {
+    for (name, definition) in definitions() {
+        let bytes = serde_json::to_vec(&definition).expect("a definition is JSON").len();
+        assert!(bytes < 200 << 10, "{name} has {bytes} bytes");
+    }
+}

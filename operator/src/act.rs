@@ -6,6 +6,7 @@ use crate::{
     decide::reject,
     decision::{Act, CertificateStep, Decision},
     error::Error,
+    limits::TOKEN_SECONDS,
     names::{FIELD_MANAGER, Names},
     observation::Observation,
     observe::Seen,
@@ -17,8 +18,9 @@ use k8s_openapi::{
     ByteString, NamespaceResourceScope,
     api::{
         apps::v1::StatefulSet,
+        authentication::v1::{TokenRequest, TokenRequestSpec},
         coordination::v1::Lease,
-        core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret},
+        core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service, ServiceAccount},
         networking::v1::NetworkPolicy,
     },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
@@ -167,15 +169,16 @@ async fn apply(context: &Context, object: &DynamicObject) -> Result<(), Error> {
     Ok(())
 }
 
-/// Deletes an object as it was looked at, and no successor of its name. What it owns goes on without it: pods run, and a StatefulSet that is applied
+/// Deletes an object as it was looked at, and no successor of its name. The pods of a StatefulSet go on without it, and one that is applied
 /// again takes them over.
 async fn remove(context: &Context, seen: &Seen, kind: &str, name: &str) -> Result<(), Error> {
-    let resource = match kind {
-        "StatefulSet" => ApiResource::erase::<StatefulSet>(&()),
-        _ => ApiResource::erase::<NetworkPolicy>(&()),
+    let (resource, options) = match kind {
+        "StatefulSet" => (ApiResource::erase::<StatefulSet>(&()), DeleteParams::orphan()),
+        "Service" => (ApiResource::erase::<Service>(&()), DeleteParams::background()),
+        _ => (ApiResource::erase::<NetworkPolicy>(&()), DeleteParams::background()),
     };
     let api: Api<DynamicObject> = Api::namespaced_with(context.client.clone(), &context.settings.namespace, &resource);
-    if delete(&api, seen, kind, name, DeleteParams::orphan()).await? {
+    if delete(&api, seen, kind, name, options).await? {
         tracing::info!(kind, name, "deleted");
     }
     Ok(())
@@ -326,6 +329,14 @@ pub async fn delete_backup(context: &Context, backup: &KVBackup) -> Result<(), E
     api.delete(&backup.name_any(), &DeleteParams::default().preconditions(as_read)).await?;
     tracing::info!(name = backup.name_any(), "deleted a backup that is older than spec.keepFor");
     Ok(())
+}
+
+/// Requests a short-lived token of a ServiceAccount for one audience.
+pub async fn request_token(context: &Context, account: &str, audience: &str) -> kube::Result<String> {
+    let api: Api<ServiceAccount> = Api::namespaced(context.client.clone(), &context.settings.namespace);
+    let spec = TokenRequestSpec { audiences: vec![audience.to_owned()], expiration_seconds: Some(TOKEN_SECONDS), bound_object_ref: None };
+    let issued = api.create_token_request(account, &PostParams::default(), &TokenRequest { spec, ..TokenRequest::default() }).await?;
+    Ok(issued.status.map(|status| status.token).unwrap_or_default())
 }
 
 /// Creates the lease of the leading operator; the election decides what is in it.

@@ -24,7 +24,7 @@ use std::{
 use strata_base::{Hlc, IncarnationId, ShardId, SlotRange, TableId};
 use strata_crds::KVObjectStoreSpec;
 use strata_engine::{
-    objects::{Credentials, ErrorClass, ObjectError, Objects, Request, Response},
+    objects::{Credentials, ErrorClass, ObjectError, Objects, Pending, Request, Response, S3Options},
     tier::{
         Answered, CallId, Cut, Place,
         documents::{ClusterDocument, Document, Owner, ParentReference, TableDocument},
@@ -65,7 +65,11 @@ pub struct Access {
     pub region: String,
     /// Who asks.
     pub credentials: Credentials,
-    /// Which version of the Secret: other credentials are another question.
+    /// Trust, addressing and encryption.
+    pub options: S3Options,
+    /// The buckets that ambient credentials may be used for.
+    pub granted: Vec<Place>,
+    /// Which version of the settings: other credentials are another question.
     pub version: String,
 }
 
@@ -254,7 +258,7 @@ async fn answer(question: Question, access: Access, progress: watch::Sender<Inqu
     // A parent may lie in another bucket: it is asked for with the same credentials, as nodes do.
     let store = |place: &Place| {
         let mut stores = stores.lock().unwrap_or_else(PoisonError::into_inner);
-        let made = stores.entry(place.clone()).or_insert_with(|| Arc::new(objects(&access, place)));
+        let made = stores.entry(place.clone()).or_insert_with(|| objects(&access, place));
         made.clone()
     };
     let finding = match question.ask {
@@ -264,9 +268,30 @@ async fn answer(question: Question, access: Access, progress: watch::Sender<Inqu
     progress.send_replace(Inquiry::Found(Arc::new(finding)));
 }
 
-/// The S3 client for a place.
+/// The client for a place. Documents in a bucket name other places, and whoever wrote them must not choose where credentials go.
+pub fn objects(access: &Access, place: &Place) -> Arc<dyn Objects> {
+    let remedy = if place.store.trim_end_matches('/') != access.place.store {
+        format!("copy the archive to {}", access.place.store)
+    } else if matches!(access.credentials, Credentials::Ambient) && !access.granted.contains(place) {
+        "add it to s3.ambientBuckets of the operator's chart".to_owned()
+    } else {
+        return Arc::new(client(access, place));
+    };
+    let message = format!("the credentials are not for bucket {} at {}: {remedy}", place.bucket, place.store);
+    Arc::new(Refusing(ObjectError::new(ErrorClass::AccessDenied, message)))
+}
+
+/// A bucket that is not asked.
+struct Refusing(ObjectError);
+
+impl Objects for Refusing {
+    fn call(&self, _: Request) -> Pending<'_> {
+        Box::pin(std::future::ready(Err(self.0.clone())))
+    }
+}
+
 #[cfg(feature = "s3")]
-pub fn objects(access: &Access, place: &Place) -> impl Objects + use<> {
+fn client(access: &Access, place: &Place) -> impl Objects + use<> {
     use crate::limits::{BUCKET_CONNECT_DEADLINE, BUCKET_DEADLINE};
     use strata_engine::objects::{S3Objects, S3Settings};
     S3Objects::new(S3Settings {
@@ -274,6 +299,7 @@ pub fn objects(access: &Access, place: &Place) -> impl Objects + use<> {
         region: access.region.clone(),
         bucket: place.bucket.clone(),
         credentials: access.credentials.clone(),
+        options: access.options.clone(),
         connect_timeout: BUCKET_CONNECT_DEADLINE,
         deadline: BUCKET_DEADLINE,
     })
@@ -281,16 +307,10 @@ pub fn objects(access: &Access, place: &Place) -> impl Objects + use<> {
 
 /// What a program without the feature `s3` has for a place: nothing that answers.
 #[cfg(not(feature = "s3"))]
-pub fn objects(_: &Access, place: &Place) -> impl Objects + use<> {
-    struct Nothing(String);
-    impl Objects for Nothing {
-        fn call(&self, _: Request) -> strata_engine::objects::Pending<'_> {
-            let error = ObjectError::new(ErrorClass::Internal, self.0.clone());
-            Box::pin(std::future::ready(Err(error)))
-        }
-    }
+fn client(_: &Access, place: &Place) -> impl Objects + use<> {
     let (bucket, endpoint) = (&place.bucket, &place.store);
-    Nothing(format!("bucket {bucket} at {endpoint} cannot be asked: this program was built without the feature s3"))
+    let message = format!("bucket {bucket} at {endpoint} cannot be asked: this program was built without the feature s3");
+    Refusing(ObjectError::new(ErrorClass::Internal, message))
 }
 
 /// Runs a planner to its end.
@@ -437,8 +457,15 @@ mod tests {
 
     fn access() -> Access {
         let place = Place { store: "http://127.0.0.1:9".to_owned(), bucket: "strata".to_owned() };
-        let credentials = Credentials::Given { access_key_id: "key".to_owned(), secret_access_key: "secret".to_owned() };
-        Access { place, region: "us-east-1".to_owned(), credentials, version: "1".to_owned() }
+        let credentials = Credentials::given("key", "secret");
+        Access {
+            place,
+            region: "us-east-1".to_owned(),
+            credentials,
+            options: S3Options::default(),
+            granted: Vec::new(),
+            version: "1".to_owned(),
+        }
     }
 
     /// As if an object had been told just now that nobody ever was there.

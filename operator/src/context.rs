@@ -1,6 +1,9 @@
 //! What every pass is given, and how it ends: in time, counted, and tried again later where it failed.
 
-use crate::{bucket::Inquiries, error::Error, limits, metrics::Metrics, names::fingerprint, observation::Defaults, settings::Settings};
+use crate::{
+    access::Tokens, bucket::Inquiries, error::Error, limits, metrics::Metrics, names::fingerprint, observation::Defaults,
+    settings::Settings,
+};
 use kube::{Resource, ResourceExt, runtime::controller::Action};
 use std::{
     collections::BTreeMap,
@@ -12,7 +15,7 @@ use std::{
 pub struct Context {
     /// The way to Kubernetes.
     pub client: kube::Client,
-    /// What the operator was told at its start.
+    /// What the operator was told at its start, with `namespace` set to the one that these passes are about.
     pub settings: Settings,
     /// This process: the pod's name and the lease's transitions, so that a restarted process is another one.
     pub identity: String,
@@ -20,8 +23,8 @@ pub struct Context {
     pub lease_transitions: u64,
     /// What clusters get that do not say otherwise.
     pub defaults: Defaults,
-    /// The UID of the namespace, once it was read.
-    pub namespace_uid: tokio::sync::OnceCell<String>,
+    /// Tokens of the namespace's ServiceAccounts, for buckets.
+    pub tokens: Tokens,
     /// What statuses say, as numbers.
     pub metrics: Arc<Metrics>,
     /// What buckets are being asked.

@@ -46,6 +46,7 @@ use crate::{
     state::OperatorState,
     view::{self, Life},
 };
+use kube::core::DynamicObject;
 use std::{collections::BTreeSet, time::Duration};
 use strata_base::{
     Epoch,
@@ -102,7 +103,12 @@ fn objects(seen: &Observation) -> Vec<Act> {
     let mut acts = Vec::new();
     let budget = resources::disruption_budget(&seen.cluster, seen.state().map_or(0, |state| unavailable_max(seen, state)));
     let (growing, kept) = (volumes::grow(seen), Kept { claim_sizes: volumes::kept_sizes(seen), nodes: places::sizes(seen) });
-    for object in [budget].into_iter().chain(resources::objects(&seen.cluster, seen.archive_store(), &seen.defaults, &kept)) {
+    // Nodes that run keep the settings of the bucket that worked, until new ones do.
+    let store = seen.cluster.spec.archive.as_ref().and_then(|archive| seen.stores.get(&archive.object_store_ref.name));
+    let is_held = store.is_some_and(|store| store.is_unverified) && !seen.sets.is_empty();
+    let wanted = resources::objects(&seen.cluster, seen.archive_store().filter(|_| !is_held), &seen.defaults, &kept);
+    let unwanted = unwanted(seen, &wanted);
+    for object in [budget].into_iter().chain(wanted) {
         let kind = object.types.as_ref().map(|types| types.kind.clone()).unwrap_or_default();
         let name = object.metadata.name.clone().unwrap_or_default();
         let set = seen.sets.get(&name).filter(|_| kind == "StatefulSet");
@@ -114,12 +120,21 @@ fn objects(seen: &Observation) -> Vec<Act> {
             acts.push(Act::Apply(Box::new(object)));
         }
     }
-    let policy = ("NetworkPolicy".to_owned(), Names::of(&seen.cluster).cluster);
-    if !seen.cluster.spec.network_policy.enabled && seen.applied.contains_key(&policy) {
-        acts.push(Act::Remove { kind: policy.0, name: policy.1 });
-    }
+    acts.extend(unwanted);
     acts.extend(growing);
     acts
+}
+
+/// The NetworkPolicy and the Services that the operator made, and that are not declared any more. Copies that people made of them have other names.
+fn unwanted(seen: &Observation, wanted: &[DynamicObject]) -> Vec<Act> {
+    let is_unwanted = |(kind, name): &&(String, String)| match kind.as_str() {
+        "NetworkPolicy" => *name == Names::of(&seen.cluster).cluster && !seen.cluster.spec.network_policy.enabled,
+        "Service" => {
+            Names::of(&seen.cluster).is_node_service(name) && !wanted.iter().any(|object| object.metadata.name.as_ref() == Some(name))
+        }
+        _ => false,
+    };
+    seen.applied.keys().filter(is_unwanted).cloned().map(|(kind, name)| Act::Remove { kind, name }).collect()
 }
 
 /// How many pods others may take away. Before a cluster serves nobody knows what its volumes hold.

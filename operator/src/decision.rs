@@ -24,7 +24,7 @@ pub enum Act {
     Certificates(CertificateStep),
     /// Apply an object.
     Apply(Box<DynamicObject>),
-    /// Delete an object that the operator made, and nothing that it owns: the pods of a StatefulSet go on running.
+    /// Delete an object that the operator made. The pods of a StatefulSet go on running.
     Remove {
         /// Its kind.
         kind: String,

@@ -21,6 +21,7 @@
 //!
 //! Not done here yet, and why: copies of replicas have no rate of their own, so that moving large ones is felt by clients.
 
+pub mod access;
 pub mod act;
 pub mod bucket;
 pub mod certificates;

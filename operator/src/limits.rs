@@ -72,6 +72,12 @@ pub const BUCKET_CONNECT_DEADLINE: Duration = Duration::from_secs(3);
 /// How long a request to an object store may take: a probe must have its class within a minute.
 pub const BUCKET_DEADLINE: Duration = Duration::from_secs(10);
 
+/// How long the tokens are valid that the operator requests for ServiceAccounts, in seconds: the least that Kubernetes allows.
+pub const TOKEN_SECONDS: i64 = 600;
+
+/// For how long such a token is used, in seconds: a right that was taken away shows within a minute.
+pub const TOKEN_REUSE_SECONDS_MAX: i64 = 20;
+
 /// Buckets that are read side by side, for all clusters and restores; more wait their turn.
 pub const INQUIRIES_MAX: usize = 8;
 

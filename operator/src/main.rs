@@ -1,7 +1,7 @@
-//! `strata-operator`: reads its settings, waits for its turn, and looks after the KVClusters of one namespace.
+//! `strata-operator`: reads its settings, waits for its turn, and looks after the KVClusters of its namespaces.
 
 use clap::Parser;
-use futures_util::{StreamExt, TryFuture};
+use futures_util::{StreamExt, TryFuture, future::select_all};
 use k8s_openapi::{
     NamespaceResourceScope,
     api::{apps::v1::StatefulSet, coordination::v1::Lease, core::v1::Pod},
@@ -15,6 +15,7 @@ use serde::de::DeserializeOwned;
 use std::{collections::BTreeMap, fmt::Debug, net::Ipv4Addr, process::ExitCode, sync::Arc, sync::Mutex};
 use strata_crds::{KVBackup, KVCluster, KVLoad, KVObjectStore, KVRestore, KVScheduledBackup};
 use strata_operator::{
+    access::Tokens,
     bucket::Inquiries,
     context::{Context, back_off},
     controllers::{backup, cluster, load, object_store, restore, scheduled_backup},
@@ -84,31 +85,40 @@ async fn asked_to_end() -> Result<(), String> {
 
 async fn look_after(settings: Settings, readiness: Arc<watch::Sender<Readiness>>, metrics: Arc<Metrics>) -> Result<(), String> {
     let client = Client::try_default().await.map_err(|error| format!("cannot reach Kubernetes: {error}"))?;
-    wait_for_kinds(&client, &settings, &readiness).await;
+    let managed = settings.per_namespace();
+    // One is enough: a namespace that was deleted must not hold up the others.
+    select_all(managed.iter().map(|managed| Box::pin(wait_for_kinds(&client, managed, Some(&readiness))))).await;
     // Ready before it leads: another operator may lead for months.
     readiness.send_replace(None);
     let leases: Api<Lease> = Api::namespaced(client.clone(), &settings.namespace);
     let held = lease::acquire(leases, &settings.lease, &settings.identity).await.map_err(|error| error.to_string())?;
-    let context = Arc::new(Context {
-        identity: format!("{}/{}", settings.identity, held.transitions()),
-        lease_transitions: held.transitions(),
-        defaults: Defaults { node_image: settings.node_image.clone() },
-        namespace_uid: tokio::sync::OnceCell::new(),
-        metrics,
-        inquiries: Inquiries::default(),
-        failures: Mutex::new(BTreeMap::new()),
-        client: client.clone(),
-        settings: settings.clone(),
-    });
+    let transitions = held.transitions();
+    let manage = async |managed: &Settings| {
+        wait_for_kinds(&client, managed, None).await;
+        let operator_namespace = Some(settings.namespace.clone()).filter(|own| *own != managed.namespace);
+        let context = Arc::new(Context {
+            identity: format!("{}/{transitions}", settings.identity),
+            lease_transitions: transitions,
+            defaults: Defaults { node_image: settings.node_image.clone(), operator_namespace },
+            tokens: Tokens::default(),
+            metrics: metrics.clone(),
+            inquiries: Inquiries::default(),
+            failures: Mutex::new(BTreeMap::new()),
+            client: client.clone(),
+            settings: managed.clone(),
+        });
+        control_all(client.clone(), managed.clone(), context).await;
+    };
+    let controllers = select_all(managed.iter().map(|managed| Box::pin(manage(managed))));
     tokio::select! {
         biased;
         lost = held.keep() => Err(lost),
-        () = control_all(client, settings, context) => Err("the controllers stopped".to_owned()),
+        _ = controllers => Err("the controllers stopped".to_owned()),
     }
 }
 
 /// Waits until Kubernetes knows every kind, naming those that it does not.
-async fn wait_for_kinds(client: &Client, settings: &Settings, readiness: &watch::Sender<Readiness>) {
+async fn wait_for_kinds(client: &Client, settings: &Settings, readiness: Option<&watch::Sender<Readiness>>) {
     let mut beat = tokio::time::interval(LEASE_BEAT);
     loop {
         beat.tick().await;
@@ -124,8 +134,10 @@ async fn wait_for_kinds(client: &Client, settings: &Settings, readiness: &watch:
             return;
         }
         let reason = problems.join("; ");
-        tracing::warn!(reason, "not ready, waiting");
-        readiness.send_replace(Some(reason));
+        tracing::warn!(namespace, reason, "not ready, waiting");
+        if let Some(readiness) = readiness {
+            readiness.send_replace(Some(reason));
+        }
     }
 }
 

@@ -55,6 +55,17 @@ impl Names {
         format!("{}-nodes", self.cluster)
     }
 
+    /// The Service that leads to one pod.
+    pub fn node_service(pod: &str) -> String {
+        format!("{pod}-ext")
+    }
+
+    /// Whether a name is that of such a Service of this cluster.
+    pub fn is_node_service(&self, name: &str) -> bool {
+        let pod = name.strip_prefix(&self.cluster).and_then(|rest| rest.strip_suffix("-ext"));
+        pod.and_then(|pod| pod.rsplit_once('-')).is_some_and(|(_, ordinal)| ordinal.parse::<u32>().is_ok())
+    }
+
     /// The ConfigMap of the nodes.
     pub fn configuration(&self) -> String {
         format!("{}-nodes", self.cluster)

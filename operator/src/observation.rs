@@ -17,6 +17,8 @@ use strata_node_api::Report;
 pub struct Defaults {
     /// The repository of the image of nodes whose KVCluster names no image.
     pub node_image: String,
+    /// Where the operator runs, if that is not the namespace of the cluster.
+    pub operator_namespace: Option<String>,
 }
 
 /// What a pass knows of one cluster.
@@ -71,6 +73,8 @@ pub struct Observation {
 /// A KVObjectStore.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StoreFact {
+    /// Whether it worked once, was changed, and has not passed a probe since.
+    pub is_unverified: bool,
     /// As declared; none where there is no such object.
     pub spec: Option<KVObjectStoreSpec>,
     /// Why it cannot be asked: it is missing, or its Secret is.
@@ -192,7 +196,7 @@ impl Observation {
             cluster,
             identity: String::new(),
             lease_transitions: 0,
-            defaults: Defaults { node_image: String::new() },
+            defaults: Defaults { node_image: String::new(), operator_namespace: None },
             applied: BTreeMap::new(),
             sets: BTreeMap::new(),
             claims: BTreeMap::new(),

@@ -1,9 +1,11 @@
 //! Reads all that a decision needs: the cluster live, what exists of it, and what its nodes say.
 
 use crate::{
-    bucket::{self, ACCESS_KEY, Access, SECRET_KEY},
+    access,
+    bucket::Access,
     certificates::{self, Entries},
     context::Context,
+    controllers::object_store,
     decide,
     error::Error,
     names::{self, ANNOTATION_FINGERPRINT, LABEL_ZONE, Names},
@@ -29,8 +31,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Debug,
 };
-use strata_crds::{ErrorClass, KVBackup, KVCluster, KVObjectStore, KVObjectStoreSpec, KVRestore, SecretKeyReference, Size};
-use strata_engine::objects::Credentials;
+use strata_crds::{ErrorClass, KVBackup, KVCluster, KVObjectStore, KVRestore, SecretKeyReference, Size};
 use strata_node_api::Report;
 
 /// What was read, and how the nodes are reached.
@@ -159,12 +160,10 @@ async fn ask(context: &Context, seen: &mut Observation, access: &BTreeMap<String
     Ok(())
 }
 
+/// Read in every pass: the operator may outlive a namespace that it manages.
 async fn namespace_uid(context: &Context) -> Result<String, Error> {
-    let read = async {
-        let api: Api<Namespace> = Api::all(context.client.clone());
-        Ok::<_, Error>(api.get(&context.settings.namespace).await?.uid().unwrap_or_default())
-    };
-    context.namespace_uid.get_or_try_init(|| read).await.cloned()
+    let api: Api<Namespace> = Api::all(context.client.clone());
+    Ok(api.get(&context.settings.namespace).await?.uid().unwrap_or_default())
 }
 
 /// The KVRestore that a cluster refers to, and the KVBackup that this one refers to.
@@ -205,35 +204,15 @@ pub async fn store(context: &Context, name: &str) -> Result<(StoreFact, Option<A
     let stores: Api<KVObjectStore> = Api::namespaced(context.client.clone(), &context.settings.namespace);
     let Some(found) = stores.get_opt(name).await? else {
         let message = format!("the KVObjectStore {name} does not exist: create it, or correct the reference");
-        return Ok((StoreFact { spec: None, problem: Some((ErrorClass::ReferenceMissing, message)) }, None));
+        return Ok((StoreFact { spec: None, problem: Some((ErrorClass::ReferenceMissing, message)), is_unverified: false }, None));
     };
-    let access = access(context, &found.spec).await?;
-    let problem = access.as_ref().err().cloned();
-    Ok((StoreFact { spec: Some(found.spec), problem }, access.ok()))
-}
-
-/// How to ask a bucket, or why it cannot be asked.
-pub async fn access(context: &Context, spec: &KVObjectStoreSpec) -> Result<Result<Access, (ErrorClass, String)>, Error> {
-    let name = &spec.credentials_secret_ref.name;
-    let unsupported = |what: &str| Ok(Err((ErrorClass::Internal, format!("this version does not support {what}: remove it"))));
-    if spec.ca_secret_ref.is_some() {
-        return unsupported("spec.caSecretRef");
-    }
-    if !spec.path_style {
-        return unsupported("spec.pathStyle false");
-    }
-    let Some((entries, version)) = secret_and_version(context, name).await? else {
-        return Ok(Err((
-            ErrorClass::SecretMissing,
-            format!("the Secret {name} does not exist: create it with {ACCESS_KEY} and {SECRET_KEY}"),
-        )));
-    };
-    let entry = |key: &str| entries.get(key).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
-    let (Some(access_key_id), Some(secret_access_key)) = (entry(ACCESS_KEY), entry(SECRET_KEY)) else {
-        return Ok(Err((ErrorClass::SecretMissing, format!("the Secret {name} lacks {ACCESS_KEY} or {SECRET_KEY}: add what is missing"))));
-    };
-    let credentials = Credentials::Given { access_key_id, secret_access_key };
-    Ok(Ok(Access { place: bucket::place(spec), region: spec.region.clone(), credentials, version }))
+    let access = access::read(context, &found.spec).await?;
+    let (is_unverified, failed) = object_store::unverified_change(&found);
+    let problem = access.as_ref().err().cloned().or(failed);
+    // An inquiry that fails must begin anew when the store is corrected, or replaced.
+    let settings = format!("{}/{}", found.uid().unwrap_or_default(), found.metadata.generation.unwrap_or_default());
+    let access = access.ok().map(|access| Access { version: format!("{settings}/{}", access.version), ..access });
+    Ok((StoreFact { spec: Some(found.spec), problem, is_unverified }, access))
 }
 
 /// All objects of a kind in the namespace.
@@ -357,7 +336,16 @@ fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeClaim]) -> Po
         fact.is_crashed |= reason.as_deref() == Some("CrashLoopBackOff");
         fact.waits = reason.or(fact.waits);
     }
+    fact.waits = waiting_sidecar(pod).or(fact.waits);
     fact
+}
+
+/// A sidecar that cannot start. The node's container says only `PodInitializing` then.
+fn waiting_sidecar(pod: &Pod) -> Option<String> {
+    pod.status.as_ref()?.init_container_statuses.iter().flatten().find_map(|status| {
+        let reason = status.state.as_ref()?.waiting.as_ref()?.reason.as_ref().filter(|reason| *reason != "PodInitializing")?;
+        Some(format!("{reason} of the container {}", status.name))
+    })
 }
 
 /// Why no machine takes the pod, in the scheduler's words.

@@ -6,6 +6,8 @@ mod account;
 mod config_map;
 mod disruption_budget;
 mod network_policy;
+mod object_store;
+mod pod_template;
 mod services;
 mod stateful_set;
 
@@ -42,7 +44,8 @@ pub fn objects(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>, defaults:
     let mut all = vec![dynamic(account::account(cluster))];
     all.extend(is_known.then(|| dynamic(config_map::config_map(cluster, store))));
     all.extend([dynamic(services::headless(cluster)), dynamic(services::clients(cluster))]);
-    all.extend(cluster.spec.network_policy.enabled.then(|| dynamic(network_policy::network_policy(cluster))));
+    all.extend(services::per_node(cluster, kept).into_iter().map(dynamic));
+    all.extend(cluster.spec.network_policy.enabled.then(|| dynamic(network_policy::network_policy(cluster, defaults))));
     if is_known {
         all.extend(stateful_set::stateful_sets(cluster, store, defaults, kept).into_iter().map(dynamic));
     }

@@ -1,3 +1,9 @@
+{{- if and (has .Release.Namespace .Values.watchNamespaces) (gt (len .Values.watchNamespaces) 1) }}
+{{- fail "watchNamespaces has the operator's namespace among others, whose Secrets a KVCluster there could read: install the operator in a namespace of its own" }}
+{{- end }}
+{{- if has (include "strata.account" .) .Values.s3.serviceAccounts }}
+{{- fail "s3.serviceAccounts has the operator's own ServiceAccount: create another one for the bucket" }}
+{{- end }}
 {{- if .Values.serviceAccount.create }}
 apiVersion: v1
 kind: ServiceAccount
@@ -9,22 +15,26 @@ metadata:
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}
+{{- $managed := .Values.watchNamespaces | default (list .Release.Namespace) }}
+{{- range $namespace := append $managed .Release.Namespace | uniq }}
 ---
 # Rights in this namespace, and none beyond it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ include "strata.account" . }}
+  name: {{ include "strata.account" $ }}
+  namespace: {{ $namespace | quote }}
   labels:
-    {{- include "strata.labels" . | nindent 4 }}
+    {{- include "strata.labels" $ | nindent 4 }}
 rules:
+  {{- if has $namespace $managed }}
   # What people declare: read, and given a status. Nothing of the spec is ever written.
   - apiGroups: [strata.dev]
     resources: [kvclusters, kvobjectstores, kvbackups, kvloads, kvrestores, kvscheduledbackups]
     verbs: [get, list, watch]
   - apiGroups: [strata.dev]
     resources: [kvclusters/status, kvobjectstores/status, kvbackups/status, kvloads/status, kvrestores/status, kvscheduledbackups/status]
-    verbs: [get, update, patch]
+    verbs: [update]
   # Schedules create backups, and delete their own old ones.
   - apiGroups: [strata.dev]
     resources: [kvbackups]
@@ -36,25 +46,28 @@ rules:
   # This namespace itself: its UID stands in the OWNER of archives.
   - apiGroups: [""]
     resources: [namespaces]
-    resourceNames: [{{ .Release.Namespace | quote }}]
+    resourceNames: [{{ $namespace | quote }}]
     verbs: [get]
-  # What a cluster is made of. Deleted are StatefulSets whose volumes have grown, to be created anew, and NetworkPolicies that are switched off.
+  # What a cluster is made of. Deleted are StatefulSets whose volumes have grown, to be created anew, and NetworkPolicies and Services that are switched off.
   - apiGroups: [apps]
     resources: [statefulsets]
-    verbs: [get, list, watch, create, patch, delete]
+    verbs: [list, watch, create, patch, delete]
   - apiGroups: [""]
-    resources: [services, serviceaccounts]
-    verbs: [get, list, create, patch]
+    resources: [services]
+    verbs: [list, create, patch, delete]
+  - apiGroups: [""]
+    resources: [serviceaccounts]
+    verbs: [list, create, patch]
   # Configurations are applied. What the operator's orders follow from is replaced as it was read, or deleted where it was another KVCluster's.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get, list, create, update, patch, delete]
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
-    verbs: [get, list, create, patch]
+    verbs: [list, create, patch]
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
-    verbs: [get, list, create, patch, delete]
+    verbs: [list, create, patch, delete]
   # The certificates of clusters are written; credentials of object stores and passwords are read.
   - apiGroups: [""]
     resources: [secrets]
@@ -62,32 +75,48 @@ rules:
   # Pods are restarted by deleting them, one at a time.
   - apiGroups: [""]
     resources: [pods]
-    verbs: [get, list, watch, delete]
+    verbs: [list, watch, delete]
   # Volumes grow by a patch of their claims. Deleted are claims that hold no replica any more, of pods that leave or do not come back.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [get, list, patch, delete]
-  # One operator leads.
+    verbs: [list, patch, delete]
+  # What happened is told.
+  - apiGroups: [events.k8s.io]
+    resources: [events]
+    verbs: [create]
+  {{- with $.Values.s3.serviceAccounts }}
+  # Tokens for the web identity of KVObjectStores.
+  - apiGroups: [""]
+    resources: [serviceaccounts/token]
+    resourceNames: {{ toJson . }}
+    verbs: [create]
+  {{- end }}
+  {{- end }}
+  {{- if eq $namespace $.Release.Namespace }}
+  # One operator leads. Kubernetes cannot restrict `create` to a name.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    verbs: [get, create, update]
-  # What happened is told.
-  - apiGroups: ["", events.k8s.io]
-    resources: [events]
-    verbs: [create, patch]
+    verbs: [create]
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [{{ $.Release.Name | quote }}]
+    verbs: [get, update]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ include "strata.account" . }}
+  name: {{ include "strata.account" $ }}
+  namespace: {{ $namespace | quote }}
   labels:
-    {{- include "strata.labels" . | nindent 4 }}
+    {{- include "strata.labels" $ | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
-  name: {{ include "strata.account" . }}
+  name: {{ include "strata.account" $ }}
 subjects:
   - kind: ServiceAccount
-    name: {{ include "strata.account" . }}
-    namespace: {{ .Release.Namespace }}
+    name: {{ include "strata.account" $ }}
+    namespace: {{ $.Release.Namespace }}
+{{- end }}
 {{- end }}

@@ -3,16 +3,15 @@
 //! - The first probe that fails shows its class; the first that succeeds heals. Nothing restarts for it.
 //! - The probe's object lies outside of every cluster's path, under the UID of the KVObjectStore.
 //!
-//! Not done here, and why: `spec.pathStyle: false` and `spec.caSecretRef` are not obeyed yet, since the S3 client knows neither; a store that
-//! asks for one says so in its condition. New credentials are not held back until they are probed: nodes mount the Secret itself.
+//! Not done here, and why: new contents of a Secret are not held back until they are probed: nodes mount the Secret itself.
 
 use crate::{
-    act,
+    access, act,
     bucket::{self, class_of},
     context::{Context, within_deadline},
     error::Error,
     limits::{PROBE_PERIOD, PROBE_PERIOD_FAILING},
-    observe,
+    origin::Trouble,
     status::{self, Change},
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
@@ -32,7 +31,7 @@ async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
         context.metrics.note("KVObjectStore", name, None);
         return Ok(Action::await_change());
     };
-    let access = observe::access(context, &store.spec).await?;
+    let access = access::read(context, &store.spec).await?;
     let now = Timestamp::now();
     if let Some(wait) = not_due(now, &store, access.as_ref().ok().map(|access| access.version.as_str())) {
         return Ok(Action::requeue(wait));
@@ -40,7 +39,7 @@ async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
     let probed = match &access {
         Ok(access) => {
             let key = format!("strata-probe/{}", store.uid().unwrap_or_default());
-            probe(&bucket::objects(access, &access.place), &key).await.map_err(|error| (class_of(&error), error.message))
+            probe(&*bucket::objects(access, &access.place), &key).await.map_err(|error| (class_of(&error), error.message))
         }
         Err(trouble) => Err(trouble.clone()),
     };
@@ -57,6 +56,15 @@ pub fn not_due(now: Timestamp, store: &KVObjectStore, version: Option<&str>) -> 
     let period = if status.problem.is_some() { PROBE_PERIOD_FAILING } else { PROBE_PERIOD };
     let age = Duration::try_from(now.duration_since(status.probed_at.as_ref()?.0)).ok()?;
     period.checked_sub(age).filter(|left| is_same && !left.is_zero())
+}
+
+/// Whether a store that worked was changed and has not passed a probe since; and why, once it was probed.
+pub fn unverified_change(store: &KVObjectStore) -> (bool, Option<Trouble>) {
+    let generation = store.metadata.generation;
+    let changed = store.status.as_ref().filter(|status| status.verified_generation.is_some_and(|verified| Some(verified) != generation));
+    let problem = changed.filter(|status| Some(status.observed_generation) == generation).and_then(|status| status.problem.as_ref());
+    let held = format!("pods are not changed until the KVObjectStore {} works again", store.name_any());
+    (changed.is_some(), problem.map(|problem| (problem.class, format!("{held}: {}", problem.message))))
 }
 
 /// Writes an object, reads it back, lists it and deletes it.
@@ -98,6 +106,7 @@ pub fn decide(
     let change = Change { now, generation: store.metadata.generation, reason, message };
     KVObjectStoreStatus {
         observed_generation: store.metadata.generation.unwrap_or_default(),
+        verified_generation: if problem.is_none() { store.metadata.generation } else { old.verified_generation },
         probed_at: Some(Time(now)),
         credentials_version: version,
         conditions: vec![status::condition(&old.conditions, &change, "Ready", problem.is_none())],

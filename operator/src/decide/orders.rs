@@ -22,7 +22,7 @@ pub(super) fn directories(seen: &Observation, life: &Life, epoch: Epoch) -> Vec<
             store: *stores.get(&pod)?,
             zone: if zone.is_empty() { "default".to_owned() } else { zone },
             peer: format!("{host}:{PORT_PEER}"),
-            client_host: host,
+            client_host: seen.cluster.spec.service.announced_host(&pod).unwrap_or(host),
             plain_port: PORT_PLAIN,
             cluster_port: PORT_CLUSTER,
         })

@@ -1,6 +1,6 @@
 //! The nodes' configuration file. One for all zones: a pod's zone comes from its environment.
 
-use super::metadata;
+use super::{metadata, object_store};
 use crate::{bucket, names::Names, origin};
 use k8s_openapi::api::core::v1::ConfigMap;
 use strata_crds::{KVCluster, KVObjectStoreSpec, OnStoreDown, Period, ReadFrom, Reads, Size};
@@ -92,16 +92,13 @@ fn archive(cluster: &KVCluster, store: &KVObjectStoreSpec, log_bound: Option<u64
          region = \"{}\"\n\
          bucket = \"{}\"\n\
          path = \"{}\"\n\
-         access_key_id_file = \"{OBJECT_STORE}/{}\"\n\
-         secret_access_key_file = \"{OBJECT_STORE}/{}\"\n\
-         {}{bound}on_store_down = \"{on_store_down}\"\n\
+         {}{}{bound}on_store_down = \"{on_store_down}\"\n\
          {}{}",
         place.store,
         store.region,
         place.bucket,
         origin::path(cluster),
-        bucket::ACCESS_KEY,
-        bucket::SECRET_KEY,
+        object_store::settings(store),
         millis(&archive.flush_interval).unwrap_or_default(),
         interval.map(|seconds| format!("\n[checkpoint]\ninterval_seconds = {seconds}\n")).unwrap_or_default(),
         cold_after.map(|seconds| format!("\n[tiering]\ncold_after_seconds = {seconds}\n")).unwrap_or_default(),

@@ -3,9 +3,8 @@
 use super::{
     Kept,
     config_map::{CERTIFICATES, CONFIGURATION, DATA, FILE, OBJECT_STORE, PASSWORD},
-    configuration, metadata,
+    configuration, metadata, object_store, pod_template,
 };
-use crate::bucket::{ACCESS_KEY, SECRET_KEY};
 use crate::names::{
     ANNOTATION_CONFIGURATION, LABEL_ZONE, Names, PORT_API, PORT_CLUSTER, PORT_PEER, PORT_PLAIN, PORT_STATUS, TOPOLOGY_ZONE, fingerprint,
     zones,
@@ -107,8 +106,9 @@ fn template(given: Given<'_>, zone: &str, selector: BTreeMap<String, String>) ->
     annotations.insert(ANNOTATION_CONFIGURATION.to_owned(), fingerprint(&configuration(cluster, given.store)));
     let secrets = &overlay.image_pull_secrets;
     let secrets: Vec<LocalObjectReference> = secrets.iter().map(|secret| LocalObjectReference { name: secret.name.clone() }).collect();
+    let role = given.store.and_then(|store| store.web_identity.as_ref());
     let spec = PodSpec {
-        service_account_name: Some(names.account()),
+        service_account_name: Some(role.map_or_else(|| names.account(), |role| role.service_account_name.clone())),
         automount_service_account_token: Some(false),
         enable_service_links: Some(false),
         termination_grace_period_seconds: Some(END_SECONDS),
@@ -129,7 +129,7 @@ fn template(given: Given<'_>, zone: &str, selector: BTreeMap<String, String>) ->
     };
     PodTemplateSpec {
         metadata: Some(ObjectMeta { labels: Some(labels), annotations: Some(annotations), ..ObjectMeta::default() }),
-        spec: Some(spec),
+        spec: Some(pod_template::merge(spec, overlay.clone(), &names)),
     }
 }
 
@@ -218,13 +218,7 @@ fn volumes(given: Given<'_>) -> Vec<Volume> {
             SecretVolumeSource { secret_name: Some(reference.name.clone()), items: Some(vec![item]), ..SecretVolumeSource::default() },
         )
     }));
-    // A Secret that is missing keeps no pod from serving what its disk holds: the archive says so instead.
-    volumes.extend(store.map(|store| {
-        let name = Some(store.credentials_secret_ref.name.clone());
-        let entry = |key: &str| KeyToPath { key: key.to_owned(), path: key.to_owned(), mode: None };
-        let items = Some([ACCESS_KEY, SECRET_KEY].map(entry).into());
-        secret("object-store", SecretVolumeSource { secret_name: name, optional: Some(true), items, ..SecretVolumeSource::default() })
-    }));
+    volumes.extend(store.map(object_store::volume));
     volumes
 }
 

@@ -10,7 +10,7 @@ use strata_operator::{
 };
 
 fn defaults() -> Defaults {
-    Defaults { node_image: "registry.example/strata".to_owned() }
+    Defaults { node_image: "registry.example/strata".to_owned(), operator_namespace: None }
 }
 
 fn cluster(text: &str) -> KVCluster {
@@ -65,6 +65,15 @@ fn what_does_not_concern_a_pod_restarts_none() {
     let mut other = before;
     other.spec.version = "9.9.9".to_owned();
     assert!(!templates(&other)[0].contains(env!("CARGO_PKG_VERSION")), "the operator's own version is no part of a pod");
+}
+
+#[test]
+fn the_network_policy_lets_an_operator_of_another_namespace_in() {
+    let defaults = Defaults { operator_namespace: Some("operators".to_owned()), ..defaults() };
+    let built = objects(&cluster(MINIMAL), None, &defaults, &Kept::default());
+    let operator = built.iter().find_map(|object| object.data.pointer("/spec/ingress/1/from/1")).expect("there is a policy");
+    assert_eq!(operator["namespaceSelector"]["matchLabels"]["kubernetes.io/metadata.name"], "operators");
+    assert_eq!(operator["podSelector"]["matchLabels"]["app.kubernetes.io/name"], "strata-operator");
 }
 
 #[test]

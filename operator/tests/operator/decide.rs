@@ -116,7 +116,7 @@ impl World {
             cluster,
             identity: "operator/1".to_owned(),
             lease_transitions: 1,
-            defaults: Defaults { node_image: "strata".to_owned() },
+            defaults: Defaults { node_image: "strata".to_owned(), operator_namespace: None },
             applied: BTreeMap::new(),
             sets: BTreeMap::new(),
             claims: BTreeMap::new(),
@@ -166,11 +166,11 @@ impl World {
             ["archive"] => {
                 self.seen.cluster.spec.archive = Some(yaml("{objectStoreRef: {name: s3}}"));
                 let spec = yaml("{bucket: strata, endpoint: 'http://s3.example', credentialsSecretRef: {name: s3-credentials}}");
-                self.seen.stores.insert("s3".to_owned(), StoreFact { spec: Some(spec), problem: None });
+                self.seen.stores.insert("s3".to_owned(), StoreFact { spec: Some(spec), problem: None, is_unverified: false });
             }
             ["bucket", "missing"] => {
                 let problem = (strata_crds::ErrorClass::ReferenceMissing, "the KVObjectStore s3 does not exist".to_owned());
-                self.seen.stores.insert("s3".to_owned(), StoreFact { spec: None, problem: Some(problem) });
+                self.seen.stores.insert("s3".to_owned(), StoreFact { spec: None, problem: Some(problem), is_unverified: false });
             }
             ["bucket", "answers"] => self.failing = None,
             ["bucket", "holds", incarnation, "of", uid, "until", millis, at @ ..] => {

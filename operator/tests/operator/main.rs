@@ -1,5 +1,6 @@
 //! The operator's pure parts against recorded files.
 
+mod access;
 mod bucket;
 mod builders;
 mod decide;

@@ -376,13 +376,13 @@ impl Simulation {
             "endpoint": super::bucket::place().store, "bucket": super::bucket::place().bucket, "credentialsSecretRef": { "name": "credentials" },
         });
         let spec = serde_json::from_value(spec).expect("it is the spec of a KVObjectStore");
-        let store = StoreFact { spec: Some(spec), problem: None };
+        let store = StoreFact { spec: Some(spec), problem: None, is_unverified: false };
         Some(Observation {
             now: time(now),
             cluster: pass.cluster.clone(),
             identity: at.identity.clone(),
             lease_transitions: at.transitions,
-            defaults: Defaults { node_image: "strata".to_owned() },
+            defaults: Defaults { node_image: "strata".to_owned(), operator_namespace: None },
             applied: pass.applied.clone(),
             sets: BTreeMap::new(),
             claims: pods(&pass.cluster)

@@ -1,0 +1,148 @@
+//! With which identity the operator asks the bucket of a KVObjectStore.
+//!
+//! The author of a KVObjectStore chooses its servers, and must gain nothing that belongs to the operator or to another namespace:
+//!
+//! - Secrets and ServiceAccounts are those of the store's namespace. The operator's own token goes to no server that a store names.
+//! - The audience of a token is the server that gets it.
+//! - The operator's ambient credentials are used only for the buckets that its installation grants to the namespace.
+
+use crate::{
+    act,
+    bucket::{self, ACCESS_KEY, Access, SECRET_KEY},
+    certificates::Entries,
+    context::Context,
+    error::Error,
+    limits::TOKEN_REUSE_SECONDS_MAX,
+    observe::secret_and_version,
+    origin::Trouble,
+};
+use k8s_openapi::jiff::Timestamp;
+use std::{
+    collections::BTreeMap,
+    str::FromStr,
+    sync::{Arc, Mutex, PoisonError},
+};
+use strata_crds::{EncryptionKind, ErrorClass, KVObjectStoreSpec, Reference};
+use strata_engine::{
+    objects::{Credentials, Encryption, S3Options, Source, WebIdentity},
+    tier::Place,
+};
+
+/// The entry of the credentials' Secret with the session token.
+pub const SESSION_TOKEN: &str = "sessionToken";
+/// The entry of the CA's Secret.
+pub const CA: &str = "ca.crt";
+
+/// A bucket that the operator may ask with its ambient credentials on behalf of a namespace: `NAMESPACE=ENDPOINT/BUCKET`.
+#[derive(Clone, Debug)]
+pub struct Grant {
+    namespace: String,
+    place: Place,
+}
+
+impl FromStr for Grant {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Grant, Self::Err> {
+        let parts = text.split_once('=').and_then(|(namespace, url)| Some((namespace, url.rsplit_once('/')?)));
+        let (namespace, (store, bucket)) =
+            parts.filter(|(_, (store, _))| store.contains("://")).ok_or("write NAMESPACE=ENDPOINT/BUCKET")?;
+        Ok(Grant {
+            namespace: namespace.to_owned(),
+            place: Place { store: store.trim_end_matches('/').to_owned(), bucket: bucket.to_owned() },
+        })
+    }
+}
+
+/// What was read from Kubernetes for a KVObjectStore.
+#[derive(Default)]
+pub struct Found {
+    /// The Secrets that exist, by name: entries and version.
+    pub secrets: BTreeMap<String, (Entries, String)>,
+    /// The role with its token, or why there is no token; `None` without `spec.webIdentity`.
+    pub role: Option<Result<WebIdentity, Trouble>>,
+}
+
+/// How to ask a bucket, or why it cannot be asked.
+pub async fn read(context: &Context, spec: &KVObjectStoreSpec) -> Result<Result<Access, Trouble>, Error> {
+    let mut found = Found::default();
+    for Reference { name } in spec.credentials_secret_ref.iter().chain(&spec.ca_secret_ref) {
+        found.secrets.extend(secret_and_version(context, name).await?.map(|secret| (name.clone(), secret)));
+    }
+    if let Some(identity) = &spec.web_identity {
+        let account = &identity.service_account_name;
+        found.role = Some(match context.tokens.get(context, account, identity.audience()).await {
+            Ok(token) => Ok(WebIdentity { role_arn: identity.role_arn.clone(), token, sts_endpoint: identity.sts_endpoint.clone() }),
+            Err(kube::Error::Api(status)) if status.code == 404 => {
+                Err((ErrorClass::ReferenceMissing, format!("the ServiceAccount {account} does not exist: create it")))
+            }
+            Err(kube::Error::Api(status)) if status.code == 403 => {
+                let message = format!("the operator may not use the ServiceAccount {account}: add it to s3.serviceAccounts of its chart");
+                Err((ErrorClass::AccessDenied, message))
+            }
+            Err(error) => return Err(error.into()),
+        });
+    }
+    Ok(decide(spec, &found, &context.settings.namespace, &context.settings.ambient_buckets))
+}
+
+/// The same, from what was read.
+pub fn decide(spec: &KVObjectStoreSpec, found: &Found, namespace: &str, grants: &[Grant]) -> Result<Access, Trouble> {
+    let entry = |Reference { name }: &Reference, key: &str| {
+        let missing = |what: String| (ErrorClass::SecretMissing, format!("the Secret {name} {what}"));
+        let (entries, _) =
+            found.secrets.get(name).ok_or_else(|| missing("does not exist: create it, or correct the reference".to_owned()))?;
+        entries.get(key).filter(|text| !text.trim().is_empty()).map(Source::given).ok_or_else(|| missing(format!("lacks {key}: add it")))
+    };
+    let place = bucket::place(spec);
+    let granted: Vec<Place> = grants.iter().filter(|grant| grant.namespace == namespace).map(|grant| grant.place.clone()).collect();
+    let credentials = match (&spec.credentials_secret_ref, &found.role) {
+        (Some(secret), _) => Credentials::Keys {
+            access_key_id: entry(secret, ACCESS_KEY)?,
+            secret_access_key: entry(secret, SECRET_KEY)?,
+            session_token: spec.session_token.then(|| entry(secret, SESSION_TOKEN)).transpose()?,
+        },
+        (None, Some(role)) => Credentials::WebIdentity(role.clone()?),
+        (None, None) if granted.contains(&place) => Credentials::Ambient,
+        (None, None) => {
+            let grant = format!("{{namespace: {namespace}, endpoint: {}, bucket: {}}}", place.store, place.bucket);
+            let message = format!("the operator may not use its own credentials here: add {grant} to s3.ambientBuckets of its chart");
+            return Err((ErrorClass::AccessDenied, message));
+        }
+    };
+    let encryption = spec.encryption.as_ref().map(|encryption| match encryption.kind {
+        EncryptionKind::S3 => Encryption::S3,
+        EncryptionKind::Kms => Encryption::Kms(encryption.kms_key_id.clone()),
+    });
+    let ca = spec.ca_secret_ref.as_ref().map(|secret| entry(secret, CA)).transpose()?;
+    let version = found.secrets.values().map(|(_, version)| version.as_str()).collect::<Vec<_>>().join(",");
+    let options = S3Options { ca, is_virtual_host: !spec.path_style, encryption };
+    Ok(Access { place, region: spec.region.clone(), credentials, options, granted, version })
+}
+
+/// Tokens that are recent or in use, by ServiceAccount and audience.
+#[derive(Default)]
+pub struct Tokens(tokio::sync::Mutex<BTreeMap<(String, String), Token>>);
+
+#[derive(Default)]
+struct Token {
+    /// Renewed in place, since an inquiry may outlast a token.
+    text: Arc<Mutex<String>>,
+    requested: Timestamp,
+}
+
+impl Tokens {
+    async fn get(&self, context: &Context, account: &str, audience: &str) -> kube::Result<Source> {
+        let mut tokens = self.0.lock().await;
+        let now = Timestamp::now();
+        let is_recent = |token: &Token| (0..TOKEN_REUSE_SECONDS_MAX).contains(&now.duration_since(token.requested).as_secs());
+        tokens.retain(|_, token| is_recent(token) || Arc::strong_count(&token.text) > 1);
+        let token = tokens.entry((account.to_owned(), audience.to_owned())).or_default();
+        if !is_recent(token) {
+            let text = act::request_token(context, account, audience).await?;
+            *token.text.lock().unwrap_or_else(PoisonError::into_inner) = text;
+            token.requested = now;
+        }
+        Ok(Source::Memory(token.text.clone()))
+    }
+}
