@@ -1,6 +1,7 @@
 //! The ground that scenarios stand on: clusters at several distances, and what they are given to live.
 
 pub mod archive;
+pub mod argocd;
 pub mod certificates;
 pub mod child;
 pub mod cpu_share;

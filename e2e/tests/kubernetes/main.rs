@@ -8,6 +8,7 @@ mod bucket;
 mod certificates;
 mod corrected;
 mod drains;
+mod examples;
 mod faults;
 mod install;
 mod load;
@@ -18,6 +19,7 @@ mod scale;
 mod schedules;
 mod serving;
 mod tables;
+mod tenants;
 mod volumes;
 mod world;
 
@@ -34,9 +36,11 @@ use strata_e2e::{
 use world::World;
 
 /// The stories, in the order in which they are played: what a cluster needs first comes first.
-const STORIES: [&str; 23] = [
+const STORIES: [&str; 25] = [
     "a_cluster_is_declared_and_becomes_ready",
     "what_makes_no_sense_is_refused_in_a_sentence",
+    "documented_examples_are_valid",
+    "tenants_share_an_operator_and_no_identity",
     "both_ports_serve_what_the_other_wrote",
     "the_leader_pod_is_killed_under_load",
     "a_machine_is_frozen_and_thawed",
@@ -64,6 +68,8 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
     match story {
         "a_cluster_is_declared_and_becomes_ready" => install::a_cluster_is_declared_and_becomes_ready(world).await,
         "what_makes_no_sense_is_refused_in_a_sentence" => refused::what_makes_no_sense_is_refused_in_a_sentence(world).await,
+        "documented_examples_are_valid" => examples::documented_examples_are_valid(world).await,
+        "tenants_share_an_operator_and_no_identity" => tenants::tenants_share_an_operator_and_no_identity(world).await,
         "both_ports_serve_what_the_other_wrote" => serving::both_ports_serve_what_the_other_wrote(world).await,
         "the_leader_pod_is_killed_under_load" => faults::the_leader_pod_is_killed_under_load(world).await,
         "a_machine_is_frozen_and_thawed" => faults::a_machine_is_frozen_and_thawed(world).await,
@@ -129,6 +135,7 @@ async fn raise(stories: &[&str], arguments: &[String]) -> ExitCode {
     let name = format!("test-{}", std::process::id());
     let ground = async {
         checker::prepare()?;
+        examples::kubeconform().await?;
         let (lab, seconds) = Lab::up(&name, Lifetime::OfThisProcess).await?;
         say(format!("lab_start_to_nodes_ready: {seconds:.1}s (bar 15 s)"));
         let mut inside = vec![INSIDE.to_owned(), name.clone()];

@@ -4,6 +4,7 @@
 //! is linearizable, and all replicas hold the same.
 
 mod archive;
+mod argocd;
 mod attach;
 mod bad_input;
 mod bulk;

@@ -9,6 +9,7 @@ mod configuration;
 mod redis;
 mod resources;
 mod source;
+mod values;
 
 pub use classes::classes;
 pub use commands::commands;
@@ -16,6 +17,7 @@ pub use configuration::configuration;
 pub use redis::redis;
 pub use resources::resources;
 pub use source::{Field, Structure, structures};
+pub use values::values;
 
 /// What a generated page begins with, behind its title.
 fn head(title: &str, from: &str) -> String {

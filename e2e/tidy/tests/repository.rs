@@ -154,6 +154,7 @@ fn reference_pages_are_equal_to_their_sources() {
         ("errors", Ok(reference::classes(file(company::SHOWN_CLASSES), file(company::STORE_CLASSES)))),
         ("redis", reference::redis(file("storage-node/kv/src/redis_commands.rs"), &within("storage-node/kv/src/command/"))),
         ("resources", reference::resources(&definitions)),
+        ("values", reference::values(text("charts/strata/values.schema.json"), text("charts/strata/values.yaml"))),
     ];
     strata_golden::expect_all(
         pages.into_iter().map(|(name, page)| strata_golden::compare(root().join(format!("docs/src/reference/{name}.md")), &page?)),

@@ -57,6 +57,12 @@ pub async fn install() -> Result<(), Failure> {
     helm("strata", "charts/strata", &["--set", &format!("image.repository={REPOSITORY}"), "--wait"]).await
 }
 
+/// Installs one more operator, with a file of values, in a namespace that exists.
+pub async fn install_another(namespace: &str, values: &std::path::Path) -> Result<(), Failure> {
+    let (image, values) = (format!("image.repository={REPOSITORY}"), values.display().to_string());
+    helm("strata", "charts/strata", &["--namespace", namespace, "--set", &image, "--values", &values]).await
+}
+
 /// The operator's pods.
 pub async fn operators(kube: &Kube) -> Result<Vec<Pod>, Failure> {
     kube.list("app.kubernetes.io/name=strata-operator").await

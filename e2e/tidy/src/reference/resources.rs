@@ -64,9 +64,9 @@ fn fields(path: &str, schema: &Value, out: &mut String) {
     }
 }
 
-/// What a list or a map holds, too. Conditions are the same in all of Kubernetes, and not spelt out.
+/// What a list or a map holds, too. Conditions and the parts of pods and policies are the same in all of Kubernetes, and not spelt out.
 fn below(path: &str, field: &Value, out: &mut String) {
-    if path.ends_with(".conditions") {
+    if path.ends_with(".conditions") || path.starts_with("spec.podTemplate.") || path.starts_with("spec.networkPolicy.") {
         return;
     }
     fields(path, field, out);
