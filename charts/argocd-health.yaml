@@ -22,6 +22,8 @@ data:
       return { status = "Progressing", message = "waiting for the operator" }
     end
     if main.reason == "Suspended" then return health("Suspended") end
+    -- A node that takes long to restart must not fail the sync that restarted it.
+    if status.update ~= nil and holds("Ready") then return health("Progressing") end
     if holds("Degraded") then return health("Degraded") end
     if holds("Progressing") or conditions.Complete ~= nil then return health("Progressing") end
     if holds("Ready") then return health("Healthy") end

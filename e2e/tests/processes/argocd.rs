@@ -38,7 +38,9 @@ fn argo_cd_is_told_the_health_of_every_kind() -> Result<(), Failure> {
             let status = json!({"observedGeneration": generation, "conditions": conditions.split(' ').map(condition).collect::<Vec<_>>()});
             (json!({"kind": kind, "metadata": {"generation": 2}, "status": status}), expected)
         });
-        for (object, expected) in new.chain(observed) {
+        let mut restarting = observed.iter().find(|(_, health)| *health == "Degraded").expect("a cluster is degraded").0.clone();
+        restarting["status"]["update"] = json!({});
+        for (object, expected) in new.chain(observed).chain([(restarting, "Progressing")]) {
             let found = health(&mut lua, &object).await?;
             Failure::unless(found == expected, || format!("{object} is {found}, not {expected}"))?;
         }

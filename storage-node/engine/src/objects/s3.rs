@@ -70,7 +70,7 @@ impl S3Objects {
         let client = self.client()?;
         let what = format!("{} in bucket {} at {}", request.key(), self.settings.bucket, self.settings.endpoint);
         match tokio::time::timeout(self.settings.deadline, answer(&client, &self.settings, request, &what)).await {
-            Ok(result) => result.map_err(|error| with_remedy(error, &self.settings.credentials)),
+            Ok(result) => result.map_err(|error| with_remedy(error, &self.settings)),
             Err(_) => Err(ObjectError::new(ErrorClass::Timeout, format!("{what}: no answer within {:?}", self.settings.deadline))),
         }
     }

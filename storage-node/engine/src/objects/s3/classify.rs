@@ -53,6 +53,9 @@ fn of_service(code: Option<&str>, status: u16) -> ErrorClass {
         | "InvalidSecurity"
         | "NotSignedUp"
         | "MissingAuthenticationToken"
+        | "KMS.DisabledException"
+        | "KMS.NotFoundException"
+        | "kms:KeyNotFound"
         | "XAdminUserNotFound" => Some(ErrorClass::AccessDenied),
         "NoSuchBucket" => Some(ErrorClass::NoSuchBucket),
         "NoSuchKey" | "NoSuchUpload" => Some(ErrorClass::NotFound),
@@ -141,6 +144,7 @@ mod tests {
             (None, 403, ErrorClass::AccessDenied),
             (Some("SomethingNew"), 403, ErrorClass::AccessDenied),
             (Some("XAdminUserNotFound"), 404, ErrorClass::AccessDenied),
+            (Some("kms:KeyNotFound"), 404, ErrorClass::AccessDenied),
             (Some("RequestTimeTooSkewed"), 403, ErrorClass::ClockSkew),
             (Some("SlowDown"), 503, ErrorClass::Throttled),
             (None, 503, ErrorClass::Throttled),

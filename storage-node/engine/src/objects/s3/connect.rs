@@ -4,7 +4,7 @@ use super::{
     S3Settings,
     classify::{chain, classify},
 };
-use crate::objects::{Credentials, ErrorClass, ObjectError, Source, WebIdentity};
+use crate::objects::{Credentials, Encryption, ErrorClass, ObjectError, Source, WebIdentity};
 use aws_config::{SdkConfig, default_provider::credentials::DefaultCredentialsChain};
 use aws_credential_types::provider::{error::CredentialsError, future};
 use aws_sdk_s3::{
@@ -140,18 +140,21 @@ async fn assume(sts: &aws_sdk_sts::Client, identity: &WebIdentity) -> Result<Sdk
 
 async fn ambient(region: &Region) -> Result<SdkCredentials, ObjectError> {
     let found = DefaultCredentialsChain::builder().region(region.clone()).build().await.provide_credentials().await;
-    found.map_err(|error| ObjectError::new(ErrorClass::AccessDenied, format!("no ambient credentials: {}", chain(&error))))
+    found.map_err(|error| {
+        ObjectError::new(ErrorClass::AccessDenied, format!("no ambient credentials: {}", chain(&error).replace("\n ", "")))
+    })
 }
 
 /// Adds what to do about an error that only a change of settings or rights ends.
-pub(super) fn with_remedy(mut error: ObjectError, credentials: &Credentials) -> ObjectError {
-    const RIGHTS: &str = "may get, put, list and delete objects there";
-    let remedy = match (error.class, credentials) {
-        (ErrorClass::AccessDenied, Credentials::Keys { .. }) => format!("check that the access key is valid and {RIGHTS}"),
+pub(super) fn with_remedy(mut error: ObjectError, settings: &S3Settings) -> ObjectError {
+    let key = if matches!(settings.options.encryption, Some(Encryption::Kms(_))) { ", with a KMS key that it may use" } else { "" };
+    let rights = format!("may get, put, list and delete objects there{key}");
+    let remedy = match (error.class, &settings.credentials) {
+        (ErrorClass::AccessDenied, Credentials::Keys { .. }) => format!("check that the access key is valid and {rights}"),
         (ErrorClass::AccessDenied, Credentials::WebIdentity(WebIdentity { role_arn, .. })) => {
-            format!("check that the role {role_arn} trusts the subject and audience of the token, and {RIGHTS}")
+            format!("check that the role {role_arn} trusts the subject and audience of the token, and {rights}")
         }
-        (ErrorClass::AccessDenied, Credentials::Ambient) => format!("check that the pod or machine has a role that {RIGHTS}"),
+        (ErrorClass::AccessDenied, Credentials::Ambient) => format!("check that the pod or machine has a role that {rights}"),
         (ErrorClass::Tls, _) => "check the endpoint, and provide the CA that signed its certificate".to_owned(),
         _ => return error,
     };
