@@ -15,7 +15,7 @@ pub use authority::{Generate, generate};
 
 use crate::{
     certificates::{CA, CERTIFICATE, Entries, KEY},
-    names::Names,
+    names::{Names, pods},
 };
 use k8s_openapi::jiff::Timestamp;
 use sha2::{Digest, Sha256};
@@ -119,14 +119,17 @@ impl Pass<'_> {
         let now = self.now;
         // Also beside `secretRef`, so that taking that back needs no overlap.
         self.carry_over(&[CA, authority::PUBLISHED]);
-        match (check::names(&tls.names), &tls.secret_ref) {
+        let announced: Vec<String> =
+            pods(self.cluster).iter().filter_map(|(pod, _)| self.cluster.spec.service.announced_host(pod)).collect();
+        let declared = [tls.names.as_slice(), &announced].concat();
+        match (check::names(&declared), &tls.secret_ref) {
             (Err(message), _) => {
                 self.keep(&[CERTIFICATE, KEY]);
                 self.review.fact.problems.push((ErrorClass::InvalidCertificate, message));
             }
-            (Ok(()), None) => self.issue(tls),
+            (Ok(()), None) => self.issue(tls, declared),
             (Ok(()), Some(given)) => {
-                let names = if tls.names.is_empty() { vec![self.names.service_host(), self.names.host("*")] } else { tls.names.clone() };
+                let names = if declared.is_empty() { vec![self.names.service_host(), self.names.host("*")] } else { declared };
                 let check = |[chain, key]: [&str; 2]| check::certificate(chain, key, &names, now);
                 self.take(("spec.tls.secretRef", given), [(CERTIFICATE, CERTIFICATE), (KEY, KEY)], ErrorClass::InvalidCertificate, check);
             }

@@ -24,6 +24,7 @@
 pub mod access;
 pub mod act;
 pub mod bucket;
+pub mod bucket_access;
 pub mod certificates;
 pub mod context;
 pub mod controllers;

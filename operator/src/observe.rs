@@ -1,10 +1,12 @@
 //! Reads all that a decision needs: the cluster live, what exists of it, and what its nodes say.
 
 use crate::{
-    access::{self as client_access, AccessFact, Review, Secrets},
-    bucket::{self, ACCESS_KEY, Access, SECRET_KEY},
+    access::{self, AccessFact, Review, Secrets},
+    bucket::Access,
+    bucket_access,
     certificates::{self, Entries},
     context::Context,
+    controllers::object_store,
     decide,
     error::Error,
     names::{self, ANNOTATION_FINGERPRINT, LABEL_ZONE, Names},
@@ -29,8 +31,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Debug,
 };
-use strata_crds::{ErrorClass, KVBackup, KVCluster, KVObjectStore, KVObjectStoreSpec, KVRestore, SecretKeyReference, Size};
-use strata_engine::objects::Credentials;
+use strata_crds::{ErrorClass, KVBackup, KVCluster, KVObjectStore, KVRestore, SecretKeyReference, Size};
 use strata_node_api::Report;
 
 /// What was read, and how the nodes are reached.
@@ -116,12 +117,12 @@ pub async fn observe(context: &Context, name: &str) -> Result<Option<Seen>, Erro
 
 async fn review_access(context: &Context, seen: &mut Observation) -> Result<(Secrets, Review), Error> {
     let mut secrets = Secrets::new();
-    for name in client_access::secrets(&seen.cluster) {
+    for name in access::secrets(&seen.cluster) {
         secrets.extend(secret_and_version(context, &name).await?.map(|secret| (name, secret)));
     }
     let files = |pod: &String| seen.reports.get(pod).map(|report| report.trust.client_files.clone()).unwrap_or_default();
     let in_use = seen.started_pods().map(|pod| (pod.clone(), files(&pod))).collect();
-    let review = client_access::review(&seen.cluster, &secrets, &in_use, seen.now);
+    let review = access::review(&seen.cluster, &secrets, &in_use, seen.now);
     seen.access = review.fact.clone();
     Ok((secrets, review))
 }
@@ -133,7 +134,7 @@ async fn table_passwords(context: &Context, cluster: &KVCluster) -> Result<BTree
         let Some(SecretKeyReference { name, key }) = &table.password_secret_ref else { continue };
         let secret = secret_and_version(context, name).await?;
         let password = secret.as_ref().and_then(|(entries, _)| entries.get(key)).map(|text| text.trim_end_matches(['\r', '\n']));
-        let hash = password.filter(|text| !text.is_empty()).map(client_access::digest);
+        let hash = password.filter(|text| !text.is_empty()).map(access::digest);
         let missing = || format!("the password of table {} is missing: create the Secret {name} with the entry {key}", table.name);
         hashes.insert(table.name.clone(), hash.ok_or_else(missing));
     }
@@ -174,12 +175,10 @@ async fn ask(context: &Context, seen: &mut Observation, access: &BTreeMap<String
     Ok(())
 }
 
+/// Read in every pass: the operator may outlive a namespace that it manages.
 async fn namespace_uid(context: &Context) -> Result<String, Error> {
-    let read = async {
-        let api: Api<Namespace> = Api::all(context.client.clone());
-        Ok::<_, Error>(api.get(&context.settings.namespace).await?.uid().unwrap_or_default())
-    };
-    context.namespace_uid.get_or_try_init(|| read).await.cloned()
+    let api: Api<Namespace> = Api::all(context.client.clone());
+    Ok(api.get(&context.settings.namespace).await?.uid().unwrap_or_default())
 }
 
 /// The KVRestore that a cluster refers to, and the KVBackup that this one refers to.
@@ -220,35 +219,15 @@ pub async fn store(context: &Context, name: &str) -> Result<(StoreFact, Option<A
     let stores: Api<KVObjectStore> = Api::namespaced(context.client.clone(), &context.settings.namespace);
     let Some(found) = stores.get_opt(name).await? else {
         let message = format!("the KVObjectStore {name} does not exist: create it, or correct the reference");
-        return Ok((StoreFact { spec: None, problem: Some((ErrorClass::ReferenceMissing, message)) }, None));
+        return Ok((StoreFact { spec: None, problem: Some((ErrorClass::ReferenceMissing, message)), is_unverified: false }, None));
     };
-    let access = access(context, &found.spec).await?;
-    let problem = access.as_ref().err().cloned();
-    Ok((StoreFact { spec: Some(found.spec), problem }, access.ok()))
-}
-
-/// How to ask a bucket, or why it cannot be asked.
-pub async fn access(context: &Context, spec: &KVObjectStoreSpec) -> Result<Result<Access, (ErrorClass, String)>, Error> {
-    let name = &spec.credentials_secret_ref.name;
-    let unsupported = |what: &str| Ok(Err((ErrorClass::Internal, format!("this version does not support {what}: remove it"))));
-    if spec.ca_secret_ref.is_some() {
-        return unsupported("spec.caSecretRef");
-    }
-    if !spec.path_style {
-        return unsupported("spec.pathStyle false");
-    }
-    let Some((entries, version)) = secret_and_version(context, name).await? else {
-        return Ok(Err((
-            ErrorClass::SecretMissing,
-            format!("the Secret {name} does not exist: create it with {ACCESS_KEY} and {SECRET_KEY}"),
-        )));
-    };
-    let entry = |key: &str| entries.get(key).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
-    let (Some(access_key_id), Some(secret_access_key)) = (entry(ACCESS_KEY), entry(SECRET_KEY)) else {
-        return Ok(Err((ErrorClass::SecretMissing, format!("the Secret {name} lacks {ACCESS_KEY} or {SECRET_KEY}: add what is missing"))));
-    };
-    let credentials = Credentials::Given { access_key_id, secret_access_key };
-    Ok(Ok(Access { place: bucket::place(spec), region: spec.region.clone(), credentials, version }))
+    let access = bucket_access::read(context, &found.spec).await?;
+    let (is_unverified, failed) = object_store::unverified_change(&found);
+    let problem = access.as_ref().err().cloned().or(failed);
+    // An inquiry that fails must begin anew when the store is corrected, or replaced.
+    let settings = format!("{}/{}", found.uid().unwrap_or_default(), found.metadata.generation.unwrap_or_default());
+    let access = access.ok().map(|access| Access { version: format!("{settings}/{}", access.version), ..access });
+    Ok((StoreFact { spec: Some(found.spec), problem, is_unverified }, access))
 }
 
 /// All objects of a kind in the namespace.
@@ -372,7 +351,16 @@ fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeClaim]) -> Po
         fact.is_crashed |= reason.as_deref() == Some("CrashLoopBackOff");
         fact.waits = reason.or(fact.waits);
     }
+    fact.waits = waiting_sidecar(pod).or(fact.waits);
     fact
+}
+
+/// A sidecar that cannot start. The node's container says only `PodInitializing` then.
+fn waiting_sidecar(pod: &Pod) -> Option<String> {
+    pod.status.as_ref()?.init_container_statuses.iter().flatten().find_map(|status| {
+        let reason = status.state.as_ref()?.waiting.as_ref()?.reason.as_ref().filter(|reason| *reason != "PodInitializing")?;
+        Some(format!("{reason} of the container {}", status.name))
+    })
 }
 
 /// Why no machine takes the pod, in the scheduler's words.

@@ -9,6 +9,7 @@ mod bucket;
 mod certificates;
 mod corrected;
 mod drains;
+mod examples;
 mod faults;
 mod install;
 mod load;
@@ -19,6 +20,7 @@ mod scale;
 mod schedules;
 mod serving;
 mod tables;
+mod tenants;
 mod volumes;
 mod world;
 
@@ -35,9 +37,11 @@ use strata_e2e::{
 use world::World;
 
 /// The stories, in the order in which they are played: what a cluster needs first comes first.
-const STORIES: [&str; 24] = [
+const STORIES: &[&str] = &[
     "a_cluster_is_declared_and_becomes_ready",
     "what_makes_no_sense_is_refused_in_a_sentence",
+    "documented_examples_are_valid",
+    "tenants_share_an_operator_and_no_identity",
     "both_ports_serve_what_the_other_wrote",
     "the_leader_pod_is_killed_under_load",
     "a_machine_is_frozen_and_thawed",
@@ -66,6 +70,8 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
     match story {
         "a_cluster_is_declared_and_becomes_ready" => install::a_cluster_is_declared_and_becomes_ready(world).await,
         "what_makes_no_sense_is_refused_in_a_sentence" => refused::what_makes_no_sense_is_refused_in_a_sentence(world).await,
+        "documented_examples_are_valid" => examples::documented_examples_are_valid(world).await,
+        "tenants_share_an_operator_and_no_identity" => tenants::tenants_share_an_operator_and_no_identity(world).await,
         "both_ports_serve_what_the_other_wrote" => serving::both_ports_serve_what_the_other_wrote(world).await,
         "the_leader_pod_is_killed_under_load" => faults::the_leader_pod_is_killed_under_load(world).await,
         "a_machine_is_frozen_and_thawed" => faults::a_machine_is_frozen_and_thawed(world).await,
@@ -116,7 +122,7 @@ fn main() -> ExitCode {
     let inside = arguments.iter().position(|argument| argument == INSIDE).and_then(|at| arguments.get(at + 1)).cloned();
     let words: Vec<&String> = arguments.iter().filter(|word| !word.starts_with("--") && Some(*word) != inside.as_ref()).collect();
     let is_wanted = |story: &&str| words.is_empty() || words.iter().any(|word| story.contains(word.as_str()));
-    let stories: Vec<&str> = STORIES.into_iter().filter(is_wanted).collect();
+    let stories: Vec<&str> = STORIES.iter().copied().filter(is_wanted).collect();
     let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return fail(&format!("cannot start a runtime: {error}")),
@@ -134,6 +140,7 @@ async fn raise(stories: &[&str], arguments: &[String]) -> ExitCode {
     let name = format!("test-{}", std::process::id());
     let ground = async {
         checker::prepare()?;
+        examples::kubeconform().await?;
         let (lab, seconds) = Lab::up(&name, Lifetime::OfThisProcess).await?;
         say(format!("lab_start_to_nodes_ready: {seconds:.1}s (bar 15 s)"));
         let mut inside = vec![INSIDE.to_owned(), name.clone()];

@@ -53,7 +53,7 @@ pub fn generate(cluster: &KVCluster, secrets: &Secrets, review: &Review, now: Ti
 
 impl Pass<'_> {
     /// Takes the next step of the table above.
-    pub(super) fn issue(&mut self, tls: &ClientTls) {
+    pub(super) fn issue(&mut self, tls: &ClientTls, declared: Vec<String>) {
         self.keep(&[CERTIFICATE, KEY]);
         self.review.fact.authorities = self.mounted.get(CA).cloned();
         let authority = self.secrets.get(&self.names.tls_authority()).map(|(entries, _)| entries);
@@ -63,7 +63,7 @@ impl Pass<'_> {
             self.review.generate = Some(Generate::Authority);
             return;
         };
-        let (listed, subjects) = (certificates::trust(authority, &self.review.entries), self.subjects(tls));
+        let (listed, subjects) = (certificates::trust(authority, &self.review.entries), self.subjects(declared));
         let text = |key: &str| self.mounted.get(key).map_or("", String::as_str);
         let is_valid_for = |names: &[String]| check::certificate(text(CERTIFICATE), text(KEY), names, self.now).is_ok();
         let overlap = Duration::from_millis(tls.authority_overlap.millis().unwrap_or(u64::MAX));
@@ -84,10 +84,10 @@ impl Pass<'_> {
     }
 
     /// Every name of the Service and the pods, those of `kubectl port-forward`, and the declared ones.
-    fn subjects(&self, tls: &ClientTls) -> Vec<String> {
+    fn subjects(&self, declared: Vec<String>) -> Vec<String> {
         let Names { cluster, namespace } = &self.names;
         let short = [cluster.clone(), format!("{cluster}.{namespace}"), "localhost".to_owned(), "127.0.0.1".to_owned()];
         let long = [self.names.service_host(), self.names.host("*")].map(|host| [format!("{host}.cluster.local"), host]);
-        short.into_iter().chain(long.concat()).chain(tls.names.clone()).collect()
+        short.into_iter().chain(long.concat()).chain(declared).collect()
     }
 }

@@ -54,7 +54,9 @@ fn server_name(name: &str) -> Result<ServerName<'static>, String> {
     // Verifiers ignore these in a certificate.
     let is_void = name.ends_with('.') || name.strip_prefix("*.").is_some_and(|domain| !domain.contains('.'));
     let name_of_server = ServerName::try_from(example).ok().filter(|_| !is_void);
-    name_of_server.ok_or_else(|| format!("spec.tls.names has {name:?}: write it like kv.example.com, *.example.com or 192.0.2.7"))
+    name_of_server.ok_or_else(|| {
+        format!("spec.tls.names or an announced host has {name:?}: write it like kv.example.com, *.example.com or 192.0.2.7")
+    })
 }
 
 pub(super) fn names(names: &[String]) -> Result<(), String> {

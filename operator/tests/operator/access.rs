@@ -168,6 +168,9 @@ fn another_name_gets_a_certificate_of_the_same_authority() {
     assert_eq!(world.mounted(), first);
     world.seen.cluster.spec.tls = Some(yaml("names: ['*.kv.example.com', 192.0.2.7]"));
     world.says("Unknown Loading", "");
+    world.load();
+    world.seen.cluster.spec.service = yaml("perNode: {announcedHost: '{pod}.example.org'}");
+    world.says("Unknown Loading", "");
     assert_eq!(world.mounted()["ca.crt"], first["ca.crt"]);
 }
 

@@ -2,6 +2,7 @@
 
 mod access;
 mod bucket;
+mod bucket_access;
 mod builders;
 mod decide;
 mod jobs;

@@ -12,6 +12,11 @@ pub(super) fn classify<E>(error: &SdkError<E, HttpResponse>, what: &str) -> Obje
 where
     E: ProvideErrorMetadata + Error + 'static,
 {
+    // There were no credentials to sign it with.
+    let mut causes = std::iter::successors(error.source(), |&cause| cause.source());
+    if let Some(cause) = causes.find_map(|cause| cause.downcast_ref::<ObjectError>()) {
+        return ObjectError::new(cause.class, format!("{what}: {}", cause.message));
+    }
     let text = chain(error);
     let class = match error {
         SdkError::TimeoutError(_) => ErrorClass::Timeout,
@@ -48,6 +53,9 @@ fn of_service(code: Option<&str>, status: u16) -> ErrorClass {
         | "InvalidSecurity"
         | "NotSignedUp"
         | "MissingAuthenticationToken"
+        | "KMS.DisabledException"
+        | "KMS.NotFoundException"
+        | "kms:KeyNotFound"
         | "XAdminUserNotFound" => Some(ErrorClass::AccessDenied),
         "NoSuchBucket" => Some(ErrorClass::NoSuchBucket),
         "NoSuchKey" | "NoSuchUpload" => Some(ErrorClass::NotFound),
@@ -97,7 +105,7 @@ fn of_connection(text: &str) -> ErrorClass {
 }
 
 /// An error and all its causes, outermost first, each said once.
-fn chain(error: &dyn Error) -> String {
+pub(super) fn chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(next) = cause {
@@ -136,6 +144,7 @@ mod tests {
             (None, 403, ErrorClass::AccessDenied),
             (Some("SomethingNew"), 403, ErrorClass::AccessDenied),
             (Some("XAdminUserNotFound"), 404, ErrorClass::AccessDenied),
+            (Some("kms:KeyNotFound"), 404, ErrorClass::AccessDenied),
             (Some("RequestTimeTooSkewed"), 403, ErrorClass::ClockSkew),
             (Some("SlowDown"), 503, ErrorClass::Throttled),
             (None, 503, ErrorClass::Throttled),
