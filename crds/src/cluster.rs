@@ -4,8 +4,8 @@ mod status;
 mod tables;
 
 pub use status::{
-    ClusterPhase, KVClusterStatus, MemberState, MemberStatus, RecoveryStatus, RestoreProgress, RolloutStatus, ShardsStatus,
-    SourceDependency, TieringStatus, WorkStatus,
+    ClusterPhase, FeatureLevelStatus, KVClusterStatus, MemberState, MemberStatus, RecoveryStatus, RestoreProgress, RolloutStatus,
+    ShardsStatus, SourceDependency, TieringStatus, WorkStatus,
 };
 pub use tables::{DeclaredState, LoadProgress, TablePhase, TableSpec, TableStatus};
 
@@ -83,6 +83,11 @@ pub struct KVClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
+    /// Which formats the nodes may write. The operator raises the cluster to this level, without a restart, once all nodes support it. It cannot be
+    /// lowered, and versions that do not support it can no longer run the cluster. Default: the level stays as it is, 1 in a new cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub feature_level: Option<i32>,
     /// Number of storage nodes; each is a pod with a volume. They are distributed evenly over `spec.zones`. Can be changed at any time,
     /// also with `kubectl scale`: new nodes get replicas of existing shards, and nodes that are no longer needed are removed, with their volumes, once
     /// their replicas have been moved.

@@ -72,7 +72,7 @@ pub enum ErrorClass {
     CopyTooSlow,
     /// A replica stopped because applying an entry failed.
     ReplicaStopped,
-    /// A node's software is older than what its disk holds, or than the declared version.
+    /// A node or the operator is too old for the data, the archive or the spec, or `spec.featureLevel` cannot be reached. Use a newer version, or correct the field.
     WrongVersion,
     /// The Kubernetes API server rejected an object of the cluster, or a change of one; the message has its words. Correct the field, the quota or
     /// the policy that it names.

@@ -58,10 +58,11 @@ mod scheduled_backup;
 
 pub use backup::{BackupCheckpoint, KVBackup, KVBackupSpec, KVBackupStatus};
 pub use cluster::{
-    Amounts, Archive, Auth, Balance, Bootstrap, BootstrapPolicy, Checkpoint, ClusterPhase, DeclaredState, DeletionPolicy, ImagePullPolicy,
-    KVCluster, KVClusterSpec, KVClusterStatus, LeaderBalance, Limits, LoadProgress, MemberState, MemberStatus, NetworkPolicySettings,
-    OnStoreDown, PodTemplate, ReadFrom, Reads, RecoveryStatus, Repair, Resources, RestoreProgress, RolloutStatus, ShardsStatus, Slots,
-    SourceDependency, Storage, TablePhase, TableSpec, TableStatus, Tiering, TieringStatus, Update, VolumePolicy, WorkStatus,
+    Amounts, Archive, Auth, Balance, Bootstrap, BootstrapPolicy, Checkpoint, ClusterPhase, DeclaredState, DeletionPolicy,
+    FeatureLevelStatus, ImagePullPolicy, KVCluster, KVClusterSpec, KVClusterStatus, LeaderBalance, Limits, LoadProgress, MemberState,
+    MemberStatus, NetworkPolicySettings, OnStoreDown, PodTemplate, ReadFrom, Reads, RecoveryStatus, Repair, Resources, RestoreProgress,
+    RolloutStatus, ShardsStatus, Slots, SourceDependency, Storage, TablePhase, TableSpec, TableStatus, Tiering, TieringStatus, Update,
+    VolumePolicy, WorkStatus,
 };
 pub use condition::{Condition, ErrorClass, JobPhase, Problem, time_of_millis};
 pub use generated::{definitions, yaml};

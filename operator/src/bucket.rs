@@ -21,7 +21,7 @@ use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
 };
-use strata_base::{Hlc, IncarnationId, ShardId, SlotRange, TableId};
+use strata_base::{FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange, TableId};
 use strata_crds::KVObjectStoreSpec;
 use strata_engine::{
     objects::{Credentials, ErrorClass, ObjectError, Objects, Request, Response},
@@ -137,6 +137,8 @@ pub struct PlannedRestore {
     pub shards: Vec<ShardCut>,
     /// Their tables.
     pub tables: Vec<TableDocument>,
+    /// The level that nodes must support.
+    pub feature_level: FeatureLevel,
     /// The last write that is restored.
     pub last_write: Hlc,
     /// The last write that the bucket reaches: the wanted moment may lie before it or behind.
@@ -366,7 +368,17 @@ fn reduce(plan: Plan, end: Hlc, mut others: Vec<IncarnationId>) -> PlannedRestor
     };
     let mut shards: Vec<ShardCut> = plan.shards.into_iter().map(cut).collect();
     shards.sort_by_key(|shard| (shard.table, shard.slots));
-    PlannedRestore { parent: plan.parent, shards, tables: plan.tables, last_write, end: end.max(last_write), file_bytes, log_bytes, others }
+    PlannedRestore {
+        parent: plan.parent,
+        shards,
+        tables: plan.tables,
+        feature_level: plan.feature_level,
+        last_write,
+        end: end.max(last_write),
+        file_bytes,
+        log_bytes,
+        others,
+    }
 }
 
 /// Reads OWNER and the first document of an incarnation. What fails is repeated until it does not.

@@ -28,6 +28,7 @@ mod scale;
 mod source;
 mod status;
 mod tables;
+mod versions;
 mod volumes;
 mod work;
 
@@ -64,11 +65,13 @@ const LATER: Duration = Duration::from_secs(5);
 
 /// What to do about a cluster.
 pub fn decide(seen: &Observation) -> Decision {
+    let seen = &*versions::without_old_nodes(seen);
     // First, since pods mount them.
     let (step, waiting) = certificates::next(seen);
     let acts = step.map(Act::Certificates).into_iter().chain(objects(seen)).chain(stuck(seen)).collect();
     let mut decision = Decision { acts, status: status::begin(seen), look_again: SOON };
     decision.status.waiting.extend(waiting);
+    versions::tell(seen, &mut decision.status);
     match &seen.state {
         Err(error) => {
             let name = Names::of(&seen.cluster).operator_state();
@@ -147,7 +150,7 @@ fn pods(seen: &Observation) -> Vec<PodView> {
 /// The pods that run nothing and would not for ever: Kubernetes left them without their volumes, or what they are made from is not what is declared
 /// any more, such as an image that does not exist. Nothing is taken from them, so they wait for no gate.
 fn stuck(seen: &Observation) -> impl Iterator<Item = Act> {
-    let is_stuck = |fact: &PodFact| fact.lacks_volume || (fact.is_idle && fact.is_outdated);
+    let is_stuck = |fact: &PodFact| fact.lacks_volume || (fact.is_outdated && (fact.is_idle || versions::refusal(fact).is_some()));
     seen.pods.iter().filter(move |(_, fact)| is_stuck(fact)).map(|(pod, _)| Act::Restart { pod: pod.clone() })
 }
 

@@ -152,6 +152,8 @@ pub struct PodFact {
     pub is_outdated: bool,
     /// Whether its process ended and does not stay up.
     pub is_crashed: bool,
+    /// The error with which its node exited, while it does not run.
+    pub last_error: Option<String>,
     /// Whether none of its containers ever ran: it waits for a machine, a volume, an image or a Secret.
     pub is_idle: bool,
     /// The machine that it was placed on; empty before that.

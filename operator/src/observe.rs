@@ -356,8 +356,16 @@ fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeClaim]) -> Po
         let reason = waiting.and_then(|waiting| waiting.reason.clone());
         fact.is_crashed |= reason.as_deref() == Some("CrashLoopBackOff");
         fact.waits = reason.or(fact.waits);
+        fact.last_error = last_error(status).or(fact.last_error);
     }
     fact
+}
+
+/// The error at the end of the log of a node that has exited. Kubernetes keeps at most 2 KiB of that log.
+fn last_error(status: &ContainerStatus) -> Option<String> {
+    let state = status.state.as_ref().filter(|state| state.running.is_none())?;
+    let ended = state.terminated.as_ref().or_else(|| status.last_state.as_ref()?.terminated.as_ref())?;
+    ended.message.as_ref()?.lines().rev().find_map(|line| line.strip_prefix("strata-node: ")).map(str::to_owned)
 }
 
 /// Why no machine takes the pod, in the scheduler's words.

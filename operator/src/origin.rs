@@ -274,6 +274,7 @@ pub fn class_of(error: &PlanError) -> ErrorClass {
         "Damaged" => ErrorClass::Damaged,
         "Missing" | "CutUnreachable" => ErrorClass::NotFound,
         "TooEarly" => ErrorClass::TargetTooEarly,
+        "WrongVersion" => ErrorClass::WrongVersion,
         "Forked" => ErrorClass::Forked,
         _ => ErrorClass::Internal,
     }

@@ -6,7 +6,7 @@ use crate::{
 };
 use kube::ResourceExt;
 use std::collections::{BTreeMap, BTreeSet};
-use strata_base::{ShardId, TableId};
+use strata_base::{FeatureLevel, ShardId, TableId};
 use strata_crds::{DeclaredState, KVLoad, TableSpec};
 use strata_engine::tier::documents::ClusterDocument;
 use strata_node_api::{Catalog, Report, ShardReport, Table, TableState, TablesReport};
@@ -19,7 +19,13 @@ pub fn reports(seen: &Observation) -> impl Iterator<Item = (&String, &TablesRepo
 
 /// The newest catalog that a node reports.
 pub fn catalog(seen: &Observation) -> &Catalog {
-    static EMPTY: Catalog = Catalog { version: 0, last_table: TableId::DEFAULT, tables: Vec::new(), users: BTreeMap::new() };
+    static EMPTY: Catalog = Catalog {
+        version: 0,
+        feature_level: FeatureLevel::FIRST,
+        last_table: TableId::DEFAULT,
+        tables: Vec::new(),
+        users: BTreeMap::new(),
+    };
     reports(seen).map(|(_, report)| &report.catalog).max_by_key(|catalog| catalog.version).unwrap_or(&EMPTY)
 }
 

@@ -129,6 +129,7 @@ async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
     let api = axum::serve(incoming, api::router(Api { host: host.clone(), certificates: certificates.clone() }));
     node.tasks.spawn(async move { Ok(api.await?) });
     let pages = status::router(Status { host, counters: node.counters.clone() });
+    let pages = pages.merge(api::public_router(node.host.clone()));
     node.tasks.spawn(async move { Ok(axum::serve(listeners.status, pages).await?) });
     node.tasks.spawn(async move {
         look_regularly(move || certificates.reload()).await;

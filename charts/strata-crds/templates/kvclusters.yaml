@@ -245,6 +245,12 @@ spec:
                     - Delete
                     type: string
                 type: object
+              featureLevel:
+                description: 'Which formats the nodes may write. The operator raises the cluster to this level, without a restart, once all nodes support it. It cannot be lowered, and versions that do not support it can no longer run the cluster. Default: the level stays as it is, 1 in a new cluster.'
+                format: int32
+                minimum: 1.0
+                nullable: true
+                type: integer
               image:
                 description: 'Container image of the storage nodes. Default: the repository of the operator''s own image, with `spec.version` as the tag.'
                 maxLength: 512
@@ -764,6 +770,22 @@ spec:
                     default: ''
                     description: What it is waiting for.
                     type: string
+                type: object
+              featureLevel:
+                description: The feature level, which decides to which versions the cluster can be rolled back.
+                nullable: true
+                properties:
+                  current:
+                    description: The level in effect.
+                    format: int32
+                    type: integer
+                  supported:
+                    description: The highest level that the operator and all nodes support. Absent while a node does not report.
+                    format: int32
+                    nullable: true
+                    type: integer
+                required:
+                - current
                 type: object
               incarnation:
                 description: Id of the cluster's history since it was created or last restored. Each restore starts a new one.

@@ -33,6 +33,9 @@ pub struct KVClusterStatus {
     /// Size that the volume claims of the nodes request, such as `20Gi`; the largest if they differ. `spec.storage.size` cannot be set below it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume_size: Option<Size>,
+    /// The feature level, which decides to which versions the cluster can be rolled back.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub feature_level: Option<FeatureLevelStatus>,
     /// The storage nodes.
     pub members: Vec<MemberStatus>,
     /// Summary of all shards.
@@ -65,6 +68,16 @@ pub struct KVClusterStatus {
     /// `Ready`, `Available`, `Progressing` and `Degraded`.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
+}
+
+/// The feature level of a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FeatureLevelStatus {
+    /// The level in effect.
+    pub current: i32,
+    /// The highest level that the operator and all nodes support. Absent while a node does not report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub supported: Option<i32>,
 }
 
 /// Values in the bucket, as of the last time that each shard was searched for old values.

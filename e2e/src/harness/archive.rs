@@ -371,7 +371,8 @@ impl ProcessCluster {
             ArchivePlace { store: parent.place.store.clone(), bucket: parent.place.bucket.clone(), path: parent.path.path().to_owned() };
         let order = RestoreOrder { source, incarnation: parent.incarnation, accept_damage: false, attach_first, shards };
         let gone = format!("kvcluster-{}", parent.incarnation);
-        let document = self.first_document(Some(parent), &origins);
+        let mut document = self.first_document(Some(parent), &origins);
+        document.raise_level(plan.feature_level);
         let restoring = Restoring { plan, order, document, gone };
         self.join_all().await?;
         self.order_fetch(&restoring).await?;

@@ -214,6 +214,11 @@ impl NodeProcess {
         self.clock.as_ref()
     }
 
+    /// Changes the program, from the next start on.
+    pub fn set_binary(&mut self, binary: &Path) {
+        binary.clone_into(&mut self.binary);
+    }
+
     /// Starts the process. It must not run.
     pub fn start(&mut self) -> Result<(), Failure> {
         assert!(self.ward.is_none(), "{} runs already", self.directory.display());
@@ -296,6 +301,11 @@ pub fn node_binary() -> Result<PathBuf, Failure> {
         return Ok(path.into());
     }
     built("strata-node")
+}
+
+/// The folder with the programs of an older build, if `STRATA_OLD_BIN` names one.
+pub fn old_programs() -> Option<PathBuf> {
+    std::env::var_os("STRATA_OLD_BIN").map(PathBuf::from)
 }
 
 /// Where a program of ours is: what cargo put beside the program of this test.

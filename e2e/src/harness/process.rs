@@ -303,6 +303,11 @@ impl ProcessCluster {
         self.nodes[index].thaw()
     }
 
+    /// Changes the node's program, from its next start on.
+    pub fn set_binary(&mut self, index: usize, binary: &Path) {
+        self.nodes[index].set_binary(binary);
+    }
+
     /// Starts the node's process, which must not run, without waiting for it.
     pub fn launch(&mut self, index: usize) -> Result<(), Failure> {
         self.nodes[index].start()

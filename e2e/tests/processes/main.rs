@@ -33,4 +33,5 @@ mod strangers;
 mod tables;
 mod tiering;
 mod transactions;
+mod upgrade;
 mod volumes;

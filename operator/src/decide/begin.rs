@@ -187,6 +187,15 @@ fn initialise(seen: &Observation, decision: &mut Decision) {
 
 fn restore(seen: &Observation, decision: &mut Decision, chosen: &Chosen) {
     let Chosen { source, finding, plan: found } = chosen;
+    if let Some(newest) = super::versions::supported(seen).filter(|newest| *newest < found.feature_level) {
+        let message =
+            format!("the archive is at feature level {}, and the nodes support up to {newest}: raise spec.version", found.feature_level);
+        decision.status.phase = ClusterPhase::Refused;
+        // There is no rollout before the cluster has begun, and these pods hold no data.
+        let outdated = seen.pods.iter().filter(|(_, fact)| fact.is_outdated);
+        decision.acts.extend(outdated.map(|(pod, _)| super::Act::Restart { pod: pod.clone() }));
+        return status::problem(seen, &mut decision.status, ErrorClass::WrongVersion, message, false);
+    }
     let incarnation = new_incarnation(seen);
     let mut planned = Vec::new();
     for table in &found.tables {
@@ -251,7 +260,7 @@ pub(super) fn document(
     let mut shards: Vec<ShardDocument> = planned.iter().zip(cuts).map(shard).collect();
     shards.sort_by_key(|shard| shard.shard);
     let settings = [("replicationFactor".to_owned(), seen.cluster.spec.replication_factor.into())].into();
-    let document = ClusterDocument {
+    let mut document = ClusterDocument {
         cluster: cluster.to_owned(),
         incarnation,
         number: 0,
@@ -262,6 +271,7 @@ pub(super) fn document(
         settings,
         retention: None,
     };
+    document.raise_level(found.map(|found| found.feature_level).unwrap_or_default());
     String::from_utf8_lossy(&document.encode()).into_owned()
 }
 

@@ -136,6 +136,7 @@ fn why(seen: &Observation, member: &MemberStatus) -> String {
     let pod = &member.pod;
     match (seen.pods.get(pod), seen.unreached.get(pod)) {
         (None, _) => format!("pod {pod} does not exist"),
+        (Some(PodFact { last_error: Some(error), .. }), _) => format!("{pod} failed: {error}"),
         (Some(PodFact { is_crashed: true, .. }), _) => format!("{pod} crashes repeatedly: check its log"),
         (Some(PodFact { waits: Some(reason), .. }), _) => format!("{pod} is not running: {reason}"),
         (Some(_), Some(error)) => format!("the operator cannot reach {pod}: {error}"),

@@ -58,6 +58,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
     let Some(first) = first.filter(|_| decision.status.phase == ClusterPhase::Running) else { return };
     let catalog = tables::catalog(seen);
     let mut pass = Pass { seen, life, view, decision, catalog, next: catalog.clone(), loads: BTreeMap::new() };
+    pass.next.feature_level = super::versions::next_level(seen, pass.decision);
     for table in &catalog.tables {
         let is_dropped = tables::declared(seen, &table.name).is_some_and(|spec| spec.state == DeclaredState::Dropped);
         match table.state {
@@ -76,7 +77,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
         pass.wait("the first table is created when the rolling restart has ended".to_owned());
     } else if pass.next != *catalog {
         let catalog = Catalog { version: catalog.version + 1, ..pass.next.clone() };
-        pass.wait("a change of tables is being agreed and archived".to_owned());
+        pass.wait("a change of tables, users or the feature level is being agreed and archived".to_owned());
         pass.order(first.shard, format!("catalog version {}", catalog.version), OrderKind::ChangeCatalog { catalog });
     }
 }

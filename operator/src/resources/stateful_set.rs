@@ -167,6 +167,7 @@ fn container(given: Given<'_>, zone: &str) -> Container {
             port("api", PORT_API),
             port("status", PORT_STATUS),
         ]),
+        termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         // A node that replays its log is alive long before it is ready.
         startup_probe: Some(probe("/healthz", 1, 300)),
         liveness_probe: Some(probe("/healthz", 5, 6)),

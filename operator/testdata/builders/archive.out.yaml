@@ -182,7 +182,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: ed37540d977c2ace
+    strata.dev/fingerprint: 2aca8349a182be26
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -282,6 +282,7 @@ spec:
             port: status
           periodSeconds: 1
           timeoutSeconds: 2
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /var/lib/strata
           name: data

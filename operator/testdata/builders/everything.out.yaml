@@ -169,7 +169,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: 21fabf521649fc0f
+    strata.dev/fingerprint: 8fc6997636138fc9
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -277,6 +277,7 @@ spec:
             port: status
           periodSeconds: 1
           timeoutSeconds: 2
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /var/lib/strata
           name: data

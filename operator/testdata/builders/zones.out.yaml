@@ -211,7 +211,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: d8ee4b0c523c8d48
+    strata.dev/fingerprint: 04e0d743cab9f7aa
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -322,6 +322,7 @@ spec:
             port: status
           periodSeconds: 1
           timeoutSeconds: 2
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /var/lib/strata
           name: data
@@ -378,7 +379,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: 27316aca479af0b6
+    strata.dev/fingerprint: 21592f3dde8f899e
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -489,6 +490,7 @@ spec:
             port: status
           periodSeconds: 1
           timeoutSeconds: 2
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /var/lib/strata
           name: data
@@ -545,7 +547,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: 48313d287c66162f
+    strata.dev/fingerprint: 6793176edb38ed0b
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -656,6 +658,7 @@ spec:
             port: status
           periodSeconds: 1
           timeoutSeconds: 2
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /var/lib/strata
           name: data

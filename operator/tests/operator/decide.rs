@@ -86,6 +86,7 @@ fn empty_node(store: StoreId, pod: &str) -> Report {
     Report {
         tables: None,
         version: "0.1.0".to_owned(),
+        newest_level: strata_base::FeatureLevel::NEWEST,
         store,
         life: 1,
         state: NodeState::Empty,

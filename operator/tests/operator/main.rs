@@ -6,3 +6,4 @@ mod decide;
 mod jobs;
 mod schedules;
 mod tables;
+mod versions;

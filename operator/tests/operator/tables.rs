@@ -19,7 +19,7 @@ use strata_operator::{
 };
 
 /// One pass; nodes take over the catalog that it orders, and have the shards of its tables at once.
-fn pass(seen: &mut Observation) {
+pub fn pass(seen: &mut Observation) {
     let decision = decide(seen);
     seen.cluster.status = Some(decision.status);
     for act in decision.acts {

@@ -24,9 +24,11 @@
 
 mod hlc;
 mod id;
+mod level;
 pub mod planted;
 mod range;
 
 pub use hlc::{Hlc, rfc3339};
 pub use id::{Epoch, IncarnationId, ParseIdError, PeerId, ShardId, StoreId, TableId};
+pub use level::{FeatureLevel, UnsupportedLevel};
 pub use range::{NotARange, SLOT_COUNT, SlotRange};

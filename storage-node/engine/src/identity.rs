@@ -7,10 +7,7 @@ use std::{
     io::Write,
     path::Path,
 };
-use strata_base::{Epoch, IncarnationId, StoreId};
-
-/// The version of the disk's format that this build writes; it refuses newer ones.
-pub const FORMAT: u32 = 1;
+use strata_base::{Epoch, FeatureLevel, IncarnationId, StoreId, UnsupportedLevel};
 
 const NAME: &str = "STORE";
 
@@ -18,7 +15,7 @@ const NAME: &str = "STORE";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Identity {
-    /// The version of the disk's format.
+    /// The [`FeatureLevel`] of what the disk may hold.
     pub format: u32,
     /// The store.
     pub store: StoreId,
@@ -54,7 +51,16 @@ impl Identity {
     /// The identity of a disk that is used for the first time.
     pub fn new(store: StoreId) -> Identity {
         let (directory, archive, catalog) = Default::default();
-        Identity { format: FORMAT, store, membership: None, epoch: Epoch(0), directory, archive, is_published: false, catalog }
+        Identity {
+            format: FeatureLevel::FIRST.0,
+            store,
+            membership: None,
+            epoch: Epoch(0),
+            directory,
+            archive,
+            is_published: false,
+            catalog,
+        }
     }
 
     /// Reads the identity in `folder`; `None` where the folder is empty or missing. A folder with other content is refused untouched.
@@ -65,6 +71,7 @@ impl Identity {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return refuse_strangers(folder).map(|()| None),
             Err(error) => return Err(EngineError::failed("cannot read the store's identity")(error)),
         };
+        check_level(&bytes).map_err(EngineError::failed("cannot use the data folder"))?;
         Identity::decode(&bytes).map(Some).map_err(|reason| EngineError::Damaged { what: path.display().to_string(), reason })
     }
 
@@ -75,13 +82,8 @@ impl Identity {
 
     /// Reads what [`Identity::encode`] wrote. The error is a sentence.
     pub fn decode(bytes: &[u8]) -> Result<Identity, String> {
-        let value: serde_json::Value = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-        match value.get("format").and_then(serde_json::Value::as_u64) {
-            Some(format) if format > u64::from(FORMAT) => {
-                Err(format!("it has format {format}, this build knows up to {FORMAT}: use a newer build"))
-            }
-            _ => serde_json::from_value(value).map_err(|error| error.to_string()),
-        }
+        check_level(bytes).map_err(|error| error.to_string())?;
+        serde_json::from_slice(bytes).map_err(|error| error.to_string())
     }
 
     /// Replaces the identity in `folder`: after a crash either the old or the new one is there, whole.
@@ -96,6 +98,15 @@ impl Identity {
         };
         write().map_err(EngineError::failed("cannot write the store's identity"))
     }
+}
+
+/// Reads only the level, since a newer build may have changed all other fields.
+fn check_level(bytes: &[u8]) -> Result<(), UnsupportedLevel> {
+    #[derive(Deserialize)]
+    struct Head {
+        format: FeatureLevel,
+    }
+    serde_json::from_slice(bytes).map_or(Ok(()), |head: Head| head.format.check())
 }
 
 fn refuse_strangers(folder: &Path) -> Result<(), EngineError> {
@@ -127,7 +138,7 @@ mod tests {
 
     #[test]
     fn a_newer_format_is_refused_by_name() {
-        let error = Identity::decode(b"{\"format\": 2, \"what\": \"nobody knows yet\"}").expect_err("must be refused");
-        assert!(error.contains("format 2") && error.contains("use a newer build"), "{error}");
+        let error = Identity::decode(b"{\"format\": 99, \"what\": \"nobody knows yet\"}").expect_err("must be refused");
+        assert!(error.contains("feature level 99") && error.contains("use a newer build"), "{error}");
     }
 }

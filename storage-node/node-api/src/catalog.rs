@@ -11,7 +11,7 @@
 use crate::{ArchivePlace, Member, RestoreReport, ShardOrigin};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use strata_base::{IncarnationId, ShardId, SlotRange, TableId};
+use strata_base::{FeatureLevel, IncarnationId, ShardId, SlotRange, TableId};
 
 /// One version of the catalog.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +19,9 @@ use strata_base::{IncarnationId, ShardId, SlotRange, TableId};
 pub struct Catalog {
     /// Grows by one with every change; 0 is the empty catalog.
     pub version: u64,
+    /// What nodes may write.
+    #[serde(default, skip_serializing_if = "FeatureLevel::is_first")]
+    pub feature_level: FeatureLevel,
     /// The highest id that a table ever had. Ids are not used again, so a lower one that is not listed was dropped.
     pub last_table: TableId,
     /// In the order of their ids.
@@ -123,6 +126,8 @@ impl Catalog {
     /// Why `next` may not follow this version. Nodes ask before they agree, so that no mistake of an operator deletes a table that serves.
     pub fn check_next(&self, next: &Catalog) -> Result<(), String> {
         let require = |holds: bool, sentence: &str| if holds { Ok(()) } else { Err(sentence.to_owned()) };
+        require(self.feature_level <= next.feature_level, "the feature level cannot be lowered")?;
+        next.feature_level.check().map_err(|error| format!("cannot use the catalog: {error}"))?;
         require(self.last_table <= next.last_table && next.tables.is_sorted_by(|one, other| one.id < other.id), "ids of tables must rise")?;
         require(next.in_state(TableState::Staged).filter(|table| table.load.is_some()).count() <= 1, "two tables would load at once")?;
         require(self.in_state(TableState::Serving).all(|table| next.table(table.id).is_some()), "a table must close before it is dropped")?;
@@ -171,6 +176,13 @@ mod tests {
         ] {
             assert!(before.check_next(&next).is_err_and(|sentence| sentence.contains(why)), "{next:?}");
         }
+    }
+
+    #[test]
+    fn the_level_only_rises_and_only_as_far_as_the_build_goes() {
+        let at = |level| Catalog { feature_level: FeatureLevel(level), ..Catalog::default() };
+        assert_eq!([(1, 2), (2, 1), (2, 99)].map(|(from, to)| at(from).check_next(&at(to)).is_ok()), [true, false, false]);
+        assert!(!serde_json::json!(at(1)).to_string().contains("featureLevel"), "builds of level 1 refuse the field");
     }
 
     #[test]

@@ -16,6 +16,7 @@
 
 mod catalog;
 mod order;
+mod replicas;
 mod report;
 
 pub use catalog::{Catalog, Load, Table, TableShard, TableState, TablesReport};
@@ -23,6 +24,7 @@ pub use order::{
     Answer, ArchiveClaim, ArchivePlace, Member, MemberChange, MemberRole, NodeAddress, Order, OrderKind, RecordedBackup, RefusalClass,
     RestoreOrder, RestoreShard, ShardOrigin,
 };
+pub use replicas::{REPLICAS_PATH, ReplicaSummary};
 pub use report::{
     ArchiveReport, CheckpointReport, Checkpointing, ClaimState, ComparisonReport, ComparisonState, Copied, DiskReport, Frozen, Heard,
     NodeState, ObjectProblem, Problem, ProblemClass, Progress, Report, RestoreReport, RestoreState, ShardArchive, ShardReport, ShardRole,
@@ -87,6 +89,16 @@ mod tests {
             let error = serde_json::from_str::<Order>(&text.replace("16383", last)).expect_err("must be refused");
             assert!(error.to_string().contains(last), "{error}");
         }
+    }
+
+    #[test]
+    fn a_report_of_a_newer_node_is_read() {
+        let (_, text) = strata_golden::fixture(include_str!("../testdata/format/v1/reports.txt")).next().expect("there is a report");
+        let mut newer: serde_json::Value = serde_json::from_str(text).expect("it is JSON");
+        newer["temperature"] = 90.into();
+        newer["problems"] = serde_json::json!([{"class": "DiskHot", "message": "cool it"}]);
+        let read: Report = serde_json::from_value(newer).expect("what is unknown is skipped");
+        assert_eq!(read.problems, [Problem { class: ProblemClass::Other, message: "cool it".into() }]);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use crate::{Member, ShardOrigin, TablesReport};
 use serde::{Deserialize, Serialize};
-use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
+use strata_base::{Epoch, FeatureLevel, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 
 /// What a node says of itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -10,6 +10,9 @@ use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId
 pub struct Report {
     /// The version of the software.
     pub version: String,
+    /// The highest feature level that the software supports. The level in effect is that of the catalog.
+    #[serde(default, skip_serializing_if = "FeatureLevel::is_first")]
+    pub newest_level: FeatureLevel,
     /// The store on its disk.
     pub store: StoreId,
     /// The life of this process: drawn anew at every start.
@@ -467,4 +470,7 @@ pub enum ProblemClass {
     ReplicaStopped,
     /// The archive's store fails, or the path is not ours.
     ArchiveFailing,
+    /// A class that only a newer node knows.
+    #[serde(other)]
+    Other,
 }

@@ -150,7 +150,7 @@ impl fmt::Display for HostEvent {
             HostEvent::SnapshotSent { shard, store } => write!(out, "snapshot of shard {shard} sent to store {store}"),
             HostEvent::CopyOutrun { shard, peer, sufficient } => out.write_str(&outrun(*shard, *peer, *sufficient)),
             HostEvent::CatalogChanged(catalog) => {
-                write!(out, "catalog version {}", catalog.version)?;
+                write!(out, "catalog version {}, feature level {}", catalog.version, catalog.feature_level)?;
                 catalog.tables.iter().try_for_each(|table| write!(out, "; table {} (id {}) is {:?}", table.name, table.id, table.state))
             }
             HostEvent::SlowDisk { micros, syncs } => {

@@ -518,7 +518,7 @@ impl<T> Host<T> {
         next.forget_gone();
         let is_same =
             next.lives == last.lives && next.shards == last.shards && next.tables == last.tables && next.retention == last.retention;
-        (!is_same).then_some(next)
+        (!is_same || next.settings != last.settings).then_some(next)
     }
 }
 

@@ -6,7 +6,7 @@ use super::{
     replica::{Lead, Replica},
 };
 use crate::limits;
-use strata_base::{Epoch, SlotRange};
+use strata_base::{Epoch, FeatureLevel, SlotRange};
 use strata_node_api::{Heard, NodeState, Problem, ProblemClass, Progress, Report, ShardReport, ShardRole, Trust};
 use strata_raft_group::Role;
 
@@ -25,6 +25,7 @@ impl<T> Host<T> {
         let ago = |tick: u64| (self.tick - tick) * self.settings.tick_millis;
         Report {
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            newest_level: FeatureLevel::NEWEST,
             store: identity.store,
             life: self.life,
             state,

@@ -92,9 +92,13 @@ impl<T> Host<T> {
         }
     }
 
-    /// Whether a restore would find the tables of a catalog.
+    /// Whether a restore would find the tables and the feature level of a catalog.
     fn is_in_bucket(&mut self, first: ShardId, catalog: &Catalog) -> bool {
-        if self.tier.is_none() || catalog.tables == self.routes.catalog().tables || planted(Mistake::SwitchUnpublished) {
+        let now = self.routes.catalog();
+        if self.tier.is_none()
+            || (&catalog.tables, catalog.feature_level) == (&now.tables, now.feature_level)
+            || planted(Mistake::SwitchUnpublished)
+        {
             return true;
         }
         self.published_document(first).is_some_and(|published| document::agrees(&published, catalog))
@@ -120,15 +124,16 @@ impl<T> Host<T> {
         }
     }
 
-    /// Acts on a version from now on, if it is a newer one.
+    /// Acts on a version from now on, if it is a newer one and this build supports its level.
     pub(super) fn adopt_catalog(&mut self, catalog: Arc<Catalog>) {
         let before = self.routes.catalog().clone();
-        if catalog.version <= before.version {
+        if catalog.version <= before.version || catalog.feature_level.check().is_err() {
             return;
         }
         if let Some(table) = before.loading().filter(|table| catalog.loading().is_none_or(|now| now.id != table.id)) {
             self.end_load(table);
         }
+        self.stores.identity.format = catalog.feature_level.0;
         self.stores.identity.catalog = serde_json::to_value(&*catalog).expect("a catalog is plain data");
         self.effects.push(Effect::StoreIdentity(self.stores.identity.clone()));
         self.note(HostEvent::CatalogChanged(catalog.clone()));

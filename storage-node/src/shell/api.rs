@@ -13,7 +13,7 @@ use axum::{
     routing::{get, post},
 };
 use std::{sync::Arc, time::Duration};
-use strata_node_api::{Answer, BODY_BYTES_MAX, ORDERS_PATH, Order, REPORT_PATH, RefusalClass, Report};
+use strata_node_api::{Answer, BODY_BYTES_MAX, ORDERS_PATH, Order, REPLICAS_PATH, REPORT_PATH, RefusalClass, ReplicaSummary, Report};
 use tokio::{sync::oneshot, time::timeout};
 
 /// How long an order may take to be answered.
@@ -35,6 +35,16 @@ pub fn router(api: Api) -> Router {
         .route(ORDERS_PATH, post(order))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .with_state(api)
+}
+
+/// The route that needs no certificate, for the status port.
+pub fn public_router(host: HostHandle) -> Router {
+    Router::new().route(REPLICAS_PATH, get(replicas)).with_state(host)
+}
+
+async fn replicas(State(host): State<HostHandle>) -> Result<Json<Vec<ReplicaSummary>>, StatusCode> {
+    let report = host.report().await.ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
+    Ok(Json(report.shards.into_iter().map(ReplicaSummary::from).collect()))
 }
 
 async fn report(State(api): State<Api>) -> Response {

@@ -57,6 +57,7 @@ fn answers(replica: ShardReport) -> Seen {
     let report = Report {
         tables: None,
         version: "0.1.0".to_owned(),
+        newest_level: Default::default(),
         store,
         life: 1,
         state: NodeState::Member { cluster: "c".to_owned(), incarnation: IncarnationId(7) },

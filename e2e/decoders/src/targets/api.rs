@@ -58,6 +58,7 @@ pub(super) fn catalog() -> Catalog {
         TableShard { shard: ShardId(8), slots: SlotRange::ALL, members: vec![member(1, MemberRole::Voter)], origin: Some(origin()) };
     let table = Table { id: TableId(2), name: "features".to_owned(), state: TableState::Staged, shards: vec![shard], load };
     Catalog {
+        feature_level: Default::default(),
         version: 4,
         last_table: TableId(2),
         tables: vec![table],
@@ -216,6 +217,7 @@ fn report() -> Report {
     Report {
         tables: Some(TablesReport { catalog: catalog(), closed: [ShardId(6)].into(), load: None }),
         version: "0.1.0".to_owned(),
+        newest_level: Default::default(),
         store: StoreId(101),
         life: 11,
         state: NodeState::Member { cluster: "6f1c9a54".to_owned(), incarnation: IncarnationId(2) },

@@ -379,7 +379,7 @@ impl Simulation {
         let store = StoreFact { spec: Some(spec), problem: None };
         Some(Observation {
             now: time(now),
-            cluster: pass.cluster.clone(),
+            cluster: self.loads.with_level(pass.cluster.clone()),
             identity: at.identity.clone(),
             lease_transitions: at.transitions,
             defaults: Defaults { node_image: "strata".to_owned() },

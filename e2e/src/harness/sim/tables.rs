@@ -2,6 +2,8 @@
 //!
 //! Every key of load `n` is a counter that begins at `n * STEP`, so each reply says which load it came from. What is checked: no reply comes from a load
 //! older than one that was seen before its command was sent, on any node and in any later incarnation; and none comes from a damaged load.
+//!
+//! The feature level travels in the same catalog, and is raised with the second load. No node may use it before its volume and the bucket record it.
 
 use super::{
     Check, Simulation,
@@ -18,15 +20,15 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-use strata_base::{Hlc, IncarnationId, ShardId, SlotRange};
-use strata_crds::KVLoad;
+use strata_base::{FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange};
+use strata_crds::{KVCluster, KVLoad};
 use strata_engine::{
     identity::{Identity, Membership},
     objects::{MemoryObjects, Request, SimulatedObjects},
     tablet::{MemoryTablet, Tablet, TabletChange, TabletFamily, TabletStore},
     tier::{
         Cut,
-        documents::{CheckpointDocument, Document, FileDocument, OwnedIncarnation, Owner},
+        documents::{CheckpointDocument, ClusterDocument, Document, FileDocument, OwnedIncarnation, Owner},
         layout::{Layout, Name, ObjectId},
     },
 };
@@ -65,12 +67,31 @@ pub(super) struct Loads {
     /// The newest load when each open command was sent.
     open: BTreeMap<Token, u64>,
     last_token: Token,
+    /// The highest feature level that a node has used.
+    level: FeatureLevel,
 }
 
 impl Loads {
     pub(super) fn new(seed: u64) -> Loads {
         let (draws, damaged, open) = (Rng::with_seed(seed), BTreeSet::new(), BTreeMap::new());
-        Loads { draws, request: None, count: 0, damaged, next_at: 0, newest: 0, switches: 0, open, last_token: TOKENS }
+        Loads {
+            draws,
+            request: None,
+            count: 0,
+            damaged,
+            next_at: 0,
+            newest: 0,
+            switches: 0,
+            open,
+            last_token: TOKENS,
+            level: FeatureLevel::FIRST,
+        }
+    }
+
+    /// The manifest with the feature level that is declared now.
+    pub(super) fn with_level(&self, mut cluster: KVCluster) -> KVCluster {
+        cluster.spec.feature_level = (self.count > 1).then_some(FeatureLevel::NEWEST.0.cast_signed());
+        cluster
     }
 }
 
@@ -85,10 +106,24 @@ impl Simulation {
         if !self.are_volumes_old {
             self.ask_table();
             self.trim_tables();
+            self.check_level();
         }
         let is_switch_near = self.loads.newest < self.loads.count && !self.loads.damaged.contains(&self.loads.count);
         let pause = self.loads.draws.u64(MILLI..if is_switch_near { 20 * MILLI } else { 200 * MILLI });
         self.queue.after(pause, Action::Table);
+    }
+
+    fn check_level(&mut self) -> Option<()> {
+        let node = self.nodes.iter().find(|node| node.host.is_some() && node.routes.catalog().feature_level > self.loads.level)?;
+        let (level, on_volume) = (node.routes.catalog().feature_level, node.disk.identity.format);
+        let documents = cluster_documents(self.bucket.as_ref()?.store.inner());
+        let archived = documents.filter_map(|text| Some(ClusterDocument::decode(&text).ok()?.feature_level())).max().unwrap_or_default();
+        self.loads.level = level;
+        self.tell(format!("feature level {level} is in effect"));
+        if archived < level || on_volume < level.0 {
+            self.breaks(Check::Bucket.says(format!("a node uses level {level}; its volume says {on_volume}, and the bucket {archived}")));
+        }
+        Some(())
     }
 
     fn build_load(&mut self) {
@@ -180,9 +215,13 @@ impl Simulation {
     }
 }
 
-fn archive_names(store: &MemoryObjects, load: u64) -> bool {
+fn cluster_documents(store: &MemoryObjects) -> impl Iterator<Item = Bytes> {
     let documents = store.keys().into_iter().filter(|key| matches!(layout().parse(key), Ok(Name::Cluster(..))));
-    documents.filter_map(|key| store.peek(&key)).any(|text| String::from_utf8_lossy(&text).contains(&format!("\"loads/{load}\"")))
+    documents.filter_map(|key| store.peek(&key))
+}
+
+fn archive_names(store: &MemoryObjects, load: u64) -> bool {
+    cluster_documents(store).any(|text| String::from_utf8_lossy(&text).contains(&format!("\"loads/{load}\"")))
 }
 
 fn key(nth: usize) -> String {

@@ -33,6 +33,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use sha2::{Digest as _, Sha256};
 use std::fmt;
+use strata_base::{FeatureLevel, UnsupportedLevel};
 
 /// A document of the bucket.
 pub trait Document: Serialize + DeserializeOwned {
@@ -70,6 +71,9 @@ pub trait Document: Serialize + DeserializeOwned {
                 return Err(malformed("its bytes do not match its checksum".to_owned()));
             }
         }
+        if expected == ClusterDocument::FORMAT {
+            level_of(bytes).check()?;
+        }
         let envelope: Envelope<Self> = serde_json::from_slice(bytes).map_err(|error| malformed(error.to_string()))?;
         Ok(envelope.body)
     }
@@ -90,6 +94,16 @@ struct Envelope<Body> {
     body: Body,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     crc32: Option<String>,
+}
+
+/// Reads only the level of a cluster document, since a newer build may have changed all other fields.
+fn level_of(bytes: &[u8]) -> FeatureLevel {
+    #[derive(Deserialize)]
+    struct Body {
+        settings: serde_json::Value,
+    }
+    let read = serde_json::from_slice::<Envelope<Body>>(bytes).ok();
+    read.and_then(|read| FeatureLevel::deserialize(read.body.settings.get(cluster::FEATURE_LEVEL)?).ok()).unwrap_or_default()
 }
 
 /// How a document ends, after its text: with the checksum of that.
@@ -118,6 +132,9 @@ pub enum DocumentError {
         /// What this build reads.
         known: u32,
     },
+    /// Its cluster is at a feature level that this build does not support.
+    #[error(transparent)]
+    Level(#[from] UnsupportedLevel),
     /// It is no such JSON.
     #[error("expected {expected}: {message}")]
     Malformed {

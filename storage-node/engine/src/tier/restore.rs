@@ -32,7 +32,7 @@ use super::{
     survey::Survey,
 };
 use std::collections::{BTreeMap, BTreeSet};
-use strata_base::{Hlc, IncarnationId, ShardId, SlotRange, TableId, rfc3339};
+use strata_base::{FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange, TableId, UnsupportedLevel, rfc3339};
 
 /// What to restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,6 +125,8 @@ pub struct Plan {
     pub shards: Vec<ShardPlan>,
     /// Their tables, for the first document of the new incarnation.
     pub tables: Vec<TableDocument>,
+    /// The last level of the parent, at which the new incarnation starts.
+    pub feature_level: FeatureLevel,
 }
 
 /// How one shard is restored.
@@ -166,6 +168,9 @@ pub enum PlanError {
     /// There is nothing to restore, or it is not clear what.
     #[error(transparent)]
     Lineage(#[from] LineageError),
+    /// A newer build wrote the archive.
+    #[error("cannot read the archive: {0}")]
+    Level(UnsupportedLevel),
     /// An object that the target may rest on is damaged.
     #[error("{key} is damaged: {what}")]
     Damaged {
@@ -253,6 +258,7 @@ impl PlanError {
             PlanError::TooEarly { .. } | PlanError::OtherTables { .. } => "TooEarly",
             PlanError::NoSuchBackup { .. } => "NoSuchBackup",
             PlanError::CutUnreachable { .. } => "CutUnreachable",
+            PlanError::Level(_) => "WrongVersion",
             PlanError::Forked { .. } => "Forked",
             PlanError::ShardNotNamed { .. } => "ShardNotNamed",
         }
@@ -261,6 +267,10 @@ impl PlanError {
 
 /// Plans. `heads` holds what an earlier [`Planned::Need`] asked for.
 pub fn plan(survey: &Survey, target: &Target, options: &Options, heads: &Heads) -> Result<Planned, PlanError> {
+    // Damage may be skipped, but not this: an older document would lead to objects in formats that this build does not know.
+    if let Some(level) = survey.unsupported {
+        return Err(PlanError::Level(level));
+    }
     if let Target::Named(name) = target {
         let (target, options) = backup::resolve(survey, name, options)?;
         return plan(survey, &target, &options, heads);
@@ -286,7 +296,11 @@ pub fn plan(survey: &Survey, target: &Target, options: &Options, heads: &Heads) 
         }
     }
     shards.sort_by_key(|shard| shard.shard);
-    if need.is_empty() { Ok(Planned::Plan(Plan { parent, shards, tables })) } else { Ok(Planned::Need(need)) }
+    if need.is_empty() {
+        Ok(Planned::Plan(Plan { parent, shards, tables, feature_level: document.feature_level() }))
+    } else {
+        Ok(Planned::Need(need))
+    }
 }
 
 impl Plan {

@@ -22,7 +22,7 @@ mod life;
 use super::{
     Answered, Call, CallId, Place,
     calls::{Backoff, Calls},
-    documents::{CheckpointDocument, ChildDocument, ClusterDocument, Document, Owner, ParentReference},
+    documents::{CheckpointDocument, ChildDocument, ClusterDocument, Document, DocumentError, Owner, ParentReference},
     layout::{Layout, LifeId, NUMBER_MAX, Name},
     limits::{DAMAGED_READS_MAX, FOOTER_GUESS_BYTES, SURVEY_CALLS_MAX},
     log_object::{self, End, Footer, LogPlace},
@@ -33,7 +33,7 @@ use documents::DocumentWalk;
 pub use held::Held;
 pub use life::LifeSurvey;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use strata_base::{IncarnationId, ShardId};
+use strata_base::{IncarnationId, ShardId, UnsupportedLevel};
 
 /// What a bucket says of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,6 +50,8 @@ pub struct Survey {
     pub children: BTreeMap<(IncarnationId, u64), IncarnationId>,
     /// Objects that do not decode, with the reason.
     pub damaged: BTreeMap<(Place, String), String>,
+    /// Set if one of them is not damaged, but a cluster document of a newer build.
+    pub unsupported: Option<UnsupportedLevel>,
 }
 
 /// What a bucket says of an incarnation.
@@ -116,6 +118,7 @@ impl Surveyor {
                 incarnations: BTreeMap::new(),
                 children: BTreeMap::new(),
                 damaged: BTreeMap::new(),
+                unsupported: None,
             },
             queue: VecDeque::from([(Ask::Owner, 0)]),
             calls: Calls::default(),
@@ -269,7 +272,7 @@ impl Surveyor {
             }
             Ask::Cluster(at, n) => {
                 let is_it = |document: &ClusterDocument| (document.incarnation, document.number) == (at.incarnation, *n);
-                named(&bytes, is_it).map(|document| self.found_cluster(at.clone(), document))
+                named(&bytes, is_it).map(|document| self.found_cluster(at.clone(), document)).inspect_err(|_| self.note_level(&bytes))
             }
             Ask::Checkpoint(at, shard, n) => {
                 let is_it =
@@ -292,6 +295,12 @@ impl Surveyor {
             } else {
                 self.damaged(ask, message);
             }
+        }
+    }
+
+    fn note_level(&mut self, bytes: &[u8]) {
+        if let Err(DocumentError::Level(level)) = ClusterDocument::decode(bytes) {
+            self.survey.unsupported = Some(level);
         }
     }
 

@@ -14,6 +14,7 @@ const LOAD: &str = "load";
 
 /// Makes a document say what a catalog says; what changes does so at `now_ms`.
 pub(super) fn follow(document: &mut ClusterDocument, catalog: &Catalog, now_ms: u64) {
+    document.raise_level(catalog.feature_level);
     for table in catalog.in_state(TableState::Staged) {
         if document.table(table.id).is_none() {
             let lifetime = Lifetime { since_ms: None, until_ms: None };
@@ -66,7 +67,7 @@ fn shard_document(table: TableId, shard: &TableShard) -> ShardDocument {
     }
 }
 
-/// The catalog that an incarnation begins with: the tables that were restored.
+/// The catalog that an incarnation begins with: the tables and the feature level that were restored.
 pub(in crate::host) fn first_catalog(first: &ClusterDocument) -> Catalog {
     let table = |described: &TableDocument| {
         let own = first.shards.iter().filter(|shard| shard.table == described.table);
@@ -78,7 +79,8 @@ pub(in crate::host) fn first_catalog(first: &ClusterDocument) -> Catalog {
     };
     let tables: Vec<Table> = first.tables.iter().filter(|table| table.table != TableId::DEFAULT).map(table).collect();
     let last_table = tables.last().map_or(TableId::DEFAULT, |table| table.id);
-    Catalog { version: u64::from(!tables.is_empty()), last_table, tables, ..Catalog::default() }
+    let feature_level = first.feature_level();
+    Catalog { version: u64::from(!tables.is_empty() || !feature_level.is_first()), feature_level, last_table, tables, ..Catalog::default() }
 }
 
 #[cfg(test)]

@@ -4,7 +4,10 @@ use super::{Backup, Document, ParentReference};
 use crate::tier::{Cut, layout::LifeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use strata_base::{Epoch, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
+use strata_base::{Epoch, FeatureLevel, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
+
+/// The setting that holds the feature level, from level 2 on.
+pub(super) const FEATURE_LEVEL: &str = "featureLevel";
 
 /// What a cluster is, as of one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -189,6 +192,18 @@ impl Document for ClusterDocument {
 }
 
 impl ClusterDocument {
+    /// The level that a build needs to read the archive.
+    pub fn feature_level(&self) -> FeatureLevel {
+        self.settings.get(FEATURE_LEVEL).and_then(|level| FeatureLevel::deserialize(level).ok()).unwrap_or_default()
+    }
+
+    /// Records a level, if it is a higher one.
+    pub fn raise_level(&mut self, level: FeatureLevel) {
+        if level > self.feature_level() {
+            self.settings.insert(FEATURE_LEVEL.to_owned(), level.0.into());
+        }
+    }
+
     /// The first cluster document whose lives count.
     pub fn first_document(&self) -> u64 {
         self.retention.as_ref().and_then(|kept| kept.first_document).unwrap_or(0)

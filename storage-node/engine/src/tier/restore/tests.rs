@@ -376,3 +376,13 @@ fn the_planner_reads_what_a_time_needs() {
         assert_eq!(told(&plan), "1:10 1/1/0:11-12 1/1/1:13-20 1/2/0:21-22 cut 22@0", "seed {seed}");
     }
 }
+
+#[test]
+fn an_archive_of_a_higher_feature_level_is_refused_even_where_damage_is_accepted() {
+    let world = simple();
+    let newer = r#"{"format": "strata/cluster", "version": 1, "body": {"settings": {"featureLevel": 99}, "splits": []}}"#;
+    world.put(Name::Cluster(IncarnationId(1), 1), newer.into());
+    let options = Options { accept_damage: true, ..Options::default() };
+    let error = plan_of(&world.bucket, &world.survey(PerMille::default(), 1), &Target::Latest, &options).expect_err("it is too new");
+    assert!(error.class() == "WrongVersion" && error.to_string().contains("feature level 99"), "{error}");
+}

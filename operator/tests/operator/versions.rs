@@ -1,0 +1,123 @@
+//! When the feature level rises, and what happens to nodes that are too old for it.
+
+use crate::{decide::seen_after, jobs::serving, tables::pass};
+use std::sync::Arc;
+use strata_base::FeatureLevel;
+use strata_crds::{ClusterPhase, ErrorClass};
+use strata_engine::tier::documents::{ClusterDocument, Document};
+use strata_node_api::{NodeState, OrderKind, Report};
+use strata_operator::{
+    bucket::Inquiry,
+    decide::decide,
+    decision::{Act, Decision},
+    observation::Observation,
+    tables::catalog,
+};
+
+const POD: &str = "orders-c-0";
+
+/// A running cluster, one pass after a level was declared and `change` was made.
+fn declaring(level: Option<i32>, change: fn(&mut Observation)) -> Observation {
+    let mut seen = serving();
+    seen.cluster.status.get_or_insert_default().phase = ClusterPhase::Running;
+    seen.cluster.spec.feature_level = level;
+    change(&mut seen);
+    pass(&mut seen);
+    seen
+}
+
+fn node(seen: &mut Observation) -> &mut Report {
+    seen.reports.get_mut(POD).expect("it reports")
+}
+
+fn outdate(seen: &mut Observation, is_outdated: fn(&str) -> bool) {
+    seen.pods.iter_mut().for_each(|(pod, fact)| fact.is_outdated = is_outdated(pod));
+}
+
+fn problem(decision: &Decision) -> &str {
+    decision.status.problems.first().filter(|problem| problem.class == ErrorClass::WrongVersion).map_or("", |problem| &problem.message)
+}
+
+/// The pods that are restarted, prepared for it, or told to join.
+fn touched(decision: &Decision) -> Vec<&str> {
+    let pods = decision.acts.iter().filter_map(|act| match act {
+        Act::Restart { pod } => Some(pod.as_str()),
+        Act::Order { pod, order, .. } if matches!(order.order, OrderKind::Join | OrderKind::EvictLeaders { .. }) => Some(pod),
+        _ => None,
+    });
+    pods.collect()
+}
+
+#[test]
+fn the_level_rises_only_when_it_is_declared_and_all_nodes_support_it() {
+    let check = |declared, change, level, words: &str| {
+        let seen = declaring(declared, change);
+        let decision = decide(&seen);
+        let said = format!("{} {:?}", problem(&decision), decision.status.waiting);
+        assert_eq!(decision.status.feature_level.map(|level| level.current), Some(level), "{said}");
+        assert!(said.contains(words), "{said}");
+    };
+    check(Some(2), |_| {}, 2, "");
+    check(None, |_| {}, 1, "");
+    check(Some(99), |_| {}, 1, "the operator supports up to");
+    check(Some(2), |seen| node(seen).newest_level = FeatureLevel::FIRST, 1, "the nodes support up to 1");
+    check(Some(2), |seen| drop(seen.reports.remove(POD)), 1, "level 2 waits");
+    check(Some(2), |seen| outdate(seen, |pod| pod == POD), 1, "level 2 waits");
+    check(Some(2), |seen| seen.cluster.spec.version = "0.0.1".into(), 1, "level 2 waits");
+}
+
+#[test]
+fn the_level_is_never_lowered() {
+    let mut seen = declaring(Some(2), |_| {});
+    for declared in [None, Some(1)] {
+        seen.cluster.spec.feature_level = declared;
+        pass(&mut seen);
+        assert_eq!(catalog(&seen).feature_level, FeatureLevel(2));
+        assert_eq!(problem(&decide(&seen)).contains("cannot be lowered"), declared.is_some());
+    }
+}
+
+#[test]
+fn a_rollout_stops_at_a_node_that_is_too_old_and_can_be_reverted() {
+    let exits = |seen: &mut Observation| {
+        seen.reports.remove(POD);
+        seen.pods.entry(POD.into()).or_default().last_error = FeatureLevel(99).check().err().map(|error| error.to_string());
+    };
+    let missed_the_raise = |seen: &mut Observation| node(seen).newest_level = FeatureLevel::FIRST;
+    let is_empty = |seen: &mut Observation| (node(seen).newest_level, node(seen).state) = (FeatureLevel::FIRST, NodeState::Empty);
+    for too_old in [exits, missed_the_raise, is_empty] {
+        let mut seen = declaring(Some(2), |_| {});
+        outdate(&mut seen, |pod| pod != POD);
+        assert_eq!(touched(&decide(&seen)).len(), 1, "with a build that fits, the rollout goes on");
+        too_old(&mut seen);
+        let stopped = decide(&seen);
+        assert!(touched(&stopped).is_empty() && problem(&stopped).starts_with(POD), "{stopped:?}");
+        outdate(&mut seen, |pod| pod == POD);
+        assert_eq!(touched(&decide(&seen)), [POD]);
+    }
+}
+
+#[test]
+fn a_restore_keeps_the_level_and_needs_nodes_that_support_it() {
+    let mut seen = seen_after("archive\npod orders-a-0 holds a1\npod orders-b-0 holds b1\npod orders-c-0 holds c1\n> look");
+    seen.answers.clear();
+    let (bucket, asked) = (Arc::default(), strata_operator::decide::question(&seen).expect("the path is read"));
+    crate::bucket::put_cluster(Arc::as_ref(&bucket), "shop/orders", 7, "old-uid", 9_000);
+    let key = bucket.keys().into_iter().find(|key| key.contains("/cluster/")).expect("there is a cluster document");
+    bucket.tamper(&key, |bytes| {
+        let mut document = ClusterDocument::decode(&bytes?).ok()?;
+        document.raise_level(FeatureLevel(2));
+        Some(document.encode())
+    });
+    seen.answers.insert(asked.clone(), Inquiry::Found(Arc::new(crate::bucket::answer(&bucket, &asked))));
+    let first_level = |decision: &Decision| {
+        let state = decision.acts.iter().find_map(|act| if let Act::Persist(state) = act { Some(state) } else { None })?;
+        Some(ClusterDocument::decode(state.plan.document.as_ref()?.as_bytes()).ok()?.feature_level())
+    };
+    assert_eq!(first_level(&decide(&seen)), Some(FeatureLevel(2)));
+    node(&mut seen).newest_level = FeatureLevel::FIRST;
+    outdate(&mut seen, |pod| pod == POD);
+    let refused = decide(&seen);
+    assert_eq!((first_level(&refused), touched(&refused)), (None, vec![POD]));
+    assert!(problem(&refused).contains("the archive is at feature level 2"));
+}
