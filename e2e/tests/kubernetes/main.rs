@@ -12,12 +12,14 @@ mod faults;
 mod install;
 mod load;
 mod operator;
+mod plugin;
 mod refused;
 mod rollout;
 mod scale;
 mod schedules;
 mod serving;
 mod tables;
+mod upgrade;
 mod volumes;
 mod world;
 
@@ -34,7 +36,7 @@ use strata_e2e::{
 use world::World;
 
 /// The stories, in the order in which they are played: what a cluster needs first comes first.
-const STORIES: [&str; 23] = [
+const STORIES: [&str; 25] = [
     "a_cluster_is_declared_and_becomes_ready",
     "what_makes_no_sense_is_refused_in_a_sentence",
     "both_ports_serve_what_the_other_wrote",
@@ -44,6 +46,7 @@ const STORIES: [&str; 23] = [
     "a_changed_setting_rolls_through_without_a_failed_request",
     "a_lost_authority_cuts_nobody_off",
     "machines_are_drained_in_turn_with_their_disks",
+    "a_cluster_is_upgraded_under_load",
     "nodes_are_added_and_removed_under_load",
     "the_replication_factor_changes_under_load",
     "a_cluster_is_deleted_and_adopts_its_surviving_volumes",
@@ -55,6 +58,7 @@ const STORIES: [&str; 23] = [
     "a_second_cluster_goes_back_before_a_flushall",
     "a_cluster_begins_from_rows_that_a_job_loaded",
     "a_table_is_replaced_under_load_and_restored",
+    "the_plugin_shows_a_cluster_and_backs_it_up",
     "a_schedule_makes_a_backup_and_deletes_an_old_one",
     "wrong_credentials_are_named_and_right_ones_heal",
     "a_path_with_a_living_owner_is_refused",
@@ -82,6 +86,8 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
             volumes::a_pod_that_was_placed_without_its_volume_is_made_anew(world).await
         }
         "an_image_that_does_not_exist_is_corrected" => corrected::an_image_that_does_not_exist_is_corrected(world).await,
+        "a_cluster_is_upgraded_under_load" => upgrade::a_cluster_is_upgraded_under_load(world).await,
+        "the_plugin_shows_a_cluster_and_backs_it_up" => plugin::the_plugin_shows_a_cluster_and_backs_it_up(world).await,
         "volumes_grow_while_clients_write" => corrected::volumes_grow_while_clients_write(world).await,
         "the_operator_is_killed_in_mid_creation" => operator::the_operator_is_killed_in_mid_creation(world).await,
         "everything_is_lost_but_the_bucket" => bucket::everything_is_lost_but_the_bucket(world).await,

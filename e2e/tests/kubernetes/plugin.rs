@@ -1,0 +1,75 @@
+//! `kubectl strata` against a real cluster. How its output looks is tested in its own crate.
+
+use crate::world::World;
+use serde_json::{Value, json};
+use std::time::Duration;
+use strata_e2e::{
+    failure::Failure,
+    harness::{
+        kubernetes::{command::Call, lab::SECRET_KEY, manifest::archived},
+        node_process::target_directory,
+        wait,
+    },
+    say::say,
+};
+
+const DEADLINE: Duration = Duration::from_secs(90);
+
+/// Runs the plugin as users do: through kubectl, which finds it in PATH.
+async fn strata(line: &str) -> Result<String, Failure> {
+    let path = format!("{}:{}", target_directory()?.display(), std::env::var("PATH").unwrap_or_default());
+    let arguments: Vec<&str> = ["strata"].into_iter().chain(line.split(' ')).collect();
+    Call::new("kubectl", &arguments, DEADLINE).variable("PATH", &path).run().await
+}
+
+async fn field(line: &str, pointer: &str) -> Result<Value, Failure> {
+    let output: Value = serde_json::from_str(&strata(&format!("{line} -o json")).await?).map_err(Failure::of("read JSON"))?;
+    output.pointer(pointer).cloned().ok_or_else(|| Failure::broken(format!("{line} has no {pointer}: {output}")))
+}
+
+pub async fn the_plugin_shows_a_cluster_and_backs_it_up(world: &mut World) -> Result<(), Failure> {
+    world.object_store().await?;
+    let cluster = world.declare("shown", &archived("")).await?;
+    let load = world.load(&cluster).await?;
+    for (line, pointer) in [
+        ("status shown", "/status/featureLevel/current"),
+        ("top shown --interval 1", "/2/commandsPerSecond"),
+        ("shards shown", "/15/keys"),
+        ("lag shown", "/15/archiveLagMillis"),
+    ] {
+        wait::until(DEADLINE, &format!("{line} has a positive {pointer}"), async || {
+            let value = field(line, pointer).await.map_err(|failure| failure.to_string())?;
+            if value.as_f64() > Some(0.0) { Ok(()) } else { Err(value.to_string()) }
+        })
+        .await?;
+    }
+    load.finish().await?;
+    for (line, pointer, expected) in [
+        ("moves shown --wait", "/work", json!([])),
+        ("backup shown --name by-plugin", "/status/shards", json!("16/16")),
+        ("restore plan shown --backup by-plugin", "/shards", json!(16)),
+    ] {
+        let value = field(line, pointer).await?;
+        Failure::unless(value == expected, || format!("{line} has {value} at {pointer}"))?;
+    }
+    for (line, words) in [("status shwon", "shown"), ("restore plan --store s3 --path no/where", "NothingToRestore")] {
+        let said = strata(line).await.map_err(|failure| failure.to_string());
+        Failure::unless(said.as_ref().is_err_and(|error| error.contains(words)), || format!("{line} gives {said:?}"))?;
+    }
+    let restores = world.kube.kubectl(&["get", "kvr", "--output", "name"]).await?;
+    Failure::unless(!restores.contains("/plan-"), || format!("plans were left behind: {restores}"))?;
+    bundle_has_logs_and_no_secret(world).await?;
+    world.kube.delete(&["kvb", "by-plugin"]).await?;
+    world.remove(&cluster).await
+}
+
+async fn bundle_has_logs_and_no_secret(world: &World) -> Result<(), Failure> {
+    world.kube.kubectl(&["annotate", "kvc", "shown", &format!("example.org/token={SECRET_KEY}")]).await?;
+    let folder = world.folder.join("bundle");
+    say(strata(&format!("logs bundle shown --to {}", folder.display())).await?.trim());
+    let files = std::fs::read_dir(&folder).map_err(Failure::of("list the bundle"))?;
+    let all: String = files.flatten().filter_map(|file| std::fs::read_to_string(file.path()).ok()).collect();
+    let wanted = ["initialized new store", "strata_operator", "example.org/token", "strata_commands", "by-plugin", "fileBytes"];
+    wanted.iter().try_for_each(|words| Failure::unless(all.contains(words), || format!("the bundle lacks {words:?}")))?;
+    Failure::unless(!all.contains(SECRET_KEY) && !all.contains("PRIVATE KEY"), || "the bundle holds a secret".to_owned())
+}

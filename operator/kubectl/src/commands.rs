@@ -1,0 +1,71 @@
+//! Runs a command: fetches what its view needs, and prints the view.
+
+use crate::{
+    Result,
+    arguments::{Arguments, Command, Logs, Restore, Target},
+    bundle, jobs,
+    kubectl::{Kubectl, from_json, name},
+    limits::CALLS_MAX,
+    terminal::{Format, note, print},
+    views::{
+        Nodes, shards,
+        status::{Moves, Status},
+        top::{self, Sample},
+    },
+};
+use futures_util::{StreamExt, stream};
+use std::time::{Duration, Instant};
+use strata_crds::KVCluster;
+use strata_node_api::{REPLICAS_PATH, ReplicaSummary};
+
+pub async fn run(Arguments { command, kubectl, output }: Arguments) -> Result<()> {
+    let text = match command {
+        Command::Status(target) => output.render(&Status::of(kubectl.cluster(&target).await?)),
+        Command::Top { target, interval, watch } => return show_top(&kubectl, &target, Duration::from_secs(interval), watch, output).await,
+        Command::Shards(target) => output.render(&shards::shards(&replicas(&kubectl, &target).await?)),
+        Command::Lag(target) => output.render(&shards::lags(&replicas(&kubectl, &target).await?)),
+        Command::Moves { target, wait: false, .. } => output.render(&Moves::of(kubectl.cluster(&target).await?)),
+        Command::Moves { target, deadline, .. } => output.render(&Moves::of(jobs::settle(&kubectl, &target, &deadline).await?)),
+        Command::Backup { target, name, deadline } => output.render(&jobs::backup(&kubectl, &target, name, &deadline).await?),
+        Command::Restore(Restore::Plan(plan)) => output.render(&jobs::plan(&kubectl, &plan).await?),
+        Command::Logs(Logs::Bundle { target, to, operator_namespace }) => {
+            output.render(&bundle::collect(&kubectl, &target, &to, operator_namespace).await?)
+        }
+    };
+    print(&text).map(drop)
+}
+
+async fn replicas(kubectl: &Kubectl, target: &Target) -> Result<Nodes<Vec<ReplicaSummary>>> {
+    ask_nodes(kubectl, &kubectl.cluster(target).await?, REPLICAS_PATH, from_json).await
+}
+
+#[expect(clippy::disallowed_methods, reason = "the one place that reads the clock: rates need the time between two samples")]
+async fn show_top(kubectl: &Kubectl, target: &Target, interval: Duration, watch: bool, output: Format) -> Result<()> {
+    let start = Instant::now();
+    let sample =
+        async || ask_nodes(kubectl, &kubectl.cluster(target).await?, "/metrics", |page| Ok(Sample::of(page, start.elapsed()))).await;
+    let mut before = sample().await?;
+    loop {
+        tokio::time::sleep(interval).await;
+        let now = sample().await?;
+        if !print(&output.render(&top::loads(&before, &now)))? || !watch {
+            return Ok(());
+        }
+        before = now;
+    }
+}
+
+/// Reads a page of every node. One that does not answer is a warning; if none does, that is an error.
+async fn ask_nodes<T>(kubectl: &Kubectl, cluster: &KVCluster, path: &str, read: impl Fn(&str) -> Result<T>) -> Result<Nodes<T>> {
+    let ask = async |pod: String| {
+        let answer = kubectl.page(cluster, &pod, path).await.and_then(|page| read(&page));
+        let answer = answer.inspect_err(|error| note(&format!("warning: {pod}: {error}")));
+        (pod, answer.ok())
+    };
+    let pods = cluster.status.iter().flat_map(|status| &status.members).map(|member| member.pod.clone());
+    let nodes: Nodes<T> = stream::iter(pods).map(ask).buffer_unordered(CALLS_MAX).collect().await;
+    if nodes.values().all(Option::is_none) {
+        return Err(format!("no node of {} answers: check kubectl strata status, and your right to get pods/proxy", name(cluster)));
+    }
+    Ok(nodes)
+}

@@ -1,0 +1,105 @@
+//! Calls of kubectl: the only way to the API server and to nodes.
+
+use crate::{
+    Result,
+    arguments::Target,
+    limits::{CALL_DEADLINE, NODE_DEADLINE},
+};
+use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::Value;
+use std::{process::Stdio, time::Duration};
+use strata_crds::KVCluster;
+use tokio::{io::AsyncWriteExt, process::Command, time::timeout};
+
+/// The port of a node that needs no certificate.
+const STATUS_PORT: u16 = 9121;
+
+#[derive(Clone, clap::Args)]
+pub struct Kubectl {
+    /// Namespace. Default: that of the context.
+    #[arg(short, long, global = true)]
+    pub namespace: Option<String>,
+    /// Context of the kubeconfig.
+    #[arg(long, global = true)]
+    pub context: Option<String>,
+    /// Path of the kubeconfig.
+    #[arg(long, global = true)]
+    pub kubeconfig: Option<String>,
+}
+
+impl Kubectl {
+    pub async fn run(&self, arguments: &[&str]) -> Result<String> {
+        self.call(arguments, None, CALL_DEADLINE).await
+    }
+
+    pub async fn get<T: DeserializeOwned>(&self, arguments: &[&str]) -> Result<T> {
+        from_json(&self.run(&[&["get", "--output=json"], arguments].concat()).await?)
+    }
+
+    /// Creates an object, and returns its `KIND/NAME`.
+    pub async fn create(&self, object: &Value) -> Result<String> {
+        Ok(self.call(&["create", "--filename=-", "--output=name"], Some(object), CALL_DEADLINE).await?.trim().to_owned())
+    }
+
+    /// A page of a node's status port.
+    pub async fn page(&self, cluster: &KVCluster, pod: &str, path: &str) -> Result<String> {
+        let url = format!("/api/v1/namespaces/{}/pods/{pod}:{STATUS_PORT}/proxy{path}", namespace(cluster));
+        self.call(&["get", "--raw", &url], None, NODE_DEADLINE).await
+    }
+
+    pub async fn clusters(&self) -> Result<Vec<KVCluster>> {
+        #[derive(Deserialize)]
+        struct List {
+            items: Vec<KVCluster>,
+        }
+        Ok(self.get::<List>(&["kvclusters.strata.dev"]).await?.items)
+    }
+
+    /// The cluster that was named, or the only one.
+    pub async fn cluster(&self, target: &Target) -> Result<KVCluster> {
+        let all = self.clusters().await?;
+        let names = all.iter().map(name).collect::<Vec<_>>().join(", ");
+        match (&target.cluster, &all[..]) {
+            (_, []) => Err("there is no KVCluster in this namespace: choose another one with --namespace".to_owned()),
+            (None, [only]) => Ok(only.clone()),
+            (None, _) => Err(format!("there are several KVClusters: name one of {names}")),
+            (Some(wanted), _) => {
+                let found = all.into_iter().find(|cluster| name(cluster) == wanted);
+                found.ok_or_else(|| format!("there is no KVCluster {wanted}: name one of {names}"))
+            }
+        }
+    }
+
+    async fn call(&self, arguments: &[&str], input: Option<&Value>, deadline: Duration) -> Result<String> {
+        let flags = [("namespace", &self.namespace), ("context", &self.context), ("kubeconfig", &self.kubeconfig)];
+        let mut command = Command::new("kubectl");
+        command.args(arguments).args(flags.iter().filter_map(|(flag, value)| Some(format!("--{flag}={}", value.as_ref()?))));
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+        let mut child = command.spawn().map_err(|error| format!("cannot run kubectl: {error}; put it into PATH"))?;
+        let exchange = async {
+            if let (Some(mut stdin), Some(input)) = (child.stdin.take(), input) {
+                // If kubectl has exited, its own error says more.
+                let _ = stdin.write_all(input.to_string().as_bytes()).await;
+            }
+            child.wait_with_output().await.map_err(|error| format!("cannot read the output of kubectl: {error}"))
+        };
+        let late = |_| format!("kubectl {} got no answer within {} s", arguments.join(" "), deadline.as_secs());
+        let output = timeout(deadline, exchange).await.map_err(late)??;
+        if !output.status.success() {
+            return Err(String::from_utf8_lossy(&output.stderr).trim().trim_start_matches("error: ").to_owned());
+        }
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+}
+
+pub fn from_json<T: DeserializeOwned>(text: &str) -> Result<T> {
+    serde_json::from_str(text).map_err(|error| format!("cannot read the answer: {error}; use the plugin of the operator's version"))
+}
+
+pub fn name(cluster: &KVCluster) -> &str {
+    cluster.metadata.name.as_deref().unwrap_or_default()
+}
+
+pub fn namespace(cluster: &KVCluster) -> &str {
+    cluster.metadata.namespace.as_deref().unwrap_or_default()
+}

@@ -1,0 +1,21 @@
+//! Bounds of time and size.
+
+use std::time::Duration;
+
+/// How long one call of kubectl may take, a login included; then it is killed.
+pub const CALL_DEADLINE: Duration = Duration::from_secs(120);
+
+/// How long a node may take to answer; then it is shown without figures.
+pub const NODE_DEADLINE: Duration = Duration::from_secs(10);
+
+/// How long completion waits for the names of clusters; then it offers none.
+pub const COMPLETION_DEADLINE: Duration = Duration::from_secs(3);
+
+/// Calls of kubectl that run at once; others wait.
+pub const CALLS_MAX: usize = 8;
+
+/// How often an object is read while it is waited for.
+pub const POLL: Duration = Duration::from_secs(1);
+
+/// Lines of one log in a bundle; older ones are left out.
+pub const LOG_LINES_MAX: usize = 50_000;

@@ -1,0 +1,39 @@
+//! `kubectl strata`: shows clusters, makes backups, plans restores and collects logs.
+//!
+//! ```text
+//! arguments ─► commands, jobs, bundle ─► kubectl ─► API server ─► resources; by its proxy, the status port of each pod
+//!                      └─► views (pure) ─► text or JSON
+//! ```
+//!
+//! - Every request is a call of `kubectl`, so logins and proxies work exactly as they do there.
+//! - It reads no Secret and gives no order to a node. It creates only KVBackups, and KVRestores of mode Plan.
+//! - Results go to standard output; warnings and progress go to standard error.
+
+mod arguments;
+mod bundle;
+mod commands;
+mod completion;
+mod jobs;
+mod kubectl;
+mod limits;
+mod redact;
+mod terminal;
+mod views;
+
+use clap::Parser;
+use std::process::ExitCode;
+
+/// The error is one sentence for the user.
+type Result<T> = std::result::Result<T, String>;
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> ExitCode {
+    let words: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
+    let result = match words.split_first() {
+        Some((program, words)) if program.ends_with(completion::PROGRAM) => completion::run(words).await,
+        _ => commands::run(arguments::Arguments::parse()).await,
+    };
+    let Err(error) = result else { return ExitCode::SUCCESS };
+    terminal::note(&format!("error: {error}"));
+    ExitCode::FAILURE
+}

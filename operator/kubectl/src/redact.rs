@@ -1,0 +1,50 @@
+//! Removes the places outside of Secrets in which people put credentials.
+
+use serde_json::Value;
+
+const REDACTED: &str = "REDACTED";
+
+/// Replaces values of environment variables and HTTP headers, command lines, and annotations of others, at any depth.
+pub fn object(value: &mut Value) {
+    let hide = |value: &mut Value| *value = REDACTED.into();
+    value.as_array_mut().into_iter().flatten().for_each(object);
+    for (key, field) in value.as_object_mut().into_iter().flatten() {
+        match (key.as_str(), field) {
+            ("args" | "command", field) => hide(field),
+            ("env" | "httpHeaders", Value::Array(pairs)) => pairs.iter_mut().filter_map(|pair| pair.get_mut("value")).for_each(hide),
+            ("annotations", Value::Object(all)) => {
+                all.iter_mut().filter(|(name, _)| !name.starts_with("strata.dev/")).for_each(|(_, value)| hide(value));
+            }
+            (_, field) => object(field),
+        }
+    }
+}
+
+/// Replaces user and password in every URL of a text.
+pub fn urls(text: &str) -> String {
+    let mut pieces = text.split("://");
+    let first = pieces.next().unwrap_or_default().to_owned();
+    pieces.fold(first, |done, piece| match piece.split(['/', '"', ' ', '\n']).next().and_then(|authority| authority.rfind('@')) {
+        Some(at) => done + "://" + REDACTED + &piece[at..],
+        None => done + "://" + piece,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn credentials_go_and_the_rest_stays() {
+        let with = |secret: &str| {
+            serde_json::json!({"items": [{
+                "metadata": {"annotations": {"kubectl.kubernetes.io/last-applied-configuration": secret, "strata.dev/fingerprint": "1f"}},
+                "containers": [{"args": secret, "env": [{"name": "TOKEN", "value": secret}, {"name": "KEY", "valueFrom": {}}]}],
+                "message": format!("https://{secret}@s3.example and http://s3.example/a@b"),
+            }]})
+        };
+        let mut list = with("user:p@ss");
+        object(&mut list);
+        assert_eq!(urls(&list.to_string()), with(REDACTED).to_string());
+    }
+}

@@ -1,0 +1,39 @@
+//! Standard output, standard error and progress bars.
+
+use crate::{Result, views::View};
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use std::io::{ErrorKind, Write};
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+pub enum Format {
+    Text,
+    Json,
+}
+
+impl Format {
+    pub fn render(self, view: &impl View) -> String {
+        match self {
+            Format::Text => view.text(),
+            Format::Json => serde_json::to_string_pretty(view).expect("a view is plain data") + "\n",
+        }
+    }
+}
+
+/// Writes a result. False if its reader has gone, as `head` does.
+pub fn print(text: &str) -> Result<bool> {
+    match std::io::stdout().write_all(text.as_bytes()) {
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(format!("cannot write the output: {error}")),
+        written => Ok(written.is_ok()),
+    }
+}
+
+pub fn note(line: &str) {
+    // There is nowhere to report that this failed.
+    let _ = writeln!(std::io::stderr(), "{line}");
+}
+
+/// A bar that is drawn only on a terminal, and removed when it is dropped.
+pub fn progress_bar(length: u64) -> ProgressBar {
+    let style = ProgressStyle::with_template("{bar:24} {percent:>3}% {elapsed} {msg}").expect("the template is valid");
+    ProgressBar::new(length).with_style(style).with_finish(ProgressFinish::AndClear)
+}

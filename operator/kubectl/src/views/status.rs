@@ -1,0 +1,110 @@
+//! `status` and `moves`: what the operator says of a cluster.
+
+use super::{View, cell, fields, section, size, table};
+use serde::Serialize;
+use strata_crds::{KVCluster, KVClusterStatus, MemberStatus, RecoveryStatus, ShardsStatus, WorkStatus};
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Status {
+    name: String,
+    namespace: String,
+    /// Whether the status describes the current spec.
+    is_current: bool,
+    status: KVClusterStatus,
+}
+
+impl Status {
+    pub fn of(cluster: KVCluster) -> Status {
+        let (metadata, status) = (cluster.metadata, cluster.status.unwrap_or_default());
+        let is_current = metadata.generation == Some(status.observed_generation);
+        Status { name: metadata.name.unwrap_or_default(), namespace: metadata.namespace.unwrap_or_default(), is_current, status }
+    }
+}
+
+impl View for Status {
+    fn text(&self) -> String {
+        let status = &self.status;
+        let ready = status.conditions.iter().find(|condition| condition.type_ == "Ready");
+        let summary = fields([
+            ("Cluster", Some(format!("{}/{}", self.namespace, self.name))),
+            ("Warning", (!self.is_current).then(|| "the operator has not seen the current spec; check that it runs".to_owned())),
+            ("Phase", Some(format!("{:?}", status.phase))),
+            ("Ready", ready.map(|ready| format!("{} ({})", ready.status, ready.reason))),
+            ("Nodes", status.nodes_ready.clone()),
+            ("Shards", status.shards.as_ref().map(shards)),
+            ("Feature level", status.feature_level.map(|level| format!("{} (supported: {})", level.current, cell(level.supported)))),
+            ("Restorable", status.recovery.as_ref().map(recovery)),
+            ("Restore", status.restore.as_ref().map(|restore| format!("{}% of {}", restore.percent, size(restore.bytes_total)))),
+            ("Needs source", status.depends_on_source.as_ref().map(|source| source.reason.clone())),
+            (
+                "Rollout",
+                status
+                    .update
+                    .as_ref()
+                    .map(|update| format!("{} of {} pods, next: {}", update.done, update.total, cell(update.current.as_ref()))),
+            ),
+        ]);
+        let problems = status.problems.iter().map(|problem| format!("{:?} since {}: {}", problem.class, problem.since.0, problem.message));
+        [
+            summary + "\n",
+            table(["POD", "ZONE", "STATE", "VERSION", "LEADERS", "REPLICAS", "DISK"], status.members.iter().map(member)),
+            section("Tables", status.tables.iter().map(|table| format!("{}: {:?}, {} shards", table.name, table.phase, table.shards))),
+            section("Problems", problems),
+            section("Gaps in the archive", status.recovery.iter().flat_map(|recovery| &recovery.gaps)),
+            section("Rollout blocked by", status.update.iter().flat_map(|update| &update.blocked_by)),
+            section("Waiting", &status.waiting),
+        ]
+        .concat()
+    }
+}
+
+fn shards(ShardsStatus { total, led, unknown, under_replicated, .. }: &ShardsStatus) -> String {
+    format!("{led} of {total} have a leader, {under_replicated} under-replicated, {unknown} unknown")
+}
+
+fn recovery(recovery: &RecoveryStatus) -> String {
+    let [earliest, latest] = [&recovery.earliest, &recovery.latest].map(|time| cell(time.as_ref().map(|time| time.0)));
+    format!("{earliest} to {latest}, {} not archived", size(recovery.bytes_at_risk))
+}
+
+fn member(member: &MemberStatus) -> [String; 7] {
+    let if_reported = |count: i32| cell(member.silent_since.is_none().then_some(count));
+    [
+        member.pod.clone(),
+        cell(Some(&member.zone)),
+        format!("{:?}{}", member.state, if member.leaving { ",Leaving" } else { "" }),
+        cell(member.version.as_ref()),
+        if_reported(member.leaders),
+        if_reported(member.replicas),
+        cell(member.disk_used_percent.map(|percent| format!("{percent}%"))),
+    ]
+}
+
+#[derive(Serialize)]
+pub struct Moves {
+    work: Vec<WorkStatus>,
+    waiting: Vec<String>,
+}
+
+impl Moves {
+    pub fn of(cluster: KVCluster) -> Moves {
+        let KVClusterStatus { work, waiting, .. } = cluster.status.unwrap_or_default();
+        Moves { work, waiting }
+    }
+}
+
+impl View for Moves {
+    fn text(&self) -> String {
+        let bar = |percent: i32| format!("[{:.<10}] {percent}%", "#".repeat(percent.clamp(0, 100) as usize / 10));
+        let row = |work: &WorkStatus| {
+            let end = cell(work.expected_end.as_ref().map(|end| end.0));
+            [work.shard.clone(), cell(work.from.as_ref()), work.to.clone(), cell(work.percent.map(bar)), end, work.why.clone()]
+        };
+        let moves = match &self.work[..] {
+            [] => "No replica is being copied.\n".to_owned(),
+            work => table(["SHARD", "FROM", "TO", "COPIED", "EXPECTED-END", "WHY"], work.iter().map(row)),
+        };
+        moves + &section("Waiting", &self.waiting)
+    }
+}

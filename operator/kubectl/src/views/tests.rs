@@ -1,0 +1,49 @@
+//! Every view of the cluster in `testdata/input.yaml`, against the files beside it. `UPDATE=1` records them anew.
+
+use super::{
+    jobs::{Job, Step},
+    *,
+};
+use crate::terminal::Format;
+use std::time::Duration;
+use strata_crds::{JobPhase, KVBackup, KVCluster, RestorePlan};
+
+fn input<T: serde::de::DeserializeOwned>(key: &str) -> T {
+    let mut all: serde_yaml_ng::Value = serde_yaml_ng::from_str(include_str!("../../testdata/input.yaml")).expect("it is YAML");
+    all.apply_merge().expect("its anchors are maps");
+    serde_json::from_value(serde_json::json!(all[key])).expect("it has the type")
+}
+
+fn check(name: &str, view: &impl View) -> Result<(), String> {
+    strata_golden::compare(format!("testdata/{name}.txt"), &[Format::Text, Format::Json].map(|format| format.render(view)).join("\n"))
+}
+
+#[test]
+fn views_are_as_recorded() {
+    let samples = |key, seconds| {
+        let sample = |page: String| top::Sample::of(&page, Duration::from_secs(seconds));
+        input::<Nodes<String>>(key).into_iter().map(|(pod, page)| (pod, page.map(sample))).collect()
+    };
+    strata_golden::expect_all([
+        check("status", &status::Status::of(input("cluster"))),
+        check("status-without-operator", &status::Status::of(KVCluster { status: None, ..input("cluster") })),
+        check("moves", &status::Moves::of(input("cluster"))),
+        check("shards", &shards::shards(&input("replicas"))),
+        check("lag", &shards::lags(&input("replicas"))),
+        check("top", &top::loads(&samples("metricsBefore", 1), &samples("metrics", 3))),
+        check("backup", &input::<KVBackup>("backup")),
+        check("plan", &input::<RestorePlan>("plan")),
+    ]);
+}
+
+#[test]
+fn progress_follows_the_status_of_the_current_spec() {
+    let running = |percent, message: &str| Step::Running { percent, message: message.to_owned() };
+    let (mut backup, mut cluster): (KVBackup, KVCluster) = (input("backup"), input("cluster"));
+    let status = backup.status.get_or_insert_default();
+    (status.phase, status.shards) = (JobPhase::Running, Some("1/4".to_owned()));
+    assert_eq!(backup.step(), running(25, "1/4 shards are in the bucket"));
+    assert_eq!(cluster.step(), running(42, "replicas being copied: 1"));
+    cluster.metadata.generation = Some(8);
+    assert_eq!(cluster.step(), running(0, "waiting for the operator"));
+}
