@@ -9,7 +9,7 @@ VERSION := $(shell sed -nE 's/^version = "(.+)"/\1/p' Cargo.toml)
 RELEASE := cargo build --release --locked --package strata-follow --package strata-load --package strata-node --package strata-operator --bin
 
 .DEFAULT_GOAL := help
-.PHONY: help deps build standalone image fmt lint test demo demo-down bench sim planted siege siege-kubernetes fuzz coverage conformance clients
+.PHONY: help deps build standalone image release upgrade fmt lint test demo demo-down bench sim planted siege siege-kubernetes fuzz coverage conformance clients
 
 help: ## Show this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1|\2/p' $(MAKEFILE_LIST) | awk -F '|' '{ printf "  make %-16s %s\n", $$1, $$2 }'
@@ -30,6 +30,14 @@ image: ## The container image of node, operator and tools, as an archive for `do
 	@e2e/suite --deps
 	$(RELEASE) strata-node --bin strata-operator --bin strata-load --bin strata-follow
 	@e2e/lab/lab image strata:$(VERSION) --out "$(CURDIR)/target/strata-$(VERSION).tar" --binary "$(CARGO_TARGET_DIR)/release/strata-node" --binary "$(CARGO_TARGET_DIR)/release/strata-operator" --binary "$(CARGO_TARGET_DIR)/release/strata-load" --binary "$(CARGO_TARGET_DIR)/release/strata-follow"
+
+release: ## Images for amd64 and arm64, charts, manifests, the kubectl plugin, checksums and notes: `make release REPOSITORY=…`, `DRAFT=1` to try it
+	@e2e/suite --deps
+	@e2e/release
+
+upgrade: ## Upgrade from an older build and roll back, under load: `make upgrade FROM=REF`, or `STRATA_OLD_BIN=FOLDER` for prebuilt programs
+	@e2e/suite --deps
+	@e2e/upgrade $(FROM)
 
 fmt: ## Format Rust and Go
 	cargo fmt --all

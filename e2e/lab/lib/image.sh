@@ -22,12 +22,13 @@ build_archive() {
 # image NAME:TAG --binary PATH… --out TAR: the image of these programs, as the Containerfile beside this file makes it
 # from prebuilt binaries, on a base that holds nothing but the libraries they need.
 image() {
-  local tag=${1:-} out='' binaries=()
-  [[ $tag =~ ^[a-z0-9./_-]+:[A-Za-z0-9._-]+$ ]] || misuse "image needs a NAME:TAG first, not '$tag'"
+  local tag=${1:-} out='' arch='' binaries=()
+  [[ $tag =~ ^([a-z0-9.-]+:[0-9]+/)?[a-z0-9./_-]+:[A-Za-z0-9._-]+$ ]] || misuse "image needs a NAME:TAG first, not '$tag'"
   shift
   while (($#)); do
     case $1 in
       --binary) binaries+=("${2:?--binary needs a path}") && shift 2 ;;
+      --arch) arch=${2:?--arch needs amd64 or arm64} && shift 2 ;;
       --out) out=${2:?--out needs a path} && shift 2 ;;
       *) misuse "image does not know '$1'" ;;
     esac
@@ -47,7 +48,13 @@ image() {
   trap "rm -rf '$context'" EXIT
   cp "$here/Containerfile" "$context/"
   fill_root "$context/prebuilt" "${binaries[@]}"
-  build_archive "$tag" "$context" "$out" --build-arg BINARIES=prebuilt --build-arg BASE=scratch >"$log" 2>&1 ||
+  case $arch in
+    '') ;;
+    amd64) copy_libraries "$context/prebuilt" x86_64-linux-gnu "${binaries[@]}" ;;
+    arm64) copy_libraries "$context/prebuilt" aarch64-linux-gnu "${binaries[@]}" ;;
+    *) misuse "--arch takes amd64 or arm64, not '$arch'" ;;
+  esac
+  build_archive "$tag" "$context" "$out" ${arch:+--arch "$arch"} --build-arg BINARIES=prebuilt --build-arg BASE=scratch >"$log" 2>&1 ||
     fail "could not build the image $tag: $(grep -v '^$' "$log" | tail -n 1 | cut -c1-200); the whole story is in $log"
   rm -f "$log"
   printf '%s\n' "$out"
@@ -76,6 +83,20 @@ fill_root() {
   printf 'root:x:0:0::/:\nstrata:x:65532:65532::/:\n' >"$root/etc/passwd"
   printf 'root:x:0:\nstrata:x:65532:\n' >"$root/etc/group"
   printf 'hosts: files dns\n' >"$root/etc/nsswitch.conf"
+}
+
+# copy_libraries FOLDER TRIPLET FILE…: adds the loader and the libraries of programs that ldd cannot run.
+copy_libraries() {
+  local root=$1 triplet=$2 needed found
+  shift 2
+  while read -r needed; do
+    [[ $needed == /* ]] || needed=/lib/$triplet/$needed
+    [[ ! -e $root$needed ]] || continue
+    found=$("$triplet-gcc" "-print-file-name=${needed##*/}")
+    [[ $found == /* ]] || fail "$triplet-gcc has no ${needed##*/}: install that library for $triplet"
+    install -D "$found" "$root$needed"
+    copy_libraries "$root" "$triplet" "$found"
+  done < <(LC_ALL=C readelf --program-headers --dynamic "$@" | sed -nE 's/.*(program interpreter: |Shared library: \[)(.+)\]/\2/p')
 }
 
 # load NAME TAR…: puts images onto every node.
