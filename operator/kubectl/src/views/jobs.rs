@@ -40,7 +40,9 @@ impl Job for KVBackup {
 impl Job for KVRestore {
     fn step(&self) -> Step {
         let status = self.status.clone().unwrap_or_default();
-        step(status.phase, status.problem, 0, "reading the bucket")
+        // The operator would wait for a mistyped path or store to appear. Asking for a plan again costs nothing.
+        let phase = if status.problem.is_some() { JobPhase::Failed } else { status.phase };
+        step(phase, status.problem, 0, "reading the bucket")
     }
 }
 
