@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn a_report_of_a_newer_node_is_read() {
-        let (_, text) = strata_golden::fixture(include_str!("../testdata/format/v1/reports.txt")).next().expect("there is a report");
+        let (text, _) = strata_golden::fixture(include_str!("../testdata/format/v1/reports.txt")).next().expect("there is a report");
         let mut newer: serde_json::Value = serde_json::from_str(text).expect("it is JSON");
         newer["temperature"] = 90.into();
         newer["problems"] = serde_json::json!([{"class": "DiskHot", "message": "cool it"}]);
