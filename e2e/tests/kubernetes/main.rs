@@ -14,6 +14,7 @@ mod faults;
 mod install;
 mod load;
 mod operator;
+mod plugin;
 mod refused;
 mod rollout;
 mod scale;
@@ -21,6 +22,7 @@ mod schedules;
 mod serving;
 mod tables;
 mod tenants;
+mod upgrade;
 mod volumes;
 mod world;
 
@@ -50,6 +52,7 @@ const STORIES: &[&str] = &[
     "a_lost_authority_cuts_nobody_off",
     "passwords_and_certificates_rotate_without_a_refused_connection",
     "machines_are_drained_in_turn_with_their_disks",
+    "a_cluster_is_upgraded_under_load",
     "nodes_are_added_and_removed_under_load",
     "the_replication_factor_changes_under_load",
     "a_cluster_is_deleted_and_adopts_its_surviving_volumes",
@@ -61,6 +64,7 @@ const STORIES: &[&str] = &[
     "a_second_cluster_goes_back_before_a_flushall",
     "a_cluster_begins_from_rows_that_a_job_loaded",
     "a_table_is_replaced_under_load_and_restored",
+    "the_plugin_shows_a_cluster_and_backs_it_up",
     "a_schedule_makes_a_backup_and_deletes_an_old_one",
     "wrong_credentials_are_named_and_right_ones_heal",
     "a_path_with_a_living_owner_is_refused",
@@ -93,6 +97,8 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
             volumes::a_pod_that_was_placed_without_its_volume_is_made_anew(world).await
         }
         "an_image_that_does_not_exist_is_corrected" => corrected::an_image_that_does_not_exist_is_corrected(world).await,
+        "a_cluster_is_upgraded_under_load" => upgrade::a_cluster_is_upgraded_under_load(world).await,
+        "the_plugin_shows_a_cluster_and_backs_it_up" => plugin::the_plugin_shows_a_cluster_and_backs_it_up(world).await,
         "volumes_grow_while_clients_write" => corrected::volumes_grow_while_clients_write(world).await,
         "the_operator_is_killed_in_mid_creation" => operator::the_operator_is_killed_in_mid_creation(world).await,
         "everything_is_lost_but_the_bucket" => bucket::everything_is_lost_but_the_bucket(world).await,

@@ -35,4 +35,5 @@ mod tables;
 mod tiering;
 mod tls;
 mod transactions;
+mod upgrade;
 mod volumes;

@@ -8,3 +8,4 @@ mod decide;
 mod jobs;
 mod schedules;
 mod tables;
+mod versions;
