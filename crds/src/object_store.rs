@@ -141,9 +141,9 @@ pub enum EncryptionKind {
 pub struct KVObjectStoreStatus {
     /// The `metadata.generation` that this status describes.
     pub observed_generation: i64,
-    /// The last generation that passed a test. Running nodes are not given a later one.
+    /// The last spec that passed a test, as JSON. Nodes keep it while a later one fails.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub verified_generation: Option<i64>,
+    pub verified_spec: Option<String>,
     /// Time of the last test.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probed_at: Option<Time>,

@@ -57,7 +57,7 @@ use strata_base::{
 use strata_crds::{ClusterPhase, ErrorClass};
 use strata_planner::{
     View, check, evictions, plan,
-    rollout::{self, PodView, Rollout},
+    rollout::{self, PodView, Rollout, Unmet},
 };
 
 /// While something is under way.
@@ -108,17 +108,17 @@ fn objects(seen: &Observation) -> Vec<Act> {
     let mut acts = Vec::new();
     let budget = resources::disruption_budget(&seen.cluster, seen.state().map_or(0, |state| unavailable_max(seen, state)));
     let (growing, kept) = (volumes::grow(seen), Kept { claim_sizes: volumes::kept_sizes(seen), nodes: places::sizes(seen) });
-    // Nodes that run keep the settings of the bucket that worked, until new ones do.
+    // Nodes keep the settings of the bucket that worked, until new ones do.
     let store = seen.cluster.spec.archive.as_ref().and_then(|archive| seen.stores.get(&archive.object_store_ref.name));
-    let is_held = store.is_some_and(|store| store.is_unverified) && !seen.sets.is_empty();
-    let wanted = resources::objects(&seen.cluster, seen.archive_store().filter(|_| !is_held), &seen.defaults, &kept);
+    let store = store.and_then(|store| store.verified.as_ref().or(store.spec.as_ref()));
+    let wanted = resources::objects(&seen.cluster, store, &seen.defaults, &kept);
     let unwanted = unwanted(seen, &wanted);
     for object in [budget].into_iter().chain(wanted) {
         let kind = object.types.as_ref().map(|types| types.kind.clone()).unwrap_or_default();
         let name = object.metadata.name.clone().unwrap_or_default();
         let set = seen.sets.get(&name).filter(|_| kind == "StatefulSet");
-        if seen.access.is_incomplete && ["StatefulSet", "ConfigMap"].contains(&kind.as_str()) {
-            // A node made from them would not start.
+        if seen.access.is_incomplete && ["StatefulSet", "ConfigMap", "Service"].contains(&kind.as_str()) {
+            // A new node would not start, and an old one must not be exposed without what is to protect it.
         } else if set.is_some_and(|set| set.is_going) {
             // It is applied once it is gone.
         } else if set.is_some() && growing.is_empty() && kept.claim_sizes.contains_key(&name) {
@@ -236,7 +236,12 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) {
 /// How far a rollout is, and, with nothing to mend or move, its next pod behind the gate.
 fn roll_out(seen: &Observation, life: &Life, view: &View, is_still: bool, decision: &mut Decision) {
     let pods = pods(seen);
-    let next = rollout::next(view, &pods, &view::policy(&seen.cluster));
+    let next = match (rollout::next(view, &pods, &view::policy(&seen.cluster)), harm_of_rollout(seen)) {
+        (Rollout::Evict { pod, .. } | Rollout::Restart { pod }, Some(harm)) if !seen.pods[&pod].is_crashed => {
+            Rollout::Blocked { pod, unmet: vec![harm] }
+        }
+        (next, _) => next,
+    };
     decision.status.update = status::of_rollout(&pods, &next, is_still);
     match next {
         _ if !is_still => {}
@@ -252,6 +257,18 @@ fn roll_out(seen: &Observation, life: &Life, view: &View, is_still: bool, decisi
             }
         }
     }
+}
+
+/// What is wrong with the new pods although all shards are whole. One that never came back is repaired like a lost machine, after which no shard misses it.
+fn harm_of_rollout(seen: &Observation) -> Option<Unmet> {
+    let staying = places::places(seen).into_iter().filter(|place| place.is_declared).map(|place| place.pod);
+    let (old, new): (Vec<_>, Vec<_>) = staying.partition(|pod| seen.is_outdated(pod));
+    if let Some(pod) = new.iter().find(|pod| !seen.reports.contains_key(*pod)) {
+        return Some(Unmet::OtherPodAway { pod: pod.clone() });
+    }
+    let archives = |pod: &String| Some(seen.reports.get(pod)?.archive.as_ref()?.problem.is_none());
+    let pod = new.into_iter().find(|pod| archives(pod) == Some(false))?;
+    old.iter().any(|pod| archives(pod) == Some(true)).then_some(Unmet::CannotArchive { pod })
 }
 
 /// What to ask a bucket before there can be a decision; none where nothing is missing.

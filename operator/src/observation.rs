@@ -78,8 +78,8 @@ pub struct Observation {
 /// A KVObjectStore.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StoreFact {
-    /// Whether it worked once, was changed, and has not passed a probe since.
-    pub is_unverified: bool,
+    /// What worked last, while a change of it has not passed a probe.
+    pub verified: Option<KVObjectStoreSpec>,
     /// As declared; none where there is no such object.
     pub spec: Option<KVObjectStoreSpec>,
     /// Why it cannot be asked: it is missing, or its Secret is.
@@ -194,6 +194,11 @@ impl Observation {
     pub fn archive_store(&self) -> Option<&KVObjectStoreSpec> {
         let archive = self.cluster.spec.archive.as_ref()?;
         self.stores.get(&archive.object_store_ref.name)?.spec.as_ref()
+    }
+
+    /// Whether a pod exists, and was made from another template than the declared one.
+    pub fn is_outdated(&self, pod: &str) -> bool {
+        self.pods.get(pod).is_some_and(|fact| fact.is_outdated)
     }
 
     /// The pods that may have read a Secret. One that has not run yet mounts what there is when it starts.

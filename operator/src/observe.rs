@@ -219,15 +219,15 @@ pub async fn store(context: &Context, name: &str) -> Result<(StoreFact, Option<A
     let stores: Api<KVObjectStore> = Api::namespaced(context.client.clone(), &context.settings.namespace);
     let Some(found) = stores.get_opt(name).await? else {
         let message = format!("the KVObjectStore {name} does not exist: create it, or correct the reference");
-        return Ok((StoreFact { spec: None, problem: Some((ErrorClass::ReferenceMissing, message)), is_unverified: false }, None));
+        return Ok((StoreFact { spec: None, problem: Some((ErrorClass::ReferenceMissing, message)), verified: None }, None));
     };
     let access = bucket_access::read(context, &found.spec).await?;
-    let (is_unverified, failed) = object_store::unverified_change(&found);
+    let (verified, failed) = object_store::unverified_change(&found);
     let problem = access.as_ref().err().cloned().or(failed);
     // An inquiry that fails must begin anew when the store is corrected, or replaced.
     let settings = format!("{}/{}", found.uid().unwrap_or_default(), found.metadata.generation.unwrap_or_default());
     let access = access.ok().map(|access| Access { version: format!("{settings}/{}", access.version), ..access });
-    Ok((StoreFact { spec: Some(found.spec), problem, is_unverified }, access))
+    Ok((StoreFact { spec: Some(found.spec), problem, verified }, access))
 }
 
 /// All objects of a kind in the namespace.

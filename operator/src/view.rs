@@ -62,7 +62,8 @@ pub fn view(seen: &Observation, life: &Life, epoch: Epoch, mut planned: Vec<Plan
         nodes.entry(store).or_insert_with(|| unreported(seen, life, store));
     }
     let is_full = |report: &Report| report.archive.as_ref().is_some_and(|archive| archive.refuses_writes);
-    let is_archive_within_bound = !seen.reports.values().any(is_full);
+    // A restart may be the cure for the others: it brings a corrected identity, or a higher bound.
+    let is_archive_within_bound = !seen.reports.iter().any(|(pod, report)| is_full(report) && !seen.is_outdated(pod));
     let allows_evictions = !seen.has_applied(&resources::disruption_budget(&seen.cluster, 0));
     View { epoch, nodes, shards, planned, awaits_restore: false, is_created: false, allows_evictions, is_archive_within_bound }
 }

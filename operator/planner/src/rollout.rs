@@ -97,6 +97,11 @@ pub enum Unmet {
     },
     /// The log archive is behind its bound.
     ArchiveBehind,
+    /// A pod that is up to date cannot archive, and one that is not can.
+    CannotArchive {
+        /// The former.
+        pod: String,
+    },
 }
 
 /// How a pod is ranked among those that are out of date; the least one is next.
@@ -220,6 +225,7 @@ impl fmt::Display for Unmet {
             Unmet::UnderReplicated { shards, first } => {
                 write!(out, "{shards} other shards are under-replicated, such as {first}")
             }
+            Unmet::CannotArchive { pod } => write!(out, "pod {pod} cannot archive with the new settings"),
             Unmet::ArchiveBehind => write!(out, "the log that is not archived yet has reached its bound"),
         }
     }

@@ -18,7 +18,7 @@ use crate::{
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kube::{Api, ResourceExt, runtime::controller::Action};
 use std::{sync::Arc, time::Duration};
-use strata_crds::{ErrorClass, KVObjectStore, KVObjectStoreStatus, Problem};
+use strata_crds::{ErrorClass, KVObjectStore, KVObjectStoreSpec, KVObjectStoreStatus, Problem};
 use strata_engine::objects::{ObjectError, Objects, Request, Response};
 
 /// One pass over one KVObjectStore.
@@ -59,13 +59,13 @@ pub fn not_due(now: Timestamp, store: &KVObjectStore, version: Option<&str>) -> 
     period.checked_sub(age).filter(|left| is_same && !left.is_zero())
 }
 
-/// Whether a store that worked was changed and has not passed a probe since; and why, once it was probed.
-pub fn unverified_change(store: &KVObjectStore) -> (bool, Option<Trouble>) {
-    let generation = store.metadata.generation;
-    let changed = store.status.as_ref().filter(|status| status.verified_generation.is_some_and(|verified| Some(verified) != generation));
-    let problem = changed.filter(|status| Some(status.observed_generation) == generation).and_then(|status| status.problem.as_ref());
-    let held = format!("pods are not changed until the KVObjectStore {} works again", store.name_any());
-    (changed.is_some(), problem.map(|problem| (problem.class, format!("{held}: {}", problem.message))))
+/// The last spec that passed a probe, if the store was changed since; and why the change does not pass, once it was probed.
+pub fn unverified_change(store: &KVObjectStore) -> (Option<KVObjectStoreSpec>, Option<Trouble>) {
+    let status = store.status.clone().unwrap_or_default();
+    let verified = status.verified_spec.and_then(|text| serde_json::from_str(&text).ok()).filter(|spec| *spec != store.spec);
+    let problem = status.problem.filter(|_| verified.is_some() && Some(status.observed_generation) == store.metadata.generation);
+    let held = format!("nodes keep the previous settings of the KVObjectStore {}", store.name_any());
+    (verified, problem.map(|problem| (problem.class, format!("{held}: {}", problem.message))))
 }
 
 /// Writes an object, reads it back, lists it and deletes it.
@@ -107,7 +107,7 @@ pub fn decide(
     let change = Change { now, generation: store.metadata.generation, reason, message };
     KVObjectStoreStatus {
         observed_generation: store.metadata.generation.unwrap_or_default(),
-        verified_generation: if problem.is_none() { store.metadata.generation } else { old.verified_generation },
+        verified_spec: if problem.is_none() { serde_json::to_string(&store.spec).ok() } else { old.verified_spec },
         probed_at: Some(Time(now)),
         credentials_version: version,
         conditions: vec![status::condition(&old.conditions, &change, "Ready", problem.is_none())],

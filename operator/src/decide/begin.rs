@@ -187,7 +187,7 @@ fn initialise(seen: &Observation, decision: &mut Decision) {
 
 fn restore(seen: &Observation, decision: &mut Decision, chosen: &Chosen) {
     let Chosen { source, finding, plan: found } = chosen;
-    if let Some(newest) = super::versions::supported(seen).filter(|newest| *newest < found.feature_level) {
+    if let Some(newest) = seen.reports.values().map(|report| report.newest_level).min().filter(|newest| *newest < found.feature_level) {
         let message =
             format!("the archive is at feature level {}, and the nodes support up to {newest}: raise spec.version", found.feature_level);
         decision.status.phase = ClusterPhase::Refused;

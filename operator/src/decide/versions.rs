@@ -28,7 +28,7 @@ pub(super) fn without_old_nodes(seen: &Observation) -> Cow<'_, Observation> {
 }
 
 /// The highest level that the operator and every node support; none while a node does not report.
-pub(super) fn supported(seen: &Observation) -> Option<FeatureLevel> {
+fn supported(seen: &Observation) -> Option<FeatureLevel> {
     places(seen).iter().try_fold(FeatureLevel::NEWEST, |level, place| Some(level.min(seen.reports.get(&place.pod)?.newest_level)))
 }
 

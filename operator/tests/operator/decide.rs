@@ -168,11 +168,11 @@ impl World {
             ["archive"] => {
                 self.seen.cluster.spec.archive = Some(yaml("{objectStoreRef: {name: s3}}"));
                 let spec = yaml("{bucket: strata, endpoint: 'http://s3.example', credentialsSecretRef: {name: s3-credentials}}");
-                self.seen.stores.insert("s3".to_owned(), StoreFact { spec: Some(spec), problem: None, is_unverified: false });
+                self.seen.stores.insert("s3".to_owned(), StoreFact { spec: Some(spec), problem: None, verified: None });
             }
             ["bucket", "missing"] => {
                 let problem = (strata_crds::ErrorClass::ReferenceMissing, "the KVObjectStore s3 does not exist".to_owned());
-                self.seen.stores.insert("s3".to_owned(), StoreFact { spec: None, problem: Some(problem), is_unverified: false });
+                self.seen.stores.insert("s3".to_owned(), StoreFact { spec: None, problem: Some(problem), verified: None });
             }
             ["bucket", "answers"] => self.failing = None,
             ["bucket", "holds", incarnation, "of", uid, "until", millis, at @ ..] => {

@@ -60,6 +60,22 @@ fn a_store_that_fails_says_its_class_since_when_and_heals() {
 }
 
 #[test]
+fn a_change_of_a_store_that_fails_holds_back_nothing_else() {
+    let mut object = store();
+    object.status = Some(object_store::decide(at(1_000), &object, Ok(()), None));
+    object.spec.region = "mistyped".to_owned();
+    object.status = Some(object_store::decide(at(2_000), &object, Err((ErrorClass::Dns, String::new())), None));
+    let mut seen = serving();
+    let fact = seen.stores.entry("s3".to_owned()).or_default();
+    (fact.spec, fact.verified) = (Some(object.spec.clone()), object_store::unverified_change(&object).0);
+    seen.cluster.spec.auth = Some(yaml("passwordSecretRef: {name: secret}"));
+    let acts = format!("{:?}", strata_operator::decide::decide(&seen).acts);
+    assert!(acts.contains("password_file") && !acts.contains("mistyped"), "{acts}");
+    object.spec = store().spec;
+    assert_eq!(object_store::unverified_change(&object), (None, None), "undoing it needs no answer of the bucket");
+}
+
+#[test]
 fn a_store_is_probed_when_its_time_is_over_or_its_credentials_are_others() {
     let mut object = store();
     assert_eq!(object_store::not_due(at(0), &object, Some("1")), None);

@@ -121,3 +121,22 @@ fn a_restore_keeps_the_level_and_needs_nodes_that_support_it() {
     assert_eq!((first_level(&refused), touched(&refused)), (None, vec![POD]));
     assert!(problem(&refused).contains("the archive is at feature level 2"));
 }
+
+#[test]
+fn a_rollout_stops_at_a_pod_that_is_missing_though_no_shard_misses_it() {
+    let mut seen = declaring(None, |seen| outdate(seen, |_| true));
+    assert_eq!(touched(&decide(&seen)).len(), 1);
+    seen.cluster.spec.nodes += 1;
+    assert_eq!(decide(&seen).status.update.expect("pods are outdated").blocked_by, ["pod orders-a-1 is not running"]);
+}
+
+#[test]
+fn a_rollout_stops_at_a_pod_that_cannot_archive_and_can_be_reverted_with_a_full_log() {
+    let script = "archive\npod orders-a-0 holds a1\npod orders-c-0 holds c1\npod orders-a-0 archives published\npod orders-c-0 archives failing AccessDenied";
+    let (mut seen, told) = (declaring(None, |seen| outdate(seen, |pod| pod != POD)), seen_after(&format!("{script}\n> look")));
+    seen.reports.iter_mut().for_each(|(pod, report)| report.archive = told.reports.get(pod).and_then(|told| told.archive.clone()));
+    assert_eq!(decide(&seen).status.update.expect("pods are outdated").blocked_by, ["pod orders-c-0 cannot archive with the new settings"]);
+    node(&mut seen).archive.iter_mut().for_each(|archive| archive.refuses_writes = true);
+    outdate(&mut seen, |pod| pod == POD);
+    assert_eq!(touched(&decide(&seen)), [POD]);
+}

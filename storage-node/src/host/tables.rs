@@ -76,6 +76,7 @@ impl<T> Host<T> {
 
     /// By the tick: the agreed version takes effect, and the one in effect is acted on.
     pub(super) fn run_tables(&mut self) {
+        self.record_agreed_level();
         if let Some(first) = self.first_shard_led() {
             let agreed = self.agreed_catalog(first);
             if agreed.version > self.routes.catalog().version && self.is_in_bucket(first, &agreed) {
@@ -89,6 +90,16 @@ impl<T> Host<T> {
             self.create_staged();
             self.remove_dropped();
             self.gossip_tables();
+        }
+    }
+
+    /// An older build cannot read the agreement on a higher level, so it must refuse this volume even before that level is in effect.
+    fn record_agreed_level(&mut self) {
+        let Some(first) = self.first_replica().map(|first| first.shard) else { return };
+        let level = self.agreed_catalog(first).feature_level;
+        if level.0 > self.stores.identity.format {
+            self.stores.identity.format = level.0;
+            self.effects.push(Effect::StoreIdentity(self.stores.identity.clone()));
         }
     }
 
@@ -133,7 +144,7 @@ impl<T> Host<T> {
         if let Some(table) = before.loading().filter(|table| catalog.loading().is_none_or(|now| now.id != table.id)) {
             self.end_load(table);
         }
-        self.stores.identity.format = catalog.feature_level.0;
+        self.stores.identity.format = self.stores.identity.format.max(catalog.feature_level.0);
         self.stores.identity.catalog = serde_json::to_value(&*catalog).expect("a catalog is plain data");
         self.effects.push(Effect::StoreIdentity(self.stores.identity.clone()));
         self.note(HostEvent::CatalogChanged(catalog.clone()));

@@ -484,12 +484,16 @@ impl<T> Host<T> {
 
     /// The shard with the first slot of the default table, if this node leads it.
     pub(super) fn first_shard_led(&self) -> Option<ShardId> {
+        self.first_replica().filter(|first| leads(first)).map(|first| first.shard)
+    }
+
+    /// This node's replica of the first shard.
+    pub(super) fn first_replica(&self) -> Option<&Replica<T>> {
         let is_first = |replica: &&Replica<T>| {
             let descriptor = replica.descriptor.as_ref();
             descriptor.is_some_and(|descriptor| descriptor.table == TableId::DEFAULT && descriptor.slots.contains(0))
         };
-        let first = self.replicas.values().map(|replica| &**replica).find(is_first)?;
-        leads(first).then_some(first.shard)
+        self.replicas.values().map(|replica| &**replica).find(is_first)
     }
 
     /// Whether a shard must not serve yet: it continues a parent, and `cluster/0`, which says up to where, was not seen in the bucket.

@@ -376,7 +376,7 @@ impl Simulation {
             "endpoint": super::bucket::place().store, "bucket": super::bucket::place().bucket, "credentialsSecretRef": { "name": "credentials" },
         });
         let spec = serde_json::from_value(spec).expect("it is the spec of a KVObjectStore");
-        let store = StoreFact { spec: Some(spec), problem: None, is_unverified: false };
+        let store = StoreFact { spec: Some(spec), problem: None, verified: None };
         Some(Observation {
             now: time(now),
             cluster: self.loads.with_level(pass.cluster.clone()),
