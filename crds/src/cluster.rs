@@ -178,6 +178,10 @@ pub struct KVClusterSpec {
     #[x_kube(validation = Rule::new(r#"self.matches(r'^https?://[^\s"\\]+$')"#)
         .message("spec.tracesEndpoint is not a URL: write http:// or https://, a host and a port, such as http://collector.monitoring:4317"))]
     pub traces_endpoint: Option<String>,
+    /// With `tracesEndpoint`: one of so many commands and uploads is traced. A change restarts the nodes one by one. Default: 100.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 1_000_000_000))]
+    pub traces_one_in: Option<i32>,
     /// What is deleted together with this object. The archive in the bucket is always kept.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,

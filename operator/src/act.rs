@@ -31,7 +31,7 @@ use kube::{
     runtime::events::{Event, EventType, Recorder},
 };
 use serde::{Serialize, de::DeserializeOwned};
-use std::{collections::BTreeSet, fmt::Debug};
+use std::fmt::Debug;
 use strata_crds::{ErrorClass, KVBackup, KVCluster, KVClusterStatus, Size};
 use strata_node_api::Answer;
 
@@ -123,8 +123,6 @@ pub async fn replace_status<K>(context: &Context, before: &K, after: &K) -> Resu
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Told + Clone + Debug + PartialEq + Serialize + DeserializeOwned,
 {
-    let classes = after.conditions().iter().filter_map(|condition| ErrorClass::named(&condition.reason)).collect::<BTreeSet<_>>();
-    context.metrics.note(&K::kind(&()), &after.name_any(), Some(classes.into_iter().collect()));
     if before == after {
         return Ok(());
     }

@@ -7,6 +7,8 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
+use strata_telemetry::{root_span, spans};
+use tracing::Instrument;
 
 /// What every pass is given.
 pub struct Context {
@@ -36,7 +38,11 @@ where
     K: Resource<DynamicType = ()>,
 {
     let deadline = Error::Deadline { seconds: limits::PASS_DEADLINE.as_secs() };
-    let ended = tokio::time::timeout(limits::PASS_DEADLINE, pass).await.unwrap_or(Err(deadline));
+    let span = root_span!("reconcile", kind = &*K::kind(&()), namespace = object.namespace(), name = object.name_any());
+    let ended = tokio::time::timeout(limits::PASS_DEADLINE, pass).instrument(span.clone()).await.unwrap_or(Err(deadline));
+    if let Err(error) = &ended {
+        spans::fail(&span, error);
+    }
     context.metrics.count_pass(&K::kind(&()), ended.is_ok());
     if ended.is_ok() {
         context.failures().remove(&format!("{}/{}", K::kind(&()), object.name_any()));

@@ -21,13 +21,13 @@ use strata_operator::{
     error::Error,
     lease,
     limits::{LEASE_BEAT, RECONCILES_MAX},
-    metrics::Metrics,
+    metrics::{Exported, Metrics},
     names::LABEL_CLUSTER,
     observation::Defaults,
     probes::{self, Readiness},
     settings::Settings,
 };
-use strata_telemetry::{self as telemetry, LogFormat, Telemetry};
+use strata_telemetry::{self as telemetry, LogFormat, Telemetry, Traces};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 
 const _: () = assert!(
@@ -53,7 +53,7 @@ fn main() -> ExitCode {
 
 /// Runs, and tells what it does.
 async fn run_told(settings: Settings) -> Result<(), String> {
-    let (filter, traces) = (Some(settings.log.as_str()), settings.traces_endpoint.as_deref());
+    let (filter, traces) = (Some(settings.log.as_str()), Traces::to(settings.traces_endpoint.as_deref(), settings.traces_one_in));
     let telemetry = telemetry::Settings { service: "strata-operator", format: LogFormat::Json, filter, traces };
     let telemetry = Telemetry::start(&telemetry).map_err(|error| error.to_string())?;
     let ended = run(settings).await;
@@ -68,7 +68,7 @@ async fn run(settings: Settings) -> Result<(), String> {
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, settings.status_port)).await;
     let listener = listener.map_err(|error| format!("cannot listen on the status port {}: {error}", settings.status_port))?;
     let mut tasks = JoinSet::new();
-    let metrics = Arc::new(Metrics::default());
+    let metrics = Arc::new(Metrics::new(k8s_openapi::jiff::Timestamp::now()));
     let served = (readiness.clone(), metrics.clone());
     tasks.spawn(async move { probes::serve(listener, served.0, served.1).await.map_err(|error| format!("the status port: {error}")) });
     tasks.spawn(async move { look_after(settings, readiness, metrics).await });
@@ -156,12 +156,14 @@ async fn control_all(client: Client, settings: Settings, context: Arc<Context>) 
 
 async fn control_one<K, Pass, Ended>(client: &Client, settings: &Settings, pass: Pass, context: Arc<Context>)
 where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Exported + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
     Pass: FnMut(Arc<K>, Arc<Context>) -> Ended,
     Ended: TryFuture<Ok = controller::Action, Error = Error> + Send + 'static,
 {
     let objects: Api<K> = Api::namespaced(client.clone(), &settings.namespace);
-    Controller::new(objects, watcher::Config::default())
+    context
+        .metrics
+        .follow(Controller::new(objects, watcher::Config::default()))
         .with_config(controller::Config::default().concurrency(RECONCILES_MAX))
         .run(pass, back_off, context)
         .for_each(|_| std::future::ready(()))
@@ -177,7 +179,9 @@ async fn control(client: Client, settings: Settings, context: Arc<Context>) {
         let name = pod.metadata.labels.as_ref().and_then(|labels| labels.get(LABEL_CLUSTER)).cloned();
         name.map(|name| ObjectRef::<KVCluster>::new(&name).within(&namespace))
     };
-    Controller::new(clusters, watcher::Config::default())
+    context
+        .metrics
+        .follow(Controller::new(clusters, watcher::Config::default()))
         .with_config(controller::Config::default().concurrency(RECONCILES_MAX))
         .owns(sets, watcher::Config::default())
         .watches(pods, watcher::Config::default().labels(LABEL_CLUSTER), owner)

@@ -1,136 +1,268 @@
-//! `/metrics`: what statuses say, as numbers, in the text format of Prometheus. Rendered from the statuses of the last pass of each object.
+//! `/metrics`: what statuses say, as numbers. They are read from the controllers' caches, so the series of a deleted object go with it.
 
+use crate::{observation::Observation, status::Told};
 use k8s_openapi::jiff::Timestamp;
-use std::{
-    collections::BTreeMap,
-    fmt::Write,
-    sync::{Mutex, PoisonError},
+use kube::{
+    Resource, ResourceExt,
+    runtime::{Controller, reflector::Store},
 };
-use strata_crds::{ErrorClass, KVClusterStatus};
+use serde::de::DeserializeOwned;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Debug,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+use strata_crds::{Condition, ErrorClass, KVCluster, KVClusterStatus, MemberState};
+use strata_telemetry::metrics::{Metric, Series, render};
 
-/// A gauge: its name, what it says, and how it follows from a cluster's status.
-type Gauge<'a> = (&'a str, &'a str, &'a dyn Fn(&KVClusterStatus) -> Option<i64>);
+/// For how long the pods of a cluster are exported after a pass saw them, in seconds: longer than a pass and the wait for the next.
+const PODS_SECONDS_MAX: i64 = 180;
 
-/// The statuses of the last passes.
-#[derive(Debug, Default)]
+/// A kind whose objects have metrics.
+pub trait Exported: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static {
+    /// Its conditions, and the whole status of a cluster.
+    fn exported(&self) -> (&[Condition], Option<&KVClusterStatus>);
+}
+
+impl<K: Told + Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static> Exported for K {
+    fn exported(&self) -> (&[Condition], Option<&KVClusterStatus>) {
+        (self.conditions(), None)
+    }
+}
+
+impl Exported for KVCluster {
+    fn exported(&self) -> (&[Condition], Option<&KVClusterStatus>) {
+        (self.status.as_ref().map_or(&[], |status| &status.conditions), self.status.as_ref())
+    }
+}
+
+struct Object {
+    kind: String,
+    namespace: String,
+    name: String,
+    conditions: Vec<Condition>,
+    cluster: Option<KVClusterStatus>,
+}
+
+impl Object {
+    fn of<K: Exported>(object: &K) -> Object {
+        let (conditions, cluster) = object.exported();
+        let (kind, namespace) = (K::kind(&()).into_owned(), object.namespace().unwrap_or_default());
+        Object { kind, namespace, name: object.name_any(), conditions: conditions.to_vec(), cluster: cluster.cloned() }
+    }
+
+    /// A set, since several nodes may have the same problem.
+    fn problems(&self) -> BTreeSet<ErrorClass> {
+        match &self.cluster {
+            Some(status) => status.problems.iter().map(|problem| problem.class).collect(),
+            None => self.conditions.iter().filter_map(|condition| ErrorClass::named(&condition.reason)).collect(),
+        }
+    }
+}
+
+/// What passes found that no status holds.
+#[derive(Clone, Default)]
+struct Notes {
+    /// By kind and outcome.
+    passes: BTreeMap<(String, &'static str), u64>,
+    /// By namespace and cluster.
+    pods: BTreeMap<(String, String), Pods>,
+}
+
+#[derive(Clone)]
+struct Pods {
+    seen: Timestamp,
+    readiness: Vec<(String, bool)>,
+}
+
+#[derive(Default)]
+struct State {
+    caches: Vec<Box<dyn Fn() -> Vec<Object> + Send>>,
+    notes: Notes,
+}
+
+/// The sources of the operator's metrics.
 pub struct Metrics {
+    started: Timestamp,
     state: Mutex<State>,
 }
 
-#[derive(Debug, Default)]
-struct State {
-    clusters: BTreeMap<String, KVClusterStatus>,
-    /// Problems by kind, name and class.
-    problems: BTreeMap<(String, String), Vec<ErrorClass>>,
-    /// Passes by kind and outcome.
-    passes: BTreeMap<(String, &'static str), u64>,
-}
-
 impl Metrics {
-    /// What a pass over a cluster came to; `None` where it is gone.
-    pub fn note_cluster(&self, name: &str, status: Option<&KVClusterStatus>) {
-        let classes = status.map(|status| status.problems.iter().map(|problem| problem.class).collect());
-        self.note("KVCluster", name, classes);
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        match status {
-            Some(status) => drop(state.clusters.insert(name.to_owned(), status.clone())),
-            None => drop(state.clusters.remove(name)),
-        }
+    /// For a process that starts now.
+    pub fn new(started: Timestamp) -> Metrics {
+        Metrics { started, state: Mutex::default() }
     }
 
-    /// What ails an object; `None` where it is gone.
-    pub fn note(&self, kind: &str, name: &str, classes: Option<Vec<ErrorClass>>) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = (kind.to_owned(), name.to_owned());
-        match classes {
-            Some(classes) => drop(state.problems.insert(key, classes)),
-            None => drop(state.problems.remove(&key)),
-        }
+    /// Exports the objects that a controller watches.
+    pub fn follow<K: Exported>(&self, controller: Controller<K>) -> Controller<K> {
+        self.read_from(controller.store());
+        controller
+    }
+
+    fn read_from<K: Exported>(&self, cache: Store<K>) {
+        self.state().caches.push(Box::new(move || cache.state().iter().map(|object| Object::of(&**object)).collect()));
+    }
+
+    /// Which pods of a cluster Kubernetes counts as ready.
+    pub fn note_pods(&self, seen: &Observation) {
+        let readiness = seen.pods.iter().map(|(pod, fact)| (pod.clone(), fact.is_ready)).collect();
+        let pods = &mut self.state().notes.pods;
+        pods.retain(|_, pods| seen.now.duration_since(pods.seen).as_secs() <= PODS_SECONDS_MAX);
+        pods.insert((seen.cluster.namespace().unwrap_or_default(), seen.cluster.name_any()), Pods { seen: seen.now, readiness });
     }
 
     /// That a pass ended.
     pub fn count_pass(&self, kind: &str, is_well: bool) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        *state.passes.entry((kind.to_owned(), if is_well { "ok" } else { "failed" })).or_default() += 1;
+        *self.state().notes.passes.entry((kind.to_owned(), if is_well { "ok" } else { "failed" })).or_default() += 1;
     }
 
-    /// The text.
-    pub fn render(&self, now: Timestamp) -> String {
-        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut out = String::new();
-        let gauges: [Gauge<'_>; 7] = [
-            ("strata_cluster_running", "1 if the condition Ready of the cluster is True.", &|status| {
-                Some(i64::from(status.conditions.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True")))
-            }),
-            ("strata_cluster_shards", "Shards of the cluster.", &|status| Some(status.shards.as_ref()?.total.into())),
-            ("strata_cluster_shards_led", "Shards that have a leader.", &|status| Some(status.shards.as_ref()?.led.into())),
-            ("strata_cluster_shards_under_replicated", "Shards with fewer replicas than declared.", &|status| {
-                Some(status.shards.as_ref()?.under_replicated.into())
-            }),
-            ("strata_archive_lag_seconds", "Age of the latest state that can be restored from the bucket.", &|status| {
-                let latest = status.recovery.as_ref()?.latest.as_ref()?;
-                Some(now.as_second().saturating_sub(latest.0.as_second()).max(0))
-            }),
-            ("strata_archive_at_risk_bytes", "Bytes of log that are not archived yet.", &|status| {
-                Some(status.recovery.as_ref()?.bytes_at_risk)
-            }),
-            ("strata_restore_percent", "Progress of a running restore, in percent.", &|status| {
-                Some(status.restore.as_ref()?.percent.into())
-            }),
-        ];
-        for (name, help, value) in gauges {
-            head(&mut out, name, help, "gauge");
-            for (cluster, status) in &state.clusters {
-                if let Some(value) = value(status) {
-                    line(&mut out, format_args!("{name}{{cluster=\"{cluster}\"}} {value}"));
+    /// The page.
+    pub fn render(&self, now: Timestamp, is_ready: bool) -> String {
+        let state = self.state();
+        // Only the holder of the lease has controllers.
+        let (objects, is_leader) = (state.caches.iter().flat_map(|cache| cache()).collect(), !state.caches.is_empty());
+        render(METRICS, &Scrape { now, started: self.started, is_ready, is_leader, objects, notes: state.notes.clone() })
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The operator at the time of a scrape.
+pub struct Scrape {
+    now: Timestamp,
+    started: Timestamp,
+    is_ready: bool,
+    is_leader: bool,
+    objects: Vec<Object>,
+    notes: Notes,
+}
+
+impl Scrape {
+    fn clusters(&self) -> impl Iterator<Item = (&String, &String, &KVClusterStatus)> {
+        self.objects.iter().filter_map(|object| Some((&object.namespace, &object.name, object.cluster.as_ref()?)))
+    }
+
+    fn each_cluster(&self, out: &mut Series<'_>, value: impl Fn(&KVClusterStatus) -> Option<i64>) {
+        for (namespace, cluster, status) in self.clusters() {
+            value(status).into_iter().for_each(|value| out.add(&[namespace, cluster], value));
+        }
+    }
+}
+
+const CLUSTER: &[&str] = &["namespace", "cluster"];
+const POD: &[&str] = &["namespace", "cluster", "pod"];
+
+/// Every metric of the operator.
+pub const METRICS: &[Metric<Scrape>] = &[
+    Metric::gauge(
+        "strata_condition",
+        &["kind", "namespace", "name", "type", "status", "reason"],
+        "1 for each condition of an object.",
+        |all, out| {
+            for Object { kind, namespace, name, conditions, .. } in &all.objects {
+                conditions.iter().for_each(|one| out.add(&[kind, namespace, name, &one.type_, &one.status, &one.reason], 1));
+            }
+        },
+    ),
+    Metric::gauge(
+        "strata_problem",
+        &["kind", "namespace", "name", "class"],
+        "1 for each active problem of an object, by class.",
+        |all, out| {
+            for object in &all.objects {
+                object.problems().iter().for_each(|class| out.add(&[&object.kind, &object.namespace, &object.name, &class.name()], 1));
+            }
+        },
+    ),
+    Metric::gauge("strata_cluster_running", CLUSTER, "1 if the condition Ready of the cluster is True.", |all, out| {
+        all.each_cluster(out, |status| Some(status.conditions.iter().any(|one| one.type_ == "Ready" && one.status == "True").into()));
+    }),
+    Metric::gauge(
+        "strata_cluster_member_up",
+        POD,
+        "1 if the operator or a peer hears the node; absent before its first start.",
+        |all, out| {
+            for (namespace, cluster, status) in all.clusters() {
+                for member in status.members.iter().filter(|member| member.store.is_some()) {
+                    out.add(&[namespace, cluster, &member.pod], u8::from(member.state != MemberState::Down));
                 }
             }
-        }
-        head(&mut out, "strata_problem", "1 for each active problem of an object, by class.", "gauge");
-        for ((kind, name), classes) in &state.problems {
-            for class in classes {
-                line(&mut out, format_args!("strata_problem{{kind=\"{kind}\",name=\"{name}\",class=\"{}\"}} 1", class.name()));
+        },
+    ),
+    Metric::gauge("strata_cluster_pod_ready", POD, "1 if Kubernetes counts the pod as ready.", |all, out| {
+        for (namespace, cluster, _) in all.clusters() {
+            for (pod, is_ready) in all.notes.pods.get(&(namespace.clone(), cluster.clone())).iter().flat_map(|pods| &pods.readiness) {
+                out.add(&[namespace, cluster, pod], u8::from(*is_ready));
             }
         }
-        head(&mut out, "strata_operator_passes_total", "Reconciliations, by kind and outcome.", "counter");
-        for ((kind, outcome), count) in &state.passes {
-            line(&mut out, format_args!("strata_operator_passes_total{{kind=\"{kind}\",outcome=\"{outcome}\"}} {count}"));
-        }
-        out
-    }
-}
-
-fn head(out: &mut String, name: &str, help: &str, kind: &str) {
-    line(out, format_args!("# HELP {name} {help}\n# TYPE {name} {kind}"));
-}
-
-fn line(out: &mut String, text: std::fmt::Arguments<'_>) {
-    writeln!(out, "{text}").expect("a string takes every write");
-}
+    }),
+    Metric::gauge("strata_cluster_shards", CLUSTER, "Shards of the cluster.", |all, out| {
+        all.each_cluster(out, |status| Some(status.shards.as_ref()?.total.into()));
+    }),
+    Metric::gauge("strata_cluster_shards_led", CLUSTER, "Shards that have a leader.", |all, out| {
+        all.each_cluster(out, |status| Some(status.shards.as_ref()?.led.into()));
+    }),
+    Metric::gauge("strata_cluster_shards_under_replicated", CLUSTER, "Shards with fewer replicas than declared.", |all, out| {
+        all.each_cluster(out, |status| Some(status.shards.as_ref()?.under_replicated.into()));
+    }),
+    Metric::gauge("strata_archive_lag_seconds", CLUSTER, "Age of the latest state that can be restored from the bucket.", |all, out| {
+        all.each_cluster(out, |status| Some(all.now.duration_since(status.recovery.as_ref()?.latest.as_ref()?.0).as_secs().max(0)));
+    }),
+    Metric::gauge("strata_archive_at_risk_bytes", CLUSTER, "Bytes of log that are not archived yet.", |all, out| {
+        all.each_cluster(out, |status| Some(status.recovery.as_ref()?.bytes_at_risk));
+    }),
+    Metric::gauge("strata_restore_percent", CLUSTER, "Progress of a running restore, in percent.", |all, out| {
+        all.each_cluster(out, |status| Some(status.restore.as_ref()?.percent.into()));
+    }),
+    Metric::gauge("strata_operator_ready", &[], "1 once the operator has listed all its kinds from the API server.", |all, out| {
+        out.set(u64::from(all.is_ready));
+    }),
+    Metric::gauge("strata_operator_leader", &[], "1 for the active operator; one on standby exports no objects.", |all, out| {
+        out.set(u64::from(all.is_leader));
+    }),
+    Metric::gauge("strata_operator_start_time_seconds", &[], "When the process started, since the Unix epoch.", |all, out| {
+        out.add(&[], all.started.as_second());
+    }),
+    Metric::counter("strata_operator_passes_total", &["kind", "outcome"], "Reconciliations, by kind and outcome.", |all, out| {
+        all.notes.passes.iter().for_each(|((kind, outcome), count)| out.add(&[kind, outcome], count));
+    }),
+];
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use strata_crds::{RecoveryStatus, time_of_millis};
+    use kube::runtime::{reflector, watcher::Event};
+    use serde_json::json;
+    use strata_crds::time_of_millis;
+
+    fn orders(namespace: &str) -> KVCluster {
+        let mut cluster: KVCluster = serde_yaml_ng::from_str(include_str!("../../crds/examples/minimal.yaml")).expect("an example");
+        (cluster.metadata.namespace, cluster.metadata.name) = (Some(namespace.to_owned()), Some("orders".to_owned()));
+        let then = time_of_millis(10_000);
+        let full = json!({"class": "DiskFull", "message": "", "retryable": true, "since": then, "attempts": 1});
+        let any = json!({"type": "Any", "status": "False", "reason": "Why", "message": "", "lastTransitionTime": then});
+        let status = json!({"recovery": {"latest": then}, "problems": [full, full], "conditions": [any]});
+        KVCluster { status: serde_json::from_value(status).expect("a status"), ..cluster }
+    }
 
     #[test]
-    fn lag_is_the_age_of_what_the_bucket_brings_back_and_what_is_gone_is_not_told() {
-        let metrics = Metrics::default();
-        let recovery = RecoveryStatus { latest: Some(time_of_millis(10_000)), bytes_at_risk: 7, ..RecoveryStatus::default() };
-        let status = KVClusterStatus { recovery: Some(recovery), ..KVClusterStatus::default() };
-        metrics.note_cluster("orders", Some(&status));
-        metrics.note("KVBackup", "nightly", Some(vec![ErrorClass::AccessDenied]));
-        metrics.count_pass("KVCluster", false);
-        let text = metrics.render(time_of_millis(13_000).0);
+    fn namesakes_have_their_own_series_and_a_deleted_object_has_none() {
+        let (now, (cache, mut watch)) = (time_of_millis(13_000).0, reflector::store());
+        let metrics = Metrics::new(now);
+        metrics.read_from(cache);
+        ["shop", "test"].into_iter().for_each(|namespace| watch.apply_watcher_event(&Event::Apply(orders(namespace))));
+        let text = metrics.render(now, true);
         for wanted in [
-            "strata_archive_lag_seconds{cluster=\"orders\"} 3\n",
-            "strata_archive_at_risk_bytes{cluster=\"orders\"} 7\n",
-            "strata_problem{kind=\"KVBackup\",name=\"nightly\",class=\"AccessDenied\"} 1\n",
-            "strata_operator_passes_total{kind=\"KVCluster\",outcome=\"failed\"} 1\n",
+            r#"strata_archive_lag_seconds{namespace="shop",cluster="orders"} 3"#,
+            r#"strata_archive_lag_seconds{namespace="test",cluster="orders"} 3"#,
+            r#"strata_problem{kind="KVCluster",namespace="shop",name="orders",class="DiskFull"} 1"#,
+            r#"strata_condition{kind="KVCluster",namespace="shop",name="orders",type="Any",status="False",reason="Why"} 1"#,
         ] {
-            assert!(text.contains(wanted), "{wanted} is not in\n{text}");
+            assert_eq!(text.lines().filter(|line| *line == wanted).count(), 1, "{wanted} in\n{text}");
         }
-        metrics.note_cluster("orders", None);
-        assert!(!metrics.render(time_of_millis(13_000).0).contains("cluster=\"orders\""));
+        watch.apply_watcher_event(&Event::Delete(orders("shop")));
+        assert!(!metrics.render(now, true).contains("shop"));
     }
 }

@@ -18,6 +18,7 @@ use rustls::{
 };
 use serde::de::DeserializeOwned;
 use strata_node_api::{Answer, BODY_BYTES_MAX, ORDERS_PATH, Order, REPORT_PATH, Report};
+use strata_telemetry::{child_span, spans};
 use tokio::time::timeout;
 
 /// A client for the nodes of one cluster.
@@ -64,6 +65,7 @@ impl NodeClient {
 
     async fn call<T: DeserializeOwned>(&self, request: hyper::http::request::Builder, body: Bytes) -> Result<T, String> {
         let request = request.body(Full::new(body)).map_err(|error| error.to_string())?;
+        let span = child_span!(&spans::current(), "node_request", url = %request.uri());
         let exchange = async {
             let response = self.http.request(request).await.map_err(|error| why(&error))?;
             let status = response.status();
@@ -73,7 +75,9 @@ impl NodeClient {
             }
             serde_json::from_slice(&body).map_err(|error| format!("invalid response: {error}"))
         };
-        timeout(NODE_DEADLINE, exchange).await.unwrap_or_else(|_| Err(format!("no answer within {} s", NODE_DEADLINE.as_secs())))
+        let answer =
+            timeout(NODE_DEADLINE, exchange).await.unwrap_or_else(|_| Err(format!("no answer within {} s", NODE_DEADLINE.as_secs())));
+        answer.inspect_err(|error| spans::fail(&span, error))
     }
 }
 

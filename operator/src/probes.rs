@@ -38,7 +38,8 @@ async fn answer(mut stream: TcpStream, reason: Readiness, metrics: &Metrics) -> 
             read => length += read,
         }
     }
-    let (status, body) = respond(&request[..length], reason, || metrics.render(Timestamp::now()));
+    let is_ready = reason.is_none();
+    let (status, body) = respond(&request[..length], reason, || metrics.render(Timestamp::now(), is_ready));
     let head = format!("HTTP/1.1 {status}\r\ncontent-type: text/plain\r\ncontent-length: {}\r\nconnection: close\r\n\r\n", body.len());
     stream.write_all(head.as_bytes()).await?;
     stream.write_all(body.as_bytes()).await?;

@@ -24,6 +24,9 @@ pub struct Settings {
     /// OpenTelemetry collector that traces are sent to, by OTLP over gRPC, such as http://collector:4317. Default: none, no traces are recorded.
     #[arg(long, env = "STRATA_TRACES_ENDPOINT", value_name = "URL")]
     pub traces_endpoint: Option<String>,
+    /// One of so many reconciliations is traced. Default: 100.
+    #[arg(long, env = "STRATA_TRACES_ONE_IN", value_name = "N")]
+    pub traces_one_in: Option<std::num::NonZeroU32>,
     /// Port for `/healthz`, `/readyz` and `/metrics`.
     #[arg(long, env = "STRATA_STATUS_PORT", default_value_t = 8080)]
     pub status_port: u16,

@@ -71,6 +71,8 @@ pub struct Config {
     pub tiering: Option<Tiering>,
     /// OpenTelemetry collector that traces are sent to, by OTLP over gRPC, such as `http://collector:4317`. Default: none, no traces are recorded.
     pub traces_endpoint: Option<String>,
+    /// One of so many commands and uploads is traced. Default: 100.
+    pub traces_one_in: Option<std::num::NonZeroU32>,
 }
 
 /// Addresses that the node listens on, as `address:port`. With port 0 the system chooses a free port, and the log says which.
@@ -225,6 +227,7 @@ impl Config {
             checkpoint,
             tiering: None,
             traces_endpoint: None,
+            traces_one_in: None,
         }
     }
 
@@ -299,10 +302,11 @@ const OVERRIDES: &[(&str, &str)] = &[
     ("CHECKPOINT_INTERVAL_SECONDS", "checkpoint.interval_seconds"),
     ("TIERING_COLD_AFTER_SECONDS", "tiering.cold_after_seconds"),
     ("TRACES_ENDPOINT", "traces_endpoint"),
+    ("TRACES_ONE_IN", "traces_one_in"),
 ];
 
 /// What the names of keys that hold numbers end with.
-const NUMBERS: &[&str] = &["_bytes", "_millis", "_seconds", "connections"];
+const NUMBERS: &[&str] = &["_bytes", "_millis", "_seconds", "_one_in", "connections"];
 
 /// The keys that hold `true` or `false`.
 const SWITCHES: &[&str] = &["limits.direct_io", "raft.leases", "raft.plain_reads_followers"];

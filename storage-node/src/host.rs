@@ -157,6 +157,8 @@ pub struct Stores {
 pub struct Host<T> {
     settings: HostSettings,
     stores: Stores,
+    /// Told when a command enters a stage, for traces. Nothing that the host does depends on it.
+    pub on_stage: fn(&mut T, &'static str),
     nodes: Vec<NodeAddress>,
     clock: ClusterClock,
     now: Moment,
@@ -233,6 +235,7 @@ impl<T> Host<T> {
             life,
             settings,
             stores,
+            on_stage: |_, _| {},
             nodes,
             clock: ClusterClock::new(now),
             now,

@@ -141,6 +141,15 @@ pub const MOUNTED_PERIOD_MILLIS: u64 = 1_000;
 /// Ticks between two tellings of who leads what.
 pub const GOSSIP_TICKS: u64 = 4;
 
+/// Sets of latency histograms that connections are spread over.
+pub const LATENCY_STRIPES: usize = 32;
+
+/// Shards with a latency histogram: twice what a cluster may have. Commands of further ones count only by family, until a scrape forgets dropped shards.
+pub const LATENCY_SHARDS_MAX: usize = 1_024;
+
+/// Sampled uploads that have not ended. Beyond it the trace of the oldest ends, which was probably given up.
+pub const TRACED_UPLOADS_MAX: usize = 64;
+
 /// Ticks without a word from a node until it counts as unheard.
 pub const UNHEARD_TICKS: u64 = 60;
 

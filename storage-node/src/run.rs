@@ -43,7 +43,7 @@ use strata_engine::{
     tier::{Place, archive::WhenFull, layout::Layout, limits::PART_BYTES},
 };
 use strata_kv::{session::Port, statistics::Statistics};
-use strata_telemetry::{self as telemetry, LogFormat, Telemetry};
+use strata_telemetry::{self as telemetry, LogFormat, Telemetry, Traces};
 use tokio::{
     net::TcpListener,
     signal::unix::{SignalKind, signal},
@@ -56,12 +56,12 @@ pub type Failure = Box<dyn Error + Send + Sync>;
 
 /// Runs a node of a cluster until it is told to shut down, or must end.
 pub fn run(config: Config, config_file: &Path) -> Result<(), Failure> {
-    let traces = config.traces_endpoint.clone();
-    start(LogFormat::Json, traces.as_deref(), serve(config, config_file))
+    let traces = Traces::to(config.traces_endpoint.as_deref(), config.traces_one_in);
+    start(LogFormat::Json, traces, serve(config, config_file))
 }
 
 /// Starts logging and the runtime, and runs a node's tasks to their end.
-pub(crate) fn start(format: LogFormat, traces: Option<&str>, node: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+pub(crate) fn start(format: LogFormat, traces: Option<Traces>, node: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().thread_stack_size(strata_kv::script::STACK_BYTES).enable_all().build()?;
     let telemetry = {
         let _in_runtime = runtime.enter();

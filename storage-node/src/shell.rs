@@ -11,7 +11,9 @@ pub mod driver;
 pub mod files;
 pub mod forward;
 pub mod inbox;
+pub mod latencies;
 pub mod leave;
+pub mod metrics;
 pub mod mounted;
 pub mod node;
 pub mod objects;
@@ -29,6 +31,7 @@ pub mod snapshot;
 pub mod status;
 pub mod tls;
 pub mod tls_listener;
+mod token;
 pub mod turns;
 pub mod wire;
 

@@ -635,6 +635,13 @@ spec:
                 x-kubernetes-validations:
                 - message: 'spec.tracesEndpoint is not a URL: write http:// or https://, a host and a port, such as http://collector.monitoring:4317'
                   rule: self.matches(r'^https?://[^\s"\\]+$')
+              tracesOneIn:
+                description: 'With `tracesEndpoint`: one of so many commands and uploads is traced. A change restarts the nodes one by one. Default: 100.'
+                format: int32
+                maximum: 1000000000.0
+                minimum: 1.0
+                nullable: true
+                type: integer
               update:
                 default:
                   leaderDrainTimeout: 60s

@@ -39,7 +39,6 @@ pub async fn reconcile(object: Arc<KVBackup>, context: Arc<Context>) -> Result<A
 async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
     let api: Api<KVBackup> = Api::namespaced(context.client.clone(), &context.settings.namespace);
     let Some(backup) = api.get_opt(name).await?.filter(|backup| backup.metadata.deletion_timestamp.is_none()) else {
-        context.metrics.note("KVBackup", name, None);
         return Ok(Action::await_change());
     };
     if backup.status.as_ref().is_some_and(|status| status.phase.is_terminal()) {

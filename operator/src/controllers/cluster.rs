@@ -14,24 +14,26 @@ use kube::{
 };
 use std::sync::Arc;
 use strata_crds::{Condition, KVCluster};
+use strata_telemetry::{child_span, spans};
+use tracing::Instrument;
 
 /// One pass over one cluster.
 pub async fn reconcile(cluster: Arc<KVCluster>, context: Arc<Context>) -> Result<Action, Error> {
     let pass = async {
-        let observed = observe::observe(&context, &cluster.name_any()).await;
+        let span = spans::current();
+        let observed = observe::observe(&context, &cluster.name_any()).instrument(child_span!(&span, "observe")).await;
         if let Err(error) = &observed {
             act::tell_unread(&context, &cluster, error).await;
         }
         let Some(seen) = observed? else {
-            context.metrics.note_cluster(&cluster.name_any(), None);
             return Ok(Action::await_change());
         };
-        let mut decision = decide::decide(&seen.observation);
-        let acted = act::act(&context, &seen, &mut decision).await;
-        context.metrics.note_cluster(&cluster.name_any(), Some(&decision.status));
-        let failed = acted?;
+        context.metrics.note_pods(&seen.observation);
+        let mut decision = child_span!(&span, "decide").in_scope(|| decide::decide(&seen.observation));
+        let acting = child_span!(&span, "act", acts = decision.acts.len());
+        let failed = act::act(&context, &seen, &mut decision).instrument(acting).await?;
         // Only what was written is told: the next pass would see, and tell, the same change again.
-        report(&context, &seen, &decision).await?;
+        report(&context, &seen, &decision).instrument(child_span!(&span, "report")).await?;
         failed.map_or_else(|| Ok(Action::requeue(decision.look_again)), Err)
     };
     within_deadline(&*cluster, &context, pass).await

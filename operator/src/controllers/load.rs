@@ -27,7 +27,6 @@ pub async fn reconcile(object: Arc<KVLoad>, context: Arc<Context>) -> Result<Act
 async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
     let loads: Vec<KVLoad> = observe::all(context).await?;
     let Some(load) = loads.iter().find(|load| load.name_any() == name) else {
-        context.metrics.note("KVLoad", name, None);
         return Ok(Action::await_change());
     };
     let clusters: Api<KVCluster> = Api::namespaced(context.client.clone(), &context.settings.namespace);

@@ -29,7 +29,6 @@ pub async fn reconcile(object: Arc<KVObjectStore>, context: Arc<Context>) -> Res
 async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
     let api: Api<KVObjectStore> = Api::namespaced(context.client.clone(), &context.settings.namespace);
     let Some(store) = api.get_opt(name).await?.filter(|store| store.metadata.deletion_timestamp.is_none()) else {
-        context.metrics.note("KVObjectStore", name, None);
         return Ok(Action::await_change());
     };
     let access = observe::access(context, &store.spec).await?;

@@ -38,7 +38,6 @@ pub async fn reconcile(object: Arc<KVRestore>, context: Arc<Context>) -> Result<
 async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
     let fact = observe::restore_fact(context, name).await?;
     let Some(restore) = fact.found.clone().filter(|restore| restore.metadata.deletion_timestamp.is_none()) else {
-        context.metrics.note("KVRestore", name, None);
         return Ok(Action::await_change());
     };
     let now = Timestamp::now();

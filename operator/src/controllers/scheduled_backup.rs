@@ -34,7 +34,6 @@ pub async fn reconcile(object: Arc<KVScheduledBackup>, context: Arc<Context>) ->
 async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
     let api: Api<KVScheduledBackup> = Api::namespaced(context.client.clone(), &context.settings.namespace);
     let Some(schedule) = api.get_opt(name).await?.filter(|schedule| schedule.metadata.deletion_timestamp.is_none()) else {
-        context.metrics.note("KVScheduledBackup", name, None);
         return Ok(Action::await_change());
     };
     let (backups, restores) = (observe::all(context).await?, observe::all(context).await?);

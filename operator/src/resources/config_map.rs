@@ -46,7 +46,8 @@ fn file(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>, log_bound: Optio
     let staleness = Some(max_staleness).filter(|staleness| **staleness != Reads::default().max_staleness).and_then(Period::millis);
     let staleness = staleness.map(|millis| format!("staleness_millis = {millis}\n")).unwrap_or_default();
     let plain = if *plain_port == ReadFrom::Followers { "plain_reads_followers = true\n" } else { "" };
-    let traces = cluster.spec.traces_endpoint.as_ref().map(|url| format!("traces_endpoint = \"{url}\"\n"));
+    let sampling = cluster.spec.traces_one_in.map(|one_in| format!("traces_one_in = {one_in}\n")).unwrap_or_default();
+    let traces = cluster.spec.traces_endpoint.as_ref().map(|url| format!("traces_endpoint = \"{url}\"\n{sampling}"));
     format!(
         "# Written by the operator from the KVCluster.\n\
          data_dir = \"{DATA}/node\"\n\

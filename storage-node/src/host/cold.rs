@@ -207,6 +207,11 @@ impl<T> ColdRead<T> {
         self.grant.is_long
     }
 
+    /// Who waits, while it goes on.
+    pub fn token(&mut self) -> &mut T {
+        &mut self.command.token
+    }
+
     /// Who waits.
     pub fn into_token(self) -> T {
         self.command.token

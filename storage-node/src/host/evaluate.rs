@@ -161,7 +161,8 @@ impl<T> Host<T> {
             return self.propose_round(replica, round, result);
         }
         let after = replica.last_place.filter(|place| replica.pending.contains_key(&place.index));
-        for (token, reply, deadline_ms) in result.idle {
+        for (mut token, reply, deadline_ms) in result.idle {
+            (self.on_stage)(&mut token, "read_index");
             if planted(Mistake::IdleAtOnce) {
                 self.done(token, Outcome::Reply(reply));
                 continue;
@@ -216,8 +217,9 @@ impl<T> Host<T> {
         let refusals = self.refusals();
         let mut result = RoundResult::new();
         while result.bytes < limits::ENTRY_BYTES_MAX
-            && let Some(queued) = replica.queue.pop_front()
+            && let Some(mut queued) = replica.queue.pop_front()
         {
+            (self.on_stage)(&mut queued.command.token, "evaluate");
             replica.queue_bytes -= size(&queued);
             if let Some(why) = queued.command.room.refusal() {
                 Self::pass_on(replica, queued.woken());
@@ -282,15 +284,6 @@ impl<T> Host<T> {
         Some(result)
     }
 
-    /// Refuses a command that needs a value or a file from the bucket; its router repeats it.
-    pub(super) fn refuse_until_fetched(&mut self, replica: &mut Replica<T>, queued: Queued<T>, lacks: ReadError) {
-        // What its connection has sent behind it must not pass it.
-        queued.command.room.halt();
-        let ReadError::Frozen(wanted) = lacks else { return self.refuse(queued.command.token, NotDone::Loading) };
-        self.refuse(queued.command.token, NotDone::Frozen);
-        self.begin_thaw(replica, *wanted);
-    }
-
     /// What becomes of a command that was evaluated: it waits for its keys, or for the round's entry, or is done.
     pub(super) fn conclude(
         &mut self,
@@ -299,13 +292,14 @@ impl<T> Host<T> {
         done: (Hlc, Queued<T>, Reply),
         mut evaluation: Evaluation,
     ) {
-        let ((hlc, queued, reply), is_idle) = (done, evaluation.effects.is_empty());
+        let ((hlc, mut queued, reply), is_idle) = (done, evaluation.effects.is_empty());
         let woken = queued.woken();
         if evaluation.waits && queued.command.call.patience().is_some() {
             if !is_idle {
                 replica.hlc = evaluation.hlc;
                 result.add_effects(hlc, evaluation.effects);
             }
+            (self.on_stage)(&mut queued.command.token, "blocked");
             self.let_wait(replica, queued);
             return Self::pass_on(replica, woken);
         }
@@ -357,6 +351,7 @@ impl<T> Host<T> {
                 // The entry was proposed after these commands came: its commit is a read barrier for them, too.
                 let idle = std::mem::take(&mut result.idle).into_iter().map(|(token, reply, _)| (token, reply));
                 let mut replies: Vec<_> = std::mem::take(&mut result.replies).into_iter().chain(idle).collect();
+                replies.iter_mut().for_each(|(token, _)| (self.on_stage)(token, "replicate"));
                 self.rounds.gather(replies.len(), replica.group.configuration().voters.len());
                 if planted(Mistake::AnswerBeforeCommit) {
                     replies.drain(..).for_each(|(token, reply)| self.done(token, Outcome::Reply(reply)));

@@ -7,7 +7,12 @@
 //!
 //! No queue waits for the bucket, and no other client.
 
-use super::{Host, replica::Replica, tier::Machine, upkeep::Upkeep};
+use super::{
+    Host, NotDone,
+    replica::{Queued, Replica},
+    tier::Machine,
+    upkeep::Upkeep,
+};
 use crate::limits;
 use std::sync::Arc;
 use strata_base::{IncarnationId, ShardId};
@@ -19,6 +24,7 @@ use strata_engine::{
     },
 };
 use strata_kv::{
+    ReadError,
     record::Stub,
     tiering::{Frame, Segment, Wanted},
 };
@@ -50,6 +56,15 @@ pub fn opened(wanted: &Wanted, answered: &Answered) -> Option<Frame> {
 }
 
 impl<T> Host<T> {
+    /// Refuses a command that needs a value or a file from the bucket; its router repeats it.
+    pub(super) fn refuse_until_fetched(&mut self, replica: &mut Replica<T>, queued: Queued<T>, lacks: ReadError) {
+        // What its connection has sent behind it must not pass it.
+        queued.command.room.halt();
+        let ReadError::Frozen(wanted) = lacks else { return self.refuse(queued.command.token, NotDone::Loading) };
+        self.refuse(queued.command.token, NotDone::Frozen);
+        self.begin_thaw(replica, *wanted);
+    }
+
     /// A command in the queue needs a value from the bucket.
     pub(super) fn begin_thaw(&mut self, replica: &mut Replica<T>, wanted: Wanted) {
         let Some(settings) = self.tier.as_ref().map(|tier| &tier.settings) else { return };

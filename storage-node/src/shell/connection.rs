@@ -1,5 +1,6 @@
 //! One client connection: requests in, replies out in their order.
 
+mod record;
 mod table;
 
 use super::{
@@ -16,12 +17,14 @@ use crate::{
     routes::RouteTable,
 };
 use bytes::{Buf, Bytes, BytesMut};
+use record::Timer;
 use std::{
     io,
     ops::ControlFlow,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
+use strata_base::ShardId;
 use strata_kv::{
     ErrorReply, Reply,
     command::{self, Call, Keys, Run},
@@ -29,7 +32,6 @@ use strata_kv::{
     resp::RequestReader,
     script,
     session::{Port, QUEUED, Session},
-    statistics::Finished,
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -37,6 +39,7 @@ use tokio::{
     sync::oneshot::error::TryRecvError,
     time::{Instant, timeout},
 };
+use tracing::{Instrument, Span};
 
 /// Bytes read from a socket at once.
 const READ_BYTES: usize = 64 << 10;
@@ -49,8 +52,7 @@ enum Waiting {
     Known(Reply),
     /// Read by a lease.
     Read(Call, Reply),
-    /// With the time at which it was begun, in microseconds.
-    Begun(Begun, u64),
+    Begun(Begun, Timer),
 }
 
 /// What a connection has read and not yet answered.
@@ -252,30 +254,33 @@ impl Connection {
         if call.spec.is_write() {
             self.writes.begin();
         }
-        let begun = self.node.clock.micros();
+        let mut timer = self.time(&call);
         let grant = match self.read_at_once(&call, pipeline) {
-            Leased::Reply(reply) => {
-                self.record(&call, begun, &reply);
+            (Leased::Reply(reply), shard) => {
+                self.record(&call, timer, shard, &reply);
                 pipeline.room.take(&reply);
                 pipeline.waiting.push(Waiting::Read(call, reply));
                 return Ok(ControlFlow::Continue(()));
             }
-            Leased::Disk(grant) => Some(grant),
-            Leased::Host => None,
+            (Leased::Disk(grant), _) => Some(grant),
+            (Leased::Host, _) => None,
         };
-        match self.begin(call, grant, pipeline) {
-            Ok(command) => pipeline.waiting.push(Waiting::Begun(command, begun)),
+        match self.begin(call, grant, &timer.span, pipeline) {
+            Ok(command) => pipeline.waiting.push(Waiting::Begun(command, timer)),
             Err(call) => {
                 // Several shards, or one that nobody leads: their order with what is under way is kept by waiting for that first.
                 self.answer(pipeline, output).await?;
                 if self.session.is_closing {
                     return Ok(ControlFlow::Break(()));
                 }
-                let waits = call.patience().is_some();
                 let asked = call.clone();
-                let Some(reply) = self.route(call, follower_deadline, (input, output)).await? else { return Ok(ControlFlow::Break(())) };
+                let routed = self.route(call, follower_deadline, (input, output)).instrument(timer.span.clone());
+                let Some(reply) = routed.await? else { return Ok(ControlFlow::Break(())) };
                 // How long a client wanted to wait for its keys says nothing of the node.
-                self.record(&asked, if waits { self.node.clock.micros() } else { begun }, &reply);
+                if asked.patience().is_some() {
+                    timer.begun_micros = self.node.clock.micros();
+                }
+                self.record(&asked, timer, self.router.shard_of(&asked), &reply);
                 pipeline.waiting.push(Waiting::Known(reply));
             }
         }
@@ -289,9 +294,9 @@ impl Connection {
         if self.session.is_closing {
             return Ok(ControlFlow::Break(()));
         }
-        let begun = self.node.clock.micros();
-        let reply = self.answer_call(call).await;
-        self.record(call, begun, &reply);
+        let timer = self.time(call);
+        let reply = self.answer_call(call).instrument(timer.span.clone()).await;
+        self.record(call, timer, None, &reply);
         self.seat.show_now(&self.session);
         if call.spec.name.ends_with("unsubscribe") || call.spec.name == "reset" {
             // They came before.
@@ -479,17 +484,17 @@ impl Connection {
     }
 
     /// A reply that needs no host, while there is room for it.
-    fn read_at_once(&self, call: &Call, pipeline: &Pipeline) -> Leased {
+    fn read_at_once(&self, call: &Call, pipeline: &Pipeline) -> (Leased, Option<ShardId>) {
         if pipeline.room.is_spent() {
-            return Leased::Host;
+            return (Leased::Host, None);
         }
         self.router.read_at_once((self.session.port, self.reads_followers()), call, |shard| pipeline.order.may_answer_at_once(shard))
     }
 
-    fn begin(&self, call: Call, grant: Option<Box<Grant>>, pipeline: &mut Pipeline) -> Result<Begun, Call> {
+    fn begin(&self, call: Call, grant: Option<Box<Grant>>, span: &Span, pipeline: &mut Pipeline) -> Result<Begun, Call> {
         let Pipeline { routes, begun: earlier, order, room, .. } = pipeline;
         let is_write = call.spec.is_write();
-        let asked = (self.port_for(&call), call, grant);
+        let asked = (self.port_for(&call), call, grant, span);
         let begun = self.router.begin(routes, asked, earlier, room, |shard| order.is_beside_queue(shard, is_write))?;
         order.begin(begun.shard(), is_write, earlier.iter_mut().map(|(_, command)| command));
         // A read that this write must not pass was perhaps granted here, by a follower: it goes where the write goes.
@@ -514,18 +519,18 @@ impl Connection {
                 Waiting::Known(reply) => Some(reply),
                 Waiting::Read(_, reply) if switched.is_none() => Some(reply),
                 Waiting::Read(call, _) => Some(self.repeat_in_successor(&call, &mut switched).await),
-                Waiting::Begun(mut begun, since) => {
-                    let call = begun.call.clone();
+                Waiting::Begun(mut begun, timer) => {
+                    let (call, shard) = (begun.call.clone(), begun.shard());
                     let behind = waiting.as_mut_slice().iter_mut();
                     let behind = behind.filter_map(|waiting| if let Waiting::Begun(begun, _) = waiting { Some(begun) } else { None });
                     let mut reply = match begun.refusal(self.session.port, behind).await {
                         Some(reply) if switched.is_none() && self.router.table(&self.router.routes()).is_some() => Some(reply),
-                        _ => self.router.finish(self.session.port, begun, !has_writes).await,
+                        _ => self.router.finish(self.session.port, begun, !has_writes, &timer.span).await,
                     };
                     if reply.as_ref().is_some_and(|reply| switched.is_some() || self.router.is_replaced(reply)) {
                         reply = Some(self.repeat_in_successor(&call, &mut switched).await);
                     }
-                    reply.inspect(|reply| self.record(&call, since, reply))
+                    reply.inspect(|reply| self.record(&call, timer, Some(shard), reply))
                 }
             };
             let Some(reply) = reply else {
@@ -538,18 +543,6 @@ impl Connection {
             }
         }
         Ok(())
-    }
-
-    /// Counts a command that is answered.
-    fn record(&self, call: &Call, begun_micros: u64, reply: &Reply) {
-        self.node.statistics.record(Finished {
-            spec: call.spec,
-            arguments: &call.arguments,
-            session: &self.session,
-            error: if let Reply::Error(error) = reply { Some(error) } else { None },
-            elapsed: Duration::from_micros(self.node.clock.micros().saturating_sub(begun_micros)),
-            now_ms: self.session.active_ms,
-        });
     }
 
     fn put(&mut self, reply: &Reply, output: &mut BytesMut) {

@@ -41,8 +41,7 @@ use strata_kv::command::Call;
 use strata_node_api::{Answer, Order, Report};
 use tokio::sync::{oneshot, watch};
 
-/// Names a waiting client.
-pub type Token = oneshot::Sender<Outcome>;
+pub use super::token::Token;
 
 /// Looks at a host between two turns.
 pub type Look = Box<dyn FnOnce(&Host<Token>) + Send>;
@@ -98,7 +97,8 @@ impl HostHandle {
     }
 
     /// Commands, in their order; where the queue is full, they had no effect. Those that a lease granted their read go past the host.
-    pub fn submit(&self, commands: Vec<Command<Token>>) {
+    pub fn submit(&self, mut commands: Vec<Command<Token>>) {
+        commands.iter_mut().for_each(|command| command.token.enter("queue"));
         let granted = |command: Command<Token>| match ColdRead::by_lease(command, || self.clock.monotonic_ms()) {
             Ok(read) => {
                 // A read by a lease never comes back.
@@ -212,7 +212,8 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
     let handle = HostHandle { inbox, readers, routes, store: stores.identity.store, clock: around.clock, slowest_turn: Arc::default() };
     let tick = Duration::from_millis(settings.tick_millis);
     let (log, tablets) = (stores.log.clone(), stores.tablets.clone());
-    let host = Host::new(settings, stores, around.clock.now())?;
+    let mut host = Host::new(settings, stores, around.clock.now())?;
+    host.on_stage = Token::enter;
 
     let (log_sender, log_receiver) = crossbeam_channel::bounded(limits::EVENTS_MAX);
     let (slow_sender, slow_receiver) = crossbeam_channel::bounded(limits::EVENTS_MAX);
@@ -321,7 +322,7 @@ impl Looper {
             if batch.is_empty() {
                 continue;
             }
-            let _turn = tracing::debug_span!("turn", events = batch.len(), commands).entered();
+            let _turn = tracing::trace_span!("turn", events = batch.len(), commands).entered();
             let begun = self.around.clock.micros();
             let effects = self.host.turn(self.around.clock.now(), batch);
             let mut done = Vec::new();
@@ -477,7 +478,7 @@ impl LogWriter {
                 batch.sync |= more.sync;
                 number = last;
             }
-            let _append = tracing::debug_span!("append", number, shards = batch.replicas.len(), sync = batch.sync).entered();
+            let _append = tracing::trace_span!("append", number, shards = batch.replicas.len(), sync = batch.sync).entered();
             let begun = self.clock.micros();
             if let Err(error) = self.log.write(batch) {
                 return self.fatal.raise(format!("cannot write to the Raft log, exiting: {error}"));

@@ -27,6 +27,7 @@ use strata_kv::{
     record::DATABASES,
     transaction,
 };
+use strata_telemetry::spans;
 use tokio::{
     sync::{mpsc, oneshot},
     task::JoinSet,
@@ -34,6 +35,7 @@ use tokio::{
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming, transport::Channel};
+use tracing::Span;
 
 /// Commands that one client sent at once, for shards that one other node leads.
 pub(super) type Batch = Vec<Command<Token>>;
@@ -108,7 +110,9 @@ impl ForwardLink {
             }
             bytes += size;
             self.next += 1;
-            let Command { shard, call, is_beside_queue, room, token, .. } = command;
+            let Command { shard, call, is_beside_queue, room, mut token, .. } = command;
+            token.enter("forward");
+            let trace = token.stage().and_then(spans::context_of).map(Bytes::from);
             let token = if call.patience().is_some() { self.watch(self.next, token) } else { token };
             let deadline = deadline::after(Duration::from_millis(limits::COMMAND_DEADLINE_MILLIS) + deadline::GRACE);
             under_way.push((self.next, Waiting { token, is_write: call.spec.is_write(), room, deadline }));
@@ -121,6 +125,7 @@ impl ForwardLink {
                 database: call.keyspace.database.into(),
                 rights: call.rights.map(|rights| rights.encode()),
                 waits_since_ms: call.waits_since_ms,
+                trace,
             });
         }
         self.send(requests, under_way);
@@ -128,7 +133,7 @@ impl ForwardLink {
 
     /// A token that passes the outcome on to `client`, while a task watches that the client still waits.
     fn watch(&mut self, id: u64, mut client: Token) -> Token {
-        let (token, outcome) = oneshot::channel();
+        let (token, outcome) = Token::channel(&Span::none());
         self.watchers.spawn(async move {
             let outcome = tokio::select! {
                 biased;
@@ -278,7 +283,8 @@ impl Served {
     fn submit(&mut self, requests: Vec<ForwardRequest>) -> Vec<(u64, oneshot::Receiver<Outcome>)> {
         let (mut commands, mut reads, mut outcomes, room) = (Vec::new(), Vec::new(), Vec::new(), ReplyRoom::default());
         for request in requests {
-            let (token, outcome) = oneshot::channel();
+            let begin = || tracing::debug_span!(parent: None, "serve", shard = %ShardId(request.shard));
+            let (token, outcome) = Token::channel(&spans::continue_from(request.trace.as_deref().unwrap_or_default(), begin));
             outcomes.push((request.id, outcome));
             let call = call_of(request.arguments, request.database).and_then(|call| {
                 let rights = request.rights.map(|text| self.rights(&text)).transpose()?;

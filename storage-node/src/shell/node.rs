@@ -4,6 +4,7 @@ use super::{
     clients::Clients,
     clock::SystemClock,
     driver::{HostHandle, disk_bytes},
+    latencies::Latencies,
     mounted::{Mounted, PasswordFile},
     shared::Shared,
 };
@@ -42,6 +43,8 @@ pub struct ClientCounters {
     pub commands: AtomicU64,
     /// Error replies so far.
     pub errors: AtomicU64,
+    /// How long commands took.
+    pub latencies: Latencies,
 }
 
 /// What a node tells its connections.
@@ -254,7 +257,7 @@ impl Node for NodeInTable<'_> {
 }
 
 /// Resident memory now and at its peak, in bytes, as the kernel counts it.
-fn memory_bytes() -> (u64, u64) {
+pub(super) fn memory_bytes() -> (u64, u64) {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let value = |name: &str| {
         let line = status.lines().find_map(|line| line.strip_prefix(name))?;
@@ -264,7 +267,7 @@ fn memory_bytes() -> (u64, u64) {
 }
 
 /// CPU time of this process in user mode and in the kernel, in microseconds.
-fn cpu_micros() -> (u64, u64) {
+pub(super) fn cpu_micros() -> (u64, u64) {
     // The kernel counts in hundredths of a second towards programs. The second field is the program's name, which may hold spaces.
     const TICK_MICROS: u64 = 10_000;
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();

@@ -2,6 +2,8 @@
 //!
 //! Credentials are those of the configuration, whatever the bucket; they are not shown to another endpoint than the configured one.
 
+mod traces;
+
 use crate::{config, limits};
 use std::{
     collections::BTreeMap,
@@ -11,7 +13,9 @@ use strata_engine::{
     objects::{ErrorClass, ObjectError, Objects},
     tier::{Answered, Call, Place},
 };
+use strata_telemetry::{child_span, spans};
 use tokio::{runtime::Handle, sync::Semaphore, task::JoinSet};
+use traces::{Traces, operation};
 use tracing::Instrument;
 
 /// The buckets of one store.
@@ -26,6 +30,7 @@ struct Inner {
     buckets: Mutex<BTreeMap<String, Arc<dyn Objects>>>,
     under_way: Semaphore,
     tasks: Mutex<JoinSet<()>>,
+    traces: Traces,
 }
 
 impl ObjectStores {
@@ -33,7 +38,9 @@ impl ObjectStores {
     pub fn new(settings: &config::Archive, runtime: Handle) -> ObjectStores {
         let under_way = Semaphore::new(limits::OBJECT_REQUESTS_MAX);
         let (buckets, tasks) = (Mutex::default(), Mutex::default());
-        ObjectStores { inner: Arc::new(Inner { settings: settings.clone(), runtime, buckets, under_way, tasks }) }
+        ObjectStores {
+            inner: Arc::new(Inner { settings: settings.clone(), runtime, buckets, under_way, tasks, traces: Traces::default() }),
+        }
     }
 
     /// The bucket of the configuration.
@@ -47,7 +54,8 @@ impl ObjectStores {
         self.run(async move {
             // The permit is held until the answer is taken, so that answers cannot pile up before a host that is busy.
             let _permit = stores.inner.under_way.acquire().await;
-            let answered = stores.ask_now(call).await;
+            let Call { id, place, request } = call;
+            let answered = stores.inner.traces.follow(request, |request| stores.ask_now(Call { id, place, request })).await;
             let _ = tokio::task::spawn_blocking(move || done(answered)).await;
         });
     }
@@ -66,7 +74,8 @@ impl ObjectStores {
     }
 
     async fn ask_now(&self, call: Call) -> Answered {
-        let span = tracing::debug_span!("object", key = call.request.key(), bytes = call.request.size(), call = call.id.0);
+        let request = &call.request;
+        let span = child_span!(&spans::current(), "request", otel.name = operation(request), key = request.key(), bytes = request.size());
         let ask = async {
             let answered = self.bucket(&call.place)?.call(call.request).await;
             match &answered {
@@ -76,7 +85,11 @@ impl ObjectStores {
             }
             answered
         };
-        ask.instrument(span).await
+        let answered: Answered = ask.instrument(span.clone()).await;
+        if let Some(error) = answered.as_ref().err().filter(|error| !error.is_not_found()) {
+            spans::fail(&span, error.class.name());
+        }
+        answered
     }
 
     fn bucket(&self, place: &Place) -> Result<Arc<dyn Objects>, ObjectError> {

@@ -85,17 +85,19 @@ struct Around {
     segments: Option<Segments>,
 }
 
-fn perform(read: ColdRead<Token>, around: &Around) {
+fn perform(mut read: ColdRead<Token>, around: &Around) {
     let Around { host, clock, .. } = around;
-    let (shard, clock) = (read.shard(), *clock);
-    let _read = tracing::debug_span!("cold_read", %shard).entered();
+    let clock = *clock;
+    read.token().enter("read_disk");
     match read.perform(move || clock.monotonic_ms()) {
         ColdDone::Answered { token, reply } => drop(token.send(Outcome::Reply(reply))),
         ColdDone::Refused { token, why } => drop(token.send(Outcome::NotDone(why))),
-        ColdDone::Frozen(read, wanted) => match &around.segments {
+        ColdDone::Frozen(mut read, wanted) => match &around.segments {
             Some(segments) => {
                 let around = around.clone();
-                segments.fetch(wanted, move |found| go_on(*read, found, &around));
+                read.token().enter("read_bucket");
+                let span = read.token().stage().cloned().unwrap_or_else(tracing::Span::none);
+                segments.fetch(wanted, span, move |found| go_on(*read, found, &around));
             }
             None => drop(read.into_token().send(Outcome::Reply(Reply::Error(UNAVAILABLE)))),
         },

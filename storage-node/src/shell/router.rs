@@ -24,11 +24,12 @@ use strata_kv::{
     },
     session::Port,
 };
+use strata_telemetry::{child_span, spans};
 use tokio::{
     sync::{oneshot, watch},
     time::{Instant, timeout_at},
 };
-use tracing::Instrument;
+use tracing::{Instrument, Span};
 
 mod archived;
 mod table;
@@ -65,7 +66,6 @@ pub struct Begun {
     target: Target,
     room: ReplyRoom,
     deadline: Instant,
-    span: tracing::Span,
 }
 
 /// What became of a command, once it is known.
@@ -99,7 +99,7 @@ impl Begun {
     /// Waits until its outcome is known.
     async fn settle(&mut self) -> &Outcome {
         let outcome = match std::mem::replace(&mut self.outcome, Fate::Known(Outcome::NotDone(NotDone::Deadline))) {
-            Fate::Awaited(mut receiver) => outcome_of(&self.call, &mut receiver, self.deadline).instrument(self.span.clone()).await,
+            Fate::Awaited(mut receiver) => outcome_of(&self.call, &mut receiver, self.deadline).await,
             Fate::Known(outcome) => outcome,
         };
         self.outcome = Fate::Known(outcome);
@@ -132,8 +132,13 @@ impl Router {
     }
 
     /// The shortest way: a read of one shard that this node leads, and may answer for without asking anybody. `may_pass` says whether nothing that
-    /// the connection has begun on the shard is unanswered, and `is_read_only` whether a follower may answer, too.
-    pub fn read_at_once(&self, (port, is_read_only): (Port, bool), call: &Call, may_pass: impl Fn(ShardId) -> bool) -> Leased {
+    /// the connection has begun on the shard is unanswered, and `is_read_only` whether a follower may answer, too. With the shard, if a lease was asked.
+    pub fn read_at_once(
+        &self,
+        (port, is_read_only): (Port, bool),
+        call: &Call,
+        may_pass: impl Fn(ShardId) -> bool,
+    ) -> (Leased, Option<ShardId>) {
         let is_of_one_shard = match call.spec.run {
             Run::Keyed { .. } => call.patience().is_none(),
             // On the cluster port the walk of a node may have to begin in another shard.
@@ -143,16 +148,21 @@ impl Router {
         // A walk over all keys is not to miss one that its node has not heard of yet.
         let is_read_only = is_read_only && matches!(call.spec.run, Run::Keyed { .. });
         match self.lease_for(call, is_read_only, may_pass).filter(|_| is_of_one_shard) {
-            Some(lease) => self.host.read_by_lease(&lease, call),
-            None => Leased::Host,
+            Some((shard, lease)) => (self.host.read_by_lease(&lease, call), Some(shard)),
+            None => (Leased::Host, None),
         }
     }
 
-    fn lease_for(&self, call: &Call, is_read_only: bool, may_pass: impl Fn(ShardId) -> bool) -> Option<Arc<ReadLease>> {
+    fn lease_for(&self, call: &Call, is_read_only: bool, may_pass: impl Fn(ShardId) -> bool) -> Option<(ShardId, Arc<ReadLease>)> {
         let slot = call.slot().ok()??;
         let routes = self.host.routes.borrow();
         let shard = self.table(&routes)?.by_slot(slot).map(|route| route.shard).filter(|shard| may_pass(*shard))?;
-        routes.lease(shard).or_else(|| routes.follower_lease(shard).filter(|_| is_read_only)).cloned()
+        routes.lease(shard).or_else(|| routes.follower_lease(shard).filter(|_| is_read_only)).map(|lease| (shard, lease.clone()))
+    }
+
+    /// The shard of a call for one slot.
+    pub fn shard_of(&self, call: &Call) -> Option<ShardId> {
+        Some(self.table(&self.routes())?.by_slot(call.slot().ok()??)?.shard)
     }
 
     /// Reads a shard that this node follows, for a client that may read followers. None where the leader is to be asked: it is a write, this node has no
@@ -162,7 +172,7 @@ impl Router {
         let mut routes = self.host.routes.clone();
         loop {
             routes.mark_unchanged();
-            let lease = self.lease_for(call, true, |_| true)?;
+            let (_, lease) = self.lease_for(call, true, |_| true)?;
             match self.host.read_by_lease(&lease, call) {
                 Leased::Reply(reply) => return Some(reply),
                 Leased::Disk(grant) => return self.read_granted(call, grant).await,
@@ -179,8 +189,8 @@ impl Router {
 
     /// Reads from the disk what memory lacks.
     async fn read_granted(&self, call: &Call, grant: Box<Grant>) -> Option<Reply> {
-        let (token, mut outcome) = oneshot::channel();
-        let shard = self.table(&self.routes())?.by_slot(call.slot().ok()??)?.shard;
+        let (token, mut outcome) = Token::channel(&spans::current());
+        let shard = self.shard_of(call)?;
         let command = Command { shard, call: call.clone(), is_beside_queue: true, grant: Some(grant), room: ReplyRoom::default(), token };
         self.host.submit(vec![command]);
         match outcome_of(call, &mut outcome, command_deadline()).await {
@@ -194,7 +204,7 @@ impl Router {
     pub fn begin(
         &self,
         routes: &RouteTable,
-        (port, call, grant): (Port, Call, Option<Box<Grant>>),
+        (port, call, grant, span): (Port, Call, Option<Box<Grant>>, &Span),
         batch: &mut Vec<Outgoing>,
         room: &ReplyRoom,
         is_beside_queue: impl Fn(ShardId) -> bool,
@@ -207,11 +217,10 @@ impl Router {
         }) else {
             return Err(call);
         };
-        let (token, outcome) = oneshot::channel();
+        let (token, outcome) = Token::channel(span);
         let is_beside_queue = is_beside_queue(shard);
         // Who was granted a read has it here.
         let to = if grant.is_some() { own } else { leader };
-        let span = tracing::debug_span!("command", name = call.spec.name, %shard, is_beside_queue);
         batch.push((to, Command { shard, call: call.clone(), is_beside_queue, grant, room: room.clone(), token }));
         Ok(Begun {
             call,
@@ -219,7 +228,6 @@ impl Router {
             target: Target { shard, slot },
             room: room.clone(),
             deadline: command_deadline(),
-            span,
         })
     }
 
@@ -236,9 +244,9 @@ impl Router {
 
     /// Ends what was begun; what had no effect goes the long way. `None` where it had no room for its reply and `may_come_late` is false: it
     /// would be done after its successors.
-    pub async fn finish(&self, port: Port, mut begun: Begun, may_come_late: bool) -> Option<Reply> {
+    pub async fn finish(&self, port: Port, mut begun: Begun, may_come_late: bool, span: &Span) -> Option<Reply> {
         begun.settle().await;
-        let Begun { call, outcome, target, room, deadline, span } = begun;
+        let Begun { call, outcome, target, room, deadline } = begun;
         let deadline = match outcome {
             // Those behind it wait for their turns: none may take as long again.
             // What was refused behind one that needs the bucket has not been tried yet.
@@ -251,16 +259,11 @@ impl Router {
             Fate::Known(Outcome::NotDone(_)) | Fate::Awaited(_) => command_deadline(),
             Fate::Known(outcome) => return Some(to_reply(outcome)),
         };
-        Some(self.route_one(port, call, target, deadline).instrument(span).await)
+        Some(self.route_one(port, call, target, deadline).instrument(span.clone()).await)
     }
 
     /// The long way: any call, to any node.
     pub async fn route(&self, port: Port, call: Call) -> Reply {
-        let span = tracing::debug_span!("command", name = call.spec.name);
-        self.route_anyhow(port, call).instrument(span).await
-    }
-
-    async fn route_anyhow(&self, port: Port, call: Call) -> Reply {
         let deadline = command_deadline();
         match call.spec.run {
             Run::Keyed { .. } | Run::Watch(_) => self.route_keyed(port, call, deadline).await,
@@ -390,7 +393,7 @@ impl Router {
                 if leader != self.host.store && port == Port::Cluster {
                     return self.moved(target.slot, leader);
                 }
-                let attempt = tracing::debug_span!("attempt", shard = %target.shard, %leader);
+                let attempt = child_span!(&spans::current(), "attempt", shard = %target.shard, %leader);
                 match self.try_once(&call, &target, leader).instrument(attempt).await {
                     Outcome::NotDone(refused) => why = refused,
                     outcome => return to_reply(outcome),
@@ -404,7 +407,7 @@ impl Router {
     }
 
     async fn try_once(&self, call: &Call, target: &Target, leader: StoreId) -> Outcome {
-        let (token, mut outcome) = oneshot::channel();
+        let (token, mut outcome) = Token::channel(&spans::current());
         // This connection waits for each command in turn here, so nothing of its own can be ahead in that shard's queue.
         let (shard, is_beside_queue, room) = (target.shard, !call.spec.is_write() && call.patience().is_none(), ReplyRoom::default());
         // What waits is not to be given to a client that went away.

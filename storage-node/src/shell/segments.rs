@@ -13,6 +13,7 @@ use strata_kv::{
     tiering::{Frame, Wanted},
 };
 use tokio::time::timeout;
+use tracing::{Instrument, Span};
 
 /// What a client is told whose command needs a value that cannot be had.
 pub const UNAVAILABLE: ErrorReply =
@@ -42,10 +43,10 @@ impl Segments {
     }
 
     /// Fetches values, several at once; `done` gets them on a thread that may wait, or what to tell the client.
-    pub fn fetch(&self, wanted: Vec<Wanted>, done: impl FnOnce(Result<Vec<Thawed>, ErrorReply>) + Send + 'static) {
+    pub fn fetch(&self, wanted: Vec<Wanted>, span: Span, done: impl FnOnce(Result<Vec<Thawed>, ErrorReply>) + Send + 'static) {
         let segments = self.clone();
         self.objects.run(async move {
-            let found = segments.fetch_all(wanted).await;
+            let found = segments.fetch_all(wanted).instrument(span).await;
             let _ = tokio::task::spawn_blocking(move || done(found)).await;
         });
     }

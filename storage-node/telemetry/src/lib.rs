@@ -3,14 +3,21 @@
 //! Node and operator share this, so that one description fits both:
 //!
 //! - **Log lines** are for people and for whatever gathers logs. A filter says how much of them; the default is `info`.
-//! - **Traces** leave by OTLP over gRPC, to the one address that is set; by default there is none, and nothing is recorded. The spans are those that the
-//!   log shows at level `debug`. The standard variables of OpenTelemetry hold for the rest: `OTEL_TRACES_SAMPLER` and `OTEL_TRACES_SAMPLER_ARG` choose how many
-//!   are recorded, `OTEL_RESOURCE_ATTRIBUTES` what is said of the process. Where the collector is away, or slow, spans are dropped, and nothing waits.
+//! - **Traces** leave by OTLP over gRPC, to the one address that is set; by default there is none, and nothing is recorded. [`spans`] samples them.
+//!   `OTEL_RESOURCE_ATTRIBUTES` adds to what is said of the process. Where the collector is away, or slow, spans are dropped, and nothing waits.
+//! - **Metrics** are rows of a table, see [`metrics`].
 
-use opentelemetry::trace::TracerProvider;
+pub mod metrics;
+pub mod spans;
+
+use opentelemetry::{KeyValue, trace::TracerProvider};
 use opentelemetry_otlp::{SpanExporter, WithExportConfig};
 use opentelemetry_sdk::{Resource, trace::SdkTracerProvider};
-use std::io::{self, IsTerminal};
+use std::{
+    io::{self, IsTerminal},
+    num::NonZeroU32,
+    sync::atomic::Ordering::Relaxed,
+};
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::{
     EnvFilter, Layer, Registry,
@@ -38,8 +45,22 @@ pub struct Settings<'a> {
     pub format: LogFormat,
     /// Which log lines are written, in the words of `tracing`'s filters; without it the variable `RUST_LOG` says so. What makes no sense counts as `info`.
     pub filter: Option<&'a str>,
-    /// The collector that spans go to, such as `http://collector:4317`; none for nowhere.
-    pub traces: Option<&'a str>,
+    /// Where spans go; none for nowhere.
+    pub traces: Option<Traces>,
+}
+
+/// Where traces go, and how many.
+#[derive(Clone, Debug)]
+pub struct Traces {
+    endpoint: String,
+    one_in: u32,
+}
+
+impl Traces {
+    /// To a collector such as `http://collector:4317`, if there is one. One trace in `one_in` is recorded, by default one in 100.
+    pub fn to(endpoint: Option<&str>, one_in: Option<NonZeroU32>) -> Option<Traces> {
+        Some(Traces { endpoint: endpoint?.to_owned(), one_in: one_in.map_or(100, NonZeroU32::get) })
+    }
 }
 
 /// The address of the collector cannot be used.
@@ -59,7 +80,8 @@ pub struct Telemetry {
 impl Telemetry {
     /// Starts logging, and tracing if a collector is named: once in a process, within its runtime.
     pub fn start(settings: &Settings) -> Result<Telemetry, TracesError> {
-        let provider = settings.traces.map(|endpoint| provider(settings.service, endpoint)).transpose()?;
+        let provider = settings.traces.as_ref().map(|traces| provider(settings.service, &traces.endpoint)).transpose()?;
+        spans::ONE_IN.store(settings.traces.as_ref().map_or(1, |traces| traces.one_in), Relaxed);
         // With its spans, the log says when each ends how long it took.
         let lines = fmt::layer().with_span_events(FmtSpan::CLOSE).with_writer(io::stderr);
         let lines = match settings.format {
@@ -69,8 +91,13 @@ impl Telemetry {
         let filter = settings.filter.map_or_else(|| EnvFilter::try_from_default_env().ok(), |filter| EnvFilter::try_new(filter).ok());
         let filter = filter.unwrap_or_else(|| "info".into());
         let spans = provider.as_ref().map(|provider| {
-            let ours = Targets::new().with_target("strata", LevelFilter::DEBUG);
-            tracing_opentelemetry::layer().with_tracer(provider.tracer(settings.service)).with_filter(ours)
+            let ours = Targets::new().with_target(spans::OURS, LevelFilter::DEBUG);
+            // Each of these costs every span some attributes, or work at every poll.
+            let lean = tracing_opentelemetry::layer().with_location(false).with_threads(false).with_target(false);
+            lean.with_tracked_inactivity(false)
+                .with_context_activation(false)
+                .with_tracer(provider.tracer(settings.service))
+                .with_filter(ours)
         });
         Registry::default().with(lines.with_filter(filter)).with(spans).init();
         Ok(Telemetry { provider })
@@ -92,7 +119,9 @@ fn provider(service: &'static str, endpoint: &str) -> Result<SdkTracerProvider, 
         return Err(failed("it is no URL".to_owned()));
     }
     let exporter = SpanExporter::builder().with_tonic().with_endpoint(endpoint).build().map_err(|error| failed(error.to_string()))?;
-    let resource = Resource::builder().with_service_name(service).build();
+    // On Kubernetes it is the name of the pod.
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").map(|name| KeyValue::new("host.name", name.trim().to_owned()));
+    let resource = Resource::builder().with_service_name(service).with_attributes(host).build();
     Ok(SdkTracerProvider::builder().with_batch_exporter(exporter).with_resource(resource).build())
 }
 

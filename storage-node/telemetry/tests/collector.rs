@@ -5,7 +5,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::{
     trace_service_server::{TraceService, TraceServiceServer},
 };
 use std::{error::Error, time::Duration};
-use strata_telemetry::{LogFormat, Settings, Telemetry};
+use strata_telemetry::{LogFormat, Settings, Telemetry, Traces};
 use tokio::{net::TcpListener, sync::mpsc, task::JoinSet, time::timeout};
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Response, Status, transport::Server};
@@ -29,7 +29,8 @@ async fn spans_of_ours_reach_the_collector_and_those_of_others_do_not() -> Resul
     let collector = Server::builder().add_service(TraceServiceServer::new(Collector(sender)));
     tasks.spawn(collector.serve_with_incoming(TcpListenerStream::new(listener)));
 
-    let settings = Settings { service: "strata-test", format: LogFormat::Text, filter: Some("warn"), traces: Some(&endpoint) };
+    let settings =
+        Settings { service: "strata-test", format: LogFormat::Text, filter: Some("warn"), traces: Traces::to(Some(&endpoint), None) };
     let telemetry = Telemetry::start(&settings)?;
     tracing::debug_span!(target: "strata_node::shell", "command", name = "GET").in_scope(|| {});
     tracing::debug_span!(target: "hyper", "connection").in_scope(|| {});
