@@ -34,6 +34,32 @@ logLevel: info
 # OpenTelemetry collector that the operator sends traces to, by OTLP over gRPC, such as http://collector:4317. Default: none, no traces are recorded.
 tracesEndpoint: ""
 
+# With tracesEndpoint: one of so many reconciliations is traced.
+tracesOneIn: 100
+
+# Objects for the Prometheus Operator and for Grafana.
+monitoring:
+  # Additional labels of these objects, by which your Prometheus selects them, such as {release: kube-prometheus-stack}.
+  labels: {}
+  podMonitor:
+    # Whether the chart creates PodMonitors for the operator and its storage nodes.
+    enabled: false
+    # Time between scrapes. The alert rules assume at most 30s.
+    interval: 15s
+  rules:
+    # Whether the chart creates a PrometheusRule with the alerts. They need the PodMonitors.
+    enabled: false
+    # Names of alerts to leave out.
+    disabled: []
+    # Link of each alert to its runbook; {alert} is replaced by its name. Default: the path in Strata's repository.
+    runbookUrl: docs/src/runbooks/{alert}.md
+  dashboard:
+    # Whether the chart creates a ConfigMap with the Grafana dashboard.
+    enabled: false
+    # Labels by which Grafana's sidecar finds the ConfigMap.
+    labels:
+      grafana_dashboard: "1"
+
 # Additional labels of the operator's pods.
 podLabels: {}
 

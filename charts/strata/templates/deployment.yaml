@@ -66,6 +66,8 @@ spec:
             {{- with .Values.tracesEndpoint }}
             - name: STRATA_TRACES_ENDPOINT
               value: {{ . | quote }}
+            - name: STRATA_TRACES_ONE_IN
+              value: {{ $.Values.tracesOneIn | int | quote }}
             {{- end }}
           ports:
             - name: status

@@ -1,0 +1,177 @@
+# Alert rules for Prometheus. The chart replaces the two job names and the runbook links; the file also works as it is.
+groups:
+  - name: strata
+    interval: 15s
+    rules:
+      # A pod without an address is no target: then the operator says that it is down.
+      - alert: StrataClusterDown
+        expr: |
+          (max by (namespace, cluster) (up{job="strata-nodes"}) or max by (namespace, cluster) (strata_cluster_member_up{job="strata-operator"})) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No storage node of {{ $labels.namespace }}/{{ $labels.cluster }} responds."
+          runbook_url: docs/src/runbooks/StrataClusterDown.md
+
+      # Only the operator knows of a shard whose replicas are all down.
+      - alert: StrataShardsUnavailable
+        expr: |
+          count by (namespace, cluster) (max by (namespace, cluster, shard) (strata_shard_has_leader{job="strata-nodes"}) == 0)
+          or max by (namespace, cluster) (label_replace(strata_problem{job="strata-operator", kind="KVCluster", class="QuorumLost"}, "cluster", "$1", "name", "(.+)"))
+          and max by (namespace, cluster) (up{job="strata-nodes"}) == 1
+        for: 45s
+        labels: {severity: critical}
+        annotations:
+          summary: "Shards of {{ $labels.namespace }}/{{ $labels.cluster }} have no leader."
+          runbook_url: docs/src/runbooks/StrataShardsUnavailable.md
+
+      - alert: StrataWritesRejected
+        expr: |
+          max by (namespace, cluster, pod) (strata_disk_free_bytes{job="strata-nodes"} < strata_disk_reserve_bytes{job="strata-nodes"} or strata_archive_refuses_writes{job="strata-nodes"} == 1)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} rejects writes because its volume is full or too much log is not archived."
+          runbook_url: docs/src/runbooks/StrataWritesRejected.md
+
+      - alert: StrataNodeDown
+        expr: |
+          (max by (namespace, cluster, pod) (up{job="strata-nodes"}) or max by (namespace, cluster, pod) (strata_cluster_member_up{job="strata-operator"})) == 0
+          and on (namespace, cluster) up{job="strata-nodes"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Storage node {{ $labels.namespace }}/{{ $labels.pod }} does not respond."
+          runbook_url: docs/src/runbooks/StrataNodeDown.md
+
+      # A pod that is replaced has another uid, and an emptied volume another store: neither resets a series.
+      - alert: StrataNodeRestarted
+        expr: |
+          max by (namespace, cluster, pod) (resets(strata_uptime_seconds{job="strata-nodes"}[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Storage node {{ $labels.namespace }}/{{ $labels.pod }} crashed or was killed, and restarted."
+          runbook_url: docs/src/runbooks/StrataNodeRestarted.md
+
+      # The present store is new within ten minutes, and the pod had another within an hour.
+      - alert: StrataVolumeReplaced
+        expr: |
+          count by (namespace, cluster, pod) (count by (namespace, cluster, pod, store) (last_over_time(strata_node_info{job="strata-nodes"}[1h]))) > 1
+          and on (namespace, cluster, pod) (strata_node_info{job="strata-nodes"} unless on (namespace, cluster, pod, store) last_over_time(strata_node_info{job="strata-nodes"}[1h] offset 10m))
+        labels: {severity: warning}
+        annotations:
+          summary: "Storage node {{ $labels.namespace }}/{{ $labels.pod }} came back without its data."
+          runbook_url: docs/src/runbooks/StrataVolumeReplaced.md
+
+      # Only peers that Prometheus still reaches: others are down.
+      - alert: StrataNodesPartitioned
+        expr: |
+          count by (namespace, cluster) (strata_peer_silence_seconds{job="strata-nodes"} > 10 and on (namespace, cluster, store) strata_node_info{job="strata-nodes"})
+        for: 45s
+        labels: {severity: warning}
+        annotations:
+          summary: "Storage nodes of {{ $labels.namespace }}/{{ $labels.cluster }} run but cannot reach each other."
+          runbook_url: docs/src/runbooks/StrataNodesPartitioned.md
+
+      - alert: StrataPodNotReady
+        expr: |
+          max by (namespace, cluster, pod) (strata_cluster_pod_ready{job="strata-operator"}) == 0 and on (namespace, cluster, pod) strata_ready{job="strata-nodes"} == 1
+        for: 45s
+        labels: {severity: warning}
+        annotations:
+          summary: "Storage node {{ $labels.namespace }}/{{ $labels.pod }} works, but Kubernetes counts its pod as not ready; check its kubelet."
+          runbook_url: docs/src/runbooks/StrataPodNotReady.md
+
+      - alert: StrataUnderReplicated
+        expr: |
+          max by (namespace, cluster) (strata_cluster_shards_under_replicated{job="strata-operator"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Shards of {{ $labels.namespace }}/{{ $labels.cluster }} have fewer up-to-date replicas than declared."
+          runbook_url: docs/src/runbooks/StrataUnderReplicated.md
+
+      - alert: StrataArchiveLagging
+        expr: |
+          max by (namespace, cluster) (strata_archive_lag_milliseconds{job="strata-nodes"} > 120000 or strata_archive_failing{job="strata-nodes"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes to {{ $labels.namespace }}/{{ $labels.cluster }} do not reach the bucket."
+          runbook_url: docs/src/runbooks/StrataArchiveLagging.md
+
+      - alert: StrataDiskFilling
+        expr: |
+          min by (namespace, cluster, pod) ((strata_disk_free_bytes{job="strata-nodes"} - strata_disk_reserve_bytes{job="strata-nodes"}) / strata_disk_size_bytes{job="strata-nodes"}) < 0.15
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Less than 15% of the volume of {{ $labels.namespace }}/{{ $labels.pod }} is left for data."
+          runbook_url: docs/src/runbooks/StrataDiskFilling.md
+
+      # By shard, so that KEYS, FLUSHALL and WAITARCHIVED, which may take long, do not count.
+      - alert: StrataCommandsSlow
+        expr: |
+          histogram_quantile(0.99, sum by (namespace, cluster, le) (rate(strata_shard_command_duration_seconds_bucket{job="strata-nodes"}[5m]))) > 0.25
+          and sum by (namespace, cluster) (rate(strata_shard_command_duration_seconds_count{job="strata-nodes"}[5m])) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "More than 1% of the commands to {{ $labels.namespace }}/{{ $labels.cluster }} take over 250 ms."
+          runbook_url: docs/src/runbooks/StrataCommandsSlow.md
+
+      - alert: StrataClientAccessNotReady
+        expr: |
+          max by (kind, namespace, name, reason) (strata_condition{job="strata-operator", type="ClientAccessReady", status="False"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate or the users of {{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} need attention ({{ $labels.reason }})."
+          runbook_url: docs/src/runbooks/StrataClientAccessNotReady.md
+
+      # Whatever has no alert of its own.
+      - alert: StrataResourceProblem
+        expr: |
+          max by (kind, namespace, name, class) (strata_problem{job="strata-operator", kind!="KVCluster", class!="Superseded"})
+          or max by (kind, namespace, name, class) (strata_problem{job="strata-operator", kind="KVCluster", class!~"QuorumLost|UnderReplicated|DiskFull"})
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} has the problem {{ $labels.class }}."
+          runbook_url: docs/src/runbooks/StrataResourceProblem.md
+
+      - alert: StrataOperatorDown
+        expr: |
+          absent(strata_operator_leader{job="strata-operator"})
+          or max by (job) (strata_operator_leader{job="strata-operator"}) == 0 and max by (job) (strata_operator_ready{job="strata-operator"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "No Strata operator is active."
+          runbook_url: docs/src/runbooks/StrataOperatorDown.md
+
+      - alert: StrataOperatorNotReady
+        expr: |
+          max by (namespace, pod) (strata_operator_ready{job="strata-operator"}) == 0
+        for: 45s
+        labels: {severity: warning}
+        annotations:
+          summary: "Operator {{ $labels.namespace }}/{{ $labels.pod }} cannot read its resources from the Kubernetes API server."
+          runbook_url: docs/src/runbooks/StrataOperatorNotReady.md
+
+      - alert: StrataOperatorRestarted
+        expr: |
+          max by (namespace, pod) (changes(strata_operator_start_time_seconds{job="strata-operator"}[10m]) > 0 and strata_operator_ready{job="strata-operator"} == 1)
+        labels: {severity: warning}
+        annotations:
+          summary: "Operator {{ $labels.namespace }}/{{ $labels.pod }} crashed or was killed, and restarted."
+          runbook_url: docs/src/runbooks/StrataOperatorRestarted.md
+
+      - alert: StrataReconcileFailing
+        expr: |
+          sum by (namespace, pod, kind) (rate(strata_operator_passes_total{job="strata-operator", outcome="failed"}[2m])) > 1 / 90
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Operator {{ $labels.namespace }}/{{ $labels.pod }} keeps failing to reconcile a {{ $labels.kind }}."
+          runbook_url: docs/src/runbooks/StrataReconcileFailing.md
