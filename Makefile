@@ -61,6 +61,12 @@ siege-kubernetes: ## A cluster on a real Kubernetes under all faults: `make sieg
 	cargo build --locked --workspace --bins
 	@ulimit -n "$$(ulimit -Hn)"; exec "$(CARGO_TARGET_DIR)/debug/strata-siege" --kubernetes --minutes $(or $(MINUTES),20) $(if $(SEED),--seed $(SEED)) $(SIEGE)
 
+.PHONY: alerts
+alerts: ## Each fault on a Kubernetes fires its alert, and quiet minutes fire none; an hour, or `make alerts ONLY=disk,quiet MINUTES=5`
+	@e2e/suite --deps
+	cargo build --locked --workspace --bins
+	@ulimit -n "$$(ulimit -Hn)"; exec "$(CARGO_TARGET_DIR)/debug/strata-alerts" $(if $(ONLY),--only $(ONLY)) $(if $(MINUTES),--minutes $(MINUTES))
+
 coverage: ## The share of lines that seeds of the simulation alone come to: `make coverage SEEDS=1000`
 	@e2e/suite --deps
 	@e2e/coverage $(or $(SEEDS),1000)

@@ -58,6 +58,7 @@ mod sample;
 pub mod scale_out;
 mod steady;
 mod tiering;
+mod traces;
 mod walks;
 
 /// Every row's name; the last one is only measured where it is named.
@@ -85,6 +86,7 @@ pub const ROWS: &[&str] = &[
     "bulk_load_vs_set",
     "leader_move",
     "follower_reads_vs_leader",
+    traces::NAME,
     "copy_5g",
     scale_out::NAME,
 ];
@@ -220,6 +222,9 @@ pub async fn run(wish: Wish) -> Result<(), Failure> {
     of_data_types(&mut ground).await?;
     if wish.has("follower_reads_vs_leader") {
         replicas::follower_reads(&ground).await?;
+    }
+    if wish.has(traces::NAME) {
+        traces::cost(&ground).await?;
     }
     tiering::rows(&mut ground).await?;
     if wish.has("copy_5g") {

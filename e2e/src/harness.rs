@@ -3,6 +3,7 @@
 pub mod archive;
 pub mod certificates;
 pub mod child;
+pub mod collector;
 pub mod cpu_share;
 pub mod folder;
 pub mod hand;

@@ -19,6 +19,7 @@ pub mod log_of_acks;
 pub mod patient;
 pub mod registers;
 pub mod slot;
+pub mod trickle;
 pub mod versions;
 
 pub use ledger::Ledger;

@@ -22,3 +22,4 @@ pub mod kube;
 pub mod lab;
 pub mod manifest;
 pub mod moves;
+pub mod prometheus;

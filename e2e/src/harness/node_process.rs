@@ -54,6 +54,8 @@ pub struct Settings {
     pub connections: usize,
     /// How long a client may take to receive replies, in milliseconds.
     pub client_write_millis: u64,
+    /// The collector of traces, and one in how many it gets.
+    pub traces: Option<(String, u32)>,
     /// Where the node archives to; none for nowhere.
     pub archive: Option<ArchiveSettings>,
     /// What all tablets together may cache of their files, in bytes.
@@ -77,6 +79,7 @@ impl Default for Settings {
             staleness_millis: 5_000,
             connections: 1_000,
             client_write_millis: 60_000,
+            traces: None,
             archive: None,
             block_cache_bytes: 16 << 20,
             write_buffer_bytes: 16 << 20,
@@ -163,8 +166,10 @@ impl NodeProcess {
         settings: &Settings,
     ) -> Result<NodeProcess, Failure> {
         let (authority, identity) = tls;
+        let traces = settings.traces.as_ref().map(|(to, one_in)| format!("traces_endpoint = {to:?}\ntraces_one_in = {one_in}\n"));
+        let traces = traces.unwrap_or_default();
         let text = format!(
-            "data_dir = {data:?}\ncluster = {cluster:?}\nzone = {zone:?}\n\n\
+            "data_dir = {data:?}\ncluster = {cluster:?}\nzone = {zone:?}\n{traces}\n\
              [listen]\nplain = \"127.0.0.1:{}\"\ncluster = \"127.0.0.1:{}\"\npeer = \"127.0.0.1:{}\"\n\
              api = \"127.0.0.1:{}\"\nstatus = \"127.0.0.1:{}\"\n\n\
              [tls]\nca = {authority:?}\ncertificate = {:?}\nkey = {:?}\n\n\

@@ -13,6 +13,7 @@
 //! - after a loss the same manifest brings back every key that was acknowledged before the latest `recovery.latest` that anybody read off the status;
 //! - in the end `strata-node verify-bucket` reads every byte of the bucket.
 
+pub mod alerts;
 mod evidence;
 pub mod schedule;
 mod stage;

@@ -11,6 +11,7 @@ mod drains;
 mod faults;
 mod install;
 mod load;
+mod monitoring;
 mod operator;
 mod refused;
 mod rollout;
@@ -34,7 +35,7 @@ use strata_e2e::{
 use world::World;
 
 /// The stories, in the order in which they are played: what a cluster needs first comes first.
-const STORIES: [&str; 23] = [
+const STORIES: [&str; 24] = [
     "a_cluster_is_declared_and_becomes_ready",
     "what_makes_no_sense_is_refused_in_a_sentence",
     "both_ports_serve_what_the_other_wrote",
@@ -58,6 +59,7 @@ const STORIES: [&str; 23] = [
     "a_schedule_makes_a_backup_and_deletes_an_old_one",
     "wrong_credentials_are_named_and_right_ones_heal",
     "a_path_with_a_living_owner_is_refused",
+    "every_panel_has_data_and_traces_arrive",
 ];
 
 async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
@@ -66,6 +68,7 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
         "what_makes_no_sense_is_refused_in_a_sentence" => refused::what_makes_no_sense_is_refused_in_a_sentence(world).await,
         "both_ports_serve_what_the_other_wrote" => serving::both_ports_serve_what_the_other_wrote(world).await,
         "the_leader_pod_is_killed_under_load" => faults::the_leader_pod_is_killed_under_load(world).await,
+        "every_panel_has_data_and_traces_arrive" => monitoring::every_panel_has_data_and_traces_arrive(world).await,
         "a_machine_is_frozen_and_thawed" => faults::a_machine_is_frozen_and_thawed(world).await,
         "a_disk_is_emptied_and_its_member_replaced" => volumes::a_disk_is_emptied_and_its_member_replaced(world).await,
         "a_changed_setting_rolls_through_without_a_failed_request" => {

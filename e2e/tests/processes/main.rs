@@ -32,5 +32,6 @@ mod standalone;
 mod strangers;
 mod tables;
 mod tiering;
+mod traces;
 mod transactions;
 mod volumes;

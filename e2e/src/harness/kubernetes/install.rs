@@ -57,6 +57,11 @@ pub async fn install() -> Result<(), Failure> {
     helm("strata", "charts/strata", &["--set", &format!("image.repository={REPOSITORY}"), "--wait"]).await
 }
 
+/// Changes values of the installed chart, written as for `--set`, and waits until the operator is ready.
+pub async fn set_values(values: &str) -> Result<(), Failure> {
+    helm("strata", "charts/strata", &["--reuse-values", "--set", values, "--wait"]).await
+}
+
 /// The operator's pods.
 pub async fn operators(kube: &Kube) -> Result<Vec<Pod>, Failure> {
     kube.list("app.kubernetes.io/name=strata-operator").await
