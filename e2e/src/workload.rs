@@ -20,6 +20,7 @@ pub mod logins;
 pub mod patient;
 pub mod registers;
 pub mod slot;
+pub mod trickle;
 pub mod versions;
 
 pub use ledger::Ledger;

@@ -13,6 +13,7 @@ mod examples;
 mod faults;
 mod install;
 mod load;
+mod monitoring;
 mod operator;
 mod plugin;
 mod refused;
@@ -68,6 +69,7 @@ const STORIES: &[&str] = &[
     "a_schedule_makes_a_backup_and_deletes_an_old_one",
     "wrong_credentials_are_named_and_right_ones_heal",
     "a_path_with_a_living_owner_is_refused",
+    "every_panel_has_data_and_traces_arrive",
 ];
 
 async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
@@ -78,6 +80,7 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
         "tenants_share_an_operator_and_no_identity" => tenants::tenants_share_an_operator_and_no_identity(world).await,
         "both_ports_serve_what_the_other_wrote" => serving::both_ports_serve_what_the_other_wrote(world).await,
         "the_leader_pod_is_killed_under_load" => faults::the_leader_pod_is_killed_under_load(world).await,
+        "every_panel_has_data_and_traces_arrive" => monitoring::every_panel_has_data_and_traces_arrive(world).await,
         "a_machine_is_frozen_and_thawed" => faults::a_machine_is_frozen_and_thawed(world).await,
         "a_disk_is_emptied_and_its_member_replaced" => volumes::a_disk_is_emptied_and_its_member_replaced(world).await,
         "a_changed_setting_rolls_through_without_a_failed_request" => {

@@ -34,6 +34,7 @@ mod strangers;
 mod tables;
 mod tiering;
 mod tls;
+mod traces;
 mod transactions;
 mod upgrade;
 mod volumes;

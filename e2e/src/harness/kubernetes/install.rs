@@ -63,6 +63,11 @@ pub async fn install_another(namespace: &str, values: &std::path::Path) -> Resul
     helm("strata", "charts/strata", &["--namespace", namespace, "--set", &image, "--values", &values]).await
 }
 
+/// Changes values of the installed chart, written as for `--set`, and waits until the operator is ready.
+pub async fn set_values(values: &str) -> Result<(), Failure> {
+    helm("strata", "charts/strata", &["--reuse-values", "--set", values, "--wait"]).await
+}
+
 /// The operator's pods.
 pub async fn operators(kube: &Kube) -> Result<Vec<Pod>, Failure> {
     kube.list("app.kubernetes.io/name=strata-operator").await
