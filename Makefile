@@ -9,7 +9,7 @@ VERSION := $(shell sed -nE 's/^version = "(.+)"/\1/p' Cargo.toml)
 RELEASE := cargo build --release --locked --package strata-follow --package strata-load --package strata-node --package strata-operator --bin
 
 .DEFAULT_GOAL := help
-.PHONY: help deps build standalone image release upgrade fmt lint test demo demo-down bench sim planted siege siege-kubernetes fuzz coverage conformance clients
+.PHONY: help book deps build standalone image release upgrade fmt lint test demo demo-down bench sim planted siege siege-kubernetes fuzz coverage conformance clients
 
 help: ## Show this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1|\2/p' $(MAKEFILE_LIST) | awk -F '|' '{ printf "  make %-16s %s\n", $$1, $$2 }'
@@ -38,6 +38,10 @@ release: ## Images for amd64 and arm64, charts, manifests, the kubectl plugin, c
 upgrade: ## Upgrade from an older build and roll back, under load: `make upgrade FROM=REF`, or `STRATA_OLD_BIN=FOLDER` for prebuilt programs
 	@e2e/suite --deps
 	@e2e/upgrade $(FROM)
+
+book: ## The documentation as HTML, in target/book; needs mdbook
+	@command -v mdbook >/dev/null || { echo "mdbook is missing: cargo install mdbook"; exit 1; }
+	mdbook build docs
 
 fmt: ## Format Rust and Go
 	cargo fmt --all

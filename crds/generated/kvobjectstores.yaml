@@ -284,11 +284,10 @@ spec:
                 - retryable
                 - since
                 type: object
-              verifiedGeneration:
-                description: The last generation that passed a test. Running nodes are not given a later one.
-                format: int64
+              verifiedSpec:
+                description: The last spec that passed a test, as JSON. Nodes keep it while a later one fails.
                 nullable: true
-                type: integer
+                type: string
             type: object
         required:
         - spec

@@ -133,7 +133,7 @@ groups:
       - alert: StrataResourceProblem
         expr: |
           max by (kind, namespace, name, class) (strata_problem{job="strata-operator", kind!="KVCluster", class!="Superseded"})
-          or max by (kind, namespace, name, class) (strata_problem{job="strata-operator", kind="KVCluster", class!~"QuorumLost|UnderReplicated|DiskFull"})
+          or max by (kind, namespace, name, class) (strata_problem{job="strata-operator", kind="KVCluster", class!~"QuorumLost|UnderReplicated|DiskFull|InvalidCertificate|CertificateExpiring|InvalidUsers"})
         for: 15m
         labels: {severity: warning}
         annotations:

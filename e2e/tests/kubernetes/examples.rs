@@ -82,6 +82,8 @@ pub async fn documented_examples_are_valid(world: &mut World) -> Result<(), Fail
 
 /// The fenced YAML of a page, and what its commands give to kubectl as here-documents.
 fn blocks(page: &str) -> Vec<String> {
+    // As the shell of the tutorial would.
+    let page = page.replace("$before", "2026-03-01T12:00:00Z");
     let (mut lines, mut found) = (page.lines(), Vec::new());
     while let Some(first) = lines.next() {
         if first.trim() == "```yaml" || (first.contains("kubectl") && first.contains("<<") && first.contains("EOF")) {

@@ -291,7 +291,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: 3e07b99b2cf5c222
+    strata.dev/fingerprint: b65ea143e014cabc
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -409,6 +409,7 @@ spec:
             port: status
           periodSeconds: 1
           timeoutSeconds: 2
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /var/lib/strata
           name: data

@@ -89,6 +89,12 @@ pub const METRICS: &[Metric<Scrape>] = &[
     Metric::counter("strata_client_connections_refused_total", &[], "Connections refused because there were too many.", |node, out| {
         out.set(node.counters.refused.load(Relaxed));
     }),
+    Metric::counter("strata_client_plaintext_connections_total", &[], "Connections that were served without TLS.", |node, out| {
+        out.set(node.counters.plaintext.load(Relaxed));
+    }),
+    Metric::counter("strata_client_failed_handshakes_total", &[], "Connections whose TLS handshake failed or was missing.", |node, out| {
+        out.set(node.counters.failed_handshakes.load(Relaxed));
+    }),
     Metric::counter("strata_commands", &[], "Commands answered.", |node, out| {
         out.set(node.counters.commands.load(Relaxed));
     }),
