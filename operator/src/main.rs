@@ -94,7 +94,9 @@ async fn look_after(settings: Settings, readiness: Arc<watch::Sender<Readiness>>
     let held = lease::acquire(leases, &settings.lease, &settings.identity).await.map_err(|error| error.to_string())?;
     let transitions = held.transitions();
     let manage = async |managed: &Settings| {
+        metrics.note_namespace(&managed.namespace, false);
         wait_for_kinds(&client, managed, None).await;
+        metrics.note_namespace(&managed.namespace, true);
         let operator_namespace = Some(settings.namespace.clone()).filter(|own| *own != managed.namespace);
         let context = Arc::new(Context {
             identity: format!("{}/{transitions}", settings.identity),

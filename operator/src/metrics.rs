@@ -65,6 +65,8 @@ impl Object {
 struct Notes {
     /// By kind and outcome.
     passes: BTreeMap<(String, &'static str), u64>,
+    /// Whether the controllers of each namespace have started.
+    namespaces: BTreeMap<String, bool>,
     /// By namespace and cluster.
     pods: BTreeMap<(String, String), Pods>,
 }
@@ -109,6 +111,11 @@ impl Metrics {
         let pods = &mut self.state().notes.pods;
         pods.retain(|_, pods| seen.now.duration_since(pods.seen).as_secs() <= PODS_SECONDS_MAX);
         pods.insert((seen.cluster.namespace().unwrap_or_default(), seen.cluster.name_any()), Pods { seen: seen.now, readiness });
+    }
+
+    /// Whether the controllers of a namespace run, or wait for its resources.
+    pub fn note_namespace(&self, namespace: &str, is_managed: bool) {
+        self.state().notes.namespaces.insert(namespace.to_owned(), is_managed);
     }
 
     /// That a pass ended.
@@ -219,6 +226,14 @@ pub const METRICS: &[Metric<Scrape>] = &[
     Metric::gauge("strata_operator_ready", &[], "1 once the operator has listed all its kinds from the API server.", |all, out| {
         out.set(u64::from(all.is_ready));
     }),
+    Metric::gauge(
+        "strata_operator_namespace_ready",
+        &["namespace"],
+        "1 once the active operator has listed its kinds in a namespace.",
+        |all, out| {
+            all.notes.namespaces.iter().for_each(|(namespace, is_managed)| out.add(&[namespace], u8::from(*is_managed)));
+        },
+    ),
     Metric::gauge("strata_operator_leader", &[], "1 for the active operator; one on standby exports no objects.", |all, out| {
         out.set(u64::from(all.is_leader));
     }),

@@ -3,14 +3,15 @@ groups:
   - name: strata
     interval: 15s
     rules:
-      # A pod without an address is no target: then the operator says that it is down.
+      # A pod without an address is no target: then the operator says that it is down. A cluster that was never ready is being created.
       - alert: StrataClusterDown
         expr: |
           (max by (namespace, cluster) (up{job="strata-nodes"}) or max by (namespace, cluster) (strata_cluster_member_up{job="strata-operator"})) == 0
+          or max by (namespace, cluster) (strata_ready{job="strata-nodes"}) == 0 and max by (namespace, cluster) (max_over_time(strata_ready{job="strata-nodes"}[1d])) == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No storage node of {{ $labels.namespace }}/{{ $labels.cluster }} responds."
+          summary: "No storage node of {{ $labels.namespace }}/{{ $labels.cluster }} serves clients."
           runbook_url: docs/src/runbooks/StrataClusterDown.md
 
       # Only the operator knows of a shard whose replicas are all down.
@@ -19,6 +20,8 @@ groups:
           count by (namespace, cluster) (max by (namespace, cluster, shard) (strata_shard_has_leader{job="strata-nodes"}) == 0)
           or max by (namespace, cluster) (label_replace(strata_problem{job="strata-operator", kind="KVCluster", class="QuorumLost"}, "cluster", "$1", "name", "(.+)"))
           and max by (namespace, cluster) (up{job="strata-nodes"}) == 1
+          or max by (namespace, cluster) (strata_cluster_shards{job="strata-operator"} > strata_cluster_shards_led{job="strata-operator"})
+          and min by (namespace, cluster) (strata_cluster_member_up{job="strata-operator"}) == 0 and max by (namespace, cluster) (up{job="strata-nodes"}) == 1
         for: 45s
         labels: {severity: critical}
         annotations:
@@ -28,10 +31,11 @@ groups:
       - alert: StrataWritesRejected
         expr: |
           max by (namespace, cluster, pod) (strata_disk_free_bytes{job="strata-nodes"} < strata_disk_reserve_bytes{job="strata-nodes"} or strata_archive_refuses_writes{job="strata-nodes"} == 1)
+          or max by (namespace, cluster, pod) (strata_archive_failing{job="strata-nodes", class="VolumesBehind"})
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.namespace }}/{{ $labels.pod }} rejects writes because its volume is full or too much log is not archived."
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} rejects writes because its volume is full or was rolled back, or too much log is not archived."
           runbook_url: docs/src/runbooks/StrataWritesRejected.md
 
       - alert: StrataNodeDown
@@ -152,11 +156,11 @@ groups:
 
       - alert: StrataOperatorNotReady
         expr: |
-          max by (namespace, pod) (strata_operator_ready{job="strata-operator"}) == 0
+          max by (namespace, pod) (strata_operator_ready{job="strata-operator"} == 0 or strata_operator_namespace_ready{job="strata-operator"} == 0)
         for: 45s
         labels: {severity: warning}
         annotations:
-          summary: "Operator {{ $labels.namespace }}/{{ $labels.pod }} cannot read its resources from the Kubernetes API server."
+          summary: "Operator {{ $labels.pod }} cannot read its resources in {{ $labels.namespace }} from the Kubernetes API server."
           runbook_url: docs/src/runbooks/StrataOperatorNotReady.md
 
       - alert: StrataOperatorRestarted

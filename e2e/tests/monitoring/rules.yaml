@@ -265,3 +265,43 @@ tests:
     promql_expr_test:
       - {eval_time: 9m, expr: *firing, exp_samples: []}
       - {eval_time: 13m, expr: *firing, exp_samples: [{labels: '{alertname="StrataReconcileFailing"}', value: 1}]}
+
+  - name: nodes run and do not serve, which is normal only at their creation
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'up{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 1x7}
+      - {series: 'strata_ready{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 0x3 1 0x2}
+    promql_expr_test:
+      - {eval_time: 3m, expr: *firing, exp_samples: []}
+      - {eval_time: 6m, expr: *firing, exp_samples: [{labels: '{alertname="StrataClusterDown"}', value: 1}]}
+
+  - name: volumes were rolled back
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_archive_failing{job="strata-nodes",namespace="n",cluster="c",pod="c-0",class="VolumesBehind"}', values: _ 1x2}
+    promql_expr_test:
+      - {eval_time: 1m, expr: *firing, exp_samples: []}
+      - {eval_time: 2m, expr: *firing, exp_samples: [{labels: '{alertname="StrataWritesRejected"}', value: 1}]}
+
+  - name: a shard has no replica that reports
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'up{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 1x4}
+      - {series: 'strata_cluster_member_up{job="strata-operator",namespace="n",cluster="c",pod="c-0"}', values: 0x4}
+      - {series: 'strata_cluster_shards{job="strata-operator",namespace="n",cluster="c"}', values: 3x4}
+      - {series: 'strata_cluster_shards_led{job="strata-operator",namespace="n",cluster="c"}', values: 3x2 2 2}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: []}
+      - {eval_time: 4m, expr: *firing, exp_samples: [{labels: '{alertname="StrataShardsUnavailable"}', value: 1}]}
+
+  - name: one of several namespaces is not managed
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_operator_namespace_ready{job="strata-operator",namespace="n",pod="o"}', values: 0x2}
+    promql_expr_test:
+      - {eval_time: 0m, expr: *firing, exp_samples: []}
+      - {eval_time: 1m, expr: *firing, exp_samples: [{labels: '{alertname="StrataOperatorNotReady"}', value: 1}]}

@@ -9,7 +9,7 @@ use strata_engine::tier::archive::{ArchiveEvent, WhenFull};
 
 impl<T> Host<T> {
     /// Whether writes that grow data are refused because the local log is full.
-    pub(super) fn is_archive_full(&self) -> bool {
+    pub fn is_archive_full(&self) -> bool {
         let Some(tier) = &self.tier else { return false };
         let is_pressed = tier.open.as_ref().is_some_and(|open| open.refuses_writes);
         is_pressed || (tier.settings.when_full == WhenFull::RefuseWrites && self.is_log_at_bound())

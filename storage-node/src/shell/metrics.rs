@@ -13,6 +13,8 @@ use strata_telemetry::metrics::Metric;
 pub struct Scrape {
     report: Report,
     is_ready: bool,
+    /// Unlike the report, this counts the log of followed shards, too.
+    is_archive_full: bool,
     slowest_turn_micros: u64,
     counters: Arc<ClientCounters>,
     latencies: Histograms,
@@ -21,14 +23,15 @@ pub struct Scrape {
 impl Scrape {
     /// None where the event loop does not answer in time.
     pub async fn take(host: &HostHandle, counters: Arc<ClientCounters>) -> Option<Scrape> {
-        let (mut report, is_ready) = host.look(|host| (host.report(), host.unready().is_none())).await?;
+        let (mut report, is_ready, is_archive_full) =
+            host.look(|host| (host.report(), host.unready().is_none(), host.is_archive_full())).await?;
         let routes = host.routes.borrow().clone();
         // A peer that was never heard has been silent since the start; one that left the cluster is no peer.
         let silence = |store| report.heard.iter().find(|heard| heard.store == store).map_or(report.uptime_millis, |heard| heard.millis_ago);
         let peers = routes.nodes().map(|node| node.store).filter(|store| *store != report.store);
         report.heard = peers.map(|store| Heard { store, millis_ago: silence(store) }).collect();
         let latencies = counters.latencies.collect(|shard| routes.by_shard(shard).is_some());
-        Some(Scrape { report, is_ready, slowest_turn_micros: host.slowest_turn.micros(), counters, latencies })
+        Some(Scrape { report, is_ready, is_archive_full, slowest_turn_micros: host.slowest_turn.micros(), counters, latencies })
     }
 
     fn sum(&self, of: fn(&ShardReport) -> u64) -> u64 {
@@ -177,7 +180,7 @@ pub const METRICS: &[Metric<Scrape>] = &[
         &[],
         "1 while writes are rejected because the unarchived log is at its bound.",
         |node, out| {
-            out.set(node.archive().map(|archive| u64::from(archive.refuses_writes)));
+            out.set(node.archive().map(|_| u64::from(node.is_archive_full)));
         },
     ),
     Metric::gauge("strata_archive_failing", &["class"], "1 while uploads to the archive fail, by class of the last error.", |node, out| {
