@@ -224,8 +224,8 @@ fn fact(seen: &Observation, source: &Source, finding: &Finding) -> BucketFact {
     }
     match finding.plan.as_ref() {
         None => BucketFact::Reading,
-        Some(Ok(plan)) => match beyond_end(source, plan) {
-            Some(message) => unusable(ErrorClass::TargetBeyondEnd, message),
+        Some(Ok(plan)) => match out_of_range(source, plan) {
+            Some((class, message)) => unusable(class, message),
             None => BucketFact::Lineage { leaves: vec![plan.parent.incarnation], latest: Some(plan.last_write) },
         },
         Some(Err(PlanError::Lineage(LineageError::AmbiguousLineage { leaves, .. }))) => {
@@ -241,8 +241,24 @@ fn fact(seen: &Observation, source: &Source, finding: &Finding) -> BucketFact {
     }
 }
 
-/// Why the wanted moment is not reached, where that ends the restore.
-pub fn beyond_end(source: &Source, plan: &PlannedRestore) -> Option<String> {
+/// Why the wanted time lies outside of what the archive holds, where that ends the restore.
+pub fn out_of_range(source: &Source, plan: &PlannedRestore) -> Option<Trouble> {
+    // The state before the first write is a true one, but whoever asks for it has mistyped a date.
+    if let Ask::Plan { moment: Moment::Time(wanted), .. } = &source.question.ask
+        && plan.last_write.millis() == 0
+        && plan.end.millis() > *wanted
+    {
+        let wanted = strata_crds::time_of_millis(*wanted).0;
+        return Some((
+            ErrorClass::TargetTooEarly,
+            format!("the archive has no write before {wanted}, so nothing would be restored: choose a later time"),
+        ));
+    }
+    beyond_end(source, plan).map(|message| (ErrorClass::TargetBeyondEnd, message))
+}
+
+/// Why the wanted moment is not reached.
+fn beyond_end(source: &Source, plan: &PlannedRestore) -> Option<String> {
     let Ask::Plan { moment: Moment::Time(wanted), .. } = &source.question.ask else { return None };
     if source.beyond_end == BeyondEnd::RestoreToLatest {
         return None;

@@ -55,7 +55,7 @@ impl Kubectl {
         Ok(self.get::<List>(&["kvclusters.strata.dev"]).await?.items)
     }
 
-    /// The cluster that was named, or the only one.
+    /// The cluster that was named, as `NAME` or `kvc/NAME`, or the only one.
     pub async fn cluster(&self, target: &Target) -> Result<KVCluster> {
         let all = self.clusters().await?;
         let names = all.iter().map(name).collect::<Vec<_>>().join(", ");
@@ -64,7 +64,7 @@ impl Kubectl {
             (None, [only]) => Ok(only.clone()),
             (None, _) => Err(format!("there are several KVClusters: name one of {names}")),
             (Some(wanted), _) => {
-                let found = all.into_iter().find(|cluster| name(cluster) == wanted);
+                let found = all.into_iter().find(|cluster| Some(name(cluster)) == wanted.rsplit('/').next());
                 found.ok_or_else(|| format!("there is no KVCluster {wanted}: name one of {names}"))
             }
         }

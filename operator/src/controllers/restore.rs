@@ -150,8 +150,8 @@ fn read(source: &Source, store: &StoreFact, answer: Option<&Inquiry>) -> Result<
         _ => return Err((JobPhase::Running, None, "the bucket is being read".to_owned())),
     };
     match &finding.plan {
-        Some(Ok(plan)) => match origin::beyond_end(source, plan) {
-            Some(message) => Err((JobPhase::Failed, Some(ErrorClass::TargetBeyondEnd), message)),
+        Some(Ok(plan)) => match origin::out_of_range(source, plan) {
+            Some((class, message)) => Err((JobPhase::Failed, Some(class), message)),
             None => Ok(shown(plan)),
         },
         // What is damaged or missing may be repaired, and a cluster may yet come to be: the bucket is asked again.

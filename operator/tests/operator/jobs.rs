@@ -226,6 +226,13 @@ fn a_plan_says_what_it_takes_and_moves_nothing() {
 }
 
 #[test]
+fn a_target_before_the_first_write_is_no_empty_cluster() {
+    let (fact, answer) = asked("NewCluster", "{type: Time, time: '1970-01-01T00:00:02Z'}", "");
+    let failed = restore::decide(at(1), &fact, &StoreFact::default(), Some(&answer), None);
+    assert_eq!((failed.phase, failed.problem.map(|problem| problem.class)), (JobPhase::Failed, Some(ErrorClass::TargetTooEarly)));
+}
+
+#[test]
 fn a_target_beyond_the_end_is_decided_before_data_moves() {
     let target = "{type: Time, time: '1970-01-01T00:00:12Z'}";
     let (fact, answer) = asked("NewCluster", target, "");

@@ -83,7 +83,13 @@ pub async fn run(lab: &str, only: &[String], quiet: Duration) -> Result<bool, Fa
 /// Plays a trial until the cluster is whole again; which alerts fired, and after how many seconds.
 async fn play(stage: &mut KubernetesStage, trial: &Trial, length: Duration) -> Result<BTreeMap<String, u64>, Failure> {
     let _load = trickle::start(stage.endpoints());
-    let prometheus = Prometheus::start(&Kube::connect().await?, &prometheus::render("rules.enabled=true").await?).await?;
+    let kube = Kube::connect().await?;
+    // Pods are marked as not ready only when their machine changes to that state, in which the trial before may have left it.
+    let wait = async || {
+        kube.kubectl(&["wait", "nodes", "--all", "--for=condition=Ready", "--timeout=20s"]).await.map_err(|failure| failure.to_string())
+    };
+    wait::until(BAR, "all machines are Ready", wait).await?;
+    let prometheus = Prometheus::start(&kube, &prometheus::render("rules.enabled=true").await?).await?;
     prometheus.until_data(r#"strata_command_duration_seconds_count{access="write"} > 0"#).await?;
     // An alert that is pending since the trial before would fire early, or without the fault.
     prometheus.until_data("min(strata_cluster_pod_ready) == 1 unless on () ALERTS").await?;
