@@ -91,6 +91,17 @@ enum Names {
     Any,
 }
 
+/// What makes a user as it is, if no command does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Declaration {
+    /// A table of the cluster.
+    Table,
+    /// The file of users.
+    File,
+    /// The file does not list `default`, which disables it.
+    Omission,
+}
+
 /// A user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct User {
@@ -106,6 +117,8 @@ pub struct User {
     selectors: Vec<Selector>,
     /// The name of the table that the user's commands go to; empty for the default table.
     table: Bytes,
+    /// Tells it from another user of its name that it hides. Not part of its rules.
+    declaration: Option<Declaration>,
 }
 
 const SYNTAX: &str = "Syntax error";
@@ -142,6 +155,7 @@ impl User {
             passwords: Vec::new(),
             selectors: vec![Selector::default()],
             table: Bytes::new(),
+            declaration: None,
         }
     }
 
@@ -191,6 +205,15 @@ impl User {
             }
         }
         denial.map_or(Ok(()), Err)
+    }
+
+    fn permits_the_same(&self, other: &User) -> bool {
+        (self.is_on, &self.table) == (other.is_on, &other.table) && self.rules().eq(other.rules())
+    }
+
+    /// Whether this is not `before` with changes, but another user of that name with other permissions: nobody gets these without its password.
+    pub fn displaces(&self, before: &User) -> bool {
+        self.declaration != before.declaration && !self.permits_the_same(before)
     }
 
     /// The name of the user's table; empty for the default table.
@@ -251,7 +274,22 @@ impl Default for Users {
 impl Users {
     /// A user by name.
     pub fn get(&self, name: &[u8]) -> Option<&User> {
-        self.0.get(name).map(|user| &**user)
+        self.shared(name).map(|user| &**user)
+    }
+
+    /// Likewise, to be kept.
+    pub(crate) fn shared(&self, name: &[u8]) -> Option<&Arc<User>> {
+        self.0.get(name)
+    }
+
+    /// These users, of whom some are marked as declared.
+    pub fn with_declarations(mut self, declared: BTreeMap<Bytes, Declaration>) -> Users {
+        for (name, declaration) in declared {
+            if let Some(user) = self.0.get_mut(&name) {
+                Arc::make_mut(user).declaration = Some(declaration);
+            }
+        }
+        self
     }
 
     /// What a shard must know of a user; none for one who may do everything. One who was deleted may do nothing.
@@ -316,8 +354,7 @@ impl Users {
 
     /// Whether a user exists in both and may do the same there, whatever its passwords.
     pub fn permit_the_same(&self, others: &Users, name: &[u8]) -> bool {
-        let both = self.get(name).zip(others.get(name));
-        both.is_some_and(|(one, other)| (one.is_on, &one.table) == (other.is_on, &other.table) && one.rules().eq(other.rules()))
+        self.get(name).zip(others.get(name)).is_some_and(|(one, other)| one.permits_the_same(other))
     }
 
     /// These users without one; whether there was one.
@@ -360,7 +397,11 @@ fn joined(words: &[Bytes]) -> Result<Vec<Vec<u8>>, ErrorReply> {
     let (mut rules, mut open): (_, Option<Vec<u8>>) = (Vec::new(), None);
     for word in words {
         let rule = match open.take() {
-            Some(before) => [&before[..], b" ", word].concat(),
+            Some(mut before) => {
+                before.push(b' ');
+                before.extend_from_slice(word);
+                before
+            }
             None => word.to_vec(),
         };
         if rule.first() == Some(&b'(') && !word.ends_with(b")") { open = Some(rule) } else { rules.push(rule) }

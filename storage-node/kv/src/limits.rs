@@ -90,6 +90,9 @@ pub const REPLY_BYTES_MAX: usize = 256 << 20;
 /// The bytes after which a page of HSCAN ends, whatever its COUNT: one page of a hash of large values stays answerable.
 pub const PAGE_BYTES_MAX: usize = 16 << 20;
 
+/// The most rules of one line in a file of users. The time to read a line grows with the square of them, and the operator reads it in every pass.
+pub const USER_RULES_MAX: usize = 1_000;
+
 const _: () = assert!(PAGE_BYTES_MAX + STRING_BYTES_MAX <= REPLY_BYTES_MAX, "a page is a reply");
 const _: () = assert!(KEY_BYTES_MAX < BULK_BYTES_MAX, "a key is a bulk string");
 const _: () = assert!(STRING_BYTES_MAX <= BULK_BYTES_MAX, "a value must be readable by the protocol that wrote it");

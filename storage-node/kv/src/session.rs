@@ -72,6 +72,8 @@ pub struct Session {
     pub is_authenticated: bool,
     /// Whose rules hold for it.
     pub user: Bytes,
+    /// That user as of the last call, once the connection is authenticated.
+    pub admitted_as: Option<Arc<User>>,
     /// The name of that user's table, as of the last call; empty for the default table.
     pub table: Bytes,
     /// The name given by CLIENT SETNAME.
@@ -113,9 +115,10 @@ pub struct Session {
 impl Session {
     /// A new connection on `port`, accepted now. The host fills in the addresses.
     pub fn new(id: u64, port: Port, node: &dyn Node) -> Session {
-        let now_ms = node.now_ms();
-        let (is_authenticated, user) = (!node.users().require_password(), Bytes::from_static(DEFAULT_USER));
-        Session { id, port, is_authenticated, user, connected_ms: now_ms, active_ms: now_ms, ..Session::default() }
+        let (now_ms, users) = (node.now_ms(), node.users());
+        let (is_authenticated, user) = (!users.require_password(), Bytes::from_static(DEFAULT_USER));
+        let admitted_as = users.shared(&user).filter(|_| is_authenticated).cloned();
+        Session { id, port, is_authenticated, user, admitted_as, connected_ms: now_ms, active_ms: now_ms, ..Session::default() }
     }
 
     /// Whether the connection may make this call at all; asked before every dispatch, in the order of requests. What only a shard can check goes along with the call.
@@ -128,8 +131,8 @@ impl Session {
         }
         self.last_command = call.spec.name;
         let users = node.users();
-        let Some(user) = users.get(&self.user) else {
-            // The user was deleted, perhaps by way of another node.
+        let Some(user) = users.shared(&self.user).filter(|user| self.follows(user)) else {
+            // The user was deleted or displaced, perhaps by way of another node.
             self.is_closing = true;
             return Err(ErrorReply::NO_AUTH);
         };
@@ -144,6 +147,16 @@ impl Session {
             return Err(ErrorReply::CLUSTER_DISABLED);
         }
         Ok(())
+    }
+
+    /// Takes over changes of the connection's user; false if another one has its name now.
+    fn follows(&mut self, user: &Arc<User>) -> bool {
+        let Some(before) = self.admitted_as.as_mut().filter(|before| !Arc::ptr_eq(before, user)) else { return true };
+        let is_same = !user.displaces(before);
+        if is_same {
+            *before = user.clone();
+        }
+        is_same
     }
 
     /// Whether the connection can do nothing but listen: in RESP2 a reply could not be told from a message.

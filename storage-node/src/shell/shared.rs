@@ -16,7 +16,7 @@ use std::{
 };
 use strata_kv::{
     ErrorReply, Reply,
-    acl::{DEFAULT_USER, UserFile, Users},
+    acl::{DEFAULT_USER, Declaration, UserFile, Users},
     notifications::Notifications,
     session::{Port, Session},
     shared::{self, NOTIFICATIONS, USERS},
@@ -42,15 +42,6 @@ struct Known {
     /// With these, and the password of the configuration.
     made: Arc<Users>,
     password: Arc<Option<Vec<u8>>>,
-}
-
-/// What makes a user as it is, if no command does.
-#[derive(PartialEq, Eq)]
-enum Declaration {
-    Table,
-    File,
-    /// The file does not list `default`, which disables it.
-    Omission,
 }
 
 /// A change that a command has made here, and the cluster does not have yet.
@@ -166,11 +157,12 @@ impl Known {
                 Err(error) => tracing::error!(user = name, %error, "cannot apply the rules of a declared user"),
             }
         }
-        self.made = Arc::new(match (&self.listed, self.password.as_deref()) {
+        let users = match (&self.listed, self.password.as_deref()) {
             (Some(file), password) => users.with_file(file, password),
             (None, Some(password)) => users.with_password(Some(password)),
             (None, None) => users,
-        });
+        };
+        self.made = Arc::new(users.with_declarations(self.declared()));
     }
 }
 
@@ -240,14 +232,14 @@ pub fn take_listed(node: &NodeView) {
 /// Changes which users are declared.
 fn declare(node: &NodeView, change: impl FnOnce(&mut Known)) {
     let mut known = node.shared.known();
-    let (before, declared) = (known.made.clone(), known.declared());
+    let before = known.made.clone();
     change(&mut known);
     known.make();
-    let (now, declared_now) = (known.made.clone(), known.declared());
+    let now = known.made.clone();
     drop(known);
-    // One user may hide another of its name, and nobody gets the permissions of the other without its password.
-    let is_exchanged = |name: &Bytes| declared.get(name) != declared_now.get(name) && !before.permit_the_same(&now, name);
-    node.clients.close_where(|session| session.is_authenticated && is_exchanged(&session.user));
+    // Their next command would be refused; a connection that waits or listens sends none.
+    let is_displaced = |name: &Bytes| now.get(name).zip(before.get(name)).is_some_and(|(now, before)| now.displaces(before));
+    node.clients.close_where(|session| session.is_authenticated && is_displaced(&session.user));
     close_outdated(node, &before, &now);
 }
 

@@ -1,6 +1,7 @@
 //! Users that somebody wrote into a file, in the format of Redis's `aclfile`, with comments.
 
 use super::{DEFAULT_USER, Names, User, Users, hash, joined};
+use crate::limits::USER_RULES_MAX;
 use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -20,6 +21,9 @@ impl UserFile {
                 [keyword, name, rules @ ..] if keyword == "user" && !name.contains(&0) => (name, rules),
                 _ => return Err(format!("line {number} does not begin with `user NAME`")),
             };
+            if rules.len() > USER_RULES_MAX {
+                return Err(format!("line {number} has more than {USER_RULES_MAX} rules"));
+            }
             let mut user = User::new();
             for (rule, place) in joined(rules).map_err(|_| format!("line {number} has an unmatched parenthesis"))?.iter().zip(1..) {
                 // A template with an unset variable produces this.
@@ -59,6 +63,12 @@ impl Users {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{
+        Reply,
+        acl::Declaration,
+        session::{Port, Session},
+        testing::{FixedNode, answer},
+    };
 
     #[test]
     fn default_has_the_passwords_that_were_declared_and_no_others() {
@@ -74,6 +84,27 @@ mod tests {
     }
 
     #[test]
+    fn a_connection_follows_changes_of_its_user_and_never_gets_the_rights_of_a_hidden_one() {
+        let node = FixedNode::default();
+        let declare = |text: &str| {
+            let file = UserFile::parse(text.as_bytes()).expect("it is valid");
+            let listed = file.names().map(|name| (name.clone(), Declaration::File)).collect();
+            node.changed().users = Arc::new(Users::default().with_file(&file, Some(b"strong")).with_declarations(listed));
+        };
+        let is_allowed = |session: &mut Session, request: &'static str| {
+            let reply = answer(request.split(' ').map(Bytes::from).collect(), (session, &node), |_| Ok(Reply::OK));
+            reply.is_ok_and(|reply| !matches!(reply, Reply::Error(_)))
+        };
+        declare("user default on >weak +ping");
+        let mut session = Session::new(1, Port::Plain, &node);
+        assert!(is_allowed(&mut session, "AUTH weak") && !is_allowed(&mut session, "ECHO word"));
+        declare("user default on >weak +ping +echo");
+        assert!(is_allowed(&mut session, "ECHO word"));
+        declare("");
+        assert!(!is_allowed(&mut session, "ACL WHOAMI") && session.is_closing);
+    }
+
+    #[test]
     fn an_error_names_the_position_and_no_password() {
         for (text, error) in [
             ("\nuser ada on secret", "line 2, rule 2: Syntax error"),
@@ -81,6 +112,7 @@ mod tests {
             ("ada:secret", "line 1 does not begin with `user NAME`"),
             ("user ada (secret", "line 1 has an unmatched parenthesis"),
             ("user ada on\nuser ada off", "line 2 repeats a user"),
+            (&format!("user ada{}", " on".repeat(1_001)), "line 1 has more than 1000 rules"),
         ] {
             assert_eq!(UserFile::parse(text.as_bytes()), Err(error.to_owned()));
         }

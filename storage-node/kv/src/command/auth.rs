@@ -41,11 +41,13 @@ pub(super) fn authenticate(
     session: &mut Session,
     node: &dyn Node,
 ) -> Result<Reply, Failure> {
-    if !node.users().authenticate(user, password) {
+    let users = node.users();
+    if !users.authenticate(user, password) {
         session.remember_refusal("auth", command, user, node);
         return Err(ErrorReply::WRONG_PASSWORD.into());
     }
     session.is_authenticated = true;
     session.user = Bytes::copy_from_slice(user);
+    session.admitted_as = users.shared(user).cloned();
     Ok(Reply::OK)
 }
