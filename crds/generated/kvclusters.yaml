@@ -1228,6 +1228,8 @@ spec:
                                     path:
                                       type: string
                                     port:
+                                      maximum: 65535.0
+                                      minimum: 1.0
                                       x-kubernetes-int-or-string: true
                                     scheme:
                                       type: string
@@ -1247,6 +1249,8 @@ spec:
                                     host:
                                       type: string
                                     port:
+                                      maximum: 65535.0
+                                      minimum: 1.0
                                       x-kubernetes-int-or-string: true
                                   required:
                                   - port
@@ -1280,6 +1284,8 @@ spec:
                                     path:
                                       type: string
                                     port:
+                                      maximum: 65535.0
+                                      minimum: 1.0
                                       x-kubernetes-int-or-string: true
                                     scheme:
                                       type: string
@@ -1299,6 +1305,8 @@ spec:
                                     host:
                                       type: string
                                     port:
+                                      maximum: 65535.0
+                                      minimum: 1.0
                                       x-kubernetes-int-or-string: true
                                   required:
                                   - port
@@ -1348,6 +1356,8 @@ spec:
                                 path:
                                   type: string
                                 port:
+                                  maximum: 65535.0
+                                  minimum: 1.0
                                   x-kubernetes-int-or-string: true
                                 scheme:
                                   type: string
@@ -1368,6 +1378,8 @@ spec:
                                 host:
                                   type: string
                                 port:
+                                  maximum: 65535.0
+                                  minimum: 1.0
                                   x-kubernetes-int-or-string: true
                               required:
                               - port
@@ -1441,6 +1453,8 @@ spec:
                                 path:
                                   type: string
                                 port:
+                                  maximum: 65535.0
+                                  minimum: 1.0
                                   x-kubernetes-int-or-string: true
                                 scheme:
                                   type: string
@@ -1461,6 +1475,8 @@ spec:
                                 host:
                                   type: string
                                 port:
+                                  maximum: 65535.0
+                                  minimum: 1.0
                                   x-kubernetes-int-or-string: true
                               required:
                               - port
@@ -1640,6 +1656,8 @@ spec:
                                 path:
                                   type: string
                                 port:
+                                  maximum: 65535.0
+                                  minimum: 1.0
                                   x-kubernetes-int-or-string: true
                                 scheme:
                                   type: string
@@ -1660,6 +1678,8 @@ spec:
                                 host:
                                   type: string
                                 port:
+                                  maximum: 65535.0
+                                  minimum: 1.0
                                   x-kubernetes-int-or-string: true
                               required:
                               - port

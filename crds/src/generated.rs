@@ -21,6 +21,7 @@ pub fn definitions() -> Vec<(&'static str, CustomResourceDefinition)> {
     let unwrapped = |definition: CustomResourceDefinition| {
         let mut value = serde_json::to_value(definition).expect("a definition is JSON");
         unwrap_descriptions(&mut value);
+        bound_ports(&mut value);
         for field in EMBEDDING {
             let fields =
                 value.pointer_mut(&format!("/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/{field}/properties"));
@@ -41,6 +42,20 @@ fn unwrap_descriptions(value: &mut Value) {
             field => unwrap_descriptions(field),
         }),
         Value::Array(items) => items.iter_mut().for_each(unwrap_descriptions),
+        _ => {}
+    }
+}
+
+/// Bounds ports that may be a name, too. Their schema takes any integer, and one that the operator cannot decode would fail its list of all clusters.
+fn bound_ports(value: &mut Value) {
+    match value {
+        Value::Object(fields) => fields.iter_mut().for_each(|(name, field)| {
+            if name == "port" && field["x-kubernetes-int-or-string"] == true {
+                (field["minimum"], field["maximum"]) = (1.into(), u16::MAX.into());
+            }
+            bound_ports(field);
+        }),
+        Value::Array(items) => items.iter_mut().for_each(bound_ports),
         _ => {}
     }
 }

@@ -1230,6 +1230,8 @@ spec:
                                     path:
                                       type: string
                                     port:
+                                      maximum: 65535.0
+                                      minimum: 1.0
                                       x-kubernetes-int-or-string: true
                                     scheme:
                                       type: string
@@ -1249,6 +1251,8 @@ spec:
                                     host:
                                       type: string
                                     port:
+                                      maximum: 65535.0
+                                      minimum: 1.0
                                       x-kubernetes-int-or-string: true
                                   required:
                                   - port
@@ -1282,6 +1286,8 @@ spec:
                                     path:
                                       type: string
                                     port:
+                                      maximum: 65535.0
+                                      minimum: 1.0
                                       x-kubernetes-int-or-string: true
                                     scheme:
                                       type: string
@@ -1301,6 +1307,8 @@ spec:
                                     host:
                                       type: string
                                     port:
+                                      maximum: 65535.0
+                                      minimum: 1.0
                                       x-kubernetes-int-or-string: true
                                   required:
                                   - port
@@ -1350,6 +1358,8 @@ spec:
                                 path:
                                   type: string
                                 port:
+                                  maximum: 65535.0
+                                  minimum: 1.0
                                   x-kubernetes-int-or-string: true
                                 scheme:
                                   type: string
@@ -1370,6 +1380,8 @@ spec:
                                 host:
                                   type: string
                                 port:
+                                  maximum: 65535.0
+                                  minimum: 1.0
                                   x-kubernetes-int-or-string: true
                               required:
                               - port
@@ -1443,6 +1455,8 @@ spec:
                                 path:
                                   type: string
                                 port:
+                                  maximum: 65535.0
+                                  minimum: 1.0
                                   x-kubernetes-int-or-string: true
                                 scheme:
                                   type: string
@@ -1463,6 +1477,8 @@ spec:
                                 host:
                                   type: string
                                 port:
+                                  maximum: 65535.0
+                                  minimum: 1.0
                                   x-kubernetes-int-or-string: true
                               required:
                               - port
@@ -1642,6 +1658,8 @@ spec:
                                 path:
                                   type: string
                                 port:
+                                  maximum: 65535.0
+                                  minimum: 1.0
                                   x-kubernetes-int-or-string: true
                                 scheme:
                                   type: string
@@ -1662,6 +1680,8 @@ spec:
                                 host:
                                   type: string
                                 port:
+                                  maximum: 65535.0
+                                  minimum: 1.0
                                   x-kubernetes-int-or-string: true
                               required:
                               - port
