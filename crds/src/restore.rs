@@ -42,7 +42,7 @@ pub struct KVRestoreSpec {
     #[serde(default)]
     #[x_kube(validation = is_immutable("spec.target", "create another KVRestore"))]
     pub target: RestoreTarget,
-    /// What to do if the bucket does not reach that time. Decided before any data is fetched. Default: Fail. Immutable.
+    /// What to do if the bucket does not reach that time, or the log of that backup has a gap. Decided before any data is fetched. Default: Fail. Immutable.
     #[serde(default)]
     #[x_kube(validation = is_immutable("spec.onTargetBeyondEnd", "create another KVRestore"))]
     pub on_target_beyond_end: BeyondEnd,

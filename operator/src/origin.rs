@@ -259,11 +259,21 @@ pub fn out_of_range(source: &Source, plan: &PlannedRestore) -> Option<Trouble> {
 
 /// Why the wanted moment is not reached.
 fn beyond_end(source: &Source, plan: &PlannedRestore) -> Option<String> {
-    let Ask::Plan { moment: Moment::Time(wanted), .. } = &source.question.ask else { return None };
+    let Ask::Plan { moment, .. } = &source.question.ask else { return None };
     if source.beyond_end == BeyondEnd::RestoreToLatest {
         return None;
     }
     let until = |millis: u64| strata_crds::time_of_millis(millis).0;
+    let torn = plan.shards.iter().find(|shard| shard.gap.is_some());
+    let torn = torn.map(|torn| format!("the log of shard {} has a gap after {}", torn.shard, until(torn.cut.hlc.millis())));
+    let wanted = match moment {
+        Moment::Latest => return None,
+        Moment::Time(wanted) => wanted,
+        Moment::Backup { .. } | Moment::Named(_) => {
+            let remedy = "choose another backup, or set onTargetBeyondEnd to RestoreToLatest";
+            return Some(format!("{}, so writes of the backup may be missing: {remedy}", torn?));
+        }
+    };
     if plan.end.millis() < *wanted {
         let message = "the archive ends at";
         return Some(format!(
@@ -272,13 +282,7 @@ fn beyond_end(source: &Source, plan: &PlannedRestore) -> Option<String> {
             until(*wanted)
         ));
     }
-    let torn = plan.shards.iter().find(|shard| shard.gap.is_some())?;
-    Some(format!(
-        "the log of shard {} has a gap after {}, before the requested {}: choose an earlier time, or set onTargetBeyondEnd to RestoreToLatest",
-        torn.shard,
-        until(torn.cut.hlc.millis()),
-        until(*wanted)
-    ))
+    Some(format!("{}, before the requested {}: choose an earlier time, or set onTargetBeyondEnd to RestoreToLatest", torn?, until(*wanted)))
 }
 
 /// The class of a plan's error, in the words of conditions.

@@ -65,7 +65,7 @@ spec:
                   rule: self == oldSelf
               onTargetBeyondEnd:
                 default: Fail
-                description: 'What to do if the bucket does not reach that time. Decided before any data is fetched. Default: Fail. Immutable.'
+                description: 'What to do if the bucket does not reach that time, or the log of that backup has a gap. Decided before any data is fetched. Default: Fail. Immutable.'
                 enum:
                 - Fail
                 - RestoreToLatest

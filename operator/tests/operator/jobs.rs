@@ -244,6 +244,21 @@ fn a_target_beyond_the_end_is_decided_before_data_moves() {
 }
 
 #[test]
+fn a_backup_with_a_gap_in_its_log_is_restored_only_on_request() {
+    let (_, Inquiry::Found(whole)) = asked("NewCluster", "{type: Latest}", "") else { panic!("the bucket answers") };
+    let mut torn = (*whole).clone();
+    torn.plan.iter_mut().flatten().for_each(|plan| plan.shards[1].gap = Some((8, 12)));
+    let (whole, torn) = (Inquiry::Found(whole), Inquiry::Found(Arc::new(torn)));
+    let problem = |answer, more| {
+        let (fact, _) = asked("NewCluster", "{type: Backup, backup: nightly}", more);
+        restore::decide(at(1), &fact, &StoreFact::default(), Some(answer), None).problem.map(|problem| problem.class)
+    };
+    assert_eq!(problem(&whole, ""), None);
+    assert_eq!(problem(&torn, ""), Some(ErrorClass::TargetBeyondEnd));
+    assert_eq!(problem(&torn, ", onTargetBeyondEnd: RestoreToLatest"), None);
+}
+
+#[test]
 fn a_restore_waits_for_a_bucket_that_fails_and_says_the_class() {
     let (fact, _) = asked("Plan", "{type: Latest}", "");
     let error = ObjectError::new(objects::ErrorClass::Dns, "no such host");

@@ -5,7 +5,7 @@ use crate::tier::{
     Entry,
     layout::Name,
     log_object::Footer,
-    restore::{Head, RunPlace},
+    restore::{Head, Plan, RunPlace},
     survey::Survey,
 };
 use strata_base::IncarnationId;
@@ -72,10 +72,18 @@ impl Verifier {
                 name: backup.name.clone(),
                 incarnation: at.incarnation,
                 time_ms: backup.time_ms,
-                bytes: self.plan(survey, at.incarnation, &backup.into()).map(|plan| plan.file_bytes() + plan.log_bytes()),
+                bytes: self.plan(survey, at.incarnation, &backup.into()).and_then(|plan| bytes_if_whole(&plan)),
             }));
         }
         backups.sort_by_key(|backup| backup.time_ms);
         backups
+    }
+}
+
+/// A backup whose log ends at a gap is not what was backed up.
+fn bytes_if_whole(plan: &Plan) -> Result<u64, String> {
+    match plan.shards.iter().find(|shard| shard.gap.is_some()) {
+        Some(torn) => Err(format!("the log of shard {} has a gap after entry {}, so writes may be missing", torn.shard, torn.cut.index)),
+        None => Ok(plan.file_bytes() + plan.log_bytes()),
     }
 }

@@ -2,7 +2,7 @@ use super::*;
 use crate::{
     objects::{FaultyObjects, PerMille},
     tier::{
-        documents::{Document, Retention},
+        documents::{Backup, Document, Retention},
         layout::{FileKind, LifeId, ObjectId},
         testing::{Simulated, World, at, cut, entries, entry, layout, place},
     },
@@ -137,4 +137,24 @@ fn a_segment_is_missed_only_if_a_moment_that_can_be_restored_needs_it() {
     let first = world.survey(PerMille::default(), 0).incarnations[&at(1)].clusters[&0].clone();
     world.put(Name::Cluster(IncarnationId(1), 1), ClusterDocument { number: 1, retention, ..first }.encode());
     check(&[2, 3]);
+}
+
+#[test]
+fn a_backup_with_a_gap_in_its_log_is_not_sound() {
+    let world = world();
+    world.put_log(1, 2, 2, &[(7, 0, entries(46, 50))]);
+    let backup = |time_ms: u64| Backup {
+        name: format!("at-{time_ms}"),
+        time_ms,
+        recorded_ms: 60_000,
+        namespace_uid: String::new(),
+        checkpoints: [(ShardId(7), 0)].into(),
+        log: BTreeMap::new(),
+    };
+    let retention = Some(Retention { backups: vec![backup(30_000), backup(48_000)], ..Retention::default() });
+    let first = world.survey(PerMille::default(), 0).incarnations[&at(1)].clusters[&0].clone();
+    world.put(Name::Cluster(IncarnationId(1), 1), ClusterDocument { number: 1, retention, ..first }.encode());
+    let report = verify(&world, Depth::Bytes, PerMille::default());
+    assert!(report.backups[0].bytes.is_ok() && !report.is_sound(), "{report:?}");
+    assert!(report.backups[1].bytes.as_ref().is_err_and(|why| why.contains("gap after entry 40")), "{report:?}");
 }
