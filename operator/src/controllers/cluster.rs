@@ -39,23 +39,17 @@ pub async fn reconcile(cluster: Arc<KVCluster>, context: Arc<Context>) -> Result
     within_deadline(&*cluster, &context, pass).await
 }
 
-/// Tells of a change of the condition `Ready`, once.
+/// Tells once of each change of `Ready`, and of `ClientAccessReady`, which follows rotations.
 async fn report(context: &Context, seen: &Seen, decision: &Decision) -> Result<(), Error> {
-    let ready = |conditions: &[Condition]| conditions.iter().find(|condition| condition.type_ == "Ready").cloned();
-    let before = seen.observation.cluster.status.as_ref().and_then(|status| ready(&status.conditions));
-    let Some(now) = ready(&decision.status.conditions) else { return Ok(()) };
-    let is_same = before.is_some_and(|before| (before.status, before.reason) == (now.status.clone(), now.reason.clone()));
-    if is_same {
-        return Ok(());
+    let before = seen.observation.cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
+    for now in decision.status.conditions.iter().filter(|now| ["Ready", "ClientAccessReady"].contains(&now.type_.as_str())) {
+        if before.iter().any(|before| (&before.type_, &before.status, &before.reason) == (&now.type_, &now.status, &now.reason)) {
+            continue;
+        }
+        let Condition { type_: condition, status, reason, message, .. } = now;
+        tracing::info!(cluster = decide::subject(&seen.observation), condition, status, reason, message, "condition changed");
+        let kind = if decision.status.problems.is_empty() { EventType::Normal } else { EventType::Warning };
+        act::tell(context, seen, kind, reason.clone(), message.clone()).await?;
     }
-    tracing::info!(
-        cluster = decide::subject(&seen.observation),
-        ready = now.status,
-        reason = now.reason,
-        message = now.message,
-        "condition changed"
-    );
-    let is_bad = !decision.status.problems.is_empty();
-    let kind = if is_bad { EventType::Warning } else { EventType::Normal };
-    act::tell(context, seen, kind, now.reason, now.message).await
+    Ok(())
 }
