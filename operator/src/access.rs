@@ -20,7 +20,7 @@ use crate::{
 use k8s_openapi::jiff::Timestamp;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
-use strata_crds::{ClientTls, ErrorClass, KVCluster, Reference};
+use strata_crds::{ClientTls, ErrorClass, KVCluster, Reference, TlsMode};
 use strata_kv::acl::UserFile;
 
 /// The entry with the users, in the referenced Secret and in the mounted one.
@@ -71,6 +71,16 @@ pub fn users_of(cluster: &KVCluster) -> Option<&Reference> {
 /// Whether the nodes of a cluster mount the Secret.
 pub fn is_declared(cluster: &KVCluster) -> bool {
     cluster.spec.tls.is_some() || users_of(cluster).is_some()
+}
+
+/// What nodes are to demand of clients. Each takes effect when a pod is replaced.
+pub fn protection(cluster: &KVCluster) -> Vec<&'static str> {
+    let tls = cluster.spec.tls.as_ref().filter(|tls| tls.mode != TlsMode::Optional);
+    let client_ca = tls.and_then(|tls| tls.client_ca_secret_ref.as_ref());
+    [cluster.spec.auth.as_ref().map(|_| "auth"), tls.map(|_| "tls"), client_ca.map(|_| "client-certificate")]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// The names of the Secrets that [`review`] needs.

@@ -175,6 +175,7 @@ async fn remove(context: &Context, seen: &Seen, kind: &str, name: &str) -> Resul
     let (resource, options) = match kind {
         "StatefulSet" => (ApiResource::erase::<StatefulSet>(&()), DeleteParams::orphan()),
         "Service" => (ApiResource::erase::<Service>(&()), DeleteParams::background()),
+        "ConfigMap" => (ApiResource::erase::<ConfigMap>(&()), DeleteParams::background()),
         _ => (ApiResource::erase::<NetworkPolicy>(&()), DeleteParams::background()),
     };
     let api: Api<DynamicObject> = Api::namespaced_with(context.client.clone(), &context.settings.namespace, &resource);

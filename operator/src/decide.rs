@@ -70,9 +70,10 @@ pub fn decide(seen: &Observation) -> Decision {
     let seen = &*versions::without_old_nodes(seen);
     // First, since pods mount them.
     let (step, waiting) = certificates::next(seen);
-    let acts = step.map(Act::Certificates).into_iter().chain(access::acts(seen)).chain(objects(seen)).chain(stuck(seen)).collect();
+    let mut acts = step.map(Act::Certificates).into_iter().chain(access::acts(seen)).chain(objects(seen)).chain(stuck(seen)).collect();
+    let held = access::hold_back(seen, &mut acts);
     let mut decision = Decision { acts, status: status::begin(seen), look_again: SOON };
-    decision.status.waiting.extend(waiting);
+    decision.status.waiting.extend(waiting.into_iter().chain(held));
     versions::tell(seen, &mut decision.status);
     match &seen.state {
         Err(error) => {
@@ -107,11 +108,7 @@ fn is_confirmed(seen: &Observation, state: &OperatorState) -> bool {
 fn objects(seen: &Observation) -> Vec<Act> {
     let mut acts = Vec::new();
     let budget = resources::disruption_budget(&seen.cluster, seen.state().map_or(0, |state| unavailable_max(seen, state)));
-    let (growing, kept) = (volumes::grow(seen), Kept { claim_sizes: volumes::kept_sizes(seen), nodes: places::sizes(seen) });
-    // Nodes keep the settings of the bucket that worked, until new ones do.
-    let store = seen.cluster.spec.archive.as_ref().and_then(|archive| seen.stores.get(&archive.object_store_ref.name));
-    let store = store.and_then(|store| store.verified.as_ref().or(store.spec.as_ref()));
-    let wanted = resources::objects(&seen.cluster, store, &seen.defaults, &kept);
+    let (growing, (wanted, kept)) = (volumes::grow(seen), wanted(seen));
     let unwanted = unwanted(seen, &wanted);
     for object in [budget].into_iter().chain(wanted) {
         let kind = object.types.as_ref().map(|types| types.kind.clone()).unwrap_or_default();
@@ -132,16 +129,33 @@ fn objects(seen: &Observation) -> Vec<Act> {
     acts
 }
 
-/// The NetworkPolicy and the Services that the operator made, and that are not declared any more. Copies that people made of them have other names.
+/// The objects that a cluster shall have now, and what its StatefulSets keep although something else is declared.
+fn wanted(seen: &Observation) -> (Vec<DynamicObject>, Kept) {
+    let kept = Kept { claim_sizes: volumes::kept_sizes(seen), nodes: places::sizes(seen) };
+    // Nodes keep the settings of the bucket that worked, until new ones do.
+    let store = seen.cluster.spec.archive.as_ref().and_then(|archive| seen.stores.get(&archive.object_store_ref.name));
+    let store = store.and_then(|store| store.verified.as_ref().or(store.spec.as_ref()));
+    (resources::objects(&seen.cluster, store, &seen.defaults, &kept), kept)
+}
+
+/// What the operator made, and is not declared any more. Copies that people made of it have other names.
 fn unwanted(seen: &Observation, wanted: &[DynamicObject]) -> Vec<Act> {
+    let names = Names::of(&seen.cluster);
+    let is_wanted = |name: &String| wanted.iter().any(|object| object.metadata.name.as_ref() == Some(name));
+    let is_mounted = |name: &String| seen.pods.values().any(|pod| pod.configuration.as_ref() == Some(name));
     let is_unwanted = |(kind, name): &&(String, String)| match kind.as_str() {
-        "NetworkPolicy" => *name == Names::of(&seen.cluster).cluster && !seen.cluster.spec.network_policy.enabled,
-        "Service" => {
-            Names::of(&seen.cluster).is_node_service(name) && !wanted.iter().any(|object| object.metadata.name.as_ref() == Some(name))
-        }
+        "NetworkPolicy" => *name == names.cluster && !seen.cluster.spec.network_policy.enabled,
+        "Service" => names.is_node_service(name) && !is_wanted(name),
+        "ConfigMap" => names.is_configuration(name) && !is_wanted(name) && are_sets_current(seen, wanted) && !is_mounted(name),
         _ => false,
     };
     seen.applied.keys().filter(is_unwanted).cloned().map(|(kind, name)| Act::Remove { kind, name }).collect()
+}
+
+/// Whether every StatefulSet makes pods as they are declared. Only then does a pod that is not outdated have the declared template.
+fn are_sets_current(seen: &Observation, wanted: &[DynamicObject]) -> bool {
+    let mut sets = wanted.iter().filter(|object| object.types.as_ref().is_some_and(|types| types.kind == "StatefulSet")).peekable();
+    sets.peek().is_some() && sets.all(|set| seen.has_applied(set)) && !seen.sets.values().any(|set| set.is_unobserved || set.is_going)
 }
 
 /// How many pods others may take away. Before a cluster serves nobody knows what its volumes hold.
@@ -266,9 +280,11 @@ fn harm_of_rollout(seen: &Observation) -> Option<Unmet> {
     if let Some(pod) = new.iter().find(|pod| !seen.reports.contains_key(*pod)) {
         return Some(Unmet::OtherPodAway { pod: pod.clone() });
     }
-    let archives = |pod: &String| Some(seen.reports.get(pod)?.archive.as_ref()?.problem.is_none());
-    let pod = new.into_iter().find(|pod| archives(pod) == Some(false))?;
-    old.iter().any(|pod| archives(pod) == Some(true)).then_some(Unmet::CannotArchive { pod })
+    let archive = |pod: &String| seen.reports.get(pod)?.archive.as_ref();
+    let pod = new.into_iter().find(|pod| archive(pod).is_some_and(|archive| archive.problem.is_some()))?;
+    // A node that is not registered asks the bucket nothing, and so has no problem even while the bucket is away.
+    let mut old = old.iter().filter_map(archive);
+    old.any(|old| old.problem.is_none() && old.is_registered && !old.refuses_writes).then_some(Unmet::CannotArchive { pod })
 }
 
 /// What to ask a bucket before there can be a decision; none where nothing is missing.

@@ -23,8 +23,8 @@ pub const LABEL_SCHEDULE: &str = "strata.dev/schedule";
 pub const LABEL_ZONE: &str = "strata.dev/zone";
 /// What an object was made from: it is applied again only when this differs.
 pub const ANNOTATION_FINGERPRINT: &str = "strata.dev/fingerprint";
-/// What a pod's configuration was made from: a change of it restarts the pods one by one.
-pub const ANNOTATION_CONFIGURATION: &str = "strata.dev/configuration";
+/// On a pod: what its node demands of clients, separated by commas.
+pub const ANNOTATION_PROTECTION: &str = "strata.dev/protection";
 /// On a KVCluster: a time. Backups before it that have no KVBackup are released, also those of a namespace that was lost.
 pub const ANNOTATION_RELEASE_BACKUPS: &str = "strata.dev/release-backups-before";
 /// Asks for a new certificate authority: any value that it did not have before.
@@ -33,6 +33,8 @@ pub const ANNOTATION_ROTATE: &str = "strata.dev/rotate-certificates";
 pub const ANNOTATION_ROTATE_TLS: &str = "strata.dev/rotate-tls-authority";
 /// The label of Kubernetes that a zone is matched with.
 pub const TOPOLOGY_ZONE: &str = "topology.kubernetes.io/zone";
+/// The volume of a pod with its node's configuration.
+pub const VOLUME_CONFIGURATION: &str = "configuration";
 /// Whom server-side apply knows as the owner of the fields.
 pub const FIELD_MANAGER: &str = "strata-operator";
 
@@ -68,9 +70,16 @@ impl Names {
         pod.and_then(|pod| pod.rsplit_once('-')).is_some_and(|(_, ordinal)| ordinal.parse::<u32>().is_ok())
     }
 
-    /// The ConfigMap of the nodes.
-    pub fn configuration(&self) -> String {
-        format!("{}-nodes", self.cluster)
+    /// The ConfigMap of the nodes that have this configuration. Each has its own, so that a change reaches a pod only when it is replaced.
+    pub fn configuration(&self, text: &str) -> String {
+        format!("{}-nodes-{}", self.cluster, fingerprint(text))
+    }
+
+    /// Whether a name is that of such a ConfigMap of this cluster, or of the only one that older operators made.
+    pub fn is_configuration(&self, name: &str) -> bool {
+        let is_fingerprint = |text: &str| text.len() == 16 && u64::from_str_radix(text, 16).is_ok();
+        let rest = name.strip_prefix(&self.cluster).and_then(|rest| rest.strip_prefix("-nodes"));
+        rest.is_some_and(|rest| rest.is_empty() || rest.strip_prefix('-').is_some_and(is_fingerprint))
     }
 
     /// The ConfigMap with what the operator's orders follow from.

@@ -143,6 +143,8 @@ pub struct SetFact {
     pub claim_size: Option<Size>,
     /// How many pods it is to have.
     pub nodes: Option<i32>,
+    /// Whether its controller has not seen its last change yet: until then none of its pods counts as outdated.
+    pub is_unobserved: bool,
     /// Whether it was deleted and is there for a moment still.
     pub is_going: bool,
 }
@@ -167,6 +169,12 @@ pub struct ClaimFact {
 pub struct PodFact {
     /// Whether it was made from another template than the one that is declared now.
     pub is_outdated: bool,
+    /// The ConfigMap that its node reads at every start.
+    pub configuration: Option<String>,
+    /// What its node demands of clients, in the words of [`crate::access::protection`].
+    pub protection: Vec<String>,
+    /// When its node was started, unless that was a restart.
+    pub started: Option<Timestamp>,
     /// Whether its process ended and does not stay up.
     pub is_crashed: bool,
     /// The error with which its node exited, while it does not run.

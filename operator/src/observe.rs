@@ -293,8 +293,13 @@ fn set_fact(set: &StatefulSet) -> SetFact {
     SetFact {
         claim_size: templates.filter_map(requested).next(),
         nodes: set.spec.as_ref().and_then(|spec| spec.replicas),
+        is_unobserved: !is_observed(set),
         is_going: set.metadata.deletion_timestamp.is_some(),
     }
+}
+
+fn is_observed(set: &StatefulSet) -> bool {
+    set.status.as_ref().is_some_and(|status| status.observed_generation >= set.metadata.generation)
 }
 
 fn requested(claim: &PersistentVolumeClaim) -> Option<Size> {
@@ -323,10 +328,7 @@ fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeClaim]) -> Po
     let zone = pod.labels().get(LABEL_ZONE);
     let set = sets.iter().find(|set| set.labels().get(LABEL_ZONE) == zone);
     // Before the set's controller has seen the newest template, nothing can be said of its pods.
-    let wanted = set.and_then(|set| {
-        let status = set.status.as_ref()?;
-        (status.observed_generation >= set.metadata.generation).then(|| status.update_revision.clone())?
-    });
+    let wanted = set.filter(|set| is_observed(set)).and_then(|set| set.status.as_ref()?.update_revision.clone());
     let statuses = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
     // A container that ran once comes back by itself, from the image that it had.
     let has_run = |status: &ContainerStatus| {
@@ -341,6 +343,8 @@ fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeClaim]) -> Po
         is_idle: pod.metadata.deletion_timestamp.is_none() && !statuses.clone().any(has_run),
         machine: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_default(),
         is_outdated: wanted.is_some_and(|wanted| pod.labels().get("controller-revision-hash") != Some(&wanted)),
+        configuration: configuration(pod),
+        protection: pod.annotations().get(names::ANNOTATION_PROTECTION).iter().flat_map(|all| all.split(',')).map(str::to_owned).collect(),
         lacks_volume: lacks_volume(pod, claims),
         is_ready,
         ..PodFact::default()
@@ -351,9 +355,16 @@ fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeClaim]) -> Po
         fact.is_crashed |= reason.as_deref() == Some("CrashLoopBackOff");
         fact.waits = reason.or(fact.waits);
         fact.last_error = last_error(status).or(fact.last_error);
+        let running = status.state.as_ref().and_then(|state| state.running.as_ref()).filter(|_| status.restart_count == 0);
+        fact.started = running.and_then(|running| Some(running.started_at.as_ref()?.0));
     }
     fact.waits = waiting_sidecar(pod).or(fact.waits);
     fact
+}
+
+fn configuration(pod: &Pod) -> Option<String> {
+    let volume = pod.spec.as_ref()?.volumes.as_ref()?.iter().find(|volume| volume.name == names::VOLUME_CONFIGURATION)?;
+    Some(volume.config_map.as_ref()?.name.clone())
 }
 
 /// A sidecar that cannot start. The node's container says only `PodInitializing` then.
@@ -476,6 +487,6 @@ mod tests {
         assert_eq!(claim_fact(&claim), wanted);
         let spec = json!({"selector": {}, "serviceName": "", "template": {}, "volumeClaimTemplates": [claim]});
         let set: StatefulSet = serde_json::from_value(json!({"metadata": {}, "spec": spec})).expect("a StatefulSet");
-        assert_eq!(set_fact(&set), SetFact { claim_size: Some(size("2Gi")), nodes: None, is_going: false });
+        assert_eq!(set_fact(&set), SetFact { claim_size: Some(size("2Gi")), nodes: None, is_unobserved: true, is_going: false });
     }
 }

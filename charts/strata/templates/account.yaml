@@ -58,7 +58,7 @@ rules:
   - apiGroups: [""]
     resources: [serviceaccounts]
     verbs: [list, create, patch]
-  # Configurations are applied. What the operator's orders follow from is replaced as it was read, or deleted where it was another KVCluster's.
+  # Configurations are applied, and deleted when no pod has them. What the operator's orders follow from is replaced as it was read, or deleted where it was another KVCluster's.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get, list, create, update, patch, delete]

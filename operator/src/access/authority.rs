@@ -16,7 +16,7 @@ use crate::{
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use std::time::Duration;
-use strata_crds::{ClientTls, KVCluster};
+use strata_crds::{ClientTls, ErrorClass, KVCluster};
 
 /// The mounted entry that says when the newest authority was added to the list; absent if no certificate came before it.
 pub(super) const PUBLISHED: &str = "published";
@@ -63,7 +63,7 @@ impl Pass<'_> {
             self.review.generate = Some(Generate::Authority);
             return;
         };
-        let (listed, subjects) = (certificates::trust(authority, &self.review.entries), self.subjects(declared));
+        let (listed, subjects) = (certificates::trust(authority, &self.review.entries), self.subjects(declared.clone()));
         let text = |key: &str| self.mounted.get(key).map_or("", String::as_str);
         let is_valid_for = |names: &[String]| check::certificate(text(CERTIFICATE), text(KEY), names, self.now).is_ok();
         let overlap = Duration::from_millis(tls.authority_overlap.millis().unwrap_or(u64::MAX));
@@ -76,6 +76,11 @@ impl Pass<'_> {
             self.review.entries.extend(latest.map(|_| (PUBLISHED.to_owned(), self.now.to_string())));
         } else if own.is_none() && self.now < switches && is_valid_for(&[]) {
             self.review.fact.switches = Some(switches);
+            if let Some(name) = declared.into_iter().find(|name| !is_valid_for(std::slice::from_ref(name))) {
+                let remedy = "once clients trust the new authority, shorten spec.tls.authorityOverlap";
+                let message = format!("the certificate of the client ports lacks {name} until {switches:.0}; {remedy}");
+                self.review.fact.problems.push((ErrorClass::InvalidCertificate, message));
+            }
         } else if own.is_none() || !is_valid_for(&subjects) {
             self.review.generate = Some(Generate::Certificate(subjects));
         } else if own.is_some_and(|own| own.trusted.len() > 1) && self.late(CERTIFICATE).is_empty() {

@@ -1,7 +1,12 @@
 //! What is done and said about the certificates and users of the client ports. [`crate::access`] has the picture.
 
 use super::status;
-use crate::{access, decision::Act, observation::Observation, resources};
+use crate::{
+    access,
+    decision::Act,
+    observation::{Observation, PodFact},
+    resources,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use strata_crds::{AccessStatus, KVClusterStatus};
 
@@ -13,6 +18,40 @@ pub(super) fn acts(seen: &Observation) -> impl Iterator<Item = Act> {
     let published = seen.access.authorities.as_ref().map(|pem| resources::tls_authorities(&seen.cluster, pem));
     let publish = published.filter(|object| !seen.has_applied(object)).map(|object| Act::Apply(Box::new(object)));
     publish.into_iter().chain(seen.access.is_outdated.then_some(Act::ClientAccess))
+}
+
+/// The pods that let clients in with less than is declared.
+fn unprotected(seen: &Observation) -> Vec<&str> {
+    let declared = access::protection(&seen.cluster);
+    let lacks_some = |fact: &PodFact| declared.iter().any(|demand| !fact.protection.iter().any(|has| has == demand));
+    seen.pods.iter().filter(|(_, fact)| lacks_some(fact)).map(|(pod, _)| pod.as_str()).collect()
+}
+
+/// Takes out the acts that would open a cluster to more clients before all its pods have the declared protection, and says so.
+pub(super) fn hold_back(seen: &Observation, acts: &mut Vec<Act>) -> Option<String> {
+    let pods = unprotected(seen);
+    let held: Vec<String> = acts.iter().filter(|_| !pods.is_empty()).filter_map(|act| opened_by(seen, act)).collect();
+    if held.is_empty() {
+        return None;
+    }
+    acts.retain(|act| opened_by(seen, act).is_none());
+    Some(format!("{} is not changed until spec.auth and spec.tls are in force on {}", held[0], pods.join(", ")))
+}
+
+/// The object by which an act may let clients in that nobody named: a Service for those outside, or a policy that stops restricting them.
+fn opened_by(seen: &Observation, act: &Act) -> Option<String> {
+    let (kind, name, is_external) = match act {
+        Act::Apply(object) => (&object.types.as_ref()?.kind, object.metadata.name.as_ref()?, object.data["spec"].get("type").is_some()),
+        Act::Remove { kind, name } => (kind, name, false),
+        _ => return None,
+    };
+    let policy = &seen.cluster.spec.network_policy;
+    let is_opening = match kind.as_str() {
+        "Service" => is_external,
+        "NetworkPolicy" => seen.applied.contains_key(&(kind.clone(), name.clone())) && (!policy.enabled || policy.clients.is_none()),
+        _ => false,
+    };
+    is_opening.then(|| format!("{kind} {name}"))
 }
 
 pub(super) fn tell(seen: &Observation, status: &mut KVClusterStatus) {
@@ -36,7 +75,7 @@ pub(super) fn tell(seen: &Observation, status: &mut KVClusterStatus) {
     } else if fact.is_outdated || seen.reports.is_empty() || !fact.late.is_empty() {
         let pods = if fact.late.is_empty() { "the nodes".to_owned() } else { Vec::from_iter(fact.late.iter().cloned()).join(", ") };
         (status::UNKNOWN, "Loading".to_owned(), format!("waiting for {pods} to load certificates and users, which can take two minutes"))
-    } else if status.update.is_some() {
+    } else if status.update.is_some() || !unprotected(seen).is_empty() {
         (status::UNKNOWN, "Restarting".to_owned(), "pods are being restarted; old ones may have another spec.tls or spec.auth".to_owned())
     } else if let Some(time) = fact.switches {
         (status::TRUE, "AuthorityPublished".to_owned(), format!("a new authority is published; clients must trust it by {time:.0}"))

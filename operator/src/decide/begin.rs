@@ -3,6 +3,7 @@
 use super::{Decision, hold_epoch, status};
 use crate::{
     bucket::{PlannedRestore, Question, ShardCut},
+    limits::SILENT_SECONDS_MAX,
     names::fingerprint,
     observation::Observation,
     origin::{self, Chosen},
@@ -90,7 +91,7 @@ pub(super) fn begin(seen: &Observation, decision: &mut Decision) {
                     status::problem(seen, status, class, wait.to_string(), true);
                 }
                 // Pods that Kubernetes has not started yet are on their way; those that run and say nothing are a problem.
-                (BootstrapWait::Silent { pods }, _) => match not_started(seen, pods) {
+                (BootstrapWait::Silent { pods }, _) => match not_started(seen, pods).or_else(|| just_started(seen, pods)) {
                     Some(pods) => status.waiting.push(pods),
                     None => status::problem(seen, status, ErrorClass::NodesSilent, wait.to_string(), true),
                 },
@@ -128,6 +129,15 @@ pub(super) fn not_started<'a>(seen: &Observation, pods: impl IntoIterator<Item =
     };
     let reasons: Vec<String> = pods.into_iter().filter_map(reason).collect();
     (!reasons.is_empty()).then(|| format!("waiting for pods to start: {}", reasons.join(", ")))
+}
+
+/// That all these nodes were started a moment ago, if so: their volumes are not to be given up for that.
+fn just_started(seen: &Observation, pods: &[String]) -> Option<String> {
+    let is_young = |pod: &String| {
+        let started = seen.pods.get(pod).and_then(|fact| fact.started);
+        started.is_some_and(|started| seen.now.duration_since(started).as_secs().abs() <= SILENT_SECONDS_MAX)
+    };
+    pods.iter().all(is_young).then(|| format!("waiting for the first report of {}", pods.join(", ")))
 }
 
 fn refuse(seen: &Observation, status: &mut KVClusterStatus, refusal: &BootstrapRefusal) {

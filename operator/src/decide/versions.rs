@@ -1,6 +1,6 @@
 //! Builds of different versions in one cluster: when the feature level rises, and what happens to a node that is too old.
 
-use super::{Act, Decision, status};
+use super::{Decision, are_sets_current, status};
 use crate::{
     observation::{Observation, PodFact},
     places::places,
@@ -38,12 +38,12 @@ pub(super) fn next_level(seen: &Observation, decision: &mut Decision) -> Feature
     let number = |level: FeatureLevel| i32::try_from(level.0).unwrap_or(i32::MAX);
     decision.status.feature_level = Some(FeatureLevelStatus { current: number(current), supported: supported.map(number) });
     let wanted = seen.cluster.spec.feature_level.map_or(current, |level| FeatureLevel(level.unsigned_abs()));
+    if wanted == current {
+        return current;
+    }
     // Pods are not outdated until their StatefulSet is changed, and the change may be a rollback.
-    let changes_set =
-        |act: &Act| matches!(act, Act::Apply(object) if object.types.as_ref().is_some_and(|types| types.kind == "StatefulSet"));
-    let is_rolling = seen.pods.values().any(|pod| pod.is_outdated) || decision.acts.iter().any(changes_set);
+    let is_rolling = seen.pods.values().any(|pod| pod.is_outdated) || !are_sets_current(seen, &super::wanted(seen).0);
     let why = match supported.filter(|_| !is_rolling) {
-        _ if wanted == current => return current,
         _ if wanted < current => format!("the cluster is at level {current}, which cannot be lowered: set it to {current}"),
         _ if wanted > FeatureLevel::NEWEST => {
             format!("the operator supports up to {}: upgrade it, or lower the field", FeatureLevel::NEWEST)

@@ -31,7 +31,7 @@ pub(super) const OBJECT_STORE: &str = "/etc/strata/object-store";
 /// by an order, and whoever starts later refuses a disk of another cluster at once. Nor is a bound of the log that follows from the size of the
 /// volumes: they grow while nodes run, which keep the lower bound until they start again.
 pub(super) fn config_map(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>) -> ConfigMap {
-    let metadata = metadata(cluster, Names::of(cluster).configuration());
+    let metadata = metadata(cluster, Names::of(cluster).configuration(&configuration(cluster, store)));
     let known = cluster.status.as_ref().and_then(|status| status.cluster_id.as_ref());
     let text = known.map(|uuid| format!("cluster = \"{uuid}\"\n")).unwrap_or_default()
         + &file(cluster, store, cluster.spec.storage.size.bytes().map(|bytes| bytes / 4));

@@ -7,8 +7,8 @@ use super::{
 };
 use crate::access;
 use crate::names::{
-    ANNOTATION_CONFIGURATION, LABEL_ZONE, Names, PORT_API, PORT_CLUSTER, PORT_PEER, PORT_PLAIN, PORT_STATUS, TOPOLOGY_ZONE, fingerprint,
-    zones,
+    ANNOTATION_PROTECTION, LABEL_ZONE, Names, PORT_API, PORT_CLUSTER, PORT_PEER, PORT_PLAIN, PORT_STATUS, TOPOLOGY_ZONE,
+    VOLUME_CONFIGURATION, zones,
 };
 use crate::observation::Defaults;
 use k8s_openapi::{
@@ -104,7 +104,7 @@ fn template(given: Given<'_>, zone: &str, selector: BTreeMap<String, String>) ->
     labels.extend(names.labels());
     labels.extend(selector.clone());
     let mut annotations = overlay.annotations.clone();
-    annotations.insert(ANNOTATION_CONFIGURATION.to_owned(), fingerprint(&configuration(cluster, given.store)));
+    annotations.insert(ANNOTATION_PROTECTION.to_owned(), access::protection(cluster).join(","));
     let secrets = &overlay.image_pull_secrets;
     let secrets: Vec<LocalObjectReference> = secrets.iter().map(|secret| LocalObjectReference { name: secret.name.clone() }).collect();
     let role = given.store.and_then(|store| store.web_identity.as_ref());
@@ -149,7 +149,7 @@ fn container(given: Given<'_>, zone: &str) -> Container {
         ..VolumeMount::default()
     };
     let mut mounts =
-        vec![mount("data", DATA, false), mount("configuration", CONFIGURATION, true), mount("certificates", CERTIFICATES, true)];
+        vec![mount("data", DATA, false), mount(VOLUME_CONFIGURATION, CONFIGURATION, true), mount("certificates", CERTIFICATES, true)];
     mounts.extend(access::is_declared(cluster).then(|| mount("access", ACCESS, true)));
     mounts.extend(password(cluster).map(|_| mount("password", PASSWORD, true)));
     mounts.extend(store.map(|_| mount("object-store", OBJECT_STORE, true)));
@@ -211,10 +211,11 @@ fn volumes(given: Given<'_>) -> Vec<Volume> {
     let Given { cluster, store, .. } = given;
     let names = Names::of(cluster);
     let secret = |name: &str, secret: SecretVolumeSource| Volume { name: name.to_owned(), secret: Some(secret), ..Volume::default() };
-    let configuration = ConfigMapVolumeSource { name: names.configuration(), ..ConfigMapVolumeSource::default() };
+    let configuration =
+        ConfigMapVolumeSource { name: names.configuration(&configuration(cluster, store)), ..ConfigMapVolumeSource::default() };
     let certificates = SecretVolumeSource { secret_name: Some(names.certificates()), ..SecretVolumeSource::default() };
     let mut volumes = vec![
-        Volume { name: "configuration".to_owned(), config_map: Some(configuration), ..Volume::default() },
+        Volume { name: VOLUME_CONFIGURATION.to_owned(), config_map: Some(configuration), ..Volume::default() },
         secret("certificates", certificates),
     ];
     let checked = SecretVolumeSource { secret_name: Some(names.access()), ..SecretVolumeSource::default() };

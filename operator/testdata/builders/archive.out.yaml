@@ -48,13 +48,13 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   annotations:
-    strata.dev/fingerprint: 0f12b300a7aa48e0
+    strata.dev/fingerprint: 11978d01b2814769
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
     app.kubernetes.io/name: strata
     strata.dev/cluster: orders
-  name: orders-nodes
+  name: orders-nodes-f18edc291ff6da06
   namespace: shop
   ownerReferences:
   - apiVersion: strata.dev/v1alpha1
@@ -182,7 +182,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: 2aca8349a182be26
+    strata.dev/fingerprint: 936d858d4915fd1c
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -210,7 +210,7 @@ spec:
   template:
     metadata:
       annotations:
-        strata.dev/configuration: f18edc291ff6da06
+        strata.dev/protection: ''
       labels:
         app.kubernetes.io/instance: orders
         app.kubernetes.io/managed-by: strata-operator
@@ -321,7 +321,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
-          name: orders-nodes
+          name: orders-nodes-f18edc291ff6da06
         name: configuration
       - name: certificates
         secret:

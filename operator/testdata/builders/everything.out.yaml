@@ -48,13 +48,13 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   annotations:
-    strata.dev/fingerprint: d5652b1398e35f79
+    strata.dev/fingerprint: 352a1dc88d59510c
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
     app.kubernetes.io/name: strata
     strata.dev/cluster: orders
-  name: orders-nodes
+  name: orders-nodes-52247739c709c405
   namespace: shop
   ownerReferences:
   - apiVersion: strata.dev/v1alpha1
@@ -169,7 +169,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: 8fc6997636138fc9
+    strata.dev/fingerprint: 9cd5777e02d2af1b
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -198,7 +198,7 @@ spec:
     metadata:
       annotations:
         note: kept
-        strata.dev/configuration: 52247739c709c405
+        strata.dev/protection: auth
       labels:
         app.kubernetes.io/instance: orders
         app.kubernetes.io/managed-by: strata-operator
@@ -324,7 +324,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
-          name: orders-nodes
+          name: orders-nodes-52247739c709c405
         name: configuration
       - name: certificates
         secret:

@@ -48,13 +48,13 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   annotations:
-    strata.dev/fingerprint: 983b521b3249e228
+    strata.dev/fingerprint: 2615ea7223e71067
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
     app.kubernetes.io/name: strata
     strata.dev/cluster: orders
-  name: orders-nodes
+  name: orders-nodes-8a2dbc5e811f218a
   namespace: shop
   ownerReferences:
   - apiVersion: strata.dev/v1alpha1
@@ -291,7 +291,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: b65ea143e014cabc
+    strata.dev/fingerprint: a005481bc43bbd92
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -321,7 +321,7 @@ spec:
   template:
     metadata:
       annotations:
-        strata.dev/configuration: 8a2dbc5e811f218a
+        strata.dev/protection: ''
       labels:
         app.kubernetes.io/instance: orders
         app.kubernetes.io/managed-by: strata-operator
@@ -442,7 +442,7 @@ spec:
         whenUnsatisfiable: DoNotSchedule
       volumes:
       - configMap:
-          name: orders-nodes
+          name: orders-nodes-8a2dbc5e811f218a
         name: configuration
       - name: certificates
         secret:

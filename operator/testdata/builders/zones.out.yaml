@@ -48,13 +48,13 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   annotations:
-    strata.dev/fingerprint: 983b521b3249e228
+    strata.dev/fingerprint: 2615ea7223e71067
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
     app.kubernetes.io/name: strata
     strata.dev/cluster: orders
-  name: orders-nodes
+  name: orders-nodes-8a2dbc5e811f218a
   namespace: shop
   ownerReferences:
   - apiVersion: strata.dev/v1alpha1
@@ -211,7 +211,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: 04e0d743cab9f7aa
+    strata.dev/fingerprint: be0cc9c48f4b3b82
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -241,7 +241,7 @@ spec:
   template:
     metadata:
       annotations:
-        strata.dev/configuration: 8a2dbc5e811f218a
+        strata.dev/protection: ''
       labels:
         app.kubernetes.io/instance: orders
         app.kubernetes.io/managed-by: strata-operator
@@ -353,7 +353,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
-          name: orders-nodes
+          name: orders-nodes-8a2dbc5e811f218a
         name: configuration
       - name: certificates
         secret:
@@ -379,7 +379,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: 21592f3dde8f899e
+    strata.dev/fingerprint: 138ed138a494fcca
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -409,7 +409,7 @@ spec:
   template:
     metadata:
       annotations:
-        strata.dev/configuration: 8a2dbc5e811f218a
+        strata.dev/protection: ''
       labels:
         app.kubernetes.io/instance: orders
         app.kubernetes.io/managed-by: strata-operator
@@ -521,7 +521,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
-          name: orders-nodes
+          name: orders-nodes-8a2dbc5e811f218a
         name: configuration
       - name: certificates
         secret:
@@ -547,7 +547,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: 6793176edb38ed0b
+    strata.dev/fingerprint: fb48b2bf64042d27
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -577,7 +577,7 @@ spec:
   template:
     metadata:
       annotations:
-        strata.dev/configuration: 8a2dbc5e811f218a
+        strata.dev/protection: ''
       labels:
         app.kubernetes.io/instance: orders
         app.kubernetes.io/managed-by: strata-operator
@@ -689,7 +689,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
-          name: orders-nodes
+          name: orders-nodes-8a2dbc5e811f218a
         name: configuration
       - name: certificates
         secret:

@@ -1,6 +1,9 @@
 //! Certificates and users of the client ports: what reaches the nodes, when, and what is said of bad input.
 
-use crate::jobs::{serving, yaml};
+use crate::{
+    decide::subject,
+    jobs::{serving, yaml},
+};
 use k8s_openapi::jiff::SignedDuration;
 use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, KeyPair, date_time_ymd};
 use strata_operator::{
@@ -59,6 +62,7 @@ impl World {
     fn load(&mut self) {
         self.settle();
         self.in_use = self.mounted().values().map(|text| access::digest(text)).collect();
+        replace_pods(&mut self.seen);
     }
 
     fn published(&self) -> usize {
@@ -70,6 +74,11 @@ impl World {
             |act: &Act| matches!(act, Act::Apply(object) if object.types.as_ref().is_some_and(|types| types.kind == "StatefulSet"));
         decide(&self.seen).acts.iter().any(is_set)
     }
+}
+
+fn replace_pods(seen: &mut Observation) {
+    let protection: Vec<String> = access::protection(&seen.cluster).into_iter().map(str::to_owned).collect();
+    seen.pods.values_mut().for_each(|pod| pod.protection.clone_from(&protection));
 }
 
 const GIVEN: &str = "{secretRef: {name: given}, names: [kv.example.com]}";
@@ -198,5 +207,45 @@ fn what_is_no_longer_declared_stays_while_a_node_uses_it() {
         world.settle();
         assert_eq!(world.mounted().contains_key("users.acl"), is_kept);
         world.in_use.clear();
+    }
+}
+
+#[test]
+fn a_name_that_must_wait_for_a_new_authority_is_a_problem() {
+    let mut world = World::new("{}");
+    world.seen.cluster.spec.service = yaml("perNode: {announcedHost: '{pod}.example.org'}");
+    world.load();
+    world.secrets.remove(&Names::of(&world.seen.cluster).tls_authority());
+    world.says("True AuthorityPublished", "");
+    world.seen.cluster.spec.nodes += 1;
+    world.says("False InvalidCertificate", "orders-a-1.example.org");
+}
+
+#[test]
+fn access_is_not_ready_while_a_pod_takes_plaintext() {
+    let mut world = World::new("mode: Optional");
+    world.load();
+    world.seen.cluster.spec.tls = Some(yaml("mode: Required"));
+    world.says("Unknown Restarting", "");
+    world.load();
+    world.says("True Loaded", "");
+}
+
+#[test]
+fn a_cluster_is_opened_only_when_every_pod_asks_for_the_password() {
+    for (service, policy, object, is_held) in [
+        ("type: LoadBalancer", "{}", "Service orders", true),
+        ("{}", "enabled: false", "NetworkPolicy orders", true),
+        ("annotations: {a: b}", "{}", "Service orders", false),
+        ("{}", "clients: [{podSelector: {}}]", "NetworkPolicy orders", false),
+    ] {
+        let mut seen = serving();
+        seen.cluster.spec.auth = Some(yaml("passwordSecretRef: {name: password, key: password}"));
+        (seen.cluster.spec.service, seen.cluster.spec.network_policy) = (yaml(service), yaml(policy));
+        let is_changed = |seen: &Observation| decide(seen).acts.iter().any(|act| subject(act) == object);
+        assert_eq!(is_changed(&seen), !is_held, "{service} {policy}");
+        assert_eq!(decide(&seen).status.waiting.iter().any(|line| line.starts_with(object)), is_held);
+        replace_pods(&mut seen);
+        assert!(is_changed(&seen));
     }
 }

@@ -6,7 +6,7 @@
 //! cluster with 2 shards                  the KVCluster orders, three nodes in zones a, b and c; `with 4 nodes` for another number
 //! pod orders-a-0 holds a1                its node reports; a store not seen before is empty
 //! pod orders-a-0 belongs a1 7             its store is of cluster shop and incarnation 7, with two shards on a1, b1 and c1
-//! pod orders-a-0 silent                  it runs, and does not report; or `starting`, which is to run nothing yet
+//! pod orders-a-0 silent                  it runs, and does not report; or `starting`, which is to run nothing yet; `started` just now
 //! pod orders-a-0 restarted                its process is another one, and remembers no order
 //! pod orders-a-0 outdated                it was made from an older template; or `crashed`; or `unbound`, placed without its volume
 //! archive                                the cluster declares one, in the bucket of the object store s3, which is empty
@@ -48,6 +48,8 @@
 mod kubernetes;
 mod nodes;
 mod trouble;
+
+pub use kubernetes::subject;
 
 use crate::bucket;
 use std::{

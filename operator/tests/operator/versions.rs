@@ -1,6 +1,7 @@
 //! When the feature level rises, and what happens to nodes that are too old for it.
 
 use crate::{decide::seen_after, jobs::serving, tables::pass};
+use kube::ResourceExt;
 use std::sync::Arc;
 use strata_base::FeatureLevel;
 use strata_crds::{ClusterPhase, ErrorClass};
@@ -10,6 +11,7 @@ use strata_operator::{
     bucket::Inquiry,
     decide::decide,
     decision::{Act, Decision},
+    names::ANNOTATION_FINGERPRINT,
     observation::Observation,
     tables::catalog,
 };
@@ -64,6 +66,8 @@ fn the_level_rises_only_when_it_is_declared_and_all_nodes_support_it() {
     check(Some(2), |seen| drop(seen.reports.remove(POD)), 1, "level 2 waits");
     check(Some(2), |seen| outdate(seen, |pod| pod == POD), 1, "level 2 waits");
     check(Some(2), |seen| seen.cluster.spec.version = "0.0.1".into(), 1, "level 2 waits");
+    check(Some(2), |seen| (seen.cluster.spec.version, seen.access.is_incomplete) = ("0.0.1".into(), true), 1, "level 2 waits");
+    check(Some(2), |seen| seen.sets.values_mut().for_each(|set| set.is_unobserved = true), 1, "level 2 waits");
 }
 
 #[test]
@@ -136,7 +140,46 @@ fn a_rollout_stops_at_a_pod_that_cannot_archive_and_can_be_reverted_with_a_full_
     let (mut seen, told) = (declaring(None, |seen| outdate(seen, |pod| pod != POD)), seen_after(&format!("{script}\n> look")));
     seen.reports.iter_mut().for_each(|(pod, report)| report.archive = told.reports.get(pod).and_then(|told| told.archive.clone()));
     assert_eq!(decide(&seen).status.update.expect("pods are outdated").blocked_by, ["pod orders-c-0 cannot archive with the new settings"]);
+    // While the bucket is away for all, the new settings may be the cure.
+    let mut outage = seen.clone();
+    outage.reports.values_mut().flat_map(|report| &mut report.archive).for_each(|archive| archive.is_registered = false);
+    assert!(!touched(&decide(&outage)).is_empty());
     node(&mut seen).archive.iter_mut().for_each(|archive| archive.refuses_writes = true);
     outdate(&mut seen, |pod| pod == POD);
     assert_eq!(touched(&decide(&seen)), [POD]);
+}
+
+/// The acts on ConfigMaps, which are then done.
+fn configure(seen: &mut Observation) -> Vec<String> {
+    let mut done = Vec::new();
+    for act in decide(seen).acts {
+        match act {
+            Act::Apply(object) => {
+                let (kind, name) = (object.types.clone().expect("it has a kind").kind, object.name_any());
+                done.extend((kind == "ConfigMap").then(|| format!("apply {name}")));
+                seen.applied.insert((kind, name), object.annotations()[ANNOTATION_FINGERPRINT].clone());
+            }
+            Act::Remove { kind, name } => {
+                done.push(format!("delete {name}"));
+                seen.applied.remove(&(kind, name));
+            }
+            _ => {}
+        }
+    }
+    done
+}
+
+#[test]
+fn an_old_pod_keeps_its_configuration_until_it_is_replaced() {
+    let mut seen = serving();
+    let old = seen.applied.keys().find(|(kind, _)| kind == "ConfigMap").expect("the nodes have one").1.clone();
+    seen.applied.insert(("ConfigMap".to_owned(), "orders-nodes-copy".to_owned()), String::new());
+    seen.cluster.spec.leases = false;
+    let applied = configure(&mut seen);
+    assert!(applied.len() == 1 && applied[0].starts_with("apply") && !applied[0].ends_with(&old), "the sets name the old one: {applied:?}");
+
+    seen.pods.entry(POD.to_owned()).or_default().configuration = Some(old.clone());
+    assert_eq!(configure(&mut seen), [""; 0], "its container may restart");
+    seen.pods.entry(POD.to_owned()).or_default().configuration = None;
+    assert_eq!(configure(&mut seen), [format!("delete {old}")]);
 }

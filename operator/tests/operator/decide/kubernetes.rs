@@ -35,6 +35,7 @@ impl World {
                 (self.pod(pod).waits, self.pod(pod).is_idle) = (Some("ContainerCreating".to_owned()), true);
                 self.seen.reports.remove(*pod);
             }
+            ["pod", pod, "started"] => self.pod(pod).started = Some(self.seen.now),
             ["pod", pod, "outdated"] => self.pod(pod).is_outdated = true,
             ["pod", pod, "crashed"] => self.pod(pod).is_crashed = true,
             ["pod", pod, "unbound"] => self.pod(pod).lacks_volume = true,
@@ -68,7 +69,7 @@ impl World {
         if let Some(size) = claim_size(object) {
             let before = self.seen.sets.insert(
                 name.clone(),
-                SetFact { claim_size: Some(size.clone()), nodes: i32::try_from(pods_of(object)).ok(), is_going: false },
+                SetFact { claim_size: Some(size.clone()), nodes: i32::try_from(pods_of(object)).ok(), ..SetFact::default() },
             );
             let is_allowed = before.is_none_or(|before| before.claim_size == Some(size));
             assert!(is_allowed, "Kubernetes takes no other claim template for {name}");
@@ -134,13 +135,14 @@ pub(super) fn told(act: &Act) -> String {
 }
 
 /// The object that an act is about, by kind and name.
-fn subject(act: &Act) -> String {
+pub fn subject(act: &Act) -> String {
+    // Without the fingerprint of a configuration, which would change every script with every new setting.
+    let named = |kind: &str, name: &str| format!("{kind} {}", if name.starts_with("orders-nodes-") { "orders-nodes" } else { name });
     match act {
         Act::Apply(object) => {
-            let kind = object.types.as_ref().map(|types| types.kind.clone()).unwrap_or_default();
-            format!("{kind} {}", object.metadata.name.clone().unwrap_or_default())
+            named(object.types.as_ref().map_or("", |types| &types.kind), object.metadata.name.as_deref().unwrap_or_default())
         }
-        Act::Remove { kind, name } => format!("{kind} {name}"),
+        Act::Remove { kind, name } => named(kind, name),
         Act::Grow { claim, .. } | Act::Release { claim } => format!("PersistentVolumeClaim {claim}"),
         _ => String::new(),
     }
