@@ -250,12 +250,12 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) {
 /// How far a rollout is, and, with nothing to mend or move, its next pod behind the gate.
 fn roll_out(seen: &Observation, life: &Life, view: &View, is_still: bool, decision: &mut Decision) {
     let pods = pods(seen);
-    let next = match (rollout::next(view, &pods, &view::policy(&seen.cluster)), harm_of_rollout(seen)) {
-        (Rollout::Evict { pod, .. } | Rollout::Restart { pod }, Some(harm)) if !seen.pods[&pod].is_crashed => {
-            Rollout::Blocked { pod, unmet: vec![harm] }
-        }
-        (next, _) => next,
-    };
+    let mut next = rollout::next(view, &pods, &view::policy(&seen.cluster));
+    if let Rollout::Evict { pod, .. } | Rollout::Restart { pod } = &next
+        && let Some(harm) = harm_of_rollout(seen, &seen.pods[pod])
+    {
+        next = Rollout::Blocked { pod: pod.clone(), unmet: vec![harm] };
+    }
     decision.status.update = status::of_rollout(&pods, &next, is_still);
     match next {
         _ if !is_still => {}
@@ -273,12 +273,20 @@ fn roll_out(seen: &Observation, life: &Life, view: &View, is_still: bool, decisi
     }
 }
 
-/// What is wrong with the new pods although all shards are whole. One that never came back is repaired like a lost machine, after which no shard misses it.
-fn harm_of_rollout(seen: &Observation) -> Option<Unmet> {
+/// What is wrong with the new pods although all shards are whole, and would befall the next one, too.
+fn harm_of_rollout(seen: &Observation, next: &PodFact) -> Option<Unmet> {
+    if next.is_crashed || planted(Mistake::RolloutUngated) {
+        return None;
+    }
     let staying = places::places(seen).into_iter().filter(|place| place.is_declared).map(|place| place.pod);
     let (old, new): (Vec<_>, Vec<_>) = staying.partition(|pod| seen.is_outdated(pod));
+    // One that never came back is repaired like a lost machine, after which no shard misses it.
     if let Some(pod) = new.iter().find(|pod| !seen.reports.contains_key(*pod)) {
         return Some(Unmet::OtherPodAway { pod: pod.clone() });
+    }
+    // The Service loses nothing by a pod that is not ready either, as all are while a restore waits for new settings.
+    if let Some(pod) = new.iter().find(|pod| next.is_ready && seen.pods.get(*pod).is_some_and(|fact| !fact.is_ready)) {
+        return Some(Unmet::OtherPodUnready { pod: pod.clone() });
     }
     let archive = |pod: &String| seen.reports.get(pod)?.archive.as_ref();
     let pod = new.into_iter().find(|pod| archive(pod).is_some_and(|archive| archive.problem.is_some()))?;

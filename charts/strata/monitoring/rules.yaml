@@ -83,7 +83,7 @@ groups:
         for: 45s
         labels: {severity: warning}
         annotations:
-          summary: "Storage node {{ $labels.namespace }}/{{ $labels.pod }} works, but Kubernetes counts its pod as not ready; check its kubelet."
+          summary: "Storage node {{ $labels.namespace }}/{{ $labels.pod }} works, but Kubernetes counts its pod as not ready; check its sidecars and its kubelet."
           runbook_url: docs/src/runbooks/StrataPodNotReady.md
 
       - alert: StrataUnderReplicated

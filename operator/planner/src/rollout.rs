@@ -81,6 +81,11 @@ pub enum Unmet {
         /// Its name.
         pod: String,
     },
+    /// A pod that is up to date gets no clients: its node has not caught up, or a sidecar fails its probe.
+    OtherPodUnready {
+        /// Its name.
+        pod: String,
+    },
     /// Shards of this node would be left without a quorum that answers and has caught up.
     QuorumAtRisk {
         /// How many.
@@ -219,6 +224,7 @@ impl fmt::Display for Unmet {
             Unmet::Silent => write!(out, "its node does not report"),
             Unmet::OtherNodeAway { store } => write!(out, "node {store} is down"),
             Unmet::OtherPodAway { pod } => write!(out, "pod {pod} is not running"),
+            Unmet::OtherPodUnready { pod } => write!(out, "pod {pod} is not ready"),
             Unmet::QuorumAtRisk { shards, first } => {
                 write!(out, "{shards} of its shards would have no up-to-date quorum, such as {first}")
             }

@@ -135,6 +135,15 @@ fn a_rollout_stops_at_a_pod_that_is_missing_though_no_shard_misses_it() {
 }
 
 #[test]
+fn a_rollout_takes_no_pod_from_the_service_while_a_new_one_is_not_ready() {
+    let mut seen = declaring(None, |seen| outdate(seen, |pod| pod != POD));
+    seen.pods.entry(POD.to_owned()).or_default().is_ready = false;
+    assert_eq!(decide(&seen).status.update.expect("pods are outdated").blocked_by, ["pod orders-c-0 is not ready"]);
+    seen.pods.values_mut().for_each(|pod| pod.is_ready = false);
+    assert_eq!(touched(&decide(&seen)).len(), 1, "the new settings may be what all wait for");
+}
+
+#[test]
 fn a_rollout_stops_at_a_pod_that_cannot_archive_and_can_be_reverted_with_a_full_log() {
     let script = "archive\npod orders-a-0 holds a1\npod orders-c-0 holds c1\npod orders-a-0 archives published\npod orders-c-0 archives failing AccessDenied";
     let (mut seen, told) = (declaring(None, |seen| outdate(seen, |pod| pod != POD)), seen_after(&format!("{script}\n> look")));

@@ -45,6 +45,7 @@ impl View for Status {
                     .map(|update| format!("{} of {} pods, next: {}", update.done, update.total, cell(update.current.as_ref()))),
             ),
         ]);
+        let next = status.update.as_ref().and_then(|update| update.current.as_deref());
         let problems = status.problems.iter().map(|problem| format!("{:?} since {}: {}", problem.class, problem.since.0, problem.message));
         [
             summary + "\n",
@@ -52,7 +53,10 @@ impl View for Status {
             section("Tables", status.tables.iter().map(|table| format!("{}: {:?}, {} shards", table.name, table.phase, table.shards))),
             section("Problems", problems),
             section("Gaps in the archive", status.recovery.iter().flat_map(|recovery| &recovery.gaps)),
-            section("Rollout blocked by", status.update.iter().flat_map(|update| &update.blocked_by)),
+            section(
+                &format!("Restart of {} blocked by", next.unwrap_or("the next pod")),
+                status.update.iter().flat_map(|update| &update.blocked_by),
+            ),
             section("Waiting", &status.waiting),
         ]
         .concat()
