@@ -20,7 +20,7 @@ use crate::{
 use k8s_openapi::jiff::Timestamp;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
-use strata_crds::{ClientTls, ErrorClass, KVCluster, Reference, TlsMode};
+use strata_crds::{ClientTls, ErrorClass, KVCluster, Reference, SecretKeyReference, TlsMode};
 use strata_kv::acl::UserFile;
 
 /// The entry with the users, in the referenced Secret and in the mounted one.
@@ -36,7 +36,7 @@ pub type Secrets = BTreeMap<String, (Entries, String)>;
 pub struct AccessFact {
     /// Whether a Secret of the operator is to be written.
     pub is_outdated: bool,
-    /// Whether the mounted Secret lacks something that is declared, so that a node would not start.
+    /// Whether a mounted Secret lacks something that is declared, so that a node would not start.
     pub is_incomplete: bool,
     /// What was rejected, or will stop working soon.
     pub problems: Vec<(ErrorClass, String)>,
@@ -68,6 +68,11 @@ pub fn users_of(cluster: &KVCluster) -> Option<&Reference> {
     cluster.spec.auth.as_ref()?.users_secret_ref.as_ref()
 }
 
+/// The Secret with the password of `default`, if one is declared. Pods mount it as it is.
+pub fn password_of(cluster: &KVCluster) -> Option<&SecretKeyReference> {
+    cluster.spec.auth.as_ref()?.password_secret_ref.as_ref()
+}
+
 /// Whether the nodes of a cluster mount the Secret.
 pub fn is_declared(cluster: &KVCluster) -> bool {
     cluster.spec.tls.is_some() || users_of(cluster).is_some()
@@ -88,7 +93,8 @@ pub fn secrets(cluster: &KVCluster) -> BTreeSet<String> {
     let (names, tls) = (Names::of(cluster), cluster.spec.tls.as_ref());
     let certificate = tls.map(|tls| tls.secret_ref.as_ref().map_or_else(|| names.tls_authority(), |given| given.name.clone()));
     let others = [tls.and_then(|tls| tls.client_ca_secret_ref.as_ref()), users_of(cluster)];
-    others.into_iter().flatten().map(|secret| secret.name.clone()).chain(certificate).chain([names.access()]).collect()
+    let password = password_of(cluster).map(|secret| secret.name.clone());
+    others.into_iter().flatten().map(|secret| secret.name.clone()).chain(certificate).chain(password).chain([names.access()]).collect()
 }
 
 /// The SHA-256 of a file, as nodes report it.
@@ -108,6 +114,14 @@ pub fn review(cluster: &KVCluster, secrets: &Secrets, in_use: &BTreeMap<String, 
         pass.take(("spec.auth.usersSecretRef", users), [(USERS, USERS)], ErrorClass::InvalidUsers, |[text]| {
             UserFile::parse(text.as_bytes()).map(drop).map_err(|error| format!("{USERS}, {error}; correct that line"))
         });
+    }
+    if let Some(SecretKeyReference { name, key }) = password_of(cluster)
+        && !secrets.get(name).is_some_and(|(entries, _)| entries.contains_key(key))
+    {
+        let message =
+            format!("spec.auth.passwordSecretRef needs the Secret {name} with the entry {key}: create it; no pod is changed until then");
+        pass.review.fact.problems.push((ErrorClass::SecretMissing, message));
+        pass.review.fact.is_incomplete = true;
     }
     pass.finish()
 }

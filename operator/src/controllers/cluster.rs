@@ -42,10 +42,13 @@ pub async fn reconcile(cluster: Arc<KVCluster>, context: Arc<Context>) -> Result
 /// Tells once of each change of `Ready`, and of `ClientAccessReady`, which follows rotations.
 async fn report(context: &Context, seen: &Seen, decision: &Decision) -> Result<(), Error> {
     let before = seen.observation.cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
-    for now in decision.status.conditions.iter().filter(|now| ["Ready", "ClientAccessReady"].contains(&now.type_.as_str())) {
-        if before.iter().any(|before| (&before.type_, &before.status, &before.reason) == (&now.type_, &now.status, &now.reason)) {
-            continue;
-        }
+    let is_old =
+        |now: &Condition| before.iter().any(|old| (&old.type_, &old.status, &old.reason) == (&now.type_, &now.status, &now.reason));
+    let told = decision.status.conditions.iter().filter(|now| ["Ready", "ClientAccessReady"].contains(&now.type_.as_str()));
+    let mut changed: Vec<&Condition> = told.filter(|now| !is_old(now)).collect();
+    // Both may name the same problem.
+    changed.dedup_by(|one, other| one.message == other.message);
+    for now in changed {
         let Condition { type_: condition, status, reason, message, .. } = now;
         tracing::info!(cluster = decide::subject(&seen.observation), condition, status, reason, message, "condition changed");
         let kind = if decision.status.problems.is_empty() { EventType::Normal } else { EventType::Warning };

@@ -56,12 +56,7 @@ fn opened_by(seen: &Observation, act: &Act) -> Option<String> {
 
 pub(super) fn tell(seen: &Observation, status: &mut KVClusterStatus) {
     status.conditions.retain(|condition| condition.type_ != CONDITION);
-    status.access = None;
-    if !access::is_declared(&seen.cluster) {
-        return;
-    }
     let fact = &seen.access;
-    status.access = Some(AccessStatus { certificate_expires: fact.expires.map(Time), loaded: fact.loaded.clone() });
     let others = status.problems.len();
     for (class, message) in &fact.problems {
         status::problem(seen, status, *class, message.clone(), true);
@@ -70,13 +65,22 @@ pub(super) fn tell(seen: &Observation, status: &mut KVClusterStatus) {
         // They are why there are no pods, from which the others follow.
         status.problems.rotate_left(others);
     }
+    let told = AccessStatus { certificate_expires: fact.expires.map(Time), loaded: fact.loaded.clone() };
+    status.access = access::is_declared(&seen.cluster).then_some(told);
+    if status.access.is_none() {
+        return;
+    }
     let (value, reason, message) = if let Some((class, message)) = fact.problems.first() {
         (status::FALSE, class.name(), message.clone())
     } else if fact.is_outdated || seen.reports.is_empty() || !fact.late.is_empty() {
         let pods = if fact.late.is_empty() { "the nodes".to_owned() } else { Vec::from_iter(fact.late.iter().cloned()).join(", ") };
         (status::UNKNOWN, "Loading".to_owned(), format!("waiting for {pods} to load certificates and users, which can take two minutes"))
     } else if status.update.is_some() || !unprotected(seen).is_empty() {
-        (status::UNKNOWN, "Restarting".to_owned(), "pods are being restarted; old ones may have another spec.tls or spec.auth".to_owned())
+        (
+            status::UNKNOWN,
+            "Restarting".to_owned(),
+            "pods are being replaced; if spec.tls or spec.auth changed, it holds once all are".to_owned(),
+        )
     } else if let Some(time) = fact.switches {
         (status::TRUE, "AuthorityPublished".to_owned(), format!("a new authority is published; clients must trust it by {time:.0}"))
     } else {

@@ -29,7 +29,7 @@ use k8s_openapi::{
     },
 };
 use std::collections::BTreeMap;
-use strata_crds::{Amounts, KVCluster, KVObjectStoreSpec, SecretKeyReference, Size, VolumePolicy};
+use strata_crds::{Amounts, KVCluster, KVObjectStoreSpec, Size, VolumePolicy};
 
 /// The user that nodes run as. It owns nothing in the image.
 const USER: i64 = 65_532;
@@ -151,7 +151,7 @@ fn container(given: Given<'_>, zone: &str) -> Container {
     let mut mounts =
         vec![mount("data", DATA, false), mount(VOLUME_CONFIGURATION, CONFIGURATION, true), mount("certificates", CERTIFICATES, true)];
     mounts.extend(access::is_declared(cluster).then(|| mount("access", ACCESS, true)));
-    mounts.extend(password(cluster).map(|_| mount("password", PASSWORD, true)));
+    mounts.extend(access::password_of(cluster).map(|_| mount("password", PASSWORD, true)));
     mounts.extend(store.map(|_| mount("object-store", OBJECT_STORE, true)));
     let zone = if zone.is_empty() { "default" } else { zone };
     let image = cluster.spec.image.clone().unwrap_or_else(|| format!("{}:{}", defaults.node_image, cluster.spec.version));
@@ -203,10 +203,6 @@ fn resources(cluster: &KVCluster) -> Option<ResourceRequirements> {
     (requests.is_some() || limits.is_some()).then_some(ResourceRequirements { requests, limits, claims: None })
 }
 
-fn password(cluster: &KVCluster) -> Option<&SecretKeyReference> {
-    cluster.spec.auth.as_ref()?.password_secret_ref.as_ref()
-}
-
 fn volumes(given: Given<'_>) -> Vec<Volume> {
     let Given { cluster, store, .. } = given;
     let names = Names::of(cluster);
@@ -220,7 +216,7 @@ fn volumes(given: Given<'_>) -> Vec<Volume> {
     ];
     let checked = SecretVolumeSource { secret_name: Some(names.access()), ..SecretVolumeSource::default() };
     volumes.extend(access::is_declared(cluster).then(|| secret("access", checked)));
-    volumes.extend(password(cluster).map(|reference| {
+    volumes.extend(access::password_of(cluster).map(|reference| {
         let item = KeyToPath { key: reference.key.clone(), path: "password".to_owned(), mode: None };
         secret(
             "password",

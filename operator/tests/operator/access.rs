@@ -249,3 +249,15 @@ fn a_cluster_is_opened_only_when_every_pod_asks_for_the_password() {
         assert!(is_changed(&seen));
     }
 }
+
+#[test]
+fn a_mistyped_password_secret_is_named_and_restarts_nothing() {
+    let mut world = World { seen: serving(), secrets: Secrets::new(), in_use: Vec::new() };
+    world.seen.cluster.spec.auth = Some(yaml("passwordSecretRef: {name: given, key: password}"));
+    for (secret, entry, is_usable) in [("other", "password", false), ("given", "other", false), ("given", "password", true)] {
+        world.put(secret, with(Entries::new(), entry, "secret"));
+        world.seen.access = access::review(&world.seen.cluster, &world.secrets, &Default::default(), world.seen.now).fact;
+        let is_named = decide(&world.seen).status.problems.iter().any(|problem| problem.message.contains("the Secret given"));
+        assert_eq!((world.changes_pods(), is_named), (is_usable, !is_usable));
+    }
+}
