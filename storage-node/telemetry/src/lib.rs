@@ -82,14 +82,15 @@ impl Telemetry {
     pub fn start(settings: &Settings) -> Result<Telemetry, TracesError> {
         let provider = settings.traces.as_ref().map(|traces| provider(settings.service, &traces.endpoint)).transpose()?;
         spans::ONE_IN.store(settings.traces.as_ref().map_or(1, |traces| traces.one_in), Relaxed);
-        // With its spans, the log says when each ends how long it took.
-        let lines = fmt::layer().with_span_events(FmtSpan::CLOSE).with_writer(io::stderr);
+        let filter = settings.filter.map_or_else(|| EnvFilter::try_from_default_env().ok(), |filter| EnvFilter::try_new(filter).ok());
+        let filter = filter.unwrap_or_else(|| "info".into());
+        // A log that shows our spans says how long each took. Below that level it would tell only of libraries', such as every pass of a controller.
+        let ends = if filter.max_level_hint() >= Some(LevelFilter::DEBUG) { FmtSpan::CLOSE } else { FmtSpan::NONE };
+        let lines = fmt::layer().with_span_events(ends).with_writer(io::stderr);
         let lines = match settings.format {
             LogFormat::Json => lines.json().boxed(),
             LogFormat::Text => lines.with_target(false).with_ansi(io::stderr().is_terminal()).boxed(),
         };
-        let filter = settings.filter.map_or_else(|| EnvFilter::try_from_default_env().ok(), |filter| EnvFilter::try_new(filter).ok());
-        let filter = filter.unwrap_or_else(|| "info".into());
         let spans = provider.as_ref().map(|provider| {
             let ours = Targets::new().with_target(spans::OURS, LevelFilter::DEBUG);
             // Each of these costs every span some attributes, or work at every poll.
