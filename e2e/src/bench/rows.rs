@@ -61,10 +61,10 @@ pub(super) async fn redis(ground: &mut Ground, keeping: Keeping) -> Result<Redis
     if !RedisServer::is_installed() {
         return Err(Failure::Lacking("there is no redis-server: install the package of that name".to_owned()));
     }
-    let port = ground.ports.take();
-    let folder = ground.folder().join(format!("redis-{port}"));
+    let ports = [ground.ports.take(), ground.ports.take()];
+    let folder = ground.folder().join(format!("redis-{}", ports[0]));
     std::fs::create_dir_all(&folder).map_err(Failure::of(format!("create {}", folder.display())))?;
-    RedisServer::start_keeping(&folder, port, keeping).await
+    RedisServer::start_keeping(&folder, ports, keeping).await
 }
 
 /// Three replicas, put beside etcd's three members: the better of two numbers of clients.

@@ -21,7 +21,8 @@ const LOG: &str = "redis-server.log";
 /// A server that serves all slots as a Redis Cluster of one node.
 pub struct RedisServer {
     folder: PathBuf,
-    port: u16,
+    /// That of clients, and that of the cluster bus. By default the second is the first plus 10,000, where outgoing connections get theirs.
+    ports: [u16; 2],
     keeping: Keeping,
     ward: Ward,
 }
@@ -42,14 +43,14 @@ impl RedisServer {
         std::env::split_paths(&paths).any(|folder| folder.join("redis-server").is_file())
     }
 
-    /// Starts a server, and waits until it serves.
-    pub async fn start(folder: &Path, port: u16) -> Result<RedisServer, Failure> {
-        RedisServer::start_keeping(folder, port, Keeping::Nothing).await
+    /// Starts a server with a port for clients and one for its cluster bus, and waits until it serves.
+    pub async fn start(folder: &Path, ports: [u16; 2]) -> Result<RedisServer, Failure> {
+        RedisServer::start_keeping(folder, ports, Keeping::Nothing).await
     }
 
     /// Starts a server that keeps what it is told to keep, and waits until it serves.
-    pub async fn start_keeping(folder: &Path, port: u16, keeping: Keeping) -> Result<RedisServer, Failure> {
-        let mut server = RedisServer { folder: folder.to_owned(), port, keeping, ward: launch(folder, port, keeping)? };
+    pub async fn start_keeping(folder: &Path, ports: [u16; 2], keeping: Keeping) -> Result<RedisServer, Failure> {
+        let mut server = RedisServer { folder: folder.to_owned(), ports, keeping, ward: launch(folder, ports, keeping)? };
         server.until_serving().await?;
         Ok(server)
     }
@@ -58,7 +59,7 @@ impl RedisServer {
     pub async fn restart(&mut self) -> Result<(), Failure> {
         self.ward.signal(rustix::process::Signal::KILL)?;
         wait::until(START_DEADLINE, "redis-server has ended", async || self.ward.ended().ok_or_else(|| "it runs".to_owned())).await?;
-        self.ward = launch(&self.folder, self.port, self.keeping)?;
+        self.ward = launch(&self.folder, self.ports, self.keeping)?;
         self.until_serving().await
     }
 
@@ -69,7 +70,7 @@ impl RedisServer {
 
     /// Its one port, which serves plain clients and those of Redis Cluster alike.
     pub fn endpoints(&self) -> Endpoints {
-        let address = format!("127.0.0.1:{}", self.port);
+        let address = format!("127.0.0.1:{}", self.ports[0]);
         Endpoints { plain: vec![address.clone()], cluster: vec![address] }
     }
 
@@ -92,8 +93,8 @@ impl RedisServer {
     }
 }
 
-fn launch(folder: &Path, port: u16, keeping: Keeping) -> Result<Ward, Failure> {
-    let port = port.to_string();
+fn launch(folder: &Path, ports: [u16; 2], keeping: Keeping) -> Result<Ward, Failure> {
+    let [port, bus] = ports.map(|port| port.to_string());
     let folder_text = folder.display().to_string();
     let arguments = [
         "--port",
@@ -106,6 +107,8 @@ fn launch(folder: &Path, port: u16, keeping: Keeping) -> Result<Ward, Failure> {
         "",
         "--cluster-enabled",
         "yes",
+        "--cluster-port",
+        &bus,
         "--cluster-config-file",
         "nodes.conf",
     ];
@@ -129,7 +132,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
         let port = taken.local_addr().expect("it listens").port();
-        let refusal = RedisServer::start(folder.path(), port).await.err().expect("the port is taken").to_string();
+        let refusal = RedisServer::start(folder.path(), [port; 2]).await.err().expect("the port is taken").to_string();
         assert!(refusal.contains("redis-server ended") && refusal.contains(&port.to_string()), "{refusal}");
     }
 }

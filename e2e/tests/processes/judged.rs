@@ -40,6 +40,6 @@ async fn server(test: &str) -> Result<Option<(RedisServer, TempDir, Ports)>, Fai
     }
     let folder = tempfile::tempdir().map_err(Failure::of("make a folder"))?;
     let mut ports = Ports::reserve(1)?;
-    let server = RedisServer::start(folder.path(), ports.take()).await?;
+    let server = RedisServer::start(folder.path(), [ports.take(), ports.take()]).await?;
     Ok(Some((server, folder, ports)))
 }

@@ -191,7 +191,7 @@ fn rows_from_files_serve_in_a_new_cluster_and_outlive_it() -> Result<(), Failure
         let mut ports = Ports::reserve(scene.seed ^ 0xa5a5)?;
         let folder = scene.cluster.folder().join("redis");
         std::fs::create_dir_all(&folder).map_err(Failure::of("make a folder for redis-server"))?;
-        let server = RedisServer::start(&folder, ports.take()).await?;
+        let server = RedisServer::start(&folder, [ports.take(), ports.take()]).await?;
         let mut redis = RedisClient::new(Door::Plain, Arc::new(server.endpoints()), 0);
         let rows: Vec<Row> = (0..4_000).map(row).collect();
         let files = files(scene, &mut redis, &folder, &rows).await?;
