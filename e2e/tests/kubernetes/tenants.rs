@@ -91,8 +91,10 @@ async fn a_role_without_rights_reaches_no_node(world: &World) -> Result<Value, F
     assume("idle").await?;
     let degraded = until(world, "-n red kvc/orders", "Degraded=True AccessDenied", "role/idle trusts").await?;
     say(format!("role_without_rights_to_condition: {:.1}s (bar 60 s)", start.elapsed().as_secs_f64()));
-    let configuration = kubectl(world, "-n red get configmap/orders-nodes --output=yaml").await?;
-    Failure::unless(configuration.contains("role/writer"), || format!("nodes were given the role: {configuration}"))?;
+    let configuration = kubectl(world, "-n red get configmaps --selector=strata.dev/cluster=orders --output=yaml").await?;
+    Failure::unless(configuration.contains("role/writer") && !configuration.contains("role/idle"), || {
+        format!("nodes were given the role: {configuration}")
+    })?;
     assume("writer").await?;
     until(world, "-n red kvc/orders", "Degraded=False", "").await?;
     Ok(degraded)
