@@ -13,14 +13,8 @@ use std::{collections::BTreeMap, time::Duration};
 /// Reads under way.
 const UNDER_WAY: usize = 256;
 
-/// How often a read that failed is tried again: a read has no effect.
-const ATTEMPTS: u32 = 100;
-
-/// How long it may take until any of the reads under way ends.
-const STUCK: Duration = Duration::from_secs(60);
-
-/// The pause between two attempts.
-const PAUSE: Duration = Duration::from_millis(50);
+/// For how long a read that failed is tried again: a read has no effect.
+const READ_DEADLINE: Duration = Duration::from_secs(60);
 
 /// What kind of value a key has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,12 +42,7 @@ pub async fn read(cluster: &Cluster, keys: Vec<(String, Shape)>) -> Result<BTree
     let bar = bar(keys.len() as u64);
     let mut all = BTreeMap::new();
     let mut found = stream::iter(keys).map(|(key, shape)| read_one(client.clone(), key, shape)).buffer_unordered(UNDER_WAY);
-    let stuck = |done: u64| Failure::Late {
-        what: "one of the reads under way ends".to_owned(),
-        seconds: STUCK.as_secs(),
-        seen: format!("{done} keys were read, and the rest of them waits: see which shard has no leader"),
-    };
-    while let Some(one) = tokio::time::timeout(STUCK, found.next()).await.map_err(|_| stuck(bar.position()))? {
+    while let Some(one) = found.next().await {
         all.extend(one?);
         bar.inc(1);
     }
@@ -66,15 +55,12 @@ async fn read_one(client: SharedClient, key: String, shape: Shape) -> Result<Opt
         Shape::Hash => redis::cmd("HGETALL").arg(&key).to_owned(),
         Shape::Text => redis::cmd("GET").arg(&key).to_owned(),
     };
-    let mut reason = String::new();
-    for _ in 0..ATTEMPTS {
-        match client.call(&command).await {
-            Outcome::Replied(value) => return Ok(parse(&key, shape, value)?.map(|value| (key, value))),
-            Outcome::Failed(why) | Outcome::Unknown(why) => reason = why,
-        }
-        wait::pause(PAUSE).await;
-    }
-    Err(Failure::broken(format!("{key} cannot be read: {reason}")))
+    let value = wait::until(READ_DEADLINE, &format!("{key} is read"), async || match client.call(&command).await {
+        Outcome::Replied(value) => Ok(value),
+        Outcome::Failed(why) | Outcome::Unknown(why) => Err(why),
+    })
+    .await?;
+    Ok(parse(&key, shape, value)?.map(|value| (key, value)))
 }
 
 fn parse(key: &str, shape: Shape, value: Value) -> Result<Option<Expected>, Failure> {

@@ -1,7 +1,8 @@
 //! Clusters in health: both doors, every node, every shard.
 
+use futures_util::{StreamExt, TryStreamExt, stream};
 use redis::Value;
-use std::time::Duration;
+use std::{cell::Cell, time::Duration};
 use strata_base::SlotRange;
 use strata_e2e::{
     failure::Failure,
@@ -9,7 +10,7 @@ use strata_e2e::{
     scene::{Scene, play},
     workload::{
         Size,
-        client::{Door, RedisClient},
+        client::{Door, Outcome, RedisClient, SharedClient},
         slot::key_within,
     },
 };
@@ -189,5 +190,33 @@ fn followers_answer_clients_that_allow_it() -> Result<(), Failure> {
         let said = read(ports[stuck], true).await?;
         Failure::unless(said != "old", || format!("a read of the past: {said}"))?;
         all_say(&[stuck], "new").await
+    })
+}
+
+/// As after a restore, when the operator spreads the leaders while an application fills its caches.
+#[test]
+fn many_reads_on_one_cluster_client_follow_moving_leaders() -> Result<(), Failure> {
+    play("many_reads_on_one_cluster_client_follow_moving_leaders", Options::three_nodes(16), async |scene| {
+        scene.cluster.bootstrap().await?;
+        let client = SharedClient::connect(&scene.endpoints()).await.map_err(Failure::of("connect"))?;
+        let (is_moving, redirected) = (Cell::new(true), Cell::new(0));
+        let read = async |key: u64| match client.call(redis::cmd("GET").arg(key)).await {
+            Outcome::Replied(_) => Ok(()),
+            Outcome::Failed(why) => {
+                redirected.set(redirected.get() + u64::from(why.contains("Moved")));
+                Ok(())
+            }
+            Outcome::Unknown(why) => Err(Failure::broken(format!("GET {key} was not answered: {why}"))),
+        };
+        let reads = stream::iter((0..).take_while(|_| is_moving.get())).map(&read).buffer_unordered(256).try_collect::<()>();
+        let moves = async {
+            for shard in scene.cluster.shards().repeat(3) {
+                scene.cluster.transfer_leader(shard).await?;
+            }
+            is_moving.set(false);
+            Ok(())
+        };
+        tokio::try_join!(reads, moves)?;
+        Failure::unless(redirected.get() > 0, || "no read was redirected".to_owned())
     })
 }
