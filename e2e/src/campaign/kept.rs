@@ -80,7 +80,10 @@ pub fn replay(path: &Path) -> Result<bool, Failure> {
     let stands = stands(&run)?;
     match &stands {
         Ok(sentence) => say(format!("sim: {} is as it says: {sentence}", path.display())),
-        Err(sentence) => say(format!("sim: {} is not as it says: {sentence}", path.display())),
+        Err(sentence) => {
+            say(format!("sim: with its first seed this happened:\n{}", run.play_and_tell().1));
+            say(format!("sim: {} is not as it says: {sentence}", path.display()));
+        }
     }
     Ok(stands.is_ok())
 }

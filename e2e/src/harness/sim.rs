@@ -156,6 +156,8 @@ struct Simulation {
     are_volumes_old: bool,
     /// Replicas that stopped, by the life of their node.
     stopped: BTreeSet<(u64, usize, ShardId)>,
+    /// Replicas whose flush failed while operators were at work, who may have removed them for it.
+    given_up: BTreeSet<(usize, ShardId)>,
     /// Faults that made a difference.
     faults: u64,
     crashes: u64,
@@ -206,6 +208,7 @@ impl Simulation {
             has_lost_disk: false,
             are_volumes_old: false,
             stopped: BTreeSet::new(),
+            given_up: BTreeSet::new(),
             faults: 0,
             crashes: 0,
             drained: 0,

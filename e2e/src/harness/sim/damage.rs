@@ -1,7 +1,8 @@
 //! Disks that damage what they hold: flushes that fail, and records and entries that cannot be read any more.
 //!
 //! One disk in a run rots, so that every shard keeps a majority that can be read. Once everything is mended it is replaced by an empty one, which is
-//! what the nodes tell their user to do; a flush that failed needs a process that starts anew.
+//! what the nodes tell their user to do; a flush that failed needs a process that starts anew. Operators do not wait for that, and replace the
+//! replica: where they work, a failed flush counts as the one replica that its shard may lose.
 
 use super::{
     Simulation,
@@ -68,7 +69,14 @@ impl Simulation {
     fn may_rot(&self, node: usize, shard: usize) -> Option<ShardId> {
         let is_other = self.damaged().is_some_and(|damaged| damaged != node);
         let (shard, _) = *self.hand.shards.get(shard)?;
-        (!is_other && !self.has_lost_disk && self.is_founded() && self.options.replicas > 2).then_some(shard)
+        let is_spared = is_other || self.has_lost_disk || self.given_up.iter().any(|(other, of)| *other != node && *of == shard);
+        (!is_spared && self.is_founded() && self.options.replicas > 2).then_some(shard)
+    }
+
+    /// Whether a shard can bear that a flush of this node fails.
+    pub(super) fn may_fail_flush(&self, node: usize, shard: ShardId) -> bool {
+        let has_rotted = |other: usize| other != node && self.nodes[other].disk.damaged.contains(&shard);
+        self.operators.is_none() || !self.damaged().is_some_and(has_rotted)
     }
 
     /// A part of a tablet's files cannot be read any more. Whether there is such a part.
@@ -97,6 +105,9 @@ impl Simulation {
     pub(super) fn flush_fails(&mut self, node: usize, (shard, generation): (ShardId, u64), micros: u64) {
         self.tell(format!("  the flush of node {node} fails"));
         self.nodes[node].unflushed.insert(shard);
+        if self.operators.is_some() {
+            self.given_up.insert((node, shard));
+        }
         self.arrive(node, Event::Flushed { shard, generation, applied: None });
         let (era, fault) = (self.era, Fault::Crash { node, micros: 50 * MILLI });
         self.queue.after(micros, Action::Fault { era, fault });

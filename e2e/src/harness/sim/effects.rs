@@ -233,7 +233,9 @@ impl Simulation {
 
     /// The disk writes a tablet; the host hears of it a little later.
     pub(super) fn flush(&mut self, node: usize, tablet: &Arc<dyn Tablet>, (shard, generation, applied): (ShardId, u64, u64)) {
-        if let Some(micros) = self.nodes[node].next_flush_fails.take() {
+        if self.may_fail_flush(node, shard)
+            && let Some(micros) = self.nodes[node].next_flush_fails.take()
+        {
             return self.flush_fails(node, (shard, generation), micros);
         }
         match self.step(node, &[Step::Flush], |_| tablet.flush()) {

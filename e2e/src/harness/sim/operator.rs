@@ -542,8 +542,9 @@ impl Simulation {
     /// say so.
     pub(super) fn lose_most(&mut self) -> Result<(), Violation> {
         let is_chosen = self.draws.operator.u8(..3) == 0 && self.is_founded();
-        // What was just given an empty disk knows of no cluster: were it all that is left, nothing would be.
-        let members: Vec<usize> = (0..self.nodes.len()).filter(|node| self.nodes[*node].disk.identity.membership.is_some()).collect();
+        // An empty disk knows of no cluster, and one that rotted is about to be replaced by one: were it all that is left, nothing would be.
+        let knows_cluster = |disk: &Disk| disk.identity.membership.is_some() && disk.damaged.is_empty();
+        let members: Vec<usize> = (0..self.nodes.len()).filter(|node| knows_cluster(&self.nodes[*node].disk)).collect();
         let Some(first) = self.draws.operator.choice(members) else { return Ok(()) };
         // Soon after a loss the status says that the cluster runs, and no disk holds any of it.
         let Some(operators) = self.operators.as_mut().filter(|of| is_chosen && of.lives.living.is_some()) else { return Ok(()) };
