@@ -204,6 +204,7 @@ spec:
                     - InvalidUsers
                     - ReferenceMissing
                     - NodesSilent
+                    - NoReadyPods
                     - ForeignStore
                     - AmbiguousBootstrap
                     - AmbiguousLineage

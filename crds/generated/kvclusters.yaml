@@ -3304,6 +3304,7 @@ spec:
                       - InvalidUsers
                       - ReferenceMissing
                       - NodesSilent
+                      - NoReadyPods
                       - ForeignStore
                       - AmbiguousBootstrap
                       - AmbiguousLineage
@@ -3484,6 +3485,7 @@ spec:
                               - InvalidUsers
                               - ReferenceMissing
                               - NodesSilent
+                              - NoReadyPods
                               - ForeignStore
                               - AmbiguousBootstrap
                               - AmbiguousLineage

@@ -247,6 +247,7 @@ spec:
                     - InvalidUsers
                     - ReferenceMissing
                     - NodesSilent
+                    - NoReadyPods
                     - ForeignStore
                     - AmbiguousBootstrap
                     - AmbiguousLineage

@@ -52,6 +52,8 @@ pub enum ErrorClass {
     ReferenceMissing,
     /// Pods do not report, or wait for their volumes. The operator does not assume that their volumes are empty, and waits for them.
     NodesSilent,
+    /// The nodes serve, but no pod is ready, so the Service has no endpoints. Correct the sidecar or readiness gate that the message names.
+    NoReadyPods,
     /// A volume belongs to another cluster.
     ForeignStore,
     /// Some volumes survived, but not enough to continue. The message says what each choice would lose.
@@ -95,7 +97,7 @@ pub enum ErrorClass {
 
 impl ErrorClass {
     /// The whole list.
-    pub const ALL: [ErrorClass; 40] = [
+    pub const ALL: [ErrorClass; 41] = [
         ErrorClass::AccessDenied,
         ErrorClass::NoSuchBucket,
         ErrorClass::NotFound,
@@ -117,6 +119,7 @@ impl ErrorClass {
         ErrorClass::InvalidUsers,
         ErrorClass::ReferenceMissing,
         ErrorClass::NodesSilent,
+        ErrorClass::NoReadyPods,
         ErrorClass::ForeignStore,
         ErrorClass::AmbiguousBootstrap,
         ErrorClass::AmbiguousLineage,

@@ -114,8 +114,8 @@ fn objects(seen: &Observation) -> Vec<Act> {
         let kind = object.types.as_ref().map(|types| types.kind.clone()).unwrap_or_default();
         let name = object.metadata.name.clone().unwrap_or_default();
         let set = seen.sets.get(&name).filter(|_| kind == "StatefulSet");
-        if seen.access.is_incomplete && ["StatefulSet", "ConfigMap", "Service"].contains(&kind.as_str()) {
-            // A new node would not start, and an old one must not be exposed without what is to protect it.
+        if seen.access.is_incomplete && ["StatefulSet", "ConfigMap"].contains(&kind.as_str()) {
+            // A new node would not start.
         } else if set.is_some_and(|set| set.is_going) {
             // It is applied once it is gone.
         } else if set.is_some() && growing.is_empty() && kept.claim_sizes.contains_key(&name) {
@@ -183,7 +183,10 @@ fn pods(seen: &Observation) -> Vec<PodView> {
 /// The pods that run nothing and would not for ever: Kubernetes left them without their volumes, or what they are made from is not what is declared
 /// any more, such as an image that does not exist. Nothing is taken from them, so they wait for no gate.
 fn stuck(seen: &Observation) -> impl Iterator<Item = Act> {
-    let is_stuck = |fact: &PodFact| fact.lacks_volume || (fact.is_outdated && (fact.is_idle || versions::refusal(fact).is_some()));
+    // In a cluster that has begun, pods that crash are left to the rollout, which takes one at a time.
+    let has_begun = seen.state().is_some_and(|state| !begin::is_over(seen, state));
+    let runs_nothing = move |fact: &PodFact| fact.is_idle || versions::refusal(fact).is_some() || (fact.is_crashed && !has_begun);
+    let is_stuck = move |fact: &PodFact| fact.lacks_volume || (fact.is_outdated && runs_nothing(fact));
     seen.pods.iter().filter(move |(_, fact)| is_stuck(fact)).map(|(pod, _)| Act::Restart { pod: pod.clone() })
 }
 
@@ -273,10 +276,13 @@ fn roll_out(seen: &Observation, life: &Life, view: &View, is_still: bool, decisi
     }
 }
 
-/// What is wrong with the new pods although all shards are whole, and would befall the next one, too.
+/// What is wrong with new pods although all shards are whole, and would befall the next one, too.
 fn harm_of_rollout(seen: &Observation, next: &PodFact) -> Option<Unmet> {
     if next.is_crashed || planted(Mistake::RolloutUngated) {
         return None;
+    }
+    if seen.access.is_incomplete {
+        return Some(Unmet::SecretMissing);
     }
     let staying = places::places(seen).into_iter().filter(|place| place.is_declared).map(|place| place.pod);
     let (old, new): (Vec<_>, Vec<_>) = staying.partition(|pod| seen.is_outdated(pod));

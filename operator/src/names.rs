@@ -33,6 +33,8 @@ pub const ANNOTATION_ROTATE: &str = "strata.dev/rotate-certificates";
 pub const ANNOTATION_ROTATE_TLS: &str = "strata.dev/rotate-tls-authority";
 /// The label of Kubernetes that a zone is matched with.
 pub const TOPOLOGY_ZONE: &str = "topology.kubernetes.io/zone";
+/// The container of a pod that runs its node.
+pub const CONTAINER_NODE: &str = "strata-node";
 /// The volume of a pod with its node's configuration.
 pub const VOLUME_CONFIGURATION: &str = "configuration";
 /// Whom server-side apply knows as the owner of the fields.

@@ -39,6 +39,8 @@ pub struct Observation {
     pub defaults: Defaults,
     /// The fingerprints of the objects that exist, by kind and name.
     pub applied: BTreeMap<(String, String), String>,
+    /// The `loadBalancerSourceRanges` of the Services that have any, by name.
+    pub source_ranges: BTreeMap<String, Vec<String>>,
     /// The StatefulSets that exist, by name.
     pub sets: BTreeMap<String, SetFact>,
     /// The volume claims that exist, by name.
@@ -185,6 +187,8 @@ pub struct PodFact {
     pub machine: String,
     /// Whether Kubernetes counts it as available.
     pub is_ready: bool,
+    /// Why it is not ready although its node is, in the words of Kubernetes.
+    pub held_back: Option<String>,
     /// Why it does not run yet, in the words of Kubernetes.
     pub waits: Option<String>,
     /// Whether it was placed on a machine although a volume claim of its own has no volume. A scheduler that still knows the claim of the same name that is gone does so, and
@@ -231,6 +235,7 @@ impl Observation {
             lease_transitions: 0,
             defaults: Defaults { node_image: String::new(), operator_namespace: None },
             applied: BTreeMap::new(),
+            source_ranges: BTreeMap::new(),
             sets: BTreeMap::new(),
             claims: BTreeMap::new(),
             state: Ok(None),

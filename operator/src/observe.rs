@@ -90,6 +90,7 @@ pub async fn observe(context: &Context, name: &str) -> Result<Option<Seen>, Erro
         lease_transitions: context.lease_transitions,
         defaults: context.defaults.clone(),
         applied: applied.fingerprints,
+        source_ranges: applied.source_ranges,
         sets: sets.iter().map(|set| (set.name_any(), set_fact(set))).collect(),
         claims: claims.iter().map(|claim| (claim.name_any(), claim_fact(claim))).collect(),
         state,
@@ -265,12 +266,16 @@ struct Applied {
     /// What those were made from that the operator applied.
     fingerprints: BTreeMap<(String, String), String>,
     uids: BTreeMap<(String, String), String>,
+    source_ranges: BTreeMap<String, Vec<String>>,
 }
 
 impl Applied {
     async fn read(&mut self, context: &Context, names: &Names, sets: &[StatefulSet]) -> Result<(), Error> {
         self.note(sets);
-        self.note(&list::<Service>(context, names).await?);
+        let services: Vec<Service> = list(context, names).await?;
+        self.note(&services);
+        let ranges = |service: Service| Some((service.name_any(), service.spec?.load_balancer_source_ranges?));
+        self.source_ranges = services.into_iter().filter_map(ranges).collect();
         self.note(&list::<ConfigMap>(context, names).await?);
         self.note(&list::<ServiceAccount>(context, names).await?);
         self.note(&list::<PodDisruptionBudget>(context, names).await?);
@@ -347,6 +352,7 @@ fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeClaim]) -> Po
         protection: pod.annotations().get(names::ANNOTATION_PROTECTION).iter().flat_map(|all| all.split(',')).map(str::to_owned).collect(),
         lacks_volume: lacks_volume(pod, claims),
         is_ready,
+        held_back: held_back(pod),
         ..PodFact::default()
     };
     for status in statuses {
@@ -365,6 +371,15 @@ fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeClaim]) -> Po
 fn configuration(pod: &Pod) -> Option<String> {
     let volume = pod.spec.as_ref()?.volumes.as_ref()?.iter().find(|volume| volume.name == names::VOLUME_CONFIGURATION)?;
     Some(volume.config_map.as_ref()?.name.clone())
+}
+
+/// The sidecars or readiness gates that keep a pod out of its Service while its node is ready.
+fn held_back(pod: &Pod) -> Option<String> {
+    let status = pod.status.as_ref()?;
+    let is_node_ready = status.container_statuses.iter().flatten().any(|status| status.name == names::CONTAINER_NODE && status.ready);
+    let ready = status.conditions.iter().flatten().find(|condition| condition.type_ == "Ready")?;
+    let is_held = matches!(ready.reason.as_deref(), Some("ContainersNotReady" | "ReadinessGatesNotReady"));
+    ready.message.clone().filter(|_| is_node_ready && is_held)
 }
 
 /// A sidecar that cannot start. The node's container says only `PodInitializing` then.
@@ -444,6 +459,20 @@ mod tests {
         ];
         for (pod, claim, why) in cases {
             assert!(!lacks_volume(&pod, &[claim]), "{why}");
+        }
+    }
+
+    #[test]
+    fn a_pod_is_held_back_only_while_its_node_is_ready() {
+        for (is_node_ready, reason, expected) in
+            [(true, "ContainersNotReady", Some("why")), (false, "ContainersNotReady", None), (true, "NodeNotReady", None)]
+        {
+            let node = json!({"name": "strata-node", "image": "", "imageID": "", "ready": is_node_ready, "restartCount": 0});
+            let injected = json!({"name": "proxy", "image": "", "imageID": "", "ready": true, "restartCount": 0});
+            let ready = json!({"type": "Ready", "status": "False", "reason": reason, "message": "why"});
+            let pod =
+                serde_json::from_value(json!({"status": {"containerStatuses": [node, injected], "conditions": [ready]}})).expect("a pod");
+            assert_eq!(held_back(&pod).as_deref(), expected, "{is_node_ready} {reason}");
         }
     }
 

@@ -3306,6 +3306,7 @@ spec:
                       - InvalidUsers
                       - ReferenceMissing
                       - NodesSilent
+                      - NoReadyPods
                       - ForeignStore
                       - AmbiguousBootstrap
                       - AmbiguousLineage
@@ -3486,6 +3487,7 @@ spec:
                               - InvalidUsers
                               - ReferenceMissing
                               - NodesSilent
+                              - NoReadyPods
                               - ForeignStore
                               - AmbiguousBootstrap
                               - AmbiguousLineage

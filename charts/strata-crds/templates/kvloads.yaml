@@ -175,6 +175,7 @@ spec:
                     - InvalidUsers
                     - ReferenceMissing
                     - NodesSilent
+                    - NoReadyPods
                     - ForeignStore
                     - AmbiguousBootstrap
                     - AmbiguousLineage

@@ -249,6 +249,7 @@ spec:
                     - InvalidUsers
                     - ReferenceMissing
                     - NodesSilent
+                    - NoReadyPods
                     - ForeignStore
                     - AmbiguousBootstrap
                     - AmbiguousLineage

@@ -295,6 +295,7 @@ spec:
                     - InvalidUsers
                     - ReferenceMissing
                     - NodesSilent
+                    - NoReadyPods
                     - ForeignStore
                     - AmbiguousBootstrap
                     - AmbiguousLineage

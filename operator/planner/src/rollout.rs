@@ -102,6 +102,8 @@ pub enum Unmet {
     },
     /// The log archive is behind its bound.
     ArchiveBehind,
+    /// A Secret that a new pod mounts is missing.
+    SecretMissing,
     /// A pod that is up to date cannot archive, and one that is not can.
     CannotArchive {
         /// The former.
@@ -116,6 +118,8 @@ struct Turn<'a> {
     is_running: bool,
     /// A pod whose leaders are already being evicted is finished before another is begun.
     is_not_evicted: bool,
+    /// Then one whose node works and gets no clients: the Service loses nothing by it.
+    may_be_missed: bool,
     /// Fewest leaders first.
     leaders: usize,
     /// Breaks ties.
@@ -124,7 +128,7 @@ struct Turn<'a> {
 
 /// What to do next about pods that are out of date.
 pub fn next(view: &View, pods: &[PodView], policy: &Policy) -> Rollout {
-    let Some(pod) = pods.iter().filter(|pod| pod.is_outdated).min_by_key(|pod| turn(view, pod)) else {
+    let Some(pod) = pods.iter().filter(|pod| pod.is_outdated).min_by_key(|pod| turn(view, pod, policy)) else {
         return Rollout::Done;
     };
     let name = pod.name.clone();
@@ -139,11 +143,12 @@ pub fn next(view: &View, pods: &[PodView], policy: &Policy) -> Rollout {
     }
 }
 
-fn turn<'a>(view: &View, pod: &'a PodView) -> Turn<'a> {
+fn turn<'a>(view: &View, pod: &'a PodView, policy: &Policy) -> Turn<'a> {
     let node = pod.store.and_then(|store| view.nodes.get(&store));
     Turn {
         is_running: !pod.is_crashed,
         is_not_evicted: !node.is_some_and(|node| node.is_evicted),
+        may_be_missed: pod.is_ready || !node.is_some_and(|node| node.is_fresh(policy)),
         leaders: pod.store.map_or(0, |store| leaders(view, store)),
         name: &pod.name,
     }
@@ -232,6 +237,7 @@ impl fmt::Display for Unmet {
                 write!(out, "{shards} other shards are under-replicated, such as {first}")
             }
             Unmet::CannotArchive { pod } => write!(out, "pod {pod} cannot archive with the new settings"),
+            Unmet::SecretMissing => write!(out, "a Secret that new pods need is missing"),
             Unmet::ArchiveBehind => write!(out, "the log that is not archived yet has reached its bound"),
         }
     }

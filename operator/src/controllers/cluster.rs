@@ -39,20 +39,58 @@ pub async fn reconcile(cluster: Arc<KVCluster>, context: Arc<Context>) -> Result
     within_deadline(&*cluster, &context, pass).await
 }
 
-/// Tells once of each change of `Ready`, and of `ClientAccessReady`, which follows rotations.
-async fn report(context: &Context, seen: &Seen, decision: &Decision) -> Result<(), Error> {
-    let before = seen.observation.cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
+/// The changes that are worth an event: those of `Ready`, and of `ClientAccessReady`, which follows rotations.
+fn changes<'a>(before: &[Condition], now: &'a [Condition]) -> Vec<&'a Condition> {
     let is_old =
         |now: &Condition| before.iter().any(|old| (&old.type_, &old.status, &old.reason) == (&now.type_, &now.status, &now.reason));
-    let told = decision.status.conditions.iter().filter(|now| ["Ready", "ClientAccessReady"].contains(&now.type_.as_str()));
+    let told = now.iter().filter(|now| ["Ready", "ClientAccessReady"].contains(&now.type_.as_str()));
     let mut changed: Vec<&Condition> = told.filter(|now| !is_old(now)).collect();
     // Both may name the same problem.
     changed.dedup_by(|one, other| one.message == other.message);
-    for now in changed {
+    changed
+}
+
+/// Tells once of each change.
+async fn report(context: &Context, seen: &Seen, decision: &Decision) -> Result<(), Error> {
+    let before = seen.observation.cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
+    for now in changes(before, &decision.status.conditions) {
         let Condition { type_: condition, status, reason, message, .. } = now;
         tracing::info!(cluster = decide::subject(&seen.observation), condition, status, reason, message, "condition changed");
         let kind = if decision.status.problems.is_empty() { EventType::Normal } else { EventType::Warning };
         act::tell(context, seen, kind, reason.clone(), message.clone()).await?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+
+    /// `Ready`, `Degraded` and `ClientAccessReady`, with these reasons.
+    fn conditions(reasons: [&str; 3]) -> Vec<Condition> {
+        let condition = |(kind, reason): (&str, &str)| Condition {
+            type_: kind.to_owned(),
+            status: "True".to_owned(),
+            reason: reason.to_owned(),
+            message: reason.to_lowercase(),
+            last_transition_time: Time(Timestamp::UNIX_EPOCH),
+            observed_generation: None,
+        };
+        ["Ready", "Degraded", "ClientAccessReady"].into_iter().zip(reasons).map(condition).collect()
+    }
+
+    #[test]
+    fn each_change_is_one_event() {
+        let before = conditions(["Serving", "Serving", "Loaded"]);
+        for (reasons, expected) in [
+            (["Serving", "Serving", "Loaded"], &[][..]),
+            (["Serving", "Serving", "Loading"], &["Loading"]),
+            (["NodesSilent", "NodesSilent", "Loading"], &["NodesSilent", "Loading"]),
+            (["InvalidUsers"; 3], &["InvalidUsers"]),
+        ] {
+            let now = conditions(reasons);
+            assert_eq!(Vec::from_iter(changes(&before, &now).iter().map(|told| told.reason.as_str())), expected);
+        }
+    }
 }

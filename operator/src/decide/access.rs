@@ -4,10 +4,12 @@ use super::status;
 use crate::{
     access,
     decision::Act,
+    names::Names,
     observation::{Observation, PodFact},
     resources,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::{ResourceExt, core::DynamicObject};
 use strata_crds::{AccessStatus, KVClusterStatus};
 
 /// The condition of clusters that declare any of it.
@@ -30,12 +32,13 @@ fn unprotected(seen: &Observation) -> Vec<&str> {
 /// Takes out the acts that would open a cluster to more clients before all its pods have the declared protection, and says so.
 pub(super) fn hold_back(seen: &Observation, acts: &mut Vec<Act>) -> Option<String> {
     let pods = unprotected(seen);
-    let held: Vec<String> = acts.iter().filter(|_| !pods.is_empty()).filter_map(|act| opened_by(seen, act)).collect();
-    if held.is_empty() {
+    if pods.is_empty() && !seen.access.is_incomplete {
         return None;
     }
+    let held = acts.iter().find_map(|act| opened_by(seen, act))?;
     acts.retain(|act| opened_by(seen, act).is_none());
-    Some(format!("{} is not changed until spec.auth and spec.tls are in force on {}", held[0], pods.join(", ")))
+    let pods = if pods.is_empty() { "all pods".to_owned() } else { pods.join(", ") };
+    Some(format!("{held} is not changed until spec.auth and spec.tls are in force on {pods}"))
 }
 
 /// The object by which an act may let clients in that nobody named: a Service for those outside, or a policy that stops restricting them.
@@ -47,11 +50,30 @@ fn opened_by(seen: &Observation, act: &Act) -> Option<String> {
     };
     let policy = &seen.cluster.spec.network_policy;
     let is_opening = match kind.as_str() {
-        "Service" => is_external,
+        "Service" => is_external && !is_narrowed(seen, name) && !is_for_protected_pod(seen, name),
         "NetworkPolicy" => seen.applied.contains_key(&(kind.clone(), name.clone())) && (!policy.enabled || policy.clients.is_none()),
         _ => false,
     };
     is_opening.then(|| format!("{kind} {name}"))
+}
+
+/// Whether a Service is to get fewer source ranges, and nothing else: an annotation may make an internal load balancer public.
+fn is_narrowed(seen: &Observation, service: &str) -> bool {
+    let declared = seen.cluster.spec.service.load_balancer_source_ranges.as_deref().unwrap_or_default();
+    let present = seen.source_ranges.get(service);
+    if declared.is_empty() || present.is_some_and(|present| declared.iter().any(|range| !present.contains(range))) {
+        return false;
+    }
+    let mut before = seen.clone();
+    before.cluster.spec.service.load_balancer_source_ranges = present.cloned();
+    let is_it = |object: &&DynamicObject| object.name_any() == service && object.data["spec"].get("type").is_some();
+    super::wanted(&before).0.iter().find(is_it).is_some_and(|object| seen.has_applied(object))
+}
+
+/// Whether a Service leads to a single pod that has all protection. Clients are redirected to it as soon as its node leads a shard.
+fn is_for_protected_pod(seen: &Observation, service: &str) -> bool {
+    let pod = seen.pods.keys().find(|pod| Names::node_service(pod) == service);
+    !seen.access.is_incomplete && pod.is_some_and(|pod| !unprotected(seen).contains(&pod.as_str()))
 }
 
 pub(super) fn tell(seen: &Observation, status: &mut KVClusterStatus) {

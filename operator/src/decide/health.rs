@@ -113,6 +113,7 @@ pub(super) fn problems(seen: &Observation, health: &Health, total: usize, status
         let message = format!("{} of {total} shards have no leader: too few of their replicas work for a quorum", health.leaderless.len());
         problems.push((ErrorClass::QuorumLost, message));
     }
+    problems.extend(empty_service(seen).map(|message| (ErrorClass::NoReadyPods, message)));
     let silent: Vec<String> =
         status.members.iter().filter(|member| is_silent_for_long(seen, member)).map(|member| why(seen, member)).collect();
     if !silent.is_empty() {
@@ -123,6 +124,13 @@ pub(super) fn problems(seen: &Observation, health: &Health, total: usize, status
         problems.push((ErrorClass::UnderReplicated, message));
     }
     problems
+}
+
+/// Why the Service has no endpoints, where the nodes are not the reason.
+fn empty_service(seen: &Observation) -> Option<String> {
+    let (pod, reason) = seen.pods.iter().find_map(|(pod, fact)| Some((pod, fact.held_back.as_ref()?)))?;
+    let is_empty = !seen.pods.values().any(|fact| fact.is_ready);
+    is_empty.then(|| format!("no pod is ready, so the Service has no endpoints; {pod}: {reason}; check spec.podTemplate"))
 }
 
 /// Whether a node has been silent for longer than it takes to start again. One that never started is waited for, and nobody misses it.

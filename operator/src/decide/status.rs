@@ -261,8 +261,9 @@ pub(super) const UNKNOWN: &str = "Unknown";
 /// Whether clients are served, as far as the operator knows. Where nobody can be asked, what was known stays for a while, since nodes need no operator.
 fn available(seen: &Observation, status: &KVClusterStatus) -> &'static str {
     let has = |class: ErrorClass| status.problems.iter().any(|problem| problem.class == class);
-    // Without a quorum nobody serves, and volumes that were rolled back take no writes.
-    if status.phase != ClusterPhase::Running || has(ErrorClass::QuorumLost) || has(ErrorClass::VolumesBehind) {
+    // Without a quorum nobody serves, volumes that were rolled back take no writes, and without a ready pod no client connects.
+    let is_down = [ErrorClass::QuorumLost, ErrorClass::VolumesBehind, ErrorClass::NoReadyPods].into_iter().any(has);
+    if status.phase != ClusterPhase::Running || is_down {
         return FALSE;
     }
     let mut silent = status.members.iter().filter(|member| member.silent_since.is_some() && member.store.is_some());

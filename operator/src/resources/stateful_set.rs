@@ -7,7 +7,7 @@ use super::{
 };
 use crate::access;
 use crate::names::{
-    ANNOTATION_PROTECTION, LABEL_ZONE, Names, PORT_API, PORT_CLUSTER, PORT_PEER, PORT_PLAIN, PORT_STATUS, TOPOLOGY_ZONE,
+    ANNOTATION_PROTECTION, CONTAINER_NODE, LABEL_ZONE, Names, PORT_API, PORT_CLUSTER, PORT_PEER, PORT_PLAIN, PORT_STATUS, TOPOLOGY_ZONE,
     VOLUME_CONFIGURATION, zones,
 };
 use crate::observation::Defaults;
@@ -156,7 +156,7 @@ fn container(given: Given<'_>, zone: &str) -> Container {
     let zone = if zone.is_empty() { "default" } else { zone };
     let image = cluster.spec.image.clone().unwrap_or_else(|| format!("{}:{}", defaults.node_image, cluster.spec.version));
     Container {
-        name: "strata-node".to_owned(),
+        name: CONTAINER_NODE.to_owned(),
         image: Some(image),
         image_pull_policy: Some(format!("{:?}", cluster.spec.pod_template.image_pull_policy)),
         command: Some(vec!["/usr/local/bin/strata-node".to_owned()]),

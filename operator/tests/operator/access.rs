@@ -5,13 +5,14 @@ use crate::{
     jobs::{serving, yaml},
 };
 use k8s_openapi::jiff::SignedDuration;
+use kube::ResourceExt;
 use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, KeyPair, date_time_ymd};
 use strata_operator::{
     access::{self, Secrets},
     certificates::Entries,
     decide::decide,
     decision::Act,
-    names::{ANNOTATION_ROTATE_TLS, Names},
+    names::{ANNOTATION_FINGERPRINT, ANNOTATION_ROTATE_TLS, Names},
     observation::Observation,
 };
 
@@ -248,6 +249,54 @@ fn a_cluster_is_opened_only_when_every_pod_asks_for_the_password() {
         replace_pods(&mut seen);
         assert!(is_changed(&seen));
     }
+}
+
+/// A cluster whose Service was applied with these settings, and whose pods lack the password that is declared now.
+fn unprotected_behind(service: &str) -> Observation {
+    let mut seen = serving();
+    seen.cluster.spec.service = yaml(service);
+    for act in decide(&seen).acts {
+        let Act::Apply(object) = act else { continue };
+        let key = (object.types.clone().expect("it has a kind").kind, object.name_any());
+        seen.applied.insert(key, object.annotations()[ANNOTATION_FINGERPRINT].clone());
+    }
+    seen.source_ranges.extend(seen.cluster.spec.service.load_balancer_source_ranges.clone().map(|ranges| ("orders".to_owned(), ranges)));
+    seen.cluster.spec.auth = Some(yaml("passwordSecretRef: {name: password, key: password}"));
+    seen
+}
+
+#[test]
+fn a_service_can_always_be_narrowed_or_closed() {
+    let ranges = |ranges: &str| format!("{{type: LoadBalancer, loadBalancerSourceRanges: [{ranges}]}}");
+    let (open, one, both) = ("type: LoadBalancer".to_owned(), ranges("10.0.0.0/8"), ranges("10.0.0.0/8, 192.0.2.0/24"));
+    let (internal, closed) = ("{type: LoadBalancer, annotations: {internal: 'true'}}".to_owned(), "{}".to_owned());
+    for (before, after, is_applied) in [
+        (&open, &one, true),
+        (&both, &one, true),
+        (&open, &closed, true),
+        (&one, &both, false),
+        (&one, &open, false),
+        (&closed, &one, false),
+        (&internal, &one, false),
+    ] {
+        for is_secret_missing in [false, true] {
+            let mut seen = unprotected_behind(before);
+            (seen.cluster.spec.service, seen.access.is_incomplete) = (yaml(after), is_secret_missing);
+            if is_secret_missing {
+                replace_pods(&mut seen);
+            }
+            assert_eq!(decide(&seen).acts.iter().any(|act| subject(act) == "Service orders"), is_applied, "from {before} to {after}");
+        }
+    }
+}
+
+#[test]
+fn a_protected_pod_gets_its_own_service_while_others_wait() {
+    let mut seen = unprotected_behind("{}");
+    seen.cluster.spec.service = yaml("{type: LoadBalancer, perNode: {}}");
+    seen.pods.entry("orders-b-0".to_owned()).or_default().protection = vec!["auth".to_owned()];
+    let services: Vec<String> = decide(&seen).acts.iter().map(subject).filter(|subject| subject.starts_with("Service ")).collect();
+    assert_eq!(services, ["Service orders-b-0-ext"]);
 }
 
 #[test]

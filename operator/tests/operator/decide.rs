@@ -121,6 +121,7 @@ impl World {
             lease_transitions: 1,
             defaults: Defaults { node_image: "strata".to_owned(), operator_namespace: None },
             applied: BTreeMap::new(),
+            source_ranges: BTreeMap::new(),
             sets: BTreeMap::new(),
             claims: BTreeMap::new(),
             state: Ok(None),

@@ -144,6 +144,40 @@ fn a_rollout_takes_no_pod_from_the_service_while_a_new_one_is_not_ready() {
 }
 
 #[test]
+fn after_another_edit_the_pod_that_is_not_ready_goes_first() {
+    let all = declaring(None, |seen| outdate(seen, |_| true));
+    for pod in all.pods.keys() {
+        let mut seen = all.clone();
+        seen.pods.entry(pod.clone()).or_default().is_ready = false;
+        assert_eq!(touched(&decide(&seen)), [pod.as_str()]);
+    }
+}
+
+#[test]
+fn a_rollout_stops_when_a_secret_is_deleted_that_new_pods_need() {
+    let mut seen = declaring(None, |seen| outdate(seen, |pod| pod != POD));
+    assert_eq!(touched(&decide(&seen)).len(), 1);
+    seen.access.is_incomplete = true;
+    let decision = decide(&seen);
+    assert!(touched(&decision).is_empty());
+    assert_eq!(decision.status.update.expect("pods are outdated").blocked_by, ["a Secret that new pods need is missing"]);
+}
+
+#[test]
+fn a_cluster_is_not_ready_while_sidecars_keep_all_pods_out_of_the_service() {
+    let mut seen = declaring(None, |_| ());
+    let ready = |seen: &Observation| decide(seen).status.conditions.swap_remove(0);
+    for pod in Vec::from_iter(seen.pods.keys().cloned()) {
+        assert_eq!(ready(&seen).status, "True", "{pod} is still ready");
+        let fact = seen.pods.entry(pod).or_default();
+        (fact.is_ready, fact.held_back) = (false, Some("containers with unready status: [shipper]".to_owned()));
+    }
+    let ready = ready(&seen);
+    assert_eq!((&ready.type_[..], &ready.status[..], &ready.reason[..]), ("Ready", "False", "NoReadyPods"));
+    assert!(ready.message.contains("[shipper]"), "{}", ready.message);
+}
+
+#[test]
 fn a_rollout_stops_at_a_pod_that_cannot_archive_and_can_be_reverted_with_a_full_log() {
     let script = "archive\npod orders-a-0 holds a1\npod orders-c-0 holds c1\npod orders-a-0 archives published\npod orders-c-0 archives failing AccessDenied";
     let (mut seen, told) = (declaring(None, |seen| outdate(seen, |pod| pod != POD)), seen_after(&format!("{script}\n> look")));

@@ -384,6 +384,7 @@ impl Simulation {
             lease_transitions: at.transitions,
             defaults: Defaults { node_image: "strata".to_owned(), operator_namespace: None },
             applied: pass.applied.clone(),
+            source_ranges: BTreeMap::new(),
             sets: BTreeMap::new(),
             claims: pods(&pass.cluster)
                 .iter()
