@@ -362,7 +362,8 @@ impl<T> Host<T> {
 
     pub(super) fn document_answered(&mut self, id: CallId, answered: Answered) {
         let now_ms = self.now.monotonic_ms;
-        let agreed = self.first_shard_led().and_then(|first| self.replicas.get(&first)?.agreed.get(&AgreementKind::Cluster).cloned());
+        let first = self.first_shard_led();
+        let agreed = first.and_then(|first| self.replicas.get(&first)?.agreed.get(&AgreementKind::Cluster).cloned());
         let Some(tier) = &mut self.tier else { return };
         let missing = || archive_missing(&tier.settings.place, &tier.settings.layout);
         let Some(open) = &mut tier.open else { return };
@@ -372,6 +373,10 @@ impl<T> Host<T> {
             return;
         }
         let stage = std::mem::take(&mut publication.stage);
+        // Only a leader knows what was agreed. This node may lead again before the next tick, and then asks again.
+        if first.is_none() {
+            return;
+        }
         match (stage, answered) {
             (Stage::Idle, _) => {}
             (Stage::Seeking(number), Err(error)) if error.is_not_found() => self.child_answered(number, None),
@@ -533,4 +538,43 @@ fn archive_missing(place: &Place, path: &Layout) -> ObjectError {
 
 fn lives_of(document: &ClusterDocument) -> Vec<LifeId> {
     document.lives.iter().map(|life| life.life).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::{
+        start::tests::host_with_voters,
+        tier::{Tier, TierSettings},
+    };
+    use strata_engine::{identity::Membership, tier::archive::WhenFull};
+    use strata_node_api::{Answer, ArchiveClaim};
+
+    #[test]
+    fn a_document_that_arrives_between_two_terms_as_leader_is_no_sign_of_old_volumes() {
+        let text = include_str!("../../engine/testdata/format/v1/cluster.json");
+        let ClusterDocument { cluster, incarnation, .. } = ClusterDocument::decode(text.as_bytes()).expect("it is a fixture");
+        let mut host = host_with_voters(3);
+        host.stores.identity.membership = Some(Membership { cluster, incarnation });
+        host.tier = Some(Tier::new(TierSettings {
+            place: Place { store: "store".to_owned(), bucket: "bucket".to_owned() },
+            layout: Layout::new("shop").expect("it is a path"),
+            flush_interval_ms: 1_000,
+            local_log_bound_bytes: 1 << 20,
+            when_full: WhenFull::RefuseWrites,
+            checkpoint_interval_ms: None,
+            part_bytes: 1 << 20,
+            cold_after_ms: None,
+        }));
+        let (namespace_uid, kv_cluster_uid, document) = (String::new(), String::new(), text.to_owned());
+        let claim = ArchiveClaim { namespace_uid, kv_cluster_uid, may_continue: true, gone: None, retire: Vec::new(), document };
+        assert_eq!(host.open_archive(claim), Answer::Done);
+
+        // It asked as the leader, and is a follower now.
+        let publication = &mut host.open().expect("it was opened").publication;
+        (publication.stage, publication.asked) = (Stage::Looking(0), Some(CallId(7)));
+        host.document_answered(CallId(7), Ok(Response::Bytes { bytes: text.into(), size: text.len() as u64 }));
+        let publication = &host.open().expect("it was opened").publication;
+        assert!(publication.check.is_none() && publication.may_ask(0), "{:?} at {:?}", publication.check, publication.stage);
+    }
 }
