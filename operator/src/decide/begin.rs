@@ -93,7 +93,11 @@ pub(super) fn begin(seen: &Observation, decision: &mut Decision) {
                 // Pods that Kubernetes has not started yet are on their way; those that run and say nothing are a problem.
                 (BootstrapWait::Silent { pods }, _) => match not_started(seen, pods).or_else(|| just_started(seen, pods)) {
                     Some(pods) => status.waiting.push(pods),
-                    None => status::problem(seen, status, ErrorClass::NodesSilent, wait.to_string(), true),
+                    None => {
+                        let failed =
+                            pods.iter().find_map(|pod| Some(format!("{pod} failed: {}; ", seen.pods.get(pod)?.last_error.as_ref()?)));
+                        status::problem(seen, status, ErrorClass::NodesSilent, format!("{}{wait}", failed.unwrap_or_default()), true);
+                    }
                 },
             }
         }

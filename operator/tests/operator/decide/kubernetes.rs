@@ -38,6 +38,7 @@ impl World {
             ["pod", pod, "started"] => self.pod(pod).started = Some(self.seen.now),
             ["pod", pod, "outdated"] => self.pod(pod).is_outdated = true,
             ["pod", pod, "crashed"] => self.pod(pod).is_crashed = true,
+            ["pod", pod, "exited", "with", words @ ..] => self.pod(pod).last_error = Some(words.join(" ")),
             ["pod", pod, "unbound"] => self.pod(pod).lacks_volume = true,
             ["clock", seconds] => {
                 let later = k8s_openapi::jiff::SignedDuration::from_secs(seconds.parse().expect("seconds"));
