@@ -41,11 +41,12 @@ impl Told for KVScheduledBackup {
 
 /// The first condition that is said otherwise than before: an event tells of it, once.
 pub fn news<'a>(before: &[Condition], now: &'a [Condition]) -> Option<&'a Condition> {
-    let is_same = |now: &&Condition| {
-        let before = before.iter().find(|before| before.type_ == now.type_);
-        before.is_some_and(|before| (&before.status, &before.reason) == (&now.status, &now.reason))
-    };
-    now.iter().find(|now| !is_same(now))
+    now.iter().find(|now| is_new(before, now))
+}
+
+/// Whether a condition has another status or reason than before.
+pub fn is_new(before: &[Condition], now: &Condition) -> bool {
+    !before.iter().any(|old| (&old.type_, &old.status, &old.reason) == (&now.type_, &now.status, &now.reason))
 }
 
 /// What is said of an object.

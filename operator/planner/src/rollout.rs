@@ -102,7 +102,7 @@ pub enum Unmet {
     },
     /// The log archive is behind its bound.
     ArchiveBehind,
-    /// A Secret that a new pod mounts is missing.
+    /// A Secret that a new pod mounts is missing or rejected.
     SecretMissing,
     /// A pod that is up to date cannot archive, and one that is not can.
     CannotArchive {
@@ -118,8 +118,8 @@ struct Turn<'a> {
     is_running: bool,
     /// A pod whose leaders are already being evicted is finished before another is begun.
     is_not_evicted: bool,
-    /// Then one whose node works and gets no clients: the Service loses nothing by it.
-    may_be_missed: bool,
+    /// Then a pod that is not ready although its node reports: the Service loses nothing by its restart.
+    is_ready_or_silent: bool,
     /// Fewest leaders first.
     leaders: usize,
     /// Breaks ties.
@@ -148,7 +148,7 @@ fn turn<'a>(view: &View, pod: &'a PodView, policy: &Policy) -> Turn<'a> {
     Turn {
         is_running: !pod.is_crashed,
         is_not_evicted: !node.is_some_and(|node| node.is_evicted),
-        may_be_missed: pod.is_ready || !node.is_some_and(|node| node.is_fresh(policy)),
+        is_ready_or_silent: pod.is_ready || !node.is_some_and(|node| node.is_fresh(policy)),
         leaders: pod.store.map_or(0, |store| leaders(view, store)),
         name: &pod.name,
     }
@@ -237,7 +237,9 @@ impl fmt::Display for Unmet {
                 write!(out, "{shards} other shards are under-replicated, such as {first}")
             }
             Unmet::CannotArchive { pod } => write!(out, "pod {pod} cannot archive with the new settings"),
-            Unmet::SecretMissing => write!(out, "a Secret that new pods need is missing"),
+            Unmet::SecretMissing => {
+                write!(out, "a Secret of spec.auth or spec.tls is missing or rejected: correct the one that status.problems names")
+            }
             Unmet::ArchiveBehind => write!(out, "the log that is not archived yet has reached its bound"),
         }
     }

@@ -7,6 +7,7 @@ use crate::{
     decision::Decision,
     error::Error,
     observe::{self, Seen},
+    status,
 };
 use kube::{
     ResourceExt,
@@ -41,10 +42,8 @@ pub async fn reconcile(cluster: Arc<KVCluster>, context: Arc<Context>) -> Result
 
 /// The changes that are worth an event: those of `Ready`, and of `ClientAccessReady`, which follows rotations.
 fn changes<'a>(before: &[Condition], now: &'a [Condition]) -> Vec<&'a Condition> {
-    let is_old =
-        |now: &Condition| before.iter().any(|old| (&old.type_, &old.status, &old.reason) == (&now.type_, &now.status, &now.reason));
     let told = now.iter().filter(|now| ["Ready", "ClientAccessReady"].contains(&now.type_.as_str()));
-    let mut changed: Vec<&Condition> = told.filter(|now| !is_old(now)).collect();
+    let mut changed: Vec<&Condition> = told.filter(|now| status::is_new(before, now)).collect();
     // Both may name the same problem.
     changed.dedup_by(|one, other| one.message == other.message);
     changed

@@ -160,7 +160,10 @@ fn a_rollout_stops_when_a_secret_is_deleted_that_new_pods_need() {
     seen.access.is_incomplete = true;
     let decision = decide(&seen);
     assert!(touched(&decision).is_empty());
-    assert_eq!(decision.status.update.expect("pods are outdated").blocked_by, ["a Secret that new pods need is missing"]);
+    assert_eq!(
+        decision.status.update.expect("pods are outdated").blocked_by,
+        ["a Secret of spec.auth or spec.tls is missing or rejected: correct the one that status.problems names"]
+    );
 }
 
 #[test]
