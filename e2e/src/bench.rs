@@ -12,7 +12,7 @@
 //! - fsync is on everywhere and counted from outside, by the kernel's tracepoints. What lies in memory only is refused as a disk.
 //! - A peer is loaded as well as we are: the same generator for redis-server, and one of the same making for etcd, on its leader.
 //! - Per core means operations for each second of CPU time of all the side's server processes together.
-//! - Nothing here fails for being slow: the bars stand in the issue, the figures in `docs/src/internals/performance.md`.
+//! - Nothing here fails for being slow: targets and figures are in `docs/src/internals/performance.md`.
 //!
 //! Not done, and why: no second machine. The client's CPU time is printed, so that a reader sees when it was the client that was measured.
 

@@ -17,7 +17,7 @@ use strata_e2e::{
     workload::{Load, Size, log_of_acks::Ack},
 };
 
-/// How long a fault or its end may take to be seen in reports: the issue asks for a minute.
+/// How long a fault or its end may take to be seen in reports.
 const SEEN_DEADLINE: Duration = Duration::from_secs(60);
 
 /// How long an entry that an election appended may lie in the log alone.

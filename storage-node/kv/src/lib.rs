@@ -52,8 +52,8 @@
 //! How it is judged: scripts with recorded replies (`testdata/*.txt`), random streams against redis-server reply by reply
 //! (`tests/differential.rs`), properties of encodings, overlay and walks, and fixtures of the formats (`testdata/format/v2`).
 //!
-//! Not done here, and why: several tables are a later issue; the type byte of a record and the
-//! command table are where they will go. A hash is copied within one entry, so a large one is refused.
+//! Not done here, and why: tables. Each has shards of its own, so evaluation never sees more than one. COPY writes a value within one
+//! entry, so it refuses a large one.
 
 pub mod acl;
 pub mod command;
