@@ -41,12 +41,12 @@ spec:
         properties:
           spec:
             description: |-
-              Replaces all keys of a table by those that `strata-load build` wrote to the bucket. The old keys serve until the new ones are complete, and clients see either all of the old ones or all of the new ones.
+              Replaces all keys of a table with those that `strata-load build` wrote to the bucket. The old keys are served until the new ones are completely loaded, and clients see either all of the old ones or all of the new ones.
 
-              Runs once, and stays Complete or Failed. Deleting it before the switch cancels it, and so does a newer KVLoad of the same table. Immutable.
+              Runs once, and stays Complete or Failed. To cancel a load that has not replaced the table yet, delete the KVLoad or create a newer one for the same table. Immutable.
             properties:
               clusterRef:
-                description: The KVCluster. It must have `spec.archive`.
+                description: The KVCluster to load into. It must have `spec.archive`.
                 properties:
                   name:
                     description: Name of the object.
@@ -65,7 +65,7 @@ spec:
                 - message: 'spec.path is not a path: write names of letters, digits, ''.'', ''_'' and ''-'', with ''/'' between them, such as loads/features/monday'
                   rule: self.matches('^[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*$')
               table:
-                description: Name of one of its `spec.tables`.
+                description: Name of the table to replace, from the KVCluster's `spec.tables`.
                 maxLength: 63
                 minLength: 1
                 type: string
@@ -86,7 +86,7 @@ spec:
             properties:
               conditions:
                 default: []
-                description: '`Complete` and `Failed`; their message says how far it is.'
+                description: The conditions `Complete` and `Failed`. Their messages show the progress.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -122,7 +122,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               endedAt:
-                description: When it completed or failed.
+                description: When the load completed or failed.
                 format: date-time
                 nullable: true
                 type: string
@@ -142,7 +142,7 @@ spec:
                 - Failed
                 type: string
               problem:
-                description: Why it is waiting, or why it failed.
+                description: Why the load is waiting, or why it failed.
                 nullable: true
                 properties:
                   attempts:
@@ -201,7 +201,7 @@ spec:
                     description: Whether the operator tries again by itself.
                     type: boolean
                   since:
-                    description: When it was first seen.
+                    description: When the problem was first seen.
                     format: date-time
                     type: string
                 required:

@@ -44,7 +44,7 @@ spec:
             description: |-
               An S3 bucket and how to reach it, for the archives of clusters. KVClusters and KVRestores refer to it.
 
-              To rotate the credentials, change the Secret. Nodes read it from mounted files, which Kubernetes updates within about a minute, and need no restart. New credentials are not tested first: keep the old ones valid until then. A change of this object is tested first, and then restarts the nodes one by one.
+              To rotate the credentials, change the Secret. Nodes read it from mounted files, which Kubernetes updates within about a minute, and need no restart. New credentials are not tested first: keep the old ones valid until all nodes have the new ones. When this object changes, the operator tests it, and then restarts the nodes one by one.
             properties:
               ambientCredentials:
                 default: false
@@ -83,7 +83,7 @@ spec:
                 - name
                 type: object
               encryption:
-                description: 'Server-side encryption that uploads ask for. Existing objects stay as they are. Default: that of the bucket.'
+                description: 'Server-side encryption of new objects. Existing objects stay as they are. Default: that of the bucket.'
                 nullable: true
                 properties:
                   kmsKeyID:
@@ -125,7 +125,7 @@ spec:
                 type: string
               sessionToken:
                 default: false
-                description: 'Whether the key in that Secret is temporary, with a third entry `sessionToken`. Default: false.'
+                description: 'Whether the access key of `credentialsSecretRef` is temporary. If so, the Secret needs a third entry, `sessionToken`. Default: false.'
                 type: boolean
               webIdentity:
                 description: A role that is assumed with the token of a ServiceAccount, as with IAM roles for service accounts (IRSA).
@@ -137,7 +137,7 @@ spec:
                     pattern: ^arn:[!-~]+$
                     type: string
                   serviceAccountName:
-                    description: 'ServiceAccount of this namespace. The nodes run as it, and the operator requests tokens for it: its chart must list the name in `s3.serviceAccounts`.'
+                    description: ServiceAccount of this namespace. The nodes run as it, and the operator requests tokens for it. The operator's chart must list the name in `s3.serviceAccounts`.
                     maxLength: 253
                     pattern: ^[a-z0-9][-a-z0-9.]*$
                     type: string
@@ -166,7 +166,7 @@ spec:
             properties:
               conditions:
                 default: []
-                description: '`Ready`.'
+                description: The condition `Ready`.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -275,7 +275,7 @@ spec:
                     description: Whether the operator tries again by itself.
                     type: boolean
                   since:
-                    description: When it was first seen.
+                    description: When the problem was first seen.
                     format: date-time
                     type: string
                 required:
@@ -286,7 +286,7 @@ spec:
                 - since
                 type: object
               verifiedSpec:
-                description: The last spec that passed a test, as JSON. Nodes keep it while a later one fails.
+                description: The last spec that passed a test, as JSON. Nodes keep using it while a newer spec fails the test.
                 nullable: true
                 type: string
             type: object

@@ -48,9 +48,9 @@ spec:
         properties:
           spec:
             description: |-
-              A restore of a cluster from a bucket into a new KVCluster, to the latest state or an earlier one; or only the plan of a restore.
+              Restores the latest or an earlier state of a cluster from a bucket into a new KVCluster. In mode Plan, it only reports what a restore would do.
 
-              The new KVCluster refers to it with `spec.bootstrap.restoreRef`. The data that is restored from is only read. Runs once, and stays Complete or Failed.
+              The new KVCluster refers to it with `spec.bootstrap.restoreRef`. The source archive is only read. Runs once, and stays Complete or Failed.
             properties:
               mode:
                 description: Whether to restore, or only to plan it. Immutable.
@@ -63,7 +63,7 @@ spec:
                   rule: self == oldSelf
               onTargetBeyondEnd:
                 default: Fail
-                description: 'What to do if the bucket does not reach that time, or the log of that backup has a gap. Decided before any data is fetched. Default: Fail. Immutable.'
+                description: 'What to do if the archive ends before the target time, or the log of the target backup has a gap. Decided before any data is fetched. Default: Fail. Immutable.'
                 enum:
                 - Fail
                 - RestoreToLatest
@@ -75,7 +75,7 @@ spec:
                 description: What to restore from. Immutable.
                 properties:
                   incarnation:
-                    description: 'Incarnation to restore, as `status.incarnation` of the KVCluster had it. Default: the last one; needed only where a problem of class AmbiguousLineage asks for it.'
+                    description: 'Incarnation to restore, as shown in `status.incarnation` of the source KVCluster. Set it only when the status reports AmbiguousLineage. Default: the latest incarnation.'
                     maxLength: 16
                     nullable: true
                     type: string
@@ -114,7 +114,7 @@ spec:
                 description: Which state to restore. Immutable.
                 properties:
                   backup:
-                    description: 'For type Backup: the name of a KVBackup of this namespace that is Complete or, where there is no such object, of a backup that the bucket records.'
+                    description: 'For type Backup: the name of a Complete KVBackup in this namespace. If there is no such object, the name is looked up among the backups recorded in the bucket.'
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -156,12 +156,12 @@ spec:
                 format: int64
                 type: integer
               cluster:
-                description: The KVCluster that it restores into.
+                description: The KVCluster that receives the data.
                 nullable: true
                 type: string
               conditions:
                 default: []
-                description: '`Complete`: the cluster serves. `Failed`. `Independent`: the cluster needs nothing from the source any more.'
+                description: The conditions `Complete` (the cluster serves), `Independent` (the cluster no longer needs its source) and `Failed`.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -197,12 +197,12 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               endedAt:
-                description: When it completed or failed.
+                description: When the restore completed or failed.
                 format: date-time
                 nullable: true
                 type: string
               expectedEnd:
-                description: When it will be complete at the current speed.
+                description: Expected end of the restore, at the current speed.
                 format: date-time
                 nullable: true
                 type: string
@@ -237,7 +237,7 @@ spec:
                     type: integer
                   gaps:
                     default: []
-                    description: Parts of the log that are missing before that time, one sentence each.
+                    description: Parts of the log that are missing before the target time, one sentence each.
                     items:
                       type: string
                     type: array
@@ -262,7 +262,7 @@ spec:
                     type: integer
                 type: object
               problem:
-                description: Why it is waiting, or why it failed.
+                description: Why the restore is waiting, or why it failed.
                 nullable: true
                 properties:
                   attempts:
@@ -321,7 +321,7 @@ spec:
                     description: Whether the operator tries again by itself.
                     type: boolean
                   since:
-                    description: When it was first seen.
+                    description: When the problem was first seen.
                     format: date-time
                     type: string
                 required:
@@ -332,7 +332,7 @@ spec:
                 - since
                 type: object
               sourceUnusedSince:
-                description: Since when the restored cluster needs nothing from the source any more. The source keeps what the restore needs until a day after that.
+                description: When the restored cluster stopped depending on its source. The source keeps the restored data for one more day.
                 format: date-time
                 nullable: true
                 type: string

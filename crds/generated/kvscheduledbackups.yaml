@@ -48,7 +48,7 @@ spec:
             description: |-
               Creates a KVBackup at once and then by a schedule, and deletes those that are older than `keepFor`.
 
-              Its backups have the label `strata.dev/schedule`; remove it from one that is to stay. Deleting the schedule deletes no backup.
+              Its backups have the label `strata.dev/schedule`; remove the label from a backup to keep that backup. Deleting the schedule deletes no backup.
             properties:
               clusterRef:
                 description: The KVCluster to back up. It must have `spec.archive`. Immutable.
@@ -73,7 +73,7 @@ spec:
                 - message: 'spec.keepFor is not a time of 1m or more: write a whole number above zero with m or h, such as 168h'
                   rule: self.matches('^[1-9][0-9]*[mh]$')
               schedule:
-                description: The five fields of cron, in UTC, such as `0 3 * * *`. Runs that were missed are made up for by one backup.
+                description: The five fields of cron, in UTC, such as `0 3 * * *`. If runs were missed, one backup is made for all of them.
                 maxLength: 200
                 type: string
               suspend:
@@ -85,7 +85,7 @@ spec:
             - schedule
             type: object
           status:
-            description: What a schedule has done. It is read from the KVBackups, so it is current also while all pods of the cluster are down.
+            description: State of a schedule. It is computed from the KVBackups, so it stays current even while the cluster is down.
             nullable: true
             properties:
               backups:
@@ -95,7 +95,7 @@ spec:
                 type: integer
               conditions:
                 default: []
-                description: '`Ready`: false while the schedule is invalid or suspended, and while its last backup is held up or has failed.'
+                description: The condition `Ready`. It is false while the schedule is invalid or suspended, and while its last backup is held up or has failed.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -131,7 +131,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               lastRun:
-                description: The last time of the schedule for which a backup was created.
+                description: The last scheduled time for which a backup was created.
                 format: date-time
                 nullable: true
                 type: string
@@ -140,14 +140,14 @@ spec:
                 nullable: true
                 properties:
                   bytes:
-                    description: Its size in bytes.
+                    description: Size of the backup in bytes.
                     format: int64
                     type: integer
                   name:
                     description: Name of the KVBackup.
                     type: string
                   time:
-                    description: The time that it holds.
+                    description: Point in time of the backup.
                     format: date-time
                     type: string
                 required:
@@ -156,7 +156,7 @@ spec:
                 - time
                 type: object
               nextRun:
-                description: The next time of the schedule.
+                description: The next scheduled time.
                 format: date-time
                 nullable: true
                 type: string

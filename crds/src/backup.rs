@@ -10,8 +10,8 @@ use crate::quantity::is_immutable;
 
 /// A backup: the state of a cluster at one time, kept in its bucket as a checkpoint of every shard and the log that follows it.
 ///
-/// Runs once, and stays Complete or Failed. It consists of files under the cluster's own path, so it survives the loss of the cluster, but not the
-/// loss of the bucket.
+/// Runs once, and stays Complete or Failed. The backup consists of files under the cluster's own path in the bucket, so it survives the
+/// loss of the cluster, but not the loss of the bucket.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "strata.dev",
@@ -49,32 +49,32 @@ pub struct KVBackupStatus {
     /// The cluster's `status.incarnation` when the backup was made.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub incarnation: Option<String>,
-    /// KVObjectStore of the bucket that holds it.
+    /// KVObjectStore of the bucket that holds the backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub object_store: Option<String>,
     /// Path in the bucket.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
-    /// The checkpoint of each shard, in the order of their ids.
+    /// The checkpoint of each shard, sorted by shard id.
     pub checkpoints: Vec<BackupCheckpoint>,
     /// Start time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
-    /// When it completed or failed.
+    /// When the backup completed or failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended_at: Option<Time>,
-    /// The time that the backup holds: every write acknowledged before it is included.
+    /// Point in time of the backup. Every write acknowledged before this time is included.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<Time>,
-    /// Shards whose checkpoint is in the bucket, out of all, such as `16/16`.
+    /// Number of shards whose checkpoint is in the bucket, and the total number of shards, such as `16/16`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shards: Option<String>,
     /// Size of the backup in bytes. A restore fetches this much for each replica.
     pub bytes_total: i64,
-    /// Why it is waiting, or why it failed.
+    /// Why the backup is waiting, or why it failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<Problem>,
-    /// `Complete` and `Failed`.
+    /// The conditions `Complete` and `Failed`.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }
@@ -87,8 +87,8 @@ pub struct BackupCheckpoint {
     pub shard: String,
     /// Number of the checkpoint's document in the bucket.
     pub number: i64,
-    /// Size of its files in bytes.
+    /// Size of the checkpoint's files in bytes.
     pub bytes: i64,
-    /// Time of the last write in it, in milliseconds since the Unix epoch.
+    /// Time of the last write in the checkpoint, in milliseconds since the Unix epoch.
     pub last_write_millis: i64,
 }

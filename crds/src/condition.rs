@@ -76,14 +76,14 @@ pub enum ErrorClass {
     DiskFull,
     /// Fsyncs on a node's disk are slow.
     DiskSlow,
-    /// Writes to a shard are quicker than a copy of it, which starts again and again. Raise `spec.balance.rate`.
+    /// Clients write to a shard faster than its replica is copied, so the copy keeps restarting. Raise `spec.balance.rate`.
     CopyTooSlow,
     /// A replica stopped because applying an entry failed.
     ReplicaStopped,
     /// A node or the operator is too old for the data, the archive or the spec, or `spec.featureLevel` cannot be reached. Use a newer version, or correct the field.
     WrongVersion,
-    /// The Kubernetes API server rejected an object of the cluster, or a change of one; the message has its words. Correct the field, the quota or
-    /// the policy that it names.
+    /// The Kubernetes API server rejected an object of the cluster, or a change of one; the message quotes its error. Correct the field,
+    /// the quota or the policy that the error names.
     ObjectRejected,
     /// A schedule of backups is malformed, never fires, or would keep too many. Correct `spec.schedule` or `spec.keepFor`.
     InvalidSchedule,
@@ -152,7 +152,7 @@ impl ErrorClass {
     }
 }
 
-/// An error, and for how long it has been one.
+/// A current problem, and when it began.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Problem {
@@ -162,7 +162,7 @@ pub struct Problem {
     pub message: String,
     /// Whether the operator tries again by itself.
     pub retryable: bool,
-    /// When it was first seen.
+    /// When the problem was first seen.
     pub since: Time,
     /// Number of attempts so far.
     pub attempts: i32,
@@ -176,7 +176,7 @@ pub enum JobPhase {
     Pending,
     /// In progress.
     Running,
-    /// Waiting for something that may pass; it continues by itself.
+    /// Blocked by a problem that may be temporary. Work continues by itself when the problem ends.
     Waiting,
     /// Done.
     Complete,

@@ -6,10 +6,12 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Replaces all keys of a table by those that `strata-load build` wrote to the bucket. The old keys serve until the new ones are complete, and clients
+/// Replaces all keys of a table with those that `strata-load build` wrote to the bucket. The old keys are served until the new ones are
+/// completely loaded, and clients
 /// see either all of the old ones or all of the new ones.
 ///
-/// Runs once, and stays Complete or Failed. Deleting it before the switch cancels it, and so does a newer KVLoad of the same table. Immutable.
+/// Runs once, and stays Complete or Failed. To cancel a load that has not replaced the table yet, delete the KVLoad or create a newer one
+/// for the same table. Immutable.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "strata.dev",
@@ -31,9 +33,9 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = is_immutable("spec", "a load runs once; create another KVLoad"))]
 pub struct KVLoadSpec {
-    /// The KVCluster. It must have `spec.archive`.
+    /// The KVCluster to load into. It must have `spec.archive`.
     pub cluster_ref: Reference,
-    /// Name of one of its `spec.tables`.
+    /// Name of the table to replace, from the KVCluster's `spec.tables`.
     #[schemars(length(min = 1, max = 63))]
     #[x_kube(validation = Rule::new("self != 'default'")
         .message("spec.table is the default table, which cannot be replaced: declare a table in spec.tables of the KVCluster, and name that"))]
@@ -53,13 +55,13 @@ pub struct KVLoadStatus {
     pub observed_generation: i64,
     /// Phase of the load.
     pub phase: JobPhase,
-    /// When it completed or failed.
+    /// When the load completed or failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended_at: Option<Time>,
-    /// Why it is waiting, or why it failed.
+    /// Why the load is waiting, or why it failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<Problem>,
-    /// `Complete` and `Failed`; their message says how far it is.
+    /// The conditions `Complete` and `Failed`. Their messages show the progress.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 /// An S3 bucket and how to reach it, for the archives of clusters. KVClusters and KVRestores refer to it.
 ///
 /// To rotate the credentials, change the Secret. Nodes read it from mounted files, which Kubernetes updates within about a minute, and need no
-/// restart. New credentials are not tested first: keep the old ones valid until then. A change of this object is tested first, and then restarts the
-/// nodes one by one.
+/// restart. New credentials are not tested first: keep the old ones valid until all nodes have the new ones. When this object changes, the
+/// operator tests it, and then restarts the nodes one by one.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "strata.dev",
@@ -53,7 +53,7 @@ pub struct KVObjectStoreSpec {
     /// Secret with the entries `accessKeyID` and `secretAccessKey`. Set either this, `webIdentity` or `ambientCredentials`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials_secret_ref: Option<Reference>,
-    /// Whether the key in that Secret is temporary, with a third entry `sessionToken`. Default: false.
+    /// Whether the access key of `credentialsSecretRef` is temporary. If so, the Secret needs a third entry, `sessionToken`. Default: false.
     #[serde(default)]
     pub session_token: bool,
     /// A role that is assumed with the token of a ServiceAccount, as with IAM roles for service accounts (IRSA).
@@ -67,7 +67,7 @@ pub struct KVObjectStoreSpec {
     /// certificate authorities.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_secret_ref: Option<Reference>,
-    /// Server-side encryption that uploads ask for. Existing objects stay as they are. Default: that of the bucket.
+    /// Server-side encryption of new objects. Existing objects stay as they are. Default: that of the bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<Encryption>,
 }
@@ -92,7 +92,7 @@ pub struct WebIdentity {
     #[serde(rename = "roleARN")]
     #[schemars(length(max = 2_048), regex(pattern = "^arn:[!-~]+$"))]
     pub role_arn: String,
-    /// ServiceAccount of this namespace. The nodes run as it, and the operator requests tokens for it: its chart must list the name in
+    /// ServiceAccount of this namespace. The nodes run as it, and the operator requests tokens for it. The operator's chart must list the name in
     /// `s3.serviceAccounts`.
     #[schemars(length(max = 253), regex(pattern = "^[a-z0-9][-a-z0-9.]*$"))]
     pub service_account_name: String,
@@ -141,7 +141,7 @@ pub enum EncryptionKind {
 pub struct KVObjectStoreStatus {
     /// The `metadata.generation` that this status describes.
     pub observed_generation: i64,
-    /// The last spec that passed a test, as JSON. Nodes keep it while a later one fails.
+    /// The last spec that passed a test, as JSON. Nodes keep using it while a newer spec fails the test.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verified_spec: Option<String>,
     /// Time of the last test.
@@ -153,7 +153,7 @@ pub struct KVObjectStoreStatus {
     /// Why the last test failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<Problem>,
-    /// `Ready`.
+    /// The condition `Ready`.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }

@@ -6,9 +6,9 @@ use kube::{CustomResource, KubeSchema, core::Rule};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A restore of a cluster from a bucket into a new KVCluster, to the latest state or an earlier one; or only the plan of a restore.
+/// Restores the latest or an earlier state of a cluster from a bucket into a new KVCluster. In mode Plan, it only reports what a restore would do.
 ///
-/// The new KVCluster refers to it with `spec.bootstrap.restoreRef`. The data that is restored from is only read. Runs once, and stays Complete or
+/// The new KVCluster refers to it with `spec.bootstrap.restoreRef`. The source archive is only read. Runs once, and stays Complete or
 /// Failed.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
@@ -42,7 +42,8 @@ pub struct KVRestoreSpec {
     #[serde(default)]
     #[x_kube(validation = is_immutable("spec.target", "create another KVRestore"))]
     pub target: RestoreTarget,
-    /// What to do if the bucket does not reach that time, or the log of that backup has a gap. Decided before any data is fetched. Default: Fail. Immutable.
+    /// What to do if the archive ends before the target time, or the log of the target backup has a gap. Decided before any data is
+    /// fetched. Default: Fail. Immutable.
     #[serde(default)]
     #[x_kube(validation = is_immutable("spec.onTargetBeyondEnd", "create another KVRestore"))]
     pub on_target_beyond_end: BeyondEnd,
@@ -68,8 +69,8 @@ pub struct RestoreSource {
     #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*$')")
         .message("spec.source.path is not a path: write names of letters, digits, '.', '_' and '-', with '/' between them, such as shop/orders"))]
     pub path: String,
-    /// Incarnation to restore, as `status.incarnation` of the KVCluster had it. Default: the last one; needed only where a problem of class
-    /// AmbiguousLineage asks for it.
+    /// Incarnation to restore, as shown in `status.incarnation` of the source KVCluster. Set it only when the status reports
+    /// AmbiguousLineage. Default: the latest incarnation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     #[x_kube(validation = Rule::new("self.matches('^[0-9a-f]{16}$')")
@@ -88,7 +89,8 @@ pub struct RestoreTarget {
     /// For type Time: a time with its zone, such as `2026-03-01T12:00:00Z`. Writes before it are restored, later ones are not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<Time>,
-    /// For type Backup: the name of a KVBackup of this namespace that is Complete or, where there is no such object, of a backup that the bucket records.
+    /// For type Backup: the name of a Complete KVBackup in this namespace. If there is no such object, the name is looked up among the
+    /// backups recorded in the bucket.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub backup: Option<String>,
@@ -118,7 +120,7 @@ pub enum TargetKind {
     Time,
 }
 
-/// What to do if the bucket does not reach the wanted time.
+/// What to do if the archive ends before the target time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum BeyondEnd {
     /// Fail, before any data is fetched.
@@ -136,7 +138,7 @@ pub struct KVRestoreStatus {
     pub observed_generation: i64,
     /// Phase of the restore.
     pub phase: JobPhase,
-    /// The KVCluster that it restores into.
+    /// The KVCluster that receives the data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
     /// What the restore fetches and which time it reaches. Known before any data is fetched.
@@ -149,19 +151,19 @@ pub struct KVRestoreStatus {
     /// Start time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
-    /// When it will be complete at the current speed.
+    /// Expected end of the restore, at the current speed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_end: Option<Time>,
-    /// When it completed or failed.
+    /// When the restore completed or failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended_at: Option<Time>,
-    /// Since when the restored cluster needs nothing from the source any more. The source keeps what the restore needs until a day after that.
+    /// When the restored cluster stopped depending on its source. The source keeps the restored data for one more day.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_unused_since: Option<Time>,
-    /// Why it is waiting, or why it failed.
+    /// Why the restore is waiting, or why it failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<Problem>,
-    /// `Complete`: the cluster serves. `Failed`. `Independent`: the cluster needs nothing from the source any more.
+    /// The conditions `Complete` (the cluster serves), `Independent` (the cluster no longer needs its source) and `Failed`.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }
@@ -181,6 +183,6 @@ pub struct RestorePlan {
     pub checkpoint_bytes: i64,
     /// Size of the log to replay after them in bytes, without counting replicas.
     pub log_bytes: i64,
-    /// Parts of the log that are missing before that time, one sentence each.
+    /// Parts of the log that are missing before the target time, one sentence each.
     pub gaps: Vec<String>,
 }

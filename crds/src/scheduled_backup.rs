@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 /// Creates a KVBackup at once and then by a schedule, and deletes those that are older than `keepFor`.
 ///
-/// Its backups have the label `strata.dev/schedule`; remove it from one that is to stay. Deleting the schedule deletes no backup.
+/// Its backups have the label `strata.dev/schedule`; remove the label from a backup to keep that backup. Deleting the schedule deletes no backup.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "strata.dev",
@@ -37,7 +37,7 @@ pub struct KVScheduledBackupSpec {
     /// The KVCluster to back up. It must have `spec.archive`. Immutable.
     #[x_kube(validation = is_immutable("spec.clusterRef", "a schedule is for one cluster; create another KVScheduledBackup"))]
     pub cluster_ref: Reference,
-    /// The five fields of cron, in UTC, such as `0 3 * * *`. Runs that were missed are made up for by one backup.
+    /// The five fields of cron, in UTC, such as `0 3 * * *`. If runs were missed, one backup is made for all of them.
     #[schemars(length(max = 200))]
     pub schedule: String,
     /// How long each backup is kept. The newest complete one is never deleted, nor one that a KVRestore needs. Default: 720h.
@@ -57,16 +57,16 @@ fn name_is_a_label() -> Rule {
     Rule::new("size(self.metadata.name) <= 63").message("metadata.name becomes a label of the backups: choose one of at most 63 characters")
 }
 
-/// What a schedule has done. It is read from the KVBackups, so it is current also while all pods of the cluster are down.
+/// State of a schedule. It is computed from the KVBackups, so it stays current even while the cluster is down.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KVScheduledBackupStatus {
     /// The `metadata.generation` that this status describes.
     pub observed_generation: i64,
-    /// The last time of the schedule for which a backup was created.
+    /// The last scheduled time for which a backup was created.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_run: Option<Time>,
-    /// The next time of the schedule.
+    /// The next scheduled time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_run: Option<Time>,
     /// Number of complete backups.
@@ -74,7 +74,7 @@ pub struct KVScheduledBackupStatus {
     /// The newest complete backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub newest: Option<BackupSummary>,
-    /// `Ready`: false while the schedule is invalid or suspended, and while its last backup is held up or has failed.
+    /// The condition `Ready`. It is false while the schedule is invalid or suspended, and while its last backup is held up or has failed.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }
@@ -85,8 +85,8 @@ pub struct KVScheduledBackupStatus {
 pub struct BackupSummary {
     /// Name of the KVBackup.
     pub name: String,
-    /// The time that it holds.
+    /// Point in time of the backup.
     pub time: Time,
-    /// Its size in bytes.
+    /// Size of the backup in bytes.
     pub bytes: i64,
 }

@@ -43,7 +43,8 @@ pub enum ServiceType {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PerNodeServices {
-    /// Host that `MOVED` and `CLUSTER SLOTS` name for a node, with port 6380, such as `{pod}.kv.example.com`; `{pod}` stands for the name of the pod. All
+    /// Host name of each node in `MOVED` and `CLUSTER SLOTS` replies, such as `{pod}.kv.example.com`, where `{pod}` stands for the name of
+    /// the pod. The port is always 6380. All
     /// Redis Cluster clients must be able to reach it, also those within Kubernetes. Default: the pod's name within Kubernetes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 200))]

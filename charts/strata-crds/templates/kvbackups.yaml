@@ -50,7 +50,7 @@ spec:
             description: |-
               A backup: the state of a cluster at one time, kept in its bucket as a checkpoint of every shard and the log that follows it.
 
-              Runs once, and stays Complete or Failed. It consists of files under the cluster's own path, so it survives the loss of the cluster, but not the loss of the bucket.
+              Runs once, and stays Complete or Failed. The backup consists of files under the cluster's own path in the bucket, so it survives the loss of the cluster, but not the loss of the bucket.
             properties:
               clusterRef:
                 description: The KVCluster to back up. It must have `spec.archive`. Immutable.
@@ -80,18 +80,18 @@ spec:
                 type: integer
               checkpoints:
                 default: []
-                description: The checkpoint of each shard, in the order of their ids.
+                description: The checkpoint of each shard, sorted by shard id.
                 items:
                   description: A checkpoint that belongs to a backup.
                   properties:
                     bytes:
                       default: 0
-                      description: Size of its files in bytes.
+                      description: Size of the checkpoint's files in bytes.
                       format: int64
                       type: integer
                     lastWriteMillis:
                       default: 0
-                      description: Time of the last write in it, in milliseconds since the Unix epoch.
+                      description: Time of the last write in the checkpoint, in milliseconds since the Unix epoch.
                       format: int64
                       type: integer
                     number:
@@ -107,7 +107,7 @@ spec:
                 type: array
               conditions:
                 default: []
-                description: '`Complete` and `Failed`.'
+                description: The conditions `Complete` and `Failed`.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -143,7 +143,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               endedAt:
-                description: When it completed or failed.
+                description: When the backup completed or failed.
                 format: date-time
                 nullable: true
                 type: string
@@ -152,7 +152,7 @@ spec:
                 nullable: true
                 type: string
               objectStore:
-                description: KVObjectStore of the bucket that holds it.
+                description: KVObjectStore of the bucket that holds the backup.
                 nullable: true
                 type: string
               observedGeneration:
@@ -175,7 +175,7 @@ spec:
                 - Failed
                 type: string
               problem:
-                description: Why it is waiting, or why it failed.
+                description: Why the backup is waiting, or why it failed.
                 nullable: true
                 properties:
                   attempts:
@@ -234,7 +234,7 @@ spec:
                     description: Whether the operator tries again by itself.
                     type: boolean
                   since:
-                    description: When it was first seen.
+                    description: When the problem was first seen.
                     format: date-time
                     type: string
                 required:
@@ -245,7 +245,7 @@ spec:
                 - since
                 type: object
               shards:
-                description: Shards whose checkpoint is in the bucket, out of all, such as `16/16`.
+                description: Number of shards whose checkpoint is in the bucket, and the total number of shards, such as `16/16`.
                 nullable: true
                 type: string
               startedAt:
@@ -254,7 +254,7 @@ spec:
                 nullable: true
                 type: string
               time:
-                description: 'The time that the backup holds: every write acknowledged before it is included.'
+                description: Point in time of the backup. Every write acknowledged before this time is included.
                 format: date-time
                 nullable: true
                 type: string

@@ -33,8 +33,8 @@ pub struct ClientTls {
     /// publishes its authority in the ConfigMap `NAME-tls-ca`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<Reference>,
-    /// DNS names or IP addresses that clients connect to. The operator's certificate has them beside those of the Services. One from `secretRef` must be
-    /// valid for all of them; by default, for `NAME.NAMESPACE.svc` and `*.NAME-nodes.NAMESPACE.svc`.
+    /// DNS names or IP addresses that clients connect to. The operator adds them to the certificate that it issues. A certificate from
+    /// `secretRef` must be valid for all of them or, if none are listed, for `NAME.NAMESPACE.svc` and `*.NAME-nodes.NAMESPACE.svc`.
     #[serde(default)]
     #[schemars(length(max = 64), inner(length(min = 1, max = 253)))]
     pub names: Vec<String>,
@@ -42,7 +42,8 @@ pub struct ClientTls {
     /// as `spec.auth` says. Default: none, clients need no certificate.
     #[serde(default, rename = "clientCASecretRef", skip_serializing_if = "Option::is_none")]
     pub client_ca_secret_ref: Option<Reference>,
-    /// For how long a new authority of the operator is published before the nodes use it: the time that clients have to read the ConfigMap again.
+    /// Delay between publishing a new certificate authority in the ConfigMap and using it on the nodes. Clients must reload the ConfigMap
+    /// within this time.
     /// Default: 720h.
     #[serde(default = "default_authority_overlap")]
     #[x_kube(validation = is_period("spec.tls.authorityOverlap"))]
@@ -59,7 +60,7 @@ pub enum TlsMode {
     /// Clients without TLS are refused.
     #[default]
     Required,
-    /// The same ports also accept clients without TLS, for the time in which applications are moved to it.
+    /// The same ports also accept clients without TLS. Use this while you move applications to TLS.
     Optional,
 }
 
@@ -70,7 +71,7 @@ pub struct AccessStatus {
     /// When the certificate of the client ports expires.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate_expires: Option<Time>,
-    /// The resourceVersion that every node uses of each Secret of `spec.tls` and `spec.auth.usersSecretRef`, by its name. A Secret is absent while a
-    /// change of it is on its way, or rejected.
+    /// Maps each Secret of `spec.tls` and `spec.auth.usersSecretRef` to the resourceVersion that all nodes have loaded. A Secret is not
+    /// listed while its latest change is being rolled out or is rejected.
     pub loaded: BTreeMap<String, String>,
 }

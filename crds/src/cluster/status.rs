@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// State of a cluster, as the operator last saw it. It is computed anew at every pass.
+/// State of a cluster, as the operator last saw it. It is recomputed at every reconciliation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KVClusterStatus {
@@ -19,12 +19,12 @@ pub struct KVClusterStatus {
     /// Id of the cluster's history since it was created or last restored. Each restore starts a new one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub incarnation: Option<String>,
-    /// Name of the KVRestore that brought back the data of this incarnation.
+    /// Name of the KVRestore from which this cluster was last restored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored_by: Option<String>,
     /// Number of pods that exist, for `kubectl scale`.
     pub nodes: i32,
-    /// Storage nodes that answer the operator, out of `spec.nodes`, such as `3/3`.
+    /// Number of storage nodes that answer the operator, followed by `spec.nodes`, such as `3/3`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nodes_ready: Option<String>,
     /// Label selector of the pods, for `kubectl scale`.
@@ -41,7 +41,7 @@ pub struct KVClusterStatus {
     /// Summary of all shards.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shards: Option<ShardsStatus>,
-    /// The tables beside the default one.
+    /// The tables other than the default table.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tables: Vec<TableStatus>,
     /// The certificate and the users of the client ports, if any are declared.
@@ -62,13 +62,14 @@ pub struct KVClusterStatus {
     /// Progress of a rolling restart, while one is running.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub update: Option<RolloutStatus>,
-    /// Replicas that are being copied to other nodes now, the first ten.
+    /// Up to ten of the replicas that are being copied to other nodes.
     pub work: Vec<WorkStatus>,
     /// Current problems, the most important first.
     pub problems: Vec<Problem>,
     /// What the operator is waiting for, one sentence each.
     pub waiting: Vec<String>,
-    /// `Ready`, `Available`, `Progressing` and `Degraded`; with `spec.tls` or `spec.auth.usersSecretRef` also `ClientAccessReady`.
+    /// The conditions `Ready`, `Available`, `Progressing` and `Degraded`; with `spec.tls` or `spec.auth.usersSecretRef` also `ClientAccessReady`.
+    /// `LimitsFit` is present, and false, while `spec.limits` is far too small or too large for the nodes' memory.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }
@@ -89,7 +90,7 @@ pub struct FeatureLevelStatus {
 pub struct TieringStatus {
     /// Number of keys whose values are in the bucket.
     pub cold_keys: i64,
-    /// Size of these values, in bytes. A bucket holds them once, volumes held them once per replica.
+    /// Size of the values in the bucket, in bytes. Each value is stored once, not once per replica.
     pub cold_bytes: i64,
     /// Size of the data on volumes, in bytes, counted once and not per replica.
     #[serde(default)]
@@ -100,7 +101,8 @@ pub struct TieringStatus {
     /// Size of the values that are still in the path from which the cluster was restored, in bytes. They are copied to its own path.
     #[serde(default)]
     pub parent_bytes: i64,
-    /// Time without use after which values move at present, such as 168h. Shorter than `spec.tiering.coldAfter` while volumes are more than 70% full.
+    /// Current idle time after which a value moves to the bucket, such as 168h. It is shorter than `spec.tiering.coldAfter` while volumes
+    /// are more than 70% full.
     #[serde(default)]
     pub cold_after: String,
 }
@@ -125,29 +127,29 @@ pub enum ClusterPhase {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberStatus {
-    /// Name of its pod.
+    /// Name of the node's pod.
     pub pod: String,
-    /// Id of the data on its volume. An emptied volume gets a new one.
+    /// Id of the node's volume. An emptied volume gets a new id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
-    /// Its zone; empty without `spec.zones`.
+    /// The node's zone; empty without `spec.zones`.
     pub zone: String,
     /// State of the node.
     pub state: MemberState,
-    /// Whether it is leaving the cluster: its replicas are being moved to other nodes.
+    /// Whether the node is leaving the cluster: its replicas are being moved to other nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leaving: bool,
-    /// Number of shards that it leads.
+    /// Number of shards that the node leads.
     pub leaders: i32,
-    /// Number of shards that it has a replica of.
+    /// Number of replicas on the node.
     pub replicas: i32,
-    /// Version of its software.
+    /// Software version of the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// Used space of its volume, in percent.
+    /// Used space of the node's volume, in percent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_used_percent: Option<i32>,
-    /// Since when it has not reported.
+    /// When the node stopped answering the operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent_since: Option<Time>,
 }
@@ -155,15 +157,15 @@ pub struct MemberStatus {
 /// State of a storage node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum MemberState {
-    /// It belongs to the cluster and answers the operator.
+    /// The node belongs to the cluster and answers the operator.
     Up,
-    /// Its volume is new and holds no data yet.
+    /// The node's volume is new and holds no data yet.
     Empty,
-    /// It does not answer the operator, but other nodes hear it.
+    /// The node does not answer the operator, but other nodes can reach it.
     Unreported,
-    /// Neither the operator nor other nodes hear it.
+    /// Neither the operator nor other nodes can reach the node.
     Down,
-    /// Its volume belongs to another cluster or incarnation. It serves nothing, and the operator does not touch it.
+    /// The node's volume belongs to another cluster or incarnation. The node serves nothing, and the operator does not touch it.
     Foreign,
 }
 
@@ -175,7 +177,7 @@ pub struct ShardsStatus {
     pub total: i32,
     /// Shards that have a leader, according to the leader or a replica that follows it.
     pub led: i32,
-    /// Shards of which too few nodes report to know whether they have a leader.
+    /// Shards whose state is unknown, because too few of their nodes answer the operator.
     pub unknown: i32,
     /// Shards with fewer replicas than `spec.replicationFactor`, or with one that does not keep up with the leader.
     pub under_replicated: i32,
@@ -205,7 +207,7 @@ pub struct RecoveryStatus {
 pub struct RestoreProgress {
     /// The incarnation that is restored.
     pub parent: String,
-    /// Nodes that have fetched everything, out of all, such as `1/3`.
+    /// Number of nodes that have finished downloading, and the total number of nodes, such as `1/3`.
     pub nodes_done: String,
     /// Bytes fetched so far by all replicas together.
     pub bytes_done: i64,
@@ -213,7 +215,7 @@ pub struct RestoreProgress {
     pub bytes_total: i64,
     /// `bytesDone` as a percentage of `bytesTotal`.
     pub percent: i32,
-    /// When it will be complete at the current speed.
+    /// Expected end of the restore, at the current speed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_end: Option<Time>,
 }
@@ -222,11 +224,11 @@ pub struct RestoreProgress {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SourceDependency {
-    /// What it is waiting for.
+    /// Why the cluster still needs its source.
     pub reason: String,
     /// Bytes that an attach-first restore has yet to fetch, for all replicas together.
     pub absent_bytes: i64,
-    /// Bytes that were absent when the cluster began to serve.
+    /// Bytes that were not downloaded yet when the cluster began to serve.
     pub deferred_bytes: i64,
 }
 
@@ -249,7 +251,7 @@ pub struct RolloutStatus {
     /// The pod that is being restarted, or is next.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub current: Option<String>,
-    /// Why it cannot be restarted yet, one sentence each.
+    /// Reasons why the next pod cannot be restarted yet.
     pub blocked_by: Vec<String>,
 }
 
@@ -259,17 +261,17 @@ pub struct RolloutStatus {
 pub struct WorkStatus {
     /// Id of the shard.
     pub shard: String,
-    /// Pod whose replica is removed afterwards, unless it is lost already. None if the shard only had too few replicas.
+    /// Pod whose replica the copy replaces. Absent if the copy adds a replica to the shard.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
     /// Pod that gets the replica.
     pub to: String,
-    /// Why it moves.
+    /// Why the replica is copied.
     pub why: String,
     /// How much is copied, in percent. It may reach 100 a while before the copy has caught up with what was written meanwhile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub percent: Option<i32>,
-    /// When it will be copied at its average speed so far.
+    /// Expected end of the copy, at its average speed so far.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected_end: Option<Time>,
 }

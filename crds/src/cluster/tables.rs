@@ -15,7 +15,8 @@ pub struct TableSpec {
     #[x_kube(validation = Rule::new("self != 'default' && self.matches('^[a-z0-9][-a-z0-9]*$')")
         .message("spec.tables[].name is not a name of a table: write lowercase letters, digits and '-', and not default, which every cluster has"))]
     pub name: String,
-    /// Number of shards that the table is created with; a KVLoad brings its own number. All tables of a cluster together have at most 512.
+    /// Number of shards that the table is created with. A KVLoad changes it to the number of shards of the load. All tables of a cluster
+    /// together have at most 512.
     /// Default: 16. Immutable.
     #[serde(default = "default_shards")]
     #[schemars(range(min = 1, max = 511))]
@@ -29,11 +30,12 @@ pub struct TableSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 9))]
     pub replication_factor: Option<i32>,
-    /// Secret entry with the password of a user who has the table's name, and may do everything in it but administer the cluster. A new password
+    /// Secret entry with the password of the table's user. That user has the table's name, and may run all commands except administrative
+    /// ones. A new password
     /// applies within seconds. Needs `spec.auth`. Default: no such user; `ACL SETUSER USER table=NAME` binds any user to the table.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_secret_ref: Option<SecretKeyReference>,
-    /// Dropped deletes the table with all its keys. Only then can it be removed from the list. Default: Active.
+    /// Set this to Dropped to delete the table and all its keys. Only a dropped table can be removed from `spec.tables`. Default: Active.
     #[serde(default)]
     pub state: DeclaredState,
 }
@@ -41,10 +43,10 @@ pub struct TableSpec {
 /// Whether a table is to exist.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum DeclaredState {
-    /// It exists.
+    /// The table exists.
     #[default]
     Active,
-    /// It is deleted. Only a restore to an earlier time brings its keys back.
+    /// The table is deleted. Only a restore to an earlier time brings its keys back.
     Dropped,
 }
 
@@ -74,38 +76,39 @@ pub(super) fn tables_fit_nodes() -> Rule {
 pub struct TableStatus {
     /// Name of the table.
     pub name: String,
-    /// Whether clients reach it.
+    /// Whether the table serves clients.
     pub phase: TablePhase,
-    /// Number of its shards.
+    /// Number of shards of the table.
     pub shards: i32,
-    /// Fewest voting replicas that one of its shards has.
+    /// Lowest number of voting replicas among the table's shards.
     pub replicas: i32,
-    /// Path of the load that filled it last.
+    /// Bucket path of the load that last replaced this table.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loaded_from: Option<String>,
-    /// UID of the KVLoad that did so.
+    /// UID of the KVLoad that last replaced this table.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loaded_by: Option<String>,
-    /// The load that is to replace it.
+    /// The running load that will replace this table.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub load: Option<LoadProgress>,
 }
 
-/// Whether clients reach a table.
+/// Whether a table serves clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum TablePhase {
-    /// Not yet; `status.waiting` says why.
+    /// The table does not serve yet; `status.waiting` says why.
     #[default]
     Creating,
-    /// They do.
+    /// The table serves clients.
     Serving,
-    /// Their commands are held while a load takes its place.
+    /// Commands wait while a load replaces the table.
     Switching,
-    /// It keeps its keys and serves, though `spec.tables` does not list it: it was restored or adopted. List it, as Active or as Dropped.
+    /// The table was restored or found on the volumes, but is missing from `spec.tables`. It keeps its keys and serves clients. Add it to
+    /// `spec.tables`, as Active or as Dropped.
     Undeclared,
-    /// It is being deleted.
+    /// The table is being deleted.
     Dropping,
-    /// It is deleted, and can be removed from `spec.tables`.
+    /// The table is deleted, and can be removed from `spec.tables`.
     Dropped,
 }
 
@@ -115,9 +118,9 @@ pub enum TablePhase {
 pub struct LoadProgress {
     /// UID of the KVLoad.
     pub uid: String,
-    /// What is being done, and how far that is.
+    /// The current step of the load, and its progress.
     pub message: String,
-    /// Why it is waiting, or why it failed.
+    /// Why the load is waiting, or why it failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<Problem>,
 }

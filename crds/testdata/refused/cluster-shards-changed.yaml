@@ -1,4 +1,4 @@
-# refused: spec.shards cannot be changed: this version cannot split shards; create a new cluster and restore into it
+# refused: spec.shards cannot be changed: create a new cluster and copy the data with strata-follow; a restore keeps the old shards
 apiVersion: strata.dev/v1alpha1
 kind: KVCluster
 metadata:
