@@ -9,7 +9,7 @@ VERSION := $(shell sed -nE 's/^version = "(.+)"/\1/p' Cargo.toml)
 RELEASE := cargo build --release --locked --package strata-follow --package strata-load --package strata-node --package strata-operator --bin
 
 .DEFAULT_GOAL := help
-.PHONY: help book deps build standalone image release upgrade fmt lint test demo demo-down bench sim planted siege siege-kubernetes fuzz coverage conformance clients
+.PHONY: help book deps build standalone image release upgrade fmt lint test demo demo-down bench bench-size sim planted siege siege-kubernetes fuzz coverage conformance clients
 
 help: ## Show this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1|\2/p' $(MAKEFILE_LIST) | awk -F '|' '{ printf "  make %-16s %s\n", $$1, $$2 }'
@@ -38,6 +38,11 @@ release: ## Images for amd64 and arm64, charts, manifests, the kubectl plugin, c
 upgrade: ## Upgrade from an older build and roll back, under load: `make upgrade FROM=REF`, or `STRATA_OLD_BIN=FOLDER` for prebuilt programs
 	@e2e/suite --deps
 	@e2e/upgrade $(FROM)
+
+.PHONY: fixtures
+fixtures: ## Store data written by a release, for all later builds to open: `make fixtures NAME=1.2.0 BIN=FOLDER`, `LEVELS="1 2"` for more than its newest level
+	@e2e/suite --deps
+	@e2e/fixtures/write "$(NAME)" "$(BIN)" $(LEVELS)
 
 book: ## The documentation as HTML, in target/book; needs mdbook
 	@command -v mdbook >/dev/null || { echo "mdbook is missing: cargo install mdbook"; exit 1; }
@@ -113,3 +118,9 @@ bench: ## Ratios to etcd and redis-server, in turn on one disk; `BENCH="--help"`
 	$(RELEASE) strata-node
 	cargo build --locked --workspace --bins
 	@ulimit -n "$$(ulimit -Hn)"; STRATA_NODE_BIN="$${STRATA_NODE_BIN:-$(CARGO_TARGET_DIR)/release/strata-node}" exec "$(CARGO_TARGET_DIR)/debug/strata-bench" --etcd "$$(e2e/lab/lab bin)/etcd" $(BENCH)
+
+bench-size: ## 100 million rows under a memory limit, beside Kvrocks; takes hours and needs root; `BENCH="--help"` lists rows and sizes
+	@e2e/suite --deps
+	$(RELEASE) strata-node
+	cargo build --locked --workspace --bins
+	@ulimit -n "$$(ulimit -Hn)"; STRATA_NODE_BIN="$${STRATA_NODE_BIN:-$(CARGO_TARGET_DIR)/release/strata-node}" exec "$(CARGO_TARGET_DIR)/debug/strata-bench" size $(BENCH)

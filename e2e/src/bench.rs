@@ -56,6 +56,7 @@ mod routes;
 mod rows;
 mod sample;
 pub mod scale_out;
+pub mod size;
 mod steady;
 mod tiering;
 mod traces;

@@ -2,7 +2,7 @@
 
 use super::{Ground, generator::Tally, meter, tell};
 use crate::{failure::Failure, place::home};
-use std::{fmt, process::Command};
+use std::{fmt, path::Path, process::Command};
 
 /// What one side came to, once.
 #[derive(Clone, Debug)]
@@ -121,8 +121,8 @@ pub fn tell_row(name: &str, unit: &str, (ours, peer): (f64, f64), settings: &str
     tell(&format!("bench {name} ours={ours:.0} peer={peer:.0} ratio={:.2} ({unit}; {settings})", ours / peer));
 }
 
-/// Where and of what this run is.
-pub fn tell_ground(ground: &Ground) -> Result<(), Failure> {
+/// Prints the machine, the commit, and the disk of a folder, which must not be in memory.
+pub fn tell_machine(folder: &Path) -> Result<(), Failure> {
     let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
     let (processors, memory) = (read("/proc/cpuinfo"), read("/proc/meminfo"));
     let value = |line: Option<&str>| line.and_then(|line| line.split_once(':')).map_or("unknown", |(_, value)| value.trim()).to_owned();
@@ -136,8 +136,14 @@ pub fn tell_ground(ground: &Ground) -> Result<(), Failure> {
     ));
     tell(&format!("other work before the run: load average {}", load.split(' ').next().unwrap_or("unknown")));
     tell(&format!("commit: {}", commit()));
-    let (kind, median) = (meter::file_system(ground.folder())?, meter::probe_disk(ground.folder())?);
+    let (kind, median) = (meter::file_system(folder)?, meter::probe_disk(folder)?);
     tell(&format!("disk: {kind}, fdatasync of 512 bytes p50={:.2}ms", median.as_secs_f64() * 1e3));
+    Ok(())
+}
+
+/// Where and of what this run is.
+pub fn tell_ground(ground: &Ground) -> Result<(), Failure> {
+    tell_machine(ground.folder())?;
     let wish = &ground.wish;
     tell(&format!(
         "settings: {} shards, values of {} bytes, {} keys read, {} keys written; {} rounds of {:.0} s after {:.0} s warm, in turn",

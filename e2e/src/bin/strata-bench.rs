@@ -1,9 +1,9 @@
 //! `strata-bench`: what `make bench` runs. See `strata_e2e::bench`.
 
-use clap::Parser;
+use clap::{Parser, Subcommand};
 use std::{path::PathBuf, time::Duration};
 use strata_e2e::{
-    bench::{ROWS, Wish, cold, run, scale_out},
+    bench::{ROWS, Wish, cold, run, scale_out, size},
     failure::Failure,
     harness::kubernetes::lab::Lab,
 };
@@ -11,7 +11,10 @@ use strata_e2e::{
 /// What we cost beside etcd and redis-server: ratios, measured in turn in one run on one disk.
 #[derive(Debug, Parser)]
 #[command(after_help = format!("Rows: {}. The last one takes a quarter of an hour, and is only measured where it is named.", ROWS.join(", ")))]
+#[command(args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
 struct Arguments {
+    #[command(subcommand)]
+    command: Option<Command>,
     /// Only these rows.
     rows: Vec<String>,
     /// How long each side of a row is measured each time, in seconds.
@@ -82,6 +85,12 @@ struct Arguments {
     etcd: Option<PathBuf>,
 }
 
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Far more rows than fit in memory, beside Kvrocks under the same memory limit. All rows take some hours.
+    Size(size::Arguments),
+}
+
 impl Arguments {
     fn wish(&self) -> Wish {
         Wish {
@@ -116,6 +125,9 @@ fn main() -> Result<(), Failure> {
     // One thread, whatever is loaded: what a server shares the machine with is then at most one core of client.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(Failure::of("start a runtime"))?;
+    if let Some(Command::Size(size)) = &arguments.command {
+        return runtime.block_on(size::run(size));
+    }
     match (arguments.read_tablets, arguments.lab) {
         (Some(folder), _) => runtime.block_on(cold::read_tablets(&folder, wish.warm, wish.length)),
         (None, Some(lab)) => runtime.block_on(scale_out::measure(&wish, &Lab::of(&lab))),
