@@ -91,20 +91,41 @@ pub const WRITE_RECORDS_AT_ONCE: usize = 10_000;
 /// the event loop reads by itself.
 pub const MOMENTS_MAX: usize = 16;
 
-/// Queued commands whose records are read together, once the first of them is not in memory.
-pub const WARMED_TOGETHER: usize = 256;
+/// Maximum number of queued commands in one prefetch: one full pipeline.
+pub const PREFETCH_COMMANDS_MAX: usize = PIPELINE_MAX;
 
-/// Threads that read such records, for all shards: clients' own reads may have taken all others.
-pub const WARMING_THREADS: usize = 8;
+/// Maximum number of jobs that share these commands, and so of concurrent disk reads for one shard's queue.
+pub const PREFETCH_JOBS_MAX: usize = 16;
 
-/// How many records each part of such a reading visits at most.
-pub const WARMED_RECORDS_MAX: usize = 10_000;
+/// Threads that run prefetch jobs for all shards. They are separate from [`READERS`], which clients' reads may all occupy.
+pub const PREFETCH_THREADS: usize = 32;
 
-/// How long a queue waits for such records, in milliseconds.
-pub const WARMING_MILLIS_MAX: u64 = 1_000;
+/// A command with more keys than this has them prefetched side by side, and not by a dry run.
+pub const PREFETCH_SERIAL_KEYS_MAX: usize = 256;
 
-/// How often a record is read so before the host reads it itself.
-pub const WARMED_TIMES_MAX: u8 = 3;
+/// Bytes that prefetches of one kind may copy, divided among the replicas of a node.
+pub const PREFETCH_NODE_BYTES: usize = 32 << 20;
+
+/// The least share of one replica, in bytes: the small records of a full pipeline.
+pub const PREFETCH_BYTES_MIN: usize = 512 << 10;
+
+/// The largest share, in bytes, and the limit of a command's second prefetch. More than the longest record.
+pub const PREFETCH_BYTES_MAX: usize = 16 << 20;
+
+/// How long a prefetch whose journal is full may hold the queue, in milliseconds. Then it is dropped, and its step tries again.
+pub const PREFETCH_HOLD_MILLIS_MAX: u64 = 1_000;
+
+/// After this time, in milliseconds, a prefetch reads only for the first command, so that a slow disk does not keep that one waiting.
+pub const PREFETCH_JOB_MILLIS: u64 = 250;
+
+/// Prefetches for one command before it is evaluated on another thread. The first may miss because earlier writes were not applied yet.
+pub const PREFETCH_ATTEMPTS_MAX: u8 = 2;
+
+/// Bytes that may be applied during a prefetch before the queue waits for it, and after it before its records are dropped.
+pub const PREFETCH_JOURNAL_BYTES_MAX: usize = 32 << 20;
+
+/// How long the prefetch of an upkeep step may take, in milliseconds: a thousand reads from a very slow disk.
+pub const PREFETCH_STEP_MILLIS_MAX: u64 = 30_000;
 
 /// Threads that read from the disk what memory cannot answer: as many requests at once as it takes for a local SSD to give its rate.
 pub const READERS: usize = 64;
@@ -129,8 +150,38 @@ pub const MAINTENANCE_TICKS: u64 = 20;
 /// Ticks between two looks for keys whose time has come, and for what nothing names any more.
 pub const EXPIRY_TICKS: u64 = 10;
 
-/// Keys and records that one such round removes: about as much work as a full round of writes.
-pub const REMOVED_PER_ROUND: usize = 1_000;
+/// Keys and records that one expiry step removes: about a millisecond of the event loop.
+pub const EXPIRY_STEP_RECORDS: usize = 200;
+
+/// The same while clients add expiring keys faster than short steps remove them: about two full pipelines.
+pub const EXPIRY_STEP_RECORDS_MAX: usize = 2_000;
+
+/// Expiry steps and their prefetches in one tick, shared by the shards that have a backlog: about 25,000 keys a second.
+pub const EXPIRY_STEPS_PER_TICK: usize = 8;
+
+/// The least share of one shard: a prefetch and a step.
+pub const EXPIRY_STEPS_PER_TICK_MIN: usize = 2;
+
+/// Maximum number of removals that clients' writes can pay for in advance.
+pub const EXPIRY_OWED_RECORDS_MAX: usize = 10 * EXPIRY_STEP_RECORDS_MAX;
+
+/// Records that one prefetch reads for the next expiry steps.
+pub const EXPIRY_PREFETCH_RECORDS: usize = 1_000;
+
+/// Jobs that share these records, since each may be a disk read.
+pub const EXPIRY_PREFETCH_JOBS: usize = 4;
+
+/// That prefetch also reads keys that expire within this time, in milliseconds: they may be due when it returns.
+pub const EXPIRY_LOOKAHEAD_MILLIS: u64 = 1_000;
+
+/// Milliseconds between two looks for tablets with many tombstones. Each look moves them one level down, and lists every file.
+pub const TOMBSTONE_LOOK_MILLIS: u64 = 30_000;
+
+/// Table files of an older release are rewritten only while this much of the disk is free, in percent: checkpoints and copies keep the old ones for a while.
+pub const FILE_REWRITE_PERCENT_FREE: u64 = 10;
+
+/// The pause between the rewrites of two table files of an older release, in milliseconds: about as long as one rewrite takes.
+pub const FILE_REWRITE_PAUSE_MILLIS: u64 = 2_000;
 
 /// Ticks between two heartbeats of a leader: several fit into the shortest election timeout, which is 10 ticks.
 pub const HEARTBEAT_TICKS: u64 = 2;
@@ -232,8 +283,69 @@ pub const SEGMENT_BYTES: usize = 8 << 20;
 /// How many keys are passed in one look for old values.
 pub const FREEZE_KEYS_AT_ONCE: usize = 100_000;
 
+/// Maximum number of shards whose walks run at once. Each holds one segment in memory.
+pub const FREEZE_TURNS_MAX: usize = 4;
+
+/// Time after which a walk uploads the values it has found and lets another shard run, in milliseconds.
+pub const FREEZE_TURN_MILLIS: u64 = 60_000;
+
+/// Minimum pace of a node's walks, in bytes a second: 45 GB a day, and a few percent of one core.
+pub const FREEZE_BYTES_PER_SECOND_MIN: u64 = 512 << 10;
+
+/// Minimum pace while the disk is nearly full, in bytes a second.
+pub const FREEZE_URGENT_BYTES_PER_SECOND: u64 = 100 << 20;
+
+/// Shortest time in which the pace lets a node move all that it leads, in milliseconds. It applies while the disk is nearly full.
+pub const FREEZE_PASS_MILLIS_MIN: u64 = 3_600_000;
+
+/// Longest such time, in milliseconds.
+pub const FREEZE_PASS_MILLIS_MAX: u64 = 24 * 3_600_000;
+
+/// Maximum unused budget that walks save up, in milliseconds of their pace: more than the time between two ticks of the tier.
+pub const FREEZE_BURST_MILLIS: u64 = 200;
+
+/// Budget of one look, in milliseconds of the pace. Each look starts a thread, so there are only a few a second.
+pub const FREEZE_LOOK_MILLIS: u64 = 500;
+
+/// Cost of passing a key, in bytes of the pace: less than a row takes on disk, so that a walk that moves nothing ends early.
+pub const FREEZE_KEY_COST_BYTES: u64 = 16;
+
+/// Cost of rewriting a record on all replicas, in bytes of the pace. It spreads the steps of one segment over time.
+pub const FREEZE_RECORD_COST_BYTES: u64 = 256;
+
+/// Maximum number of values that get their stubs in one step of the event loop.
+pub const FREEZE_STEP_VALUES_MAX: usize = 128;
+
+/// A step takes no further value once its keys have this many bytes.
+pub const FREEZE_STEP_KEY_BYTES_MAX: usize = 32 << 10;
+
+/// Maximum number of tries of a walk's request. After the last one the walk drops its batch, and keeps its position.
+pub const FREEZE_TRIES_MAX: u32 = 4;
+
+/// Pause before the second try, in milliseconds. It doubles with each failure.
+pub const FREEZE_RETRY_MILLIS: u64 = 250;
+
+/// Pause of a walk that has dropped its batch, in milliseconds.
+pub const FREEZE_RESUME_MILLIS: u64 = 5_000;
+
+/// Maximum number of reads from old segments that a node's walks have under way: half of [`OBJECT_REQUESTS_MAX`].
+pub const GATHER_READS_MAX: usize = 32;
+
+/// Maximum size of those reads together, in bytes.
+pub const GATHER_BYTES_MAX: u64 = 32 << 20;
+
+/// Maximum size of one read of several values, in bytes. The event loop copies them out of the answer.
+pub const GATHER_READ_BYTES_MAX: usize = 4 << 20;
+
+/// Maximum gap between two values of one read, in bytes: about what a store sends in the time that another request takes.
+pub const GATHER_GAP_BYTES_MAX: usize = 1 << 20;
+
 /// How often the archive is trimmed within its retention.
 pub const TRIMS: u64 = 8;
+
+/// Maximum size of the entries that a replica applies before it is flushed, in bytes, however large the log budget is. They are replayed after a
+/// crash: this is about 1.5 million small rows, or five seconds.
+pub const UNFLUSHED_BYTES_MAX: u64 = 96 << 20;
 
 /// Ticks after which a tablet is flushed that was written to, however little: five minutes.
 pub const FLUSH_TICKS_MAX: u64 = 6_000;

@@ -107,6 +107,8 @@ pub struct Counts {
     pub restores: u64,
     /// Digests that two replicas told of the same entry.
     pub agreed: u64,
+    /// Uploads of segments that succeeded, and those that failed.
+    pub segment_uploads: (u64, u64),
 }
 
 /// A simulation that ended well.
@@ -271,6 +273,7 @@ impl Simulation {
             leader_changes: self.witness.leader_changes(),
             restores: self.bucket.as_ref().map_or(0, |bucket| bucket.restores),
             agreed: self.witness.agreed,
+            segment_uploads: self.bucket.as_ref().map_or((0, 0), |bucket| bucket.segment_uploads),
         };
         Played { trace: self.trace.hash(), history: self.crowd.history, summary, counts, ends: self.ends }
     }
@@ -493,9 +496,11 @@ impl Simulation {
             Action::Purge { node, life } if self.lives(node, life) => self.purged(node),
             Action::ReadCold { node, life, read } if self.lives(node, life) => self.read_cold(node, *read),
             Action::ReadFrozen { node, life, read, wanted } if self.lives(node, life) => self.read_frozen(node, *read, wanted),
-            Action::Warm { node, life, warming } if self.lives(node, life) => {
-                let warmed = warming.perform();
-                self.arrive(node, Event::Warmed(warmed));
+            Action::Prefetch { node, life, job } if self.lives(node, life) => {
+                // The snapshot is taken now, and writes may be applied before its records reach the host.
+                let now_ms = self.nodes[node].moment(self.queue.now()).monotonic_ms;
+                let (event, delay) = (Event::Prefetched(Box::new(job.perform(|| now_ms))), self.cold_read_delay(node));
+                self.queue.after(delay, Action::Arrive { node, life, event });
             }
             Action::Retain { node, life, shard, keep } if self.lives(node, life) => self.retained(node, shard, keep),
             Action::Make { node, life, making } if self.lives(node, life) => self.make(node, *making),

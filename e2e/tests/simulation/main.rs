@@ -1,12 +1,12 @@
 //! The simulation, seed by seed.
 //!
-//! `STRATA_SEED=… cargo test -p strata-e2e --test simulation` plays that seed instead of a random one. `STRATA_SEEDS=1000` plays so many
-//! seeds after it. `make sim` plays many, and judges each of their histories; `make planted` breaks rules of the nodes, one by one.
+//! `STRATA_SEED=… cargo test -p strata-e2e --test simulation` plays that seed beside the fixed ones. `STRATA_SEEDS=1000` plays so many
+//! seeds from it on. `make sim` plays fresh seeds, and judges each of their histories; `make planted` breaks rules of the nodes, one by one.
 
 mod schedules;
 mod walk;
 
-use std::{collections::BTreeSet, time::SystemTime};
+use std::collections::BTreeSet;
 use strata_e2e::{
     checker,
     failure::Failure,
@@ -63,9 +63,8 @@ fn fixed_seeds_keep_every_promise() -> Result<(), Failure> {
 }
 
 #[test]
-fn a_new_seed_keeps_every_promise() -> Result<(), Failure> {
-    let now = SystemTime::UNIX_EPOCH.elapsed().map_or(1, |since| since.as_nanos() as u64);
-    let first = number("STRATA_SEED")?.unwrap_or(now);
+fn chosen_seeds_keep_every_promise() -> Result<(), Failure> {
+    let first = number("STRATA_SEED")?.unwrap_or(SEEDS.end() + 1);
     let count = number("STRATA_SEEDS")?.unwrap_or(1);
     say(format!("simulation: seed {first}"));
     let mut failures = Vec::new();
@@ -108,6 +107,23 @@ fn restores_that_attach_first_keep_every_promise() -> Result<(), Failure> {
         say(format!("simulation: seed {seed} holds with attach-first restores"));
     }
     Ok(())
+}
+
+/// Where parts are small, so are segments, looks and steps: a walk takes many turns, between which the store fails and leaders change.
+#[test]
+fn walks_of_many_turns_keep_every_promise() -> Result<(), Failure> {
+    let (first, count) = (number("STRATA_SEED")?.unwrap_or(21), number("STRATA_SEEDS")?.unwrap_or(4));
+    let has_long_walks = |seed: &u64| {
+        let options = Run::of(*seed, true, None).options;
+        options.part_bytes.is_some() && options.value_bytes.is_some() && options.cold_after_millis.is_some_and(|millis| millis < 2_000)
+    };
+    let (mut stored, mut failed) = (0, 0);
+    for (seed, _) in (first..).filter(has_long_walks).zip(0..count) {
+        let uploads = hold_restores(seed, None)?.counts.segment_uploads;
+        (stored, failed) = (stored + uploads.0, failed + uploads.1);
+    }
+    say(format!("simulation: {stored} segments were stored, and {failed} uploads failed"));
+    Failure::unless(stored > 50 && failed > 0, || format!("only {stored} segments were stored, and {failed} uploads failed"))
 }
 
 #[test]

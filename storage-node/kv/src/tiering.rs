@@ -22,7 +22,7 @@
 use crate::{
     Effect, Failure, Family, Read, ReadError, View, Visitor,
     command::Call,
-    record::{self, Head, Payload, Prefix, Record, Stub},
+    record::{self, Body, Head, Payload, Prefix, Record, Stub},
 };
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::{
@@ -193,7 +193,7 @@ pub struct Search {
     pub now_ms: u64,
     /// Values that were neither written nor read since are old, in milliseconds since the Unix epoch.
     pub unused_since_ms: u64,
-    /// The look ends when the frames have this many bytes.
+    /// The look ends when [`Found::bytes`] reaches this.
     pub bytes_max: usize,
     /// Likewise after so many keys.
     pub keys_max: usize,
@@ -218,6 +218,10 @@ pub struct Found {
     pub segments: BTreeMap<u32, Segment>,
     /// The number of the next segment.
     pub number: u32,
+    /// The number of keys that were passed.
+    pub keys: usize,
+    /// The size of the old and the sparse values, and of what was read of values that are too large to move.
+    pub bytes: usize,
 }
 
 /// Values that lie in the bucket, and that keys need.
@@ -271,6 +275,7 @@ pub fn find(moment: &dyn Read, search: &Search) -> Result<Found, ReadError> {
                     bytes += stub.bytes as usize;
                 }
             }
+            Ok(Look::TooLarge(read)) => bytes += read,
             Ok(Look::Other) => {}
             Err(error) => failed = Some(error),
         }
@@ -286,12 +291,14 @@ pub fn find(moment: &dyn Read, search: &Search) -> Result<Found, ReadError> {
         }
         ControlFlow::Continue(())
     })?;
-    failed.map_or(Ok(found), Err)
+    failed.map_or(Ok(Found { keys, bytes, ..found }), Err)
 }
 
 enum Look {
     Old(Box<Old>),
     Frozen(Stub),
+    /// It stays; so many bytes were read to find that out.
+    TooLarge(usize),
     Other,
 }
 
@@ -314,7 +321,8 @@ fn old_value(moment: &dyn Read, search: &Search, meta_key: &[u8], value: &[u8]) 
     put_part(&mut frame, meta_key);
     let begin = prefix.key(&[]);
     let (mut effect_bytes, mut is_too_large) = (0, false);
-    moment.scan(Family::Data, &begin, &prefix.end(), &mut |key, value| {
+    let record = Record::decode(meta_key, &Bytes::copy_from_slice(value))?;
+    visit_payload(moment, prefix, &record.body, &mut |key, value| {
         put_part(&mut frame, &key[begin.len()..]);
         put_part(&mut frame, value);
         effect_bytes += EFFECT_OVERHEAD + key.len() + value.len();
@@ -322,10 +330,24 @@ fn old_value(moment: &dyn Read, search: &Search, meta_key: &[u8], value: &[u8]) 
         if is_too_large { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
     if is_too_large {
-        return Ok(Look::Other);
+        return Ok(Look::TooLarge(frame.len()));
     }
-    let record = Record::decode(meta_key, &Bytes::copy_from_slice(value))?;
     Ok(Look::Old(Box::new(Old { meta_key: Bytes::copy_from_slice(meta_key), record, frame: frame.freeze() })))
+}
+
+/// Visits the records of a payload in order. The chunks of a short string are read by key: a scan seeks in every level of the store, and reads ahead.
+fn visit_payload(moment: &dyn Read, prefix: Prefix, body: &Body, visit: &mut Visitor<'_>) -> Result<(), ReadError> {
+    let count = match body {
+        Body::Chunks(chunks) if chunks.count() <= crate::limits::CHUNKS_AT_ONCE => chunks.count(),
+        _ => return moment.scan(Family::Data, &prefix.key(&[]), &prefix.end(), visit),
+    };
+    for number in 0..count {
+        let key = prefix.key(&record::chunk_key(number));
+        if moment.get(Family::Data, &key)?.is_some_and(|chunk| visit(&key, &chunk).is_break()) {
+            break;
+        }
+    }
+    Ok(())
 }
 
 const MINUTE_MILLIS: u64 = 60_000;

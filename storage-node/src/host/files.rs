@@ -1,7 +1,7 @@
 //! Work with files that takes long: checkpoints to upload, what a restore fetched, and whole tablets to digest. A host asks for it and goes on; it
 //! comes back as an event.
 
-use super::freeze::{self, Packed};
+use super::freeze::{self, Look, Packed};
 use crate::{
     agreement::{AgreementKind, LogEntry},
     bridge::apply_effect,
@@ -19,7 +19,6 @@ use strata_engine::{
         layout::ObjectId,
     },
 };
-use strata_kv::tiering::Search;
 
 /// Work with files, in the order given; digests end when they end.
 pub enum FilesWork {
@@ -119,8 +118,8 @@ pub enum FilesWork {
         attempt: u64,
         /// The moment.
         moment: Box<dyn TabletMoment>,
-        /// Where to look.
-        search: Search,
+        /// Where to look, and what earlier looks found for the same segment.
+        search: Box<Look>,
     },
     /// Digest all that a tablet held at a moment. Comes back as [`FilesDone::Digested`].
     Digest {
@@ -244,10 +243,10 @@ pub fn digest(shard: ShardId, index: u64, moment: Box<dyn TabletMoment>, tell: i
 pub fn pack(
     shard: ShardId,
     attempt: u64,
-    (moment, search): (Box<dyn TabletMoment>, Search),
+    (moment, search): (Box<dyn TabletMoment>, Box<Look>),
     tell: impl FnOnce(FilesDone) + Send + 'static,
 ) {
-    moment.read(Box::new(move |read| tell(FilesDone::Packed { shard, attempt, result: freeze::pack(read, &search) })));
+    moment.read(Box::new(move |read| tell(FilesDone::Packed { shard, attempt, result: freeze::pack(read, *search) })));
 }
 
 /// Does [`FilesWork::Supply`].

@@ -295,6 +295,7 @@ impl<T> Host<T> {
             self.run_freezing();
             self.run_retention();
         }
+        self.continue_freezing();
         self.read_log_for_archive();
     }
 

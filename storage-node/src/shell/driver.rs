@@ -16,8 +16,8 @@ use super::{
 };
 use crate::{
     host::{
-        ColdRead, Command, Effect, Event, FilesWork, Host, HostEvent, HostSettings, Leased, Making, NotDone, Outcome, ReadLease, Stores,
-        Wants, Warming,
+        ColdRead, Command, Effect, Event, FilesWork, Host, HostEvent, HostSettings, Leased, Making, NotDone, Outcome, PrefetchJob,
+        ReadLease, Stores, Wants,
     },
     limits,
     routes::RouteTable,
@@ -136,10 +136,10 @@ impl HostHandle {
     }
 
     /// Reads what the host needs in memory. Called by its own thread, so that nothing may wait.
-    fn warm(&self, warming: Box<Warming>) {
-        if let Err(warmed) = self.readers.warm(warming) {
+    fn prefetch(&self, job: Box<PrefetchJob>) {
+        if let Some(refused) = self.readers.prefetch(job) {
             // Where its inbox is full, too, it goes on after a while.
-            let _ = self.offer(Input::Event(Event::Warmed(warmed)));
+            let _ = self.offer(Input::Event(Event::Prefetched(refused)));
         }
     }
 
@@ -398,7 +398,7 @@ impl Looper {
                     let _ = self.handle.offer(Input::Event(Event::ColdReturned(returned)));
                 }
             }
-            Effect::Warm(warming) => self.handle.warm(warming),
+            Effect::Prefetch(job) => self.handle.prefetch(job),
             Effect::Answer { ticket, answer } => {
                 if let Some(sender) = self.tickets.remove(&ticket) {
                     let _ = sender.send(answer);
@@ -410,7 +410,8 @@ impl Looper {
                     objects.call(call, move |answered| handle.give(Input::Event(Event::Answered { id, answered })));
                 }
             }
-            Effect::Files(work @ FilesWork::Supply { .. }) => self.backfill.send(work).map_err(|_| gone(()))?,
+            // A look only passes through, and must not wait for a checkpoint of terabytes.
+            Effect::Files(work @ (FilesWork::Supply { .. } | FilesWork::Pack { .. })) => self.backfill.send(work).map_err(|_| gone(()))?,
             Effect::Files(work) => self.files.send(work).map_err(|_| gone(()))?,
             Effect::Log(event) => write_line(&event),
             Effect::Publish(routes) => {

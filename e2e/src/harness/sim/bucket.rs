@@ -56,6 +56,8 @@ pub(super) struct Bucket {
     has_unborn: bool,
     /// Restored tablets that could be compared with what their parent held.
     pub(super) compared: u64,
+    /// Uploads of segments that succeeded, and those that failed.
+    pub(super) segment_uploads: (u64, u64),
 }
 
 /// What a node keeps of files.
@@ -147,6 +149,7 @@ impl Bucket {
             restores: 0,
             has_unborn: false,
             compared: 0,
+            segment_uploads: (0, 0),
         }
     }
 
@@ -196,6 +199,9 @@ impl Bucket {
     /// Answers a request, and forgets the upload that it belongs to where that was to happen. Whether it did.
     fn answer(&mut self, now_ms: u64, request: &Request) -> (Answer, bool) {
         let answer = self.store.answer(now_ms, request.clone());
+        if matches!(request, Request::Put { key, .. } if matches!(layout().parse(key), Ok(Name::Segment(..)))) {
+            *if answer.result.is_ok() { &mut self.segment_uploads.0 } else { &mut self.segment_uploads.1 } += 1;
+        }
         let forgotten = match (request, &answer.result) {
             (Request::PutPart { key, upload, .. }, Ok(_)) if self.forgets_upload => {
                 Some(Request::AbortUpload { key: key.clone(), upload: upload.clone() })

@@ -1,96 +1,101 @@
-//! Old values on their way into a segment: those that a look found, and what is left in segments that are nearly empty.
+//! A batch: the values that go into one segment. Short looks fill it on a thread of their own, so that the event loop copies none of them.
 
 use crate::{bridge::ViewReader, limits};
 use bytes::Bytes;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use strata_engine::{
     tablet::TabletRead,
-    tier::segment::{FramePlace, SegmentWriter},
+    tier::{
+        limits::PART_BYTES,
+        segment::{FramePlace, SegmentWriter},
+    },
 };
 use strata_kv::{
     record::{Record, Stub},
-    tiering::{self, Found, Live, Search, Segment, Uploaded, Wanted},
+    tiering::{self, Live, Search, Segment, Uploaded},
 };
 
+/// The sizes of a walk's pieces of work.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sizes {
+    pub(super) segment_bytes: usize,
+    pub(super) look_keys: usize,
+    pub(super) step_values: usize,
+    pub(super) read_bytes: u32,
+    pub(super) gap_bytes: u32,
+}
+
+impl Sizes {
+    /// The limits, scaled down as far as the parts of uploads are: in a simulation a few values then take many looks, turns and steps.
+    pub(super) fn of(part_bytes: u64) -> Sizes {
+        let scaled = |limit: usize| (limit / (PART_BYTES / part_bytes.max(1)).max(1) as usize).max(2);
+        Sizes {
+            segment_bytes: scaled(limits::SEGMENT_BYTES),
+            look_keys: scaled(limits::FREEZE_KEYS_AT_ONCE),
+            step_values: scaled(limits::FREEZE_STEP_VALUES_MAX),
+            read_bytes: scaled(limits::GATHER_READ_BYTES_MAX) as u32,
+            gap_bytes: scaled(limits::GATHER_GAP_BYTES_MAX) as u32,
+        }
+    }
+}
+
+/// Where to look for old values, and the batch to add them to.
+pub struct Look {
+    pub(super) search: Search,
+    pub(super) batch: Packed,
+}
+
 /// Old values of a shard, as a segment that is not finished.
+#[derive(Default)]
 pub struct Packed {
-    pub(super) number: u32,
     pub(super) writer: SegmentWriter,
+    /// The values in `writer`. Their stubs get the segment's number when it is finished.
     pub(super) values: Vec<Uploaded>,
+    /// Values that still have to be read from their old segments.
     pub(super) sparse: Vec<Uploaded>,
+    /// The size of both kinds of values.
+    pub(super) bytes: usize,
+    /// The first key that was not passed; none at the end of the shard.
     pub(super) next: Option<Bytes>,
+    /// The cold values that were passed, by segment.
     pub(super) live: BTreeMap<u32, Live>,
+    pub(super) last_look: Looked,
+}
+
+/// What one look saw beside values.
+#[derive(Default)]
+pub(super) struct Looked {
+    /// The shard's segments from [`Search::number_min`] on.
     pub(super) segments: BTreeMap<u32, Segment>,
+    /// The first number that no segment has.
+    pub(super) number: u32,
+    /// Its work, in bytes of the pacer's budget.
+    pub(super) cost_bytes: u64,
 }
 
 impl Packed {
-    fn add(&mut self, meta_key: Bytes, record: Record, frame: &[u8]) {
+    /// An empty batch that begins at a meta key.
+    pub(super) fn at(position: Bytes) -> Packed {
+        Packed { next: Some(position), ..Packed::default() }
+    }
+
+    pub(super) fn add(&mut self, meta_key: Bytes, record: Record, frame: &[u8]) {
         let FramePlace { offset, bytes, crc32 } = self.writer.add(frame);
-        self.values.push(Uploaded { meta_key, record, stub: Stub { segment: self.number, offset, bytes, crc32 } });
+        self.values.push(Uploaded { meta_key, record, stub: Stub { segment: 0, offset, bytes, crc32 } });
     }
 }
 
-/// Looks for old values in a moment of a tablet, and packs them.
-pub fn pack(moment: &dyn TabletRead, search: &Search) -> Result<Packed, String> {
-    let found = tiering::find(&ViewReader(Box::new(moment)), search).map_err(|error| error.to_string())?;
-    let Found { old, sparse, next, live, segments, number } = found;
-    let mut packed = Packed { number, writer: SegmentWriter::default(), values: Vec::new(), sparse, next, live, segments };
-    old.into_iter().for_each(|tiering::Old { meta_key, record, frame }| packed.add(meta_key, record, &frame));
-    Ok(packed)
-}
-
-/// Values that lie in one segment, and are read together.
-pub(super) struct Remains {
-    /// All bytes from the first to the last of them.
-    pub(super) span: Wanted,
-    pub(super) values: Vec<Uploaded>,
-}
-
-impl Remains {
-    /// Values by the segments that they lie in.
-    pub(super) fn of(values: Vec<Uploaded>, segments: &BTreeMap<u32, Segment>) -> VecDeque<Remains> {
-        let mut remains: BTreeMap<u32, Remains> = BTreeMap::new();
-        for value in values {
-            let Some(segment) = segments.get(&value.stub.segment) else { continue };
-            let place = value.stub;
-            let new = || Remains { span: Wanted { meta_key: Bytes::new(), stub: place, segment: segment.clone() }, values: Vec::new() };
-            let Remains { span, values } = remains.entry(place.segment).or_insert_with(new);
-            let end = (span.stub.offset + span.stub.bytes).max(place.offset + place.bytes);
-            span.stub.offset = span.stub.offset.min(place.offset);
-            span.stub.bytes = end - span.stub.offset;
-            values.push(value);
-        }
-        remains.into_values().collect()
+/// Looks for old values in a moment of a tablet, and adds them to the batch.
+pub fn pack(moment: &dyn TabletRead, look: Look) -> Result<Packed, String> {
+    let Look { search, mut batch } = look;
+    let found = tiering::find(&ViewReader(Box::new(moment)), &search).map_err(|error| error.to_string())?;
+    for tiering::Old { meta_key, record, frame } in found.old {
+        batch.bytes += frame.len();
+        batch.add(meta_key, record, &frame);
     }
-
-    /// Moves the values into another segment; how many of them are not what was frozen.
-    pub(super) fn move_into(self, packed: &mut Packed, bytes: &Bytes) -> usize {
-        let (span, mut damaged) = (self.span, 0);
-        for Uploaded { meta_key, record, stub } in self.values {
-            let start = (stub.offset - span.stub.offset) as usize;
-            let frame = bytes.get(start..start + stub.bytes as usize).map(|frame| bytes.slice_ref(frame));
-            let wanted = Wanted { meta_key, stub, segment: span.segment.clone() };
-            match frame.filter(|frame| wanted.open(frame.clone()).is_some()) {
-                Some(frame) => packed.add(wanted.meta_key, record, &frame),
-                None => damaged += 1,
-            }
-        }
-        damaged
-    }
-}
-
-/// Values by rounds, each of which is a short entry.
-pub(super) fn rounds(values: &[Uploaded]) -> Vec<Vec<Uploaded>> {
-    // The record, and the deletion of as many chunks as go at once.
-    const VALUE_BYTES: usize = 1 << 10;
-    let (mut rounds, mut bytes) = (vec![Vec::new()], 0);
-    for value in values {
-        bytes += VALUE_BYTES + 3 * value.meta_key.len();
-        if bytes > limits::ENTRY_BYTES_MAX {
-            bytes = 0;
-            rounds.push(Vec::new());
-        }
-        rounds.last_mut().expect("there is one").push(value.clone());
-    }
-    rounds
+    batch.bytes += found.sparse.iter().map(|value| value.stub.bytes as usize).sum::<usize>();
+    batch.sparse.extend(found.sparse);
+    found.live.into_iter().for_each(|(number, live)| *batch.live.entry(number).or_default() += live);
+    let cost_bytes = found.bytes as u64 + (found.keys + found.segments.len()) as u64 * limits::FREEZE_KEY_COST_BYTES;
+    Ok(Packed { next: found.next, last_look: Looked { segments: found.segments, number: found.number, cost_bytes }, ..batch })
 }

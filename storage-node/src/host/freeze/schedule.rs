@@ -1,0 +1,124 @@
+//! Which shard is walked next: the one that has been due for the longest time.
+//!
+//! A walk that yields its turn is due again from that moment, which puts it behind every shard that is already waiting. All times are monotonic
+//! milliseconds.
+
+use crate::limits;
+use strata_base::ShardId;
+
+/// The settings and facts of the node that decide when its shards are due.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Policy {
+    /// None where tiering is off, and walks only adopt the values of a parent.
+    pub(super) cold_after_ms: Option<u64>,
+    pub(super) is_nearly_full: bool,
+}
+
+/// When one shard is walked.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Timetable {
+    /// When the last walk for old values ended, or the leadership began.
+    ended_ms: u64,
+    /// Values that nobody used for this long are old.
+    age_ms: u64,
+    /// When the next walk for a parent's values is due; none once there are no such values.
+    adopt_ms: Option<u64>,
+    /// When the unfinished walk is due for its next turn.
+    resume_ms: Option<u64>,
+}
+
+impl Timetable {
+    /// For a new leader. It adopts at once, because the parent's segments may be removed, and looks for old values after a pause.
+    pub(super) fn new(now_ms: u64, policy: Policy, is_restored: bool) -> Timetable {
+        let age_ms = policy.cold_after_ms.unwrap_or(limits::ADOPTED_IN_MILLIS);
+        Timetable { ended_ms: now_ms, age_ms, adopt_ms: is_restored.then_some(now_ms), resume_ms: None }
+    }
+
+    pub(super) fn age_ms(&self) -> u64 {
+        self.age_ms
+    }
+
+    pub(super) fn has_adopted(&self) -> bool {
+        self.adopt_ms.is_none()
+    }
+
+    pub(super) fn set_adopted(&mut self) {
+        self.adopt_ms = None;
+    }
+
+    fn tiering_due_ms(&self, policy: Policy) -> Option<u64> {
+        // A disk that fills up cannot wait a day for the walk that lowers the age.
+        let age_ms = if policy.is_nearly_full { self.age_ms.min(limits::COLD_AFTER_MILLIS_MIN) } else { self.age_ms };
+        policy.cold_after_ms.map(|_| self.ended_ms + age_ms / limits::FREEZE_LOOKS)
+    }
+
+    fn due_ms(&self, policy: Policy) -> Option<u64> {
+        self.resume_ms.or_else(|| self.tiering_due_ms(policy).into_iter().chain(self.adopt_ms).min())
+    }
+
+    /// Begins a walk. Returns the age from which it moves values, or none if it only adopts. The age halves with each walk while the disk is nearly
+    /// full.
+    pub(super) fn begin(&mut self, policy: Policy, now_ms: u64) -> Option<u64> {
+        self.tiering_due_ms(policy).filter(|due_ms| *due_ms <= now_ms)?;
+        let wished_ms = policy.cold_after_ms?;
+        self.age_ms = if policy.is_nearly_full { (self.age_ms / 2).max(limits::COLD_AFTER_MILLIS_MIN.min(wished_ms)) } else { wished_ms };
+        Some(self.age_ms)
+    }
+
+    pub(super) fn suspend(&mut self, resume_ms: u64) {
+        self.resume_ms = Some(resume_ms);
+    }
+
+    pub(super) fn finish(&mut self, now_ms: u64, only_adopted: bool, has_problem: bool) {
+        self.resume_ms = None;
+        if !only_adopted {
+            self.ended_ms = now_ms;
+        }
+        // Walks follow each other until one finds nothing to adopt. Values that could not be read are not tried again at once.
+        let pause_ms = if has_problem { self.age_ms / limits::FREEZE_LOOKS } else { 0 };
+        self.adopt_ms = self.adopt_ms.map(|_| now_ms + pause_ms);
+    }
+}
+
+/// The shard that has been due for the longest time, if any is due.
+pub(super) fn longest_overdue<'a>(shards: impl Iterator<Item = (ShardId, &'a Timetable)>, policy: Policy, now_ms: u64) -> Option<ShardId> {
+    let due = shards.filter_map(|(shard, timetable)| Some((timetable.due_ms(policy)?, shard)));
+    due.filter(|(due_ms, _)| *due_ms <= now_ms).min().map(|(_, shard)| shard)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOUR_MILLIS: u64 = 3_600_000;
+    const POLICY: Policy = Policy { cold_after_ms: Some(8 * HOUR_MILLIS), is_nearly_full: false };
+
+    fn next(timetables: &[Timetable], now_ms: u64) -> Option<u64> {
+        longest_overdue((1..).map(ShardId).zip(timetables), POLICY, now_ms).map(|shard| shard.0)
+    }
+
+    #[test]
+    fn the_longest_overdue_shard_is_first_and_a_walk_that_yields_is_last() {
+        let mut timetables = [20, 0, 10].map(|led_since_ms| Timetable::new(led_since_ms, POLICY, false));
+        assert_eq!(next(&timetables, HOUR_MILLIS - 1), None);
+        let mut order = Vec::new();
+        for now_ms in (2 * HOUR_MILLIS..).take(6) {
+            let shard = next(&timetables, now_ms).expect("all are due");
+            timetables[shard as usize - 1].suspend(now_ms);
+            order.push(shard);
+        }
+        assert_eq!(order, [2, 3, 1, 2, 3, 1]);
+    }
+
+    #[test]
+    fn the_age_halves_down_to_an_hour_while_the_disk_is_nearly_full() {
+        let (mut timetable, mut hours) = (Timetable::new(0, POLICY, false), Vec::new());
+        for is_nearly_full in [true, true, true, true, false] {
+            let policy = Policy { is_nearly_full, ..POLICY };
+            let due_ms = timetable.due_ms(policy).expect("tiering is on");
+            hours.extend(timetable.begin(policy, due_ms).map(|age_ms| age_ms / HOUR_MILLIS));
+            timetable.finish(due_ms, false, false);
+        }
+        assert_eq!((hours, timetable.ended_ms), (vec![4, 2, 1, 1, 8], 5 * HOUR_MILLIS / 8));
+    }
+}
