@@ -59,7 +59,8 @@ impl Leaver {
         let closed = until(deadline::after(Duration::from_millis(limits::CLOSING_MILLIS_MAX)), async || self.clients() == 0).await;
         self.tell(|| Event::FlushTablets).await;
         let last = deadline::after(Duration::from_millis(limits::LAST_FLUSH_MILLIS_MAX));
-        let flushed = until(last, async || self.departure().await.flushes == 0).await;
+        let is_flushed = async || matches!(self.departure().await, Departure { flushes: 0, awaits_last_flush: false, .. });
+        let flushed = until(last, is_flushed).await;
         tracing::info!(closed, flushed, "client connections closed, exiting");
     }
 
