@@ -1,5 +1,6 @@
 //! The ground that scenarios stand on: clusters at several distances, and what they are given to live.
 
+mod adoption;
 pub mod archive;
 pub mod argocd;
 pub mod certificates;

@@ -15,7 +15,7 @@ use strata_engine::{
         Cut,
         documents::{ClusterDocument, Document, MemberDocument, Origin, ParentReference, ShardDocument, TableDocument},
         layout::Layout,
-        restore::{Options, Plan, PlanError, Target},
+        restore::{Options, Plan, PlanError, ShardPlan, Target},
         verify::{Depth, Report as BucketReport},
     },
 };
@@ -232,9 +232,14 @@ impl ProcessCluster {
 
     /// Has a checkpoint of every shard that holds every write acknowledged before now, and waits until the bucket has it.
     pub async fn checkpoint_all(&self) -> Result<BTreeMap<ShardId, CheckpointReport>, Failure> {
+        self.checkpoint(&self.shards()).await
+    }
+
+    /// As [`ProcessCluster::checkpoint_all`], for these shards of any table.
+    pub async fn checkpoint(&self, shards: &[ShardId]) -> Result<BTreeMap<ShardId, CheckpointReport>, Failure> {
         let not_before_millis = unix_millis();
         let mut made = BTreeMap::new();
-        for shard in self.shards() {
+        for &shard in shards {
             let what = format!("shard {shard} has a checkpoint in the bucket");
             let report = wait::until(BUCKET_DEADLINE, &what, async || {
                 let view = self.view().await;
@@ -357,24 +362,47 @@ impl ProcessCluster {
         let plan = planned.map_err(|error| Failure::broken(format!("there is no plan: {}: {error}", error.class())))?;
         let mut shards = Vec::new();
         for (ordinal, (shard, slots)) in self.shards().into_iter().zip(self.slots()).enumerate() {
-            let parent = plan.shards.iter().find(|parent| parent.slots == slots);
+            let parent = plan.shards.iter().find(|parent| parent.table == TableId::DEFAULT && parent.slots == slots);
             let parent = parent.ok_or_else(|| Failure::broken(format!("the plan has no shard of slots {slots:?}")))?;
-            let Cut { fork_epoch, index, term, hlc } = parent.cut;
             let stores = self.first_members(ordinal).iter().map(|member| member.store).collect();
-            shards.push(RestoreShard { shard, stores, origin: ShardOrigin { shard: parent.shard, fork_epoch, index, term, hlc } });
+            shards.push(RestoreShard { shard, stores, origin: origin_of(parent) });
         }
         let parent = plan.parent.clone();
         let origins = shards.iter().map(|shard| (shard.shard, shard.origin)).collect();
         let source =
             ArchivePlace { store: parent.place.store.clone(), bucket: parent.place.bucket.clone(), path: parent.path.path().to_owned() };
-        let order = RestoreOrder { source, incarnation: parent.incarnation, accept_damage: false, attach_first, shards };
+        let mut order = RestoreOrder { source, incarnation: parent.incarnation, accept_damage: false, attach_first, shards };
         let gone = format!("kvcluster-{}", parent.incarnation);
         let mut document = self.first_document(Some(parent), &origins);
         document.raise_level(plan.feature_level);
+        self.add_named_tables(&plan, &mut order, &mut document);
         let restoring = Restoring { plan, order, document, gone };
         self.join_all().await?;
         self.order_fetch(&restoring).await?;
         Ok(restoring)
+    }
+
+    /// The shards of the plan's named tables, each with its id and ordinal in this incarnation.
+    fn named_shards<'a>(&self, plan: &'a Plan) -> Vec<(ShardId, usize, &'a ShardPlan)> {
+        let place = |parent: &'a ShardPlan| {
+            let ordinal = plan.shards.iter().filter(|other| other.table == parent.table && other.slots < parent.slots).count();
+            (ShardId::derive(self.incarnation().0, parent.table.0, ordinal as u32), ordinal, parent)
+        };
+        plan.shards.iter().filter(|parent| parent.table != TableId::DEFAULT).map(place).collect()
+    }
+
+    fn add_named_tables(&self, plan: &Plan, order: &mut RestoreOrder, document: &mut ClusterDocument) {
+        for (shard, ordinal, parent) in self.named_shards(plan) {
+            let ShardPlan { table, slots, cut, .. } = *parent;
+            let members = self.first_members(ordinal);
+            let stores = members.iter().map(|member| member.store).collect();
+            order.shards.push(RestoreShard { shard, stores, origin: origin_of(parent) });
+            let members = members.iter().map(|member| MemberDocument { peer: member.peer, store: member.store, voter: true }).collect();
+            let origin = Some(Origin { shard: parent.shard, cut });
+            document.shards.push(ShardDocument { shard, table, slots, epoch: Epoch(1), members, forks: Vec::new(), origin, start: cut });
+            document.tables.clone_from(&plan.tables);
+        }
+        document.shards.sort_by_key(|shard| shard.shard);
     }
 
     /// Orders all nodes to fetch, once more or for the first time.
@@ -407,6 +435,13 @@ impl ProcessCluster {
     /// Creates the shards of what was fetched, and waits until they serve.
     pub async fn finish_restore(&self, restoring: &Restoring) -> Result<(), Failure> {
         self.open_archive(self.claim(true, Some(restoring.gone.clone()), &restoring.document)).await?;
+        for (shard, ordinal, parent) in self.named_shards(&restoring.plan) {
+            let (members, origin) = (self.first_members(ordinal), Some(origin_of(parent)));
+            for node in self.indexes().filter(|node| members.iter().any(|member| member.store == self.stores[*node])) {
+                let create = OrderKind::CreateShard { shard, table: parent.table, slots: parent.slots, members: members.clone(), origin };
+                self.obey(node, create).await?;
+            }
+        }
         let origins = restoring.order.shards.iter().map(|shard| (shard.shard, shard.origin)).collect();
         self.create_shards(&origins).await?;
         self.until_published().await
@@ -416,6 +451,12 @@ impl ProcessCluster {
 /// Milliseconds since the Unix epoch, by the clock that the nodes of this machine share.
 pub fn unix_millis() -> u64 {
     std::time::SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64)
+}
+
+/// What a shard that continues `parent` is created from.
+pub fn origin_of(parent: &ShardPlan) -> ShardOrigin {
+    let Cut { fork_epoch, index, term, hlc } = parent.cut;
+    ShardOrigin { shard: parent.shard, fork_epoch, index, term, hlc }
 }
 
 fn cut_of(origin: &ShardOrigin) -> Cut {

@@ -16,6 +16,7 @@ mod crashes;
 mod databases;
 mod departures;
 mod disks;
+mod fixtures;
 mod follow;
 mod frozen;
 mod full_disk;
