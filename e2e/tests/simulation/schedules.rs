@@ -8,6 +8,7 @@ use strata_e2e::{
         node_process::target_directory,
         sim::{Check, Planted, Run, SHRINK_ATTEMPTS_MAX, shrink},
     },
+    place::home,
 };
 
 /// Seeds among which a mistake shows that is made smaller.
@@ -35,6 +36,20 @@ fn without_the_mistake_kept_schedules_keep_every_promise() -> Result<(), Failure
         Failure::unless(verdict.is_ok(), || format!("{} without its mistake: {verdict:?}", path.display()))?;
     }
     Ok(())
+}
+
+/// Few seeds have a copy that is slow enough, and which ones do changes with the code. So seeds are played until one does.
+#[test]
+fn the_log_may_be_cut_behind_the_copy_for_a_removed_learner() -> Result<(), Failure> {
+    let run = Run::read(&home().join("tests/simulation/schedules/copy-for-a-removed-learner.json"))?;
+    for nth in 0..*SEEDS.end() {
+        let (outcome, journal) = run.nth(nth).play_and_tell();
+        outcome.map_err(|violation| Failure::broken(format!("seed {nth} of the schedule: {violation}")))?;
+        if journal.contains("arrives for removed member") {
+            return Ok(());
+        }
+    }
+    Err(Failure::broken("in no seed did a copy arrive for a removed learner after the log was cut"))
 }
 
 /// The first seed that notices a mistake is made smaller: far fewer faults, the same check, and nothing where the mistake is not made.

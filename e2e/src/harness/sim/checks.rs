@@ -11,7 +11,7 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher},
     ops::ControlFlow,
 };
-use strata_base::{Hlc, ShardId};
+use strata_base::{Hlc, PeerId, ShardId};
 use strata_engine::{
     tablet::{MemoryTablet, Tablet, TabletChange, TabletFamily},
     tier::Cut,
@@ -195,12 +195,16 @@ impl Simulation {
     }
 
     /// A copy of a shard has arrived: its sender, if it led all the time, still has every entry that comes after `taken`.
-    pub(super) fn check_copy(&mut self, node: usize, shard: ShardId, taken: Option<(u64, u64)>) {
+    ///
+    /// The exception is a receiver that was removed from the shard meanwhile: it will never ask for those entries.
+    pub(super) fn check_copy(&mut self, node: usize, shard: ShardId, to: PeerId, taken: Option<(u64, u64)>) {
         let Some((term, applied)) = taken else { return };
-        if let Some(leader) = self.led(node, shard).filter(|leader| leader.term == term && leader.first_index > applied + 1) {
-            let first = leader.first_index;
-            let sentence = format!("a copy of shard {shard} up to entry {applied} arrived, and the log of node {node} begins with {first}");
-            self.breaks(Check::Liveness.says(sentence));
+        let Some(leader) = self.led(node, shard).filter(|leader| leader.term == term && leader.first_index > applied + 1) else { return };
+        let (copy, first) = (format!("a copy of shard {shard} up to entry {applied}"), leader.first_index);
+        if leader.members.iter().any(|member| member.peer == to) {
+            self.breaks(Check::Liveness.says(format!("{copy} arrived for member {to}, and the log of node {node} begins with {first}")));
+        } else {
+            self.tell(format!("{copy} arrives for removed member {to}, and the log of node {node} begins with {first}"));
         }
     }
 

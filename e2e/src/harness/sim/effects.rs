@@ -311,7 +311,7 @@ impl Simulation {
             succeeded = self.draws.network.u8(..20) > 0;
         }
         if succeeded {
-            self.check_copy(node, shard, taken);
+            self.check_copy(node, shard, to_peer, taken);
         }
         let delay = self.draws.network.u64(MILLI..20 * MILLI);
         self.arrive_after(delay, node, Event::SnapshotSent { shard, to: to_peer, begun_ms, succeeded });
