@@ -13,7 +13,7 @@
 use crate::names::fingerprint;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use strata_base::IncarnationId;
+use strata_base::{FeatureLevel, IncarnationId};
 
 /// The entry with everything but the document.
 const STATE: &str = "state.json";
@@ -58,6 +58,9 @@ pub struct PersistedPlan {
     /// Whether the only shard keeps all keys in one slot.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_one_slot: bool,
+    /// The feature level that a new cluster is raised to once it runs. Restored and adopted clusters have none: they keep their own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub feature_level: Option<FeatureLevel>,
     /// The bytes of `cluster/0.json` below the archive's path: exactly these go into the bucket. None without an archive.
     #[serde(skip)]
     pub document: Option<String>,

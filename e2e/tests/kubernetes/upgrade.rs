@@ -24,8 +24,9 @@ pub async fn a_cluster_is_upgraded_under_load(world: &mut World) -> Result<(), F
     let old = old_programs();
     let cluster = match &old {
         Some(programs) => begin_old(world, programs).await?,
-        None => world.cluster().await?,
+        None => begin_at_first_level(world).await?,
     };
+    let begun_at = level_of(&cluster).await?;
     let (load, patient) = (world.load(&cluster).await?, PatientClients::start(&cluster.endpoints().await?.into()));
     let mut is_too_old = false;
     if old.is_some() {
@@ -37,6 +38,8 @@ pub async fn a_cluster_is_upgraded_under_load(world: &mut World) -> Result<(), F
             load.turn_page();
         }
     }
+    let level = level_of(&cluster).await?;
+    Failure::unless(level == begun_at, || format!("the level went from {begun_at:?} to {level:?} although nobody raised it"))?;
     world.kube.patch("kvc", &cluster.name, &format!("spec: {{featureLevel: {NEWEST}}}")).await?;
     let is_raised = |status: &KVClusterStatus| match status.feature_level {
         Some(level) if level.current == NEWEST => Ok(()),
@@ -51,7 +54,20 @@ pub async fn a_cluster_is_upgraded_under_load(world: &mut World) -> Result<(), F
     say(format!("upgrade: served={} repeated={} failed={}", done.served, done.repeated, done.failed.len()));
     Failure::unless(done.failed.is_empty(), || format!("requests failed: {:?}", done.failed))?;
     world.judge(&cluster, load).await?;
-    if old.is_some() { world.remove(&cluster).await } else { Ok(()) }
+    world.remove(&cluster).await?;
+    let level = level_of(&world.cluster().await?).await?;
+    Failure::unless(level == Some(NEWEST), || format!("a cluster that declares no level has {level:?}"))
+}
+
+async fn level_of(cluster: &Cluster) -> Result<Option<i32>, Failure> {
+    Ok(cluster.until_whole().await?.feature_level.map(|level| level.current))
+}
+
+/// A cluster that was created at level 1, and no longer declares a level.
+async fn begin_at_first_level(world: &World) -> Result<Cluster, Failure> {
+    let cluster = world.declare("upgraded", "  featureLevel: 1\n").await?;
+    world.kube.patch("kvc", &cluster.name, "spec: {featureLevel: null}").await?;
+    Ok(cluster)
 }
 
 /// A cluster of older nodes, created by the older operator.

@@ -192,6 +192,7 @@ fn initialise(seen: &Observation, decision: &mut Decision) {
     let slots = SlotRange::of_table(shards, seen.cluster.spec.slots == Slots::One);
     let Some(planned) = placed(seen, decision, incarnation, &TableDocument::default(), slots) else { return };
     let mut plan = view::to_persisted(&planned);
+    plan.feature_level = super::versions::first_level(seen);
     if seen.cluster.spec.archive.is_some() {
         plan.document = Some(document(seen, &cluster, incarnation, None, &planned));
     }

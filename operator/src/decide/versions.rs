@@ -32,12 +32,20 @@ fn supported(seen: &Observation) -> Option<FeatureLevel> {
     places(seen).iter().try_fold(FeatureLevel::NEWEST, |level, place| Some(level.min(seen.reports.get(&place.pod)?.newest_level)))
 }
 
+/// The level of a cluster that begins empty now: the highest that the operator and the nodes support. None if the spec declares one.
+pub(super) fn first_level(seen: &Observation) -> Option<FeatureLevel> {
+    let highest = seen.reports.values().map(|report| report.newest_level).fold(FeatureLevel::NEWEST, FeatureLevel::min);
+    seen.cluster.spec.feature_level.is_none().then_some(highest)
+}
+
 /// The level of the next catalog. The status says why, if that is not the declared one.
 pub(super) fn next_level(seen: &Observation, decision: &mut Decision) -> FeatureLevel {
     let (current, supported) = (tables::catalog(seen).feature_level, supported(seen));
     let number = |level: FeatureLevel| i32::try_from(level.0).unwrap_or(i32::MAX);
     decision.status.feature_level = Some(FeatureLevelStatus { current: number(current), supported: supported.map(number) });
-    let wanted = seen.cluster.spec.feature_level.map_or(current, |level| FeatureLevel(level.unsigned_abs()));
+    // Nobody asked for the first level, so it is no problem if a rollback has put it out of reach.
+    let first = seen.state().and_then(|state| state.plan.feature_level).unwrap_or(current).min(supported.unwrap_or(FeatureLevel::NEWEST));
+    let wanted = seen.cluster.spec.feature_level.map_or(current.max(first), |level| FeatureLevel(level.unsigned_abs()));
     if wanted == current {
         return current;
     }

@@ -111,7 +111,7 @@ impl World {
     fn new() -> World {
         let cluster: KVCluster = serde_yaml_ng::from_str(
             "{apiVersion: strata.dev/v1alpha1, kind: KVCluster, metadata: {name: orders, namespace: shop, uid: the-uid, generation: 1},
-              spec: {version: 0.1.0, nodes: 3, zones: [a, b, c], shards: 2, storage: {size: 1Gi}}}",
+              spec: {version: 0.1.0, featureLevel: 1, nodes: 3, zones: [a, b, c], shards: 2, storage: {size: 1Gi}}}",
         )
         .expect("the fixture is a KVCluster");
         let seen = Observation {

@@ -13,6 +13,7 @@ use strata_operator::{
     decision::{Act, Decision},
     names::ANNOTATION_FINGERPRINT,
     observation::Observation,
+    state::OperatorState,
     tables::catalog,
 };
 
@@ -68,6 +69,40 @@ fn the_level_rises_only_when_it_is_declared_and_all_nodes_support_it() {
     check(Some(2), |seen| seen.cluster.spec.version = "0.0.1".into(), 1, "level 2 waits");
     check(Some(2), |seen| (seen.cluster.spec.version, seen.access.is_incomplete) = ("0.0.1".into(), true), 1, "level 2 waits");
     check(Some(2), |seen| seen.sets.values_mut().for_each(|set| set.is_unobserved = true), 1, "level 2 waits");
+}
+
+/// The level that a cluster without `spec.featureLevel` has, if `change` held when it was created and all nodes were upgraded afterwards.
+fn level_of_new_cluster(change: fn(&mut Observation)) -> FeatureLevel {
+    let mut empty = seen_after("pod orders-a-0 holds a1\npod orders-b-0 holds b1\npod orders-c-0 holds c1");
+    empty.cluster.spec.feature_level = None;
+    change(&mut empty);
+    let state = decide(&empty).acts.into_iter().find_map(|act| if let Act::Persist(state) = act { Some(state) } else { None });
+    let persisted = OperatorState::read(&state.expect("the cluster begins").entries()).expect("the state reads back");
+    let mut seen = declaring(None, |_| {});
+    seen.state.iter_mut().flatten().for_each(|state| state.plan.feature_level = persisted.plan.feature_level);
+    pass(&mut seen);
+    assert_eq!(problem(&decide(&seen)), "");
+    catalog(&seen).feature_level
+}
+
+#[test]
+fn a_new_cluster_starts_at_the_highest_level_that_all_support() {
+    assert_eq!(level_of_new_cluster(|_| {}), FeatureLevel::NEWEST);
+    assert_eq!(level_of_new_cluster(|seen| node(seen).newest_level = FeatureLevel::FIRST), FeatureLevel::FIRST);
+    assert_eq!(level_of_new_cluster(|seen| seen.cluster.spec.feature_level = Some(1)), FeatureLevel::FIRST);
+}
+
+#[test]
+fn restored_and_adopted_clusters_are_not_raised() {
+    let restored =
+        "archive\nbucket holds 7 of old-uid until 9000\npod orders-a-0 holds a1\npod orders-b-0 holds b1\npod orders-c-0 holds c1\n> look";
+    let adopted = "pod orders-a-0 belongs a1 7\npod orders-b-0 belongs b1 7\npod orders-c-0 belongs c1 7";
+    for script in [restored, adopted] {
+        let mut seen = seen_after(script);
+        seen.cluster.spec.feature_level = None;
+        let state = decide(&seen).acts.into_iter().find_map(|act| if let Act::Persist(state) = act { Some(state) } else { None });
+        assert_eq!(state.expect("the cluster begins").plan.feature_level, None, "{script}");
+    }
 }
 
 #[test]

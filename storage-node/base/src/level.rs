@@ -16,9 +16,9 @@ use std::fmt;
 pub struct FeatureLevel(pub u32);
 
 impl FeatureLevel {
-    /// The level of a new cluster, and of anything that names none.
+    /// The level of anything that names none.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
-    /// The highest level that this build supports.
+    /// The highest level that this build supports. New clusters and new standalone folders start at it.
     pub const NEWEST: FeatureLevel = FeatureLevel(2);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.

@@ -379,7 +379,7 @@ impl Simulation {
         let store = StoreFact { spec: Some(spec), problem: None, verified: None };
         Some(Observation {
             now: time(now),
-            cluster: self.loads.with_level(pass.cluster.clone()),
+            cluster: self.loads.with_level(pass.cluster.clone(), self.options.starts_at_newest_level),
             identity: at.identity.clone(),
             lease_transitions: at.transitions,
             defaults: Defaults { node_image: "strata".to_owned(), operator_namespace: None },

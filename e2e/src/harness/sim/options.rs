@@ -81,6 +81,9 @@ pub struct Options {
     /// Whether they also keep a named table, which is replaced by loads where there is a bucket.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_table: bool,
+    /// Whether the manifest declares no feature level, so that operators raise the new cluster to the newest one. Otherwise it declares level 1.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub starts_at_newest_level: bool,
 }
 
 impl Options {
@@ -278,6 +281,7 @@ impl Options {
             reads_followers: false,
             operator: None,
             has_table: false,
+            starts_at_newest_level: false,
         };
         options.part_bytes = draw_part_bytes(draws).filter(|_| has_bucket);
         options.store = options.store.map(|trouble| trouble.of_parts(options.part_bytes));

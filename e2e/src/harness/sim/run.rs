@@ -106,6 +106,7 @@ impl Run {
         // Only where parts are small are simulated files large enough to be deferred.
         options.attach_first = options.part_bytes.is_some() && root.u8(..4) > 0;
         options.has_table = options.operator.is_some() && (root.bool() || planted.is_some_and(Planted::needs_table));
+        options.starts_at_newest_level = options.operator.is_some() && seed.is_multiple_of(2);
         faults.sort_by_key(|timed| timed.at_micros);
         Run { about: format!("drawn from seed {seed}"), planted, expects: None, seed: draws, seeds: 1, options, faults, losses }
     }

@@ -3,7 +3,7 @@
 //! Every key of load `n` is a counter that begins at `n * STEP`, so each reply says which load it came from. What is checked: no reply comes from a load
 //! older than one that was seen before its command was sent, on any node and in any later incarnation; and none comes from a damaged load.
 //!
-//! The feature level travels in the same catalog, and is raised with the second load. No node may use it before its volume and the bucket record it.
+//! The feature level travels in the same catalog, and is raised at the start or with the second load. No node may use it before its volume and the bucket record it.
 
 use super::{
     Check, Simulation,
@@ -89,8 +89,9 @@ impl Loads {
     }
 
     /// The manifest with the feature level that is declared now.
-    pub(super) fn with_level(&self, mut cluster: KVCluster) -> KVCluster {
-        cluster.spec.feature_level = (self.count > 1).then_some(FeatureLevel::NEWEST.0.cast_signed());
+    pub(super) fn with_level(&self, mut cluster: KVCluster, starts_at_newest: bool) -> KVCluster {
+        let level = if self.count > 1 { Some(FeatureLevel::NEWEST) } else { (!starts_at_newest).then_some(FeatureLevel::FIRST) };
+        cluster.spec.feature_level = level.map(|level| level.0.cast_signed());
         cluster
     }
 }
