@@ -11,6 +11,7 @@ use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
 };
+use strata_node_api::sizing::LOG_BYTES_MIN;
 
 /// The cluster that the store of a standalone node belongs to. No KVCluster has this name, since theirs are UUIDs.
 pub const STANDALONE: &str = "standalone";
@@ -142,15 +143,19 @@ pub struct Limits {
     /// Time that a client has to receive a large reply, or a megabyte of small ones, in milliseconds. After that its connection is closed. Default:
     /// 60000.
     pub client_write_millis: u64,
-    /// Size of RocksDB's block cache, which all shards share, in bytes. Default: 128 MiB.
-    pub block_cache_bytes: u64,
-    /// Total size of RocksDB's memtables, in bytes. Default: 64 MiB.
-    pub write_buffer_bytes: u64,
+    /// Memory that the node may use, page cache included, in bytes; at least 128 MiB. The sizes below follow from it unless they are set. Default: the
+    /// cgroup's memory limit, else a quarter of the machine's memory.
+    pub memory_bytes: Option<u64>,
+    /// Size of RocksDB's block cache, which all shards share, in bytes. Default: 35% of the memory.
+    pub block_cache_bytes: Option<u64>,
+    /// Total size of RocksDB's memtables, in bytes. Default: 12% of the memory, at most 4 GiB.
+    pub write_buffer_bytes: Option<u64>,
     /// Whether RocksDB uses direct I/O, so that data is cached in the block cache only, and not in the page cache as well. Useful if the data is many
     /// times larger than memory. Default: false.
     pub direct_io: bool,
-    /// Size of the Raft log on disk above which the node flushes memtables so that the log can be truncated, in bytes. Default: 512 MiB.
-    pub log_bytes: u64,
+    /// Size of the Raft log on disk above which the node flushes memtables so that the log can be truncated, in bytes. Default: 25% of the
+    /// memory, at most 2 GiB and an eighth of the volume.
+    pub log_bytes: Option<u64>,
     /// Free disk space below which writes that add data are rejected, in bytes. Default: 256 MiB.
     pub disk_reserve_bytes: u64,
 }
@@ -190,10 +195,11 @@ impl Default for Limits {
         Limits {
             connections: 10_000,
             client_write_millis: 60_000,
-            block_cache_bytes: 128 << 20,
-            write_buffer_bytes: 64 << 20,
+            memory_bytes: None,
+            block_cache_bytes: None,
+            write_buffer_bytes: None,
             direct_io: false,
-            log_bytes: 512 << 20,
+            log_bytes: None,
             disk_reserve_bytes: 256 << 20,
         }
     }
@@ -277,7 +283,7 @@ impl Config {
             return Err("limits.client_write_millis is 0: no client could be answered; choose at least 1".to_owned());
         }
         if let Some(archive) = &self.archive {
-            archive.check_beside(self.limits.log_bytes)?;
+            archive.check_beside(self.limits.log_bytes.unwrap_or(LOG_BYTES_MIN))?;
         }
         if let Some(tiering) = &self.tiering {
             tiering.check(self.archive.is_some())?;
@@ -307,6 +313,7 @@ const OVERRIDES: &[(&str, &str)] = &[
     ("CLIENT_TLS_OPTIONAL", "client_tls.optional"),
     ("LIMITS_CONNECTIONS", "limits.connections"),
     ("LIMITS_CLIENT_WRITE_MILLIS", "limits.client_write_millis"),
+    ("LIMITS_MEMORY_BYTES", "limits.memory_bytes"),
     ("LIMITS_BLOCK_CACHE_BYTES", "limits.block_cache_bytes"),
     ("LIMITS_WRITE_BUFFER_BYTES", "limits.write_buffer_bytes"),
     ("LIMITS_DIRECT_IO", "limits.direct_io"),

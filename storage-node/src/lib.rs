@@ -17,6 +17,7 @@ pub mod routes;
 pub mod run;
 pub mod segment_rows;
 pub mod shell;
+pub mod sizing;
 #[cfg(feature = "disk")]
 pub mod standalone;
 pub mod verify_bucket;

@@ -12,6 +12,7 @@ use crate::{
         driver::{self, Fatal, HostHandle, Surroundings},
         files::clear_checkpoints,
         leave::Leaver,
+        machine,
         mounted::look_regularly,
         node::{ClientCounters, NodeView},
         objects::ObjectStores,
@@ -26,8 +27,8 @@ use crate::{
         tls::Certificates,
         tls_listener::TlsListener,
     },
+    sizing::Sizes,
 };
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::{
     error::Error,
     fs::File,
@@ -113,9 +114,10 @@ impl Listeners {
 
 async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
     let certificates = Arc::new(Certificates::load(config.tls.clone())?);
+    let sizes = choose_sizes(&config)?;
     let disk = open_disk(&config)?;
     let listeners = Listeners::bind(&config).await?;
-    let mut node = Node::start(&config, disk, Some(certificates.clone()))?;
+    let mut node = Node::start(&config, sizes, disk, Some(certificates.clone()))?;
 
     let (host, tablets) = (node.host.clone(), node.tablets.clone());
     let open = move |path: &Path| tablets.open_received(path).map_err(|error| error.to_string());
@@ -145,6 +147,7 @@ async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
 /// What a node of a cluster and a standalone one have in common: a host over a disk, and clients.
 pub(crate) struct Node {
     pub host: HostHandle,
+    sizes: Sizes,
     tablets: Arc<RocksTabletStore>,
     peers: Peers,
     access: Arc<ClientAccess>,
@@ -160,16 +163,17 @@ pub(crate) struct Node {
 
 impl Node {
     /// Starts the host over its disk. Without certificates it has no peers.
-    pub fn start(config: &Config, disk: Disk, certificates: Option<Arc<Certificates>>) -> Result<Node, Failure> {
+    pub fn start(config: &Config, sizes: Sizes, disk: Disk, certificates: Option<Arc<Certificates>>) -> Result<Node, Failure> {
         let Disk { identity, clock, lock } = disk;
         let access = Arc::new(ClientAccess::load(config)?);
         let peers = Peers::new(identity.store, certificates, tokio::runtime::Handle::current());
-        let tablets = open_tablets(config, clock)?;
+        let tablets = open_tablets(config, &sizes, clock)?;
         let clients = Arc::new(Clients::new(peers.clone()));
-        let (host, fatal) = start_host(config, (identity, clock), (&peers, &clients), tablets.clone())?;
+        let (host, fatal) = start_host(config, sizes.budgets.log_bytes, (identity, clock), (&peers, &clients), tablets.clone())?;
         peers.set_host(host.clone());
         let (closing, _) = watch::channel(false);
-        Ok(Node { host, tablets, peers, access, counters: Arc::default(), clients, closing, tasks: JoinSet::new(), fatal, _lock: lock })
+        let counters = Arc::default();
+        Ok(Node { host, sizes, tablets, peers, access, counters, clients, closing, tasks: JoinSet::new(), fatal, _lock: lock })
     }
 
     /// Lets clients in, on both ports.
@@ -184,7 +188,7 @@ impl Node {
             statistics: Statistics::default(),
             access: self.access.clone(),
             ports: (plain.local_addr()?.port(), cluster.local_addr()?.port()),
-            connections_max: server::seats(config.limits.connections as u64, open_files_max()),
+            sizes: self.sizes.clone(),
             plain_staleness_millis: config.raft.plain_reads_followers.then(|| staleness_millis(config)).filter(|millis| *millis > 0),
             client_write_millis: config.limits.client_write_millis,
             config_file: config_file.display().to_string(),
@@ -243,11 +247,11 @@ impl Node {
     }
 }
 
-/// How many files the process may open, after taking as many as an unprivileged process may; `None` for any number.
-fn open_files_max() -> Option<u64> {
-    let limits = getrlimit(Resource::Nofile);
-    let raised = setrlimit(Resource::Nofile, Rlimit { current: limits.maximum, ..limits });
-    if raised.is_ok() { limits.maximum } else { limits.current }
+/// Chooses the node's sizes for this machine, and logs them.
+pub(crate) fn choose_sizes(config: &Config) -> Result<Sizes, Failure> {
+    let sizes = Sizes::choose(config, &machine::inspect(&config.data_dir))?;
+    sizes.log();
+    Ok(sizes)
 }
 
 /// Why the process must end.
@@ -293,31 +297,34 @@ pub(crate) fn open_disk(config: &Config) -> Result<Disk, Failure> {
     Ok(Disk { identity, clock, lock })
 }
 
-fn open_tablets(config: &Config, clock: SystemClock) -> Result<Arc<RocksTabletStore>, Failure> {
+fn open_tablets(config: &Config, sizes: &Sizes, clock: SystemClock) -> Result<Arc<RocksTabletStore>, Failure> {
     // Transfers that a crash ended; a folder that cannot be removed now is in nobody's way.
     let _ = std::fs::remove_dir_all(config.data_dir.join(OUTGOING));
     clear_incoming(&config.data_dir.join(INCOMING), clock.now().wall_ms);
-    let limits = &config.limits;
     let settings = RocksSettings {
-        block_cache_bytes: limits.block_cache_bytes,
-        write_buffer_bytes: limits.write_buffer_bytes,
-        direct_io: limits.direct_io,
+        block_cache_bytes: sizes.budgets.block_cache_bytes,
+        write_buffer_bytes: sizes.budgets.write_buffer_bytes,
+        open_files: sizes.tablet_files,
+        direct_io: config.limits.direct_io,
     };
-    Ok(Arc::new(RocksTabletStore::new(&config.data_dir.join("tablets"), settings)?))
+    let tablets = Arc::new(RocksTabletStore::new(&config.data_dir.join("tablets"), settings)?);
+    crate::shell::compactor::start(&tablets, config.data_dir.clone(), clock)?;
+    Ok(tablets)
 }
 
 fn start_host(
     config: &Config,
+    log_bytes: u64,
     (identity, clock): (Identity, SystemClock),
     (peers, clients): (&Peers, &Arc<Clients>),
     tablets: Arc<RocksTabletStore>,
 ) -> Result<(HostHandle, oneshot::Receiver<String>), Failure> {
-    let log = Arc::new(RaftEngineLogStore::open(&config.data_dir.join("log"), config.limits.log_bytes)?);
+    let log = Arc::new(RaftEngineLogStore::open(&config.data_dir.join("log"), log_bytes)?);
     let (fatal, ended) = Fatal::channel();
     let settings = HostSettings {
         seed: seed(clock),
         tick_millis: config.raft.tick_millis,
-        log_bytes: config.limits.log_bytes,
+        log_bytes,
         disk_reserve_bytes: config.limits.disk_reserve_bytes,
         leases: config.raft.leases,
         pledge_millis: limits::PLEDGE_MILLIS,

@@ -4,9 +4,10 @@
 //! shard, it orders itself. Nobody else is known to it, so it opens only the two client ports.
 
 use crate::{
-    config::{Auth, ClientTls, Config, Limits, Listen, STANDALONE},
+    config::{Auth, ClientTls, Config, Listen, STANDALONE},
     run::{self, Failure, Node},
     shell::driver::{HostHandle, Input},
+    sizing::parse_size,
 };
 use clap::Args;
 use std::{
@@ -15,9 +16,9 @@ use std::{
     path::{Path, PathBuf},
     time::Duration,
 };
-use strata_base::{IncarnationId, PeerId, ShardId, SlotRange, TableId};
+use strata_base::{FeatureLevel, IncarnationId, PeerId, ShardId, SlotRange, TableId};
 use strata_engine::identity::Identity;
-use strata_node_api::{Answer, Member, MemberRole, NodeAddress, Order, OrderKind};
+use strata_node_api::{Answer, Catalog, Member, MemberRole, NodeAddress, Order, OrderKind, RefusalClass};
 use strata_telemetry::LogFormat;
 use tokio::{net::TcpListener, sync::oneshot, time::timeout};
 
@@ -26,6 +27,9 @@ const TABLE: TableId = TableId(0);
 
 /// How long the node may take to serve its shard after the start. A large log is replayed before, which this does not count.
 const STARTED: Duration = Duration::from_secs(30);
+
+/// How long the node waits for a new feature level to take effect before it repeats the order.
+const ORDER_AGAIN: Duration = Duration::from_millis(100);
 
 /// What a standalone node is told.
 #[derive(Clone, Debug, Args)]
@@ -42,6 +46,12 @@ pub struct Arguments {
     /// Address to listen on; with 0.0.0.0 other machines can connect, so set a password
     #[arg(long, value_name = "ADDRESS", default_value_t = IpAddr::V4(Ipv4Addr::LOCALHOST))]
     bind: IpAddr,
+    /// Memory that the node may use, page cache included, such as 8GiB [default: the container's limit, else a quarter of the machine's]
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    memory: Option<u64>,
+    /// Raise the data folder to this feature level; builds without it then refuse the folder [default: the folder's level; the newest for a new one]
+    #[arg(long, value_name = "N", value_parser = parse_level)]
+    feature_level: Option<FeatureLevel>,
     /// File with the password that clients must use
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
@@ -70,19 +80,36 @@ impl Arguments {
         config.auth = Auth { password_file: self.password_file.clone(), users_file: self.users_file.clone() };
         let tls = |(certificate, key)| ClientTls { certificate, key, client_ca: self.tls_client_ca.clone(), optional: false };
         config.client_tls = self.tls_certificate.clone().zip(self.tls_key.clone()).map(tls);
-        // One node has the machine's memory to itself, and one shard needs a larger share of it than one among sixteen.
-        config.limits = Limits { block_cache_bytes: 256 << 20, ..Limits::default() };
+        config.limits.memory_bytes = self.memory;
         Ok(config)
+    }
+}
+
+fn parse_level(text: &str) -> Result<FeatureLevel, String> {
+    let level = text.parse().ok().map(FeatureLevel).filter(|level| (FeatureLevel::FIRST..=FeatureLevel::NEWEST).contains(level));
+    level.ok_or_else(|| format!("this build supports the feature levels {} to {}", FeatureLevel::FIRST, FeatureLevel::NEWEST))
+}
+
+/// The feature level that a folder is to have.
+fn level_for(identity: &Identity, declared: Option<FeatureLevel>) -> Result<FeatureLevel, String> {
+    let current = FeatureLevel(identity.format);
+    match declared {
+        Some(level) if level < current => Err(format!(
+            "--feature-level is {level}, but the data folder is at level {current}, which cannot be lowered: leave the flag out, or set it to {current}"
+        )),
+        Some(level) => Ok(level),
+        None if identity.membership.is_none() => Ok(FeatureLevel::NEWEST),
+        None => Ok(current),
     }
 }
 
 /// Runs a standalone node until it is told to stop, or must.
 pub fn run(arguments: &Arguments) -> Result<(), Failure> {
     let config = arguments.config()?;
-    run::start(LogFormat::Text, None, serve(config))
+    run::start(LogFormat::Text, None, serve(config, arguments.feature_level))
 }
 
-async fn serve(config: Config) -> Result<(), Failure> {
+async fn serve(config: Config, declared_level: Option<FeatureLevel>) -> Result<(), Failure> {
     tracing::info!(
         "standalone node: one copy of the data, on this disk only; it is not replicated and not archived. Deploy a KVCluster for data that must outlive \
          this machine"
@@ -90,14 +117,27 @@ async fn serve(config: Config) -> Result<(), Failure> {
     if !config.listen.plain.ip().is_loopback() && config.auth.password_file.is_none() && config.auth.users_file.is_none() {
         tracing::warn!(address = %config.listen.plain, "clients on other machines can read and write without a password: set --password-file");
     }
+    let sizes = run::choose_sizes(&config)?;
     // Before anything is written: a second node by mistake finds the port taken, and leaves no folder behind.
     let (plain, cluster) = (listen("--port", config.listen.plain).await?, listen("--cluster-port", config.listen.cluster).await?);
     let (plain_at, cluster_at) = (plain.local_addr()?, cluster.local_addr()?);
-    let disk = run::open_disk(&config)?;
+    let mut disk = run::open_disk(&config)?;
+    let level = level_for(&disk.identity, declared_level)?;
+    if disk.identity.membership.is_none() {
+        // It is stored together with the membership, so a first start that is interrupted leaves no folder that counts as an old one.
+        disk.identity.format = level.0;
+    }
     let identity = disk.identity.clone();
-    let mut node = Node::start(&config, disk, None)?;
+    let mut node = Node::start(&config, sizes, disk, None)?;
     let founder = Founder { host: node.host.clone(), order: order_for(&identity) };
     founder.found(plain_at, cluster_at).await?;
+    founder.raise_level(level).await?;
+    if level < FeatureLevel::NEWEST {
+        let newest = FeatureLevel::NEWEST;
+        tracing::info!(
+            "the data folder is at feature level {level}: once you need no way back to an older build, start with --feature-level {newest}"
+        );
+    }
     node.serve_clients(&config, plain, cluster, Path::new(""))?;
     tracing::info!(data = %config.data_dir.display(), redis = %plain_at, redis_cluster = %cluster_at, "ready to accept connections");
     node.until_stopped().await
@@ -150,13 +190,39 @@ impl Founder {
         Ok(())
     }
 
+    /// Returns once the catalog has this level, or a higher one.
+    async fn raise_level(&self, level: FeatureLevel) -> Result<(), Failure> {
+        let mut routes = self.host.routes.clone();
+        let raised = async {
+            loop {
+                let current = Catalog::clone(routes.borrow_and_update().catalog());
+                if current.feature_level >= level {
+                    return Ok(());
+                }
+                let catalog = Catalog { version: current.version + 1, feature_level: level, ..current };
+                // Other refusals pass: the shard has yet to apply its log, which may hold a raise of an earlier start.
+                if let Answer::Refused { class: RefusalClass::Invalid, message } = self.ask(OrderKind::ChangeCatalog { catalog }).await? {
+                    return Err(Failure::from(format!("cannot raise the feature level to {level}: {message}")));
+                }
+                let _ = timeout(ORDER_AGAIN, routes.changed()).await;
+            }
+        };
+        let waited = timeout(STARTED, raised).await;
+        waited
+            .map_err(|_| format!("feature level {level} is not in effect after {} s: check that the disk is not full", STARTED.as_secs()))?
+    }
+
     async fn obey(&self, order: OrderKind) -> Result<(), Failure> {
-        let (sender, answer) = oneshot::channel();
-        self.host.give(Input::Order(Box::new(Order { order, ..self.order.clone() }), sender));
-        match answer.await? {
+        match self.ask(order).await? {
             Answer::Done | Answer::Accepted => Ok(()),
             Answer::Refused { class, message } => Err(format!("the node cannot start: {message} ({class})").into()),
         }
+    }
+
+    async fn ask(&self, order: OrderKind) -> Result<Answer, Failure> {
+        let (sender, answer) = oneshot::channel();
+        self.host.give(Input::Order(Box::new(Order { order, ..self.order.clone() }), sender));
+        Ok(answer.await?)
     }
 }
 

@@ -8,12 +8,14 @@ use std::{
     sync::Arc,
     time::Duration,
 };
+use strata_base::FeatureLevel;
 use strata_e2e::{
     failure::Failure,
     harness::{child::Ward, node_process::node_binary, ports::Ports, process::Options, wait},
     scene::play,
     workload::client::{Door, Endpoints, RedisClient},
 };
+use strata_engine::identity::Identity;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -31,7 +33,15 @@ struct Standalone {
 
 impl Standalone {
     async fn start(folder: &Path, ports: [u16; 2]) -> Result<Standalone, Failure> {
-        let ward = Ward::start(&node_binary()?, arguments(&folder.join("data"), ports), &folder.join("log"))?;
+        Standalone::start_with(folder, ports, &[]).await
+    }
+
+    async fn start_with(folder: &Path, ports: [u16; 2], flags: &[&str]) -> Result<Standalone, Failure> {
+        let ward = Ward::start(&node_binary()?, with(arguments(&folder.join("data"), ports), flags), &folder.join("log"))?;
+        Standalone::until_serving(folder, ports, ward).await
+    }
+
+    async fn until_serving(folder: &Path, ports: [u16; 2], ward: Ward) -> Result<Standalone, Failure> {
         let node = Standalone { folder: folder.to_owned(), ports, ward };
         let mut client = node.client(Door::Plain);
         wait::until(START_DEADLINE, "the standalone node answers PING", async || client.ask(&cmd("PING")).await).await?;
@@ -56,9 +66,17 @@ fn arguments(data: &Path, [plain, cluster]: [u16; 2]) -> Vec<String> {
     ["standalone", "--data", &data.display().to_string(), "--port", &plain, "--cluster-port", &cluster].map(str::to_owned).into()
 }
 
-/// Starts a program that should refuse to, and returns what it says.
+fn with(arguments: Vec<String>, more: &[impl ToString]) -> Vec<String> {
+    arguments.into_iter().chain(more.iter().map(ToString::to_string)).collect()
+}
+
+/// Starts a node that should refuse to, and returns what it says.
 async fn refusal_of(arguments: &[String]) -> Result<String, Failure> {
-    let mut command = Command::new(node_binary()?);
+    refusal_by(&node_binary()?, arguments).await
+}
+
+async fn refusal_by(program: &Path, arguments: &[String]) -> Result<String, Failure> {
+    let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
     let ended = tokio::time::timeout(START_DEADLINE, command.output()).await;
     let output =
@@ -66,7 +84,7 @@ async fn refusal_of(arguments: &[String]) -> Result<String, Failure> {
     Failure::unless(!output.status.success(), || format!("{arguments:?} ended well"))?;
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     said.lines()
-        .rfind(|line| line.starts_with("strata-node: "))
+        .rfind(|line| line.starts_with("strata-node: ") || line.starts_with("error: "))
         .map(str::to_owned)
         .ok_or_else(|| Failure::broken(format!("it says no reason: {said}")))
 }
@@ -143,6 +161,59 @@ fn standalone_nodes_and_clusters_keep_to_their_own_folders() -> Result<(), Failu
         let refusal = refusal_of(&["--config".to_owned(), other.display().to_string()]).await?;
         expect(&["belongs to a standalone node", "standalone --data"], &refusal)
     })
+}
+
+/// Starts a node and kills it; returns the level by which builds refuse its folder, and the level in effect.
+async fn levels_after(folder: &Path, ports: [u16; 2], flags: &[&str]) -> Result<[u64; 2], Failure> {
+    let node = Standalone::start_with(folder, ports, flags).await?;
+    // An acknowledged write comes after everything that the start has stored.
+    node.client(Door::Plain).ask(cmd("INCR").arg("starts")).await.map_err(Failure::Broken)?;
+    drop(node);
+    let identity = Identity::load(&folder.join("data")).map_err(Failure::of("read the identity"))?;
+    let identity = identity.ok_or_else(|| Failure::broken("the folder has no identity"))?;
+    Ok([identity.format.into(), identity.catalog["featureLevel"].as_u64().unwrap_or(1)])
+}
+
+#[tokio::test]
+async fn a_new_folder_has_the_newest_level_and_an_old_one_keeps_its_own() -> Result<(), Failure> {
+    let [new, old] = [(); 2].map(|()| tempfile::tempdir().expect("a folder can be made"));
+    let mut ports = Ports::reserve(u64::from(std::process::id()))?;
+    let own = [ports.take(), ports.take()];
+    let (newest, text) = (u64::from(FeatureLevel::NEWEST.0), FeatureLevel::NEWEST.to_string());
+    assert_eq!(levels_after(new.path(), own, &[]).await?, [newest; 2]);
+    assert_eq!(levels_after(old.path(), own, &["--feature-level", "1"]).await?, [1; 2]);
+    assert_eq!(levels_after(old.path(), own, &[]).await?, [1; 2]);
+    for flags in [&["--feature-level", &text][..], &["--feature-level", &text], &[]] {
+        assert_eq!(levels_after(old.path(), own, flags).await?, [newest; 2]);
+    }
+    let at = |level: &str| with(arguments(&old.path().join("data"), own), &["--feature-level", level]);
+    expect(&["--feature-level is 1", "cannot be lowered"], &refusal_of(&at("1")).await?)?;
+    expect(&["--feature-level", &format!("1 to {newest}")], &refusal_of(&at("99")).await?)
+}
+
+#[tokio::test]
+async fn a_node_divides_its_memory_and_its_descriptors_or_says_what_it_needs() -> Result<(), Failure> {
+    let folder = tempfile::tempdir().map_err(Failure::of("make a folder"))?;
+    let mut ports = Ports::reserve(u64::from(std::process::id()))?;
+    let (own, data, prlimit) = ([ports.take(), ports.take()], folder.path().join("data"), Path::new("prlimit"));
+    let binary = node_binary()?.display().to_string();
+    let line = |files: &str, memory: &str| {
+        with(vec![format!("--nofile={files}"), binary.clone()], &with(arguments(&data, own), &["--memory", memory]))
+    };
+    expect(&["--memory is 64MiB", "128MiB or more"], &refusal_by(prlimit, &line("1024", "64m")).await?)?;
+    expect(&["--memory is 1048576GiB", "or less"], &refusal_by(prlimit, &line("1024", "1024TiB")).await?)?;
+    expect(&["--memory", "such as 512MiB"], &refusal_by(prlimit, &line("1024", "lots")).await?)?;
+    expect(&["open files is 100", "raise it to 20000", "ulimit -n"], &refusal_by(prlimit, &line("100", "512MiB")).await?)?;
+    Failure::unless(!data.exists(), || "a node that was refused left a folder behind".to_owned())?;
+
+    // Only the soft limit is too low.
+    let ward = Ward::start(prlimit, line("100:1024", "512MiB"), &folder.path().join("log"))?;
+    let node = Standalone::until_serving(folder.path(), own, ward).await?;
+    let info = node.client(Door::Plain).ask(&cmd("INFO")).await.map_err(Failure::Broken)?;
+    let fields = ["maxclients:512", "memory_budget:536870912", "block_cache_budget:187695104", "write_buffer_budget:63963136"];
+    expect(&fields, &format!("{info:?}"))?;
+    let log = std::fs::read_to_string(folder.path().join("log")).map_err(Failure::of("read its log"))?;
+    expect(&["179MiB", "only 512 client connections"], &log)
 }
 
 /// Sends bytes as they are, and returns all that comes back until the node closes the connection, or stops for a moment.

@@ -457,6 +457,8 @@ pub struct NodeFacts {
     pub counts: AllCounts,
     /// Memory of the machine, or what the container may use of it, in bytes.
     pub total_system_memory_bytes: Option<u64>,
+    /// The sizes that follow from the node's memory, in bytes, by their names in INFO.
+    pub budgets: Vec<(&'static str, u64)>,
     /// Bytes that clients sent so far.
     pub net_input_bytes: Option<u64>,
     /// Bytes that were sent to clients so far.

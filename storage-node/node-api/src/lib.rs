@@ -18,6 +18,7 @@ mod catalog;
 mod order;
 mod replicas;
 mod report;
+pub mod sizing;
 
 pub use catalog::{Catalog, Load, Table, TableShard, TableState, TablesReport};
 pub use order::{

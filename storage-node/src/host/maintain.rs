@@ -27,6 +27,7 @@ impl<T> Host<T> {
         self.is_time_known = self.is_time_known || is_agreed || self.tick > limits::UNHEARD_TICKS;
         let may_campaign = self.clock.may_lead(self.now) && self.leaving.is_none();
         let gives_way = !may_campaign || self.is_evicted() || !self.clock.is_wall_right(self.now);
+        let expiry_steps = self.expiry_steps_per_shard();
         let shards: Vec<ShardId> = self.replicas.keys().copied().collect();
         for shard in shards {
             let Some(mut replica) = self.replicas.remove(&shard) else { continue };
@@ -51,10 +52,7 @@ impl<T> Host<T> {
             if replica.stopped.is_none() && (gives_way || replica.held_ticks > limits::HELD_TICKS_MAX) {
                 self.give_way(&mut replica);
             }
-            if replica.stopped.is_none() && self.tick >= replica.next_expiry_tick {
-                let has_more = self.expire_due(&mut replica);
-                replica.next_expiry_tick = self.tick + if has_more { 1 } else { limits::EXPIRY_TICKS };
-            }
+            self.tick_expiry(&mut replica, expiry_steps);
             let is_removed = replica.is_removed;
             self.replicas.insert(shard, replica);
             if is_removed {
@@ -143,7 +141,7 @@ impl<T> Host<T> {
     /// Flushes tablets whose entries keep the log long, and cuts the log behind flushed tablets.
     fn look_at_sizes(&mut self) {
         let count = self.replicas.len().max(1) as u64;
-        let share = self.settings.log_bytes / (2 * count);
+        let share = (self.settings.log_bytes / (2 * count)).min(limits::UNFLUSHED_BYTES_MAX);
         let is_over_budget = self.disk.log_bytes > self.settings.log_bytes + self.bound_copies();
         let shards: Vec<ShardId> = self.replicas.keys().copied().collect();
         for shard in shards {

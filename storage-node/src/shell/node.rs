@@ -73,8 +73,8 @@ pub struct NodeView {
     pub access: Arc<ClientAccess>,
     /// The ports of plain and of cluster clients.
     pub ports: (u16, u16),
-    /// Connections that are allowed at once.
-    pub connections_max: u64,
+    /// The sizes that the node runs with.
+    pub sizes: crate::sizing::Sizes,
     /// How old what plain clients read may be, in milliseconds; none where only leaders answer them.
     pub plain_staleness_millis: Option<u64>,
     /// How long a client may take to receive replies that are under way, in milliseconds.
@@ -142,7 +142,9 @@ impl Node for NodeInTable<'_> {
             config_file: self.config_file.clone(),
             connected_clients: self.counters.connected.load(Relaxed),
             blocked_clients: self.counters.blocked.load(Relaxed),
-            max_clients: self.connections_max,
+            max_clients: self.sizes.connections,
+            total_system_memory_bytes: self.sizes.system_memory_bytes,
+            budgets: self.sizes.info(),
             used_memory_bytes: resident,
             used_memory_rss_bytes: resident,
             used_memory_peak_bytes: peak,

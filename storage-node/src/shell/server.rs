@@ -25,21 +25,6 @@ const TOO_MANY: &[u8] = b"-ERR max number of clients reached\r\n";
 /// How long a port rests after a client could not be accepted.
 const REST: Duration = Duration::from_millis(100);
 
-/// How many clients a process that may open so many files has room for: those that are `wanted`, and at most one for every second file. A process
-/// that cannot open a file for its log must end, and no client may bring that about.
-pub fn seats(wanted: u64, files: Option<u64>) -> u64 {
-    let seats = files.map_or(wanted, |files| wanted.min(files / 2)).max(1);
-    if seats < wanted {
-        tracing::warn!(
-            seats,
-            wanted,
-            ?files,
-            "fewer client connections than limits.connections are accepted: raise the open file limit to twice limits.connections"
-        );
-    }
-    seats
-}
-
 /// Accepts clients of one port until `closing` is set; then ends their connections, each behind the replies to what was read from it.
 pub async fn serve(listener: TcpListener, port: Port, router: Router, node: Arc<NodeView>, mut closing: watch::Receiver<bool>) {
     let mut connections = JoinSet::new();
@@ -55,7 +40,7 @@ pub async fn serve(listener: TcpListener, port: Port, router: Router, node: Arc<
         };
         let Some((stream, address)) = accepted else { continue };
         let counters = node.counters.clone();
-        if counters.connected.fetch_add(1, Relaxed) >= node.connections_max {
+        if counters.connected.fetch_add(1, Relaxed) >= node.sizes.connections {
             counters.connected.fetch_sub(1, Relaxed);
             counters.refused.fetch_add(1, Relaxed);
             refuse(stream);
@@ -126,17 +111,4 @@ fn refuse(stream: TcpStream) {
     // What fits the socket's buffer is sent without waiting; a client that cannot take it sees the close.
     let mut stream = stream;
     let _ = futures_util::FutureExt::now_or_never(stream.write_all(TOO_MANY));
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn clients_leave_half_of_the_files_to_the_node() {
-        assert_eq!(seats(10_000, Some(1_024)), 512);
-        assert_eq!(seats(10_000, Some(1 << 20)), 10_000);
-        assert_eq!(seats(10_000, None), 10_000, "no limit on files is none on clients");
-        assert_eq!(seats(10, Some(1)), 1, "somebody must be able to look");
-    }
 }

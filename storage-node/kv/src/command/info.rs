@@ -169,6 +169,9 @@ fn memory(subject: &Subject<'_>, text: &mut String) {
     if let Some(total) = facts.total_system_memory_bytes {
         lines(text, &[("total_system_memory", &total), ("total_system_memory_human", &human(total))]);
     }
+    for (name, bytes) in &facts.budgets {
+        lines(text, &[(name, bytes)]);
+    }
 }
 
 fn persistence(subject: &Subject<'_>, text: &mut String) {

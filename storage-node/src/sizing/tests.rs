@@ -1,0 +1,119 @@
+use super::*;
+use crate::config::Listen;
+
+const GIB: u64 = 1 << 30;
+
+/// The number by which cgroup v1 says that there is no limit.
+const UNLIMITED: u64 = 9_223_372_036_854_771_712;
+
+fn machine(cgroup_bytes: u64) -> Machine {
+    Machine { memory_bytes: Some(16 * GIB), cgroup_bytes: Some(cgroup_bytes), volume_bytes: Some(100 * GIB), open_files: Some(1 << 20) }
+}
+
+/// The sizes of a cluster's node with these lines behind `[limits]`.
+fn choose(limits: &str, machine: Machine) -> Result<Sizes, String> {
+    let text = format!("data_dir = '/data'\n[tls]\nca = 'ca.pem'\ncertificate = 'node.pem'\nkey = 'node.key'\n[limits]\n{limits}");
+    Sizes::choose(&Config::parse(&text, "node.toml", std::iter::empty()).expect("the file is valid"), &machine)
+}
+
+fn standalone(memory: &str, machine: Machine) -> Result<Sizes, String> {
+    let mut config = Config::without_peers("/data".into(), Listen::default());
+    config.limits.memory_bytes = Some(parse_size(memory)?);
+    Sizes::choose(&config, &machine)
+}
+
+/// What the operator writes for a KVCluster that has the earlier defaults.
+const FIXED: &str = "block_cache_bytes = 134217728\nwrite_buffer_bytes = 67108864\nlog_bytes = 536870912\n";
+
+#[test]
+fn the_memory_is_the_setting_or_the_limit_or_a_quarter_of_the_machine() {
+    for (sizes, memory_bytes) in [
+        (standalone("1GiB", machine(2 * GIB)), GIB),
+        (choose("", machine(2 * GIB)), 2 * GIB),
+        (choose("", machine(UNLIMITED)), 4 * GIB),
+        (choose("", Machine { memory_bytes: None, ..machine(UNLIMITED) }), 512 * MIB),
+    ] {
+        let sizes = sizes.expect("it starts");
+        assert_eq!((sizes.memory_bytes, sizes.budgets, sizes.warnings), (memory_bytes, Budgets::of_memory(memory_bytes), vec![]));
+    }
+}
+
+#[test]
+fn stated_sizes_are_kept_with_a_warning_where_they_are_far_too_small() {
+    let warnings = |cgroup_bytes| {
+        let sizes = choose(FIXED, machine(cgroup_bytes)).expect("it starts");
+        assert_eq!(sizes.budgets, Budgets::FIXED);
+        sizes.warnings
+    };
+    assert_eq!([256 * MIB, GIB, 2 * GIB, 8 * GIB, UNLIMITED].map(|limit| warnings(limit).len()), [0, 0, 1, 3, 0]);
+    assert_eq!(
+        warnings(2 * GIB),
+        [
+            "limits.block_cache_bytes is 128MiB, far too small for 2GiB of memory: remove it (in a KVCluster: spec.limits.blockCache) to get 716MiB"
+        ]
+    );
+}
+
+#[test]
+fn the_earlier_defaults_start_in_any_memory() {
+    for (limits, cgroup_bytes, remedy) in [(FIXED, 128 * MIB, "raise it to 256MiB, or set"), ("", 64 * MIB, "raise it to 128MiB")] {
+        let warnings = choose(limits, machine(cgroup_bytes)).expect("it starts").warnings;
+        assert!(warnings[0].contains(remedy), "{warnings:?}");
+    }
+}
+
+#[test]
+fn a_cache_that_does_not_fit_is_refused_with_values_that_do() {
+    let large = "block_cache_bytes = 4294967296\nwrite_buffer_bytes = 67108864\n";
+    let refusal = choose(large, machine(2 * GIB)).expect_err("it does not fit");
+    let remedy =
+        "limit is 2GiB: raise it to 4224MiB, or set limits.block_cache_bytes to 750780416 and limits.write_buffer_bytes to 256901120";
+    assert!(refusal.contains(remedy), "{refusal}");
+    assert!(choose(large, machine(4_224 * MIB)).is_ok());
+    assert!(choose("block_cache_bytes = 750780416\nwrite_buffer_bytes = 256901120\n", machine(2 * GIB)).is_ok());
+    assert!(choose("block_cache_bytes = 8589934592\n", machine(UNLIMITED)).is_ok(), "a stated size may exceed a quarter of the machine");
+}
+
+#[test]
+fn a_memory_setting_is_refused_with_a_value_that_works() {
+    for (stated, remedy, works) in [("512", "set it to 128MiB or more", "128MiB"), ("3g", "limit is 2GiB: set it to 2GiB or less", "2GiB")]
+    {
+        let refusal = standalone(stated, machine(2 * GIB)).expect_err("it is refused");
+        assert!(refusal.starts_with("--memory is") && refusal.ends_with(remedy), "{refusal}");
+        assert_eq!(standalone(works, machine(2 * GIB)).map(|sizes| sizes.warnings), Ok(vec![]));
+    }
+    let refusal = choose("memory_bytes = 1\n", machine(2 * GIB)).expect_err("it is refused");
+    assert!(refusal.starts_with("limits.memory_bytes is 1,") && refusal.contains("134217728"), "{refusal}");
+}
+
+#[test]
+fn the_chosen_log_fits_the_volume_and_the_bound_of_the_archive() {
+    let log_bytes = |limits, machine| choose(limits, machine).expect("it starts").budgets.log_bytes;
+    assert_eq!(log_bytes("", Machine { volume_bytes: Some(GIB), ..machine(8 * GIB) }), 128 * MIB);
+    let archive = "[archive]\nendpoint = 'http://s3.example'\nbucket = 'strata'\npath = 'shop/orders'\nambient_credentials = true\n\
+                   local_log_bound_bytes = 536870912\n";
+    assert_eq!(log_bytes(archive, machine(8 * GIB)), 512 * MIB);
+}
+
+#[test]
+fn clients_and_tablets_leave_descriptors_to_the_log() {
+    let divided = |open_files| {
+        let sizes = choose("", Machine { open_files, ..machine(GIB) })?;
+        Ok::<_, String>((sizes.connections, sizes.tablet_files, sizes.warnings.len()))
+    };
+    assert_eq!(divided(Some(1_024)), Ok((512, 256, 1)));
+    assert_eq!(divided(Some(20_000)), Ok((10_000, 5_904, 0)));
+    assert_eq!(divided(None), Ok((10_000, 2_083_056, 0)));
+    let refusal = divided(Some(255)).expect_err("it is too low");
+    assert!(refusal.contains("raise it to 20000 (ulimit -n"), "{refusal}");
+}
+
+#[test]
+fn sizes_are_read_as_redis_docker_and_kubernetes_users_write_them() {
+    for text in ["1536MiB", "1536Mi", "1536mb", "1536m", "1.5GiB", "1.5 G", "1610612736"] {
+        assert_eq!(parse_size(text), Ok(1_536 * MIB), "{text}");
+    }
+    for text in ["", "GiB", "-1GiB", "2 lots", "1.2.3g", "50%"] {
+        assert!(parse_size(text).is_err(), "{text}");
+    }
+}
