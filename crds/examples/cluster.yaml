@@ -14,10 +14,13 @@ spec:
   shards: 16
   storage:
     size: 20Gi
+  # Each node sizes its caches from the memory limit.
   resources:
     requests:
       cpu: 100m
-      memory: 512Mi
+      memory: 2Gi
+    limits:
+      memory: 2Gi
   archive:
     objectStoreRef:
       name: s3

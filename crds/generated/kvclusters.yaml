@@ -53,19 +53,19 @@ spec:
               If everything but the bucket is lost, applying the same manifest again restores the data.
             properties:
               archive:
-                description: Continuous archive of the log, and checkpoints, in an S3 bucket. Without it, data that was on lost volumes is gone. Can be set only when the cluster is created.
+                description: Continuous archive of the log, and checkpoints, in an S3 bucket. Without an archive, losing the volumes loses the data. Can be set only when the cluster is created.
                 nullable: true
                 properties:
                   flushInterval:
                     default: 1s
-                    description: 'Longest time that committed writes are collected before they are uploaded. If all volumes are lost, about this much is lost too. Between 10ms and 60s. Default: 1s.'
+                    description: 'Longest time that committed writes are collected before they are uploaded. Losing all volumes loses the writes of about this last interval. Between 10ms and 60s. Default: 1s.'
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
                     - message: 'spec.archive.flushInterval is not a duration: write a whole number above zero with ms, s, m or h, such as 60s'
                       rule: self.matches('^[1-9][0-9]*(ms|s|m|h)$')
                   localLogBound:
-                    description: 'How much log that is not archived yet a node keeps on its volume while the bucket cannot be written, such as `5Gi`. Beyond it, `onStoreDown` applies. At most half of `spec.storage.size`. Default: a quarter of it, but not less than `spec.limits.log`.'
+                    description: 'Maximum size of the unarchived log that a node keeps while the bucket is unavailable, such as `5Gi`. Above this size, `onStoreDown` applies. At most half of `spec.storage.size`. Default: a quarter of the volume, but not less than `spec.limits.log`.'
                     maxLength: 20
                     nullable: true
                     type: string
@@ -88,7 +88,7 @@ spec:
                       rule: self == oldSelf
                   onStoreDown:
                     default: KeepThenRefuseWrites
-                    description: 'What happens when a node has `localLogBound` of log that is not archived. Default: KeepThenRefuseWrites.'
+                    description: 'What a node does when its unarchived log reaches `localLogBound`. Default: KeepThenRefuseWrites.'
                     enum:
                     - KeepThenRefuseWrites
                     - KeepThenDrop
@@ -103,7 +103,7 @@ spec:
                     - message: 'spec.archive.path is not a path: write names of letters, digits, ''.'', ''_'' and ''-'', with ''/'' between them, such as shop/orders'
                       rule: self.matches('^[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*$')
                   retention:
-                    description: 'For how long every moment can be restored, at least 24h, such as `168h`. What only older moments need is removed from the bucket; what a KVBackup needs stays as long as that exists. Default: nothing is removed.'
+                    description: 'How far back a point-in-time restore can go, at least 24h, such as `168h`. Older data is deleted from the bucket, unless a KVBackup needs it. Default: nothing is removed.'
                     maxLength: 20
                     nullable: true
                     type: string
@@ -160,7 +160,7 @@ spec:
                   leaders:
                     tolerance: 1
                   rate: 100Mi
-                description: When shard leaders are moved between the nodes.
+                description: Balancing of shard leaders, and the rate limit for copying replicas.
                 properties:
                   leaders:
                     default:
@@ -169,7 +169,7 @@ spec:
                     properties:
                       tolerance:
                         default: 1
-                        description: 'How many shard leaders a node may have more or fewer than its even share before leaders are moved. Default: 1.'
+                        description: 'Leaders are moved when a node''s number of shard leaders differs from its even share by more than this. Default: 1.'
                         format: int32
                         maximum: 1024.0
                         minimum: 1.0
@@ -177,7 +177,7 @@ spec:
                     type: object
                   rate:
                     default: 100Mi
-                    description: 'How many bytes a second each node sends at most while replicas are copied to other nodes, for balance and for repair, at least 1M. Checkpoints and backups share this rate. Less spares clients, more shortens the time without a lost replica. A change applies at once, without a restart. Default: 100Mi.'
+                    description: 'Maximum bytes per second that each node sends to copy replicas to other nodes, at least 1M. Checkpoints and backups share this rate. A lower rate disturbs clients less; a higher rate replaces lost replicas sooner. A change applies at once, without a restart. Default: 100Mi.'
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
@@ -193,11 +193,11 @@ spec:
                 properties:
                   attachFirst:
                     default: false
-                    description: 'Whether a restore serves before its large files have arrived. A command that needs one waits for it, and fails with LOADING after 5 s. Otherwise every file is fetched and checked first. Default: false.'
+                    description: 'If true, a restored cluster serves clients before it has downloaded its large files. A command that needs a missing file waits for it, and fails with LOADING after 5 s. If false, every file is downloaded and checked first. Default: false.'
                     type: boolean
                   lostVolumes:
                     default: []
-                    description: Pods whose volumes are lost for good, such as `orders-a-0`. A new cluster waits until every pod has reported what its volume holds; it does not wait for these.
+                    description: Pods whose volumes are lost for good, such as `orders-a-0`. A starting cluster waits until every pod has reported the contents of its volume, except for the pods listed here.
                     items:
                       maxLength: 63
                       minLength: 1
@@ -237,7 +237,7 @@ spec:
                 properties:
                   interval:
                     default: 6h
-                    description: 'Longest time between two checkpoints of a shard that was written to. Shorter makes restores faster and uploads more. Default: 6h.'
+                    description: 'Longest time between two checkpoints of a shard that was written to. A shorter interval makes restores faster, but uploads more data. Default: 6h.'
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
@@ -258,7 +258,7 @@ spec:
                     type: string
                 type: object
               featureLevel:
-                description: 'Which formats the nodes may write. The operator raises the cluster to this level, without a restart, once all nodes support it. It cannot be lowered, and versions that do not support it can no longer run the cluster. Default: the level stays as it is, 1 in a new cluster.'
+                description: 'Which formats the nodes may write. The operator raises the cluster to this level, without a restart, once all nodes support it. It cannot be lowered, and versions that do not support it can no longer run the cluster. Default: a new cluster starts at the highest level that the operator and its nodes support; an existing or restored one keeps its level.'
                 format: int32
                 minimum: 1.0
                 nullable: true
@@ -271,21 +271,18 @@ spec:
                 type: string
               leases:
                 default: true
-                description: 'Whether the leader of a shard answers reads without asking the other replicas, for 300 ms after a majority last confirmed it. Reads are linearizable either way, and several times cheaper with leases. Set it to false where a virtual machine can be paused without its clocks catching up. A change restarts the nodes one by one. Default: true.'
+                description: 'Whether the leader of a shard answers reads without asking the other replicas, for 300 ms after a majority last confirmed it. Reads are linearizable either way, and several times cheaper with leases. Set this to false if your hypervisor stops a virtual machine''s clock while it pauses the machine. A change restarts the nodes one by one. Default: true.'
                 type: boolean
               limits:
                 default:
-                  blockCache: 128Mi
                   connections: 10000
                   diskReserve: 256Mi
-                  log: 512Mi
-                  writeBuffer: 64Mi
-                description: Limits that each storage node keeps by itself. A change restarts the nodes one by one.
+                description: Limits that each storage node enforces. A change restarts the nodes one by one.
                 properties:
                   blockCache:
-                    default: 128Mi
-                    description: 'Size of RocksDB''s block cache, which all shards of a node share. Default: 128Mi.'
+                    description: 'Size of RocksDB''s block cache, which all shards of a node share. Default: 35% of the node''s memory.'
                     maxLength: 20
+                    nullable: true
                     type: string
                     x-kubernetes-validations:
                     - message: 'spec.limits.blockCache is not a size: write a whole number above zero with a unit, such as 20Gi'
@@ -306,17 +303,17 @@ spec:
                     - message: 'spec.limits.diskReserve is not a size: write a whole number above zero with a unit, such as 20Gi'
                       rule: self.matches('^[1-9][0-9]*(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
                   log:
-                    default: 512Mi
-                    description: 'Size of a node''s Raft log on disk above which the node flushes memtables so that the log can be truncated. Entries that are not archived yet are kept beyond it, up to `archive.localLogBound`. Default: 512Mi.'
+                    description: 'Size of a node''s Raft log on disk above which the node flushes memtables so that the log can be truncated. Entries that are not archived yet are kept beyond it, up to `archive.localLogBound`. Default: 25% of the memory in `spec.resources`, or 512Mi if there is none; at most 2Gi and an eighth of the volume.'
                     maxLength: 20
+                    nullable: true
                     type: string
                     x-kubernetes-validations:
                     - message: 'spec.limits.log is not a size: write a whole number above zero with a unit, such as 20Gi'
                       rule: self.matches('^[1-9][0-9]*(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
                   writeBuffer:
-                    default: 64Mi
-                    description: 'Total size of RocksDB''s memtables on a node. Default: 64Mi.'
+                    description: 'Total size of RocksDB''s memtables on a node. Default: 12% of the node''s memory, at most 4Gi.'
                     maxLength: 20
+                    nullable: true
                     type: string
                     x-kubernetes-validations:
                     - message: 'spec.limits.writeBuffer is not a size: write a whole number above zero with a unit, such as 20Gi'
@@ -328,7 +325,7 @@ spec:
                 description: Which pods may connect to the storage nodes.
                 properties:
                   clients:
-                    description: 'Who may connect to the ports for clients, as in `from` of a NetworkPolicy. Default: everybody.'
+                    description: 'Who may connect to the client ports, in the syntax of a NetworkPolicy''s `from`. Default: everybody.'
                     items:
                       properties:
                         ipBlock:
@@ -395,7 +392,7 @@ spec:
                     type: array
                   enabled:
                     default: true
-                    description: 'Whether the operator creates a NetworkPolicy: `clients` may connect to the ports for clients, any pod to that for metrics, and only storage nodes and the operator to the internal ones. If false, the operator deletes the policy that it created. Default: true.'
+                    description: 'Whether the operator creates a NetworkPolicy. The policy opens the client ports to `clients`, the metrics port to everybody, and the internal ports only to the storage nodes and the operator. If false, the operator deletes the policy that it created. Default: true.'
                     type: boolean
                 type: object
               nodes:
@@ -419,7 +416,7 @@ spec:
                 description: Additions to the pods of the storage nodes. A change restarts the nodes one by one.
                 properties:
                   affinity:
-                    description: Affinity, as in a Pod. It holds in addition to `spec.zones` and to the operator's preference for one pod per machine.
+                    description: Affinity, as in a Pod. It applies in addition to `spec.zones` and to the operator's preference for one pod per machine.
                     nullable: true
                     properties:
                       nodeAffinity:
@@ -813,7 +810,7 @@ spec:
                     description: Additional annotations. Changing one is a way to restart all nodes one by one.
                     type: object
                   containerSecurityContext:
-                    description: 'Security context of the node''s container, instead of the operator''s. Default: a read-only root, no capabilities, no privilege escalation.'
+                    description: 'Security context of the node''s container. It replaces the default as a whole. Default: a read-only root, no capabilities, no privilege escalation.'
                     nullable: true
                     properties:
                       allowPrivilegeEscalation:
@@ -993,14 +990,14 @@ spec:
                     additionalProperties:
                       type: string
                     default: {}
-                    description: Labels that a machine must have to run the pods.
+                    description: Labels that a Kubernetes node must have to run the pods.
                     type: object
                   priorityClassName:
                     description: 'PriorityClass of the pods. Default: that of the Kubernetes cluster.'
                     nullable: true
                     type: string
                   securityContext:
-                    description: 'Security context of the pods, instead of the operator''s. Default: user, group and fsGroup 65532, and the runtime''s seccomp profile.'
+                    description: 'Security context of the pods. It replaces the default as a whole. Default: user, group and fsGroup 65532, and the runtime''s seccomp profile.'
                     nullable: true
                     properties:
                       appArmorProfile:
@@ -1762,7 +1759,7 @@ spec:
                     maxItems: 32
                     type: array
                   topologySpreadConstraints:
-                    description: Spread constraints, as in a Pod, instead of the operator's. One without a `labelSelector` selects the pods of this cluster.
+                    description: Topology spread constraints, as in a Pod. They replace the operator's defaults. A constraint without a `labelSelector` selects the pods of this cluster.
                     items:
                       properties:
                         labelSelector:
@@ -2680,7 +2677,7 @@ spec:
                 properties:
                   maxStaleness:
                     default: 5s
-                    description: 'How old the data may be that a follower returns. If the follower cannot prove that it is younger, it returns an error. Has no effect with `leases: false`: then only leaders answer. A change restarts the nodes one by one. Default: 5s.'
+                    description: 'Maximum age of the data that a follower returns. A follower that cannot prove that its data is recent enough leaves the read to the leader. Has no effect with `leases: false`: then only leaders answer. A change restarts the nodes one by one. Default: 5s.'
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
@@ -2688,7 +2685,7 @@ spec:
                       rule: self.matches('^[1-9][0-9]*(ms|s|m|h)$')
                   plainPort:
                     default: Leaders
-                    description: 'Who answers reads of clients on the plain port, 6379. Followers have no effect with `leases: false`. A change restarts the nodes one by one. Default: Leaders.'
+                    description: 'Which replica answers reads on the plain port, 6379. The value Followers has no effect with `leases: false`. A change restarts the nodes one by one. Default: Leaders.'
                     enum:
                     - Leaders
                     - Followers
@@ -2697,11 +2694,11 @@ spec:
               repair:
                 default:
                   after: 10m
-                description: When the replicas of a node that does not respond are created anew on other nodes.
+                description: When the operator replaces the replicas of an unresponsive node.
                 properties:
                   after:
                     default: 10m
-                    description: 'How long a majority of the nodes must not have heard a node before its replicas are created on other nodes, at least 1m. A node that returns earlier keeps its replicas. Replicas on lost volumes are replaced at once. Default: 10m.'
+                    description: 'How long a node may be unreachable before its replicas are recreated on other nodes, at least 1m. A node counts as unreachable when a majority of the nodes cannot reach it. A node that returns earlier keeps its replicas. Replicas on lost volumes are replaced at once. Default: 10m.'
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
@@ -2710,7 +2707,7 @@ spec:
                 type: object
               replicationFactor:
                 default: 3
-                description: 'Number of replicas of each shard, an odd number. 3 replicas tolerate the loss of one, 5 of two; with 1, a lost volume loses data that is not in the archive. Can be changed at any time: replicas are added or removed while the cluster serves. Default: 3.'
+                description: 'Number of replicas of each shard, an odd number. 3 replicas tolerate one failure, and 5 tolerate two. With 1 replica, losing a volume loses all its data that is not archived. Can be changed at any time: replicas are added or removed while the cluster serves. Default: 3.'
                 format: int32
                 maximum: 9.0
                 minimum: 1.0
@@ -2722,7 +2719,7 @@ spec:
                 default:
                   limits: {}
                   requests: {}
-                description: CPU and memory of each storage node. A change restarts the nodes one by one.
+                description: CPU and memory of each storage node. A node's caches follow from its memory limit, else from its request, else from a quarter of the machine's memory. A change restarts the nodes one by one.
                 properties:
                   limits:
                     default: {}
@@ -2747,7 +2744,7 @@ spec:
                     type: object
                   requests:
                     default: {}
-                    description: What Kubernetes reserves for each pod when it schedules it.
+                    description: CPU and memory that Kubernetes reserves for each pod.
                     properties:
                       cpu:
                         description: 'CPU cores, such as `2` or `500m`. Default: not set.'
@@ -2807,7 +2804,7 @@ spec:
                         description: Annotations that are added to `spec.service.annotations` or replace them; `{pod}` in a value stands for the name of the pod.
                         type: object
                       announcedHost:
-                        description: 'Host that `MOVED` and `CLUSTER SLOTS` name for a node, with port 6380, such as `{pod}.kv.example.com`; `{pod}` stands for the name of the pod. All Redis Cluster clients must be able to reach it, also those within Kubernetes. Default: the pod''s name within Kubernetes.'
+                        description: 'Host name of each node in `MOVED` and `CLUSTER SLOTS` replies, such as `{pod}.kv.example.com`, where `{pod}` stands for the name of the pod. The port is always 6380. All Redis Cluster clients must be able to reach it, also those within Kubernetes. Default: the pod''s name within Kubernetes.'
                         maxLength: 200
                         nullable: true
                         type: string
@@ -2826,17 +2823,17 @@ spec:
                 type: object
               shards:
                 default: 16
-                description: 'Number of shards that the keys are divided into, at most 512. Default: 16. Immutable.'
+                description: 'Number of shards that the keys are divided into, at most 512. Default: 16. Immutable; a restored cluster has the shards of its source.'
                 format: int32
                 type: integer
                 x-kubernetes-validations:
                 - message: 'spec.shards is out of bounds: choose between 1 and 512, 16 if in doubt'
                   rule: self >= 1 && self <= 512
-                - message: 'spec.shards cannot be changed: this version cannot split shards; create a new cluster and restore into it'
+                - message: 'spec.shards cannot be changed: create a new cluster and copy the data with strata-follow; a restore keeps the old shards'
                   rule: self == oldSelf
               slots:
                 default: All
-                description: 'How keys are spread over the 16,384 slots of Redis Cluster, which the shards divide among them. Default: All. Immutable; a restored cluster keeps the layout of its source.'
+                description: 'Whether keys are spread over all 16,384 hash slots of Redis Cluster, or kept in one slot. Default: All. Immutable; a restored cluster keeps the layout of its source.'
                 enum:
                 - All
                 - One
@@ -2869,7 +2866,7 @@ spec:
                   rule: has(self.className) == has(oldSelf.className) && (!has(self.className) || self.className == oldSelf.className)
               tables:
                 default: []
-                description: 'Tables beside the default one, which `spec.shards`, `spec.slots` and `spec.replicationFactor` describe. A client sees the table of the user it authenticates as. Tables are added, changed and dropped without a restart. Default: none.'
+                description: 'Additional tables. The default table always exists, and is configured by `spec.shards`, `spec.slots` and `spec.replicationFactor`. A client sees the table of the user it authenticates as. Tables are added, changed and dropped without a restart. Default: none.'
                 items:
                   description: A keyspace with its own shards, replicas, users, channels and functions.
                   properties:
@@ -2882,7 +2879,7 @@ spec:
                       - message: 'spec.tables[].name is not a name of a table: write lowercase letters, digits and ''-'', and not default, which every cluster has'
                         rule: self != 'default' && self.matches('^[a-z0-9][-a-z0-9]*$')
                     passwordSecretRef:
-                      description: 'Secret entry with the password of a user who has the table''s name, and may do everything in it but administer the cluster. A new password applies within seconds. Needs `spec.auth`. Default: no such user; `ACL SETUSER USER table=NAME` binds any user to the table.'
+                      description: 'Secret entry with the password of the table''s user. That user has the table''s name, and may run all commands except administrative ones. A new password applies within seconds. Needs `spec.auth`. Default: no such user; `ACL SETUSER USER table=NAME` binds any user to the table.'
                       nullable: true
                       properties:
                         key:
@@ -2908,7 +2905,7 @@ spec:
                       type: integer
                     shards:
                       default: 16
-                      description: 'Number of shards that the table is created with; a KVLoad brings its own number. All tables of a cluster together have at most 512. Default: 16. Immutable.'
+                      description: 'Number of shards that the table is created with. A KVLoad changes it to the number of shards of the load. All tables of a cluster together have at most 512. Default: 16. Immutable.'
                       format: int32
                       maximum: 511.0
                       minimum: 1.0
@@ -2928,7 +2925,7 @@ spec:
                         rule: self == oldSelf
                     state:
                       default: Active
-                      description: 'Dropped deletes the table with all its keys. Only then can it be removed from the list. Default: Active.'
+                      description: 'Set this to Dropped to delete the table and all its keys. Only a dropped table can be removed from `spec.tables`. Default: Active.'
                       enum:
                       - Active
                       - Dropped
@@ -2942,12 +2939,12 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               tiering:
-                description: Moves values that nobody uses from the volumes to the bucket of `spec.archive`, which is required. Without it, data stays on the volumes, and what is in the bucket comes back as it is used.
+                description: Moves unused values from the volumes to the bucket. Requires `spec.archive`. If you remove this field, no more values move, and those in the bucket return to the volumes when clients use them.
                 nullable: true
                 properties:
                   coldAfter:
                     default: 168h
-                    description: 'How long a value must not have been written or read before it is moved to the bucket, at least 1m. Default: 168h.'
+                    description: 'A value moves to the bucket when no client has read or written it for this long, at least 1m. Default: 168h.'
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
@@ -2960,7 +2957,7 @@ spec:
                 properties:
                   authorityOverlap:
                     default: 720h
-                    description: 'For how long a new authority of the operator is published before the nodes use it: the time that clients have to read the ConfigMap again. Default: 720h.'
+                    description: 'Delay between publishing a new certificate authority in the ConfigMap and using it on the nodes. Clients must reload the ConfigMap within this time. Default: 720h.'
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
@@ -2987,7 +2984,7 @@ spec:
                     type: string
                   names:
                     default: []
-                    description: DNS names or IP addresses that clients connect to. The operator's certificate has them beside those of the Services. One from `secretRef` must be valid for all of them; by default, for `NAME.NAMESPACE.svc` and `*.NAME-nodes.NAMESPACE.svc`.
+                    description: DNS names or IP addresses that clients connect to. The operator adds them to the certificate that it issues. A certificate from `secretRef` must be valid for all of them or, if none are listed, for `NAME.NAMESPACE.svc` and `*.NAME-nodes.NAMESPACE.svc`.
                     items:
                       maxLength: 253
                       minLength: 1
@@ -3016,7 +3013,7 @@ spec:
                 - message: 'spec.tracesEndpoint is not a URL: write http:// or https://, a host and a port, such as http://collector.monitoring:4317'
                   rule: self.matches(r'^https?://[^\s"\\]+$')
               tracesOneIn:
-                description: 'With `tracesEndpoint`: one of so many commands and uploads is traced. A change restarts the nodes one by one. Default: 100.'
+                description: 'Sampling rate of traces: with the value N, one in N commands and uploads is traced. Used only with `tracesEndpoint`. A change restarts the nodes one by one. Default: 100.'
                 format: int32
                 maximum: 1000000000.0
                 minimum: 1.0
@@ -3025,11 +3022,11 @@ spec:
               update:
                 default:
                   leaderDrainTimeout: 60s
-                description: How rolling restarts are done. They restart one pod at a time, and only while every shard keeps a majority without it.
+                description: Settings of rolling restarts. The operator restarts one pod at a time, and only if every shard keeps a majority without that pod.
                 properties:
                   leaderDrainTimeout:
                     default: 60s
-                    description: 'Before a pod is restarted, its node hands over its shard leaders and takes none back for this long. If the operator dies in the meantime, the node may lead again afterwards. Default: 60s.'
+                    description: 'How long a node refuses leadership after it has handed over its shards for a restart. The limit lets the node lead again if the operator fails before it restarts the pod. Default: 60s.'
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
@@ -3046,7 +3043,7 @@ spec:
                   rule: self.matches('^[0-9]+\\.[0-9]+\\.[0-9]+([-+][0-9A-Za-z.-]+)?$')
               zones:
                 default: []
-                description: 'Zones to run in: values of the label `topology.kubernetes.io/zone` of the Kubernetes nodes. Each zone gets a StatefulSet of its own, and the replicas of a shard are placed in as many zones as possible. Default: none; Kubernetes then chooses the machines, and puts two pods on one only if no other has room. Immutable.'
+                description: 'Zones to run in: values of the label `topology.kubernetes.io/zone` of the Kubernetes nodes. Each zone gets a StatefulSet of its own, and the replicas of a shard are placed in as many zones as possible. Default: none; Kubernetes then chooses the machines, and puts two pods on the same machine only if no other machine has room. Immutable.'
                 items:
                   maxLength: 25
                   minLength: 1
@@ -3089,7 +3086,7 @@ spec:
               message: 'spec.archive.localLogBound is more than half of spec.storage.size: lower it, or leave it out for a quarter of the volume'
               rule: '!has(self.archive) || !has(self.archive.localLogBound) || !isQuantity(self.archive.localLogBound) || !isQuantity(self.storage.size) || quantity(self.archive.localLogBound).add(quantity(self.archive.localLogBound)).compareTo(quantity(self.storage.size)) <= 0'
           status:
-            description: State of a cluster, as the operator last saw it. It is computed anew at every pass.
+            description: State of a cluster, as the operator last saw it. It is recomputed at every reconciliation.
             nullable: true
             properties:
               access:
@@ -3105,7 +3102,7 @@ spec:
                     additionalProperties:
                       type: string
                     default: {}
-                    description: The resourceVersion that every node uses of each Secret of `spec.tls` and `spec.auth.usersSecretRef`, by its name. A Secret is absent while a change of it is on its way, or rejected.
+                    description: Maps each Secret of `spec.tls` and `spec.auth.usersSecretRef` to the resourceVersion that all nodes have loaded. A Secret is not listed while its latest change is being rolled out or is rejected.
                     type: object
                 type: object
               clusterId:
@@ -3114,7 +3111,7 @@ spec:
                 type: string
               conditions:
                 default: []
-                description: '`Ready`, `Available`, `Progressing` and `Degraded`; with `spec.tls` or `spec.auth.usersSecretRef` also `ClientAccessReady`.'
+                description: The conditions `Ready`, `Available`, `Progressing` and `Degraded`; with `spec.tls` or `spec.auth.usersSecretRef` also `ClientAccessReady`. `LimitsFit` is present, and false, while `spec.limits` is far too small or too large for the nodes' memory.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -3160,12 +3157,12 @@ spec:
                     type: integer
                   deferredBytes:
                     default: 0
-                    description: Bytes that were absent when the cluster began to serve.
+                    description: Bytes that were not downloaded yet when the cluster began to serve.
                     format: int64
                     type: integer
                   reason:
                     default: ''
-                    description: What it is waiting for.
+                    description: Why the cluster still needs its source.
                     type: string
                 type: object
               featureLevel:
@@ -3195,26 +3192,26 @@ spec:
                   description: A storage node.
                   properties:
                     diskUsedPercent:
-                      description: Used space of its volume, in percent.
+                      description: Used space of the node's volume, in percent.
                       format: int32
                       nullable: true
                       type: integer
                     leaders:
-                      description: Number of shards that it leads.
+                      description: Number of shards that the node leads.
                       format: int32
                       type: integer
                     leaving:
-                      description: 'Whether it is leaving the cluster: its replicas are being moved to other nodes.'
+                      description: 'Whether the node is leaving the cluster: its replicas are being moved to other nodes.'
                       type: boolean
                     pod:
-                      description: Name of its pod.
+                      description: Name of the node's pod.
                       type: string
                     replicas:
-                      description: Number of shards that it has a replica of.
+                      description: Number of replicas on the node.
                       format: int32
                       type: integer
                     silentSince:
-                      description: Since when it has not reported.
+                      description: When the node stopped answering the operator.
                       format: date-time
                       nullable: true
                       type: string
@@ -3228,15 +3225,15 @@ spec:
                       - Foreign
                       type: string
                     store:
-                      description: Id of the data on its volume. An emptied volume gets a new one.
+                      description: Id of the node's volume. An emptied volume gets a new id.
                       nullable: true
                       type: string
                     version:
-                      description: Version of its software.
+                      description: Software version of the node.
                       nullable: true
                       type: string
                     zone:
-                      description: Its zone; empty without `spec.zones`.
+                      description: The node's zone; empty without `spec.zones`.
                       type: string
                   required:
                   - leaders
@@ -3252,7 +3249,7 @@ spec:
                 format: int32
                 type: integer
               nodesReady:
-                description: Storage nodes that answer the operator, out of `spec.nodes`, such as `3/3`.
+                description: Number of storage nodes that answer the operator, followed by `spec.nodes`, such as `3/3`.
                 nullable: true
                 type: string
               observedGeneration:
@@ -3274,7 +3271,7 @@ spec:
                 default: []
                 description: Current problems, the most important first.
                 items:
-                  description: An error, and for how long it has been one.
+                  description: A current problem, and when it began.
                   properties:
                     attempts:
                       description: Number of attempts so far.
@@ -3332,7 +3329,7 @@ spec:
                       description: Whether the operator tries again by itself.
                       type: boolean
                     since:
-                      description: When it was first seen.
+                      description: When the problem was first seen.
                       format: date-time
                       type: string
                   required:
@@ -3384,13 +3381,13 @@ spec:
                     format: int64
                     type: integer
                   expectedEnd:
-                    description: When it will be complete at the current speed.
+                    description: Expected end of the restore, at the current speed.
                     format: date-time
                     nullable: true
                     type: string
                   nodesDone:
                     default: ''
-                    description: Nodes that have fetched everything, out of all, such as `1/3`.
+                    description: Number of nodes that have finished downloading, and the total number of nodes, such as `1/3`.
                     type: string
                   parent:
                     default: ''
@@ -3403,7 +3400,7 @@ spec:
                     type: integer
                 type: object
               restoredBy:
-                description: Name of the KVRestore that brought back the data of this incarnation.
+                description: Name of the KVRestore from which this cluster was last restored.
                 nullable: true
                 type: string
               selector:
@@ -3436,25 +3433,25 @@ spec:
                     type: integer
                   unknown:
                     default: 0
-                    description: Shards of which too few nodes report to know whether they have a leader.
+                    description: Shards whose state is unknown, because too few of their nodes answer the operator.
                     format: int32
                     type: integer
                 type: object
               tables:
-                description: The tables beside the default one.
+                description: The tables other than the default table.
                 items:
                   description: A table.
                   properties:
                     load:
-                      description: The load that is to replace it.
+                      description: The running load that will replace this table.
                       nullable: true
                       properties:
                         message:
                           default: ''
-                          description: What is being done, and how far that is.
+                          description: The current step of the load, and its progress.
                           type: string
                         problem:
-                          description: Why it is waiting, or why it failed.
+                          description: Why the load is waiting, or why it failed.
                           nullable: true
                           properties:
                             attempts:
@@ -3513,7 +3510,7 @@ spec:
                               description: Whether the operator tries again by itself.
                               type: boolean
                             since:
-                              description: When it was first seen.
+                              description: When the problem was first seen.
                               format: date-time
                               type: string
                           required:
@@ -3529,11 +3526,11 @@ spec:
                           type: string
                       type: object
                     loadedBy:
-                      description: UID of the KVLoad that did so.
+                      description: UID of the KVLoad that last replaced this table.
                       nullable: true
                       type: string
                     loadedFrom:
-                      description: Path of the load that filled it last.
+                      description: Bucket path of the load that last replaced this table.
                       nullable: true
                       type: string
                     name:
@@ -3542,7 +3539,7 @@ spec:
                       type: string
                     phase:
                       default: Creating
-                      description: Whether clients reach it.
+                      description: Whether the table serves clients.
                       enum:
                       - Creating
                       - Serving
@@ -3553,12 +3550,12 @@ spec:
                       type: string
                     replicas:
                       default: 0
-                      description: Fewest voting replicas that one of its shards has.
+                      description: Lowest number of voting replicas among the table's shards.
                       format: int32
                       type: integer
                     shards:
                       default: 0
-                      description: Number of its shards.
+                      description: Number of shards of the table.
                       format: int32
                       type: integer
                   type: object
@@ -3569,10 +3566,10 @@ spec:
                 properties:
                   coldAfter:
                     default: ''
-                    description: Time without use after which values move at present, such as 168h. Shorter than `spec.tiering.coldAfter` while volumes are more than 70% full.
+                    description: Current idle time after which a value moves to the bucket, such as 168h. It is shorter than `spec.tiering.coldAfter` while volumes are more than 70% full.
                     type: string
                   coldBytes:
-                    description: Size of these values, in bytes. A bucket holds them once, volumes held them once per replica.
+                    description: Size of the values in the bucket, in bytes. Each value is stored once, not once per replica.
                     format: int64
                     type: integer
                   coldKeys:
@@ -3604,7 +3601,7 @@ spec:
                 properties:
                   blockedBy:
                     default: []
-                    description: Why it cannot be restarted yet, one sentence each.
+                    description: Reasons why the next pod cannot be restarted yet.
                     items:
                       type: string
                     type: array
@@ -3636,17 +3633,17 @@ spec:
                 type: array
               work:
                 default: []
-                description: Replicas that are being copied to other nodes now, the first ten.
+                description: Up to ten of the replicas that are being copied to other nodes.
                 items:
                   description: A replica that is being copied to another node.
                   properties:
                     expectedEnd:
-                      description: When it will be copied at its average speed so far.
+                      description: Expected end of the copy, at its average speed so far.
                       format: date-time
                       nullable: true
                       type: string
                     from:
-                      description: Pod whose replica is removed afterwards, unless it is lost already. None if the shard only had too few replicas.
+                      description: Pod whose replica the copy replaces. Absent if the copy adds a replica to the shard.
                       nullable: true
                       type: string
                     percent:
@@ -3661,7 +3658,7 @@ spec:
                       description: Pod that gets the replica.
                       type: string
                     why:
-                      description: Why it moves.
+                      description: Why the replica is copied.
                       type: string
                   required:
                   - shard

@@ -91,7 +91,8 @@ pub struct KVClusterSpec {
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
     /// Which formats the nodes may write. The operator raises the cluster to this level, without a restart, once all nodes support it. It cannot be
-    /// lowered, and versions that do not support it can no longer run the cluster. Default: the level stays as it is, 1 in a new cluster.
+    /// lowered, and versions that do not support it can no longer run the cluster. Default: a new cluster starts at the highest level that the
+    /// operator and its nodes support; an existing or restored one keeps its level.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub feature_level: Option<i32>,
@@ -101,8 +102,8 @@ pub struct KVClusterSpec {
     #[schemars(range(min = 1, max = 256))]
     pub nodes: i32,
     /// Zones to run in: values of the label `topology.kubernetes.io/zone` of the Kubernetes nodes. Each zone gets a StatefulSet of its own, and the
-    /// replicas of a shard are placed in as many zones as possible. Default: none; Kubernetes then chooses the machines, and puts two
-    /// pods on one only if no other has room. Immutable.
+    /// replicas of a shard are placed in as many zones as possible. Default: none; Kubernetes then chooses the machines, and puts two pods
+    /// on the same machine only if no other machine has room. Immutable.
     #[serde(default)]
     #[schemars(length(max = 16), inner(length(min = 1, max = 25), regex(pattern = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")))]
     #[x_kube(
@@ -110,42 +111,46 @@ pub struct KVClusterSpec {
         validation = is_immutable("spec.zones", "volumes do not move between zones; create a new cluster and restore into it")
     )]
     pub zones: Vec<String>,
-    /// Number of replicas of each shard, an odd number. 3 replicas tolerate the loss of one, 5 of two; with 1, a lost volume loses data that is not
-    /// in the archive. Can be changed at any time: replicas are added or removed while the cluster serves. Default: 3.
+    /// Number of replicas of each shard, an odd number. 3 replicas tolerate one failure, and 5 tolerate two. With 1 replica, losing a
+    /// volume loses all its data that is not archived. Can be changed at any time: replicas are added or removed while the cluster serves.
+    /// Default: 3.
     #[serde(default = "default_replication_factor")]
     #[schemars(range(min = 1, max = 9))]
     #[x_kube(validation = Rule::new("self % 2 == 1").message(
         "spec.replicationFactor must be odd: an even number survives no more losses than the odd one below it; choose 1, 3 or 5"
     ))]
     pub replication_factor: i32,
-    /// Number of shards that the keys are divided into, at most 512. Default: 16. Immutable.
+    /// Number of shards that the keys are divided into, at most 512. Default: 16. Immutable; a restored cluster has the shards of its source.
     #[serde(default = "default_shards")]
     #[x_kube(
         validation = Rule::new("self >= 1 && self <= 512").message("spec.shards is out of bounds: choose between 1 and 512, 16 if in doubt"),
-        validation = is_immutable("spec.shards", "this version cannot split shards; create a new cluster and restore into it")
+        validation = is_immutable("spec.shards", "create a new cluster and copy the data with strata-follow; a restore keeps the old shards")
     )]
     pub shards: i32,
-    /// How keys are spread over the 16,384 slots of Redis Cluster, which the shards divide among them. Default: All. Immutable; a restored cluster keeps the
+    /// Whether keys are spread over all 16,384 hash slots of Redis Cluster, or kept in one slot. Default: All. Immutable; a restored
+    /// cluster keeps the
     /// layout of its source.
     #[serde(default)]
     #[x_kube(validation = is_immutable("spec.slots", "create a new cluster, and copy the data into it by Redis clients"))]
     pub slots: Slots,
-    /// Tables beside the default one, which `spec.shards`, `spec.slots` and `spec.replicationFactor` describe. A client sees the table of the user it
+    /// Additional tables. The default table always exists, and is configured by `spec.shards`, `spec.slots` and `spec.replicationFactor`. A
+    /// client sees the table of the user it
     /// authenticates as. Tables are added, changed and dropped without a restart. Default: none.
     #[serde(default)]
     #[schemars(length(max = 32), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub tables: Vec<TableSpec>,
     /// Whether the leader of a shard answers reads without asking the other replicas, for 300 ms after a majority last confirmed it. Reads are
-    /// linearizable either way, and several times cheaper with leases. Set it to false where a virtual machine can be paused without its clocks
-    /// catching up. A change restarts the nodes one by one. Default: true.
+    /// linearizable either way, and several times cheaper with leases. Set this to false if your hypervisor stops a virtual machine's clock
+    /// while it pauses the machine. A change restarts the nodes one by one. Default: true.
     #[serde(default = "default_leases")]
     pub leases: bool,
     /// Volume of each storage node.
     pub storage: Storage,
-    /// CPU and memory of each storage node. A change restarts the nodes one by one.
+    /// CPU and memory of each storage node. A node's caches follow from its memory limit, else from its request, else from a quarter of the
+    /// machine's memory. A change restarts the nodes one by one.
     #[serde(default)]
     pub resources: Resources,
-    /// Limits that each storage node keeps by itself. A change restarts the nodes one by one.
+    /// Limits that each storage node enforces. A change restarts the nodes one by one.
     #[serde(default)]
     pub limits: Limits,
     /// Additions to the pods of the storage nodes. A change restarts the nodes one by one.
@@ -154,27 +159,28 @@ pub struct KVClusterSpec {
     /// The Services that clients connect to. A change restarts nothing.
     #[serde(default)]
     pub service: ServiceSettings,
-    /// How rolling restarts are done. They restart one pod at a time, and only while every shard keeps a majority without it.
+    /// Settings of rolling restarts. The operator restarts one pod at a time, and only if every shard keeps a majority without that pod.
     #[serde(default)]
     pub update: Update,
-    /// When shard leaders are moved between the nodes.
+    /// Balancing of shard leaders, and the rate limit for copying replicas.
     #[serde(default)]
     pub balance: Balance,
     /// Reads from followers.
     #[serde(default)]
     pub reads: Reads,
-    /// When the replicas of a node that does not respond are created anew on other nodes.
+    /// When the operator replaces the replicas of an unresponsive node.
     #[serde(default)]
     pub repair: Repair,
-    /// Continuous archive of the log, and checkpoints, in an S3 bucket. Without it, data that was on lost volumes is gone. Can be set only when the
+    /// Continuous archive of the log, and checkpoints, in an S3 bucket. Without an archive, losing the volumes loses the data. Can be set
+    /// only when the
     /// cluster is created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<Archive>,
     /// Checkpoints in the archive. A restore reads the last checkpoint of each shard and replays the log that follows it.
     #[serde(default)]
     pub checkpoint: Checkpoint,
-    /// Moves values that nobody uses from the volumes to the bucket of `spec.archive`, which is required. Without it, data stays on the volumes, and what is
-    /// in the bucket comes back as it is used.
+    /// Moves unused values from the volumes to the bucket. Requires `spec.archive`. If you remove this field, no more values move, and
+    /// those in the bucket return to the volumes when clients use them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tiering: Option<Tiering>,
     /// Where the data of a new cluster comes from. Has no effect once the cluster has started.
@@ -196,7 +202,8 @@ pub struct KVClusterSpec {
     #[x_kube(validation = Rule::new(r#"self.matches(r'^https?://[^\s"\\]+$')"#)
         .message("spec.tracesEndpoint is not a URL: write http:// or https://, a host and a port, such as http://collector.monitoring:4317"))]
     pub traces_endpoint: Option<String>,
-    /// With `tracesEndpoint`: one of so many commands and uploads is traced. A change restarts the nodes one by one. Default: 100.
+    /// Sampling rate of traces: with the value N, one in N commands and uploads is traced. Used only with `tracesEndpoint`. A change
+    /// restarts the nodes one by one. Default: 100.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000_000))]
     pub traces_one_in: Option<i32>,
@@ -276,7 +283,7 @@ fn keeps_class() -> Rule {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Resources {
-    /// What Kubernetes reserves for each pod when it schedules it.
+    /// CPU and memory that Kubernetes reserves for each pod.
     #[serde(default)]
     pub requests: Amounts,
     /// What each pod can use at most. A node that exceeds its memory limit is killed; it needs more than `limits.blockCache` and
@@ -306,16 +313,20 @@ pub struct Limits {
     /// Maximum number of client connections of a node, on both ports together. Default: 10000.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub connections: i32,
-    /// Size of RocksDB's block cache, which all shards of a node share. Default: 128Mi.
+    /// Size of RocksDB's block cache, which all shards of a node share. Default: 35% of the node's memory.
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [is_bytes("spec.limits.blockCache")]))]
-    pub block_cache: Size,
-    /// Total size of RocksDB's memtables on a node. Default: 64Mi.
+    pub block_cache: Option<Size>,
+    /// Total size of RocksDB's memtables on a node. Default: 12% of the node's memory, at most 4Gi.
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [is_bytes("spec.limits.writeBuffer")]))]
-    pub write_buffer: Size,
+    pub write_buffer: Option<Size>,
     /// Size of a node's Raft log on disk above which the node flushes memtables so that the log can be truncated. Entries that are not archived yet
-    /// are kept beyond it, up to `archive.localLogBound`. Default: 512Mi.
+    /// are kept beyond it, up to `archive.localLogBound`. Default: 25% of the memory in `spec.resources`, or 512Mi if there is none; at most 2Gi and an
+    /// eighth of the volume.
+    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [is_bytes("spec.limits.log")]))]
-    pub log: Size,
+    pub log: Option<Size>,
     /// Free disk space below which a node rejects writes that add data; deletes still work. Default: 256Mi.
     #[schemars(extend("x-kubernetes-validations" = [is_bytes("spec.limits.diskReserve")]))]
     pub disk_reserve: Size,
@@ -323,14 +334,7 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Limits {
-        let size = |text: &str| Size(text.to_owned());
-        Limits {
-            connections: 10_000,
-            block_cache: size("128Mi"),
-            write_buffer: size("64Mi"),
-            log: size("512Mi"),
-            disk_reserve: size("256Mi"),
-        }
+        Limits { connections: 10_000, block_cache: None, write_buffer: None, log: None, disk_reserve: Size("256Mi".to_owned()) }
     }
 }
 
@@ -344,7 +348,7 @@ pub struct PodTemplate {
     /// Additional annotations. Changing one is a way to restart all nodes one by one.
     #[schemars(length(max = 32))]
     pub annotations: BTreeMap<String, String>,
-    /// Labels that a machine must have to run the pods.
+    /// Labels that a Kubernetes node must have to run the pods.
     #[schemars(length(max = 32))]
     pub node_selector: BTreeMap<String, String>,
     /// Taints of machines that the pods tolerate.
@@ -358,19 +362,21 @@ pub struct PodTemplate {
     pub image_pull_secrets: Vec<Reference>,
     /// When the image is pulled. Default: IfNotPresent.
     pub image_pull_policy: ImagePullPolicy,
-    /// Affinity, as in a Pod. It holds in addition to `spec.zones` and to the operator's preference for one pod per machine.
+    /// Affinity, as in a Pod. It applies in addition to `spec.zones` and to the operator's preference for one pod per machine.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub affinity: Option<Affinity>,
-    /// Spread constraints, as in a Pod, instead of the operator's. One without a `labelSelector` selects the pods of this cluster.
+    /// Topology spread constraints, as in a Pod. They replace the operator's defaults. A constraint without a `labelSelector` selects the
+    /// pods of this cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
     /// Existing ServiceAccount that the pods run as. Default: that of the KVObjectStore's `webIdentity`, or else `NAME-nodes`, which the operator creates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service_account_name: Option<String>,
-    /// Security context of the pods, instead of the operator's. Default: user, group and fsGroup 65532, and the runtime's seccomp profile.
+    /// Security context of the pods. It replaces the default as a whole. Default: user, group and fsGroup 65532, and the runtime's seccomp profile.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub security_context: Option<PodSecurityContext>,
-    /// Security context of the node's container, instead of the operator's. Default: a read-only root, no capabilities, no privilege escalation.
+    /// Security context of the node's container. It replaces the default as a whole. Default: a read-only root, no capabilities, no
+    /// privilege escalation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub container_security_context: Option<SecurityContext>,
     /// Additional environment variables of the node's container, as in a Pod.
@@ -403,8 +409,8 @@ pub enum ImagePullPolicy {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Update {
-    /// Before a pod is restarted, its node hands over its shard leaders and takes none back for this long. If the operator dies in the meantime, the
-    /// node may lead again afterwards. Default: 60s.
+    /// How long a node refuses leadership after it has handed over its shards for a restart. The limit lets the node lead again if the
+    /// operator fails before it restarts the pod. Default: 60s.
     #[schemars(extend("x-kubernetes-validations" = [is_period("spec.update.leaderDrainTimeout")]))]
     pub leader_drain_timeout: Period,
 }
@@ -421,8 +427,9 @@ impl Default for Update {
 pub struct Balance {
     /// Distribution of shard leaders, which do most of the work.
     pub leaders: LeaderBalance,
-    /// How many bytes a second each node sends at most while replicas are copied to other nodes, for balance and for repair, at least 1M. Checkpoints
-    /// and backups share this rate. Less spares clients, more shortens the time without a lost replica. A change applies at once, without a restart. Default: 100Mi.
+    /// Maximum bytes per second that each node sends to copy replicas to other nodes, at least 1M. Checkpoints and backups share this rate.
+    /// A lower rate disturbs clients less; a higher rate replaces lost replicas sooner. A change applies at once, without a restart.
+    /// Default: 100Mi.
     #[schemars(extend("x-kubernetes-validations" = [is_rate("spec.balance.rate")]))]
     pub rate: Size,
 }
@@ -437,7 +444,7 @@ impl Default for Balance {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LeaderBalance {
-    /// How many shard leaders a node may have more or fewer than its even share before leaders are moved. Default: 1.
+    /// Leaders are moved when a node's number of shard leaders differs from its even share by more than this. Default: 1.
     #[schemars(range(min = 1, max = 1_024))]
     pub tolerance: i32,
 }
@@ -448,15 +455,17 @@ impl Default for LeaderBalance {
     }
 }
 
-/// Reads from followers, which Redis Cluster clients allow by sending `READONLY`, and `plainPort` for all others.
+/// Reads from followers. Redis Cluster clients opt in by sending `READONLY`. For all other clients, `plainPort` decides.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Reads {
-    /// How old the data may be that a follower returns. If the follower cannot prove that it is younger, it returns an error. Has no effect with
+    /// Maximum age of the data that a follower returns. A follower that cannot prove that its data is recent enough leaves the read to the
+    /// leader. Has no effect with
     /// `leases: false`: then only leaders answer. A change restarts the nodes one by one. Default: 5s.
     #[schemars(extend("x-kubernetes-validations" = [is_period("spec.reads.maxStaleness")]))]
     pub max_staleness: Period,
-    /// Who answers reads of clients on the plain port, 6379. Followers have no effect with `leases: false`. A change restarts the nodes one by one. Default: Leaders.
+    /// Which replica answers reads on the plain port, 6379. The value Followers has no effect with `leases: false`. A change restarts the
+    /// nodes one by one. Default: Leaders.
     pub plain_port: ReadFrom,
 }
 
@@ -472,8 +481,8 @@ pub enum ReadFrom {
     /// The leader of the shard. Reads are linearizable.
     #[default]
     Leaders,
-    /// The node that the client is connected to, if it has a replica that is recent enough. Every connection sees its own writes, but those of others up to
-    /// `maxStaleness` late. More replicas then serve more reads.
+    /// The node that the client is connected to, if it has a replica that is recent enough. A connection always sees its own writes. It may
+    /// see the writes of other connections up to `maxStaleness` late.
     Followers,
 }
 
@@ -481,7 +490,8 @@ pub enum ReadFrom {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Repair {
-    /// How long a majority of the nodes must not have heard a node before its replicas are created on other nodes, at least 1m. A node that returns earlier
+    /// How long a node may be unreachable before its replicas are recreated on other nodes, at least 1m. A node counts as unreachable when
+    /// a majority of the nodes cannot reach it. A node that returns earlier
     /// keeps its replicas. Replicas on lost volumes are replaced at once. Default: 10m.
     #[schemars(extend("x-kubernetes-validations" = [is_period("spec.repair.after")]))]
     pub after: Period,
@@ -508,22 +518,23 @@ pub struct Archive {
     #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*$')")
         .message("spec.archive.path is not a path: write names of letters, digits, '.', '_' and '-', with '/' between them, such as shop/orders"))]
     pub path: Option<String>,
-    /// Longest time that committed writes are collected before they are uploaded. If all volumes are lost, about this much is lost too. Between 10ms and 60s.
+    /// Longest time that committed writes are collected before they are uploaded. Losing all volumes loses the writes of about this last
+    /// interval. Between 10ms and 60s.
     /// Default: 1s.
     #[serde(default = "default_flush_interval")]
     #[x_kube(validation = is_period("spec.archive.flushInterval"))]
     pub flush_interval: Period,
-    /// How much log that is not archived yet a node keeps on its volume while the bucket cannot be written, such as `5Gi`. Beyond it,
-    /// `onStoreDown` applies. At most half of `spec.storage.size`. Default: a quarter of it, but not less than `spec.limits.log`.
+    /// Maximum size of the unarchived log that a node keeps while the bucket is unavailable, such as `5Gi`. Above this size,
+    /// `onStoreDown` applies. At most half of `spec.storage.size`. Default: a quarter of the volume, but not less than `spec.limits.log`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = is_bytes("spec.archive.localLogBound"))]
     pub local_log_bound: Option<Size>,
-    /// For how long every moment can be restored, at least 24h, such as `168h`. What only older moments need is removed from the bucket; what a KVBackup needs
-    /// stays as long as that exists. Default: nothing is removed.
+    /// How far back a point-in-time restore can go, at least 24h, such as `168h`. Older data is deleted from the bucket, unless a KVBackup
+    /// needs it. Default: nothing is removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = is_days("spec.archive.retention"))]
     pub retention: Option<Period>,
-    /// What happens when a node has `localLogBound` of log that is not archived. Default: KeepThenRefuseWrites.
+    /// What a node does when its unarchived log reaches `localLogBound`. Default: KeepThenRefuseWrites.
     #[serde(default)]
     pub on_store_down: OnStoreDown,
 }
@@ -537,11 +548,11 @@ fn keeps_path() -> Rule {
 /// How keys are spread over slots.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Slots {
-    /// Over all slots, by their hash tags, as in Redis Cluster. The cluster grows with its nodes; calls that are atomic take keys of one tag only.
+    /// Keys are spread over all slots, as in Redis Cluster. Transactions, scripts and atomic multi-key commands need keys with the same hash tag.
     #[default]
     All,
-    /// All keys are in one slot, so that transactions, scripts and commands of several keys take any keys, as on a single Redis: for applications such as Sidekiq
-    /// and Celery. The cluster has one shard, whatever `spec.shards` says, and what one node can hold and do.
+    /// All keys are in one slot, so transactions, scripts and multi-key commands accept any keys, as Sidekiq and Celery require. The
+    /// cluster has one shard, whatever `spec.shards` says, and so the capacity of one node.
     One,
 }
 
@@ -551,7 +562,8 @@ pub enum OnStoreDown {
     /// Reject writes until the bucket accepts uploads again. The archive has no gaps.
     #[default]
     KeepThenRefuseWrites,
-    /// Accept writes, and never upload the oldest entries. No time within the gap can be restored; the next checkpoint ends it.
+    /// Accept writes, and drop the oldest unarchived log entries. This leaves a gap in the archive until the next checkpoint. No time
+    /// within the gap can be restored.
     KeepThenDrop,
 }
 
@@ -559,7 +571,8 @@ pub enum OnStoreDown {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Checkpoint {
-    /// Longest time between two checkpoints of a shard that was written to. Shorter makes restores faster and uploads more. Default: 6h.
+    /// Longest time between two checkpoints of a shard that was written to. A shorter interval makes restores faster, but uploads more
+    /// data. Default: 6h.
     #[schemars(extend("x-kubernetes-validations" = [is_period("spec.checkpoint.interval")]))]
     pub interval: Period,
 }
@@ -570,12 +583,12 @@ impl Default for Checkpoint {
     }
 }
 
-/// Which values move to the bucket. Keys, and values of up to 1 KiB, stay on the volumes. Commands work as before, but the first ones that need a moved value
-/// take as long as the bucket.
+/// Which values move to the bucket. Keys, and values of up to 1 KiB, stay on the volumes. Commands work as before, but a command that needs
+/// a moved value waits for a request to the bucket.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Tiering {
-    /// How long a value must not have been written or read before it is moved to the bucket, at least 1m. Default: 168h.
+    /// A value moves to the bucket when no client has read or written it for this long, at least 1m. Default: 168h.
     #[schemars(extend("x-kubernetes-validations" = [is_minutes("spec.tiering.coldAfter")]))]
     pub cold_after: Period,
 }
@@ -597,11 +610,11 @@ pub struct Bootstrap {
     /// KVRestore of mode NewCluster that says what to restore. Default: the latest state under the cluster's own path in the bucket.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore_ref: Option<Reference>,
-    /// Whether a restore serves before its large files have arrived. A command that needs one waits for it, and fails with LOADING after 5 s. Otherwise
-    /// every file is fetched and checked first. Default: false.
+    /// If true, a restored cluster serves clients before it has downloaded its large files. A command that needs a missing file waits for
+    /// it, and fails with LOADING after 5 s. If false, every file is downloaded and checked first. Default: false.
     pub attach_first: bool,
-    /// Pods whose volumes are lost for good, such as `orders-a-0`. A new cluster waits until every pod has reported what its volume holds; it does
-    /// not wait for these.
+    /// Pods whose volumes are lost for good, such as `orders-a-0`. A starting cluster waits until every pod has reported the contents of
+    /// its volume, except for the pods listed here.
     #[schemars(length(max = 256), inner(length(min = 1, max = 63)))]
     #[schemars(extend("x-kubernetes-list-type" = "set"))]
     pub lost_volumes: Vec<String>,
@@ -629,10 +642,10 @@ pub enum BootstrapPolicy {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NetworkPolicySettings {
-    /// Whether the operator creates a NetworkPolicy: `clients` may connect to the ports for clients, any pod to that for metrics, and only storage nodes and the
-    /// operator to the internal ones. If false, the operator deletes the policy that it created. Default: true.
+    /// Whether the operator creates a NetworkPolicy. The policy opens the client ports to `clients`, the metrics port to everybody, and the
+    /// internal ports only to the storage nodes and the operator. If false, the operator deletes the policy that it created. Default: true.
     pub enabled: bool,
-    /// Who may connect to the ports for clients, as in `from` of a NetworkPolicy. Default: everybody.
+    /// Who may connect to the client ports, in the syntax of a NetworkPolicy's `from`. Default: everybody.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 32))]
     pub clients: Option<Vec<NetworkPolicyPeer>>,

@@ -35,6 +35,13 @@ impl Size {
     pub fn bytes(&self) -> Option<u64> {
         scaled(&self.0, UNITS, Some(1))
     }
+
+    /// The number of bytes in a quantity of Kubernetes, which may also be written as `1.5Gi` or `2e9`; `None` below one byte, which is no limit there.
+    pub fn quantity_bytes(&self) -> Option<u64> {
+        let units = UNITS.iter().map(|(name, factor)| (*name, *factor as f64)).chain([("m", 0.001), ("", 1.0)]);
+        let mut amounts = units.filter_map(|(name, factor)| Some(self.0.strip_suffix(name)?.parse::<f64>().ok()? * factor));
+        amounts.find(|bytes| *bytes >= 1.0).map(|bytes| bytes as u64)
+    }
 }
 
 impl Period {
@@ -140,6 +147,9 @@ mod tests {
         let bytes = |text: &str| Size(text.to_owned()).bytes();
         assert_eq!([bytes("20Gi"), bytes("5M"), bytes("7")], [Some(20 << 30), Some(5_000_000), Some(7)]);
         assert_eq!([bytes(""), bytes("Gi"), bytes("1.5Gi"), bytes("1Xi"), bytes("99999999P")], [None; 5]);
+        let quantity = |text: &str| Size(text.to_owned()).quantity_bytes();
+        assert_eq!(["1.5Gi", "2e9", "4G", "5000m"].map(quantity), [3 << 29, 2_000_000_000, 4_000_000_000, 5].map(Some));
+        assert_eq!(["0", "-1Gi", "512m", "Gi"].map(quantity), [None; 4]);
         let millis = |text: &str| Period(text.to_owned()).millis();
         assert_eq!([millis("500ms"), millis("6h"), millis("2m")], [Some(500), Some(21_600_000), Some(120_000)]);
         assert_eq!([millis("5"), millis("s"), millis("-1s")], [None; 3]);

@@ -26,6 +26,7 @@ mod orders;
 mod restore;
 mod retention;
 mod scale;
+mod sizes;
 mod source;
 mod status;
 mod tables;
@@ -36,6 +37,7 @@ mod work;
 pub(crate) use retention::{needs_its_source, record_backup};
 
 pub use begin::gaps;
+pub use sizes::LIMITS_FIT;
 pub use status::reject;
 
 use crate::{
@@ -94,6 +96,7 @@ pub fn decide(seen: &Observation) -> Decision {
     }
     volumes::tell(seen, &mut decision.status);
     access::tell(seen, &mut decision.status);
+    sizes::tell(seen, &mut decision.status);
     status::conclude(seen, &mut decision.status);
     decision
 }

@@ -19,7 +19,7 @@
 //!
 //! One worked example, the whole of it: [`controllers::cluster`].
 //!
-//! Not done here yet, and why: copies of replicas have no rate of their own, so that moving large ones is felt by clients.
+//! Known gaps are listed in `docs/src/reference/limits.md`.
 
 pub mod access;
 pub mod act;
@@ -43,6 +43,7 @@ pub mod places;
 pub mod probes;
 pub mod resources;
 pub mod settings;
+mod sizing;
 pub mod state;
 pub mod status;
 pub mod tables;

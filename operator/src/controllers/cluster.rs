@@ -40,9 +40,9 @@ pub async fn reconcile(cluster: Arc<KVCluster>, context: Arc<Context>) -> Result
     within_deadline(&*cluster, &context, pass).await
 }
 
-/// The changes that are worth an event: those of `Ready`, and of `ClientAccessReady`, which follows rotations.
+/// The changes that are worth an event: those of `Ready`, of `ClientAccessReady`, which follows rotations, and of `LimitsFit`.
 fn changes<'a>(before: &[Condition], now: &'a [Condition]) -> Vec<&'a Condition> {
-    let told = now.iter().filter(|now| ["Ready", "ClientAccessReady"].contains(&now.type_.as_str()));
+    let told = now.iter().filter(|now| ["Ready", "ClientAccessReady", decide::LIMITS_FIT].contains(&now.type_.as_str()));
     let mut changed: Vec<&Condition> = told.filter(|now| status::is_new(before, now)).collect();
     // Both may name the same problem.
     changed.dedup_by(|one, other| one.message == other.message);
@@ -55,7 +55,8 @@ async fn report(context: &Context, seen: &Seen, decision: &Decision) -> Result<(
     for now in changes(before, &decision.status.conditions) {
         let Condition { type_: condition, status, reason, message, .. } = now;
         tracing::info!(cluster = decide::subject(&seen.observation), condition, status, reason, message, "condition changed");
-        let kind = if decision.status.problems.is_empty() { EventType::Normal } else { EventType::Warning };
+        let is_bad = !decision.status.problems.is_empty() || condition == decide::LIMITS_FIT;
+        let kind = if is_bad { EventType::Warning } else { EventType::Normal };
         act::tell(context, seen, kind, reason.clone(), message.clone()).await?;
     }
     Ok(())

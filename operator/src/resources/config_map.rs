@@ -6,7 +6,7 @@ use crate::{
     bucket,
     certificates::{CA, CERTIFICATE, KEY},
     names::Names,
-    origin,
+    origin, sizing,
 };
 use k8s_openapi::api::core::v1::ConfigMap;
 use strata_crds::{KVCluster, KVObjectStoreSpec, OnStoreDown, Period, ReadFrom, Reads, Size, TlsMode};
@@ -28,13 +28,13 @@ pub(super) const PASSWORD: &str = "/etc/strata/password";
 pub(super) const OBJECT_STORE: &str = "/etc/strata/object-store";
 
 /// The file, with the cluster's UUID in front once that is known. The UUID is no part of what pods are restarted for: those that run were told
-/// by an order, and whoever starts later refuses a disk of another cluster at once. Nor is a bound of the log that follows from the size of the
-/// volumes: they grow while nodes run, which keep the lower bound until they start again.
+/// by an order, and whoever starts later refuses a disk of another cluster at once. Nor are the bounds of the log that follow from the size of the
+/// volumes: they grow while nodes run, which keep the lower bounds until they start again.
 pub(super) fn config_map(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>) -> ConfigMap {
     let metadata = metadata(cluster, Names::of(cluster).configuration(&configuration(cluster, store)));
     let known = cluster.status.as_ref().and_then(|status| status.cluster_id.as_ref());
-    let text = known.map(|uuid| format!("cluster = \"{uuid}\"\n")).unwrap_or_default()
-        + &file(cluster, store, cluster.spec.storage.size.bytes().map(|bytes| bytes / 4));
+    let text =
+        known.map(|uuid| format!("cluster = \"{uuid}\"\n")).unwrap_or_default() + &file(cluster, store, cluster.spec.storage.size.bytes());
     ConfigMap { metadata, data: Some([(FILE.to_owned(), text)].into()), ..ConfigMap::default() }
 }
 
@@ -48,11 +48,11 @@ pub fn configuration(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>) -> 
     file(cluster, store, None)
 }
 
-/// The file. `log_bound` is how much log the archive may lag behind, in bytes, where the KVCluster does not say it.
-fn file(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>, log_bound: Option<u64>) -> String {
+/// The file for volumes of this size.
+fn file(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>, volume_bytes: Option<u64>) -> String {
     let limits = &cluster.spec.limits;
-    // The API server has refused what is not a size; an older one that has not, gets the node's own default by leaving the key out.
-    let size = |key: &str, size: &Size| size.bytes().map(|bytes| format!("{key} = {bytes}\n")).unwrap_or_default();
+    // A key that is left out gets the node's own default.
+    let size = |key: &str, bytes: Option<u64>| bytes.map(|bytes| format!("{key} = {bytes}\n")).unwrap_or_default();
     // Only what differs from the default: another operator must not restart the pods, nor tell an older node what it does not know.
     let Reads { max_staleness, plain_port } = &cluster.spec.reads;
     let staleness = Some(max_staleness).filter(|staleness| **staleness != Reads::default().max_staleness).and_then(Period::millis);
@@ -75,11 +75,11 @@ fn file(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>, log_bound: Optio
         client_access(cluster),
         cluster.spec.leases,
         limits.connections,
-        size("block_cache_bytes", &limits.block_cache),
-        size("write_buffer_bytes", &limits.write_buffer),
-        size("log_bytes", &limits.log),
-        size("disk_reserve_bytes", &limits.disk_reserve),
-        store.map(|store| archive(cluster, store, log_bound)).unwrap_or_default(),
+        size("block_cache_bytes", sizing::block_cache_bytes(&cluster.spec)),
+        size("write_buffer_bytes", sizing::write_buffer_bytes(&cluster.spec)),
+        size("log_bytes", Some(sizing::log_bytes(&cluster.spec, volume_bytes))),
+        size("disk_reserve_bytes", limits.disk_reserve.bytes()),
+        store.map(|store| archive(cluster, store, volume_bytes)).unwrap_or_default(),
     )
 }
 
@@ -98,13 +98,13 @@ fn client_access(cluster: &KVCluster) -> String {
 }
 
 /// Where the log and the checkpoints go.
-fn archive(cluster: &KVCluster, store: &KVObjectStoreSpec, log_bound: Option<u64>) -> String {
+fn archive(cluster: &KVCluster, store: &KVObjectStoreSpec, volume_bytes: Option<u64>) -> String {
     let Some(archive) = &cluster.spec.archive else { return String::new() };
     let place = bucket::place(store);
     // Within what a node takes: a value that it refuses would keep it from serving.
     let millis = |period: &Period| period.millis().map(|millis| format!("flush_interval_millis = {}\n", millis.clamp(10, 60_000)));
-    let log = cluster.spec.limits.log.bytes().unwrap_or_default();
-    let bound = archive.local_log_bound.as_ref().and_then(Size::bytes).or(log_bound);
+    let log = sizing::log_bytes(&cluster.spec, volume_bytes);
+    let bound = archive.local_log_bound.as_ref().and_then(Size::bytes).or(volume_bytes.map(|bytes| bytes / 4));
     let bound = bound.map(|bytes| format!("local_log_bound_bytes = {}\n", bytes.max(log))).unwrap_or_default();
     let on_store_down = match archive.on_store_down {
         OnStoreDown::KeepThenRefuseWrites => "KeepThenRefuseWrites",

@@ -9,6 +9,8 @@ spec:
   version: 0.1.0
   nodes: 1
   replicationFactor: 1
+  # What the API server wrote into resources while these fields had fixed defaults. Such clusters keep their pods.
+  limits: {blockCache: 128Mi, writeBuffer: 64Mi, log: 512Mi}
   storage:
     size: 20Gi
   archive:

@@ -48,13 +48,13 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   annotations:
-    strata.dev/fingerprint: 352a1dc88d59510c
+    strata.dev/fingerprint: 1cd092ef470c85a6
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
     app.kubernetes.io/name: strata
     strata.dev/cluster: orders
-  name: orders-nodes-52247739c709c405
+  name: orders-nodes-6d914d4902eb765f
   namespace: shop
   ownerReferences:
   - apiVersion: strata.dev/v1alpha1
@@ -83,7 +83,7 @@ data:
     [limits]
     connections = 5000
     block_cache_bytes = 268435456
-    write_buffer_bytes = 67108864
+    write_buffer_bytes = 256901120
     log_bytes = 536870912
     disk_reserve_bytes = 268435456
 ---
@@ -169,7 +169,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: 9cd5777e02d2af1b
+    strata.dev/fingerprint: 59f556ff384fca0d
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -324,7 +324,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
-          name: orders-nodes-52247739c709c405
+          name: orders-nodes-6d914d4902eb765f
         name: configuration
       - name: certificates
         secret:

@@ -48,13 +48,13 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   annotations:
-    strata.dev/fingerprint: 2615ea7223e71067
+    strata.dev/fingerprint: 56f3e1bca5a95795
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
     app.kubernetes.io/name: strata
     strata.dev/cluster: orders
-  name: orders-nodes-8a2dbc5e811f218a
+  name: orders-nodes-df9d0c5026d75b53
   namespace: shop
   ownerReferences:
   - apiVersion: strata.dev/v1alpha1
@@ -78,8 +78,6 @@ data:
 
     [limits]
     connections = 10000
-    block_cache_bytes = 134217728
-    write_buffer_bytes = 67108864
     log_bytes = 536870912
     disk_reserve_bytes = 268435456
 ---
@@ -291,7 +289,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: a005481bc43bbd92
+    strata.dev/fingerprint: 5c9895c566ca47a9
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -442,7 +440,7 @@ spec:
         whenUnsatisfiable: DoNotSchedule
       volumes:
       - configMap:
-          name: orders-nodes-8a2dbc5e811f218a
+          name: orders-nodes-df9d0c5026d75b53
         name: configuration
       - name: certificates
         secret:

@@ -48,13 +48,13 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   annotations:
-    strata.dev/fingerprint: 2615ea7223e71067
+    strata.dev/fingerprint: 56f3e1bca5a95795
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
     app.kubernetes.io/name: strata
     strata.dev/cluster: orders
-  name: orders-nodes-8a2dbc5e811f218a
+  name: orders-nodes-df9d0c5026d75b53
   namespace: shop
   ownerReferences:
   - apiVersion: strata.dev/v1alpha1
@@ -78,8 +78,6 @@ data:
 
     [limits]
     connections = 10000
-    block_cache_bytes = 134217728
-    write_buffer_bytes = 67108864
     log_bytes = 536870912
     disk_reserve_bytes = 268435456
 ---
@@ -211,7 +209,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: be0cc9c48f4b3b82
+    strata.dev/fingerprint: 1bea7f1d442aeeef
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -353,7 +351,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
-          name: orders-nodes-8a2dbc5e811f218a
+          name: orders-nodes-df9d0c5026d75b53
         name: configuration
       - name: certificates
         secret:
@@ -379,7 +377,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: 138ed138a494fcca
+    strata.dev/fingerprint: 270c4c11697314b7
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -521,7 +519,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
-          name: orders-nodes-8a2dbc5e811f218a
+          name: orders-nodes-df9d0c5026d75b53
         name: configuration
       - name: certificates
         secret:
@@ -547,7 +545,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: fb48b2bf64042d27
+    strata.dev/fingerprint: 7ea73764ca85b9f2
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -689,7 +687,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
-          name: orders-nodes-8a2dbc5e811f218a
+          name: orders-nodes-df9d0c5026d75b53
         name: configuration
       - name: certificates
         secret:

@@ -123,7 +123,7 @@ fn the_archive_may_lag_by_a_quarter_of_the_volume() {
     };
     assert_eq!(bound(&archived("20Gi", "")), 5 << 30);
     assert_eq!(bound(&archived("20Gi", ", localLogBound: 7Gi")), 7 << 30);
-    assert_eq!(bound(&archived("1Gi", "")), 512 << 20, "no less than the log itself may have");
+    assert_eq!(bound(&archived("20Gi", ", localLogBound: 64Mi")), 512 << 20, "no less than the log itself may have");
     let template = |cluster: &KVCluster| configuration(cluster, Some(&store));
     assert_eq!(template(&archived("20Gi", "")), template(&archived("40Gi", "")), "a volume that grows restarts nobody");
 }

@@ -7,5 +7,6 @@ mod builders;
 mod decide;
 mod jobs;
 mod schedules;
+mod sizes;
 mod tables;
 mod versions;

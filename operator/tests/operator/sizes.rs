@@ -1,0 +1,97 @@
+//! Which sizes nodes are configured with, and when the status warns about them.
+
+use crate::jobs::{serving, yaml};
+use strata_crds::KVCluster;
+use strata_operator::{
+    decide::{LIMITS_FIT, decide},
+    observation::Observation,
+    resources::{Kept, configuration, objects},
+};
+
+/// What the API server wrote into a KVCluster while these fields had fixed defaults.
+const FIXED: &str = "{blockCache: 128Mi, writeBuffer: 64Mi, log: 512Mi}";
+
+/// A running cluster with volumes of 100Gi.
+fn declaring(resources: &str, limits: &str) -> Observation {
+    let mut seen = serving();
+    let spec = &mut seen.cluster.spec;
+    (spec.resources, spec.limits, spec.storage.size) = (yaml(resources), yaml(limits), yaml("100Gi"));
+    seen
+}
+
+/// Block cache, memtables and log in the nodes' file, in MiB.
+fn configured(seen: &Observation) -> [Option<u64>; 3] {
+    let built = objects(&seen.cluster, seen.stores["s3"].spec.as_ref(), &seen.defaults, &Kept::default());
+    let text = built.iter().find_map(|object| object.data["data"]["node.toml"].as_str()).expect("there is a ConfigMap");
+    let mib = |key: &str| Some(text.lines().find_map(|line| line.strip_prefix(key))?.parse::<u64>().ok()? >> 20);
+    ["block_cache_bytes = ", "write_buffer_bytes = ", "log_bytes = "].map(mib)
+}
+
+#[test]
+fn sizes_follow_the_limit_or_else_the_request() {
+    for (resources, limits, expected) in [
+        ("{requests: {memory: 1Gi}, limits: {memory: 2Gi}}", "{}", [Some(716), Some(245), Some(512)]),
+        ("{requests: {memory: 0.5Gi}}", "{}", [Some(179), Some(61), Some(128)]),
+        ("{limits: {memory: 2Gi}}", "{blockCache: 1Gi}", [Some(1_024), Some(245), Some(512)]),
+        ("{limits: {memory: 64Gi}}", FIXED, [Some(128), Some(64), Some(512)]),
+        ("{}", "{}", [None, None, Some(512)]),
+    ] {
+        assert_eq!(configured(&declaring(resources, limits)), expected, "{resources} with {limits}");
+    }
+}
+
+#[test]
+fn the_log_fits_the_volume_and_a_volume_that_grows_restarts_nobody() {
+    let large = declaring("{limits: {memory: 8Gi}}", "{}");
+    let mut small = large.clone();
+    small.cluster.spec.storage.size = yaml("2Gi");
+    assert_eq!([configured(&small)[2], configured(&large)[2]], [Some(256), Some(2_048)]);
+    let restarts_for = |seen: &Observation| configuration(&seen.cluster, seen.stores["s3"].spec.as_ref());
+    assert_eq!(restarts_for(&small), restarts_for(&large));
+}
+
+/// The name of the ConfigMap is a hash of this text, and part of every pod.
+#[test]
+fn a_cluster_with_the_earlier_defaults_keeps_its_configuration() {
+    let cluster: KVCluster = yaml(&format!(
+        "{{metadata: {{name: orders}}, spec: {{version: 0.1.0, nodes: 3, storage: {{size: 1Gi}}, resources: {{limits: {{memory: 8Gi}}}}, limits: {FIXED}}}}}"
+    ));
+    let limits = "\n[limits]\nconnections = 10000\nblock_cache_bytes = 134217728\nwrite_buffer_bytes = 67108864\nlog_bytes = 536870912\n\
+                  disk_reserve_bytes = 268435456\n";
+    assert!(configuration(&cluster, None).ends_with(limits), "{}", configuration(&cluster, None));
+}
+
+#[test]
+fn limits_that_do_not_fit_the_memory_get_a_condition_until_they_are_removed() {
+    let warning = |seen: &Observation| {
+        let status = decide(seen).status;
+        assert_eq!(status.problems, []);
+        let condition = status.conditions.into_iter().find(|condition| condition.type_ == LIMITS_FIT)?;
+        Some(format!("{}: {}", condition.reason, condition.message))
+    };
+    for (resources, expected) in [
+        ("{}", None),
+        ("{requests: {memory: 128Mi}}", None),
+        ("{limits: {memory: 256Mi}}", None),
+        (
+            "{requests: {memory: 4Gi}}",
+            Some(
+                "LimitsTooSmall: spec.limits leaves most of the nodes' 4096Mi of memory unused: remove spec.limits.blockCache to get 1433Mi, and \
+                 spec.limits.writeBuffer to get 491Mi",
+            ),
+        ),
+        (
+            "{limits: {memory: 128Mi}}",
+            Some(
+                "MemoryTooSmall: block cache and memtables do not fit into 128Mi of memory: raise spec.resources.limits.memory to 256Mi or more, or \
+                 remove spec.limits.blockCache and spec.limits.writeBuffer",
+            ),
+        ),
+    ] {
+        let mut seen = declaring(resources, FIXED);
+        assert_eq!(warning(&seen).as_deref(), expected);
+        seen.cluster.status = Some(decide(&seen).status);
+        seen.cluster.spec.limits = yaml("{}");
+        assert_eq!(warning(&seen), None, "{resources}");
+    }
+}
