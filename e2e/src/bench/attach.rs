@@ -128,7 +128,7 @@ fn value(key: u32) -> Vec<u8> {
 fn fill_checkpoint(shard: &ShardPlan, keys: u32, store: &ObjectStore, folder: &Path) -> Result<u64, Box<dyn Error>> {
     let (at, mut document) = shard.base.clone().ok_or("the shard has no checkpoint")?;
     let folder = tempfile::tempdir_in(folder)?;
-    let settings = RocksSettings { block_cache_bytes: 64 << 20, write_buffer_bytes: 128 << 20, direct_io: false };
+    let settings = RocksSettings { block_cache_bytes: 64 << 20, write_buffer_bytes: 128 << 20, open_files: 512, direct_io: false };
     let tablet = RocksTabletStore::new(folder.path(), settings)?.create(shard.shard, 1)?;
     fill_tablet(&tablet, (0..keys).filter(|key| shard.slots.contains(slot_of(&key_name(*key)))), document.at)?;
     let checkpoint = folder.path().join("checkpoint");

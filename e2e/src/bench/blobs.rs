@@ -32,7 +32,7 @@ pub(super) fn write_amplification(ground: &Ground) -> Result<(), Failure> {
 
 /// Bytes that were written to the disk for one of the values.
 fn overwrite(name: &str, folder: &Path, blobs_from: Option<u64>) -> Result<f64, Failure> {
-    let settings = RocksSettings { block_cache_bytes: 32 << 20, write_buffer_bytes: 64 << 20, direct_io: true };
+    let settings = RocksSettings { block_cache_bytes: 32 << 20, write_buffer_bytes: 64 << 20, open_files: 512, direct_io: true };
     let store = match blobs_from {
         None => RocksTabletStore::new(folder, settings),
         Some(bytes) => RocksTabletStore::with_blobs_from(bytes, folder, settings),

@@ -103,7 +103,7 @@ async fn ask_reader(tablets: &Path, (warm, length): (Duration, Duration)) -> Res
 
 /// What this program does as the reader: prints reads in a second, and the cores they took.
 pub async fn read_tablets(folder: &Path, warm: Duration, length: Duration) -> Result<(), Failure> {
-    let settings = RocksSettings { block_cache_bytes: CACHE_BYTES, write_buffer_bytes: BUFFER_BYTES, direct_io: true };
+    let settings = RocksSettings { block_cache_bytes: CACHE_BYTES, write_buffer_bytes: BUFFER_BYTES, open_files: 512, direct_io: true };
     let store = RocksTabletStore::new(folder, settings).map_err(Failure::of("open the tablets"))?;
     let mut tablets = Vec::new();
     for path in newest_generations(folder)? {

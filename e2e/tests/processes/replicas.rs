@@ -204,7 +204,7 @@ async fn until_flushed(scene: &Scene, node: usize, shard: ShardId, key: &str) ->
 
 /// Turns the last bit of a record, on the disk of a node that does not run.
 fn turn_one_bit(disk: &Path, shard: ShardId) -> Result<(), Failure> {
-    let settings = RocksSettings { block_cache_bytes: 1 << 20, write_buffer_bytes: 1 << 20, direct_io: false };
+    let settings = RocksSettings { block_cache_bytes: 1 << 20, write_buffer_bytes: 1 << 20, open_files: 512, direct_io: false };
     let store = RocksTabletStore::new(&disk.join("tablets"), settings).map_err(Failure::of("open the tablets"))?;
     let generations =
         std::fs::read_dir(disk.join("tablets").join(shard.to_string())).map_err(Failure::of("list a tablet's generations"))?;

@@ -57,7 +57,7 @@ const LINE_MILLIS: u64 = 2_000;
 const WORKERS_MAX: usize = 8;
 
 /// What RocksDB takes beside the memory that rows are sorted in, in bytes: no tablet is read, and little is written through it.
-const ROCKS: RocksSettings = RocksSettings { block_cache_bytes: 8 << 20, write_buffer_bytes: 8 << 20, direct_io: false };
+const ROCKS: RocksSettings = RocksSettings { block_cache_bytes: 8 << 20, write_buffer_bytes: 8 << 20, open_files: 512, direct_io: false };
 
 /// What to load, and where to.
 #[derive(Args)]

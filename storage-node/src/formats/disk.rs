@@ -96,7 +96,7 @@ fn changes() -> Vec<TabletChange> {
 }
 
 fn tablets(folder: &Path) -> RocksTabletStore {
-    let settings = RocksSettings { block_cache_bytes: 1 << 20, write_buffer_bytes: 4 << 20, direct_io: false };
+    let settings = RocksSettings { block_cache_bytes: 1 << 20, write_buffer_bytes: 4 << 20, open_files: 512, direct_io: false };
     RocksTabletStore::new(folder, settings).expect("the folder of the tablets is there or can be made")
 }
 

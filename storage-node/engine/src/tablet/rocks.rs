@@ -28,11 +28,14 @@ use std::{
 use strata_base::ShardId;
 
 mod attached;
+mod compaction;
+mod open_tablets;
 mod options;
 mod sorted;
 
+use open_tablets::OpenTablets;
 pub use options::RocksSettings;
-use options::{options_of, shared_options, size_pools};
+use options::{memtable_filter_ratio, open_files_max, options_of, shared_options, size_pools};
 pub use sorted::SortedWriter;
 
 /// What is read ahead for whoever reads all of a tablet in order, in bytes.
@@ -57,7 +60,9 @@ const LIVE_BLOB_FILES_SIZE: &CStr = c"rocksdb.live-blob-file-size";
 /// The tablets of a node, under one folder: `<folder>/<shard>/<generation>/`.
 pub struct RocksTabletStore {
     folder: PathBuf,
+    settings: RocksSettings,
     options: Options,
+    open_tablets: OpenTablets,
 }
 
 impl RocksTabletStore {
@@ -71,7 +76,7 @@ impl RocksTabletStore {
         fs::create_dir_all(folder).map_err(EngineError::failed("cannot create the folder of the tablets"))?;
         let mut options = shared_options(settings);
         options.set_min_blob_size(bytes);
-        Ok(RocksTabletStore { folder: folder.to_owned(), options })
+        Ok(RocksTabletStore { folder: folder.to_owned(), settings, options, open_tablets: OpenTablets::new(open_files_max(settings)) })
     }
 
     /// Where a generation of a tablet lies.
@@ -93,21 +98,27 @@ impl RocksTabletStore {
     }
 
     fn open_at(&self, path: &Path, is_temporary: bool) -> Result<Arc<dyn Tablet>, EngineError> {
-        Ok(Arc::new(self.open_files(path, is_temporary)?))
+        Ok(self.open_files(path, is_temporary)?)
     }
 
-    fn open_files(&self, path: &Path, is_temporary: bool) -> Result<RocksTablet, EngineError> {
+    fn open_files(&self, path: &Path, is_temporary: bool) -> Result<Arc<RocksTablet>, EngineError> {
         let (attachment, mut options) = (attached::load(path)?, self.options.clone());
         if attachment.is_some() {
             attached::tolerate_absence(&mut options);
         }
+        let shares = self.open_tablets.shares_with_next();
+        let files = self.open_tablets.files_per_share(shares);
+        options.set_max_open_files(files);
+        options.set_memtable_prefix_bloom_ratio(memtable_filter_ratio(self.settings, shares));
         let families = TabletFamily::ALL.map(|family| ColumnFamilyDescriptor::new(family.name(), options_of(family, &options)));
         let db = DB::open_cf_descriptors(&options, path, families).map_err(EngineError::failed("cannot open a tablet"))?;
         attachment.iter().try_for_each(|attachment| attached::want_newest_keys(attachment, &db))?;
         size_pools()?;
         let mut write_options = WriteOptions::default();
         write_options.disable_wal(true);
-        Ok(RocksTablet::new(db, write_options, path, is_temporary, attachment))
+        let tablet = Arc::new(RocksTablet::new(db, write_options, path, is_temporary, attachment));
+        self.open_tablets.add(&tablet, files);
+        Ok(tablet)
     }
 }
 
@@ -239,6 +250,8 @@ struct RocksTablet {
     is_temporary: bool,
     /// What it lacked when it was opened.
     attachment: Option<Attachment>,
+    /// Table files that still have a large whole filter; `None` until they were looked for.
+    whole_filter_files: Mutex<Option<Vec<String>>>,
 }
 
 impl Drop for RocksTablet {
@@ -252,8 +265,9 @@ impl Drop for RocksTablet {
 
 impl RocksTablet {
     fn new(db: DB, write_options: WriteOptions, path: &Path, is_temporary: bool, attachment: Option<Attachment>) -> RocksTablet {
-        let (anywhere, in_memory) = (ReadOptions::default(), in_memory_options(SKIPPED_RECORDS_MAX));
-        RocksTablet { db, write_options, anywhere, in_memory, deleted: Mutex::default(), path: path.to_owned(), is_temporary, attachment }
+        let (anywhere, in_memory) = (ReadOptions::default(), in_memory_options());
+        let (deleted, whole_filter_files, path) = (Mutex::default(), Mutex::default(), path.to_owned());
+        RocksTablet { db, write_options, anywhere, in_memory, deleted, path, is_temporary, attachment, whole_filter_files }
     }
 
     fn family(&self, family: TabletFamily) -> &ColumnFamily {
@@ -302,16 +316,13 @@ fn read_error(doing: &'static str, attachment: Option<&Attachment>) -> impl FnOn
     }
 }
 
-/// What memtables and block cache hold, while a scan passes no more removed records than this.
-struct InMemory<'a>(&'a RocksTablet, u64);
+/// What memtables and block cache hold, while a scan passes no more than [`SKIPPED_RECORDS_MAX`] removed records.
+struct InMemory<'a>(&'a RocksTablet);
 
-/// RocksDB's word for any number of removed records.
-const NO_LIMIT: u64 = 0;
-
-fn in_memory_options(skipped_max: u64) -> ReadOptions {
+fn in_memory_options() -> ReadOptions {
     let mut options = ReadOptions::default();
     options.set_read_tier(ReadTier::BlockCache);
-    options.set_max_skippable_internal_keys(skipped_max);
+    options.set_max_skippable_internal_keys(SKIPPED_RECORDS_MAX);
     options
 }
 
@@ -321,11 +332,11 @@ impl TabletRead for InMemory<'_> {
     }
 
     fn scan(&self, family: TabletFamily, from: &[u8], to: &[u8], visit: &mut TabletVisitor<'_>) -> Result<(), EngineError> {
-        self.0.scan_by(in_memory_options(self.1), family, (from, to), IteratorMode::Start, visit)
+        self.0.scan_by(in_memory_options(), family, (from, to), IteratorMode::Start, visit)
     }
 
     fn scan_back(&self, family: TabletFamily, from: &[u8], to: &[u8], visit: &mut TabletVisitor<'_>) -> Result<(), EngineError> {
-        self.0.scan_by(in_memory_options(self.1), family, (from, to), IteratorMode::End, visit)
+        self.0.scan_by(in_memory_options(), family, (from, to), IteratorMode::End, visit)
     }
 }
 
@@ -339,7 +350,7 @@ struct AtOnce<'a> {
 
 impl AtOnce<'_> {
     fn options(&self) -> ReadOptions {
-        let mut options = if self.is_in_memory { in_memory_options(SKIPPED_RECORDS_MAX) } else { ReadOptions::default() };
+        let mut options = if self.is_in_memory { in_memory_options() } else { ReadOptions::default() };
         options.set_snapshot(&self.snapshot);
         if self.access == Access::Sequential {
             options.fill_cache(false);
@@ -411,11 +422,7 @@ impl Tablet for RocksTablet {
     }
 
     fn in_memory(&self) -> Box<dyn TabletRead + '_> {
-        Box::new(InMemory(self, SKIPPED_RECORDS_MAX))
-    }
-
-    fn in_memory_anyhow(&self) -> Box<dyn TabletRead + '_> {
-        Box::new(InMemory(self, NO_LIMIT))
+        Box::new(InMemory(self))
     }
 
     fn snapshot(&self) -> Box<dyn TabletRead + '_> {
@@ -512,7 +519,8 @@ mod tests {
     };
     use std::ops::ControlFlow;
 
-    const SETTINGS: RocksSettings = RocksSettings { block_cache_bytes: 1 << 20, write_buffer_bytes: 1 << 20, direct_io: true };
+    const SETTINGS: RocksSettings =
+        RocksSettings { block_cache_bytes: 1 << 20, write_buffer_bytes: 1 << 20, open_files: 512, direct_io: true };
     const SHARD: ShardId = ShardId(1);
 
     fn put(key: &'static str, value: &'static str) -> TabletChange {
@@ -661,7 +669,7 @@ mod tests {
 
         // Backwards, each overwritten once, others removed by themselves and by ranges meanwhile, in memtables and many files.
         drop(store.create(SHARD, 1).expect("a tablet"));
-        let files = Arc::new(store.open_files(&store.path(SHARD, 1), false).expect("it opens"));
+        let files = store.open_files(&store.path(SHARD, 1), false).expect("it opens");
         let tablet: Arc<dyn Tablet> = files.clone();
         let write = |changes: Vec<TabletChange>| tablet.write(changes).expect("it takes changes");
         for (nth, key) in keys.iter().rev().enumerate() {
@@ -682,18 +690,6 @@ mod tests {
         assert_eq!(digest(&tablet), expected, "compacted");
         write(vec![TabletChange::Put(TabletFamily::Meta, "key-150".into(), "of key-151".into())]);
         assert_ne!(digest(&tablet), expected, "one bit differs");
-    }
-
-    #[test]
-    fn removed_records_end_a_short_look_and_no_other() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let (tablet, _) = written(folder.path());
-        let name = |number: u64| Bytes::from(format!("due-{number:06}"));
-        let all = || (0..=SKIPPED_RECORDS_MAX).map(name);
-        tablet.write(all().map(|key| TabletChange::Put(TabletFamily::Meta, key, Bytes::new())).collect()).expect("it takes records");
-        tablet.write(all().map(|key| TabletChange::Delete(TabletFamily::Meta, key)).collect()).expect("it forgets them");
-        assert_eq!(first(&*tablet.in_memory()), Err(EngineError::NotInMemory));
-        assert_eq!(first(&*tablet.in_memory_anyhow()), Ok(Some(b"old".to_vec())));
     }
 
     #[test]

@@ -2,9 +2,12 @@
 
 use crate::{EngineError, tablet::TabletFamily};
 use rocksdb::{
-    BlockBasedOptions, Cache, DBCompressionType, Env, LogLevel, Options, PrepopulateBlobCache, WriteBufferManager,
+    BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, Env, LogLevel, Options, PrepopulateBlobCache, WriteBufferManager,
     file_checksum::FileChecksumGenFactory,
 };
+
+/// The last of RocksDB's seven levels. With dynamic level sizes it is the first to be filled.
+pub(super) const BOTTOM_LEVEL: i32 = 6;
 
 /// Threads that flush memtables, for all tablets of the process: writes stall where flushes wait, so a second one is never behind a long one.
 pub(super) const FLUSH_THREADS: i32 = 2;
@@ -22,6 +25,8 @@ pub struct RocksSettings {
     pub block_cache_bytes: u64,
     /// All memtables together, in bytes.
     pub write_buffer_bytes: u64,
+    /// Table and blob files that all tablets together may keep open.
+    pub open_files: u64,
     /// Whether files are read and written past the page cache.
     pub direct_io: bool,
 }
@@ -47,6 +52,10 @@ pub(super) fn options_of(family: TabletFamily, shared: &Options) -> Options {
         options.add_compact_on_deletion_collector_factory_count_only(WINDOW, REMOVED_IN_WINDOW);
         options.set_memtable_op_scan_flush_trigger(REMOVED_IN_MEMTABLE);
     }
+    if matches!(family, TabletFamily::Due | TabletFamily::System) {
+        // Only scans read the first, and the second has a few keys.
+        options.set_memtable_prefix_bloom_ratio(0.0);
+    }
     options.set_enable_blob_files(family == TabletFamily::Data);
     options
 }
@@ -65,37 +74,98 @@ fn set_blob_options(options: &mut Options, cache: &Cache) {
     options.set_prepopulate_blob_cache(PrepopulateBlobCache::FlushOnly);
 }
 
-pub(super) fn shared_options(settings: RocksSettings) -> Options {
-    const MIB: usize = 1 << 20;
+/// The size at which one memtable is flushed, unless the budget of all memtables is reached first. Larger ones mean fewer compactions, and a longer
+/// replay of the log after a crash.
+fn memtable_bytes(settings: RocksSettings) -> u64 {
+    (settings.write_buffer_bytes / 4).clamp(32 << 20, 128 << 20)
+}
+
+/// The size of a memtable's Bloom filter, as a share of [`memtable_bytes`], where the budget of memtables is divided into so many shares.
+///
+/// Every write of a new key looks for the key first, and the filter spares that search of the skip list. An empty memtable has its filter too, so
+/// with many tablets the filters shrink: they must leave the budget to the data.
+pub(super) fn memtable_filter_ratio(settings: RocksSettings, shares: u64) -> f64 {
+    const RATIO_MAX: f64 = 0.02;
+    const FILTERS_PER_SHARE: u64 = 32;
+    RATIO_MAX.min((settings.write_buffer_bytes / (shares * FILTERS_PER_SHARE)) as f64 / memtable_bytes(settings) as f64)
+}
+
+/// The files that all tablets may keep open. Each open table pins about 11 kB of the block cache, and together they get at most a third of it.
+pub(super) fn open_files_max(settings: RocksSettings) -> u64 {
+    const CACHE_BYTES_PER_FILE: u64 = 32 << 10;
+    settings.open_files.min(settings.block_cache_bytes / CACHE_BYTES_PER_FILE)
+}
+
+/// How table files are laid out and cached. A lookup that finds nothing in the cache reads a few blocks of 4 KiB, however large the file is.
+fn table_options(cache: &Cache) -> BlockBasedOptions {
     /// RocksDB's `kFlushOnly`.
     const PREPOPULATE_AT_FLUSH: i32 = 1;
-    let cache = Cache::new_lru_cache(usize::try_from(settings.block_cache_bytes).unwrap_or(usize::MAX));
-    let buffers = WriteBufferManager::new_write_buffer_manager(usize::try_from(settings.write_buffer_bytes).unwrap_or(usize::MAX), false);
     let mut table = BlockBasedOptions::default();
-    table.set_block_cache(&cache);
-    table.set_block_size(16 << 10);
-    table.set_bloom_filter(10.0, false);
+    table.set_block_cache(cache);
+    table.set_block_size(4 << 10);
+    // Ribbon filters are 30% smaller and slower to build, so they are for the bottom level, which has nine of ten keys and is seldom rewritten.
+    table.set_hybrid_ribbon_filter(10.0, BOTTOM_LEVEL);
+    table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+    table.set_partition_filters(true);
+    table.set_pin_top_level_index_and_filter(true);
     table.set_cache_index_and_filter_blocks(true);
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
     table.set_format_version(6);
     table.set_prepopulate_block_cache(PREPOPULATE_AT_FLUSH);
+    table
+}
+
+/// LZ4 where data is soon rewritten, and Zstandard at the bottom. There each file has a dictionary, which wins back most of what small blocks lose.
+fn set_compression(options: &mut Options) {
+    const ZSTD_LEVEL: i32 = 1;
+    const DICTIONARY_BYTES: i32 = 4 << 10;
+    /// The dictionary is made from the start of the file, which waits in memory until then.
+    const SAMPLE_BYTES: i32 = 100 * DICTIONARY_BYTES;
+    /// RocksDB's defaults for two parameters that Zstandard ignores.
+    const WINDOW_BITS_AND_STRATEGY: (i32, i32) = (-14, 0);
+    let (window_bits, strategy) = WINDOW_BITS_AND_STRATEGY;
+    options.set_compression_type(DBCompressionType::Lz4);
+    options.set_bottommost_compression_type(DBCompressionType::Zstd);
+    options.set_bottommost_compression_options(window_bits, ZSTD_LEVEL, strategy, DICTIONARY_BYTES, true);
+    options.set_bottommost_zstd_max_train_bytes(SAMPLE_BYTES, true);
+    options.set_bottommost_compression_options_use_zstd_dict_trainer(false, true);
+    options.set_bottommost_compression_options_max_dict_buffer_bytes(1 << 20, true);
+}
+
+/// Limits what the flushes and compactions of all tablets write together, so that the log's syncs do not queue behind them.
+fn limit_write_rate(options: &mut Options) {
+    const BYTES_PER_SECOND_AND_THREAD: i64 = 128 << 20;
+    const REFILL_MICROS: i64 = 10_000;
+    /// Flushes come first, except once in this many times.
+    const FAIRNESS: i32 = 10;
+    options.set_ratelimiter(BYTES_PER_SECOND_AND_THREAD * i64::from(compaction_threads()), REFILL_MICROS, FAIRNESS);
+}
+
+pub(super) fn shared_options(settings: RocksSettings) -> Options {
+    const MIB: usize = 1 << 20;
+    let cache = Cache::new_lru_cache(usize::try_from(settings.block_cache_bytes).unwrap_or(usize::MAX));
+    let buffers = WriteBufferManager::new_write_buffer_manager(usize::try_from(settings.write_buffer_bytes).unwrap_or(usize::MAX), false);
     let mut options = Options::default();
-    options.set_block_based_table_factory(&table);
+    options.set_block_based_table_factory(&table_options(&cache));
     options.set_write_buffer_manager(&buffers);
-    options.set_write_buffer_size(32 * MIB);
+    options.set_write_buffer_size(memtable_bytes(settings) as usize);
+    options.set_memtable_whole_key_filtering(true);
     // Writers are slowed down when one fewer wait for their flush, and that is when the host stops writing: it should not happen for one slow flush.
     options.set_max_write_buffer_number(6);
     options.set_arena_block_size(256 << 10);
     options.set_atomic_flush(true);
     options.set_max_background_jobs(2);
-    options.set_compression_type(DBCompressionType::Lz4);
-    options.set_bottommost_compression_type(DBCompressionType::Zstd);
+    limit_write_rate(&mut options);
+    set_compression(&mut options);
     options.set_level_compaction_dynamic_level_bytes(true);
     options.set_bytes_per_sync(MIB as u64);
     options.set_keep_log_file_num(2);
     options.set_log_level(LogLevel::Warn);
     options.set_stats_dump_period_sec(0);
+    // For tablets that are opened briefly. The others get a share of `open_files`.
     options.set_max_open_files(512);
+    // Each shard of the table cache rounds its capacity up, so a small budget needs few of them.
+    options.set_table_cache_num_shard_bits(if open_files_max(settings) < 16_384 { 2 } else { 6 });
     // By these a tablet is verified: blocks of table files have checksums of their own, but blob files are only as good as what is read of them.
     options.set_file_checksum_gen_factory(&FileChecksumGenFactory::crc32c());
     set_blob_options(&mut options, &cache);

@@ -54,7 +54,7 @@ impl RocksTabletStore {
         tablet.write(rest)?;
         tablet.flush()?;
         remove_folder(&folder)?;
-        Ok(Arc::new(tablet))
+        Ok(tablet)
     }
 }
 
@@ -105,7 +105,8 @@ mod tests {
     use crate::tablet::{RocksSettings, TabletDigest};
     use bytes::Bytes;
 
-    const SETTINGS: RocksSettings = RocksSettings { block_cache_bytes: 8 << 20, write_buffer_bytes: 8 << 20, direct_io: false };
+    const SETTINGS: RocksSettings =
+        RocksSettings { block_cache_bytes: 8 << 20, write_buffer_bytes: 8 << 20, open_files: 512, direct_io: false };
     const SHARD: ShardId = ShardId(7);
 
     /// Keys and values that no compression makes small, so that they take several files.
@@ -152,7 +153,7 @@ mod tests {
         assert_eq!(levels(TabletFamily::Meta), [0, 0, 0, 0, 0, 0, 1]);
         assert_eq!(levels(TabletFamily::Due), [0; 7]);
         assert_eq!(files.get(TabletFamily::System, b"own"), Ok(Some("state".into())));
-        assert_eq!(digest(Arc::new(files)), digest(written));
+        assert_eq!(digest(files), digest(written));
         assert!(!store.path(SHARD, 1).with_extension("sorted").exists(), "nothing is left beside it");
     }
 

@@ -46,7 +46,7 @@ fn content(tablet: &dyn Tablet) -> Content {
 
 /// RocksDB, and the folder it lies in.
 struct Real {
-    tablet: Option<RocksTablet>,
+    tablet: Option<std::sync::Arc<RocksTablet>>,
     store: RocksTabletStore,
     folder: TempDir,
 }
@@ -149,7 +149,7 @@ impl Pair {
     /// Where memory is short, RocksDB flushes by itself.
     fn new(is_short: bool) -> Pair {
         let write_buffer_bytes = if is_short { 64 << 10 } else { 8 << 20 };
-        let settings = RocksSettings { block_cache_bytes: 32 << 10, write_buffer_bytes, direct_io: false };
+        let settings = RocksSettings { block_cache_bytes: 32 << 10, write_buffer_bytes, open_files: 512, direct_io: false };
         let (mut real, models) = (Real::new(settings), MemoryTabletStore::default());
         drop(real.store.create(SHARD, 1).expect("a tablet"));
         real.reopen(1);

@@ -15,7 +15,8 @@ use proptest::prelude::*;
 use std::{ops::ControlFlow, path::PathBuf, sync::Arc};
 use strata_base::{IncarnationId, ShardId};
 
-const SETTINGS: RocksSettings = RocksSettings { block_cache_bytes: 8 << 20, write_buffer_bytes: 64 << 20, direct_io: false };
+const SETTINGS: RocksSettings =
+    RocksSettings { block_cache_bytes: 8 << 20, write_buffer_bytes: 64 << 20, open_files: 512, direct_io: false };
 const SHARD: ShardId = ShardId(1);
 const FAMILIES: [TabletFamily; 2] = [TabletFamily::Meta, TabletFamily::Data];
 const KEYS: u32 = 400;
@@ -54,7 +55,7 @@ impl Original {
         drop(store.create(ShardId(2), 1).expect("a tablet"));
         let tablet = store.open_files(&store.path(ShardId(2), 1), false).expect("it opens");
         for round in 0..8 {
-            write(rng, [&tablet, &original.model], 150);
+            write(rng, [&*tablet, &original.model], 150);
             tablet.flush().expect("it flushes");
             if round == 4 {
                 FAMILIES.iter().for_each(|family| tablet.db.compact_range_cf(tablet.family(*family), None::<&[u8]>, None::<&[u8]>));
@@ -156,7 +157,7 @@ fn with_its_last_file_a_tablet_compacts_again_and_reopens_as_an_ordinary_one() {
     let tablet = store.open_files(&store.path(SHARD, 1), false).expect("it opens");
     assert_eq!(tablet.attachment().map(|lacks| lacks.wanted().len()), Some(3), "level 0 is wanted before any read");
     for _ in 0..37 {
-        write(rng, [&tablet, &original.model], 20);
+        write(rng, [&*tablet, &original.model], 20);
         tablet.flush().expect("it flushes");
     }
     let level_0 = |tablet: &RocksTablet| {
@@ -165,7 +166,7 @@ fn with_its_last_file_a_tablet_compacts_again_and_reopens_as_an_ordinary_one() {
     };
     assert_eq!(level_0(&tablet), Some(40));
     while let Some(file) = tablet.attachment().and_then(|lacks| lacks.next_absent(|_| true)) {
-        original.supply(&tablet, &file.name);
+        original.supply(&*tablet, &file.name);
     }
     assert!(level_0(&tablet) < Some(5));
     let log = fs::read_to_string(tablet.path.join("LOG")).expect("RocksDB has a log");

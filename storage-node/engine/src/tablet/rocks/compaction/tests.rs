@@ -1,0 +1,128 @@
+use super::*;
+use crate::tablet::{RocksSettings, TabletChange, TabletDigest, TabletStore};
+use bytes::Bytes;
+use rocksdb::{BlockBasedOptions, PerfContext, PerfMetric, PerfStatsLevel, WaitForCompactOptions, perf::set_perf_stats};
+use std::ops::Range;
+use strata_base::ShardId;
+
+/// The cache is a tenth of the filters of [`ROWS`] rows.
+const SETTINGS: RocksSettings =
+    RocksSettings { block_cache_bytes: 32 << 10, write_buffer_bytes: 256 << 20, open_files: 512, direct_io: false };
+const SHARD: ShardId = ShardId(1);
+const ROWS: u64 = 250_000;
+
+fn key(number: u64) -> Bytes {
+    Bytes::copy_from_slice(&number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes())
+}
+
+fn put(tablet: &dyn Tablet, numbers: Range<u64>) {
+    let changes = numbers.map(|number| TabletChange::Put(TabletFamily::Meta, key(number), key(!number).repeat(4).into()));
+    tablet.write(changes.collect()).and_then(|()| tablet.flush()).expect("it takes records");
+}
+
+fn delete(tablet: &dyn Tablet, numbers: Range<u64>) {
+    let changes = numbers.map(|number| TabletChange::Delete(TabletFamily::Meta, key(number)));
+    tablet.write(changes.collect()).and_then(|()| tablet.flush()).expect("it takes deletions");
+}
+
+fn only_tablet(store: &RocksTabletStore) -> Arc<RocksTablet> {
+    store.compactable().next().expect("a tablet is open")
+}
+
+fn move_to_bottom(store: &RocksTabletStore) {
+    let tablet = only_tablet(store);
+    tablet.db.compact_range_cf(tablet.family(TabletFamily::Meta), None::<&[u8]>, None::<&[u8]>);
+}
+
+/// As many passes as there are levels, each with the compactions that it starts.
+fn compact_tombstones(store: &RocksTabletStore) {
+    for _ in 0..=BOTTOM_LEVEL {
+        store.compact_tombstones().expect("it compacts");
+        only_tablet(store).db.wait_for_compact(&WaitForCompactOptions::default()).expect("compactions end");
+    }
+}
+
+/// Bytes read from table files for each lookup of a key that does not exist, as before the write of a new key.
+fn bytes_per_lookup(tablet: &dyn Tablet) -> u64 {
+    const LOOKUPS: u64 = 200;
+    set_perf_stats(PerfStatsLevel::EnableCount);
+    let mut context = PerfContext::default();
+    context.reset();
+    (ROWS..ROWS + LOOKUPS).for_each(|number| assert_eq!(tablet.get(TabletFamily::Meta, &key(number)), Ok(None)));
+    context.metric(PerfMetric::BlockReadByte) / LOOKUPS
+}
+
+#[test]
+fn files_with_whole_filters_are_rewritten_so_that_a_lookup_reads_little() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut old_store = RocksTabletStore::new(folder.path(), SETTINGS).expect("a store");
+    let mut old_table = BlockBasedOptions::default();
+    old_table.set_bloom_filter(10.0, false);
+    old_table.set_format_version(6);
+    old_store.options.set_block_based_table_factory(&old_table);
+    let old = old_store.create(SHARD, 1).expect("a tablet");
+    put(&*old, 0..ROWS);
+    move_to_bottom(&old_store);
+    let content = TabletDigest::of(&*old.snapshot());
+    drop(old);
+
+    let store = RocksTabletStore::new(folder.path(), SETTINGS).expect("a store");
+    let tablet = store.open(SHARD, 1).expect("it opens");
+    assert!(bytes_per_lookup(&*tablet) > ROWS, "each lookup reads the whole filter");
+    assert_eq!([(); 2].map(|()| store.rewrite_whole_filter_file()), [Ok(1), Ok(0)]);
+    let bytes = bytes_per_lookup(&*tablet);
+    assert!(bytes < 16 << 10, "{bytes} bytes for each lookup");
+    assert_eq!(TabletDigest::of(&*tablet.snapshot()), content);
+    tablet.verify().expect("the new file has its checksum");
+
+    drop(tablet);
+    let _tablet = store.open(SHARD, 1).expect("it opens again");
+    assert_eq!(store.rewrite_whole_filter_file(), Ok(0), "a file is rewritten once");
+}
+
+#[test]
+fn a_lookup_in_a_bulk_loaded_tablet_reads_little() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let store = RocksTabletStore::new(folder.path(), SETTINGS).expect("a store");
+    let mut keys: Vec<Bytes> = (0..ROWS).map(key).collect();
+    keys.sort_unstable();
+    let loaded = store.create_sorted(SHARD, 1, |writer| {
+        keys.iter().try_for_each(|key| writer.put(TabletFamily::Meta, key, b"value")).map(|()| Vec::new())
+    });
+    let bytes = bytes_per_lookup(&*loaded.expect("it is written"));
+    assert!((1..16 << 10).contains(&bytes), "{bytes} bytes for each lookup");
+}
+
+#[test]
+fn the_space_of_deleted_keys_comes_back_without_further_writes() {
+    for is_at_bottom in [true, false] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let store = RocksTabletStore::new(folder.path(), SETTINGS).expect("a store");
+        let tablet = store.create(SHARD, 1).expect("a tablet");
+        put(&*tablet, 0..40_000);
+        if is_at_bottom {
+            move_to_bottom(&store);
+        }
+        let full_bytes = tablet.file_bytes();
+        delete(&*tablet, 0..20_000);
+        only_tablet(&store).db.wait_for_compact(&WaitForCompactOptions::default()).expect("compactions end");
+        assert!(tablet.file_bytes() > full_bytes, "RocksDB alone frees nothing");
+        compact_tombstones(&store);
+        assert!(tablet.file_bytes() < full_bytes * 6 / 10, "{} of {full_bytes} bytes are left", tablet.file_bytes());
+        assert_eq!(TabletDigest::of(&*tablet.snapshot()).map(|digest| digest.records), Ok(20_000));
+    }
+}
+
+#[test]
+fn a_few_deletions_rewrite_nothing() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let store = RocksTabletStore::new(folder.path(), SETTINGS).expect("a store");
+    let tablet = store.create(SHARD, 1).expect("a tablet");
+    put(&*tablet, 0..40_000);
+    move_to_bottom(&store);
+    delete(&*tablet, 0..2_000);
+    let names = || only_tablet(&store).live_files().expect("it lists them").into_iter().map(|file| file.name).collect::<Vec<_>>();
+    let before = names();
+    compact_tombstones(&store);
+    assert_eq!(names(), before);
+}
