@@ -39,6 +39,7 @@ use strata_engine::{
 use strata_kv::{Layout, notifications::Notifications};
 use strata_node_api::{DiskReport, NodeAddress};
 
+mod admission;
 mod apply;
 mod aside;
 mod backfill;
@@ -51,6 +52,7 @@ mod copies;
 mod departure;
 mod evaluate;
 mod event;
+mod expiry;
 mod files;
 mod follower_reads;
 mod freeze;
@@ -62,6 +64,7 @@ mod maintain;
 mod making;
 mod news;
 mod order;
+mod prefetch;
 mod proof;
 mod publish;
 mod readiness;
@@ -79,7 +82,6 @@ mod tier;
 mod upkeep;
 mod uses;
 mod waiting;
-mod warm;
 
 pub use backfill::required_files;
 pub use cold::{ColdDone, ColdRead, ColdReturn, Grant};
@@ -94,6 +96,7 @@ use news::News;
 pub use news::{HostEvent, InTerm};
 use order::Creation;
 pub use order::{ChangeContext, FIRST_GENERATION};
+pub use prefetch::{PrefetchJob, Prefetched};
 pub use proof::LeadTerm;
 use proof::Proofs;
 use replica::{BarrierRound, Replica};
@@ -102,7 +105,6 @@ use tables::Tables;
 pub use thaw::{opened, request_of};
 use tier::Tier;
 pub use tier::TierSettings;
-pub use warm::{Warmed, Warming};
 
 /// What a host needs to begin.
 pub struct HostSettings {
@@ -328,7 +330,7 @@ impl<T> Host<T> {
             Event::Answered { id, answered } => self.on_answered(id, answered),
             Event::Files(done) => self.on_files(*done),
             Event::Made(made) => self.on_made(*made),
-            Event::Warmed(warmed) => self.on_warmed(warmed),
+            Event::Prefetched(prefetched) => self.on_prefetched(*prefetched),
             Event::ColdReturned(returned) => self.on_cold_returned(returned),
             Event::FrozenRead { shard, value } => self.on_frozen_read(shard, value),
             Event::TabletDamaged { shard, tablet, reason } => self.on_tablet_damaged(shard, &tablet, reason),
@@ -381,6 +383,7 @@ impl<T> Host<T> {
         if replica.stopped.is_none() {
             self.watch_lead(&mut replica);
             self.evaluate_queue(&mut replica);
+            self.expire_due(&mut replica);
             self.raise_barrier(&mut replica);
             self.take_readies(&mut replica);
             self.watch_log(&mut replica);

@@ -55,6 +55,10 @@ mistakes! {
     DueLeft = "due-left",
     /// The queue of a shard goes on while a write is evaluated aside.
     AsideOvertaken = "aside-overtaken",
+    /// Writes that are applied while a prefetch runs do not reach its records.
+    PrefetchJournalIgnored = "prefetch-journal-ignored",
+    /// Writes that are applied after a prefetch has ended do not reach its records.
+    ReadSetNotUpdated = "read-set-not-updated",
     /// A command that changed nothing is answered at once, though what it saw is not committed.
     IdleAtOnce = "idle-at-once",
     /// Commands that are answered by the index of their entry, whoever proposed what lies there.

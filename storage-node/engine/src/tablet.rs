@@ -17,12 +17,14 @@ use strata_base::ShardId;
 mod attachment;
 mod digest;
 mod memory;
+mod read_set;
 #[cfg(feature = "disk")]
 mod rocks;
 
 pub use attachment::{Attachment, Supply};
 pub use digest::TabletDigest;
 pub use memory::{MemoryTablet, MemoryTabletStore};
+pub use read_set::{ReadSet, Recorder};
 #[cfg(feature = "disk")]
 pub use rocks::{RocksSettings, RocksTabletStore, SortedWriter};
 
@@ -149,9 +151,6 @@ pub trait Tablet: Send + Sync {
     /// Reads what memory holds, and says [`EngineError::NotInMemory`] where that does not suffice, or where too many removed records lie in the way: a host
     /// loop does not wait for the disk.
     fn in_memory(&self) -> Box<dyn TabletRead + '_>;
-
-    /// Likewise, however many removed records lie in the way: for what only a host loop can do.
-    fn in_memory_anyhow(&self) -> Box<dyn TabletRead + '_>;
 
     /// Reads of this moment, whatever is written meanwhile.
     fn snapshot(&self) -> Box<dyn TabletRead + '_>;

@@ -18,30 +18,48 @@
 //! ```
 
 use crate::{
-    Failure, View, limits,
-    record::{Due, Prefix},
+    Failure, ReadError, View, limits,
+    record::{self, Due, Prefix},
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
 /// Where a step begins and what it may do.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Work {
-    /// Nothing is due before this time: [`Step::done_until_ms`] of the step before.
-    pub from_ms: u64,
+    /// The index is empty before this key: [`Step::resume_at`] of the step before.
+    pub from: Bytes,
     /// The most keys, stale entries and records of payloads to remove.
     pub records_max: usize,
+    /// How far past the view's time the step looks for [`Step::next_due_ms`], in milliseconds. Looking passes deleted entries, which takes time.
+    pub horizon_ms: u64,
+    /// The due entries that it handles. Only a dry run takes less than all.
+    pub share: Share,
+}
+
+/// Every `of`-th due entry, starting with number `nth`.
+#[derive(Clone, Copy, Debug)]
+pub struct Share {
+    /// Less than `of`.
+    pub nth: usize,
+    /// The number of shares.
+    pub of: usize,
 }
 
 impl Work {
     /// A first step, which looks at everything that is due.
     pub fn of(records_max: usize) -> Work {
-        Work { from_ms: 0, records_max }
+        Work { from: Bytes::new(), records_max, horizon_ms: u64::MAX, share: Share { nth: 0, of: 1 } }
+    }
+
+    /// Splits the step into dry runs that together read what it reads, so that several threads can prefetch its records.
+    pub fn split(&self, of: usize) -> impl Iterator<Item = Work> {
+        (0..of).map(move |nth| Work { share: Share { nth, of }, ..self.clone() })
     }
 }
 
 /// What a step came to.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Step {
     /// Keys removed.
     pub removed: usize,
@@ -52,10 +70,23 @@ pub struct Step {
     /// Records removed that nothing named any more; a range counts for [`limits::RANGE_COST`].
     pub reclaimed: usize,
     /// When the next step has something to do, in milliseconds since the Unix epoch: not later than now where the budget was not enough,
-    /// `None` where nothing will be due. The payloads of keys that this step removed are due besides.
+    /// `None` where nothing is due within the horizon. The payloads of keys that this step removed are due besides.
     pub next_due_ms: Option<u64>,
-    /// Nothing is due before this time any more: the next step need not pass what was removed there.
-    pub done_until_ms: u64,
+    /// The index is empty before this key now: the next step need not pass what was removed there.
+    pub resume_at: Bytes,
+}
+
+impl Step {
+    /// An entry of the index stays, so the next step begins there or earlier.
+    fn leave(&mut self, due_ms: u64, task: &Task) {
+        self.next_due_ms = Some(self.next_due_ms.unwrap_or(u64::MAX).min(due_ms.saturating_add(1)));
+        let key = match task {
+            Task::Key(meta_key) => record::due_key(due_ms, Due::Key(meta_key)),
+            // RENAME moves a hash's overdue entry to another place within its millisecond.
+            Task::Fields(_) | Task::Payload(..) => record::due_key(due_ms, Due::Fields(&[])),
+        };
+        self.resume_at = key.min(std::mem::take(&mut self.resume_at));
+    }
 }
 
 /// What a step may still remove.
@@ -84,52 +115,85 @@ enum Task {
     Payload(Prefix, u64),
 }
 
+/// About how much of [`Work::records_max`] it takes to remove an entry of the index with this value, and what the entry names.
+pub fn cost_of_entry(value: &[u8]) -> usize {
+    cost_of_records(value.first_chunk().map_or(0, |records| u64::from_be_bytes(*records)))
+}
+
+fn cost_of_records(records: u64) -> usize {
+    if records > limits::RECLAIMED_BY_KEY_MAX { limits::RANGE_COST } else { (records as usize).max(1) }
+}
+
 /// Removes what is due at the view's time, or less of it where keys are long.
+///
+/// It stops at the first record that is not in memory, and fails with [`ReadError::Cold`] only if it could do nothing before that.
 pub fn remove_due(view: &mut View<'_>, work: Work) -> Result<Step, Failure> {
-    let (now_ms, mut step) = (view.now_ms(), Step::default());
+    // Later commands add entries from this time on.
+    let mut step = Step { resume_at: Bytes::copy_from_slice(&view.now_ms().to_be_bytes()), ..Step::default() };
     let mut left = Budget { records: work.records_max, bytes: limits::DUE_BYTES_MAX };
-    let mut tasks = Vec::new();
-    view.scan_due(work.from_ms, &mut |due_ms, due, records| {
-        if due_ms >= now_ms || left.is_spent() {
-            // The last millisecond still counts as life.
-            step.next_due_ms = Some(due_ms.saturating_add(1));
-            return ControlFlow::Break(());
+    let tasks = find_tasks(view, &work, &mut left, &mut step)?;
+    left.bytes = limits::DUE_BYTES_MAX;
+    for (done, (due_ms, task)) in tasks.into_iter().skip(work.share.nth).step_by(work.share.of).enumerate() {
+        let savepoint = view.savepoint();
+        match run_task(view, due_ms, &task, &mut left, &mut step) {
+            Err(Failure::Read(ReadError::Cold)) if done > 0 => {
+                view.restore(savepoint);
+                step.leave(due_ms, &task);
+                break;
+            }
+            result => result?,
         }
+    }
+    Ok(step)
+}
+
+/// The due entries that the budget allows, in order, each with its time.
+fn find_tasks(view: &View<'_>, work: &Work, left: &mut Budget, step: &mut Step) -> Result<Vec<(u64, Task)>, Failure> {
+    let (now_ms, mut tasks, mut cost) = (view.now_ms(), Vec::new(), 0);
+    let scanned = view.scan_due(&work.from, now_ms.saturating_add(work.horizon_ms), &mut |due_ms, due, records| {
         let task = match due {
             Due::Key(meta_key) => Task::Key(Bytes::copy_from_slice(meta_key)),
             Due::Fields(meta_key) => Task::Fields(Bytes::copy_from_slice(meta_key)),
             Due::Payload(prefix) => Task::Payload(prefix, records),
         };
+        // The last millisecond still counts as life. Payloads are finished one after the other, since each visit passes what was removed of one before.
+        if due_ms >= now_ms || left.is_spent() || cost >= work.records_max {
+            step.leave(due_ms, &task);
+            return ControlFlow::Break(());
+        }
         left.take(1, if let Task::Key(meta_key) | Task::Fields(meta_key) = &task { meta_key.len() } else { 0 });
+        cost += cost_of_records(records);
         tasks.push((due_ms, task));
         ControlFlow::Continue(())
-    })?;
-    left.bytes = limits::DUE_BYTES_MAX;
-    let mut due_again = |due_ms: u64| step.next_due_ms = Some(step.next_due_ms.unwrap_or(u64::MAX).min(due_ms.saturating_add(1)));
-    for (due_ms, task) in tasks {
-        // Its place in the budget, at least, was kept for what has parts.
-        let before = left.records + 1;
-        match task {
-            Task::Key(meta_key) if view.expire(due_ms, &meta_key)? => step.removed += 1,
-            Task::Key(_) => step.stale += 1,
-            Task::Fields(meta_key) => {
-                left.records = before;
-                match view.expire_fields(due_ms, &meta_key, &mut left)? {
-                    Some(next_due_ms) => next_due_ms.into_iter().for_each(&mut due_again),
-                    None => step.stale += 1,
-                }
-                step.fields += before - left.records;
+    });
+    match (scanned, tasks.last()) {
+        (Err(Failure::Read(ReadError::Cold)), Some((due_ms, task))) => step.leave(*due_ms, task),
+        (scanned, _) => scanned?,
+    }
+    Ok(tasks)
+}
+
+fn run_task(view: &mut View<'_>, due_ms: u64, task: &Task, left: &mut Budget, step: &mut Step) -> Result<(), Failure> {
+    // Its place in the budget, at least, was kept for what has parts.
+    let before = left.records + 1;
+    match task {
+        Task::Key(meta_key) if view.expire(due_ms, meta_key)? => step.removed += 1,
+        Task::Key(_) => step.stale += 1,
+        Task::Fields(meta_key) => {
+            left.records = before;
+            match view.expire_fields(due_ms, meta_key, left)? {
+                Some(next_due_ms) => next_due_ms.into_iter().for_each(|due_ms| step.leave(due_ms, task)),
+                None => step.stale += 1,
             }
-            Task::Payload(prefix, records) => {
-                left.records = before;
-                if !view.reclaim(due_ms, prefix, records, &mut left)? {
-                    due_again(due_ms);
-                }
-                step.reclaimed += before - left.records;
+            step.fields += before - left.records;
+        }
+        Task::Payload(prefix, records) => {
+            left.records = before;
+            if !view.reclaim(due_ms, *prefix, *records, left)? {
+                step.leave(due_ms, task);
             }
+            step.reclaimed += before - left.records;
         }
     }
-    // Whatever comes is due no earlier than now.
-    step.done_until_ms = step.next_due_ms.map_or(now_ms, |next_due_ms| now_ms.min(next_due_ms - 1));
-    Ok(step)
+    Ok(())
 }

@@ -427,10 +427,15 @@ impl<'a> View<'a> {
         failed.map_or(Ok(()), |error| Err(error.into()))
     }
 
-    /// Visits what is due from a time on, in the order of time, until the visitor breaks: the time, what, and the number of records that a payload has.
-    pub(crate) fn scan_due(&self, from_ms: u64, visit: &mut dyn FnMut(u64, Due<'_>, u64) -> ControlFlow<()>) -> Result<(), Failure> {
-        let mut failed = None;
-        self.layered().scan(Family::Due, &from_ms.to_be_bytes(), DUE_END, &mut |encoded, value| match record::split_due_key(encoded) {
+    /// Visits what is due from a key of the index on and before a time, in the order of time, until the visitor breaks: the time, what, and the number of records that a payload has.
+    pub(crate) fn scan_due(
+        &self,
+        from: &[u8],
+        until_ms: u64,
+        visit: &mut dyn FnMut(u64, Due<'_>, u64) -> ControlFlow<()>,
+    ) -> Result<(), Failure> {
+        let (mut failed, until) = (None, until_ms.to_be_bytes());
+        self.layered().scan(Family::Due, from, &until, &mut |encoded, value| match record::split_due_key(encoded) {
             Some((due_ms, due)) => visit(due_ms, due, value.first_chunk().map_or(0, |records| u64::from_be_bytes(*records))),
             None => {
                 failed = Some(ReadError::Corrupt { key: encoded.to_vec(), reason: "this build does not know what is due" });
@@ -469,7 +474,7 @@ impl<'a> View<'a> {
             left.take(limits::RANGE_COST, 0);
             self.write(Effect::DeleteRange { family: Family::Data, from, to })?;
         } else {
-            self.layered().scan(Family::Data, &from, &to, &mut |key, _| {
+            let scanned = self.layered().scan(Family::Data, &from, &to, &mut |key, _| {
                 is_whole = !left.is_spent();
                 if !is_whole {
                     return ControlFlow::Break(());
@@ -477,7 +482,12 @@ impl<'a> View<'a> {
                 left.take(1, key.len());
                 keys.push(Bytes::copy_from_slice(key));
                 ControlFlow::Continue(())
-            })?;
+            });
+            match scanned {
+                // The records may be too large for one prefetch: the next step goes on.
+                Err(ReadError::Cold) if !keys.is_empty() => is_whole = false,
+                scanned => scanned?,
+            }
         }
         keys.into_iter().try_for_each(|key| self.write(Effect::Delete { family: Family::Data, key }))?;
         if is_whole {

@@ -74,6 +74,8 @@ impl<T> Host<T> {
         }
         changes.push(TabletChange::Put(TabletFamily::System, Bytes::from_static(APPLIED_KEY), applied.encode()));
         let Some(tablet) = &replica.tablet else { return self.stop(replica, "it has entries to apply and no tablet".to_owned()) };
+        replica.prefetches.apply(&changes);
+        replica.expiry.apply(&changes);
         if let Err(error) = tablet.write(changes) {
             return self.stop(replica, error.to_string());
         }
@@ -92,7 +94,7 @@ impl<T> Host<T> {
         for pending in replica.take_overtaken() {
             self.refuse_pending(pending);
         }
-        if replica.must_drain && replica.pending.is_empty() {
+        if (replica.must_drain && replica.pending.is_empty()) || replica.expiry.may_step(applied.index) {
             self.touch(replica.shard);
         }
     }

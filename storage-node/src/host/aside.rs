@@ -14,19 +14,25 @@ use super::{
     evaluate::RoundResult,
     event::{Command, Effect},
     replica::{Queued, Replica},
+    waiting::WaitingPlace,
 };
 use crate::limits;
+use bytes::Bytes;
 use strata_base::{Hlc, ShardId};
 use strata_engine::tablet::Access;
 use strata_kv::{Evaluation, Facts, Failure, Overlay, Read, ReadError, Reply, View, command::Call};
 
 /// What the queue of a shard waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Aside {
     /// The HLC of the command, which no other has.
     hlc: Hlc,
     /// Until when it is waited for, in monotonic milliseconds.
     until_ms: u64,
+    /// The fields of [`Queued`] by which a blocked command keeps its place.
+    waiting_place: Option<WaitingPlace>,
+    waiting_until_ms: Option<u64>,
+    woken_by: Option<Bytes>,
 }
 
 /// A write that was evaluated aside.
@@ -56,7 +62,9 @@ impl<T> Host<T> {
         let Some(tablet) = replica.tablet.clone() else { return self.refuse(queued.command.token, NotDone::Stopped) };
         let Ok(moment) = tablet.clone().moment(Access::Random) else { return self.refuse(queued.command.token, NotDone::Busy) };
         let moment = Some(KeptMoment::new(moment, self.moments.clone()));
-        replica.aside = Some(Aside { hlc, until_ms: queued.deadline_ms + limits::ASIDE_GRACE_MILLIS });
+        let (Queued { waiting_place, waiting_until_ms, .. }, woken_by) = (&queued, queued.woken_by.clone());
+        let until_ms = queued.deadline_ms + limits::ASIDE_GRACE_MILLIS;
+        replica.aside = Some(Aside { hlc, until_ms, waiting_place: *waiting_place, waiting_until_ms: *waiting_until_ms, woken_by });
         let grant = Grant { tablet, generation: replica.generation, hlc, facts, is_long: false, moment, uses: None };
         self.effects.push(Effect::Read(Box::new(ColdRead::of_moment(grant, queued))));
     }
@@ -73,14 +81,15 @@ impl<T> Host<T> {
         let Evaluated { shard, hlc, deadline_ms, command, found } = evaluated;
         let now_ms = self.now.monotonic_ms;
         // Once the queue has gone on, others have written what this one has not seen.
-        let is_awaited = |replica: &mut Box<Replica<T>>| replica.aside.is_some_and(|aside| aside.hlc == hlc && now_ms < aside.until_ms);
+        let is_awaited =
+            |replica: &mut Box<Replica<T>>| replica.aside.as_ref().is_some_and(|aside| aside.hlc == hlc && now_ms < aside.until_ms);
         let Some(mut replica) =
             self.replicas.extract_if(.., |of, replica| *of == shard && is_awaited(replica)).next().map(|(_, replica)| replica)
         else {
             return self.refuse(command.token, NotDone::NotLeader(None));
         };
-        replica.aside = None;
-        let queued = Queued { command, deadline_ms, waiting_place: None, waiting_until_ms: None, woken_by: None };
+        let Aside { waiting_place, waiting_until_ms, woken_by, .. } = replica.aside.take().expect("the replica was chosen for having one");
+        let queued = Queued { waiting_place, waiting_until_ms, woken_by, ..Queued::new(command, deadline_ms, self.draws.u64(..)) };
         match found {
             _ if !replica.is_serving() => self.refuse(queued.command.token, NotDone::NotLeader(None)),
             Ok((reply, evaluation)) => {

@@ -4,21 +4,19 @@ use super::{
     Host, NotDone, Outcome,
     brief::Brief,
     event::{self, Command},
+    prefetch::{Prefetches, Purpose},
     replica::{Barrier, Lead, Pending, Queued, Reading, Replica},
     uses::Uses,
 };
-use crate::{
-    bridge::{TabletReader, ViewReader},
-    descriptor::Applied,
-    limits,
-};
+use crate::{bridge::ViewReader, descriptor::Applied, limits};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 use strata_base::{
     Hlc, SlotRange, StoreId,
     planted::{Mistake, planted},
 };
-use strata_kv::{Effect, ErrorReply, Evaluation, Facts, Failure, ReadError, Reply, View, command::Spec, entry::Entry, pubsub::Publication};
+use strata_engine::tablet::Tablet;
+use strata_kv::{Effect, ErrorReply, Evaluation, Facts, Failure, ReadError, Reply, View, entry::Entry, pubsub::Publication};
 use strata_raft_group::Role;
 
 /// What one round came to.
@@ -72,7 +70,7 @@ impl<T> Host<T> {
             return self.refuse(command.token, NotDone::Busy);
         }
         let is_beside = command.is_beside_queue && !command.call.spec.is_write() && command.call.patience().is_none();
-        let queued = Queued { command, deadline_ms, waiting_place: None, waiting_until_ms: None, woken_by: None };
+        let queued = Queued::new(command, deadline_ms, self.draws.u64(..));
         if is_beside {
             replica.readings.push(Reading::Beside(queued));
         } else {
@@ -116,7 +114,8 @@ impl<T> Host<T> {
             replica.overlay.clear();
         }
         (replica.must_drain, replica.aside) = (false, None);
-        replica.due_from_ms = 0;
+        replica.prefetches = Prefetches::default();
+        replica.expiry.rewind();
         replica.transfer = None;
         replica.last_place = None;
         replica.thaws.clear();
@@ -144,13 +143,18 @@ impl<T> Host<T> {
             replica.overlay.clear();
             replica.must_drain = false;
         }
-        if replica.queue.is_empty() || replica.warmth.is_awaited(self.now.monotonic_ms) || !self.may_evaluate(replica) {
+        if replica.queue.is_empty() {
+            return replica.prefetches.release(Purpose::Commands);
+        }
+        if !self.may_evaluate(replica) {
             return;
         }
         let round = replica.overlay.begin_round();
         let Some(result) = self.evaluate_round(replica) else { return };
         self.end_round(replica, round, result);
-        if !replica.queue.is_empty() {
+        if replica.queue.is_empty() {
+            replica.prefetches.release(Purpose::Commands);
+        } else {
             self.touch(replica.shard);
         }
     }
@@ -178,7 +182,8 @@ impl<T> Host<T> {
 
     /// Whether a round of commands may begin now.
     fn may_evaluate(&self, replica: &Replica<T>) -> bool {
-        self.may_step(replica) && self.wants().writes
+        let awaits_prefetch = replica.prefetches.is_running(Purpose::Commands) || replica.prefetches.is_journal_full();
+        self.may_step(replica) && self.wants().writes && !awaits_prefetch
     }
 
     /// Whether anything may be evaluated now. What the leader does by itself does not wait for others to share its append: they may never leave it room.
@@ -199,20 +204,19 @@ impl<T> Host<T> {
     }
 
     /// What a command knows and may take while the event loop evaluates it.
-    fn facts_on_loop(&mut self, replica: &Replica<T>) -> Facts {
+    pub(super) fn facts_on_loop(&self, replica: &Replica<T>, random: u64) -> Facts {
         Facts {
             effect_bytes_max: self.settings.effect_bytes_max,
             layout: self.settings.layout,
             notifications: self.notifications,
             script_steps_max: limits::SCRIPT_STEPS_AT_ONCE,
             script_clock: self.settings.script_clock,
-            ..facts(&replica.applied, replica.slots(), self.draws.u64(..))
+            ..facts(&replica.applied, replica.slots(), random)
         }
     }
 
     fn evaluate_round(&mut self, replica: &mut Replica<T>) -> Option<RoundResult<T>> {
         let tablet = replica.tablet.clone()?;
-        let (in_memory, on_disk) = (ViewReader(tablet.in_memory_anyhow()), TabletReader(tablet.clone()));
         let now_ms = self.now_ms();
         let refusals = self.refusals();
         let mut result = RoundResult::new();
@@ -233,42 +237,24 @@ impl<T> Host<T> {
                 self.done(queued.command.token, Outcome::Reply(Reply::Error(error)));
                 continue;
             }
-            let mut facts = self.facts_on_loop(replica);
+            let mut facts = self.facts_on_loop(replica, queued.random);
             let uses = replica.uses.clone().filter(|_| !queued.command.call.spec.is_write());
             facts.unused_before_ms = Uses::unused_before_ms(uses.as_ref(), hlc);
-            // What has waited for its keys is short, and keeps its place among others that wait.
-            let records_max = match queued.command.call.spec.is_write() {
-                true if queued.waiting_place.is_some() => usize::MAX,
-                true => self.settings.write_records_at_once,
-                false => self.settings.records_at_once,
-            };
-            let brief = Brief::new(if replica.warmth.is_given_up() { &on_disk } else { &in_memory }, records_max);
-            let mut view = View::with_facts(&brief, &mut replica.overlay, hlc, facts);
-            let reply = match queued.command.call.try_evaluate(&mut view) {
-                Ok(reply) => reply,
-                Err(Failure::Reply(error))
-                    if error == ErrorReply::WRONG_TYPE
-                        && queued.waiting_place.is_some()
-                        && queued.command.call.outwaits_wrong_type(&mut view) =>
-                {
-                    view.wait();
-                    Reply::NullArray
-                }
-                Err(Failure::Reply(error)) => Reply::Error(error),
-                Err(Failure::Read(error @ (ReadError::Cold | ReadError::Long))) => {
-                    let is_long = error == ReadError::Long || brief.lacked_records();
+            let (reply, mut evaluation) = match self.evaluate_in_memory(replica, &*tablet, &queued, (hlc, facts)) {
+                Ok(evaluated) => evaluated,
+                Err(error @ (ReadError::Cold | ReadError::Long)) => {
+                    let is_long = error == ReadError::Long || (queued.misses >= limits::PREFETCH_ATTEMPTS_MAX && self.may_keep_moment());
                     facts.script_steps_max = u64::MAX;
                     match self.postpone(replica, queued, (hlc, facts), is_long) {
                         ControlFlow::Continue(()) => continue,
                         ControlFlow::Break(()) => break,
                     }
                 }
-                Err(Failure::Read(error @ (ReadError::Frozen(_) | ReadError::Absent))) => {
-                    replica.warmth.found();
+                Err(error @ (ReadError::Frozen(_) | ReadError::Absent)) => {
                     self.refuse_until_fetched(replica, queued, error);
                     continue;
                 }
-                Err(Failure::Read(error)) => {
+                Err(error) => {
                     self.stop(replica, format!("cannot evaluate: {error}"));
                     self.refuse(queued.command.token, NotDone::Stopped);
                     self.refuse_round(result);
@@ -276,12 +262,43 @@ impl<T> Host<T> {
                 }
             };
             let reply = refusal.map_or(reply, Reply::Error);
-            let mut evaluation = view.finish();
             uses.into_iter().for_each(|uses| uses.note(std::mem::take(&mut evaluation.used)));
-            replica.warmth.found();
             self.conclude(replica, &mut result, (hlc, queued, reply), evaluation);
         }
         Some(result)
+    }
+
+    /// Evaluates a command over overlay, prefetched records and memory. A command that visits too many records fails with [`ReadError::Long`].
+    fn evaluate_in_memory(
+        &self,
+        replica: &mut Replica<T>,
+        tablet: &dyn Tablet,
+        queued: &Queued<T>,
+        (hlc, facts): (Hlc, Facts),
+    ) -> Result<(Reply, Evaluation), ReadError> {
+        let call = &queued.command.call;
+        // What has waited for its keys is short, and keeps its place among others that wait.
+        let records_max = match call.spec.is_write() {
+            true if queued.waiting_place.is_some() => usize::MAX,
+            true => self.settings.write_records_at_once,
+            false => self.settings.records_at_once,
+        };
+        let reader = replica.prefetches.reader(Purpose::Commands, tablet);
+        let brief = Brief::new(&reader, records_max);
+        let mut view = View::with_facts(&brief, &mut replica.overlay, hlc, facts);
+        let reply = match call.try_evaluate(&mut view) {
+            Ok(reply) => reply,
+            Err(Failure::Reply(error))
+                if error == ErrorReply::WRONG_TYPE && queued.waiting_place.is_some() && call.outwaits_wrong_type(&mut view) =>
+            {
+                view.wait();
+                Reply::NullArray
+            }
+            Err(Failure::Reply(error)) => Reply::Error(error),
+            Err(Failure::Read(ReadError::Cold)) if brief.lacked_records() => return Err(ReadError::Long),
+            Err(Failure::Read(error)) => return Err(error),
+        };
+        Ok((reply, view.finish()))
     }
 
     /// What becomes of a command that was evaluated: it waits for its keys, or for the round's entry, or is done.
@@ -331,15 +348,16 @@ impl<T> Host<T> {
             return ControlFlow::Break(());
         }
         if is_long && replica.overlay.is_empty() {
+            Self::pass_on(replica, queued.woken());
             self.read_this_moment(replica, queued, facts);
             return ControlFlow::Continue(());
         }
         replica.queue_bytes += size(&queued);
-        replica.queue.push_front(queued);
+        replica.queue.push_front(Queued { misses: queued.misses.saturating_add(u8::from(!is_long)), ..queued });
         if is_long {
             replica.must_drain = true;
         } else {
-            self.warm_queue(replica);
+            self.prefetch_queue(replica);
         }
         ControlFlow::Break(())
     }
@@ -368,7 +386,7 @@ impl<T> Host<T> {
             Err(_) => {
                 // Nothing was appended. The overlay shows effects that will never be: evaluate no more until it can be cleared.
                 replica.must_drain = true;
-                replica.due_from_ms = 0;
+                replica.expiry.rewind();
                 self.refuse_round(result);
             }
         }
@@ -463,6 +481,7 @@ impl<T> Host<T> {
         self.end_waiting(replica);
         self.end_aside(replica);
         let now = self.now.monotonic_ms;
+        replica.prefetches.drop_overdue(now);
         while let Some(queued) = replica.queue.pop_front_if(|front| front.deadline_ms <= now) {
             replica.queue_bytes -= size(&queued);
             self.refuse(queued.command.token, NotDone::Deadline);
@@ -509,65 +528,7 @@ impl<T> Host<T> {
             Role::Follower(None) | Role::Candidate => None,
         }
     }
-
-    /// Whether what grows data is refused. The disk is looked at about once a second, and later while it is busy: what was written since then counts
-    /// as gone three times, for the log, for the tablets' files, and for their compaction.
-    pub(super) fn is_disk_full(&self) -> bool {
-        self.has_less_than(self.disk.reserve_bytes)
-    }
-
-    /// Whether nothing at all is written any more: what is left of the reserve is for what other nodes lead, and for compactions.
-    fn is_reserve_spent(&self) -> bool {
-        self.has_less_than(self.disk.reserve_bytes / 2)
-    }
-
-    pub(super) fn has_less_than(&self, bytes: u64) -> bool {
-        const TIMES_WRITTEN: u64 = 3;
-        let free = self.disk.free_bytes.saturating_sub(TIMES_WRITTEN * self.written_since_look);
-        self.disk.total_bytes > 0 && free < bytes
-    }
-
-    /// Whether this node may propose anything of its own accord: keys that expire, documents to agree on.
-    pub(super) fn may_propose(&self) -> bool {
-        !self.is_reserve_spent() && !self.is_behind()
-    }
-
-    fn refusals(&self) -> Refusals {
-        let full = self.is_disk_full().then_some(DISK_FULL);
-        let of_writes = if self.is_behind() { Some(VOLUMES_BEHIND) } else { self.is_reserve_spent().then_some(RESERVE_SPENT) };
-        Refusals { of_writes, of_growth: full.or_else(|| self.is_archive_full().then_some(ARCHIVE_FULL)) }
-    }
 }
-
-/// What commands are answered that must not be done now.
-struct Refusals {
-    /// All that write.
-    of_writes: Option<ErrorReply>,
-    /// Those that may grow the data.
-    of_growth: Option<ErrorReply>,
-}
-
-impl Refusals {
-    fn of(&self, command: &Spec) -> Option<ErrorReply> {
-        let of_writes = self.of_writes.clone().filter(|_| command.is_write());
-        of_writes.or_else(|| self.of_growth.clone().filter(|_| command.denies_oom()))
-    }
-}
-
-const VOLUMES_BEHIND: ErrorReply = ErrorReply::fixed(
-    "MISCONF writes are disabled: the volumes were rolled back to an older state than the archive holds; see the conditions of the KVCluster",
-);
-
-const DISK_FULL: ErrorReply =
-    ErrorReply::fixed("OOM command not allowed when the disk is below its reserve of free space: delete data, or grow the volume");
-
-const RESERVE_SPENT: ErrorReply = ErrorReply::fixed(
-    "OOM writes are disabled, even deletes: the disk is below half of its reserve of free space; grow the volume, or free disk space",
-);
-
-const ARCHIVE_FULL: ErrorReply = ErrorReply::fixed(
-    "OOM command not allowed when the log that is not archived yet has reached its bound: see the conditions of the KVCluster",
-);
 
 pub(super) fn facts(applied: &Applied, slots: SlotRange, random: u64) -> Facts {
     Facts { applied: applied.hlc, counts: applied.counts, slots, random, ..Facts::default() }

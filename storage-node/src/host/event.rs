@@ -5,8 +5,8 @@ use super::{
     files::{FilesDone, FilesWork},
     making::{Made, Making},
     news::HostEvent,
+    prefetch::{PrefetchJob, Prefetched},
     proof::LeadTerm,
-    warm::{Warmed, Warming},
 };
 use crate::{
     limits,
@@ -375,8 +375,8 @@ pub enum Event<T> {
     Files(Box<FilesDone>),
     /// A tablet was made, as [`Effect::Make`] asked.
     Made(Box<Made>),
-    /// Records were read, as [`Effect::Warm`] asked.
-    Warmed(Warmed),
+    /// Records were read, as [`Effect::Prefetch`] asked.
+    Prefetched(Box<Prefetched>),
     /// A read from the disk has no reply.
     ColdReturned(ColdReturn<T>),
     /// A client has read a value from the bucket.
@@ -483,8 +483,8 @@ pub enum Effect<T> {
     },
     /// Read from the disk, and answer the client; what has no reply comes back as [`Event::ColdReturned`].
     Read(Box<ColdRead<T>>),
-    /// Read from the disk what the host needs in memory; comes back as [`Event::Warmed`].
-    Warm(Box<Warming>),
+    /// Read records from the disk for the host; comes back as [`Event::Prefetched`].
+    Prefetch(Box<PrefetchJob>),
     /// Tell clients that listen, on all nodes, what became of keys.
     Tell {
         /// The name of their table; empty for the default table.

@@ -6,14 +6,15 @@ use super::{
     comparison::Compared,
     copies::Copies,
     event::Command,
+    expiry::Expiry,
     follower_reads::Awaited,
     lag::Lags,
     lease::ReadLease,
     news::ToldLeader,
+    prefetch::Prefetches,
     thaw::Thawing,
     uses::Uses,
     waiting::{Waiting, WaitingPlace},
-    warm::Warmth,
 };
 use crate::{
     agreement::{Agreed, AgreementKind},
@@ -41,9 +42,17 @@ pub(super) struct Queued<T> {
     pub(super) waiting_until_ms: Option<u64>,
     /// The key that it was woken for, since it was written.
     pub(super) woken_by: Option<Bytes>,
+    /// Its random number, drawn once so that a prefetch reads the same records as the evaluation.
+    pub(super) random: u64,
+    /// How often it has lacked a record since it was last evaluated.
+    pub(super) misses: u8,
 }
 
 impl<T> Queued<T> {
+    pub(super) fn new(command: Command<T>, deadline_ms: u64, random: u64) -> Queued<T> {
+        Queued { command, deadline_ms, waiting_place: None, waiting_until_ms: None, woken_by: None, random, misses: 0 }
+    }
+
     /// The key that it was woken for, and its place among those that wait.
     pub(super) fn woken(&self) -> Option<(Bytes, WaitingPlace)> {
         Some((self.woken_by.clone()?, self.waiting_place?))
@@ -242,8 +251,7 @@ pub(super) struct Replica<T> {
     pub(super) lags: Lags,
     /// Where it leads: which members are sent its files.
     pub(super) copies: Copies,
-    /// When it next looks for keys whose time has come.
-    pub(super) next_expiry_tick: u64,
+    pub(super) expiry: Expiry,
     /// Where members lie that wrote to a replica without a descriptor.
     pub(super) correspondents: BTreeMap<PeerId, StoreId>,
     /// Its shard removed it; it goes at the next tick.
@@ -253,16 +261,12 @@ pub(super) struct Replica<T> {
     pub(super) must_drain: bool,
     /// What the queue waits for, if a write is evaluated aside.
     pub(super) aside: Option<Aside>,
-    /// What its queue waits for, where a record is not in memory.
-    pub(super) warmth: Warmth,
-    /// What the next step waits for that it takes as the leader.
-    pub(super) upkeep_warmth: Warmth,
+    /// Records that were not in memory, for its queue and its upkeep steps. Empty unless it leads.
+    pub(super) prefetches: Prefetches,
     /// Where readers say which values are used again.
     pub(super) uses: Option<Arc<Uses>>,
     /// Values that come home from the bucket, since a command needs them.
     pub(super) thaws: BTreeMap<Stub, Thawing>,
-    /// Nothing is due before this time: as the leader knows by the steps that it has proposed.
-    pub(super) due_from_ms: u64,
     /// Up to where the shard is known to be archived.
     pub(super) archived: Position,
     /// Up to where the log need not be kept for the archive, by policy.
@@ -330,16 +334,14 @@ impl<T> Replica<T> {
             leaderless_since: None,
             lags: Lags::default(),
             copies: Copies::default(),
-            next_expiry_tick: 0,
+            expiry: Expiry::default(),
             correspondents: BTreeMap::new(),
             is_removed: false,
             must_drain: false,
             aside: None,
-            warmth: Warmth::default(),
-            upkeep_warmth: Warmth::default(),
+            prefetches: Prefetches::default(),
             uses: None,
             thaws: BTreeMap::new(),
-            due_from_ms: 0,
             archived: Position::default(),
             released: 0,
             closing: None,

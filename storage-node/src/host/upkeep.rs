@@ -1,12 +1,11 @@
 //! What the leader of a shard does to its data by itself: it removes what is due, moves old values into the bucket, and brings them home. Each step is evaluated
 //! like a command, as a round of its own, and replicated like one.
 
-use super::{Host, evaluate::facts, replica::Replica};
-use crate::bridge::{TabletReader, ViewReader};
+use super::{Host, evaluate::facts, prefetch::Purpose, replica::Replica};
 use bytes::Bytes;
 use std::sync::Arc;
 use strata_kv::{
-    Facts, Failure, Read, ReadError, View, expiry,
+    Facts, Failure, ReadError, View, expiry,
     tiering::{self, Frame, Segment, Uploaded, Wanted},
 };
 
@@ -30,7 +29,7 @@ pub(super) enum Upkeep {
 }
 
 /// What a step came to.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Kept {
     Due(expiry::Step),
     /// So many values.
@@ -39,9 +38,20 @@ pub(super) enum Kept {
 }
 
 impl Upkeep {
+    pub(super) fn purpose(&self) -> Purpose {
+        match self {
+            Upkeep::Due(_) => Purpose::Expiry,
+            Upkeep::Freeze(_) => Purpose::Freeze,
+            Upkeep::Detach(_) | Upkeep::Forget(_) => Purpose::RemoveSegments,
+            Upkeep::Thaw(_) => Purpose::Thaw,
+            Upkeep::NoteRead(..) => Purpose::NoteRead,
+            Upkeep::NoteUses(_) => Purpose::NoteUses,
+        }
+    }
+
     pub(super) fn evaluate(&self, view: &mut View<'_>) -> Result<Kept, Failure> {
         match self {
-            Upkeep::Due(work) => expiry::remove_due(view, *work).map(Kept::Due),
+            Upkeep::Due(work) => expiry::remove_due(view, work.clone()).map(Kept::Due),
             Upkeep::Freeze(step) => tiering::freeze(view, step.0, &step.1, &step.2).map(Kept::Frozen),
             Upkeep::Detach(unneeded) => tiering::detach(view, unneeded).map(|()| Kept::Done),
             Upkeep::Forget(removed) => tiering::forget(view, removed).map(|()| Kept::Done),
@@ -56,27 +66,29 @@ impl<T> Host<T> {
     /// Evaluates and proposes a step. None where that is not possible now: the shard does not serve, or a record must be read from the disk first.
     pub(super) fn keep_up(&mut self, replica: &mut Replica<T>, upkeep: &Upkeep) -> Option<Kept> {
         let tablet = replica.tablet.clone().filter(|_| replica.is_serving())?;
-        if !self.may_step(replica) || !self.may_propose() || replica.upkeep_warmth.is_awaited(self.now.monotonic_ms) {
+        let purpose = upkeep.purpose();
+        if !self.may_step(replica) || !self.may_propose() || replica.prefetches.is_running(purpose) {
             return None;
         }
-        let (in_memory, on_disk) = (ViewReader(tablet.in_memory_anyhow()), TabletReader(tablet.clone()));
-        let reader: &dyn Read = if replica.upkeep_warmth.is_given_up() { &on_disk } else { &in_memory };
+        let reader = replica.prefetches.reader(purpose, &*tablet);
         let hlc = replica.hlc.next(self.now_ms());
         let round = replica.overlay.begin_round();
         let facts = Facts { notifications: self.notifications, ..facts(&replica.applied, replica.slots(), 0) };
-        let mut view = View::with_facts(reader, &mut replica.overlay, hlc, facts);
+        let mut view = View::with_facts(&reader, &mut replica.overlay, hlc, facts);
         let kept = upkeep.evaluate(&mut view).inspect_err(|_| view.undo());
         let evaluation = view.finish();
+        drop(reader);
+        // The records of an expiry step serve the next steps, too.
+        if purpose != Purpose::Expiry {
+            replica.prefetches.release(purpose);
+        }
         let kept = match kept {
             Ok(kept) => kept,
             Err(Failure::Read(ReadError::Cold)) => {
-                self.warm_upkeep(replica, upkeep.clone());
+                self.prefetch_step(replica, upkeep);
                 return None;
             }
-            Err(Failure::Read(ReadError::Absent)) => {
-                replica.upkeep_warmth.found();
-                return None;
-            }
+            Err(Failure::Read(ReadError::Absent)) => return None,
             // It is more than one entry may have, and will be: nobody tries again.
             Err(Failure::Reply(_)) => return Some(Kept::Done),
             Err(Failure::Read(error)) => {
@@ -84,24 +96,11 @@ impl<T> Host<T> {
                 return None;
             }
         };
-        replica.upkeep_warmth.found();
         if !evaluation.effects.is_empty() {
             replica.hlc = evaluation.hlc;
             self.propose_upkeep(replica, round, hlc, evaluation);
         }
         // Where it could not be proposed, nothing more is evaluated until the overlay is empty.
         (!replica.must_drain).then_some(kept)
-    }
-
-    /// Removes keys whose time has come, and what nothing names any more; whether more is due, or may be.
-    pub(super) fn expire_due(&mut self, replica: &mut Replica<T>) -> bool {
-        let work = expiry::Work { from_ms: replica.due_from_ms, records_max: crate::limits::REMOVED_PER_ROUND };
-        let Some(Kept::Due(step)) = self.keep_up(replica, &Upkeep::Due(work)) else {
-            return replica.is_serving() && replica.attachment().is_none();
-        };
-        // What comes later is due no earlier than the last time that was given out: this step's own is forgotten where nothing in the log holds it.
-        replica.due_from_ms = step.done_until_ms.min(replica.hlc.millis());
-        let now_ms = self.now_ms();
-        step.next_due_ms.is_some_and(|due_ms| due_ms <= now_ms)
     }
 }

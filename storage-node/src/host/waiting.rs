@@ -106,7 +106,7 @@ impl<T> Host<T> {
             until_ms.min(queued.deadline_ms.saturating_sub(limits::WAITING_MILLIS_MAX / 2))
         });
         let slots = replica.slots();
-        replica.waiting.put(Queued { waiting_until_ms: Some(until_ms), woken_by: None, ..queued }, slots, until_ms);
+        replica.waiting.put(Queued { waiting_until_ms: Some(until_ms), woken_by: None, misses: 0, ..queued }, slots, until_ms);
     }
 
     /// Puts the first ones that wait for what these effects write in front of the queue.
@@ -162,7 +162,7 @@ mod tests {
         for (token, waits_since_ms) in [("second", 2_000), ("third", 2_000), ("first, asked again", 1_000)] {
             let call = Call { waits_since_ms, ..parse(["BLPOP", "jobs", "2"].map(Bytes::from).to_vec()).expect("well formed") };
             let command = Command { shard: ShardId(1), call, is_beside_queue: false, grant: None, room: ReplyRoom::default(), token };
-            waiting.put(Queued { command, deadline_ms: 0, waiting_place: None, waiting_until_ms: None, woken_by: None }, SlotRange::ALL, 0);
+            waiting.put(Queued::new(command, 0, 0), SlotRange::ALL, 0);
         }
         let woken = std::iter::from_fn(|| waiting.wake(&meta_key(b"jobs"), WaitingPlace::default()));
         assert_eq!(woken.map(|queued| queued.command.token).collect::<Vec<_>>(), ["first, asked again", "second", "third"]);

@@ -12,7 +12,7 @@ use super::{
     segments::{Segments, Thawed, UNAVAILABLE},
 };
 use crate::{
-    host::{ColdDone, ColdRead, ColdReturn, Event, NotDone, Outcome, Warmed, Warming},
+    host::{ColdDone, ColdRead, ColdReturn, Event, NotDone, Outcome, PrefetchJob, Prefetched},
     limits,
 };
 use crossbeam_channel::Sender;
@@ -23,7 +23,7 @@ use strata_kv::{ErrorReply, Reply};
 pub struct Readers {
     reads: Sender<Box<ColdRead<Token>>>,
     walks: Sender<Box<ColdRead<Token>>>,
-    warmings: Sender<Box<Warming>>,
+    prefetches: Sender<Box<PrefetchJob>>,
 }
 
 impl Readers {
@@ -34,11 +34,14 @@ impl Readers {
             let around = Around { host: host.clone(), clock, segments };
             move |read: Box<ColdRead<Token>>| perform(*read, &around)
         };
-        let warm = move |warming: Box<Warming>| host.give(Input::Event(Event::Warmed(warming.perform())), Kind::Urgent);
+        let prefetch = move |job: Box<PrefetchJob>| {
+            let prefetched = Box::new(job.perform(|| clock.monotonic_ms()));
+            host.give(Input::Event(Event::Prefetched(prefetched)), Kind::Urgent);
+        };
         Readers {
             reads: threads("reader", limits::READERS, read.clone()),
             walks: threads("walker", (cores / limits::CORES_PER_WALKER).max(1), read),
-            warmings: threads("warmer", limits::WARMING_THREADS, warm),
+            prefetches: threads("prefetch", limits::PREFETCH_THREADS, prefetch),
         }
     }
 
@@ -55,9 +58,9 @@ impl Readers {
         }
     }
 
-    /// Reads what the host needs in memory, and tells it; at once, where too many wait.
-    pub fn warm(&self, warming: Box<Warming>) -> Result<(), Warmed> {
-        self.warmings.try_send(warming).map_err(|error| error.into_inner().warmed())
+    /// Reads records and gives them to the host. If too many jobs wait, returns an empty result for the host instead.
+    pub fn prefetch(&self, job: Box<PrefetchJob>) -> Option<Box<Prefetched>> {
+        self.prefetches.try_send(job).err().map(|error| Box::new(error.into_inner().refuse()))
     }
 }
 

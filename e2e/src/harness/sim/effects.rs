@@ -85,9 +85,9 @@ impl Simulation {
                 self.queue.after(delay, Action::Flush { node, life, shard, generation, applied, tablet });
             }
             Effect::Read(read) => self.begin_cold_read(node, read),
-            Effect::Warm(warming) => {
+            Effect::Prefetch(job) => {
                 let delay = self.cold_read_delay(node);
-                self.queue.after(delay, Action::Warm { node, life, warming });
+                self.queue.after(delay, Action::Prefetch { node, life, job });
             }
             Effect::PurgeLog => {
                 let delay = self.draws.disks.u64(MILLI..10 * MILLI);
@@ -126,7 +126,7 @@ impl Simulation {
     }
 
     /// Some take so long that another node leads before they read.
-    fn cold_read_delay(&mut self, node: usize) -> u64 {
+    pub(super) fn cold_read_delay(&mut self, node: usize) -> u64 {
         let (slowness, is_late) = (self.slowness(node), self.draws.disks.u8(..20) == 0);
         if is_late { self.draws.disks.u64(MILLI..2_000 * MILLI) } else { slowness * self.draws.disks.u64(50..2 * MILLI) }
     }

@@ -10,7 +10,7 @@ use std::{
 use strata_base::{PeerId, ShardId, StoreId};
 use strata_engine::{tablet::Tablet, tier::Call};
 use strata_kv::tiering::Wanted;
-use strata_node::host::{ColdRead, Event, Making, PeerMessage, Warming};
+use strata_node::host::{ColdRead, Event, Making, PeerMessage, PrefetchJob};
 use strata_node_api::Order;
 
 /// What names a command that a client waits for.
@@ -91,10 +91,10 @@ pub(super) enum Action {
         read: Box<ColdRead<Token>>,
         wanted: Vec<Wanted>,
     },
-    Warm {
+    Prefetch {
         node: usize,
         life: u64,
-        warming: Box<Warming>,
+        job: Box<PrefetchJob>,
     },
     /// The files of a snapshot are taken.
     TakeSnapshot {

@@ -92,7 +92,7 @@ impl Step {
             Effect::Send { .. }
             | Effect::Done { .. }
             | Effect::Read(_)
-            | Effect::Warm(_)
+            | Effect::Prefetch(_)
             | Effect::Answer { .. }
             | Effect::Publish(_)
             | Effect::Log(_)

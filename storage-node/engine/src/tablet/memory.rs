@@ -297,10 +297,6 @@ impl Tablet for MemoryTablet {
         Box::new(InMemory(self))
     }
 
-    fn in_memory_anyhow(&self) -> Box<dyn TabletRead + '_> {
-        Box::new(InMemory(self))
-    }
-
     fn snapshot(&self) -> Box<dyn TabletRead + '_> {
         Box::new(self.at_once(false))
     }
