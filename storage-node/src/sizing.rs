@@ -35,6 +35,8 @@ pub struct Machine {
     pub volume_bytes: Option<u64>,
     /// Maximum number of open files; `None` for no limit.
     pub open_files: Option<u64>,
+    /// Whether a node has run on the data folder before.
+    pub has_data: bool,
 }
 
 impl Machine {
@@ -85,13 +87,21 @@ impl Sizes {
         });
         let mut chosen = Budgets::of_memory(memory_bytes).on_volume(machine.volume_bytes);
         chosen.log_bytes = chosen.log_bytes.min(config.archive.as_ref().map_or(u64::MAX, |archive| archive.local_log_bound_bytes));
-        let budgets = Budgets {
+        let mut budgets = Budgets {
             block_cache_bytes: limits.block_cache_bytes.unwrap_or(chosen.block_cache_bytes),
             write_buffer_bytes: limits.write_buffer_bytes.unwrap_or(chosen.write_buffer_bytes),
             log_bytes: limits.log_bytes.unwrap_or(chosen.log_bytes),
         };
         if let Some(available) = given.or(machine.ceiling()) {
-            warnings.extend(check_fit(budgets, available)?);
+            match check_fit(budgets, available) {
+                Ok(warning) => warnings.extend(warning),
+                // Older releases started with any sizes, and an upgrade must not take a node away from its data.
+                Err(misfit) if machine.has_data => {
+                    warnings.push(format!("{misfit}; until then the node uses smaller sizes"));
+                    budgets = Budgets { log_bytes: budgets.log_bytes, ..Budgets::of_memory(available.0) };
+                }
+                Err(misfit) => return Err(misfit),
+            }
         }
         // A share of the machine is no reason to warn: the operator may have sized the node by a request, which the node cannot see.
         if given.is_some() {

@@ -130,7 +130,8 @@ mod tests {
     use strata_node::bridge::{TabletReader, apply_effect};
 
     const NOW_MS: u64 = 1_700_000_000_000;
-    const SETTINGS: RocksSettings = RocksSettings { block_cache_bytes: 8 << 20, write_buffer_bytes: 8 << 20, open_files: 512, direct_io: false };
+    const SETTINGS: RocksSettings =
+        RocksSettings { block_cache_bytes: 8 << 20, write_buffer_bytes: 8 << 20, open_files: 512, direct_io: false };
 
     /// Values of all types and sizes: in their records, and apart from them.
     fn rows() -> Vec<Row> {

@@ -7,7 +7,13 @@ const GIB: u64 = 1 << 30;
 const UNLIMITED: u64 = 9_223_372_036_854_771_712;
 
 fn machine(cgroup_bytes: u64) -> Machine {
-    Machine { memory_bytes: Some(16 * GIB), cgroup_bytes: Some(cgroup_bytes), volume_bytes: Some(100 * GIB), open_files: Some(1 << 20) }
+    Machine {
+        memory_bytes: Some(16 * GIB),
+        cgroup_bytes: Some(cgroup_bytes),
+        volume_bytes: Some(100 * GIB),
+        open_files: Some(1 << 20),
+        has_data: false,
+    }
 }
 
 /// The sizes of a cluster's node with these lines behind `[limits]`.
@@ -72,6 +78,13 @@ fn a_cache_that_does_not_fit_is_refused_with_values_that_do() {
     assert!(choose(large, machine(4_224 * MIB)).is_ok());
     assert!(choose("block_cache_bytes = 750780416\nwrite_buffer_bytes = 256901120\n", machine(2 * GIB)).is_ok());
     assert!(choose("block_cache_bytes = 8589934592\n", machine(UNLIMITED)).is_ok(), "a stated size may exceed a quarter of the machine");
+}
+
+#[test]
+fn a_node_that_has_data_starts_with_a_cache_that_fits() {
+    let sizes = choose("block_cache_bytes = 4294967296\n", Machine { has_data: true, ..machine(2 * GIB) }).expect("it starts");
+    assert_eq!(sizes.budgets, Budgets::of_memory(2 * GIB));
+    assert!(sizes.warnings[0].contains("set limits.block_cache_bytes to 750780416"), "{:?}", sizes.warnings);
 }
 
 #[test]
