@@ -325,6 +325,9 @@ pub const FREEZE_TRIES_MAX: u32 = 4;
 /// Pause before the second try, in milliseconds. It doubles with each failure.
 pub const FREEZE_RETRY_MILLIS: u64 = 250;
 
+/// Maximum time from the start of a leadership to its first walk, in milliseconds. Leaders settle within it after a rollout.
+pub const FREEZE_FIRST_WALK_MILLIS_MAX: u64 = 3_600_000;
+
 /// Pause of a walk that has dropped its batch, in milliseconds.
 pub const FREEZE_RESUME_MILLIS: u64 = 5_000;
 

@@ -19,6 +19,8 @@ pub(super) struct Policy {
 pub(super) struct Timetable {
     /// When the last walk for old values ended, or the leadership began.
     ended_ms: u64,
+    /// The latest start of the first walk of this term. Leaders may change more often than walks are due.
+    first_due_ms: Option<u64>,
     /// Values that nobody used for this long are old.
     age_ms: u64,
     /// When the next walk for a parent's values is due; none once there are no such values.
@@ -31,7 +33,8 @@ impl Timetable {
     /// For a new leader. It adopts at once, because the parent's segments may be removed, and looks for old values after a pause.
     pub(super) fn new(now_ms: u64, policy: Policy, is_restored: bool) -> Timetable {
         let age_ms = policy.cold_after_ms.unwrap_or(limits::ADOPTED_IN_MILLIS);
-        Timetable { ended_ms: now_ms, age_ms, adopt_ms: is_restored.then_some(now_ms), resume_ms: None }
+        let first_due_ms = Some(now_ms + limits::FREEZE_FIRST_WALK_MILLIS_MAX);
+        Timetable { ended_ms: now_ms, first_due_ms, age_ms, adopt_ms: is_restored.then_some(now_ms), resume_ms: None }
     }
 
     pub(super) fn age_ms(&self) -> u64 {
@@ -49,7 +52,7 @@ impl Timetable {
     fn tiering_due_ms(&self, policy: Policy) -> Option<u64> {
         // A disk that fills up cannot wait a day for the walk that lowers the age.
         let age_ms = if policy.is_nearly_full { self.age_ms.min(limits::COLD_AFTER_MILLIS_MIN) } else { self.age_ms };
-        policy.cold_after_ms.map(|_| self.ended_ms + age_ms / limits::FREEZE_LOOKS)
+        policy.cold_after_ms.map(|_| (self.ended_ms + age_ms / limits::FREEZE_LOOKS).min(self.first_due_ms.unwrap_or(u64::MAX)))
     }
 
     fn due_ms(&self, policy: Policy) -> Option<u64> {
@@ -72,7 +75,7 @@ impl Timetable {
     pub(super) fn finish(&mut self, now_ms: u64, only_adopted: bool, has_problem: bool) {
         self.resume_ms = None;
         if !only_adopted {
-            self.ended_ms = now_ms;
+            (self.ended_ms, self.first_due_ms) = (now_ms, None);
         }
         // Walks follow each other until one finds nothing to adopt. Values that could not be read are not tried again at once.
         let pause_ms = if has_problem { self.age_ms / limits::FREEZE_LOOKS } else { 0 };
@@ -108,6 +111,15 @@ mod tests {
             order.push(shard);
         }
         assert_eq!(order, [2, 3, 1, 2, 3, 1]);
+    }
+
+    #[test]
+    fn a_new_leader_walks_within_an_hour_however_long_values_stay() {
+        let policy = Policy { cold_after_ms: Some(168 * HOUR_MILLIS), ..POLICY };
+        let mut timetable = Timetable::new(0, policy, false);
+        assert_eq!(timetable.due_ms(policy), Some(HOUR_MILLIS));
+        timetable.finish(HOUR_MILLIS, false, false);
+        assert_eq!(timetable.due_ms(policy), Some(22 * HOUR_MILLIS));
     }
 
     #[test]
