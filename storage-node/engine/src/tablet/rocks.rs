@@ -38,8 +38,8 @@ pub use options::RocksSettings;
 use options::{memtable_filter_ratio, open_files_max, options_of, shared_options, size_pools};
 pub use sorted::SortedWriter;
 
-/// What is read ahead for whoever reads all of a tablet in order, in bytes.
-const READAHEAD_BYTES: usize = 2 << 20;
+/// What is read ahead for whoever reads all of a tablet in order, in bytes. Each scan pays it, and tiering scans many small collections.
+const READAHEAD_BYTES: usize = 256 << 10;
 
 /// What is read ahead for whoever verifies the files of a tablet, in bytes. It asks for the next bytes when these have come, and nobody waits for it: one
 /// short request at a time leaves the disk to others.
@@ -97,6 +97,11 @@ impl RocksTabletStore {
         Ok(Arc::new(RocksTablet::new(db, WriteOptions::default(), path, false, None)))
     }
 
+    fn remove_tablets_in(&self, folder: &Path) -> Result<(), EngineError> {
+        self.open_tablets.forget_in(folder);
+        remove_folder(folder)
+    }
+
     fn open_at(&self, path: &Path, is_temporary: bool) -> Result<Arc<dyn Tablet>, EngineError> {
         Ok(self.open_files(path, is_temporary)?)
     }
@@ -125,7 +130,7 @@ impl RocksTabletStore {
 impl TabletStore for RocksTabletStore {
     fn create(&self, shard: ShardId, generation: u64) -> Result<Arc<dyn Tablet>, EngineError> {
         let path = self.path(shard, generation);
-        remove_folder(&path)?;
+        self.remove_tablets_in(&path)?;
         fs::create_dir_all(&path).map_err(EngineError::failed("cannot create the folder of a tablet"))?;
         let mut options = self.options.clone();
         options.create_if_missing(true);
@@ -144,7 +149,7 @@ impl TabletStore for RocksTabletStore {
 
     fn adopt(&self, shard: ShardId, generation: u64, tablet: &Arc<dyn Tablet>) -> Result<Arc<dyn Tablet>, EngineError> {
         let path = self.path(shard, generation);
-        remove_folder(&path)?;
+        self.remove_tablets_in(&path)?;
         path.parent().map_or(Ok(()), fs::create_dir_all).map_err(EngineError::failed("cannot create the folder of a shard"))?;
         // Hard links: the received files stay where they are until their folder is removed.
         tablet.checkpoint(&path)?;
@@ -162,7 +167,7 @@ impl TabletStore for RocksTabletStore {
         absent: Option<&AttachmentDocument>,
     ) -> Result<Arc<dyn Tablet>, EngineError> {
         let path = self.path(shard, generation);
-        remove_folder(&path)?;
+        self.remove_tablets_in(&path)?;
         fs::create_dir_all(&path).map_err(EngineError::failed("cannot create the folder of a tablet"))?;
         for (fetched, name) in files {
             // What is immutable may be a link; the others are rewritten when the tablet opens, and must be its own.
@@ -189,17 +194,17 @@ impl TabletStore for RocksTabletStore {
         for name in names_in(&folder)? {
             let is_kept = name.parse::<u64>().is_ok_and(|generation| keep.is_some_and(|keep| generation >= keep));
             if !is_kept {
-                remove_folder(&folder.join(name))?;
+                self.remove_tablets_in(&folder.join(name))?;
             }
         }
-        if keep.is_none() { remove_folder(&folder) } else { Ok(()) }
+        if keep.is_none() { self.remove_tablets_in(&folder) } else { Ok(()) }
     }
 
     fn forget_after(&self, shard: ShardId, last: u64) -> Result<(), EngineError> {
         let folder = self.folder.join(shard.to_string());
         for name in names_in(&folder)? {
             if name.parse::<u64>().is_ok_and(|generation| generation > last) {
-                remove_folder(&folder.join(name))?;
+                self.remove_tablets_in(&folder.join(name))?;
             }
         }
         Ok(())

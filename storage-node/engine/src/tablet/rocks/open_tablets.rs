@@ -4,7 +4,10 @@
 //! then change only when it doubles or halves.
 
 use super::RocksTablet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::{
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+};
 
 /// RocksDB raises a lower `max_open_files` to this.
 const FILES_PER_TABLET_MIN: u64 = 20;
@@ -12,8 +15,14 @@ const FILES_PER_TABLET_MIN: u64 = 20;
 /// The open tablets of a store.
 pub(super) struct OpenTablets {
     files_max: u64,
-    /// Each tablet with the `max_open_files` that it has now.
-    tablets: Mutex<Vec<(Weak<RocksTablet>, i32)>>,
+    tablets: Mutex<Vec<OpenTablet>>,
+}
+
+struct OpenTablet {
+    tablet: Weak<RocksTablet>,
+    path: PathBuf,
+    /// Its current `max_open_files`.
+    files: i32,
 }
 
 impl OpenTablets {
@@ -35,23 +44,28 @@ impl OpenTablets {
     pub(super) fn add(&self, tablet: &Arc<RocksTablet>, files: i32) {
         // The lock is held while the tablets are: whoever reopens one that it has just dropped waits in `shares_with_next` until it is closed.
         let mut tablets = self.lock();
-        tablets.push((Arc::downgrade(tablet), files));
+        tablets.push(OpenTablet { tablet: Arc::downgrade(tablet), path: tablet.path.clone(), files });
         let share = self.files_per_share((tablets.len() as u64).next_power_of_two());
-        for (tablet, files) in tablets.iter_mut().filter(|(_, files)| *files != share) {
-            // This fails where the tablet's folder is being removed, or its disk is full. The next open tries again.
-            if tablet.upgrade().is_some_and(|tablet| tablet.db.set_db_options(&[("max_open_files", &share.to_string())]).is_ok()) {
-                *files = share;
+        for open in tablets.iter_mut().filter(|open| open.files != share) {
+            // This writes an options file, which fails on a full disk. The next open tries again.
+            if open.tablet.upgrade().is_some_and(|tablet| tablet.db.set_db_options(&[("max_open_files", &share.to_string())]).is_ok()) {
+                open.files = share;
             }
         }
     }
 
-    pub(super) fn list(&self) -> Vec<Weak<RocksTablet>> {
-        self.lock().iter().map(|(tablet, _)| tablet.clone()).collect()
+    /// Forgets the tablets in a folder that is about to be removed, so that no file is written into it meanwhile.
+    pub(super) fn forget_in(&self, folder: &Path) {
+        self.lock().retain(|open| !open.path.starts_with(folder));
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<(Weak<RocksTablet>, i32)>> {
+    pub(super) fn list(&self) -> Vec<Weak<RocksTablet>> {
+        self.lock().iter().map(|open| open.tablet.clone()).collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<OpenTablet>> {
         let mut tablets = self.tablets.lock().unwrap_or_else(PoisonError::into_inner);
-        tablets.retain(|(tablet, _)| tablet.strong_count() > 0);
+        tablets.retain(|open| open.tablet.strong_count() > 0);
         tablets
     }
 }
@@ -80,6 +94,17 @@ mod tests {
             tablets.push(store.create(ShardId(count), 1).expect("a tablet"));
             (1..=count).for_each(|shard| assert_eq!(max_open_files(&store.path(ShardId(shard), 1)), share, "of {count} tablets"));
         }
+    }
+
+    #[test]
+    fn a_removed_tablet_takes_no_share_although_it_is_still_read() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let settings = RocksSettings { block_cache_bytes: 32 << 20, write_buffer_bytes: 8 << 20, open_files: 800, direct_io: false };
+        let store = RocksTabletStore::new(folder.path(), settings).expect("a store");
+        let _removed = store.create(ShardId(1), 1).expect("a tablet");
+        store.retain(ShardId(1), None).expect("it is removed");
+        let _next = store.create(ShardId(2), 1).expect("a tablet");
+        assert_eq!(max_open_files(&store.path(ShardId(2), 1)), 800);
     }
 
     #[test]
