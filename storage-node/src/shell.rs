@@ -7,6 +7,7 @@ pub mod bucket;
 pub mod client_stream;
 pub mod clients;
 pub mod clock;
+#[cfg(feature = "disk")]
 pub mod compactor;
 pub mod connection;
 pub mod deadline;
