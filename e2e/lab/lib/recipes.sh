@@ -2,9 +2,13 @@
 # Part of the cache folder's name, so that a changed recipe is a new build.
 # shellcheck shell=bash
 
+# The compiler is faster if it collects its garbage less often, and writes no debug information for the linker to drop.
+go_compile() { # VERB ARGUMENTS…
+  GOFLAGS='' GOWORK=off GOGC=300 timeout "$build_deadline" nice -n 10 go "$1" -v -trimpath -gcflags=all=-dwarf=false "${@:2}"
+}
+
 go_build() { # FOLDER OUTPUT LINKER_FLAGS
-  (cd "$here/$1" && GOFLAGS='' GOWORK=off timeout "$build_deadline" nice -n 10 \
-    go build -v -mod=readonly -trimpath -buildvcs=false -ldflags="-s -w $3" -o "$2" .)
+  (cd "$here/$1" && go_compile build -mod=readonly -buildvcs=false -ldflags="-s -w $3" -o "$2" .)
 }
 
 make_kube() {
@@ -24,8 +28,7 @@ make_dns() {
 }
 
 make_versitygw() {
-  GOBIN=$1 GOFLAGS='' GOWORK=off timeout "$build_deadline" nice -n 10 go install -v -trimpath -ldflags="-s -w" \
-    "github.com/versity/versitygw/cmd/versitygw@$versitygw_version"
+  GOBIN=$1 go_compile install -ldflags="-s -w" "github.com/versity/versitygw/cmd/versitygw@$versitygw_version"
   mv "$1/versitygw" "$bin/versitygw"
 }
 
