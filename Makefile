@@ -52,8 +52,8 @@ fmt: ## Format Rust and Go
 	cargo fmt --all
 	git ls-files -z '*.go' | xargs -0 --no-run-if-empty gofmt -w
 
-lint: ## The gates that run no program of ours: format, shell, licences, tidy, clippy, the simulation without RocksDB and S3
-	@e2e/suite fmt shell licences tidy clippy slim
+lint: ## The gates that run no program of ours: format, shell, Python and JavaScript, licences, tidy, clippy, the simulation without RocksDB and S3
+	@e2e/suite fmt shell linters licences tidy clippy slim
 
 test: ## Every gate and every test; about 75 minutes with nothing cached, two cores
 	@e2e/suite
