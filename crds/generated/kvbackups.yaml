@@ -46,9 +46,9 @@ spec:
         properties:
           spec:
             description: |-
-              A backup: the state of a cluster at one time, kept in its bucket as a checkpoint of every shard and the log that follows it.
+              A backup of a cluster at one point in time. It is stored in the cluster's bucket, and consists of a checkpoint of every shard and the log written after those checkpoints.
 
-              Runs once, and stays Complete or Failed. The backup consists of files under the cluster's own path in the bucket, so it survives the loss of the cluster, but not the loss of the bucket.
+              A KVBackup runs only once, and ends as Complete or Failed. Its files are under the cluster's own path in the bucket. The backup therefore survives the loss of the cluster, but not the loss of the bucket.
             properties:
               clusterRef:
                 description: The KVCluster to back up. It must have `spec.archive`. Immutable.
@@ -73,7 +73,7 @@ spec:
             properties:
               bytesTotal:
                 default: 0
-                description: Size of the backup in bytes. A restore fetches this much for each replica.
+                description: Size of the backup in bytes. A restore downloads this amount once per replica.
                 format: int64
                 type: integer
               checkpoints:
@@ -94,7 +94,7 @@ spec:
                       type: integer
                     number:
                       default: 0
-                      description: Number of the checkpoint's document in the bucket.
+                      description: Sequence number of the checkpoint. The JSON file that describes the checkpoint in the bucket is named after this number.
                       format: int64
                       type: integer
                     shard:
@@ -159,7 +159,7 @@ spec:
                 format: int64
                 type: integer
               path:
-                description: Path in the bucket.
+                description: Path in the bucket under which the backup is stored.
                 nullable: true
                 type: string
               phase:
@@ -181,7 +181,7 @@ spec:
                     format: int32
                     type: integer
                   class:
-                    description: Class of the problem.
+                    description: Error class of the problem, such as `AccessDenied`.
                     enum:
                     - AccessDenied
                     - NoSuchBucket
@@ -229,7 +229,7 @@ spec:
                     description: What is wrong, and what to do about it.
                     type: string
                   retryable:
-                    description: Whether the operator tries again by itself.
+                    description: Whether the operator retries automatically.
                     type: boolean
                   since:
                     description: When the problem was first seen.
@@ -243,7 +243,7 @@ spec:
                 - since
                 type: object
               shards:
-                description: Number of shards whose checkpoint is in the bucket, and the total number of shards, such as `16/16`.
+                description: Number of shards whose checkpoint has been uploaded, out of all shards, such as `16/16`.
                 nullable: true
                 type: string
               startedAt:

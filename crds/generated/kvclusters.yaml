@@ -48,24 +48,24 @@ spec:
         properties:
           spec:
             description: |-
-              A key-value cluster that speaks the Redis protocol. Its keys are divided into shards, each replicated by Raft on several storage nodes, and archived in an S3 bucket if `spec.archive` is set.
+              A key-value cluster that speaks the Redis protocol. Its keys are divided into shards, and Raft replicates each shard on several storage nodes. If `spec.archive` is set, the data is also archived in an S3 bucket.
 
-              If everything but the bucket is lost, applying the same manifest again restores the data.
+              If you lose the cluster and its volumes but still have the bucket, apply the same manifest again to restore the data.
             properties:
               archive:
-                description: Continuous archive of the log, and checkpoints, in an S3 bucket. Without an archive, losing the volumes loses the data. Can be set only when the cluster is created.
+                description: Continuous backup to an S3 bucket. The nodes upload their Raft log and periodic checkpoints (snapshots of each shard's data). Without an archive, the data is lost if the volumes are lost. You can add this field only when you create the cluster.
                 nullable: true
                 properties:
                   flushInterval:
                     default: 1s
-                    description: 'Longest time that committed writes are collected before they are uploaded. Losing all volumes loses the writes of about this last interval. Between 10ms and 60s. Default: 1s.'
+                    description: 'Maximum time for which a node buffers committed writes before it uploads them to the bucket. If all volumes are lost, you lose roughly the writes of the last interval. A value below 10ms is treated as 10ms, and a value above 60s as 60s. Default: 1s.'
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
                     - message: 'spec.archive.flushInterval is not a duration: write a whole number above zero with ms, s, m or h, such as 60s'
                       rule: self.matches('^[1-9][0-9]*(ms|s|m|h)$')
                   localLogBound:
-                    description: 'Maximum size of the unarchived log that a node keeps while the bucket is unavailable, such as `5Gi`. Above this size, `onStoreDown` applies. At most half of `spec.storage.size`. Default: a quarter of the volume, but not less than `spec.limits.log`.'
+                    description: 'Maximum size of the unarchived log that a node keeps while the bucket is unavailable, such as `5Gi`. `onStoreDown` decides what happens when the log reaches this size. The value must not exceed half of `spec.storage.size`. Default: a quarter of the volume, but not less than `spec.limits.log`.'
                     maxLength: 20
                     nullable: true
                     type: string
@@ -73,7 +73,7 @@ spec:
                     - message: 'spec.archive.localLogBound is not a size: write a whole number above zero with a unit, such as 20Gi'
                       rule: self.matches('^[1-9][0-9]*(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
                   objectStoreRef:
-                    description: KVObjectStore that describes the bucket. Immutable; the credentials in its Secret can be changed.
+                    description: KVObjectStore that describes the bucket. The reference is immutable, but you can change the credentials in the KVObjectStore's Secret.
                     properties:
                       name:
                         description: Name of the object.
@@ -88,13 +88,13 @@ spec:
                       rule: self == oldSelf
                   onStoreDown:
                     default: KeepThenRefuseWrites
-                    description: 'What a node does when its unarchived log reaches `localLogBound`. Default: KeepThenRefuseWrites.'
+                    description: 'What a node does when its unarchived log reaches `localLogBound`. With `KeepThenRefuseWrites`, the node rejects writes until uploads work again. With `KeepThenDrop`, the node drops the oldest unarchived entries, which leaves a gap in the archive. Default: KeepThenRefuseWrites.'
                     enum:
                     - KeepThenRefuseWrites
                     - KeepThenDrop
                     type: string
                   path:
-                    description: 'Path in the bucket under which everything of this cluster is stored. No other cluster may use it. Default: `NAMESPACE/NAME` of this object, so that the same manifest finds its data again. Immutable.'
+                    description: Path (key prefix) in the bucket under which the cluster stores its archive. No other cluster may use the same path. The default is `NAMESPACE/NAME` of the KVCluster, so a cluster that is recreated from the same manifest finds its archive. Immutable.
                     maxLength: 512
                     minLength: 1
                     nullable: true
@@ -103,7 +103,7 @@ spec:
                     - message: 'spec.archive.path is not a path: write names of letters, digits, ''.'', ''_'' and ''-'', with ''/'' between them, such as shop/orders'
                       rule: self.matches('^[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*$')
                   retention:
-                    description: 'How far back a point-in-time restore can go, at least 24h, such as `168h`. Older data is deleted from the bucket, unless a KVBackup needs it. Default: nothing is removed.'
+                    description: How far back a point-in-time restore can go, such as `168h`. The value must be at least 24h. Older data is deleted from the bucket, unless a KVBackup needs it. By default, nothing is deleted.
                     maxLength: 20
                     nullable: true
                     type: string
@@ -118,7 +118,7 @@ spec:
                   message: 'spec.archive.path cannot be changed: restore the old path, or create a new cluster and restore into it'
                   rule: has(self.path) == has(oldSelf.path) && (!has(self.path) || self.path == oldSelf.path)
               auth:
-                description: 'Authentication of clients. Default: none, every client is accepted.'
+                description: Authentication of clients. By default, clients need no password.
                 nullable: true
                 properties:
                   passwordSecretRef:
@@ -140,7 +140,7 @@ spec:
                     - name
                     type: object
                   usersSecretRef:
-                    description: 'Secret whose entry `users.acl` lists users as Redis''s ACL file does: `user NAME RULE…` on each line. The user `default` is disabled unless it is listed there or has `passwordSecretRef`.'
+                    description: Secret that lists users in its entry `users.acl`. The format is that of a Redis ACL file, with one `user NAME RULE…` per line. The user `default` is disabled, unless `users.acl` lists it or `passwordSecretRef` is set.
                     nullable: true
                     properties:
                       name:
@@ -160,16 +160,16 @@ spec:
                   leaders:
                     tolerance: 1
                   rate: 100Mi
-                description: Balancing of shard leaders, and the rate limit for copying replicas.
+                description: Settings for balancing shard leaders over the nodes, and the rate limit for copying replicas.
                 properties:
                   leaders:
                     default:
                       tolerance: 1
-                    description: Distribution of shard leaders, which do most of the work.
+                    description: Settings for spreading shard leaders evenly over the nodes. Leaders do more work than followers.
                     properties:
                       tolerance:
                         default: 1
-                        description: 'Leaders are moved when a node''s number of shard leaders differs from its even share by more than this. Default: 1.'
+                        description: 'Number of leaders that a node may have above or below its even share. If the difference is larger, the operator moves leaders between nodes. Default: 1.'
                         format: int32
                         maximum: 1024.0
                         minimum: 1.0
@@ -177,7 +177,7 @@ spec:
                     type: object
                   rate:
                     default: 100Mi
-                    description: 'Maximum bytes per second that each node sends to copy replicas to other nodes, at least 1M. Checkpoints and backups share this rate. A lower rate disturbs clients less; a higher rate replaces lost replicas sooner. A change applies at once, without a restart. Default: 100Mi.'
+                    description: 'Maximum rate, in bytes per second, at which each node copies replicas to other nodes. The value must be at least 1M. Uploads of checkpoints and backups count against the same limit. A lower rate disturbs clients less; a higher rate replaces lost replicas sooner. A change applies at once, without a restart. Default: 100Mi.'
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
@@ -189,15 +189,15 @@ spec:
                   attachFirst: false
                   lostVolumes: []
                   policy: RestoreIfExists
-                description: Where the data of a new cluster comes from. Has no effect once the cluster has started.
+                description: Where the data of a new cluster comes from. These settings have no effect once the cluster has started.
                 properties:
                   attachFirst:
                     default: false
-                    description: 'If true, a restored cluster serves clients before it has downloaded its large files. A command that needs a missing file waits for it, and fails with LOADING after 5 s. If false, every file is downloaded and checked first. Default: false.'
+                    description: 'If true, a restored cluster serves clients before it has downloaded its large files. A command that needs a missing file waits for the download, and fails with `LOADING` if the file does not arrive within 5 s. If false, the cluster downloads and verifies every file before it serves clients. Default: false.'
                     type: boolean
                   lostVolumes:
                     default: []
-                    description: Pods whose volumes are lost for good, such as `orders-a-0`. A starting cluster waits until every pod has reported the contents of its volume, except for the pods listed here.
+                    description: Names of pods whose volumes are permanently lost, such as `orders-a-0`. Before it starts a cluster, the operator waits for every pod to report what its volume holds. The operator does not wait for the pods listed here.
                     items:
                       maxLength: 63
                       minLength: 1
@@ -207,14 +207,14 @@ spec:
                     x-kubernetes-list-type: set
                   policy:
                     default: RestoreIfExists
-                    description: 'Whether to start empty or from the bucket if all volumes are new. Volumes that hold data of the cluster are always used first. Default: RestoreIfExists.'
+                    description: 'How the cluster starts if all its volumes are new. `InitOnly` starts an empty cluster, and fails if the cluster''s path in the bucket holds an archive. `RestoreOnly` restores from the bucket, and fails if there is no archive. `RestoreIfExists` restores if there is an archive, and starts empty otherwise. Under every policy, volumes that already hold the cluster''s data take precedence. Default: RestoreIfExists.'
                     enum:
                     - InitOnly
                     - RestoreOnly
                     - RestoreIfExists
                     type: string
                   restoreRef:
-                    description: 'KVRestore of mode NewCluster that says what to restore. Default: the latest state under the cluster''s own path in the bucket.'
+                    description: KVRestore that specifies the archive and the point in time to restore. Its mode must be `NewCluster`. By default, the cluster restores the latest state from its own path in the bucket.
                     nullable: true
                     properties:
                       name:
@@ -233,11 +233,11 @@ spec:
               checkpoint:
                 default:
                   interval: 6h
-                description: Checkpoints in the archive. A restore reads the last checkpoint of each shard and replays the log that follows it.
+                description: Settings for checkpoints, the snapshots of each shard's data in the archive. A restore loads the last checkpoint of each shard, and then replays the log written after that checkpoint.
                 properties:
                   interval:
                     default: 6h
-                    description: 'Longest time between two checkpoints of a shard that was written to. A shorter interval makes restores faster, but uploads more data. Default: 6h.'
+                    description: 'Maximum time between two checkpoints of a shard that receives writes. A shorter interval makes restores faster, but uploads more data. Default: 6h.'
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
@@ -247,18 +247,18 @@ spec:
               deletionPolicy:
                 default:
                   volumes: Retain
-                description: What is deleted together with this object. The archive in the bucket is always kept.
+                description: Whether deleting the KVCluster also deletes its volumes. The archive in the bucket is always kept.
                 properties:
                   volumes:
                     default: Retain
-                    description: 'What happens to the volumes. Default: Retain.'
+                    description: 'Whether the volumes are kept or deleted when the KVCluster is deleted. Default: Retain.'
                     enum:
                     - Retain
                     - Delete
                     type: string
                 type: object
               featureLevel:
-                description: 'Which formats the nodes may write. The operator raises the cluster to this level, without a restart, once all nodes support it. It cannot be lowered, and versions that do not support it can no longer run the cluster. Default: a new cluster starts at the highest level that the operator and its nodes support; an existing or restored one keeps its level.'
+                description: 'Feature level of the cluster: a number that decides which data formats the nodes may write. The operator raises the cluster to this level once all nodes support it, without a restart. The level cannot be lowered. After a raise, Strata versions that do not support the new level can no longer run the cluster. By default, a new cluster starts at the highest level that the operator and the nodes support. An existing or restored cluster keeps its level by default.'
                 format: int32
                 minimum: 1.0
                 nullable: true
@@ -271,7 +271,7 @@ spec:
                 type: string
               leases:
                 default: true
-                description: 'Whether the leader of a shard answers reads without asking the other replicas, for 300 ms after a majority last confirmed it. Reads are linearizable either way, and several times cheaper with leases. Set this to false if your hypervisor stops a virtual machine''s clock while it pauses the machine. A change restarts the nodes one by one. Default: true.'
+                description: 'Whether shard leaders use leases for reads. For 300 ms after a majority has confirmed a leader, that leader answers reads without contacting the other replicas. Reads are linearizable with or without leases, but leases make them several times cheaper. Set this to false if your hypervisor stops the clock of a paused virtual machine. A change restarts the nodes one by one. Default: true.'
                 type: boolean
               limits:
                 default:
@@ -289,21 +289,21 @@ spec:
                       rule: self.matches('^[1-9][0-9]*(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
                   connections:
                     default: 10000
-                    description: 'Maximum number of client connections of a node, on both ports together. Default: 10000.'
+                    description: 'Maximum number of client connections per node, counting ports 6379 and 6380 together. Default: 10000.'
                     format: int32
                     maximum: 1000000.0
                     minimum: 1.0
                     type: integer
                   diskReserve:
                     default: 256Mi
-                    description: 'Free disk space below which a node rejects writes that add data; deletes still work. Default: 256Mi.'
+                    description: 'Minimum free disk space. A node with less free space rejects writes that add data. Deletes work until free space falls below half of this value. Default: 256Mi.'
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
                     - message: 'spec.limits.diskReserve is not a size: write a whole number above zero with a unit, such as 20Gi'
                       rule: self.matches('^[1-9][0-9]*(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
                   log:
-                    description: 'Size of a node''s Raft log on disk above which the node flushes memtables so that the log can be truncated. Entries that are not archived yet are kept beyond it, up to `archive.localLogBound`. Default: 25% of the memory in `spec.resources`, or 512Mi if there is none; at most 2Gi and an eighth of the volume.'
+                    description: Target size of a node's Raft log on disk. When the log grows beyond this size, the node flushes memtables so that it can truncate the log. Entries that are not archived yet are not truncated, so the log can grow further, up to `spec.archive.localLogBound`. The default is 25% of the memory in `spec.resources`, or 512Mi if no memory is set there. The default is capped at 2Gi and at an eighth of the volume.
                     maxLength: 20
                     nullable: true
                     type: string
@@ -392,11 +392,11 @@ spec:
                     type: array
                   enabled:
                     default: true
-                    description: 'Whether the operator creates a NetworkPolicy. The policy opens the client ports to `clients`, the metrics port to everybody, and the internal ports only to the storage nodes and the operator. If false, the operator deletes the policy that it created. Default: true.'
+                    description: 'Whether the operator creates a NetworkPolicy. The policy opens the client ports to the peers listed in `clients`, and the metrics port to everybody. Only the storage nodes and the operator may connect to the internal ports. If false, the operator deletes the policy that it created. Default: true.'
                     type: boolean
                 type: object
               nodes:
-                description: 'Number of storage nodes; each is a pod with a volume. They are distributed evenly over `spec.zones`. Can be changed at any time, also with `kubectl scale`: new nodes get replicas of existing shards, and nodes that are no longer needed are removed, with their volumes, once their replicas have been moved.'
+                description: Number of storage nodes. Each node is a pod with a volume. The nodes are distributed evenly over `spec.zones`. You can change the number at any time, in the manifest or with `kubectl scale`. When you scale up, the new nodes receive replicas of existing shards. When you scale down, the operator moves the replicas off the surplus nodes, and then deletes those nodes and their volumes.
                 format: int32
                 maximum: 256.0
                 minimum: 1.0
@@ -413,7 +413,7 @@ spec:
                   tolerations: []
                   volumeMounts: []
                   volumes: []
-                description: Additions to the pods of the storage nodes. A change restarts the nodes one by one.
+                description: Additional settings for the pods of the storage nodes. A change restarts the nodes one by one.
                 properties:
                   affinity:
                     description: Affinity, as in a Pod. It applies in addition to `spec.zones` and to the operator's preference for one pod per machine.
@@ -807,10 +807,10 @@ spec:
                     additionalProperties:
                       type: string
                     default: {}
-                    description: Additional annotations. Changing one is a way to restart all nodes one by one.
+                    description: Additional annotations. To trigger a rolling restart, change an annotation.
                     type: object
                   containerSecurityContext:
-                    description: 'Security context of the node''s container. It replaces the default as a whole. Default: a read-only root, no capabilities, no privilege escalation.'
+                    description: 'Security context of the node''s container. It replaces the whole default, and is not merged with it. Default: a read-only root file system, no capabilities, no privilege escalation.'
                     nullable: true
                     properties:
                       allowPrivilegeEscalation:
@@ -993,11 +993,11 @@ spec:
                     description: Labels that a Kubernetes node must have to run the pods.
                     type: object
                   priorityClassName:
-                    description: 'PriorityClass of the pods. Default: that of the Kubernetes cluster.'
+                    description: 'PriorityClass of the pods. Default: the Kubernetes cluster''s default PriorityClass.'
                     nullable: true
                     type: string
                   securityContext:
-                    description: 'Security context of the pods. It replaces the default as a whole. Default: user, group and fsGroup 65532, and the runtime''s seccomp profile.'
+                    description: Security context of the pods. It replaces the whole default, and is not merged with it. The default sets the user, group and fsGroup to 65532, and the seccomp profile to RuntimeDefault.
                     nullable: true
                     properties:
                       appArmorProfile:
@@ -1076,12 +1076,12 @@ spec:
                         type: object
                     type: object
                   serviceAccountName:
-                    description: 'Existing ServiceAccount that the pods run as. Default: that of the KVObjectStore''s `webIdentity`, or else `NAME-nodes`, which the operator creates.'
+                    description: Name of an existing ServiceAccount that the pods run as. By default, the pods use the ServiceAccount in the KVObjectStore's `webIdentity`. Without `webIdentity`, the operator creates the ServiceAccount `NAME-nodes` for them.
                     nullable: true
                     type: string
                   sidecars:
                     default: []
-                    description: Additional containers, as in a Pod. They start before the node, and stop after it.
+                    description: Additional containers, as in a Pod. They start before the node's container, and stop after it.
                     items:
                       properties:
                         args:
@@ -1741,7 +1741,7 @@ spec:
                     type: array
                   tolerations:
                     default: []
-                    description: Taints of machines that the pods tolerate.
+                    description: Tolerations, as in a Pod.
                     items:
                       properties:
                         effect:
@@ -2677,7 +2677,7 @@ spec:
                 properties:
                   maxStaleness:
                     default: 5s
-                    description: 'Maximum age of the data that a follower returns. A follower that cannot prove that its data is recent enough leaves the read to the leader. Has no effect with `leases: false`: then only leaders answer. A change restarts the nodes one by one. Default: 5s.'
+                    description: 'Maximum age of the data that a follower returns. If a follower cannot be sure that its data is that recent, the leader answers the read instead. With `leases: false`, only leaders answer reads, and this field has no effect. A change restarts the nodes one by one. Default: 5s.'
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
@@ -2685,7 +2685,7 @@ spec:
                       rule: self.matches('^[1-9][0-9]*(ms|s|m|h)$')
                   plainPort:
                     default: Leaders
-                    description: 'Which replica answers reads on the plain port, 6379. The value Followers has no effect with `leases: false`. A change restarts the nodes one by one. Default: Leaders.'
+                    description: 'Which replicas answer reads on port 6379, the port for clients without Redis Cluster support. With `Leaders`, reads are linearizable. With `Followers`, a read may return data that is up to `maxStaleness` old. `Followers` has no effect if `spec.leases` is false. A change restarts the nodes one by one. Default: Leaders.'
                     enum:
                     - Leaders
                     - Followers
@@ -2694,11 +2694,11 @@ spec:
               repair:
                 default:
                   after: 10m
-                description: When the operator replaces the replicas of an unresponsive node.
+                description: Settings for replacing the replicas of an unreachable node.
                 properties:
                   after:
                     default: 10m
-                    description: 'How long a node may be unreachable before its replicas are recreated on other nodes, at least 1m. A node counts as unreachable when a majority of the nodes cannot reach it. A node that returns earlier keeps its replicas. Replicas on lost volumes are replaced at once. Default: 10m.'
+                    description: 'How long a node may be unreachable before the operator recreates its replicas on other nodes. A value below 1m is treated as 1m. A node counts as unreachable when a majority of the nodes cannot reach it. A node that returns within this time keeps its replicas. If a node''s volume is lost, its replicas are replaced at once. Default: 10m.'
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
@@ -2707,7 +2707,7 @@ spec:
                 type: object
               replicationFactor:
                 default: 3
-                description: 'Number of replicas of each shard, an odd number. 3 replicas tolerate one failure, and 5 tolerate two. With 1 replica, losing a volume loses all its data that is not archived. Can be changed at any time: replicas are added or removed while the cluster serves. Default: 3.'
+                description: 'Number of replicas of each shard. The number must be odd. Three replicas tolerate one failure, and five tolerate two. With one replica, a lost volume means the loss of all data on it that is not archived yet. You can change the number at any time, and the cluster keeps serving while replicas are added or removed. Default: 3.'
                 format: int32
                 maximum: 9.0
                 minimum: 1.0
@@ -2719,11 +2719,11 @@ spec:
                 default:
                   limits: {}
                   requests: {}
-                description: CPU and memory of each storage node. A node's caches follow from its memory limit, else from its request, else from a quarter of the machine's memory. A change restarts the nodes one by one.
+                description: CPU and memory of each storage node. A node sizes its caches according to its memory limit, or to its memory request if there is no limit. If neither is set, the node assumes that it may use a quarter of the machine's memory. A change restarts the nodes one by one.
                 properties:
                   limits:
                     default: {}
-                    description: What each pod can use at most. A node that exceeds its memory limit is killed; it needs more than `limits.blockCache` and `limits.writeBuffer` together.
+                    description: Maximum CPU and memory of each pod. A node that exceeds its memory limit is killed. The memory limit must be at least 64Mi larger than the sum of `spec.limits.blockCache` and `spec.limits.writeBuffer`.
                     properties:
                       cpu:
                         description: 'CPU cores, such as `2` or `500m`. Default: not set.'
@@ -2769,7 +2769,7 @@ spec:
                   annotations: {}
                   labels: {}
                   type: ClusterIP
-                description: The Services that clients connect to. A change restarts nothing.
+                description: The Services that clients connect to. A change does not restart any pod.
                 properties:
                   annotations:
                     additionalProperties:
@@ -2784,27 +2784,27 @@ spec:
                     description: Additional labels of the Services.
                     type: object
                   loadBalancerClass:
-                    description: 'Implementation of the load balancers, for the type LoadBalancer. Default: that of the Kubernetes cluster.'
+                    description: 'The `loadBalancerClass` of the Services, if `type` is `LoadBalancer`. Default: the Kubernetes cluster''s default load balancer.'
                     nullable: true
                     type: string
                   loadBalancerSourceRanges:
-                    description: 'Networks that may connect, such as `10.0.0.0/8`, for the type LoadBalancer. Default: all.'
+                    description: 'IP ranges that may connect if `type` is `LoadBalancer`, such as `10.0.0.0/8`. Default: all addresses.'
                     items:
                       type: string
                     nullable: true
                     type: array
                   perNode:
-                    description: 'A Service `POD-ext` for each node, for Redis Cluster clients outside of Kubernetes. Clients of port 6379 do not need it. Default: none.'
+                    description: Creates a Service named `POD-ext` for each pod, so that Redis Cluster clients outside Kubernetes can reach every node. Clients on port 6379 do not need these Services. By default, they are not created.
                     nullable: true
                     properties:
                       annotations:
                         additionalProperties:
                           type: string
                         default: {}
-                        description: Annotations that are added to `spec.service.annotations` or replace them; `{pod}` in a value stands for the name of the pod.
+                        description: Annotations of the per-node Services. They are merged with `spec.service.annotations`, and take precedence if a key is in both. `{pod}` in a value is replaced by the name of the pod.
                         type: object
                       announcedHost:
-                        description: 'Host name of each node in `MOVED` and `CLUSTER SLOTS` replies, such as `{pod}.kv.example.com`, where `{pod}` stands for the name of the pod. The port is always 6380. All Redis Cluster clients must be able to reach it, also those within Kubernetes. Default: the pod''s name within Kubernetes.'
+                        description: 'Host name that each node announces in `MOVED` and `CLUSTER SLOTS` replies, such as `{pod}.kv.example.com`. `{pod}` is replaced by the name of the pod. The announced port is always 6380. All Redis Cluster clients must be able to reach this address, including clients inside Kubernetes. Default: the pod''s DNS name inside Kubernetes.'
                         maxLength: 200
                         nullable: true
                         type: string
@@ -2823,7 +2823,7 @@ spec:
                 type: object
               shards:
                 default: 16
-                description: 'Number of shards that the keys are divided into, at most 512. Default: 16. Immutable; a restored cluster has the shards of its source.'
+                description: 'Number of shards that the keys are divided into, at most 512. Default: 16. Immutable. A restored cluster ignores this field, and has as many shards as the cluster that it was restored from.'
                 format: int32
                 type: integer
                 x-kubernetes-validations:
@@ -2833,7 +2833,7 @@ spec:
                   rule: self == oldSelf
               slots:
                 default: All
-                description: 'Whether keys are spread over all 16,384 hash slots of Redis Cluster, or kept in one slot. Default: All. Immutable; a restored cluster keeps the layout of its source.'
+                description: 'How keys are assigned to hash slots. With `All`, keys are spread over 16,384 slots, as in Redis Cluster. With `One`, all keys are in one slot and one shard, so a transaction or script may use any keys. Default: All. Immutable. A restored cluster keeps the setting of the cluster that it was restored from.'
                 enum:
                 - All
                 - One
@@ -2851,7 +2851,7 @@ spec:
                     nullable: true
                     type: string
                   size:
-                    description: 'Size of each volume, such as `20Gi`. Can be raised if the storage class has `allowVolumeExpansion`: the volumes grow while the nodes keep running. If Kubernetes rejects the new size, the condition `Degraded` says why, and the old size can be set again.'
+                    description: Size of each volume, such as `20Gi`. You can raise the size if the StorageClass has `allowVolumeExpansion`. The volumes then grow while the nodes keep running. If Kubernetes rejects the new size, the condition `Degraded` gives the reason, and you can go back to the old size.
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
@@ -2866,12 +2866,12 @@ spec:
                   rule: has(self.className) == has(oldSelf.className) && (!has(self.className) || self.className == oldSelf.className)
               tables:
                 default: []
-                description: 'Additional tables. The default table always exists, and is configured by `spec.shards`, `spec.slots` and `spec.replicationFactor`. A client sees the table of the user it authenticates as. Tables are added, changed and dropped without a restart. Default: none.'
+                description: 'Additional tables. A table is a separate keyspace with its own shards. The table `default` always exists, and is configured by `spec.shards`, `spec.slots` and `spec.replicationFactor`. Each user belongs to one table, and a client sees only the table of its user. Adding, changing or dropping a table needs no restart. Default: none.'
                 items:
                   description: A keyspace with its own shards, replicas, users, channels and functions.
                   properties:
                     name:
-                      description: Name of the table, and of its user.
+                      description: Name of the table. The user that `passwordSecretRef` creates has the same name.
                       maxLength: 63
                       minLength: 1
                       type: string
@@ -2879,7 +2879,7 @@ spec:
                       - message: 'spec.tables[].name is not a name of a table: write lowercase letters, digits and ''-'', and not default, which every cluster has'
                         rule: self != 'default' && self.matches('^[a-z0-9][-a-z0-9]*$')
                     passwordSecretRef:
-                      description: 'Secret entry with the password of the table''s user. That user has the table''s name, and may run all commands except administrative ones. A new password applies within seconds. Needs `spec.auth`. Default: no such user; `ACL SETUSER USER table=NAME` binds any user to the table.'
+                      description: Secret entry with the password of the table's user. That user has the same name as the table, and may run all commands except administrative ones. A new password takes effect within seconds. This field requires `spec.auth`. Without this field, no user is created for the table. You can also bind any other user to the table with `ACL SETUSER USER table=NAME`.
                       nullable: true
                       properties:
                         key:
@@ -2897,7 +2897,7 @@ spec:
                       - name
                       type: object
                     replicationFactor:
-                      description: 'Number of replicas of each shard, an odd number. Can be changed while the table serves. Default: `spec.replicationFactor`.'
+                      description: 'Number of replicas of each shard. The number must be odd. You can change it while the table serves clients. Default: `spec.replicationFactor`.'
                       format: int32
                       maximum: 9.0
                       minimum: 1.0
@@ -2905,7 +2905,7 @@ spec:
                       type: integer
                     shards:
                       default: 16
-                      description: 'Number of shards that the table is created with. A KVLoad changes it to the number of shards of the load. All tables of a cluster together have at most 512. Default: 16. Immutable.'
+                      description: 'Number of shards that the table is created with. After a KVLoad, the table has as many shards as the loaded data set. A cluster can have at most 512 shards in all its tables together. Default: 16. Immutable.'
                       format: int32
                       maximum: 511.0
                       minimum: 1.0
@@ -2939,12 +2939,12 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               tiering:
-                description: Moves unused values from the volumes to the bucket. Requires `spec.archive`. If you remove this field, no more values move, and those in the bucket return to the volumes when clients use them.
+                description: Moves values that clients have not used recently from the volumes to the bucket. Requires `spec.archive`. If you remove this field, no more values move to the bucket. Values that are already in the bucket return to the volumes when clients use them.
                 nullable: true
                 properties:
                   coldAfter:
                     default: 168h
-                    description: 'A value moves to the bucket when no client has read or written it for this long, at least 1m. Default: 168h.'
+                    description: 'A value moves to the bucket when no client has read or written it for this long. The minimum is 1m. Default: 168h.'
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
@@ -2952,19 +2952,19 @@ spec:
                       rule: self.matches('^[1-9][0-9]*[mh]$')
                 type: object
               tls:
-                description: 'TLS on the client ports. Adding or removing it restarts the nodes one by one; a new certificate restarts nothing. Default: none, plaintext.'
+                description: TLS on the client ports. Adding or removing this field restarts the nodes one by one. Replacing the certificate needs no restart. By default, clients connect without TLS.
                 nullable: true
                 properties:
                   authorityOverlap:
                     default: 720h
-                    description: 'Delay between publishing a new certificate authority in the ConfigMap and using it on the nodes. Clients must reload the ConfigMap within this time. Default: 720h.'
+                    description: 'Time that clients get to trust a new CA when the operator replaces its CA. The operator publishes the new CA in the ConfigMap `NAME-tls-ca` at once, but the nodes keep their old certificate for this long. Clients must reload the ConfigMap within this time. Default: 720h.'
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
                     - message: 'spec.tls.authorityOverlap is not a duration: write a whole number above zero with ms, s, m or h, such as 60s'
                       rule: self.matches('^[1-9][0-9]*(ms|s|m|h)$')
                   clientCASecretRef:
-                    description: 'Secret whose entry `ca.crt` lists certificate authorities. A client that uses TLS must show a certificate of one of them, and still authenticates as `spec.auth` says. Default: none, clients need no certificate.'
+                    description: Secret with the CA certificates for verifying clients, in the entry `ca.crt`. A client that uses TLS must present a certificate signed by one of these CAs. The certificate does not replace the login that `spec.auth` requires. By default, clients need no certificate.
                     nullable: true
                     properties:
                       name:
@@ -2984,7 +2984,7 @@ spec:
                     type: string
                   names:
                     default: []
-                    description: DNS names or IP addresses that clients connect to. The operator adds them to the certificate that it issues. A certificate from `secretRef` must be valid for all of them or, if none are listed, for `NAME.NAMESPACE.svc` and `*.NAME-nodes.NAMESPACE.svc`.
+                    description: DNS names or IP addresses that clients connect to. The operator adds them to the certificate that it issues. If you supply your own certificate in `secretRef`, it must be valid for all these names, and for the hosts of `spec.service.perNode.announcedHost`. If neither is set, your certificate must be valid for `NAME.NAMESPACE.svc` and `*.NAME-nodes.NAMESPACE.svc`.
                     items:
                       maxLength: 253
                       minLength: 1
@@ -2992,7 +2992,7 @@ spec:
                     maxItems: 64
                     type: array
                   secretRef:
-                    description: 'Secret with the certificate of the nodes in `tls.crt` and its key in `tls.key`, as cert-manager writes it. Default: the operator issues one, and publishes its authority in the ConfigMap `NAME-tls-ca`.'
+                    description: Secret with the server certificate in `tls.crt` and its private key in `tls.key`. A Secret written by cert-manager has this format. By default, the operator issues the certificate, and publishes the CA certificate in the ConfigMap `NAME-tls-ca`.
                     nullable: true
                     properties:
                       name:
@@ -3005,7 +3005,7 @@ spec:
                     type: object
                 type: object
               tracesEndpoint:
-                description: 'OpenTelemetry collector that the storage nodes send traces to, by OTLP over gRPC, such as `http://collector.monitoring:4317`. A change restarts the nodes one by one. Default: none, no traces are recorded.'
+                description: URL of the OpenTelemetry collector that receives the traces of the storage nodes, such as `http://collector.monitoring:4317`. The protocol is OTLP over gRPC. A change restarts the nodes one by one. By default, no traces are recorded.
                 maxLength: 512
                 nullable: true
                 type: string
@@ -3013,7 +3013,7 @@ spec:
                 - message: 'spec.tracesEndpoint is not a URL: write http:// or https://, a host and a port, such as http://collector.monitoring:4317'
                   rule: self.matches(r'^https?://[^\s"\\]+$')
               tracesOneIn:
-                description: 'Sampling rate of traces: with the value N, one in N commands and uploads is traced. Used only with `tracesEndpoint`. A change restarts the nodes one by one. Default: 100.'
+                description: 'Sampling rate of traces. With the value N, a node traces one in N commands and one in N uploads to the bucket. This field has an effect only if `tracesEndpoint` is set. A change restarts the nodes one by one. Default: 100.'
                 format: int32
                 maximum: 1000000000.0
                 minimum: 1.0
@@ -3026,7 +3026,7 @@ spec:
                 properties:
                   leaderDrainTimeout:
                     default: 60s
-                    description: 'How long a node refuses leadership after it has handed over its shards for a restart. The limit lets the node lead again if the operator fails before it restarts the pod. Default: 60s.'
+                    description: 'Before a restart, a node transfers its shard leaderships to other nodes, and refuses to become a leader for this long. The timeout lets the node lead again if the operator fails before it restarts the pod. Default: 60s.'
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
@@ -3043,7 +3043,7 @@ spec:
                   rule: self.matches('^[0-9]+\\.[0-9]+\\.[0-9]+([-+][0-9A-Za-z.-]+)?$')
               zones:
                 default: []
-                description: 'Zones to run in: values of the label `topology.kubernetes.io/zone` of the Kubernetes nodes. Each zone gets a StatefulSet of its own, and the replicas of a shard are placed in as many zones as possible. Default: none; Kubernetes then chooses the machines, and puts two pods on the same machine only if no other machine has room. Immutable.'
+                description: 'Availability zones that the storage nodes run in. Each entry is a value of the Kubernetes node label `topology.kubernetes.io/zone`. Each zone gets its own StatefulSet, and the replicas of a shard are spread over as many zones as possible. Without zones, Kubernetes chooses the machines, and puts two pods on the same machine only if no other machine has room. Default: none. Immutable.'
                 items:
                   maxLength: 25
                   minLength: 1
@@ -3090,7 +3090,7 @@ spec:
             nullable: true
             properties:
               access:
-                description: The certificate and the users of the client ports, if any are declared.
+                description: State of the TLS certificate and of the Secret with users. Present only if the spec configures either of them.
                 nullable: true
                 properties:
                   certificateExpires:
@@ -3102,16 +3102,16 @@ spec:
                     additionalProperties:
                       type: string
                     default: {}
-                    description: Maps each Secret of `spec.tls` and `spec.auth.usersSecretRef` to the resourceVersion that all nodes have loaded. A Secret is not listed while its latest change is being rolled out or is rejected.
+                    description: The resourceVersion that all nodes have loaded, for each Secret named in `spec.tls` or `spec.auth.usersSecretRef`. A Secret is missing from this map while its latest change has not reached all nodes, or if that change was rejected.
                     type: object
                 type: object
               clusterId:
-                description: UUID of the cluster. A restore keeps it.
+                description: UUID of the cluster. A restored cluster keeps the UUID of the original cluster.
                 nullable: true
                 type: string
               conditions:
                 default: []
-                description: The conditions `Ready`, `Available`, `Progressing` and `Degraded`; with `spec.tls` or `spec.auth.usersSecretRef` also `ClientAccessReady`. `LimitsFit` is present, and false, while `spec.limits` is far too small or too large for the nodes' memory.
+                description: The conditions `Ready`, `Available`, `Progressing` and `Degraded`. A cluster with `spec.tls` or `spec.auth.usersSecretRef` also has the condition `ClientAccessReady`. The condition `LimitsFit` appears, with the status False, only while the sizes in `spec.limits` are far too small or too large for the nodes' memory.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -3147,34 +3147,34 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               dependsOnSource:
-                description: Present while a restored cluster needs the archive that it was restored from.
+                description: This field is present as long as a restored cluster still needs the archive that it was restored from.
                 nullable: true
                 properties:
                   absentBytes:
                     default: 0
-                    description: Bytes that an attach-first restore has yet to fetch, for all replicas together.
+                    description: Number of bytes that all replicas together still have to download, in a restore with `spec.bootstrap.attachFirst`.
                     format: int64
                     type: integer
                   deferredBytes:
                     default: 0
-                    description: Bytes that were not downloaded yet when the cluster began to serve.
+                    description: Number of bytes that were still to be downloaded when the cluster began to serve.
                     format: int64
                     type: integer
                   reason:
                     default: ''
-                    description: Why the cluster still needs its source.
+                    description: Why the cluster still needs the archive that it was restored from.
                     type: string
                 type: object
               featureLevel:
-                description: The feature level, which decides to which versions the cluster can be rolled back.
+                description: Feature level of the cluster. You can roll back only to Strata versions that support the current level.
                 nullable: true
                 properties:
                   current:
-                    description: The level in effect.
+                    description: The cluster's current feature level.
                     format: int32
                     type: integer
                   supported:
-                    description: The highest level that the operator and all nodes support. Absent while a node does not report.
+                    description: The highest level that the operator and all nodes support. This field is absent while any node does not respond to the operator.
                     format: int32
                     nullable: true
                     type: integer
@@ -3182,7 +3182,7 @@ spec:
                 - current
                 type: object
               incarnation:
-                description: Id of the cluster's history since it was created or last restored. Each restore starts a new one.
+                description: Id of the cluster's current incarnation. An incarnation is the period from the creation or a restore of the cluster until the next restore.
                 nullable: true
                 type: string
               members:
@@ -3201,7 +3201,7 @@ spec:
                       format: int32
                       type: integer
                     leaving:
-                      description: 'Whether the node is leaving the cluster: its replicas are being moved to other nodes.'
+                      description: Whether the node is being removed from the cluster. If so, its replicas are being moved to other nodes.
                       type: boolean
                     pod:
                       description: Name of the node's pod.
@@ -3225,7 +3225,7 @@ spec:
                       - Foreign
                       type: string
                     store:
-                      description: Id of the node's volume. An emptied volume gets a new id.
+                      description: Id of the node's volume. The id changes if the volume is wiped.
                       nullable: true
                       type: string
                     version:
@@ -3233,7 +3233,7 @@ spec:
                       nullable: true
                       type: string
                     zone:
-                      description: The node's zone; empty without `spec.zones`.
+                      description: Zone of the node. It is empty if `spec.zones` is not set.
                       type: string
                   required:
                   - leaders
@@ -3245,11 +3245,11 @@ spec:
                 type: array
               nodes:
                 default: 0
-                description: Number of pods that exist, for `kubectl scale`.
+                description: Number of pods that exist. The scale subresource reports this number.
                 format: int32
                 type: integer
               nodesReady:
-                description: Number of storage nodes that answer the operator, followed by `spec.nodes`, such as `3/3`.
+                description: Number of storage nodes that respond to the operator, out of `spec.nodes`, such as `3/3`.
                 nullable: true
                 type: string
               observedGeneration:
@@ -3278,7 +3278,7 @@ spec:
                       format: int32
                       type: integer
                     class:
-                      description: Class of the problem.
+                      description: Error class of the problem, such as `AccessDenied`.
                       enum:
                       - AccessDenied
                       - NoSuchBucket
@@ -3326,7 +3326,7 @@ spec:
                       description: What is wrong, and what to do about it.
                       type: string
                     retryable:
-                      description: Whether the operator tries again by itself.
+                      description: Whether the operator retries automatically.
                       type: boolean
                     since:
                       description: When the problem was first seen.
@@ -3341,12 +3341,12 @@ spec:
                   type: object
                 type: array
               recovery:
-                description: What can be restored from the bucket alone.
+                description: The range of times that can be restored from the bucket, even if all volumes are lost.
                 nullable: true
                 properties:
                   bytesAtRisk:
                     default: 0
-                    description: Log that is not in the bucket yet, in bytes.
+                    description: Size of the log that has not been uploaded to the bucket yet, in bytes.
                     format: int64
                     type: integer
                   earliest:
@@ -3356,12 +3356,12 @@ spec:
                     type: string
                   gaps:
                     default: []
-                    description: Parts of the log that the bucket does not have, one sentence each.
+                    description: Ranges of the log that are missing from the bucket. Each entry describes one gap.
                     items:
                       type: string
                     type: array
                   latest:
-                    description: 'The latest time that can be restored: every write acknowledged before it is in the bucket.'
+                    description: The latest time that can be restored. Every write that was acknowledged before this time is in the bucket.
                     format: date-time
                     nullable: true
                     type: string
@@ -3381,7 +3381,7 @@ spec:
                     format: int64
                     type: integer
                   expectedEnd:
-                    description: Expected end of the restore, at the current speed.
+                    description: Estimated time at which the restore will finish, based on the current speed.
                     format: date-time
                     nullable: true
                     type: string
@@ -3391,7 +3391,7 @@ spec:
                     type: string
                   parent:
                     default: ''
-                    description: The incarnation that is restored.
+                    description: The `status.incarnation` of the source cluster whose data is being restored.
                     type: string
                   percent:
                     default: 0
@@ -3404,7 +3404,7 @@ spec:
                 nullable: true
                 type: string
               selector:
-                description: Label selector of the pods, for `kubectl scale`.
+                description: Label selector of the pods. The scale subresource reports this selector.
                 nullable: true
                 type: string
               shards:
@@ -3413,12 +3413,12 @@ spec:
                 properties:
                   leaderSkew:
                     default: 0
-                    description: Largest difference between the number of leaders on a node and its even share.
+                    description: How unevenly shard leaders are spread. This is the largest number of leaders that any node has above or below its even share.
                     format: int32
                     type: integer
                   led:
                     default: 0
-                    description: Shards that have a leader, according to the leader or a replica that follows it.
+                    description: Number of shards that have a leader. A shard counts if its leader or one of its followers reports the leader to the operator.
                     format: int32
                     type: integer
                   total:
@@ -3428,12 +3428,12 @@ spec:
                     type: integer
                   underReplicated:
                     default: 0
-                    description: Shards with fewer replicas than `spec.replicationFactor`, or with one that does not keep up with the leader.
+                    description: Number of shards that have fewer replicas than `spec.replicationFactor`, or have a replica that lags behind the leader.
                     format: int32
                     type: integer
                   unknown:
                     default: 0
-                    description: Shards whose state is unknown, because too few of their nodes answer the operator.
+                    description: Number of shards whose state is unknown, because too few of their nodes respond to the operator.
                     format: int32
                     type: integer
                 type: object
@@ -3459,7 +3459,7 @@ spec:
                               format: int32
                               type: integer
                             class:
-                              description: Class of the problem.
+                              description: Error class of the problem, such as `AccessDenied`.
                               enum:
                               - AccessDenied
                               - NoSuchBucket
@@ -3507,7 +3507,7 @@ spec:
                               description: What is wrong, and what to do about it.
                               type: string
                             retryable:
-                              description: Whether the operator tries again by itself.
+                              description: Whether the operator retries automatically.
                               type: boolean
                             since:
                               description: When the problem was first seen.
@@ -3550,7 +3550,7 @@ spec:
                       type: string
                     replicas:
                       default: 0
-                      description: Lowest number of voting replicas among the table's shards.
+                      description: Number of voting replicas per shard. If the table's shards differ, this is the lowest number.
                       format: int32
                       type: integer
                     shards:
@@ -3561,12 +3561,12 @@ spec:
                   type: object
                 type: array
               tiering:
-                description: Values that `spec.tiering` has moved to the bucket.
+                description: Statistics about the values that tiering has moved to the bucket.
                 nullable: true
                 properties:
                   coldAfter:
                     default: ''
-                    description: Current idle time after which a value moves to the bucket, such as 168h. It is shorter than `spec.tiering.coldAfter` while volumes are more than 70% full.
+                    description: How long a value must currently be unused before it moves to the bucket, such as 168h. This time is shorter than `spec.tiering.coldAfter` while volumes are more than 70% full.
                     type: string
                   coldBytes:
                     description: Size of the values in the bucket, in bytes. Each value is stored once, not once per replica.
@@ -3578,17 +3578,17 @@ spec:
                     type: integer
                   deadBytes:
                     default: 0
-                    description: Size of deleted and overwritten values in the bucket, in bytes. Objects that are mostly garbage are rewritten.
+                    description: Size of deleted and overwritten values that still take up space in the bucket, in bytes. The cluster rewrites an object in the bucket when most of its values are deleted or overwritten.
                     format: int64
                     type: integer
                   hotBytes:
                     default: 0
-                    description: Size of the data on volumes, in bytes, counted once and not per replica.
+                    description: Size of the data on the volumes, in bytes. Only one replica of each shard is counted.
                     format: int64
                     type: integer
                   parentBytes:
                     default: 0
-                    description: Size of the values that are still in the path from which the cluster was restored, in bytes. They are copied to its own path.
+                    description: Size of the values that a restored cluster still reads from the archive that it was restored from, in bytes. The cluster copies these values into its own archive in the background.
                     format: int64
                     type: integer
                 required:
@@ -3606,12 +3606,12 @@ spec:
                       type: string
                     type: array
                   current:
-                    description: The pod that is being restarted, or is next.
+                    description: The pod that is being restarted, or that will be restarted next.
                     nullable: true
                     type: string
                   done:
                     default: 0
-                    description: Pods that run with the current spec.
+                    description: Number of pods that already run with the current spec.
                     format: int32
                     type: integer
                   total:
@@ -3621,33 +3621,33 @@ spec:
                     type: integer
                 type: object
               volumeSize:
-                description: Size that the volume claims of the nodes request, such as `20Gi`; the largest if they differ. `spec.storage.size` cannot be set below it.
+                description: Size that the nodes' PersistentVolumeClaims request, such as `20Gi`. If the claims differ, this is the largest size. You cannot set `spec.storage.size` below this size.
                 maxLength: 20
                 nullable: true
                 type: string
               waiting:
                 default: []
-                description: What the operator is waiting for, one sentence each.
+                description: Everything that the operator is currently waiting for. Each entry is one sentence.
                 items:
                   type: string
                 type: array
               work:
                 default: []
-                description: Up to ten of the replicas that are being copied to other nodes.
+                description: Replicas that are being copied to other nodes. At most ten are listed.
                 items:
                   description: A replica that is being copied to another node.
                   properties:
                     expectedEnd:
-                      description: Expected end of the copy, at its average speed so far.
+                      description: Estimated time at which the copy will finish, based on its average speed so far.
                       format: date-time
                       nullable: true
                       type: string
                     from:
-                      description: Pod whose replica the copy replaces. Absent if the copy adds a replica to the shard.
+                      description: Pod that holds the replica that is being replaced. This field is absent if the shard is gaining an additional replica.
                       nullable: true
                       type: string
                     percent:
-                      description: How much is copied, in percent. It may reach 100 a while before the copy has caught up with what was written meanwhile.
+                      description: Progress of the copy, in percent. After it reaches 100, the new replica may still need time to catch up with the writes made during the copy.
                       format: int32
                       nullable: true
                       type: integer

@@ -46,9 +46,9 @@ spec:
         properties:
           spec:
             description: |-
-              Creates a KVBackup at once and then by a schedule, and deletes those that are older than `keepFor`.
+              Creates one KVBackup immediately, and further KVBackups on a cron schedule. It deletes its backups when they are older than `keepFor`.
 
-              Its backups have the label `strata.dev/schedule`; remove the label from a backup to keep that backup. Deleting the schedule deletes no backup.
+              These backups have the label `strata.dev/schedule`. To keep a backup from expiring, remove that label from it. Deleting the KVScheduledBackup does not delete its backups.
             properties:
               clusterRef:
                 description: The KVCluster to back up. It must have `spec.archive`. Immutable.
@@ -66,19 +66,19 @@ spec:
                   rule: self == oldSelf
               keepFor:
                 default: 720h
-                description: 'How long each backup is kept. The newest complete one is never deleted, nor one that a KVRestore needs. Default: 720h.'
+                description: 'How long each backup is kept. The operator never deletes the newest complete backup, or a backup that a KVRestore needs. Default: 720h.'
                 maxLength: 20
                 type: string
                 x-kubernetes-validations:
                 - message: 'spec.keepFor is not a time of 1m or more: write a whole number above zero with m or h, such as 168h'
                   rule: self.matches('^[1-9][0-9]*[mh]$')
               schedule:
-                description: The five fields of cron, in UTC, such as `0 3 * * *`. If runs were missed, one backup is made for all of them.
+                description: Cron expression with five fields, in UTC, such as `0 3 * * *`. If several scheduled times were missed, the operator makes only one backup to catch up.
                 maxLength: 200
                 type: string
               suspend:
                 default: false
-                description: 'Neither creates nor deletes backups while true. Default: false.'
+                description: 'If true, the schedule neither creates nor deletes backups. Default: false.'
                 type: boolean
             required:
             - clusterRef
@@ -95,7 +95,7 @@ spec:
                 type: integer
               conditions:
                 default: []
-                description: The condition `Ready`. It is false while the schedule is invalid or suspended, and while its last backup is held up or has failed.
+                description: The condition `Ready`. It is false if the schedule is invalid or suspended, or if the last backup is blocked or has failed.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:

@@ -8,10 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::quantity::is_immutable;
 
-/// A backup: the state of a cluster at one time, kept in its bucket as a checkpoint of every shard and the log that follows it.
+/// A backup of a cluster at one point in time. It is stored in the cluster's bucket, and consists of a checkpoint of every shard and the
+/// log written after those checkpoints.
 ///
-/// Runs once, and stays Complete or Failed. The backup consists of files under the cluster's own path in the bucket, so it survives the
-/// loss of the cluster, but not the loss of the bucket.
+/// A KVBackup runs only once, and ends as Complete or Failed. Its files are under the cluster's own path in the bucket. The backup
+/// therefore survives the loss of the cluster, but not the loss of the bucket.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "strata.dev",
@@ -52,7 +53,7 @@ pub struct KVBackupStatus {
     /// KVObjectStore of the bucket that holds the backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub object_store: Option<String>,
-    /// Path in the bucket.
+    /// Path in the bucket under which the backup is stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
     /// The checkpoint of each shard, sorted by shard id.
@@ -66,10 +67,10 @@ pub struct KVBackupStatus {
     /// Point in time of the backup. Every write acknowledged before this time is included.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<Time>,
-    /// Number of shards whose checkpoint is in the bucket, and the total number of shards, such as `16/16`.
+    /// Number of shards whose checkpoint has been uploaded, out of all shards, such as `16/16`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shards: Option<String>,
-    /// Size of the backup in bytes. A restore fetches this much for each replica.
+    /// Size of the backup in bytes. A restore downloads this amount once per replica.
     pub bytes_total: i64,
     /// Why the backup is waiting, or why it failed.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -85,7 +86,7 @@ pub struct KVBackupStatus {
 pub struct BackupCheckpoint {
     /// Id of the shard.
     pub shard: String,
-    /// Number of the checkpoint's document in the bucket.
+    /// Sequence number of the checkpoint. The JSON file that describes the checkpoint in the bucket is named after this number.
     pub number: i64,
     /// Size of the checkpoint's files in bytes.
     pub bytes: i64,

@@ -26,10 +26,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A key-value cluster that speaks the Redis protocol. Its keys are divided into shards, each replicated by Raft on several storage nodes, and
-/// archived in an S3 bucket if `spec.archive` is set.
+/// A key-value cluster that speaks the Redis protocol. Its keys are divided into shards, and Raft replicates each shard on several storage
+/// nodes. If `spec.archive` is set, the data is also archived in an S3 bucket.
 ///
-/// If everything but the bucket is lost, applying the same manifest again restores the data.
+/// If you lose the cluster and its volumes but still have the bucket, apply the same manifest again to restore the data.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "strata.dev",
@@ -90,20 +90,21 @@ pub struct KVClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
-    /// Which formats the nodes may write. The operator raises the cluster to this level, without a restart, once all nodes support it. It cannot be
-    /// lowered, and versions that do not support it can no longer run the cluster. Default: a new cluster starts at the highest level that the
-    /// operator and its nodes support; an existing or restored one keeps its level.
+    /// Feature level of the cluster: a number that decides which data formats the nodes may write. The operator raises the cluster to this
+    /// level once all nodes support it, without a restart. The level cannot be lowered. After a raise, Strata versions that do not support
+    /// the new level can no longer run the cluster. By default, a new cluster starts at the highest level that the operator and the nodes
+    /// support. An existing or restored cluster keeps its level by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub feature_level: Option<i32>,
-    /// Number of storage nodes; each is a pod with a volume. They are distributed evenly over `spec.zones`. Can be changed at any time,
-    /// also with `kubectl scale`: new nodes get replicas of existing shards, and nodes that are no longer needed are removed, with their volumes, once
-    /// their replicas have been moved.
+    /// Number of storage nodes. Each node is a pod with a volume. The nodes are distributed evenly over `spec.zones`. You can change the
+    /// number at any time, in the manifest or with `kubectl scale`. When you scale up, the new nodes receive replicas of existing shards.
+    /// When you scale down, the operator moves the replicas off the surplus nodes, and then deletes those nodes and their volumes.
     #[schemars(range(min = 1, max = 256))]
     pub nodes: i32,
-    /// Zones to run in: values of the label `topology.kubernetes.io/zone` of the Kubernetes nodes. Each zone gets a StatefulSet of its own, and the
-    /// replicas of a shard are placed in as many zones as possible. Default: none; Kubernetes then chooses the machines, and puts two pods
-    /// on the same machine only if no other machine has room. Immutable.
+    /// Availability zones that the storage nodes run in. Each entry is a value of the Kubernetes node label `topology.kubernetes.io/zone`.
+    /// Each zone gets its own StatefulSet, and the replicas of a shard are spread over as many zones as possible. Without zones, Kubernetes
+    /// chooses the machines, and puts two pods on the same machine only if no other machine has room. Default: none. Immutable.
     #[serde(default)]
     #[schemars(length(max = 16), inner(length(min = 1, max = 25), regex(pattern = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")))]
     #[x_kube(
@@ -111,103 +112,106 @@ pub struct KVClusterSpec {
         validation = is_immutable("spec.zones", "volumes do not move between zones; create a new cluster and restore into it")
     )]
     pub zones: Vec<String>,
-    /// Number of replicas of each shard, an odd number. 3 replicas tolerate one failure, and 5 tolerate two. With 1 replica, losing a
-    /// volume loses all its data that is not archived. Can be changed at any time: replicas are added or removed while the cluster serves.
-    /// Default: 3.
+    /// Number of replicas of each shard. The number must be odd. Three replicas tolerate one failure, and five tolerate two. With one
+    /// replica, a lost volume means the loss of all data on it that is not archived yet. You can change the number at any time, and the
+    /// cluster keeps serving while replicas are added or removed. Default: 3.
     #[serde(default = "default_replication_factor")]
     #[schemars(range(min = 1, max = 9))]
     #[x_kube(validation = Rule::new("self % 2 == 1").message(
         "spec.replicationFactor must be odd: an even number survives no more losses than the odd one below it; choose 1, 3 or 5"
     ))]
     pub replication_factor: i32,
-    /// Number of shards that the keys are divided into, at most 512. Default: 16. Immutable; a restored cluster has the shards of its source.
+    /// Number of shards that the keys are divided into, at most 512. Default: 16. Immutable. A restored cluster ignores this field, and has
+    /// as many shards as the cluster that it was restored from.
     #[serde(default = "default_shards")]
     #[x_kube(
         validation = Rule::new("self >= 1 && self <= 512").message("spec.shards is out of bounds: choose between 1 and 512, 16 if in doubt"),
         validation = is_immutable("spec.shards", "create a new cluster and copy the data with strata-follow; a restore keeps the old shards")
     )]
     pub shards: i32,
-    /// Whether keys are spread over all 16,384 hash slots of Redis Cluster, or kept in one slot. Default: All. Immutable; a restored
-    /// cluster keeps the
-    /// layout of its source.
+    /// How keys are assigned to hash slots. With `All`, keys are spread over 16,384 slots, as in Redis Cluster. With `One`, all keys are in
+    /// one slot and one shard, so a transaction or script may use any keys. Default: All. Immutable. A restored cluster keeps the setting
+    /// of the cluster that it was restored from.
     #[serde(default)]
     #[x_kube(validation = is_immutable("spec.slots", "create a new cluster, and copy the data into it by Redis clients"))]
     pub slots: Slots,
-    /// Additional tables. The default table always exists, and is configured by `spec.shards`, `spec.slots` and `spec.replicationFactor`. A
-    /// client sees the table of the user it
-    /// authenticates as. Tables are added, changed and dropped without a restart. Default: none.
+    /// Additional tables. A table is a separate keyspace with its own shards. The table `default` always exists, and is configured by
+    /// `spec.shards`, `spec.slots` and `spec.replicationFactor`. Each user belongs to one table, and a client sees only the table of its
+    /// user. Adding, changing or dropping a table needs no restart. Default: none.
     #[serde(default)]
     #[schemars(length(max = 32), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub tables: Vec<TableSpec>,
-    /// Whether the leader of a shard answers reads without asking the other replicas, for 300 ms after a majority last confirmed it. Reads are
-    /// linearizable either way, and several times cheaper with leases. Set this to false if your hypervisor stops a virtual machine's clock
-    /// while it pauses the machine. A change restarts the nodes one by one. Default: true.
+    /// Whether shard leaders use leases for reads. For 300 ms after a majority has confirmed a leader, that leader answers reads without
+    /// contacting the other replicas. Reads are linearizable with or without leases, but leases make them several times cheaper. Set this
+    /// to false if your hypervisor stops the clock of a paused virtual machine. A change restarts the nodes one by one. Default: true.
     #[serde(default = "default_leases")]
     pub leases: bool,
     /// Volume of each storage node.
     pub storage: Storage,
-    /// CPU and memory of each storage node. A node's caches follow from its memory limit, else from its request, else from a quarter of the
-    /// machine's memory. A change restarts the nodes one by one.
+    /// CPU and memory of each storage node. A node sizes its caches according to its memory limit, or to its memory request if there is no
+    /// limit. If neither is set, the node assumes that it may use a quarter of the machine's memory. A change restarts the nodes one by
+    /// one.
     #[serde(default)]
     pub resources: Resources,
     /// Limits that each storage node enforces. A change restarts the nodes one by one.
     #[serde(default)]
     pub limits: Limits,
-    /// Additions to the pods of the storage nodes. A change restarts the nodes one by one.
+    /// Additional settings for the pods of the storage nodes. A change restarts the nodes one by one.
     #[serde(default)]
     pub pod_template: PodTemplate,
-    /// The Services that clients connect to. A change restarts nothing.
+    /// The Services that clients connect to. A change does not restart any pod.
     #[serde(default)]
     pub service: ServiceSettings,
     /// Settings of rolling restarts. The operator restarts one pod at a time, and only if every shard keeps a majority without that pod.
     #[serde(default)]
     pub update: Update,
-    /// Balancing of shard leaders, and the rate limit for copying replicas.
+    /// Settings for balancing shard leaders over the nodes, and the rate limit for copying replicas.
     #[serde(default)]
     pub balance: Balance,
     /// Reads from followers.
     #[serde(default)]
     pub reads: Reads,
-    /// When the operator replaces the replicas of an unresponsive node.
+    /// Settings for replacing the replicas of an unreachable node.
     #[serde(default)]
     pub repair: Repair,
-    /// Continuous archive of the log, and checkpoints, in an S3 bucket. Without an archive, losing the volumes loses the data. Can be set
-    /// only when the
-    /// cluster is created.
+    /// Continuous backup to an S3 bucket. The nodes upload their Raft log and periodic checkpoints (snapshots of each shard's data).
+    /// Without an archive, the data is lost if the volumes are lost. You can add this field only when you create the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<Archive>,
-    /// Checkpoints in the archive. A restore reads the last checkpoint of each shard and replays the log that follows it.
+    /// Settings for checkpoints, the snapshots of each shard's data in the archive. A restore loads the last checkpoint of each shard, and
+    /// then replays the log written after that checkpoint.
     #[serde(default)]
     pub checkpoint: Checkpoint,
-    /// Moves unused values from the volumes to the bucket. Requires `spec.archive`. If you remove this field, no more values move, and
-    /// those in the bucket return to the volumes when clients use them.
+    /// Moves values that clients have not used recently from the volumes to the bucket. Requires `spec.archive`. If you remove this field,
+    /// no more values move to the bucket. Values that are already in the bucket return to the volumes when clients use them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tiering: Option<Tiering>,
-    /// Where the data of a new cluster comes from. Has no effect once the cluster has started.
+    /// Where the data of a new cluster comes from. These settings have no effect once the cluster has started.
     #[serde(default)]
     pub bootstrap: Bootstrap,
-    /// Authentication of clients. Default: none, every client is accepted.
+    /// Authentication of clients. By default, clients need no password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<Auth>,
-    /// TLS on the client ports. Adding or removing it restarts the nodes one by one; a new certificate restarts nothing. Default: none, plaintext.
+    /// TLS on the client ports. Adding or removing this field restarts the nodes one by one. Replacing the certificate needs no restart. By
+    /// default, clients connect without TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<ClientTls>,
     /// Which pods may connect to the storage nodes.
     #[serde(default)]
     pub network_policy: NetworkPolicySettings,
-    /// OpenTelemetry collector that the storage nodes send traces to, by OTLP over gRPC, such as `http://collector.monitoring:4317`. A change restarts
-    /// the nodes one by one. Default: none, no traces are recorded.
+    /// URL of the OpenTelemetry collector that receives the traces of the storage nodes, such as `http://collector.monitoring:4317`. The
+    /// protocol is OTLP over gRPC. A change restarts the nodes one by one. By default, no traces are recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     #[x_kube(validation = Rule::new(r#"self.matches(r'^https?://[^\s"\\]+$')"#)
         .message("spec.tracesEndpoint is not a URL: write http:// or https://, a host and a port, such as http://collector.monitoring:4317"))]
     pub traces_endpoint: Option<String>,
-    /// Sampling rate of traces: with the value N, one in N commands and uploads is traced. Used only with `tracesEndpoint`. A change
-    /// restarts the nodes one by one. Default: 100.
+    /// Sampling rate of traces. With the value N, a node traces one in N commands and one in N uploads to the bucket. This field has an
+    /// effect only if `tracesEndpoint` is set. A change restarts the nodes one by one. Default: 100.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000_000))]
     pub traces_one_in: Option<i32>,
-    /// What is deleted together with this object. The archive in the bucket is always kept.
+    /// Whether deleting the KVCluster also deletes its volumes. The archive in the bucket is always kept.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
 }
@@ -263,8 +267,9 @@ fn leaves_room_for_data() -> Rule {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = keeps_class())]
 pub struct Storage {
-    /// Size of each volume, such as `20Gi`. Can be raised if the storage class has `allowVolumeExpansion`: the volumes grow while the nodes keep
-    /// running. If Kubernetes rejects the new size, the condition `Degraded` says why, and the old size can be set again.
+    /// Size of each volume, such as `20Gi`. You can raise the size if the StorageClass has `allowVolumeExpansion`. The volumes then grow
+    /// while the nodes keep running. If Kubernetes rejects the new size, the condition `Degraded` gives the reason, and you can go back to
+    /// the old size.
     #[x_kube(validation = is_bytes("spec.storage.size"))]
     pub size: Size,
     /// StorageClass of the volumes. Default: the default class of the Kubernetes cluster. Immutable.
@@ -286,8 +291,8 @@ pub struct Resources {
     /// CPU and memory that Kubernetes reserves for each pod.
     #[serde(default)]
     pub requests: Amounts,
-    /// What each pod can use at most. A node that exceeds its memory limit is killed; it needs more than `limits.blockCache` and
-    /// `limits.writeBuffer` together.
+    /// Maximum CPU and memory of each pod. A node that exceeds its memory limit is killed. The memory limit must be at least 64Mi larger
+    /// than the sum of `spec.limits.blockCache` and `spec.limits.writeBuffer`.
     #[serde(default)]
     pub limits: Amounts,
 }
@@ -310,7 +315,7 @@ pub struct Amounts {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Limits {
-    /// Maximum number of client connections of a node, on both ports together. Default: 10000.
+    /// Maximum number of client connections per node, counting ports 6379 and 6380 together. Default: 10000.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub connections: i32,
     /// Size of RocksDB's block cache, which all shards of a node share. Default: 35% of the node's memory.
@@ -321,13 +326,15 @@ pub struct Limits {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [is_bytes("spec.limits.writeBuffer")]))]
     pub write_buffer: Option<Size>,
-    /// Size of a node's Raft log on disk above which the node flushes memtables so that the log can be truncated. Entries that are not archived yet
-    /// are kept beyond it, up to `archive.localLogBound`. Default: 25% of the memory in `spec.resources`, or 512Mi if there is none; at most 2Gi and an
-    /// eighth of the volume.
+    /// Target size of a node's Raft log on disk. When the log grows beyond this size, the node flushes memtables so that it can truncate
+    /// the log. Entries that are not archived yet are not truncated, so the log can grow further, up to `spec.archive.localLogBound`. The
+    /// default is 25% of the memory in `spec.resources`, or 512Mi if no memory is set there. The default is capped at 2Gi and at an eighth
+    /// of the volume.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [is_bytes("spec.limits.log")]))]
     pub log: Option<Size>,
-    /// Free disk space below which a node rejects writes that add data; deletes still work. Default: 256Mi.
+    /// Minimum free disk space. A node with less free space rejects writes that add data. Deletes work until free space falls below half of
+    /// this value. Default: 256Mi.
     #[schemars(extend("x-kubernetes-validations" = [is_bytes("spec.limits.diskReserve")]))]
     pub disk_reserve: Size,
 }
@@ -345,16 +352,16 @@ pub struct PodTemplate {
     /// Additional labels.
     #[schemars(length(max = 32))]
     pub labels: BTreeMap<String, String>,
-    /// Additional annotations. Changing one is a way to restart all nodes one by one.
+    /// Additional annotations. To trigger a rolling restart, change an annotation.
     #[schemars(length(max = 32))]
     pub annotations: BTreeMap<String, String>,
     /// Labels that a Kubernetes node must have to run the pods.
     #[schemars(length(max = 32))]
     pub node_selector: BTreeMap<String, String>,
-    /// Taints of machines that the pods tolerate.
+    /// Tolerations, as in a Pod.
     #[schemars(length(max = 32))]
     pub tolerations: Vec<Toleration>,
-    /// PriorityClass of the pods. Default: that of the Kubernetes cluster.
+    /// PriorityClass of the pods. Default: the Kubernetes cluster's default PriorityClass.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub priority_class_name: Option<String>,
     /// Secrets with the credentials for pulling the image.
@@ -369,20 +376,22 @@ pub struct PodTemplate {
     /// pods of this cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
-    /// Existing ServiceAccount that the pods run as. Default: that of the KVObjectStore's `webIdentity`, or else `NAME-nodes`, which the operator creates.
+    /// Name of an existing ServiceAccount that the pods run as. By default, the pods use the ServiceAccount in the KVObjectStore's
+    /// `webIdentity`. Without `webIdentity`, the operator creates the ServiceAccount `NAME-nodes` for them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service_account_name: Option<String>,
-    /// Security context of the pods. It replaces the default as a whole. Default: user, group and fsGroup 65532, and the runtime's seccomp profile.
+    /// Security context of the pods. It replaces the whole default, and is not merged with it. The default sets the user, group and fsGroup
+    /// to 65532, and the seccomp profile to RuntimeDefault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub security_context: Option<PodSecurityContext>,
-    /// Security context of the node's container. It replaces the default as a whole. Default: a read-only root, no capabilities, no
-    /// privilege escalation.
+    /// Security context of the node's container. It replaces the whole default, and is not merged with it. Default: a read-only root file
+    /// system, no capabilities, no privilege escalation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub container_security_context: Option<SecurityContext>,
     /// Additional environment variables of the node's container, as in a Pod.
     #[schemars(length(max = 64))]
     pub env: Vec<EnvVar>,
-    /// Additional containers, as in a Pod. They start before the node, and stop after it.
+    /// Additional containers, as in a Pod. They start before the node's container, and stop after it.
     #[schemars(length(max = 8))]
     pub sidecars: Vec<Container>,
     /// Additional volumes, as in a Pod.
@@ -409,8 +418,8 @@ pub enum ImagePullPolicy {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Update {
-    /// How long a node refuses leadership after it has handed over its shards for a restart. The limit lets the node lead again if the
-    /// operator fails before it restarts the pod. Default: 60s.
+    /// Before a restart, a node transfers its shard leaderships to other nodes, and refuses to become a leader for this long. The timeout
+    /// lets the node lead again if the operator fails before it restarts the pod. Default: 60s.
     #[schemars(extend("x-kubernetes-validations" = [is_period("spec.update.leaderDrainTimeout")]))]
     pub leader_drain_timeout: Period,
 }
@@ -425,11 +434,11 @@ impl Default for Update {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Balance {
-    /// Distribution of shard leaders, which do most of the work.
+    /// Settings for spreading shard leaders evenly over the nodes. Leaders do more work than followers.
     pub leaders: LeaderBalance,
-    /// Maximum bytes per second that each node sends to copy replicas to other nodes, at least 1M. Checkpoints and backups share this rate.
-    /// A lower rate disturbs clients less; a higher rate replaces lost replicas sooner. A change applies at once, without a restart.
-    /// Default: 100Mi.
+    /// Maximum rate, in bytes per second, at which each node copies replicas to other nodes. The value must be at least 1M. Uploads of
+    /// checkpoints and backups count against the same limit. A lower rate disturbs clients less; a higher rate replaces lost replicas
+    /// sooner. A change applies at once, without a restart. Default: 100Mi.
     #[schemars(extend("x-kubernetes-validations" = [is_rate("spec.balance.rate")]))]
     pub rate: Size,
 }
@@ -444,7 +453,8 @@ impl Default for Balance {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LeaderBalance {
-    /// Leaders are moved when a node's number of shard leaders differs from its even share by more than this. Default: 1.
+    /// Number of leaders that a node may have above or below its even share. If the difference is larger, the operator moves leaders
+    /// between nodes. Default: 1.
     #[schemars(range(min = 1, max = 1_024))]
     pub tolerance: i32,
 }
@@ -459,13 +469,14 @@ impl Default for LeaderBalance {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Reads {
-    /// Maximum age of the data that a follower returns. A follower that cannot prove that its data is recent enough leaves the read to the
-    /// leader. Has no effect with
-    /// `leases: false`: then only leaders answer. A change restarts the nodes one by one. Default: 5s.
+    /// Maximum age of the data that a follower returns. If a follower cannot be sure that its data is that recent, the leader answers the
+    /// read instead. With `leases: false`, only leaders answer reads, and this field has no effect. A change restarts the nodes one by one.
+    /// Default: 5s.
     #[schemars(extend("x-kubernetes-validations" = [is_period("spec.reads.maxStaleness")]))]
     pub max_staleness: Period,
-    /// Which replica answers reads on the plain port, 6379. The value Followers has no effect with `leases: false`. A change restarts the
-    /// nodes one by one. Default: Leaders.
+    /// Which replicas answer reads on port 6379, the port for clients without Redis Cluster support. With `Leaders`, reads are
+    /// linearizable. With `Followers`, a read may return data that is up to `maxStaleness` old. `Followers` has no effect if `spec.leases`
+    /// is false. A change restarts the nodes one by one. Default: Leaders.
     pub plain_port: ReadFrom,
 }
 
@@ -490,9 +501,9 @@ pub enum ReadFrom {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Repair {
-    /// How long a node may be unreachable before its replicas are recreated on other nodes, at least 1m. A node counts as unreachable when
-    /// a majority of the nodes cannot reach it. A node that returns earlier
-    /// keeps its replicas. Replicas on lost volumes are replaced at once. Default: 10m.
+    /// How long a node may be unreachable before the operator recreates its replicas on other nodes. A value below 1m is treated as 1m. A
+    /// node counts as unreachable when a majority of the nodes cannot reach it. A node that returns within this time keeps its replicas. If
+    /// a node's volume is lost, its replicas are replaced at once. Default: 10m.
     #[schemars(extend("x-kubernetes-validations" = [is_period("spec.repair.after")]))]
     pub after: Period,
 }
@@ -508,33 +519,36 @@ impl Default for Repair {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = keeps_path())]
 pub struct Archive {
-    /// KVObjectStore that describes the bucket. Immutable; the credentials in its Secret can be changed.
+    /// KVObjectStore that describes the bucket. The reference is immutable, but you can change the credentials in the KVObjectStore's
+    /// Secret.
     #[x_kube(validation = is_immutable("spec.archive.objectStoreRef", "to move the archive, copy the bucket and then change the endpoint of the KVObjectStore"))]
     pub object_store_ref: Reference,
-    /// Path in the bucket under which everything of this cluster is stored. No other cluster may use it. Default: `NAMESPACE/NAME` of this object, so
-    /// that the same manifest finds its data again. Immutable.
+    /// Path (key prefix) in the bucket under which the cluster stores its archive. No other cluster may use the same path. The default is
+    /// `NAMESPACE/NAME` of the KVCluster, so a cluster that is recreated from the same manifest finds its archive. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*$')")
         .message("spec.archive.path is not a path: write names of letters, digits, '.', '_' and '-', with '/' between them, such as shop/orders"))]
     pub path: Option<String>,
-    /// Longest time that committed writes are collected before they are uploaded. Losing all volumes loses the writes of about this last
-    /// interval. Between 10ms and 60s.
-    /// Default: 1s.
+    /// Maximum time for which a node buffers committed writes before it uploads them to the bucket. If all volumes are lost, you lose
+    /// roughly the writes of the last interval. A value below 10ms is treated as 10ms, and a value above 60s as 60s. Default: 1s.
     #[serde(default = "default_flush_interval")]
     #[x_kube(validation = is_period("spec.archive.flushInterval"))]
     pub flush_interval: Period,
-    /// Maximum size of the unarchived log that a node keeps while the bucket is unavailable, such as `5Gi`. Above this size,
-    /// `onStoreDown` applies. At most half of `spec.storage.size`. Default: a quarter of the volume, but not less than `spec.limits.log`.
+    /// Maximum size of the unarchived log that a node keeps while the bucket is unavailable, such as `5Gi`. `onStoreDown` decides what
+    /// happens when the log reaches this size. The value must not exceed half of `spec.storage.size`. Default: a quarter of the volume, but
+    /// not less than `spec.limits.log`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = is_bytes("spec.archive.localLogBound"))]
     pub local_log_bound: Option<Size>,
-    /// How far back a point-in-time restore can go, at least 24h, such as `168h`. Older data is deleted from the bucket, unless a KVBackup
-    /// needs it. Default: nothing is removed.
+    /// How far back a point-in-time restore can go, such as `168h`. The value must be at least 24h. Older data is deleted from the bucket,
+    /// unless a KVBackup needs it. By default, nothing is deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = is_days("spec.archive.retention"))]
     pub retention: Option<Period>,
-    /// What a node does when its unarchived log reaches `localLogBound`. Default: KeepThenRefuseWrites.
+    /// What a node does when its unarchived log reaches `localLogBound`. With `KeepThenRefuseWrites`, the node rejects writes until uploads
+    /// work again. With `KeepThenDrop`, the node drops the oldest unarchived entries, which leaves a gap in the archive. Default:
+    /// KeepThenRefuseWrites.
     #[serde(default)]
     pub on_store_down: OnStoreDown,
 }
@@ -571,7 +585,7 @@ pub enum OnStoreDown {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Checkpoint {
-    /// Longest time between two checkpoints of a shard that was written to. A shorter interval makes restores faster, but uploads more
+    /// Maximum time between two checkpoints of a shard that receives writes. A shorter interval makes restores faster, but uploads more
     /// data. Default: 6h.
     #[schemars(extend("x-kubernetes-validations" = [is_period("spec.checkpoint.interval")]))]
     pub interval: Period,
@@ -588,7 +602,7 @@ impl Default for Checkpoint {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Tiering {
-    /// A value moves to the bucket when no client has read or written it for this long, at least 1m. Default: 168h.
+    /// A value moves to the bucket when no client has read or written it for this long. The minimum is 1m. Default: 168h.
     #[schemars(extend("x-kubernetes-validations" = [is_minutes("spec.tiering.coldAfter")]))]
     pub cold_after: Period,
 }
@@ -604,17 +618,21 @@ impl Default for Tiering {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("x-kubernetes-validations" = [agrees_with_policy()]))]
 pub struct Bootstrap {
-    /// Whether to start empty or from the bucket if all volumes are new. Volumes that hold data of the cluster are always used first. Default:
+    /// How the cluster starts if all its volumes are new. `InitOnly` starts an empty cluster, and fails if the cluster's path in the bucket
+    /// holds an archive. `RestoreOnly` restores from the bucket, and fails if there is no archive. `RestoreIfExists` restores if there is
+    /// an archive, and starts empty otherwise. Under every policy, volumes that already hold the cluster's data take precedence. Default:
     /// RestoreIfExists.
     pub policy: BootstrapPolicy,
-    /// KVRestore of mode NewCluster that says what to restore. Default: the latest state under the cluster's own path in the bucket.
+    /// KVRestore that specifies the archive and the point in time to restore. Its mode must be `NewCluster`. By default, the cluster
+    /// restores the latest state from its own path in the bucket.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore_ref: Option<Reference>,
     /// If true, a restored cluster serves clients before it has downloaded its large files. A command that needs a missing file waits for
-    /// it, and fails with LOADING after 5 s. If false, every file is downloaded and checked first. Default: false.
+    /// the download, and fails with `LOADING` if the file does not arrive within 5 s. If false, the cluster downloads and verifies every
+    /// file before it serves clients. Default: false.
     pub attach_first: bool,
-    /// Pods whose volumes are lost for good, such as `orders-a-0`. A starting cluster waits until every pod has reported the contents of
-    /// its volume, except for the pods listed here.
+    /// Names of pods whose volumes are permanently lost, such as `orders-a-0`. Before it starts a cluster, the operator waits for every pod
+    /// to report what its volume holds. The operator does not wait for the pods listed here.
     #[schemars(length(max = 256), inner(length(min = 1, max = 63)))]
     #[schemars(extend("x-kubernetes-list-type" = "set"))]
     pub lost_volumes: Vec<String>,
@@ -642,8 +660,9 @@ pub enum BootstrapPolicy {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NetworkPolicySettings {
-    /// Whether the operator creates a NetworkPolicy. The policy opens the client ports to `clients`, the metrics port to everybody, and the
-    /// internal ports only to the storage nodes and the operator. If false, the operator deletes the policy that it created. Default: true.
+    /// Whether the operator creates a NetworkPolicy. The policy opens the client ports to the peers listed in `clients`, and the metrics
+    /// port to everybody. Only the storage nodes and the operator may connect to the internal ports. If false, the operator deletes the
+    /// policy that it created. Default: true.
     pub enabled: bool,
     /// Who may connect to the client ports, in the syntax of a NetworkPolicy's `from`. Default: everybody.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -661,7 +680,7 @@ impl Default for NetworkPolicySettings {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DeletionPolicy {
-    /// What happens to the volumes. Default: Retain.
+    /// Whether the volumes are kept or deleted when the KVCluster is deleted. Default: Retain.
     pub volumes: VolumePolicy,
 }
 

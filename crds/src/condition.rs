@@ -156,11 +156,11 @@ impl ErrorClass {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Problem {
-    /// Class of the problem.
+    /// Error class of the problem, such as `AccessDenied`.
     pub class: ErrorClass,
     /// What is wrong, and what to do about it.
     pub message: String,
-    /// Whether the operator tries again by itself.
+    /// Whether the operator retries automatically.
     pub retryable: bool,
     /// When the problem was first seen.
     pub since: Time,

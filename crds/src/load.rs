@@ -6,12 +6,11 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Replaces all keys of a table with those that `strata-load build` wrote to the bucket. The old keys are served until the new ones are
-/// completely loaded, and clients
-/// see either all of the old ones or all of the new ones.
+/// Replaces all keys of a table with a data set that `strata-load build` wrote to the bucket. The table serves its old keys until the new
+/// data set is completely loaded. Clients never see a mix of old and new keys.
 ///
-/// Runs once, and stays Complete or Failed. To cancel a load that has not replaced the table yet, delete the KVLoad or create a newer one
-/// for the same table. Immutable.
+/// A KVLoad runs only once, and ends as Complete or Failed. To cancel a load that has not replaced the table yet, delete the KVLoad or
+/// create a newer one for the same table. The spec is immutable.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "strata.dev",
@@ -35,12 +34,13 @@ use serde::{Deserialize, Serialize};
 pub struct KVLoadSpec {
     /// The KVCluster to load into. It must have `spec.archive`.
     pub cluster_ref: Reference,
-    /// Name of the table to replace, from the KVCluster's `spec.tables`.
+    /// Name of the table to replace. The table must be listed in the KVCluster's `spec.tables`.
     #[schemars(length(min = 1, max = 63))]
     #[x_kube(validation = Rule::new("self != 'default'")
         .message("spec.table is the default table, which cannot be replaced: declare a table in spec.tables of the KVCluster, and name that"))]
     pub table: String,
-    /// The `--path` of `strata-load build`, in the bucket of the cluster's archive. It is only read, and can be deleted once the load is Complete.
+    /// Path of the data set, as passed to `strata-load build --path`. The path must be in the same bucket as the cluster's archive. The
+    /// load only reads from this path, and you can delete the path once the load is Complete.
     #[schemars(length(min = 1, max = 512))]
     #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*$')")
         .message("spec.path is not a path: write names of letters, digits, '.', '_' and '-', with '/' between them, such as loads/features/monday"))]

@@ -6,11 +6,12 @@ use kube::{CustomResource, KubeSchema, core::Rule};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// An S3 bucket and how to reach it, for the archives of clusters. KVClusters and KVRestores refer to it.
+/// Connection settings for an S3 bucket in which clusters store their archives. KVClusters and KVRestores refer to this object.
 ///
-/// To rotate the credentials, change the Secret. Nodes read it from mounted files, which Kubernetes updates within about a minute, and need no
-/// restart. New credentials are not tested first: keep the old ones valid until all nodes have the new ones. When this object changes, the
-/// operator tests it, and then restarts the nodes one by one.
+/// To rotate the credentials, change the Secret. The nodes need no restart, because they read the Secret from mounted files, which
+/// Kubernetes updates within about a minute. The operator does not test new credentials before the nodes use them. Keep the old credentials
+/// valid until all nodes have the new ones. When you change the KVObjectStore itself, the operator tests the new settings, and then
+/// restarts the nodes one by one.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "strata.dev",
@@ -37,37 +38,39 @@ pub struct KVObjectStoreSpec {
     #[x_kube(validation = Rule::new("self == oldSelf")
         .message("spec.bucket cannot be changed: clusters would lose sight of their archive; create another KVObjectStore"))]
     pub bucket: String,
-    /// URL of the S3 server, such as `https://s3.example.com`. Default: Amazon's for the region.
+    /// URL of the S3 server, such as `https://s3.example.com`. Default: the Amazon S3 endpoint of `region`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     #[x_kube(validation = Rule::new("self.matches('^https?://[^/]+/?$')")
         .message("spec.endpoint is not an endpoint: write http:// or https:// and a host without a path, such as https://s3.example.com"))]
     pub endpoint: Option<String>,
-    /// Region that requests are signed for. Stores without regions accept the default. Default: us-east-1.
+    /// Region that requests are signed for. If your S3 server has no regions, keep the default. Default: us-east-1.
     #[serde(default = "default_region")]
     #[schemars(length(min = 1, max = 63))]
     pub region: String,
-    /// Whether URLs have the bucket in the path. If false, it is part of the host name (virtual-host addressing). Default: true.
+    /// Whether to use path-style addressing, with the bucket name in the path of the URL. If false, the bucket name is part of the host
+    /// name (virtual-host addressing). Default: true.
     #[serde(default = "default_path_style")]
     pub path_style: bool,
-    /// Secret with the entries `accessKeyID` and `secretAccessKey`. Set either this, `webIdentity` or `ambientCredentials`.
+    /// Secret with the entries `accessKeyID` and `secretAccessKey`. Set exactly one of `credentialsSecretRef`, `webIdentity` and
+    /// `ambientCredentials`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials_secret_ref: Option<Reference>,
     /// Whether the access key of `credentialsSecretRef` is temporary. If so, the Secret needs a third entry, `sessionToken`. Default: false.
     #[serde(default)]
     pub session_token: bool,
-    /// A role that is assumed with the token of a ServiceAccount, as with IAM roles for service accounts (IRSA).
+    /// IAM role that the nodes and the operator assume by presenting a ServiceAccount token, as with IAM roles for service accounts (IRSA).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub web_identity: Option<WebIdentity>,
-    /// Whether the nodes and the operator each use the credentials of their own pod or machine: EKS Pod Identity, or the instance's role. The operator's
-    /// chart must list the bucket in `s3.ambientBuckets`. Default: false.
+    /// Whether the nodes and the operator use the AWS credentials of their own pod or machine, such as EKS Pod Identity or an instance
+    /// role. The bucket must be listed in the value `s3.ambientBuckets` of the operator's Helm chart. Default: false.
     #[serde(default)]
     pub ambient_credentials: bool,
-    /// Secret whose entry `ca.crt` has the PEM certificates that `endpoint` and `webIdentity.stsEndpoint` are checked against. Default: the public
-    /// certificate authorities.
+    /// Secret with CA certificates in PEM format, in the entry `ca.crt`. They are used to verify the TLS certificates of `endpoint` and
+    /// `webIdentity.stsEndpoint`. Default: the public certificate authorities.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_secret_ref: Option<Reference>,
-    /// Server-side encryption of new objects. Existing objects stay as they are. Default: that of the bucket.
+    /// Server-side encryption of new objects. Existing objects stay as they are. Default: the bucket's own encryption setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<Encryption>,
 }
@@ -88,16 +91,16 @@ fn has_region_for_sts() -> Rule {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WebIdentity {
-    /// The role, such as `arn:aws:iam::111122223333:role/strata`.
+    /// ARN of the role, such as `arn:aws:iam::111122223333:role/strata`.
     #[serde(rename = "roleARN")]
     #[schemars(length(max = 2_048), regex(pattern = "^arn:[!-~]+$"))]
     pub role_arn: String,
-    /// ServiceAccount of this namespace. The nodes run as it, and the operator requests tokens for it. The operator's chart must list the name in
-    /// `s3.serviceAccounts`.
+    /// Name of a ServiceAccount in this namespace. The storage nodes run as this ServiceAccount, and the operator requests tokens for it.
+    /// The name must be listed in the value `s3.serviceAccounts` of the operator's Helm chart.
     #[schemars(length(max = 253), regex(pattern = "^[a-z0-9][-a-z0-9.]*$"))]
     pub service_account_name: String,
-    /// URL of the STS server, such as `https://sts.example.com`, which is also the audience of the tokens. Default: Amazon's for the region, with the
-    /// audience `sts.amazonaws.com`.
+    /// URL of the STS server, such as `https://sts.example.com`. This URL is also the audience of the ServiceAccount tokens. By default,
+    /// the AWS STS endpoint of `region` is used, with the audience `sts.amazonaws.com`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512), regex(pattern = "^https?://[!-~]+$"))]
     pub sts_endpoint: Option<String>,
@@ -115,7 +118,7 @@ impl WebIdentity {
 #[x_kube(validation = Rule::new("!has(self.kmsKeyID) || self.type == 'SSE-KMS'")
     .message("spec.encryption.kmsKeyID is for SSE-KMS: set spec.encryption.type to SSE-KMS, or remove the key"))]
 pub struct Encryption {
-    /// Who keeps the keys: the store, or a key management service.
+    /// Type of encryption. With `SSE-S3`, the object store manages the encryption keys. With `SSE-KMS`, a key management service does.
     #[serde(rename = "type")]
     pub kind: EncryptionKind,
     /// Id or ARN of the key for SSE-KMS. Default: the store's default key.
@@ -135,22 +138,23 @@ pub enum EncryptionKind {
     Kms,
 }
 
-/// State of a bucket. The operator tests it every 30 seconds by writing, reading, listing and deleting a small object.
+/// State of a bucket. The operator tests the bucket every 30 seconds by writing, reading, listing and deleting a small object.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KVObjectStoreStatus {
     /// The `metadata.generation` that this status describes.
     pub observed_generation: i64,
-    /// The last spec that passed a test, as JSON. Nodes keep using it while a newer spec fails the test.
+    /// The last spec that passed the operator's test of the bucket, as JSON. If a newer spec fails the test, the nodes keep using the spec
+    /// stored here.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verified_spec: Option<String>,
-    /// Time of the last test.
+    /// When the operator last tested the bucket.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probed_at: Option<Time>,
     /// The `metadata.resourceVersion` of each Secret that the last test used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials_version: Option<String>,
-    /// Why the last test failed.
+    /// Why the last test of the bucket failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<Problem>,
     /// The condition `Ready`.

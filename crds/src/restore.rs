@@ -6,10 +6,11 @@ use kube::{CustomResource, KubeSchema, core::Rule};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Restores the latest or an earlier state of a cluster from a bucket into a new KVCluster. In mode Plan, it only reports what a restore would do.
+/// Restores a cluster's archive from a bucket into a new KVCluster. You can restore the latest state or an earlier one. In mode `Plan`, the
+/// KVRestore only reports what a restore would do.
 ///
-/// The new KVCluster refers to it with `spec.bootstrap.restoreRef`. The source archive is only read. Runs once, and stays Complete or
-/// Failed.
+/// The new KVCluster names the KVRestore in `spec.bootstrap.restoreRef`. A restore leaves the data in the source archive unchanged. A
+/// KVRestore runs only once, and ends as Complete or Failed.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "strata.dev",
@@ -32,18 +33,19 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct KVRestoreSpec {
-    /// Whether to restore, or only to plan it. Immutable.
+    /// `NewCluster` restores the data into a new KVCluster. `Plan` only reports in `status.plan` what a restore would do. Immutable.
     #[x_kube(validation = is_immutable("spec.mode", "create another KVRestore"))]
     pub mode: RestoreMode,
-    /// What to restore from. Immutable.
+    /// The archive to restore from. Immutable.
     #[x_kube(validation = is_immutable("spec.source", "create another KVRestore"))]
     pub source: RestoreSource,
     /// Which state to restore. Immutable.
     #[serde(default)]
     #[x_kube(validation = is_immutable("spec.target", "create another KVRestore"))]
     pub target: RestoreTarget,
-    /// What to do if the archive ends before the target time, or the log of the target backup has a gap. Decided before any data is
-    /// fetched. Default: Fail. Immutable.
+    /// What to do if the target cannot be reached. This happens when the archive ends before the target time, or when the log of the target
+    /// backup has a gap. `Fail` stops the restore, and `RestoreToLatest` restores as much as possible. The check happens before any data is
+    /// downloaded. Default: Fail. Immutable.
     #[serde(default)]
     #[x_kube(validation = is_immutable("spec.onTargetBeyondEnd", "create another KVRestore"))]
     pub on_target_beyond_end: BeyondEnd,
@@ -64,13 +66,13 @@ pub enum RestoreMode {
 pub struct RestoreSource {
     /// KVObjectStore of the bucket.
     pub object_store_ref: Reference,
-    /// Path in the bucket: the cluster's `spec.archive.path`, by default its `NAMESPACE/NAME`.
+    /// Path of the archive in the bucket. This is the source cluster's `spec.archive.path`, which defaults to `NAMESPACE/NAME`.
     #[schemars(length(min = 1, max = 512))]
     #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*$')")
         .message("spec.source.path is not a path: write names of letters, digits, '.', '_' and '-', with '/' between them, such as shop/orders"))]
     pub path: String,
-    /// Incarnation to restore, as shown in `status.incarnation` of the source KVCluster. Set it only when the status reports
-    /// AmbiguousLineage. Default: the latest incarnation.
+    /// Id of the incarnation to restore, from `status.incarnation` of the source KVCluster. A cluster starts a new incarnation each time it
+    /// is restored. Set this field only if a restore reports the error `AmbiguousLineage`. Default: the latest incarnation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     #[x_kube(validation = Rule::new("self.matches('^[0-9a-f]{16}$')")
@@ -83,14 +85,15 @@ pub struct RestoreSource {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("x-kubernetes-validations" = [time_with_its_type(), backup_with_its_type()]))]
 pub struct RestoreTarget {
-    /// How the state is chosen. Default: Latest.
+    /// Whether to restore the latest state, a named backup, or the state at a given time. Default: Latest.
     #[serde(rename = "type")]
     pub kind: TargetKind,
-    /// For type Time: a time with its zone, such as `2026-03-01T12:00:00Z`. Writes before it are restored, later ones are not.
+    /// Point in time to restore if `type` is `Time`, such as `2026-03-01T12:00:00Z`. The value must include a time zone. Only writes made
+    /// before this time are restored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<Time>,
-    /// For type Backup: the name of a Complete KVBackup in this namespace. If there is no such object, the name is looked up among the
-    /// backups recorded in the bucket.
+    /// Name of the backup to restore if `type` is `Backup`. Normally this is a Complete KVBackup in the same namespace. If no KVBackup has
+    /// this name, the operator looks for the name among the backups recorded in the bucket.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub backup: Option<String>,
@@ -141,29 +144,32 @@ pub struct KVRestoreStatus {
     /// The KVCluster that receives the data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// What the restore fetches and which time it reaches. Known before any data is fetched.
+    /// How much data the restore downloads, and which point in time it reaches. The operator computes this plan before any data is
+    /// downloaded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub plan: Option<RestorePlan>,
     /// Bytes fetched so far by all replicas together.
     pub bytes_done: i64,
-    /// Bytes fetched, in percent of all bytes to fetch.
+    /// Progress of the download, in percent.
     pub percent: i32,
     /// Start time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
-    /// Expected end of the restore, at the current speed.
+    /// Estimated time at which the restore will finish, based on the current speed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_end: Option<Time>,
     /// When the restore completed or failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended_at: Option<Time>,
-    /// When the restored cluster stopped depending on its source. The source keeps the restored data for one more day.
+    /// When the restored cluster stopped needing the source archive. The source archive keeps the data that was restored for one day after
+    /// this time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_unused_since: Option<Time>,
     /// Why the restore is waiting, or why it failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<Problem>,
-    /// The conditions `Complete` (the cluster serves), `Independent` (the cluster no longer needs its source) and `Failed`.
+    /// The conditions `Complete`, `Independent` and `Failed`. `Complete` means that the restored cluster serves clients. `Independent`
+    /// means that the cluster no longer needs the source archive.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }
@@ -172,17 +178,18 @@ pub struct KVRestoreStatus {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RestorePlan {
-    /// The incarnation that is restored.
+    /// The `status.incarnation` of the source cluster whose data is restored.
     pub parent: String,
-    /// The time of the last write that is restored. It is before the target if nothing was written in between.
+    /// Time of the last write that the restore includes. This is earlier than the target time if nothing was written just before the target
+    /// time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reachable: Option<Time>,
     /// Number of shards.
     pub shards: i32,
-    /// Size of the checkpoints in bytes, without counting replicas.
+    /// Size of the checkpoints in bytes, for one replica of each shard.
     pub checkpoint_bytes: i64,
-    /// Size of the log to replay after them in bytes, without counting replicas.
+    /// Size of the log that is replayed after the checkpoints, in bytes, for one replica of each shard.
     pub log_bytes: i64,
-    /// Parts of the log that are missing before the target time, one sentence each.
+    /// Ranges of the log before the target time that are missing from the archive. Each entry describes one gap.
     pub gaps: Vec<String>,
 }

@@ -9,9 +9,10 @@ use kube::{CustomResource, KubeSchema, core::Rule};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Creates a KVBackup at once and then by a schedule, and deletes those that are older than `keepFor`.
+/// Creates one KVBackup immediately, and further KVBackups on a cron schedule. It deletes its backups when they are older than `keepFor`.
 ///
-/// Its backups have the label `strata.dev/schedule`; remove the label from a backup to keep that backup. Deleting the schedule deletes no backup.
+/// These backups have the label `strata.dev/schedule`. To keep a backup from expiring, remove that label from it. Deleting the
+/// KVScheduledBackup does not delete its backups.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "strata.dev",
@@ -37,14 +38,16 @@ pub struct KVScheduledBackupSpec {
     /// The KVCluster to back up. It must have `spec.archive`. Immutable.
     #[x_kube(validation = is_immutable("spec.clusterRef", "a schedule is for one cluster; create another KVScheduledBackup"))]
     pub cluster_ref: Reference,
-    /// The five fields of cron, in UTC, such as `0 3 * * *`. If runs were missed, one backup is made for all of them.
+    /// Cron expression with five fields, in UTC, such as `0 3 * * *`. If several scheduled times were missed, the operator makes only one
+    /// backup to catch up.
     #[schemars(length(max = 200))]
     pub schedule: String,
-    /// How long each backup is kept. The newest complete one is never deleted, nor one that a KVRestore needs. Default: 720h.
+    /// How long each backup is kept. The operator never deletes the newest complete backup, or a backup that a KVRestore needs. Default:
+    /// 720h.
     #[serde(default = "thirty_days")]
     #[x_kube(validation = is_minutes("spec.keepFor"))]
     pub keep_for: Period,
-    /// Neither creates nor deletes backups while true. Default: false.
+    /// If true, the schedule neither creates nor deletes backups. Default: false.
     #[serde(default)]
     pub suspend: bool,
 }
@@ -74,7 +77,7 @@ pub struct KVScheduledBackupStatus {
     /// The newest complete backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub newest: Option<BackupSummary>,
-    /// The condition `Ready`. It is false while the schedule is invalid or suspended, and while its last backup is held up or has failed.
+    /// The condition `Ready`. It is false if the schedule is invalid or suspended, or if the last backup is blocked or has failed.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }

@@ -16,13 +16,14 @@ pub struct ServiceSettings {
     pub labels: BTreeMap<String, String>,
     /// Annotations of the Services, such as those that configure a load balancer.
     pub annotations: BTreeMap<String, String>,
-    /// Implementation of the load balancers, for the type LoadBalancer. Default: that of the Kubernetes cluster.
+    /// The `loadBalancerClass` of the Services, if `type` is `LoadBalancer`. Default: the Kubernetes cluster's default load balancer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub load_balancer_class: Option<String>,
-    /// Networks that may connect, such as `10.0.0.0/8`, for the type LoadBalancer. Default: all.
+    /// IP ranges that may connect if `type` is `LoadBalancer`, such as `10.0.0.0/8`. Default: all addresses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub load_balancer_source_ranges: Option<Vec<String>>,
-    /// A Service `POD-ext` for each node, for Redis Cluster clients outside of Kubernetes. Clients of port 6379 do not need it. Default: none.
+    /// Creates a Service named `POD-ext` for each pod, so that Redis Cluster clients outside Kubernetes can reach every node. Clients on
+    /// port 6379 do not need these Services. By default, they are not created.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub per_node: Option<PerNodeServices>,
 }
@@ -43,15 +44,16 @@ pub enum ServiceType {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PerNodeServices {
-    /// Host name of each node in `MOVED` and `CLUSTER SLOTS` replies, such as `{pod}.kv.example.com`, where `{pod}` stands for the name of
-    /// the pod. The port is always 6380. All
-    /// Redis Cluster clients must be able to reach it, also those within Kubernetes. Default: the pod's name within Kubernetes.
+    /// Host name that each node announces in `MOVED` and `CLUSTER SLOTS` replies, such as `{pod}.kv.example.com`. `{pod}` is replaced by
+    /// the name of the pod. The announced port is always 6380. All Redis Cluster clients must be able to reach this address, including
+    /// clients inside Kubernetes. Default: the pod's DNS name inside Kubernetes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 200))]
     #[x_kube(validation = Rule::new("self.matches('^[-a-z0-9.]*[{]pod[}][-a-z0-9.]*$')")
         .message("spec.service.perNode.announcedHost is not a host name with {pod} in it: write one such as {pod}.kv.example.com"))]
     pub announced_host: Option<String>,
-    /// Annotations that are added to `spec.service.annotations` or replace them; `{pod}` in a value stands for the name of the pod.
+    /// Annotations of the per-node Services. They are merged with `spec.service.annotations`, and take precedence if a key is in both.
+    /// `{pod}` in a value is replaced by the name of the pod.
     #[serde(default)]
     pub annotations: BTreeMap<String, String>,
 }

@@ -43,9 +43,9 @@ spec:
         properties:
           spec:
             description: |-
-              Replaces all keys of a table with those that `strata-load build` wrote to the bucket. The old keys are served until the new ones are completely loaded, and clients see either all of the old ones or all of the new ones.
+              Replaces all keys of a table with a data set that `strata-load build` wrote to the bucket. The table serves its old keys until the new data set is completely loaded. Clients never see a mix of old and new keys.
 
-              Runs once, and stays Complete or Failed. To cancel a load that has not replaced the table yet, delete the KVLoad or create a newer one for the same table. Immutable.
+              A KVLoad runs only once, and ends as Complete or Failed. To cancel a load that has not replaced the table yet, delete the KVLoad or create a newer one for the same table. The spec is immutable.
             properties:
               clusterRef:
                 description: The KVCluster to load into. It must have `spec.archive`.
@@ -59,7 +59,7 @@ spec:
                 - name
                 type: object
               path:
-                description: The `--path` of `strata-load build`, in the bucket of the cluster's archive. It is only read, and can be deleted once the load is Complete.
+                description: Path of the data set, as passed to `strata-load build --path`. The path must be in the same bucket as the cluster's archive. The load only reads from this path, and you can delete the path once the load is Complete.
                 maxLength: 512
                 minLength: 1
                 type: string
@@ -67,7 +67,7 @@ spec:
                 - message: 'spec.path is not a path: write names of letters, digits, ''.'', ''_'' and ''-'', with ''/'' between them, such as loads/features/monday'
                   rule: self.matches('^[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*$')
               table:
-                description: Name of the table to replace, from the KVCluster's `spec.tables`.
+                description: Name of the table to replace. The table must be listed in the KVCluster's `spec.tables`.
                 maxLength: 63
                 minLength: 1
                 type: string
@@ -152,7 +152,7 @@ spec:
                     format: int32
                     type: integer
                   class:
-                    description: Class of the problem.
+                    description: Error class of the problem, such as `AccessDenied`.
                     enum:
                     - AccessDenied
                     - NoSuchBucket
@@ -200,7 +200,7 @@ spec:
                     description: What is wrong, and what to do about it.
                     type: string
                   retryable:
-                    description: Whether the operator tries again by itself.
+                    description: Whether the operator retries automatically.
                     type: boolean
                   since:
                     description: When the problem was first seen.

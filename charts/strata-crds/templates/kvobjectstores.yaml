@@ -44,13 +44,13 @@ spec:
         properties:
           spec:
             description: |-
-              An S3 bucket and how to reach it, for the archives of clusters. KVClusters and KVRestores refer to it.
+              Connection settings for an S3 bucket in which clusters store their archives. KVClusters and KVRestores refer to this object.
 
-              To rotate the credentials, change the Secret. Nodes read it from mounted files, which Kubernetes updates within about a minute, and need no restart. New credentials are not tested first: keep the old ones valid until all nodes have the new ones. When this object changes, the operator tests it, and then restarts the nodes one by one.
+              To rotate the credentials, change the Secret. The nodes need no restart, because they read the Secret from mounted files, which Kubernetes updates within about a minute. The operator does not test new credentials before the nodes use them. Keep the old credentials valid until all nodes have the new ones. When you change the KVObjectStore itself, the operator tests the new settings, and then restarts the nodes one by one.
             properties:
               ambientCredentials:
                 default: false
-                description: 'Whether the nodes and the operator each use the credentials of their own pod or machine: EKS Pod Identity, or the instance''s role. The operator''s chart must list the bucket in `s3.ambientBuckets`. Default: false.'
+                description: 'Whether the nodes and the operator use the AWS credentials of their own pod or machine, such as EKS Pod Identity or an instance role. The bucket must be listed in the value `s3.ambientBuckets` of the operator''s Helm chart. Default: false.'
                 type: boolean
               bucket:
                 description: Name of the bucket, which must exist. Immutable.
@@ -61,7 +61,7 @@ spec:
                 - message: 'spec.bucket cannot be changed: clusters would lose sight of their archive; create another KVObjectStore'
                   rule: self == oldSelf
               caSecretRef:
-                description: 'Secret whose entry `ca.crt` has the PEM certificates that `endpoint` and `webIdentity.stsEndpoint` are checked against. Default: the public certificate authorities.'
+                description: 'Secret with CA certificates in PEM format, in the entry `ca.crt`. They are used to verify the TLS certificates of `endpoint` and `webIdentity.stsEndpoint`. Default: the public certificate authorities.'
                 nullable: true
                 properties:
                   name:
@@ -73,7 +73,7 @@ spec:
                 - name
                 type: object
               credentialsSecretRef:
-                description: Secret with the entries `accessKeyID` and `secretAccessKey`. Set either this, `webIdentity` or `ambientCredentials`.
+                description: Secret with the entries `accessKeyID` and `secretAccessKey`. Set exactly one of `credentialsSecretRef`, `webIdentity` and `ambientCredentials`.
                 nullable: true
                 properties:
                   name:
@@ -85,7 +85,7 @@ spec:
                 - name
                 type: object
               encryption:
-                description: 'Server-side encryption of new objects. Existing objects stay as they are. Default: that of the bucket.'
+                description: 'Server-side encryption of new objects. Existing objects stay as they are. Default: the bucket''s own encryption setting.'
                 nullable: true
                 properties:
                   kmsKeyID:
@@ -95,7 +95,7 @@ spec:
                     pattern: ^[!-~]+$
                     type: string
                   type:
-                    description: 'Who keeps the keys: the store, or a key management service.'
+                    description: Type of encryption. With `SSE-S3`, the object store manages the encryption keys. With `SSE-KMS`, a key management service does.
                     enum:
                     - SSE-S3
                     - SSE-KMS
@@ -107,7 +107,7 @@ spec:
                 - message: 'spec.encryption.kmsKeyID is for SSE-KMS: set spec.encryption.type to SSE-KMS, or remove the key'
                   rule: '!has(self.kmsKeyID) || self.type == ''SSE-KMS'''
               endpoint:
-                description: 'URL of the S3 server, such as `https://s3.example.com`. Default: Amazon''s for the region.'
+                description: 'URL of the S3 server, such as `https://s3.example.com`. Default: the Amazon S3 endpoint of `region`.'
                 maxLength: 512
                 minLength: 1
                 nullable: true
@@ -117,11 +117,11 @@ spec:
                   rule: self.matches('^https?://[^/]+/?$')
               pathStyle:
                 default: true
-                description: 'Whether URLs have the bucket in the path. If false, it is part of the host name (virtual-host addressing). Default: true.'
+                description: 'Whether to use path-style addressing, with the bucket name in the path of the URL. If false, the bucket name is part of the host name (virtual-host addressing). Default: true.'
                 type: boolean
               region:
                 default: us-east-1
-                description: 'Region that requests are signed for. Stores without regions accept the default. Default: us-east-1.'
+                description: 'Region that requests are signed for. If your S3 server has no regions, keep the default. Default: us-east-1.'
                 maxLength: 63
                 minLength: 1
                 type: string
@@ -130,21 +130,21 @@ spec:
                 description: 'Whether the access key of `credentialsSecretRef` is temporary. If so, the Secret needs a third entry, `sessionToken`. Default: false.'
                 type: boolean
               webIdentity:
-                description: A role that is assumed with the token of a ServiceAccount, as with IAM roles for service accounts (IRSA).
+                description: IAM role that the nodes and the operator assume by presenting a ServiceAccount token, as with IAM roles for service accounts (IRSA).
                 nullable: true
                 properties:
                   roleARN:
-                    description: The role, such as `arn:aws:iam::111122223333:role/strata`.
+                    description: ARN of the role, such as `arn:aws:iam::111122223333:role/strata`.
                     maxLength: 2048
                     pattern: ^arn:[!-~]+$
                     type: string
                   serviceAccountName:
-                    description: ServiceAccount of this namespace. The nodes run as it, and the operator requests tokens for it. The operator's chart must list the name in `s3.serviceAccounts`.
+                    description: Name of a ServiceAccount in this namespace. The storage nodes run as this ServiceAccount, and the operator requests tokens for it. The name must be listed in the value `s3.serviceAccounts` of the operator's Helm chart.
                     maxLength: 253
                     pattern: ^[a-z0-9][-a-z0-9.]*$
                     type: string
                   stsEndpoint:
-                    description: 'URL of the STS server, such as `https://sts.example.com`, which is also the audience of the tokens. Default: Amazon''s for the region, with the audience `sts.amazonaws.com`.'
+                    description: URL of the STS server, such as `https://sts.example.com`. This URL is also the audience of the ServiceAccount tokens. By default, the AWS STS endpoint of `region` is used, with the audience `sts.amazonaws.com`.
                     maxLength: 512
                     nullable: true
                     pattern: ^https?://[!-~]+$
@@ -163,7 +163,7 @@ spec:
               message: 'spec.region is not a region of Amazon: write one such as eu-central-1, or set spec.webIdentity.stsEndpoint'
               rule: '!has(self.webIdentity) || has(self.webIdentity.stsEndpoint) || self.region.matches(''^[a-z]+(-[a-z]+)+-[0-9]+$'')'
           status:
-            description: State of a bucket. The operator tests it every 30 seconds by writing, reading, listing and deleting a small object.
+            description: State of a bucket. The operator tests the bucket every 30 seconds by writing, reading, listing and deleting a small object.
             nullable: true
             properties:
               conditions:
@@ -213,12 +213,12 @@ spec:
                 format: int64
                 type: integer
               probedAt:
-                description: Time of the last test.
+                description: When the operator last tested the bucket.
                 format: date-time
                 nullable: true
                 type: string
               problem:
-                description: Why the last test failed.
+                description: Why the last test of the bucket failed.
                 nullable: true
                 properties:
                   attempts:
@@ -226,7 +226,7 @@ spec:
                     format: int32
                     type: integer
                   class:
-                    description: Class of the problem.
+                    description: Error class of the problem, such as `AccessDenied`.
                     enum:
                     - AccessDenied
                     - NoSuchBucket
@@ -274,7 +274,7 @@ spec:
                     description: What is wrong, and what to do about it.
                     type: string
                   retryable:
-                    description: Whether the operator tries again by itself.
+                    description: Whether the operator retries automatically.
                     type: boolean
                   since:
                     description: When the problem was first seen.
@@ -288,7 +288,7 @@ spec:
                 - since
                 type: object
               verifiedSpec:
-                description: The last spec that passed a test, as JSON. Nodes keep using it while a newer spec fails the test.
+                description: The last spec that passed the operator's test of the bucket, as JSON. If a newer spec fails the test, the nodes keep using the spec stored here.
                 nullable: true
                 type: string
             type: object

@@ -50,12 +50,12 @@ spec:
         properties:
           spec:
             description: |-
-              Restores the latest or an earlier state of a cluster from a bucket into a new KVCluster. In mode Plan, it only reports what a restore would do.
+              Restores a cluster's archive from a bucket into a new KVCluster. You can restore the latest state or an earlier one. In mode `Plan`, the KVRestore only reports what a restore would do.
 
-              The new KVCluster refers to it with `spec.bootstrap.restoreRef`. The source archive is only read. Runs once, and stays Complete or Failed.
+              The new KVCluster names the KVRestore in `spec.bootstrap.restoreRef`. A restore leaves the data in the source archive unchanged. A KVRestore runs only once, and ends as Complete or Failed.
             properties:
               mode:
-                description: Whether to restore, or only to plan it. Immutable.
+                description: '`NewCluster` restores the data into a new KVCluster. `Plan` only reports in `status.plan` what a restore would do. Immutable.'
                 enum:
                 - NewCluster
                 - Plan
@@ -65,7 +65,7 @@ spec:
                   rule: self == oldSelf
               onTargetBeyondEnd:
                 default: Fail
-                description: 'What to do if the archive ends before the target time, or the log of the target backup has a gap. Decided before any data is fetched. Default: Fail. Immutable.'
+                description: 'What to do if the target cannot be reached. This happens when the archive ends before the target time, or when the log of the target backup has a gap. `Fail` stops the restore, and `RestoreToLatest` restores as much as possible. The check happens before any data is downloaded. Default: Fail. Immutable.'
                 enum:
                 - Fail
                 - RestoreToLatest
@@ -74,10 +74,10 @@ spec:
                 - message: 'spec.onTargetBeyondEnd cannot be changed: create another KVRestore'
                   rule: self == oldSelf
               source:
-                description: What to restore from. Immutable.
+                description: The archive to restore from. Immutable.
                 properties:
                   incarnation:
-                    description: 'Incarnation to restore, as shown in `status.incarnation` of the source KVCluster. Set it only when the status reports AmbiguousLineage. Default: the latest incarnation.'
+                    description: 'Id of the incarnation to restore, from `status.incarnation` of the source KVCluster. A cluster starts a new incarnation each time it is restored. Set this field only if a restore reports the error `AmbiguousLineage`. Default: the latest incarnation.'
                     maxLength: 16
                     nullable: true
                     type: string
@@ -96,7 +96,7 @@ spec:
                     - name
                     type: object
                   path:
-                    description: 'Path in the bucket: the cluster''s `spec.archive.path`, by default its `NAMESPACE/NAME`.'
+                    description: Path of the archive in the bucket. This is the source cluster's `spec.archive.path`, which defaults to `NAMESPACE/NAME`.
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -116,19 +116,19 @@ spec:
                 description: Which state to restore. Immutable.
                 properties:
                   backup:
-                    description: 'For type Backup: the name of a Complete KVBackup in this namespace. If there is no such object, the name is looked up among the backups recorded in the bucket.'
+                    description: Name of the backup to restore if `type` is `Backup`. Normally this is a Complete KVBackup in the same namespace. If no KVBackup has this name, the operator looks for the name among the backups recorded in the bucket.
                     maxLength: 253
                     minLength: 1
                     nullable: true
                     type: string
                   time:
-                    description: 'For type Time: a time with its zone, such as `2026-03-01T12:00:00Z`. Writes before it are restored, later ones are not.'
+                    description: Point in time to restore if `type` is `Time`, such as `2026-03-01T12:00:00Z`. The value must include a time zone. Only writes made before this time are restored.
                     format: date-time
                     nullable: true
                     type: string
                   type:
                     default: Latest
-                    description: 'How the state is chosen. Default: Latest.'
+                    description: 'Whether to restore the latest state, a named backup, or the state at a given time. Default: Latest.'
                     enum:
                     - Latest
                     - Backup
@@ -163,7 +163,7 @@ spec:
                 type: string
               conditions:
                 default: []
-                description: The conditions `Complete` (the cluster serves), `Independent` (the cluster no longer needs its source) and `Failed`.
+                description: The conditions `Complete`, `Independent` and `Failed`. `Complete` means that the restored cluster serves clients. `Independent` means that the cluster no longer needs the source archive.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -204,7 +204,7 @@ spec:
                 nullable: true
                 type: string
               expectedEnd:
-                description: Expected end of the restore, at the current speed.
+                description: Estimated time at which the restore will finish, based on the current speed.
                 format: date-time
                 nullable: true
                 type: string
@@ -215,7 +215,7 @@ spec:
                 type: integer
               percent:
                 default: 0
-                description: Bytes fetched, in percent of all bytes to fetch.
+                description: Progress of the download, in percent.
                 format: int32
                 type: integer
               phase:
@@ -229,31 +229,31 @@ spec:
                 - Failed
                 type: string
               plan:
-                description: What the restore fetches and which time it reaches. Known before any data is fetched.
+                description: How much data the restore downloads, and which point in time it reaches. The operator computes this plan before any data is downloaded.
                 nullable: true
                 properties:
                   checkpointBytes:
                     default: 0
-                    description: Size of the checkpoints in bytes, without counting replicas.
+                    description: Size of the checkpoints in bytes, for one replica of each shard.
                     format: int64
                     type: integer
                   gaps:
                     default: []
-                    description: Parts of the log that are missing before the target time, one sentence each.
+                    description: Ranges of the log before the target time that are missing from the archive. Each entry describes one gap.
                     items:
                       type: string
                     type: array
                   logBytes:
                     default: 0
-                    description: Size of the log to replay after them in bytes, without counting replicas.
+                    description: Size of the log that is replayed after the checkpoints, in bytes, for one replica of each shard.
                     format: int64
                     type: integer
                   parent:
                     default: ''
-                    description: The incarnation that is restored.
+                    description: The `status.incarnation` of the source cluster whose data is restored.
                     type: string
                   reachable:
-                    description: The time of the last write that is restored. It is before the target if nothing was written in between.
+                    description: Time of the last write that the restore includes. This is earlier than the target time if nothing was written just before the target time.
                     format: date-time
                     nullable: true
                     type: string
@@ -272,7 +272,7 @@ spec:
                     format: int32
                     type: integer
                   class:
-                    description: Class of the problem.
+                    description: Error class of the problem, such as `AccessDenied`.
                     enum:
                     - AccessDenied
                     - NoSuchBucket
@@ -320,7 +320,7 @@ spec:
                     description: What is wrong, and what to do about it.
                     type: string
                   retryable:
-                    description: Whether the operator tries again by itself.
+                    description: Whether the operator retries automatically.
                     type: boolean
                   since:
                     description: When the problem was first seen.
@@ -334,7 +334,7 @@ spec:
                 - since
                 type: object
               sourceUnusedSince:
-                description: When the restored cluster stopped depending on its source. The source keeps the restored data for one more day.
+                description: When the restored cluster stopped needing the source archive. The source archive keeps the data that was restored for one day after this time.
                 format: date-time
                 nullable: true
                 type: string

@@ -16,8 +16,8 @@ pub struct Auth {
     /// Secret entry with the password of the user `default`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_secret_ref: Option<SecretKeyReference>,
-    /// Secret whose entry `users.acl` lists users as Redis's ACL file does: `user NAME RULE…` on each line. The user `default` is disabled unless it is
-    /// listed there or has `passwordSecretRef`.
+    /// Secret that lists users in its entry `users.acl`. The format is that of a Redis ACL file, with one `user NAME RULE…` per line. The
+    /// user `default` is disabled, unless `users.acl` lists it or `passwordSecretRef` is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub users_secret_ref: Option<Reference>,
 }
@@ -29,21 +29,23 @@ pub struct ClientTls {
     /// Whether clients must use TLS. A change restarts the nodes one by one. Default: Required.
     #[serde(default)]
     pub mode: TlsMode,
-    /// Secret with the certificate of the nodes in `tls.crt` and its key in `tls.key`, as cert-manager writes it. Default: the operator issues one, and
-    /// publishes its authority in the ConfigMap `NAME-tls-ca`.
+    /// Secret with the server certificate in `tls.crt` and its private key in `tls.key`. A Secret written by cert-manager has this format.
+    /// By default, the operator issues the certificate, and publishes the CA certificate in the ConfigMap `NAME-tls-ca`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<Reference>,
-    /// DNS names or IP addresses that clients connect to. The operator adds them to the certificate that it issues. A certificate from
-    /// `secretRef` must be valid for all of them or, if none are listed, for `NAME.NAMESPACE.svc` and `*.NAME-nodes.NAMESPACE.svc`.
+    /// DNS names or IP addresses that clients connect to. The operator adds them to the certificate that it issues. If you supply your own
+    /// certificate in `secretRef`, it must be valid for all these names, and for the hosts of `spec.service.perNode.announcedHost`. If
+    /// neither is set, your certificate must be valid for `NAME.NAMESPACE.svc` and `*.NAME-nodes.NAMESPACE.svc`.
     #[serde(default)]
     #[schemars(length(max = 64), inner(length(min = 1, max = 253)))]
     pub names: Vec<String>,
-    /// Secret whose entry `ca.crt` lists certificate authorities. A client that uses TLS must show a certificate of one of them, and still authenticates
-    /// as `spec.auth` says. Default: none, clients need no certificate.
+    /// Secret with the CA certificates for verifying clients, in the entry `ca.crt`. A client that uses TLS must present a certificate
+    /// signed by one of these CAs. The certificate does not replace the login that `spec.auth` requires. By default, clients need no
+    /// certificate.
     #[serde(default, rename = "clientCASecretRef", skip_serializing_if = "Option::is_none")]
     pub client_ca_secret_ref: Option<Reference>,
-    /// Delay between publishing a new certificate authority in the ConfigMap and using it on the nodes. Clients must reload the ConfigMap
-    /// within this time.
+    /// Time that clients get to trust a new CA when the operator replaces its CA. The operator publishes the new CA in the ConfigMap
+    /// `NAME-tls-ca` at once, but the nodes keep their old certificate for this long. Clients must reload the ConfigMap within this time.
     /// Default: 720h.
     #[serde(default = "default_authority_overlap")]
     #[x_kube(validation = is_period("spec.tls.authorityOverlap"))]
@@ -71,7 +73,7 @@ pub struct AccessStatus {
     /// When the certificate of the client ports expires.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate_expires: Option<Time>,
-    /// Maps each Secret of `spec.tls` and `spec.auth.usersSecretRef` to the resourceVersion that all nodes have loaded. A Secret is not
-    /// listed while its latest change is being rolled out or is rejected.
+    /// The resourceVersion that all nodes have loaded, for each Secret named in `spec.tls` or `spec.auth.usersSecretRef`. A Secret is
+    /// missing from this map while its latest change has not reached all nodes, or if that change was rejected.
     pub loaded: BTreeMap<String, String>,
 }

@@ -13,27 +13,29 @@ pub struct KVClusterStatus {
     pub observed_generation: i64,
     /// Phase of the cluster.
     pub phase: ClusterPhase,
-    /// UUID of the cluster. A restore keeps it.
+    /// UUID of the cluster. A restored cluster keeps the UUID of the original cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
-    /// Id of the cluster's history since it was created or last restored. Each restore starts a new one.
+    /// Id of the cluster's current incarnation. An incarnation is the period from the creation or a restore of the cluster until the next
+    /// restore.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub incarnation: Option<String>,
     /// Name of the KVRestore from which this cluster was last restored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored_by: Option<String>,
-    /// Number of pods that exist, for `kubectl scale`.
+    /// Number of pods that exist. The scale subresource reports this number.
     pub nodes: i32,
-    /// Number of storage nodes that answer the operator, followed by `spec.nodes`, such as `3/3`.
+    /// Number of storage nodes that respond to the operator, out of `spec.nodes`, such as `3/3`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nodes_ready: Option<String>,
-    /// Label selector of the pods, for `kubectl scale`.
+    /// Label selector of the pods. The scale subresource reports this selector.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
-    /// Size that the volume claims of the nodes request, such as `20Gi`; the largest if they differ. `spec.storage.size` cannot be set below it.
+    /// Size that the nodes' PersistentVolumeClaims request, such as `20Gi`. If the claims differ, this is the largest size. You cannot set
+    /// `spec.storage.size` below this size.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume_size: Option<Size>,
-    /// The feature level, which decides to which versions the cluster can be rolled back.
+    /// Feature level of the cluster. You can roll back only to Strata versions that support the current level.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub feature_level: Option<FeatureLevelStatus>,
     /// The storage nodes.
@@ -44,32 +46,33 @@ pub struct KVClusterStatus {
     /// The tables other than the default table.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tables: Vec<TableStatus>,
-    /// The certificate and the users of the client ports, if any are declared.
+    /// State of the TLS certificate and of the Secret with users. Present only if the spec configures either of them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub access: Option<AccessStatus>,
-    /// What can be restored from the bucket alone.
+    /// The range of times that can be restored from the bucket, even if all volumes are lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,
-    /// Values that `spec.tiering` has moved to the bucket.
+    /// Statistics about the values that tiering has moved to the bucket.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tiering: Option<TieringStatus>,
     /// Progress of a restore, while one is running.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreProgress>,
-    /// Present while a restored cluster needs the archive that it was restored from.
+    /// This field is present as long as a restored cluster still needs the archive that it was restored from.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub depends_on_source: Option<SourceDependency>,
     /// Progress of a rolling restart, while one is running.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub update: Option<RolloutStatus>,
-    /// Up to ten of the replicas that are being copied to other nodes.
+    /// Replicas that are being copied to other nodes. At most ten are listed.
     pub work: Vec<WorkStatus>,
     /// Current problems, the most important first.
     pub problems: Vec<Problem>,
-    /// What the operator is waiting for, one sentence each.
+    /// Everything that the operator is currently waiting for. Each entry is one sentence.
     pub waiting: Vec<String>,
-    /// The conditions `Ready`, `Available`, `Progressing` and `Degraded`; with `spec.tls` or `spec.auth.usersSecretRef` also `ClientAccessReady`.
-    /// `LimitsFit` is present, and false, while `spec.limits` is far too small or too large for the nodes' memory.
+    /// The conditions `Ready`, `Available`, `Progressing` and `Degraded`. A cluster with `spec.tls` or `spec.auth.usersSecretRef` also has
+    /// the condition `ClientAccessReady`. The condition `LimitsFit` appears, with the status False, only while the sizes in `spec.limits`
+    /// are far too small or too large for the nodes' memory.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }
@@ -77,9 +80,9 @@ pub struct KVClusterStatus {
 /// The feature level of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FeatureLevelStatus {
-    /// The level in effect.
+    /// The cluster's current feature level.
     pub current: i32,
-    /// The highest level that the operator and all nodes support. Absent while a node does not report.
+    /// The highest level that the operator and all nodes support. This field is absent while any node does not respond to the operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub supported: Option<i32>,
 }
@@ -92,17 +95,19 @@ pub struct TieringStatus {
     pub cold_keys: i64,
     /// Size of the values in the bucket, in bytes. Each value is stored once, not once per replica.
     pub cold_bytes: i64,
-    /// Size of the data on volumes, in bytes, counted once and not per replica.
+    /// Size of the data on the volumes, in bytes. Only one replica of each shard is counted.
     #[serde(default)]
     pub hot_bytes: i64,
-    /// Size of deleted and overwritten values in the bucket, in bytes. Objects that are mostly garbage are rewritten.
+    /// Size of deleted and overwritten values that still take up space in the bucket, in bytes. The cluster rewrites an object in the
+    /// bucket when most of its values are deleted or overwritten.
     #[serde(default)]
     pub dead_bytes: i64,
-    /// Size of the values that are still in the path from which the cluster was restored, in bytes. They are copied to its own path.
+    /// Size of the values that a restored cluster still reads from the archive that it was restored from, in bytes. The cluster copies
+    /// these values into its own archive in the background.
     #[serde(default)]
     pub parent_bytes: i64,
-    /// Current idle time after which a value moves to the bucket, such as 168h. It is shorter than `spec.tiering.coldAfter` while volumes
-    /// are more than 70% full.
+    /// How long a value must currently be unused before it moves to the bucket, such as 168h. This time is shorter than
+    /// `spec.tiering.coldAfter` while volumes are more than 70% full.
     #[serde(default)]
     pub cold_after: String,
 }
@@ -129,14 +134,14 @@ pub enum ClusterPhase {
 pub struct MemberStatus {
     /// Name of the node's pod.
     pub pod: String,
-    /// Id of the node's volume. An emptied volume gets a new id.
+    /// Id of the node's volume. The id changes if the volume is wiped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
-    /// The node's zone; empty without `spec.zones`.
+    /// Zone of the node. It is empty if `spec.zones` is not set.
     pub zone: String,
     /// State of the node.
     pub state: MemberState,
-    /// Whether the node is leaving the cluster: its replicas are being moved to other nodes.
+    /// Whether the node is being removed from the cluster. If so, its replicas are being moved to other nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leaving: bool,
     /// Number of shards that the node leads.
@@ -175,29 +180,29 @@ pub enum MemberState {
 pub struct ShardsStatus {
     /// Number of shards.
     pub total: i32,
-    /// Shards that have a leader, according to the leader or a replica that follows it.
+    /// Number of shards that have a leader. A shard counts if its leader or one of its followers reports the leader to the operator.
     pub led: i32,
-    /// Shards whose state is unknown, because too few of their nodes answer the operator.
+    /// Number of shards whose state is unknown, because too few of their nodes respond to the operator.
     pub unknown: i32,
-    /// Shards with fewer replicas than `spec.replicationFactor`, or with one that does not keep up with the leader.
+    /// Number of shards that have fewer replicas than `spec.replicationFactor`, or have a replica that lags behind the leader.
     pub under_replicated: i32,
-    /// Largest difference between the number of leaders on a node and its even share.
+    /// How unevenly shard leaders are spread. This is the largest number of leaders that any node has above or below its even share.
     pub leader_skew: i32,
 }
 
-/// What can be restored from the bucket alone.
+/// The range of times that can be restored from the bucket, even if all volumes are lost.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RecoveryStatus {
     /// The earliest time that can be restored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub earliest: Option<Time>,
-    /// The latest time that can be restored: every write acknowledged before it is in the bucket.
+    /// The latest time that can be restored. Every write that was acknowledged before this time is in the bucket.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latest: Option<Time>,
-    /// Log that is not in the bucket yet, in bytes.
+    /// Size of the log that has not been uploaded to the bucket yet, in bytes.
     pub bytes_at_risk: i64,
-    /// Parts of the log that the bucket does not have, one sentence each.
+    /// Ranges of the log that are missing from the bucket. Each entry describes one gap.
     pub gaps: Vec<String>,
 }
 
@@ -205,7 +210,7 @@ pub struct RecoveryStatus {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RestoreProgress {
-    /// The incarnation that is restored.
+    /// The `status.incarnation` of the source cluster whose data is being restored.
     pub parent: String,
     /// Number of nodes that have finished downloading, and the total number of nodes, such as `1/3`.
     pub nodes_done: String,
@@ -215,7 +220,7 @@ pub struct RestoreProgress {
     pub bytes_total: i64,
     /// `bytesDone` as a percentage of `bytesTotal`.
     pub percent: i32,
-    /// Expected end of the restore, at the current speed.
+    /// Estimated time at which the restore will finish, based on the current speed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_end: Option<Time>,
 }
@@ -224,11 +229,11 @@ pub struct RestoreProgress {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SourceDependency {
-    /// Why the cluster still needs its source.
+    /// Why the cluster still needs the archive that it was restored from.
     pub reason: String,
-    /// Bytes that an attach-first restore has yet to fetch, for all replicas together.
+    /// Number of bytes that all replicas together still have to download, in a restore with `spec.bootstrap.attachFirst`.
     pub absent_bytes: i64,
-    /// Bytes that were not downloaded yet when the cluster began to serve.
+    /// Number of bytes that were still to be downloaded when the cluster began to serve.
     pub deferred_bytes: i64,
 }
 
@@ -244,11 +249,11 @@ impl SourceDependency {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RolloutStatus {
-    /// Pods that run with the current spec.
+    /// Number of pods that already run with the current spec.
     pub done: i32,
     /// Number of pods.
     pub total: i32,
-    /// The pod that is being restarted, or is next.
+    /// The pod that is being restarted, or that will be restarted next.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub current: Option<String>,
     /// Reasons why the next pod cannot be restarted yet.
@@ -261,17 +266,18 @@ pub struct RolloutStatus {
 pub struct WorkStatus {
     /// Id of the shard.
     pub shard: String,
-    /// Pod whose replica the copy replaces. Absent if the copy adds a replica to the shard.
+    /// Pod that holds the replica that is being replaced. This field is absent if the shard is gaining an additional replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
     /// Pod that gets the replica.
     pub to: String,
     /// Why the replica is copied.
     pub why: String,
-    /// How much is copied, in percent. It may reach 100 a while before the copy has caught up with what was written meanwhile.
+    /// Progress of the copy, in percent. After it reaches 100, the new replica may still need time to catch up with the writes made during
+    /// the copy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub percent: Option<i32>,
-    /// Expected end of the copy, at its average speed so far.
+    /// Estimated time at which the copy will finish, based on its average speed so far.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected_end: Option<Time>,
 }

@@ -10,14 +10,13 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TableSpec {
-    /// Name of the table, and of its user.
+    /// Name of the table. The user that `passwordSecretRef` creates has the same name.
     #[schemars(length(min = 1, max = 63))]
     #[x_kube(validation = Rule::new("self != 'default' && self.matches('^[a-z0-9][-a-z0-9]*$')")
         .message("spec.tables[].name is not a name of a table: write lowercase letters, digits and '-', and not default, which every cluster has"))]
     pub name: String,
-    /// Number of shards that the table is created with. A KVLoad changes it to the number of shards of the load. All tables of a cluster
-    /// together have at most 512.
-    /// Default: 16. Immutable.
+    /// Number of shards that the table is created with. After a KVLoad, the table has as many shards as the loaded data set. A cluster can
+    /// have at most 512 shards in all its tables together. Default: 16. Immutable.
     #[serde(default = "default_shards")]
     #[schemars(range(min = 1, max = 511))]
     #[x_kube(validation = is_immutable("spec.tables[].shards", "this version cannot split shards; a KVLoad can bring another number"))]
@@ -26,13 +25,14 @@ pub struct TableSpec {
     #[serde(default)]
     #[x_kube(validation = is_immutable("spec.tables[].slots", "declare another table, and copy the data into it"))]
     pub slots: Slots,
-    /// Number of replicas of each shard, an odd number. Can be changed while the table serves. Default: `spec.replicationFactor`.
+    /// Number of replicas of each shard. The number must be odd. You can change it while the table serves clients. Default:
+    /// `spec.replicationFactor`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 9))]
     pub replication_factor: Option<i32>,
-    /// Secret entry with the password of the table's user. That user has the table's name, and may run all commands except administrative
-    /// ones. A new password
-    /// applies within seconds. Needs `spec.auth`. Default: no such user; `ACL SETUSER USER table=NAME` binds any user to the table.
+    /// Secret entry with the password of the table's user. That user has the same name as the table, and may run all commands except
+    /// administrative ones. A new password takes effect within seconds. This field requires `spec.auth`. Without this field, no user is
+    /// created for the table. You can also bind any other user to the table with `ACL SETUSER USER table=NAME`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_secret_ref: Option<SecretKeyReference>,
     /// Set this to Dropped to delete the table and all its keys. Only a dropped table can be removed from `spec.tables`. Default: Active.
@@ -80,7 +80,7 @@ pub struct TableStatus {
     pub phase: TablePhase,
     /// Number of shards of the table.
     pub shards: i32,
-    /// Lowest number of voting replicas among the table's shards.
+    /// Number of voting replicas per shard. If the table's shards differ, this is the lowest number.
     pub replicas: i32,
     /// Bucket path of the load that last replaced this table.
     #[serde(skip_serializing_if = "Option::is_none")]
