@@ -22,6 +22,9 @@
 //!
 //! Not done here, and why: no I/O, no time source, no randomness. Leaves may depend on this crate and on no other leaf.
 
+// Clippy reports `thread_local!` at the root of the crate, wherever it stands.
+#![cfg_attr(feature = "planted", expect(clippy::disallowed_macros, reason = "each thread of the simulation plays its own mutant"))]
+
 mod hlc;
 mod id;
 mod level;

@@ -176,23 +176,16 @@ mod chosen {
     use super::Mistake;
     use std::cell::Cell;
 
-    #[expect(
-        clippy::disallowed_macros,
-        reason = "a mistake has no owner: it is nobody's argument, and every thread of the judge plays its own"
-    )]
-    mod of_thread {
-        use super::{Cell, Mistake};
-        std::thread_local!(pub(super) static CHOSEN: Cell<Option<Mistake>> = const { Cell::new(None) });
-    }
+    std::thread_local!(static CHOSEN: Cell<Option<Mistake>> = const { Cell::new(None) });
 
     /// Chooses the mistake that this thread makes from now on.
     pub fn plant(mistake: Option<Mistake>) {
-        of_thread::CHOSEN.set(mistake);
+        CHOSEN.set(mistake);
     }
 
     /// Whether this thread makes the mistake.
     pub fn planted(mistake: Mistake) -> bool {
-        of_thread::CHOSEN.get() == Some(mistake)
+        CHOSEN.get() == Some(mistake)
     }
 }
 
