@@ -2986,7 +2986,7 @@ spec:
                     type: string
                   names:
                     default: []
-                    description: DNS names or IP addresses that clients connect to. The operator adds them to the certificate that it issues. If you supply your own certificate in `secretRef`, it must be valid for all these names, and for the hosts of `spec.service.perNode.announcedHost`. If neither is set, your certificate must be valid for `NAME.NAMESPACE.svc` and `*.NAME-nodes.NAMESPACE.svc`.
+                    description: DNS names or IP addresses that clients connect to. The operator adds them to the certificate that it issues. If you supply your own certificate in `secretRef`, it must be valid for all these names, and for the hosts of `spec.service.perNode.announcedHost`. If you set neither `names` nor `announcedHost`, it must be valid for `NAME.NAMESPACE.svc` and `*.NAME-nodes.NAMESPACE.svc`.
                     items:
                       maxLength: 253
                       minLength: 1

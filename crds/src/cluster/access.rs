@@ -34,8 +34,8 @@ pub struct ClientTls {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<Reference>,
     /// DNS names or IP addresses that clients connect to. The operator adds them to the certificate that it issues. If you supply your own
-    /// certificate in `secretRef`, it must be valid for all these names, and for the hosts of `spec.service.perNode.announcedHost`. If
-    /// neither is set, your certificate must be valid for `NAME.NAMESPACE.svc` and `*.NAME-nodes.NAMESPACE.svc`.
+    /// certificate in `secretRef`, it must be valid for all these names, and for the hosts of `spec.service.perNode.announcedHost`. If you
+    /// set neither `names` nor `announcedHost`, it must be valid for `NAME.NAMESPACE.svc` and `*.NAME-nodes.NAMESPACE.svc`.
     #[serde(default)]
     #[schemars(length(max = 64), inner(length(min = 1, max = 253)))]
     pub names: Vec<String>,
