@@ -201,10 +201,14 @@ fn judge(seed: u64, played: &Played) -> Result<(), Failure> {
 
 /// Holds the checks to their promise: a mistake planted into the simulated world does not stay unnoticed, and is called what it is.
 fn must_notice(planted: Planted, signs: &[&str]) -> Result<(), Failure> {
-    let noticed: Vec<String> =
-        PLANTED_SEEDS.filter_map(|seed| hold(seed, Some(planted)).err()).map(|failure| failure.to_string()).collect();
-    let is_named = noticed.iter().any(|text| signs.iter().any(|sign| text.contains(sign)));
-    Failure::unless(is_named, || format!("{planted:?} was planted, and no seed of {PLANTED_SEEDS:?} said {signs:?}, but {noticed:?}"))
+    let mut noticed = Vec::new();
+    for text in PLANTED_SEEDS.filter_map(|seed| hold(seed, Some(planted)).err()).map(|failure| failure.to_string()) {
+        if signs.iter().any(|sign| text.contains(sign)) {
+            return Ok(());
+        }
+        noticed.push(text);
+    }
+    Err(Failure::broken(format!("{planted:?} was planted, and no seed of {PLANTED_SEEDS:?} said {signs:?}, but {noticed:?}")))
 }
 
 #[test]
