@@ -63,6 +63,12 @@ sim: ## Seeds of the simulation: `make sim SEEDS=1000`, from `SEED_BASE=…` on;
 	cargo build --locked --workspace --bins
 	@exec "$(CARGO_TARGET_DIR)/debug/strata-sim" $(if $(SCHEDULE),replay "$(SCHEDULE)",$(if $(SEED),tell --seed "$(SEED)" $(if $(OPERATORS),--operators),run $(if $(OPERATORS),--operators) --seeds $(or $(SEEDS),100) $(if $(SEED_BASE),--seed-base "$(SEED_BASE)")))
 
+.PHONY: trials
+trials: ## Repeat the scenarios in which processes crash, with fresh seeds: `make trials TRIALS=6`, or `ONLY=restore` for others
+	@e2e/suite --deps
+	cargo build --locked --workspace --bins
+	@ulimit -n "$$(ulimit -Hn)"; STRATA_TRIALS=$(or $(TRIALS),6) exec cargo test --locked --workspace --test processes -- $(or $(ONLY),crashes)
+
 planted: ## Break rules of the nodes on purpose, one by one: each must be found within 1,000 seeds
 	@e2e/suite --deps
 	cargo build --locked --workspace --features strata-e2e/planted --bin strata-sim

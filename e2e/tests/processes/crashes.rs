@@ -22,8 +22,8 @@ use tokio::task::JoinSet;
 /// How long a shard may be without a leader after its leader was killed. The bar on the time itself is a benchmark's.
 const FAILOVER_DEADLINE: Duration = Duration::from_secs(30);
 
-/// How often the leader is killed.
-const TRIALS: usize = 30;
+/// How often the leader is killed. `make trials` repeats the scenario.
+const TRIALS: usize = 5;
 
 #[test]
 fn the_leader_is_killed_under_load() -> Result<(), Failure> {
