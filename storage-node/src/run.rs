@@ -278,6 +278,10 @@ pub(crate) struct Disk {
     lock: File,
 }
 
+/// The folders of the Raft log and of the tablets, within the data folder.
+pub(crate) const LOG_FOLDER: &str = "log";
+pub(crate) const TABLETS_FOLDER: &str = "tablets";
+
 /// Opens the data folder. A folder that is refused is as it was.
 pub(crate) fn open_disk(config: &Config) -> Result<Disk, Failure> {
     let (data_dir, clock) = (&config.data_dir, SystemClock::start());
@@ -307,7 +311,7 @@ fn open_tablets(config: &Config, sizes: &Sizes, clock: SystemClock) -> Result<Ar
         open_files: sizes.tablet_files,
         direct_io: config.limits.direct_io,
     };
-    let tablets = Arc::new(RocksTabletStore::new(&config.data_dir.join("tablets"), settings)?);
+    let tablets = Arc::new(RocksTabletStore::new(&config.data_dir.join(TABLETS_FOLDER), settings)?);
     crate::shell::compactor::start(&tablets, config.data_dir.clone(), clock)?;
     Ok(tablets)
 }
@@ -319,7 +323,7 @@ fn start_host(
     (peers, clients): (&Peers, &Arc<Clients>),
     tablets: Arc<RocksTabletStore>,
 ) -> Result<(HostHandle, oneshot::Receiver<String>), Failure> {
-    let log = Arc::new(RaftEngineLogStore::open(&config.data_dir.join("log"), log_bytes)?);
+    let log = Arc::new(RaftEngineLogStore::open(&config.data_dir.join(LOG_FOLDER), log_bytes)?);
     let (fatal, ended) = Fatal::channel();
     let settings = HostSettings {
         seed: seed(clock),

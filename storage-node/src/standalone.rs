@@ -103,6 +103,19 @@ fn level_for(identity: &Identity, declared: Option<FeatureLevel>) -> Result<Feat
     }
 }
 
+/// Refuses a data folder whose Raft log is gone. The host removes tablets that the log does not know, and here they are the only copy.
+fn require_log(data: &Path) -> Result<(), String> {
+    let entries = |folder| std::fs::read_dir(data.join(folder)).into_iter().flatten().flatten().map(|entry| entry.path());
+    let has_log = entries(run::LOG_FOLDER).any(|path| path.extension().is_some_and(|extension| extension == "raftlog"));
+    if has_log || !entries(run::TABLETS_FOLDER).any(|path| path.is_dir()) {
+        return Ok(());
+    }
+    Err(format!(
+        "the data folder has tablets, but no Raft log in {}. That log is part of the data: put it back, or start with another --data",
+        data.join(run::LOG_FOLDER).display()
+    ))
+}
+
 /// Runs a standalone node until it is told to stop, or must.
 pub fn run(arguments: &Arguments) -> Result<(), Failure> {
     let config = arguments.config()?;
@@ -122,6 +135,7 @@ async fn serve(config: Config, declared_level: Option<FeatureLevel>) -> Result<(
     let (plain, cluster) = (listen("--port", config.listen.plain).await?, listen("--cluster-port", config.listen.cluster).await?);
     let (plain_at, cluster_at) = (plain.local_addr()?, cluster.local_addr()?);
     let mut disk = run::open_disk(&config)?;
+    require_log(&config.data_dir)?;
     let level = level_for(&disk.identity, declared_level)?;
     if disk.identity.membership.is_none() {
         // It is stored together with the membership, so a first start that is interrupted leaves no folder that counts as an old one.
@@ -137,6 +151,8 @@ async fn serve(config: Config, declared_level: Option<FeatureLevel>) -> Result<(
         tracing::info!(
             "the data folder is at feature level {level}: once you need no way back to an older build, start with --feature-level {newest}"
         );
+    } else {
+        tracing::info!("the data folder is at feature level {level}, the newest");
     }
     node.serve_clients(&config, plain, cluster, Path::new(""))?;
     tracing::info!(data = %config.data_dir.display(), redis = %plain_at, redis_cluster = %cluster_at, "ready to accept connections");

@@ -141,6 +141,26 @@ async fn a_standalone_node_refuses_what_it_must_not_touch() -> Result<(), Failur
     expect(&["cannot create", "letters"], &refusal_of(&arguments(&strange.join("letters/below"), own)).await?)
 }
 
+#[tokio::test]
+async fn a_standalone_node_without_its_log_keeps_its_tablets() -> Result<(), Failure> {
+    let folder = tempfile::tempdir().map_err(Failure::of("make a folder"))?;
+    let mut ports = Ports::reserve(u64::from(std::process::id()))?;
+    let (own, data, aside) = ([ports.take(), ports.take()], folder.path().join("data"), folder.path().join("aside"));
+    let node = Standalone::start(folder.path(), own).await?;
+    node.client(Door::Plain).ask(cmd("SET").arg("kept").arg("yes")).await.map_err(Failure::Broken)?;
+    drop(node);
+
+    std::fs::rename(data.join("log"), &aside).map_err(Failure::of("move the log away"))?;
+    expect(&["no Raft log", "data/log", "put it back"], &refusal_of(&arguments(&data, own)).await?)?;
+    std::fs::create_dir(data.join("log")).map_err(Failure::of("make an empty folder"))?;
+    expect(&["no Raft log"], &refusal_of(&arguments(&data, own)).await?)?;
+
+    std::fs::rename(&aside, data.join("log")).map_err(Failure::of("put the log back"))?;
+    let node = Standalone::start(folder.path(), own).await?;
+    let value = node.client(Door::Plain).ask(cmd("GET").arg("kept")).await.map_err(Failure::Broken)?;
+    Failure::unless(value == Value::BulkString("yes".into()), || format!("the key reads {value:?}"))
+}
+
 #[test]
 fn standalone_nodes_and_clusters_keep_to_their_own_folders() -> Result<(), Failure> {
     play("standalone_nodes_and_clusters_keep_to_their_own_folders", Options::one_node(1), async |scene| {
