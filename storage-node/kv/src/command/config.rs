@@ -107,7 +107,11 @@ const FIXED: &[(&str, &str, &str)] = &[
     ("appendfsync", "always", DURABLE),
     ("appendonly", "yes", DURABLE),
     ("databases", "16", "there are always 16"),
-    ("maxmemory", "0", "keys are never evicted: for the memory of a node, edit spec.limits and spec.resources of the KVCluster"),
+    (
+        "maxmemory",
+        "0",
+        "keys are never evicted: for the memory of a node, edit spec.resources of the KVCluster, or --memory of a standalone node",
+    ),
     ("maxmemory-policy", "noeviction", "keys are never evicted"),
     ("replica-read-only", "yes", "writes go through the leader of a shard"),
     ("save", "", DURABLE),
