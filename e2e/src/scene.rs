@@ -11,7 +11,7 @@ use crate::{
     },
     say::say,
     workload::{
-        Ledger, Load, Size,
+        LIFE_MAX, Ledger, Load, Size,
         client::{Door, Endpoints, RedisClient},
     },
 };
@@ -21,7 +21,7 @@ use std::{
 };
 
 /// How long a scenario may take.
-const SCENE_DEADLINE: Duration = Duration::from_secs(240);
+const SCENE_DEADLINE: Duration = LIFE_MAX;
 
 /// What a scenario plays with.
 pub struct Scene {

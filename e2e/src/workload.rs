@@ -24,4 +24,4 @@ pub mod trickle;
 pub mod versions;
 
 pub use ledger::Ledger;
-pub use load::{Load, Progress, Size};
+pub use load::{LIFE_MAX, Load, Progress, Size};

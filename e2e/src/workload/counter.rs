@@ -3,6 +3,7 @@
 use super::{
     Progress,
     client::{Outcome, RedisClient},
+    load::COMMANDS_MAX,
 };
 use crate::failure::Failure;
 use redis::Value;
@@ -10,9 +11,6 @@ use tokio::time::Interval;
 
 /// The key that is incremented.
 pub const KEY: &str = "counter";
-
-/// Increments at most, by one client.
-const INCREMENTS_MAX: u64 = 20_000;
 
 /// What clients know of their increments.
 #[derive(Debug, Default)]
@@ -59,7 +57,7 @@ impl Tally {
 pub(super) async fn run(mut client: RedisClient, mut beat: Interval, progress: &Progress) -> Tally {
     let mut tally = Tally::default();
     let mut sent = 0;
-    while progress.goes_on() && sent < INCREMENTS_MAX {
+    while progress.goes_on() && sent < COMMANDS_MAX {
         beat.tick().await;
         let outcome = client.call(redis::cmd("INCR").arg(KEY)).await;
         match &outcome {

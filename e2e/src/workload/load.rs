@@ -20,8 +20,11 @@ use tokio::{
     time::{Interval, MissedTickBehavior},
 };
 
-/// How long a load may run whatever its scenario does.
-const LIFE_MAX: Duration = Duration::from_secs(180);
+/// How long a load may run. No scenario may take longer, or it would go on without clients.
+pub const LIFE_MAX: Duration = Duration::from_secs(600);
+
+/// How many commands one client may send: enough for [`LIFE_MAX`] at the default beat.
+pub(super) const COMMANDS_MAX: u64 = 60_000;
 
 /// How long a load may take to acknowledge the next few commands once the cluster can serve.
 const PROGRESS_DEADLINE: Duration = Duration::from_secs(30);

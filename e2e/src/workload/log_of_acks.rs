@@ -3,14 +3,12 @@
 use super::{
     Progress,
     client::{Door, Endpoints, Outcome, RedisClient},
+    load::COMMANDS_MAX,
 };
 use crate::failure::Failure;
 use redis::Value;
 use std::sync::Arc;
 use tokio::{task::JoinSet, time::Interval};
-
-/// Keys at most, by one client.
-const KEYS_MAX: u64 = 20_000;
 
 /// How often a key is asked for before it counts as unreadable: the cluster is at rest, so any refusal passes at once.
 const READ_ATTEMPTS: u32 = 10;
@@ -129,7 +127,7 @@ fn value_of(key: &str) -> String {
 pub(super) async fn run(number: u32, mut client: RedisClient, mut beat: Interval, progress: &Progress) -> Acks {
     let mut acks = Acks::default();
     let page = progress.page();
-    for nth in 0..KEYS_MAX {
+    for nth in 0..COMMANDS_MAX {
         if !progress.goes_on() {
             break;
         }

@@ -6,14 +6,12 @@
 use super::{
     Progress,
     client::{Outcome, RedisClient},
+    load::COMMANDS_MAX,
 };
 use crate::history::{Call, Fate, History, Operation};
 use fastrand::Rng;
 use redis::{Cmd, Value};
 use tokio::time::Interval;
-
-/// Commands at most, by one client.
-const COMMANDS_MAX: u64 = 20_000;
 
 /// Keys that hold text, on each page.
 const TEXTS: u32 = 4;

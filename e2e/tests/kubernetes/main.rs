@@ -36,6 +36,7 @@ use strata_e2e::{
     failure::Failure,
     harness::kubernetes::lab::{Lab, Lifetime},
     say::say,
+    workload::LIFE_MAX,
 };
 use world::World;
 
@@ -116,7 +117,7 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
 }
 
 /// How long a story may take.
-const STORY_DEADLINE: Duration = Duration::from_secs(300);
+const STORY_DEADLINE: Duration = LIFE_MAX;
 
 /// How many trials a story of trials has, where that is chosen; each may take as long as a story.
 fn trials() -> Option<u32> {
