@@ -34,9 +34,12 @@ pub struct RaftEngineLogStore<F: FileSystem = DefaultFileSystem> {
 }
 
 impl RaftEngineLogStore {
-    /// Opens the log in `folder`, which is created where it is missing. Files are removed once the log exceeds `purge_bytes`.
-    pub fn open(folder: &Path, purge_bytes: u64) -> Result<RaftEngineLogStore, EngineError> {
-        let file_bytes = (purge_bytes / 4).clamp(1 << 20, 128 << 20);
+    /// Opens the log in `folder`, which is created where it is missing. Files that were cut are removed before the log exceeds `budget_bytes`.
+    pub fn open(folder: &Path, budget_bytes: u64) -> Result<RaftEngineLogStore, EngineError> {
+        let file_bytes = (budget_bytes / 8).clamp(1 << 20, 128 << 20);
+        // raft-engine counts every file as full, and removes none until those of appended entries exceed the threshold. The budget must also hold
+        // the file that exceeds it, and two of rewritten entries. Otherwise the node is over budget, and flushes in vain, until that file is begun.
+        let purge_bytes = budget_bytes.saturating_sub(3 * file_bytes);
         let opened = RaftEngineLogStore::open_on(Arc::new(DefaultFileSystem), folder, file_bytes, purge_bytes)?;
         // The names of the first files are theirs only with the folder, and raft-engine leaves them to chance.
         let folders = [Some(folder), folder.parent().filter(|parent| !parent.as_os_str().is_empty())];
@@ -59,7 +62,7 @@ impl<F: FileSystem> RaftEngineLogStore<F> {
             batch_compression_threshold: ReadableSize::kb(8),
             target_file_size: ReadableSize(file_bytes),
             purge_threshold: ReadableSize(purge_bytes.max(4 * file_bytes)),
-            purge_rewrite_threshold: Some(ReadableSize(purge_bytes.max(4 * file_bytes))),
+            purge_rewrite_threshold: Some(ReadableSize(file_bytes)),
             ..Config::default()
         };
         let engine = Engine::open_with_file_system(config, file_system).map_err(EngineError::failed("cannot open the log"))?;

@@ -441,6 +441,28 @@ fn who_keeps_old_files_is_named_until_it_cuts() {
     }
 }
 
+#[test]
+fn a_log_that_is_cut_in_time_stays_within_its_budget_as_it_ages() {
+    const BUDGET_BYTES: u64 = 16 << 20;
+    const ENTRY_BYTES: usize = 256 << 10;
+    let folder = tempfile::tempdir().expect("a folder");
+    let log = RaftEngineLogStore::open(folder.path(), BUDGET_BYTES).expect("opens");
+    let data = noise(1, ENTRY_BYTES);
+    let append = |shard, index: u64, kept: u64| {
+        let entries = vec![StoredEntry { index, term: 1, data: data.clone(), ..StoredEntry::default() }];
+        write(&log, vec![ReplicaBatch { shard, entries, cut_before: index.checked_sub(kept), ..ReplicaBatch::default() }]);
+    };
+    for round in 1..=40 {
+        // The few entries of a quiet replica are rewritten before it cuts them.
+        append(ShardId(1), round, 3);
+        for index in 16 * round..16 * (round + 1) {
+            append(ShardId(2), index, 1);
+            assert_eq!(log.purge(), Ok(Vec::new()));
+            assert!(log.disk_bytes() <= BUDGET_BYTES, "{} bytes in round {round}", log.disk_bytes());
+        }
+    }
+}
+
 fn entries(range: std::ops::RangeInclusive<u64>, term: u64) -> Vec<StoredEntry> {
     range.map(|index| StoredEntry { index, term, ..StoredEntry::default() }).collect()
 }
