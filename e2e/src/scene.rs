@@ -11,7 +11,7 @@ use crate::{
     },
     say::say,
     workload::{
-        LIFE_MAX, Ledger, Load, Size,
+        Ledger, Load, Size,
         client::{Door, Endpoints, RedisClient},
     },
 };
@@ -21,7 +21,7 @@ use std::{
 };
 
 /// How long a scenario may take.
-const SCENE_DEADLINE: Duration = LIFE_MAX;
+const SCENE_DEADLINE: Duration = Duration::from_secs(240);
 
 /// What a scenario plays with.
 pub struct Scene {

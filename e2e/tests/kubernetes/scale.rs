@@ -16,7 +16,7 @@ use strata_e2e::{
 };
 
 /// How long replicas may take to move.
-const MOVED_DEADLINE: Duration = Duration::from_secs(240);
+const MOVED_DEADLINE: Duration = Duration::from_secs(150);
 
 /// How long it is watched that nothing moves any more.
 const QUIET: Duration = Duration::from_secs(10);
