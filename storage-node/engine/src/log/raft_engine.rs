@@ -1,5 +1,6 @@
 //! The log on disk: one raft-engine. The only module that names it.
 
+use self::synced_rewrites::SyncedRewrites;
 use super::{LogBatch, LogState, LogStore, ReplicaBatch, StoredEntry, WRITE, missing, poisoned, stored::WireEntry};
 use crate::EngineError;
 use bytes::Bytes;
@@ -24,7 +25,7 @@ use strata_base::ShardId;
 /// One call writes at a time. raft-engine joins concurrent writes into one, and tells all but the first of them that all is well before it syncs: where
 /// that fails, they have acknowledged what is nowhere.
 pub struct RaftEngineLogStore<F: FileSystem = DefaultFileSystem> {
-    engine: Engine<F>,
+    engine: Engine<SyncedRewrites<F>>,
     /// Held by whoever writes.
     writer: Mutex<()>,
     /// Whether something was written that a crash may take. Held while files are removed.
@@ -38,9 +39,9 @@ impl RaftEngineLogStore {
     pub fn open(folder: &Path, budget_bytes: u64) -> Result<RaftEngineLogStore, EngineError> {
         let file_bytes = (budget_bytes / 8).clamp(1 << 20, 128 << 20);
         // raft-engine counts every file as full, and removes none until those of appended entries exceed the threshold. The budget must also hold
-        // the file that exceeds it, and two of rewritten entries. Otherwise the node is over budget, and flushes in vain, until that file is begun.
+        // the file that exceeds it, and the usual two of rewritten entries. Otherwise the node is over budget, and flushes in vain, until that file is begun.
         let purge_bytes = budget_bytes.saturating_sub(3 * file_bytes);
-        let opened = RaftEngineLogStore::open_on(Arc::new(DefaultFileSystem), folder, file_bytes, purge_bytes)?;
+        let opened = RaftEngineLogStore::open_on(DefaultFileSystem, folder, file_bytes, purge_bytes)?;
         // The names of the first files are theirs only with the folder, and raft-engine leaves them to chance.
         let folders = [Some(folder), folder.parent().filter(|parent| !parent.as_os_str().is_empty())];
         let synced = folders.into_iter().flatten().try_for_each(|folder| File::open(folder)?.sync_all());
@@ -53,7 +54,7 @@ impl<F: FileSystem> RaftEngineLogStore<F> {
     /// A replica that is none, for what must be written although there is nothing to write.
     const NOBODY: u64 = u64::MAX;
 
-    fn open_on(file_system: Arc<F>, folder: &Path, file_bytes: u64, purge_bytes: u64) -> Result<RaftEngineLogStore<F>, EngineError> {
+    fn open_on(file_system: F, folder: &Path, file_bytes: u64, purge_bytes: u64) -> Result<RaftEngineLogStore<F>, EngineError> {
         let config = Config {
             dir: folder.to_string_lossy().into_owned(),
             // A torn write at the end is what a crash leaves; anything else is damage, and must not be passed over.
@@ -65,6 +66,7 @@ impl<F: FileSystem> RaftEngineLogStore<F> {
             purge_rewrite_threshold: Some(ReadableSize(file_bytes)),
             ..Config::default()
         };
+        let file_system = Arc::new(SyncedRewrites(file_system));
         let engine = Engine::open_with_file_system(config, file_system).map_err(EngineError::failed("cannot open the log"))?;
         Ok(RaftEngineLogStore { engine, writer: Mutex::default(), has_unsynced: Mutex::new(false), is_poisoned: AtomicBool::new(false) })
     }
@@ -75,7 +77,11 @@ impl<F: FileSystem> RaftEngineLogStore<F> {
     }
 
     /// Lets raft-engine write. It panics where an fsync fails, and would take the next write as if nothing had been.
-    fn drive<T>(&self, doing: &'static str, act: impl FnOnce(&Engine<F>) -> raft_engine::Result<T>) -> Result<T, EngineError> {
+    fn drive<T>(
+        &self,
+        doing: &'static str,
+        act: impl FnOnce(&Engine<SyncedRewrites<F>>) -> raft_engine::Result<T>,
+    ) -> Result<T, EngineError> {
         if self.is_poisoned.load(Ordering::SeqCst) {
             return Err(poisoned(doing));
         }
@@ -129,10 +135,13 @@ impl<F: FileSystem> LogStore for RaftEngineLogStore<F> {
         if from >= to {
             return Ok(Vec::new());
         }
-        let mut found = Vec::new();
-        let max_bytes = usize::try_from(max_bytes).ok();
-        let read = self.engine.fetch_entries_to::<Codec>(shard.0, from, to, max_bytes, &mut found);
-        read.map_err(EngineError::failed("cannot read the log"))?;
+        let fetch = || {
+            let mut found = Vec::new();
+            self.engine.fetch_entries_to::<Codec>(shard.0, from, to, usize::try_from(max_bytes).ok(), &mut found).map(|_| found)
+        };
+        // raft-engine looks up where entries are, and reads them without a lock. A purge may move them in between and remove their file: once
+        // when it rewrites them, and once more when it compacts the rewritten ones.
+        let found = fetch().or_else(|_| fetch()).or_else(|_| fetch()).map_err(EngineError::failed("cannot read the log"))?;
         if found.is_empty() {
             return Err(missing(shard, from, to));
         }
@@ -214,5 +223,6 @@ impl MessageExt for Codec {
 
 #[cfg(test)]
 mod disk;
+mod synced_rewrites;
 #[cfg(test)]
 mod tests;

@@ -25,6 +25,8 @@ pub(super) enum Tear {
     Tail,
     /// Any sectors of all of them, since a disk keeps no order.
     Sectors,
+    /// All of them, but for one sector in the middle of the first long write.
+    Hole,
 }
 
 /// The bytes that a disk writes at once.
@@ -43,6 +45,16 @@ struct Faults {
     fails_next_sync: AtomicBool,
     syncs: AtomicU64,
     last_sync: Mutex<Option<(File, Content)>>,
+    /// The number of syncs after which the power is lost. From then on writes, truncations and syncs fail.
+    power_lost_after: Mutex<Option<u64>>,
+    before_next_read: Mutex<Option<Box<dyn FnOnce() + Send>>>,
+}
+
+impl Faults {
+    fn require_power(&self) -> Result<()> {
+        let is_lost = lock(&self.power_lost_after).is_some_and(|syncs| self.syncs.load(Ordering::SeqCst) > syncs);
+        if is_lost { Err(Error::other("the power is lost")) } else { Ok(()) }
+    }
 }
 
 type File = Arc<Mutex<Content>>;
@@ -109,6 +121,16 @@ impl Content {
                     }
                 }
             }
+            Tear::Hole => {
+                left.clone_from(&self.now);
+                let middle = self.changes.iter().find_map(|change| match change {
+                    Change::Write { at, bytes } if bytes.len() > 4 * SECTOR => Some(at + bytes.len() / 2),
+                    _ => None,
+                });
+                if let Some(hole) = middle.and_then(|middle| left.get_mut(middle..middle + SECTOR)) {
+                    hole.fill(0);
+                }
+            }
         }
         left
     }
@@ -132,6 +154,21 @@ impl ForgetfulDisk {
     /// Makes the next sync fail; those after it succeed.
     pub(super) fn fail_next_sync(&self) {
         self.faults.fails_next_sync.store(true, Ordering::SeqCst);
+    }
+
+    /// Loses the power during a sync, after so many more have succeeded.
+    pub(super) fn lose_power_after(&self, syncs: u64) {
+        *lock(&self.faults.power_lost_after) = Some(self.syncs() + syncs);
+    }
+
+    /// Lets changes succeed again.
+    pub(super) fn restore_power(&self) {
+        *lock(&self.faults.power_lost_after) = None;
+    }
+
+    /// Runs something once, when the next read begins.
+    pub(super) fn before_next_read(&self, act: impl FnOnce() + Send + 'static) {
+        *lock(&self.faults.before_next_read) = Some(Box::new(act));
     }
 
     /// How often it synced so far.
@@ -182,6 +219,7 @@ impl Handle for DiskHandle {
 
     fn sync(&self) -> Result<()> {
         self.faults.syncs.fetch_add(1, Ordering::SeqCst);
+        self.faults.require_power()?;
         if self.faults.fails_next_sync.swap(false, Ordering::SeqCst) {
             return Err(Error::other("the disk is to fail"));
         }
@@ -199,6 +237,7 @@ impl Handle for DiskHandle {
 /// A place in an open file.
 pub(super) struct Cursor {
     file: File,
+    faults: Arc<Faults>,
     at: usize,
 }
 
@@ -216,6 +255,10 @@ impl Seek for Cursor {
 
 impl Read for Cursor {
     fn read(&mut self, into: &mut [u8]) -> Result<usize> {
+        let act = lock(&self.faults.before_next_read).take();
+        if let Some(act) = act {
+            act();
+        }
         let content = lock(&self.file);
         let rest = content.now.get(self.at..).unwrap_or_default();
         let length = rest.len().min(into.len());
@@ -227,6 +270,7 @@ impl Read for Cursor {
 
 impl Write for Cursor {
     fn write(&mut self, bytes: &[u8]) -> Result<usize> {
+        self.faults.require_power()?;
         lock(&self.file).change(Change::Write { at: self.at, bytes: bytes.to_vec() });
         self.at += bytes.len();
         Ok(bytes.len())
@@ -239,6 +283,7 @@ impl Write for Cursor {
 
 impl WriteExt for Cursor {
     fn truncate(&mut self, offset: usize) -> Result<()> {
+        self.faults.require_power()?;
         lock(&self.file).change(Change::Truncate { length: offset });
         self.at = offset;
         Ok(())
@@ -278,10 +323,10 @@ impl FileSystem for ForgetfulDisk {
     }
 
     fn new_reader(&self, handle: Arc<DiskHandle>) -> Result<Cursor> {
-        Ok(Cursor { file: handle.file.clone(), at: 0 })
+        Ok(Cursor { file: handle.file.clone(), faults: self.faults.clone(), at: 0 })
     }
 
     fn new_writer(&self, handle: Arc<DiskHandle>) -> Result<Cursor> {
-        Ok(Cursor { file: handle.file.clone(), at: 0 })
+        Ok(Cursor { file: handle.file.clone(), faults: self.faults.clone(), at: 0 })
     }
 }

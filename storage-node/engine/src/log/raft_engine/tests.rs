@@ -7,6 +7,8 @@ use fastrand::Rng;
 use proptest::{collection::vec, prelude::*};
 use tempfile::TempDir;
 
+mod purge;
+
 /// Files that a few batches fill, so that a trace has many.
 const FILE_BYTES: u64 = 4 << 10;
 const PURGE_BYTES: u64 = 4 * FILE_BYTES;
@@ -63,7 +65,7 @@ impl Real {
     /// Ends in order, and opens again.
     fn restart(&mut self) {
         self.log = None;
-        let opened = RaftEngineLogStore::open_on(Arc::new(self.disk.clone()), self.folder.path(), FILE_BYTES, PURGE_BYTES);
+        let opened = RaftEngineLogStore::open_on(self.disk.clone(), self.folder.path(), FILE_BYTES, PURGE_BYTES);
         self.log = Some(opened.expect("what a crash leaves can be opened"));
     }
 
