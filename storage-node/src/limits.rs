@@ -46,7 +46,7 @@ const ENTRY_HEADS_BYTES: usize = 4 << 10;
 /// and a client that waits for followers, too, should not wait for its turn besides.
 pub const OVERLAPPING_ROUND_COMMANDS_MAX: usize = 16;
 
-/// Entries kept in the log behind the applied index for members that lag a little, while the log is within its budget.
+/// Entries kept in the log behind the applied index for members that lag a little, until the log nears its budget.
 pub const LOG_ENTRIES_KEPT: u64 = 4_096;
 
 /// The log that is kept for copies of replicas on their way may take one part in so many of the free disk, beside the log's budget.
@@ -355,6 +355,9 @@ pub const FLUSH_TICKS_MAX: u64 = 6_000;
 
 /// Likewise after values moved to the bucket, or a range was deleted: half a minute. Such deletions are short, and free much of a disk that may be nearly full.
 pub const SHRINKING_FLUSH_TICKS_MAX: u64 = 600;
+
+/// Minimum number of ticks between two flushes of a tablet for a log that is over its budget: ten seconds. Each flush makes files to compact.
+pub const OVER_BUDGET_FLUSH_TICKS: u64 = 200;
 
 /// How many segments are detached by one entry.
 pub const DETACHED_AT_ONCE: usize = 256;

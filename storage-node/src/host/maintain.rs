@@ -151,7 +151,9 @@ impl<T> Host<T> {
             let ticks_max =
                 if self.tick < replica.shrinks_until_tick { limits::SHRINKING_FLUSH_TICKS_MAX } else { limits::FLUSH_TICKS_MAX };
             let is_late = replica.unflushed_bytes > 0 && self.tick - replica.flush_tick >= ticks_max;
-            if replica.unflushed_bytes > share || is_late || (is_over_budget && replica.flushed < bound) {
+            // Another shard may hold the log over its budget for hours, and then these flushes free little.
+            let frees_log = is_over_budget && replica.flushed < bound && self.tick - replica.flush_tick >= limits::OVER_BUDGET_FLUSH_TICKS;
+            if replica.unflushed_bytes > share || is_late || frees_log {
                 self.begin_flush(&mut replica);
             }
             self.cut_log(&mut replica, bound);
@@ -204,7 +206,7 @@ impl<T> Host<T> {
     }
 
     /// Up to where the log may be cut once the tablet has flushed so much: nobody else needs it. Members that lag a little are waited for, unless the log is
-    /// over its budget: then they get a snapshot. Those that are sent one are waited for in any case.
+    /// over its budget, or nears it while this shard holds its oldest files: then they get a snapshot. Those that are sent one are waited for in any case.
     fn cut_bound(&self, replica: &Replica<T>, is_over_budget: bool) -> u64 {
         if self.keeps_log_while_fetching(replica) {
             return 0;
@@ -261,5 +263,44 @@ impl<T> Host<T> {
         let keep = (!planted(Mistake::RemovalWithoutBound)).then_some(replica.last_generation() + 1);
         self.after_write.push((write, Effect::RetainTablet { shard, keep, closes: replica.tablet.take() }));
         self.write_log();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{
+        clock::Moment,
+        host::{Effect, Event, Host, start::tests::host_with_voters},
+    };
+
+    /// Runs one tick and all that follows from it, and returns the number of flushes. The log stays far over its budget.
+    fn tick_over_budget(host: &mut Host<()>, tick: u64) -> usize {
+        let (mut events, mut flushes) = (vec![Event::Tick], 0);
+        host.disk.log_bytes = 10 * host.settings.log_bytes;
+        while !events.is_empty() {
+            for effect in host.turn(Moment { monotonic_ms: tick * 50, wall_ms: tick * 50 }, std::mem::take(&mut events)) {
+                match effect {
+                    Effect::WriteLog { batch, number } => {
+                        host.stores.log.write(batch).expect("memory takes it");
+                        events.push(Event::LogWritten { number, micros: 1 });
+                    }
+                    Effect::Make(making) => events.push(Event::Made(Box::new(making.perform(&*host.stores.tablets)))),
+                    // The flush covers no entry, as if each were followed by new writes.
+                    Effect::Flush { shard, generation, .. } => {
+                        flushes += 1;
+                        host.on_flushed(shard, generation, Some(0));
+                    }
+                    _ => {}
+                }
+            }
+        }
+        flushes
+    }
+
+    #[test]
+    fn a_log_that_stays_over_its_budget_flushes_a_tablet_every_ten_seconds() {
+        let mut host = host_with_voters(1);
+        let flushes_in_a_minute: usize = (1..=1_200).map(|tick| tick_over_budget(&mut host, tick)).sum();
+        assert_eq!(flushes_in_a_minute, 6);
     }
 }
