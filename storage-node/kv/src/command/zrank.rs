@@ -26,7 +26,8 @@ pub(super) fn rank(arguments: &[Bytes], is_reversed: bool, view: &mut View<'_>) 
     };
     let (set, member) = (view.load_sorted_set(&arguments[1])?, &arguments[2]);
     let Some(score) = view.score(&set, member)? else { return Ok(if with_score { Reply::NullArray } else { Reply::Null }) };
-    let before = view.count_span(&set, &Span::before(member, score))?;
-    let place = Reply::Integer(if is_reversed { set.len() - 1 - before } else { before } as i64);
+    // The cost grows with the answer, so the top of a large leaderboard is cheap.
+    let passed = if is_reversed { Span::behind(member, score) } else { Span::before(member, score) };
+    let place = Reply::Integer(view.count_span(&set, &passed)? as i64);
     Ok(if with_score { Reply::Array(vec![place, Reply::Double(score)]) } else { place })
 }

@@ -40,6 +40,11 @@ impl Span {
     pub fn before(member: &[u8], score: f64) -> Span {
         Span { from: SCORED_BEGIN.to_vec(), to: scored_key(order_of(score), member) }
     }
+
+    /// The members behind one that has this score.
+    pub fn behind(member: &[u8], score: f64) -> Span {
+        Span { from: [&scored_key(order_of(score), member)[..], &[0]].concat(), to: SCORED_END.to_vec() }
+    }
 }
 
 /// Where names are cut, in their order.

@@ -148,6 +148,7 @@ fn a_place_among_many_members_costs_little() {
     for (line, expected, records_max) in [
         ("ZRANK set m40000", Reply::Integer(40_000), many),
         ("ZREVRANK set m40000", Reply::Integer(19_999), many),
+        ("ZREVRANK set m59990", Reply::Integer(9), 15),
         ("ZCOUNT set 100 (50100", Reply::Integer(50_000), many),
         ("ZRANGE set 30000 30000", Reply::Array(vec![Reply::bulk("m30000")]), many),
         ("ZREVRANGE set 0 0", Reply::Array(vec![Reply::bulk("m59999")]), 3),
