@@ -6,17 +6,19 @@ use super::*;
 const LARGE_FILE_BYTES: u64 = 512 << 10;
 
 const BUSY: ShardId = ShardId(2);
+const QUIET: ShardId = ShardId(3);
 
 fn open(disk: &ForgetfulDisk, folder: &TempDir, file_bytes: u64) -> RaftEngineLogStore<ForgetfulDisk> {
     RaftEngineLogStore::open_on(disk.clone(), folder.path(), file_bytes, 4 * file_bytes).expect("the log opens")
 }
 
-/// Gives `SHARD` three entries in batches of their own, and then fills so many files that the next purge rewrites them.
+/// Gives `SHARD` three entries and `QUIET` ten, in batches of their own, and then fills so many files that the next purge rewrites them.
 fn fill(log: &dyn LogStore, file_bytes: u64) {
     let append = |shard, number, bytes: u64| {
         write(log, vec![Part::Append { back: 0, count: 1, bytes: bytes as usize }.batch(shard, log.bounds(shard), number)]);
     };
     (0..3).for_each(|number| append(SHARD, number, file_bytes / 5));
+    (0..10).for_each(|number| append(QUIET, number, file_bytes / 8));
     (0..6).for_each(|number| append(BUSY, number, file_bytes));
     write(log, vec![ReplicaBatch { shard: BUSY, cut_before: Some(7), ..ReplicaBatch::default() }]);
 }
@@ -38,6 +40,9 @@ fn a_power_loss_during_a_purge_tears_no_entry() {
         let (disk, folder) = (ForgetfulDisk::default(), tempfile::tempdir().expect("a folder"));
         let log = open(&disk, &folder, LARGE_FILE_BYTES);
         fill(&log, LARGE_FILE_BYTES);
+        assert_eq!(in_own_thread(|| log.purge()), Ok(Vec::new()));
+        // Most rewritten entries are garbage now, so the next purge copies the others again. Recovery prefers these copies.
+        write(&log, vec![ReplicaBatch { shard: QUIET, cut_before: Some(11), ..ReplicaBatch::default() }]);
         let expected = content(&log);
         disk.lose_power_after(syncs);
         let purged = in_own_thread(|| log.purge());
