@@ -46,11 +46,11 @@ pub(super) struct LogWriter<F: FileSystem> {
 }
 
 impl<F: FileSystem> Write for LogWriter<F> {
-    /// If the sync fails, raft-engine truncates the batch and keeps the entries where they were.
+    /// Panics if the sync fails, as raft-engine does: the store catches that and refuses every later write.
     fn write(&mut self, bytes: &[u8]) -> Result<usize> {
         let written = self.writer.write(bytes)?;
         if self.file.is_rewrite {
-            self.file.sync()?;
+            self.file.sync().expect("the disk syncs rewritten entries");
         }
         Ok(written)
     }

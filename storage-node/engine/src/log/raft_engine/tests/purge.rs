@@ -55,5 +55,7 @@ fn a_power_loss_during_a_purge_tears_no_entry() {
             assert!(syncs >= 2, "the purge rewrote entries");
             break;
         }
+        assert!(log.purge().is_err(), "nothing succeeds after a failed sync");
+        assert!(syncs < 20, "the purge fails although the power stays: {purged:?}");
     }
 }
