@@ -9,6 +9,7 @@ use std::{
     },
     time::Duration,
 };
+use strata_crds::KVClusterStatus;
 use strata_e2e::{
     failure::Failure,
     harness::{
@@ -19,8 +20,8 @@ use strata_e2e::{
 };
 use tokio::task::JoinSet;
 
-/// How long three pods may take.
-const ROLLOUT_DEADLINE: Duration = Duration::from_secs(150);
+/// How long three pods may take while the other gates share the cores.
+const ROLLOUT_DEADLINE: Duration = Duration::from_secs(300);
 
 /// How long one try of a request may take: longer than a node holds it while it looks for a leader, which is 5 s.
 const REPLY_DEADLINE: Duration = Duration::from_secs(10);
@@ -37,6 +38,8 @@ pub async fn a_changed_setting_rolls_through_without_a_failed_request(world: &mu
     world.kube.apply(&manifest(&cluster.name, "  limits:\n    connections: 5000\n")).await?;
     cluster.until(ROLLOUT_DEADLINE, "has begun to roll", |status| status.update.clone().map(drop).ok_or("not yet".to_owned())).await?;
     load.turn_page();
+    let has_rolled = |status: &KVClusterStatus| status.update.as_ref().map_or(Ok(()), |update| Err(format!("{update:?}")));
+    cluster.until(ROLLOUT_DEADLINE, "has rolled", has_rolled).await?;
     cluster.until_whole().await?;
     let kept = cluster.pods().await?.into_iter().filter(|pod| before.contains(&pod.metadata.uid)).count();
     Failure::unless(kept == 0, || format!("{kept} pods were not made anew"))?;
