@@ -8,7 +8,13 @@ use crate::{
     place::home,
     say::say,
 };
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
+
+/// How long a campaign spends on making one run smaller.
+const SHRINK_TIME_MAX: Duration = Duration::from_secs(90);
 
 /// Plays one seed and tells it: what breaks in it, and what came of it. A run that breaks a promise is made smaller and written below `keep`.
 /// Whether it holds.
@@ -38,8 +44,9 @@ pub(super) fn make_smaller(run: &Run, violation: &Violation, name: &str, keep: &
     // The checker outside is asked only where it was the one that noticed.
     let is_of_history = violation.check == Check::Linearizability;
     let history = format!("{name}-smaller");
-    let shrunk =
-        shrink(run, violation, |smaller| if is_of_history { judge(&history, smaller, folder).err() } else { smaller.play().err() });
+    let play = |smaller: &Run| if is_of_history { judge(&history, smaller, folder).err() } else { smaller.play().err() };
+    let begun = Instant::now();
+    let shrunk = shrink(run, violation, play, |_| begun.elapsed() >= SHRINK_TIME_MAX);
     let check = shrunk.violation.check.name();
     let (left, all, attempts) = (shrunk.run.faults(), run.faults(), shrunk.attempts);
     say(format!("sim: {name} was made smaller: {left} of {all} faults, {attempts} attempts; it still breaks {}", shrunk.violation));

@@ -14,6 +14,9 @@ use strata_e2e::{
 /// Seeds among which a mistake shows that is made smaller.
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=40;
 
+/// Attempts that a run gets even if it is small enough sooner, so that smaller clusters and plainer options are played, too.
+const ATTEMPTS_MIN: u64 = 30;
+
 #[test]
 fn kept_schedules_are_as_they_say() -> Result<(), Failure> {
     let paths = schedules(Shelf::World)?;
@@ -58,7 +61,8 @@ fn must_shrink(planted: Planted, most: usize) -> Result<(), Failure> {
     let mut runs = SEEDS.map(|seed| story.run(seed, Some(planted)));
     let found = runs.find_map(|run| run.play().err().map(|violation| (run, violation)));
     let (run, violation) = found.ok_or_else(|| Failure::broken(format!("{planted:?} was not noticed by any seed of {SEEDS:?}")))?;
-    let shrunk = shrink(&run, &violation, |smaller| smaller.play().err());
+    let shrunk =
+        shrink(&run, &violation, |smaller| smaller.play().err(), |best| best.run.faults() <= most && best.attempts >= ATTEMPTS_MIN);
     let told =
         || format!("of {} faults {} are left after {} attempts: {}", run.faults(), shrunk.run.faults(), shrunk.attempts, shrunk.run.log());
     assert!(shrunk.run.faults() <= most.min(run.faults()), "{}", told());

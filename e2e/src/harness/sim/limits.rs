@@ -1,7 +1,7 @@
 //! The limits of the simulation: name, unit, reason.
 
 use super::queue::{MILLI, SECOND};
-use std::{ops::RangeInclusive, time::Duration};
+use std::ops::RangeInclusive;
 
 /// How long the cluster may take until it serves again, once everything is mended, in simulated microseconds: an election, an eviction that
 /// was ordered last, and a command's deadline.
@@ -70,9 +70,6 @@ pub(super) const SEEDS_MAX: u64 = 1_000;
 
 /// How many other runs are played to make one smaller: five faults out of a hundred are found in about a hundred.
 pub const SHRINK_ATTEMPTS_MAX: u64 = 400;
-
-/// How long it may take to make a run smaller.
-pub const SHRINK_TIME_MAX: Duration = Duration::from_secs(90);
 
 /// How many seeds of the other draws are tried for a smaller cluster, in which everything happens at other moments.
 pub(super) const SHRINK_SEEDS: u64 = 3;

@@ -9,13 +9,12 @@
 
 use super::{
     Violation,
-    limits::{SHRINK_ATTEMPTS_MAX, SHRINK_SEEDS, SHRINK_TIME_MAX},
+    limits::{SHRINK_ATTEMPTS_MAX, SHRINK_SEEDS},
     operator_faults::OperatorTrouble,
     options::StoreTrouble,
     run::Run,
     schedule::TimedFault,
 };
-use std::time::Instant;
 
 /// A run that was made smaller.
 #[derive(Clone, Debug)]
@@ -29,9 +28,15 @@ pub struct Shrunk {
 }
 
 /// Makes a run smaller. `play` says which promise a run breaks, if any; `violation` is what it said of this one.
-pub fn shrink(run: &Run, violation: &Violation, play: impl FnMut(&Run) -> Option<Violation>) -> Shrunk {
+/// The search ends early once `is_enough` says so of the best run so far.
+pub fn shrink(
+    run: &Run,
+    violation: &Violation,
+    play: impl FnMut(&Run) -> Option<Violation>,
+    is_enough: impl Fn(&Shrunk) -> bool,
+) -> Shrunk {
     let best = Shrunk { run: run.clone(), violation: violation.clone(), attempts: 0 };
-    let mut search = Search { best, play, deadline: Instant::now() + SHRINK_TIME_MAX };
+    let mut search = Search { best, play, is_enough };
     search.cut_off();
     search.fewer_faults();
     search.fewer_losses();
@@ -42,15 +47,15 @@ pub fn shrink(run: &Run, violation: &Violation, play: impl FnMut(&Run) -> Option
     search.best
 }
 
-struct Search<P> {
+struct Search<P, E> {
     best: Shrunk,
     play: P,
-    deadline: Instant,
+    is_enough: E,
 }
 
-impl<P: FnMut(&Run) -> Option<Violation>> Search<P> {
+impl<P: FnMut(&Run) -> Option<Violation>, E: Fn(&Shrunk) -> bool> Search<P, E> {
     fn is_spent(&self) -> bool {
-        self.best.attempts >= SHRINK_ATTEMPTS_MAX || Instant::now() >= self.deadline
+        self.best.attempts >= SHRINK_ATTEMPTS_MAX || (self.is_enough)(&self.best)
     }
 
     /// Plays a smaller run, and takes it if it breaks the same promise.
