@@ -55,7 +55,7 @@ fmt: ## Format Rust and Go
 lint: ## The gates that run no program of ours: format, shell, Python and JavaScript, licences, tidy, clippy, the simulation without RocksDB and S3
 	@e2e/suite fmt shell linters licences tidy clippy slim
 
-test: ## Every gate and every test; on two cores 50 minutes, and about 90 with nothing cached
+test: ## Every gate and every test; on two cores 50 minutes, and 110 with nothing cached
 	@e2e/suite
 
 sim: ## Seeds of the simulation: `make sim SEEDS=1000`, from `SEED_BASE=…` on; `SEED=…` tells one, `SCHEDULE=FILE` plays a kept one, `OPERATORS=1` has operators in all
