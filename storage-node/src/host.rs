@@ -63,6 +63,7 @@ mod log_bound;
 mod maintain;
 mod making;
 mod news;
+mod object_calls;
 mod order;
 mod prefetch;
 mod proof;

@@ -487,6 +487,9 @@ pub const BACKFILL_RETRY_MILLIS_MAX: u64 = 60_000;
 /// own, in bytes; this one keeps them together from taking every socket and every thread that waits.
 pub const OBJECT_REQUESTS_MAX: usize = 64;
 
+/// How many of them are kept for the log archive, the claim and cluster documents, so that thaws and restores cannot delay those.
+pub const OBJECT_REQUESTS_RESERVED: usize = 8;
+
 /// How long connecting to an object store may take, in milliseconds.
 pub const OBJECT_CONNECT_MILLIS_MAX: u64 = 3_000;
 

@@ -313,3 +313,45 @@ async fn spoiled_segments_are_named(scene: &Scene, ground: &Ground, named_by: &s
     store.change(longer, |bytes| bytes.truncate(bytes.len() - 1))?;
     super::archive::is_sound_but_for_orphans(scene).await
 }
+
+#[test]
+fn a_node_with_the_wrong_store_moves_no_value_there() -> Result<(), Failure> {
+    const WRONG_PATH: &str = "scenario/wrong";
+    play_archived("a_node_with_the_wrong_store_moves_no_value_there", options(), async |scene, ground| {
+        scene.cluster.bootstrap_archived().await?;
+        // Whoever leads the first shard registers the restarted node, and tells it so.
+        let first = scene.cluster.leader_now(scene.cluster.shards()[0]).await?.0;
+        let (stray, config) = ((first + 1) % 3, scene.cluster.config((first + 1) % 3));
+        let right = std::fs::read_to_string(&config).map_err(Failure::of("read a configuration"))?;
+        std::fs::write(&config, right.replace("scenario/tiering", WRONG_PATH)).map_err(Failure::of("write a configuration"))?;
+        scene.cluster.restart(stray).await?;
+        scene.cluster.until_published().await?;
+        for other in scene.cluster.indexes().filter(|node| *node != stray) {
+            scene.cluster.order(other, OrderKind::EvictLeaders { for_millis: 10_000 }).await.map_err(Failure::Broken)?;
+        }
+        let mut client = scene.client(Door::Plain, first);
+        for number in 0..STRINGS {
+            let (key, bytes) = (format!("value:{number}"), value(number));
+            wait::until(MOVED_DEADLINE, "a value is set", async || client.ask(redis::cmd("SET").arg(&key).arg(&bytes)).await).await?;
+        }
+        // Values become cold after three seconds.
+        let until_millis = unix_millis() + 8_000;
+        wait::until(MOVED_DEADLINE, "the node leads shards whose values are old", async || {
+            let led = scene.cluster.view().await.led_by(stray);
+            if unix_millis() > until_millis && !led.is_empty() { Ok(()) } else { Err(format!("it leads {led:?}")) }
+        })
+        .await?;
+        must(!ground.store.object(WRONG_PATH).exists(), || format!("the wrong store holds {:?}", ground.store.keys(WRONG_PATH)))?;
+        let problems = scene.cluster.archive_problems().await;
+        must(problems.get(&stray).is_some_and(|class| class == "ArchiveMissing"), || format!("the nodes report {problems:?}"))?;
+
+        std::fs::write(&config, right).map_err(Failure::of("write a configuration"))?;
+        scene.cluster.restart(stray).await?;
+        until_frozen(&scene.cluster, STRINGS as u64).await?;
+        for number in 0..STRINGS {
+            let read = ask(&mut client, &[b"GET", format!("value:{number}").as_bytes()]).await?;
+            must(read == Value::BulkString(value(number)), || format!("value:{number} is not what was written"))?;
+        }
+        Ok(())
+    })
+}

@@ -137,6 +137,8 @@ mistakes! {
     VolumesTrusted = "volumes-trusted",
     /// A store is taken for the one that holds the archive.
     StoreTrusted = "store-trusted",
+    /// A node writes to its store as soon as gossip says that it is registered.
+    GossipOpensStore = "gossip-opens-store",
     /// The first cluster document of a child does not name its parent.
     ParentForgotten = "parent-forgotten",
     /// A restore begins from the oldest incarnation of a path, leaf or not.

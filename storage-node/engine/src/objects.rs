@@ -252,6 +252,11 @@ impl Request {
         }
     }
 
+    /// Whether it changes the store.
+    pub fn is_write(&self) -> bool {
+        !matches!(self, Request::Get { .. } | Request::Head { .. } | Request::List { .. } | Request::ListUploads { .. })
+    }
+
     /// How many bytes it carries to the store.
     pub fn size(&self) -> u64 {
         match self {

@@ -113,7 +113,7 @@ impl<T> Host<T> {
 
     /// Begins what is due, and goes on with what is under way.
     pub(super) fn run_checkpoints(&mut self) {
-        if !self.stores.identity.is_published || self.open().is_none() || self.is_behind() {
+        if !self.may_write_objects() || self.is_behind() {
             return;
         }
         let is_time_to_look = self.tick.is_multiple_of(limits::CHECKPOINT_LOOK_TICKS);

@@ -181,7 +181,7 @@ impl<T> Host<T> {
     fn freezing_policy(&self) -> Option<Policy> {
         let tier = self.tier.as_ref()?;
         let (is_restored, cold_after_ms) = (tier.open.as_ref()?.first.parent.is_some(), tier.settings.cold_after_ms);
-        let may_walk = self.stores.identity.is_published && !self.is_behind() && self.knows_time();
+        let may_walk = self.may_write_objects() && !self.is_behind() && self.knows_time();
         let is_nearly_full = self.has_less_than(self.disk.total_bytes / 100 * limits::NEARLY_FULL_PERCENT_FREE);
         (may_walk && (is_restored || cold_after_ms.is_some())).then_some(Policy { cold_after_ms, is_nearly_full })
     }

@@ -6,8 +6,8 @@
 //!                                               └── agree on n + 1 ◄── check the volumes ◄┘
 //! ```
 //!
-//! An incarnation that was published claims a path only where its `cluster/0` lies: behind another endpoint there may be nothing to restore from. Before
-//! new lives are registered, the volumes are checked ([`super::behind`]).
+//! An incarnation that was published claims a path only where its latest documents lie: behind another endpoint there may be nothing to restore from, or
+//! a stale copy. Before new lives are registered, the volumes are checked ([`super::behind`]).
 //!
 //! OWNER cannot be written under a condition: where it names another one although the path was taken, the claim begins anew, which watches that
 //! one's beat before it writes. What was seen of that beat is told to the other nodes, so that the next leader goes on with the watch: where leaders
@@ -33,16 +33,19 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 use strata_engine::{
-    objects::{ErrorClass, ObjectError, Request, Response},
+    objects::{ObjectError, Request, Response},
     tier::{
-        Answered, Call, CallId, Place,
-        archive::ArchiveEvent,
+        Answered, Call, CallId,
+        archive::{ArchiveEvent, archive_missing},
         documents::{ChildDocument, ClusterDocument, Document, LifeDocument, MemberDocument, OwnedIncarnation, Owner},
-        layout::{Layout, LifeId, Name},
+        layout::{LifeId, Name},
         ownership::{Claim, Intent, Sighting, Takeover, TakeoverEffect, TakeoverEvent},
     },
 };
 use strata_node_api::{ClaimState, MemberRole, ObjectProblem};
+
+/// The class of the problem of a store that lacks the current archive.
+pub(super) const ARCHIVE_MISSING: &str = "ArchiveMissing";
 
 /// How far the claim and the cluster documents are.
 #[derive(Default)]
@@ -62,7 +65,7 @@ pub(super) struct Publication {
     pub(super) stage: Stage,
     /// The request whose answer is waited for.
     asked: Option<CallId>,
-    /// Whether `cluster/0` was found, so that the path holds this incarnation.
+    /// Whether one of the last two agreed documents was found, so that the path holds this incarnation.
     is_present: bool,
     /// The last check of the volumes.
     pub(super) check: Option<VolumeCheck>,
@@ -75,8 +78,8 @@ pub(super) struct Publication {
 pub(super) enum Stage {
     #[default]
     Idle,
-    /// Looks for `cluster/0` of an incarnation that was published.
-    First,
+    /// Looks for a document of an incarnation that was published: the last agreed one, and then the one before, which must have been written.
+    Present(u64),
     /// Looks for its name among the children of its parent, at this number.
     Seeking(u64),
     /// Writes it there.
@@ -201,14 +204,15 @@ impl<T> Host<T> {
         }
     }
 
-    /// Claims the path; where this incarnation was published, only once its first document was found there.
+    /// Claims the path; where this incarnation was published, only once the store was found to hold its latest documents.
     fn begin_claim(&mut self) {
         let (now_ms, is_published) = (self.now.monotonic_ms, self.stores.identity.is_published && !planted(Mistake::StoreTrusted));
+        let agreed = self.first_replica().and_then(|first| first.agreed.get(&AgreementKind::Cluster)).map_or(0, |agreed| agreed.number);
         let Some(tier) = &mut self.tier else { return };
         if let Some(open) = tier.open.as_mut().filter(|open| is_published && !open.publication.is_present) {
-            if open.publication.may_ask(now_ms) {
-                open.publication.stage = Stage::First;
-                self.ask_document(0, None);
+            // A leader that published into a stale copy would make it look current.
+            if open.publication.may_ask(now_ms) && !open.is_registered_elsewhere() {
+                self.look_for_presence(agreed);
             }
             return;
         }
@@ -228,6 +232,14 @@ impl<T> Host<T> {
         open.publication.takeover = Some(Takeover::new(Claim { place, layout, intent, owner, retire, gone }).after(earlier));
         open.publication.state = ClaimState::Claiming;
         self.step_claim(TakeoverEvent::Tick);
+    }
+
+    fn look_for_presence(&mut self, number: u64) {
+        let Some(tier) = &mut self.tier else { return };
+        let Some(open) = &mut tier.open else { return };
+        open.publication.stage = Stage::Present(number);
+        let key = tier.settings.layout.key(Name::Cluster(open.first.incarnation, number));
+        self.ask(Request::Head { key });
     }
 
     pub(super) fn step_claim(&mut self, event: TakeoverEvent) {
@@ -380,7 +392,10 @@ impl<T> Host<T> {
         match (stage, answered) {
             (Stage::Idle, _) => {}
             (Stage::Seeking(number), Err(error)) if error.is_not_found() => self.child_answered(number, None),
-            (Stage::First, Err(error)) if error.is_not_found() => publication.fail_as(now_ms, "ArchiveMissing", missing()),
+            (Stage::Present(number), Err(error)) if error.is_not_found() => match agreed {
+                Some(agreed) if agreed.number == number && number > 0 => self.look_for_presence(number - 1),
+                _ => publication.fail_as(now_ms, ARCHIVE_MISSING, missing()),
+            },
             (Stage::Looking(number), Err(error)) if error.is_not_found() => {
                 if let Some(agreed) = agreed.filter(|agreed| agreed.number == number) {
                     publication.stage = Stage::Putting(number);
@@ -389,8 +404,9 @@ impl<T> Host<T> {
             }
             (Stage::Newer(_), Err(error)) if error.is_not_found() => self.read_ends(),
             (_, Err(error)) => publication.fail(now_ms, error),
-            (Stage::First | Stage::Looking(_) | Stage::Newer(_), Ok(Response::Bytes { bytes, .. })) => self.document_found(stage, &bytes),
-            (Stage::First | Stage::Looking(_) | Stage::Newer(_), Ok(_)) => {}
+            (Stage::Present(_), Ok(_)) => (publication.is_present, publication.failure) = (true, None),
+            (Stage::Looking(_) | Stage::Newer(_), Ok(Response::Bytes { bytes, .. })) => self.document_found(&bytes),
+            (Stage::Looking(_) | Stage::Newer(_), Ok(_)) => {}
             (Stage::Seeking(number), Ok(Response::Bytes { bytes, .. })) => self.child_answered(number, Some(bytes)),
             (Stage::Seeking(_), Ok(_)) => {}
             (Stage::Naming(number), Ok(_)) => {
@@ -403,7 +419,7 @@ impl<T> Host<T> {
             }
             (Stage::Reading(number), Ok(Response::Bytes { bytes, .. })) => {
                 if agreed.is_some_and(|agreed| agreed.number == number && agreed.document == bytes) {
-                    return self.document_found(stage, &bytes);
+                    return self.document_found(&bytes);
                 }
                 let error = ObjectError::damaged(&format!("cluster/{number}"), "it does not read back as it was written");
                 publication.fail(now_ms, error);
@@ -413,7 +429,7 @@ impl<T> Host<T> {
     }
 
     /// A cluster document lies in the bucket: the one that was agreed, or one of a history that the first shard does not know.
-    fn document_found(&mut self, stage: Stage, bytes: &Bytes) {
+    fn document_found(&mut self, bytes: &Bytes) {
         let now_ms = self.now.monotonic_ms;
         let first = self.first_shard_led();
         let agreed = first.and_then(|first| self.replicas.get(&first)?.agreed.get(&AgreementKind::Cluster).cloned());
@@ -425,9 +441,7 @@ impl<T> Host<T> {
             Err(error) => return publication.fail(now_ms, ObjectError::damaged("cluster", error)),
         };
         publication.failure = None;
-        if stage == Stage::First {
-            publication.is_present = true;
-        } else if agreed.as_ref().is_some_and(|agreed| agreed.number == document.number && agreed.document == *bytes) {
+        if agreed.as_ref().is_some_and(|agreed| agreed.number == document.number && agreed.document == *bytes) {
             let lives = lives_of(&document);
             (publication.written, publication.lives) = (Some(Arc::new(document)), Some(lives.clone()));
             self.note_registered(&lives);
@@ -527,15 +541,6 @@ impl<T> Host<T> {
     }
 }
 
-fn archive_missing(place: &Place, path: &Layout) -> ObjectError {
-    let (Place { store, bucket }, path) = (place, path.path());
-    let message = format!(
-        "bucket {bucket} at {store} does not hold the archive of this cluster below {path}: copy the archive there, or go back to the store that has it; \
-         nothing is archived until then"
-    );
-    ObjectError::new(ErrorClass::NotFound, message)
-}
-
 fn lives_of(document: &ClusterDocument) -> Vec<LifeId> {
     document.lives.iter().map(|life| life.life).collect()
 }
@@ -547,7 +552,10 @@ mod tests {
         start::tests::host_with_voters,
         tier::{Tier, TierSettings},
     };
-    use strata_engine::{identity::Membership, tier::archive::WhenFull};
+    use strata_engine::{
+        identity::Membership,
+        tier::{Place, archive::WhenFull, layout::Layout},
+    };
     use strata_node_api::{Answer, ArchiveClaim};
 
     #[test]

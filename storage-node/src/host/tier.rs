@@ -19,7 +19,8 @@ use super::{
     checkpoint::Checkpoints,
     event::Effect,
     freeze::Freezing,
-    publish::Publication,
+    object_calls::ObjectCalls,
+    publish::{ARCHIVE_MISSING, Publication},
     replica::{Closing, Lead, Replica},
     restore::Restore,
     retention::Retaining,
@@ -31,9 +32,8 @@ use strata_base::{
     Hlc, ShardId, TableId,
     planted::{Mistake, planted},
 };
-use strata_engine::objects::ErrorClass;
 use strata_engine::tier::{
-    Answered, Call, CallId, Entry, Place,
+    Answered, CallId, Entry, Place,
     archive::{Archive, ArchiveEffect, ArchiveEvent, ArchiveSettings, Position, Pressure, WhenFull},
     checkpoint::CheckpointEvent,
     documents::{ClusterDocument, Document},
@@ -101,8 +101,7 @@ pub(super) struct Tier {
     pub(super) restore: Option<Restore>,
     pub(super) freezing: Freezing,
     pub(super) backfill: Backfill,
-    calls: BTreeMap<CallId, (Machine, CallId)>,
-    next_call: u64,
+    pub(super) calls: ObjectCalls,
     /// Numbers checkpoints, plans and fetches, so that late answers to earlier ones are nobody's.
     attempts: u64,
     /// What replicas told since the tier last ran.
@@ -131,14 +130,24 @@ pub(super) struct Open {
 }
 
 impl Open {
-    /// Whether the path is this cluster's, as far as OWNER says.
-    pub(super) fn holds_path(&self) -> bool {
-        self.publication.claim_state() == ClaimState::Taken && !self.has_lost_path()
+    /// Whether this process has checked that its object store holds the cluster's archive.
+    pub(super) fn may_write(&self) -> bool {
+        self.archive.may_write() || (planted(Mistake::GossipOpensStore) && self.is_registered)
     }
 
-    /// Whether OWNER, when it was read last, named another cluster or incarnation.
+    /// Whether another node has seen this process in a cluster document that this process has not found in its own store.
+    pub(super) fn is_registered_elsewhere(&self) -> bool {
+        self.is_registered && !self.archive.has_found_life()
+    }
+
+    /// Whether this node has claimed the path, and may write below it.
+    pub(super) fn holds_path(&self) -> bool {
+        self.publication.claim_state() == ClaimState::Taken && self.may_write()
+    }
+
+    /// Whether OWNER, when it was read last, named another cluster or incarnation, or was absent.
     pub(super) fn has_lost_path(&self) -> bool {
-        self.archive.problem().is_some_and(|problem| problem.error.class == ErrorClass::ForeignOwner)
+        self.archive.has_lost_path()
     }
 }
 
@@ -150,8 +159,7 @@ impl Tier {
             restore: None,
             freezing: Freezing::default(),
             backfill: Backfill::default(),
-            calls: BTreeMap::new(),
-            next_call: 0,
+            calls: ObjectCalls::default(),
             attempts: 0,
             inbox: Vec::new(),
             is_tick_due: false,
@@ -254,17 +262,12 @@ impl<T> Host<T> {
         self.tier.as_mut()?.open.as_mut()
     }
 
-    /// Asks the store in a machine's name.
-    pub(super) fn call(&mut self, machine: Machine, call: Call) {
-        let Some(tier) = &mut self.tier else { return };
-        tier.next_call += 1;
-        let id = CallId(tier.next_call);
-        tier.calls.insert(id, (machine, call.id));
-        self.effects.push(Effect::Call(Call { id, ..call }));
+    pub(super) fn may_write_objects(&self) -> bool {
+        self.tier.as_ref().and_then(|tier| tier.open.as_ref()).is_some_and(Open::may_write)
     }
 
-    pub(super) fn on_answered(&mut self, id: CallId, answered: Answered) {
-        let Some((machine, id)) = self.tier.as_mut().and_then(|tier| tier.calls.remove(&id)) else { return };
+    /// Hands an answer to the machine that asked; `id` is the machine's own.
+    pub(super) fn answer_machine(&mut self, machine: Machine, id: CallId, answered: Answered) {
         match machine {
             Machine::Archive => self.step_archive(ArchiveEvent::Answered { id, answered }),
             Machine::Claim => self.step_claim(TakeoverEvent::Answered { id, answered }),
@@ -296,6 +299,7 @@ impl<T> Host<T> {
             self.run_retention();
         }
         self.continue_freezing();
+        self.answer_refused_calls();
         self.read_log_for_archive();
     }
 
@@ -507,7 +511,7 @@ impl<T> Host<T> {
         let Some(open) = self.tier.as_ref().and_then(|tier| tier.open.as_ref()) else { return (None, BTreeMap::new()) };
         let status = open.archive.status(now_ms);
         let problem = status.problem.as_ref().map(|problem| ObjectProblem {
-            class: problem.error.class.name().to_owned(),
+            class: if problem.error.is_not_found() { ARCHIVE_MISSING } else { problem.error.class.name() }.to_owned(),
             message: problem.error.message.clone(),
             millis: now_ms.saturating_sub(problem.since_ms),
             attempts: problem.attempts,

@@ -43,6 +43,8 @@ use strata_node_api::{ArchiveClaim, ArchivePlace, ClaimState, RestoreOrder, Rest
 pub(super) struct Bucket {
     pub(super) store: Arc<FaultyObjects<MemoryObjects>>,
     pub(super) first: ClusterDocument,
+    /// A node whose endpoint leads to another store, and that store.
+    pub(super) stray: Option<(usize, MemoryObjects)>,
     /// The latest moment up to which a shard's leader said that everything survives.
     promised: BTreeMap<ShardId, u64>,
     /// The OWNER of the incarnation that was lost last.
@@ -142,6 +144,7 @@ impl Bucket {
         Bucket {
             store,
             first,
+            stray: None,
             promised: BTreeMap::new(),
             last_owner: None,
             is_down: false,
@@ -284,6 +287,9 @@ impl Simulation {
     pub(super) fn store_answers(&mut self, node: usize, life: u64, call: &Call) {
         let now_ms = self.queue.now() / MILLI;
         let delay = self.draws.store.u64(MILLI..20 * MILLI);
+        if let Some(answered) = self.wrong_store_answers(node, &call.request) {
+            return self.queue.after(delay, Action::Arrive { node, life, event: Event::Answered { id: call.id, answered } });
+        }
         // What a dead process asked for takes effect all the same.
         let step = Step::of_request(&call.request, &layout()).filter(|_| self.lives(node, life));
         let answer = |simulation: &mut Simulation| Some(simulation.bucket.as_mut()?.answer(now_ms, &call.request));

@@ -109,9 +109,9 @@ impl Planted {
     pub fn needs_bucket(self) -> bool {
         use Mistake::{
             AbsentRead, ArchivedAssumed, BackupLogRemoved, BackupSegmentsRemoved, CheckpointIndexLate, CutBeforeArchive, CutPerReplica,
-            DocumentBeforeFiles, FrozenOverWrite, JoinsTheDead, ListingBelieved, MinorityAdopted, OldestForLeaf, OwnerUnwatched,
-            ParentForgotten, PromiseWithoutProof, SegmentDetachedInUse, SegmentNumberReused, SnapshotAmidRestore, StoreTrusted,
-            TrimmedTooFar, UploadTrusted, VolumesTrusted,
+            DocumentBeforeFiles, FrozenOverWrite, GossipOpensStore, JoinsTheDead, ListingBelieved, MinorityAdopted, OldestForLeaf,
+            OwnerUnwatched, ParentForgotten, PromiseWithoutProof, SegmentDetachedInUse, SegmentNumberReused, SnapshotAmidRestore,
+            StoreTrusted, TrimmedTooFar, UploadTrusted, VolumesTrusted,
         };
         let of_tier = [
             FrozenOverWrite,
@@ -126,6 +126,7 @@ impl Planted {
             CutBeforeArchive,
             CutPerReplica,
             DocumentBeforeFiles,
+            GossipOpensStore,
             JoinsTheDead,
             ListingBelieved,
             MinorityAdopted,

@@ -3,6 +3,7 @@
 //! ```text
 //! all stop ─► their disks are copied ─► all go on, and write ─► all stop, and find the copies ─► VolumesBehind, nothing archived ─► everything is lost
 //! all stop ─► the bucket is empty ─► ArchiveMissing, nothing archived, nothing promised ─► all stop ─► a copy of the old bucket ─► all goes on
+//! one node restarts with an empty store or a stale copy ─► it leads everything ─► ArchiveMissing, no write to that store ─► it comes back
 //! ```
 //!
 //! Not done here, and why: copies of different moments, and of some volumes only. Raft is not made for members that forget, and what such a cluster
@@ -20,13 +21,13 @@ use fastrand::Rng;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use strata_engine::{
-    objects::{FaultyObjects, MemoryObjects, PerMille},
-    tier::layout::Name,
+    objects::{FaultyObjects, MemoryObjects, PerMille, Request, SimulatedObjects},
+    tier::{Answered, layout::Name},
 };
 use strata_node_api::Report;
 
 /// In one of so many losses something befalls volumes or store before.
-const SHARE: u8 = 8;
+const SHARE: u8 = 4;
 
 /// How long requests of the dead may be on their way, in microseconds.
 const LAST_REQUESTS: u64 = 3 * SECOND;
@@ -39,12 +40,17 @@ pub enum Mishap {
     VolumesGoBack,
     /// All nodes are told of a store that is empty, and then of one that holds a copy of the bucket.
     StoreIsExchanged,
+    /// One node is told of a store that is empty.
+    NodeFindsEmptyStore,
+    /// One node is told of a store that holds an older copy of the bucket.
+    NodeFindsStaleCopy,
 }
 
 /// Draws what befalls volumes and store.
 pub(super) fn draw(losses: &mut [Loss], draws: &mut Rng) {
     for loss in losses {
-        let (is_any, mishap) = (draws.u8(..SHARE) == 0, draws.choice([Mishap::VolumesGoBack, Mishap::StoreIsExchanged]));
+        let all = [Mishap::VolumesGoBack, Mishap::StoreIsExchanged, Mishap::NodeFindsEmptyStore, Mishap::NodeFindsStaleCopy];
+        let (is_any, mishap) = (draws.u8(..SHARE) == 0, draws.choice(all));
         loss.before = mishap.filter(|_| is_any);
     }
 }
@@ -56,6 +62,9 @@ impl Simulation {
         match mishap.filter(|_| is_at_rest) {
             Some(Mishap::VolumesGoBack) => self.volumes_go_back(),
             Some(Mishap::StoreIsExchanged) => self.store_is_exchanged(),
+            Some(Mishap::NodeFindsEmptyStore) => self.node_finds_wrong_store(false),
+            // An operator may make the node lead before it is registered. Then it cannot tell a fresh copy from the original.
+            Some(Mishap::NodeFindsStaleCopy) => self.node_finds_wrong_store(self.operators.is_none()),
             None => Ok(()),
         }
     }
@@ -115,6 +124,54 @@ impl Simulation {
         self.bucket.iter_mut().for_each(|bucket| bucket.store = copy.clone());
         self.start_all();
         self.converge(self.queue.now())
+    }
+
+    fn node_finds_wrong_store(&mut self, is_copy: bool) -> Result<(), Violation> {
+        const STRAY: usize = 0;
+        if self.options.replicas < 3 {
+            return Ok(());
+        }
+        self.faults += 1;
+        self.tell(format!("node {STRAY} is told of another store, which is {}", if is_copy { "a stale copy" } else { "empty" }));
+        let Some(store) = self.bucket.as_ref().map(|bucket| if is_copy { bucket.store.inner().fork() } else { MemoryObjects::default() })
+        else {
+            return Ok(());
+        };
+        self.restart_with_store(STRAY, Some(store))?;
+        let is_noticed = |simulation: &Simulation| {
+            simulation.nodes[STRAY].host.as_ref().is_some_and(|host| has_problem(&host.report(), "ArchiveMissing"))
+        };
+        let noticed = self.until(self.queue.now() + ARCHIVED_BOUND, is_noticed)?;
+        must_live(noticed, || format!("node {STRAY} has the wrong store, and does not say so: {}", self.restoring()))?;
+        (1..self.nodes.len()).for_each(|other| self.evict_leaders(other, 8_000));
+        self.until(self.queue.now() + 8 * SECOND, |_| false)?;
+
+        self.tell(format!("node {STRAY} is told of the right store"));
+        self.restart_with_store(STRAY, None)?;
+        self.converge(self.queue.now())
+    }
+
+    /// Restarts a node with a store of its own, or with the cluster's.
+    fn restart_with_store(&mut self, node: usize, store: Option<MemoryObjects>) -> Result<(), Violation> {
+        self.crash(node);
+        let is_led = |simulation: &Simulation| simulation.nth_leader(0).is_some();
+        self.until(self.queue.now() + LAST_REQUESTS, |_| false)?;
+        self.until(self.queue.now() + SERVING_BOUND, is_led)?;
+        if let Some(bucket) = &mut self.bucket {
+            bucket.stray = store.map(|store| (node, store));
+        }
+        self.start_all();
+        Ok(())
+    }
+
+    /// The answer of the wrong store, if the node asks that one. It must get no write.
+    pub(super) fn wrong_store_answers(&mut self, node: usize, request: &Request) -> Option<Answered> {
+        let (_, store) = self.bucket.as_ref()?.stray.as_ref().filter(|(stray, _)| *stray == node)?;
+        let answered = store.answer(0, request.clone()).result;
+        if request.is_write() {
+            self.breaks(Check::Bucket.says(format!("node {node} writes {} to a store that does not hold the archive", request.key())));
+        }
+        Some(answered)
     }
 
     /// Ends all processes, and waits until their last requests have taken effect.

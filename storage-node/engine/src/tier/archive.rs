@@ -9,8 +9,8 @@
 //! Rules it keeps:
 //! - A seq is bound to its bytes when the object is made. A failed PUT is repeated under the same name with the same bytes until its end
 //!   reads back; no seq is skipped, and the archived position follows confirmed seqs without a gap.
-//! - Nothing is uploaded before the life stands in a cluster document ([`ArchiveEvent::Registered`]) and OWNER was read and names this
-//!   incarnation. When OWNER names another one, uploads stop for as long as it does.
+//! - Nothing is uploaded before the life stands in a cluster document ([`ArchiveEvent::Registered`]), and this process has itself read that document
+//!   and an OWNER that names its incarnation ([`Archive::may_write`]). While OWNER names another one or is absent, uploads stop.
 //! - Nothing of a shard is uploaded before its log was compared with where the archive ends ([`ArchiveEvent::Compared`]): a volume that was rolled
 //!   back would add a second history. Where one is found, the archive halts for good.
 //! - What waits is uploaded after the flush interval or at 4 MiB. What an earlier leader left has waited already, and is uploaded at once.
@@ -29,6 +29,7 @@
 
 mod guard;
 mod lane;
+mod registration;
 mod status;
 mod upload;
 
@@ -36,7 +37,7 @@ pub use lane::Gap;
 pub use status::{ArchiveStatus, Problem, ShardStatus};
 
 use super::{Answered, Call, CallId, Cut, Entry, Place, calls::Calls, layout::Layout, layout::LifeId, limits};
-use crate::objects::ErrorClass;
+use crate::objects::{ErrorClass, ObjectError};
 use guard::Guard;
 use lane::{Lane, Taken};
 use std::collections::BTreeMap;
@@ -227,6 +228,7 @@ enum Ask {
     Put(u64),
     ReadBack(u64),
     Owner,
+    Registration,
     Beat,
 }
 
@@ -336,11 +338,17 @@ impl Archive {
             Ask::Put(seq) => self.uploads.put(now_ms, seq, answered),
             Ask::ReadBack(seq) => self.uploads.read_back(now_ms, seq, answered),
             Ask::Owner => self.guard.owner_read(now_ms, &self.settings, answered),
+            Ask::Registration => self.guard.registration.answered(now_ms, &self.settings, answered),
             Ask::Beat => self.guard.beat_written(now_ms, answered),
         };
         match outcome {
             Ok(()) => {
-                self.problem = self.problem.take().filter(|problem| problem.error.class == ErrorClass::ForeignOwner && ask != Ask::Owner)
+                // These two say something about the store, which the success of another request does not refute.
+                self.problem = self.problem.take().filter(|problem| match problem.error.class {
+                    ErrorClass::ForeignOwner => ask != Ask::Owner,
+                    ErrorClass::NotFound => !self.guard.may_write(),
+                    _ => false,
+                });
             }
             Err(error) => {
                 let (since_ms, attempts) = self.problem.as_ref().map_or((now_ms, 0), |problem| (problem.since_ms, problem.attempts));
@@ -359,14 +367,13 @@ impl Archive {
     fn advance(&mut self, now_ms: u64, effects: &mut Vec<ArchiveEffect>) {
         self.refill(effects);
         self.keep_bound(effects);
-        let wanted = self.guard.leads_beat || self.buffered_bytes() > 0 || !self.uploads.is_empty();
-        if self.registered && wanted {
+        if self.registered {
             for (ask, request) in self.guard.requests(now_ms, &self.settings) {
                 self.call(ask, request, effects);
             }
         }
         self.flush(now_ms);
-        if self.registered && self.guard.is_owner() {
+        if self.may_write() {
             for (ask, request) in self.uploads.requests(now_ms) {
                 self.call(ask, request, effects);
             }
@@ -432,7 +439,7 @@ impl Archive {
                 waiting >= limits::LOG_OBJECT_BYTES || self.lanes.values().any(|lane| lane.is_compared && lane.holds_inherited());
             let due = is_enough || now_ms.saturating_sub(since_ms) >= self.settings.flush_interval_ms;
             // Entries get a seq only when they can be sent: what is bound to one can no longer be dropped.
-            if !due || !self.registered || !self.guard.is_owner() || self.uploads.len() >= limits::LOG_UPLOADS_MAX {
+            if !due || !self.may_write() || self.uploads.len() >= limits::LOG_UPLOADS_MAX {
                 return;
             }
             let mut room = limits::LOG_OBJECT_BYTES;
@@ -453,6 +460,21 @@ impl Archive {
 
     fn buffered_bytes(&self) -> u64 {
         self.lanes.values().map(Lane::buffered_bytes).sum()
+    }
+
+    /// Whether the store behind this process's endpoint is known to hold the archive. Nothing may be written to it or removed from it otherwise.
+    pub fn may_write(&self) -> bool {
+        self.registered && !self.is_halted && self.guard.may_write()
+    }
+
+    /// Whether this process has found itself in a cluster document of its store.
+    pub fn has_found_life(&self) -> bool {
+        self.guard.registration.is_found()
+    }
+
+    /// Whether OWNER, when it was last read, named another cluster or incarnation, or was absent.
+    pub fn has_lost_path(&self) -> bool {
+        self.guard.has_lost_path()
     }
 
     /// What ails it; none in health.
@@ -478,6 +500,16 @@ impl Archive {
             gaps: lane.gaps.clone(),
         }
     }
+}
+
+/// The error for a store that lacks the archive, or holds only an older copy of it. It is the archive's only problem of class `NotFound`.
+pub fn archive_missing(place: &Place, layout: &Layout) -> ObjectError {
+    let (Place { store, bucket }, path) = (place, layout.path());
+    let message = format!(
+        "bucket {bucket} at {store} does not hold the current archive of this cluster below {path}: copy the archive there (again, if it is an \
+         older copy), or go back to the store that has it; this node writes nothing to it until then"
+    );
+    ObjectError::new(ErrorClass::NotFound, message)
 }
 
 #[cfg(test)]

@@ -28,6 +28,9 @@ pub const BEAT_PERIODS_WATCHED: u64 = 3;
 /// back must watch for longer than this.
 pub const SIGHTING_AGE_MS_MAX: u64 = 60_000;
 
+/// Maximum number of the newest cluster documents in which a process looks for its life. A leader with outdated gossip may have left it out of a few.
+pub const REGISTRATION_DOCUMENTS_MAX: u64 = 8;
+
 /// The first pause before a failed request is repeated, in milliseconds; it doubles with every failure.
 pub const RETRY_MS_MIN: u64 = 100;
 

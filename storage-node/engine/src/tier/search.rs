@@ -3,37 +3,79 @@
 /// One such search.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct EndSearch {
+    first: u64,
     /// The object before this number is there.
     after_present: u64,
     /// This number is absent.
     absent: Option<u64>,
+    /// Whether the number behind the first absent one is still to be looked at.
+    must_confirm: bool,
 }
 
 impl EndSearch {
     /// Of objects that do not end before this number.
     pub(super) fn from(first: u64) -> EndSearch {
-        EndSearch { after_present: first, absent: None }
+        EndSearch { first, after_present: first, absent: None, must_confirm: false }
+    }
+
+    /// Likewise, but an end counts only if the next number is absent, too: one lost object must not hide all later ones.
+    pub(super) fn confirming(first: u64) -> EndSearch {
+        EndSearch { must_confirm: true, ..EndSearch::from(first) }
     }
 
     pub(super) fn note(&mut self, number: u64, is_present: bool) {
-        if is_present {
-            self.after_present = self.after_present.max(number + 1);
-        } else {
-            self.absent = Some(self.absent.map_or(number, |absent| absent.min(number)));
+        let is_confirmation = self.absent.is_some_and(|absent| absent <= self.after_present);
+        match (is_confirmation, is_present) {
+            (true, true) => *self = EndSearch::confirming(number + 1),
+            (true, false) => self.must_confirm = false,
+            (false, true) => self.after_present = self.after_present.max(number + 1),
+            (false, false) => self.absent = Some(self.absent.map_or(number, |absent| absent.min(number))),
         }
     }
 
     /// Where to look next; none where the end is found.
     pub(super) fn next(&self) -> Option<u64> {
         match self.absent {
-            None => Some(self.after_present * 2),
+            None => Some(self.after_present + (self.after_present - self.first)),
             Some(absent) if self.after_present < absent => Some(self.after_present + (absent - self.after_present) / 2),
-            Some(_) => None,
+            Some(_) => self.must_confirm.then_some(self.after_present + 1),
         }
     }
 
     /// The number behind the last object that was found.
     pub(super) fn end(&self) -> u64 {
         self.after_present
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The end, and the number of probes.
+    fn run(mut search: EndSearch, is_present: impl Fn(u64) -> bool) -> (u64, u32) {
+        let mut probes = 0;
+        while let Some(number) = search.next() {
+            search.note(number, is_present(number));
+            probes += 1;
+        }
+        (search.end(), probes)
+    }
+
+    #[test]
+    fn probes_follow_the_distance_to_the_end() {
+        for first in [0, 7, 90_000_000] {
+            for count in [0, 1, 2, 3, 100, 1_000] {
+                let (end, probes) = run(EndSearch::from(first), |number| number < first + count);
+                assert!(end == first + count && probes <= 21, "{count} from {first}: end {end} by {probes} probes");
+            }
+        }
+    }
+
+    #[test]
+    fn one_lost_object_hides_nothing_from_a_confirming_search() {
+        for lost in 0..39 {
+            assert_eq!(run(EndSearch::confirming(0), |number| number < 40 && number != lost).0, 40, "without {lost}");
+        }
     }
 }

@@ -1,6 +1,6 @@
-//! Whether the path is still ours, and the beat that says so.
+//! Whether this process may write to its object store, and the beat that says that the path is in use.
 
-use super::{ArchiveSettings, Ask};
+use super::{ArchiveSettings, Ask, archive_missing, registration::Registration};
 use crate::{
     objects::{ErrorClass, ObjectError, Request, Response},
     tier::{
@@ -16,6 +16,7 @@ use crate::{
 pub(super) struct Guard {
     pub(super) leads_beat: bool,
     owner: Standing,
+    pub(super) registration: Registration,
     /// When OWNER was last read and understood.
     read_ms: Option<u64>,
     reading: bool,
@@ -33,6 +34,7 @@ enum Standing {
     Unknown,
     Ours,
     Foreign,
+    Missing,
 }
 
 fn is_over(since_ms: Option<u64>, now_ms: u64) -> bool {
@@ -40,9 +42,13 @@ fn is_over(since_ms: Option<u64>, now_ms: u64) -> bool {
 }
 
 impl Guard {
-    /// Whether OWNER named this incarnation when it was last read.
-    pub(super) fn is_owner(&self) -> bool {
-        self.owner == Standing::Ours
+    /// Whether OWNER named this incarnation when it was last read, and a cluster document names this process.
+    pub(super) fn may_write(&self) -> bool {
+        self.owner == Standing::Ours && self.registration.is_found()
+    }
+
+    pub(super) fn has_lost_path(&self) -> bool {
+        matches!(self.owner, Standing::Foreign | Standing::Missing)
     }
 
     /// What to ask the store now.
@@ -52,7 +58,8 @@ impl Guard {
             self.reading = true;
             requests.push((Ask::Owner, Request::get(settings.layout.key(Name::Owner))));
         }
-        if self.leads_beat && self.is_owner() && !self.beating && is_over(self.beat_ms, now_ms) && self.beat_backoff.is_due(now_ms) {
+        requests.extend(self.registration.request(now_ms, settings).map(|request| (Ask::Registration, request)));
+        if self.leads_beat && self.may_write() && !self.beating && is_over(self.beat_ms, now_ms) && self.beat_backoff.is_due(now_ms) {
             self.beating = true;
             self.beats += 1;
             let beat = Beat { incarnation: settings.incarnation, life: settings.life, count: self.beats };
@@ -84,6 +91,14 @@ impl Guard {
                 );
                 Err(ObjectError::new(ErrorClass::ForeignOwner, message))
             }
+            Err(error) if error.is_not_found() => {
+                if std::mem::replace(&mut self.owner, Standing::Missing) != Standing::Missing {
+                    self.registration.revoke();
+                }
+                self.owner_backoff.fail(now_ms);
+                Err(archive_missing(&settings.place, &settings.layout))
+            }
+            // A store that does not answer is still the same store.
             Err(error) => {
                 self.owner_backoff.fail(now_ms);
                 Err(error)

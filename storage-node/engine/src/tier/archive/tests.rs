@@ -4,7 +4,7 @@ use crate::{
     tier::{
         documents::Document,
         log_object::{self, LogPlace},
-        testing::{INCARNATION, Simulated, entry, layout, owner, place},
+        testing::{INCARNATION, Simulated, World, entry, layout, owner, place},
     },
 };
 
@@ -23,6 +23,17 @@ fn settings() -> ArchiveSettings {
     }
 }
 
+/// A bucket whose cluster document names these lives.
+fn bucket_naming(lives: &[u64]) -> MemoryObjects {
+    let world = World::new(&[(1, None)]);
+    world.put_cluster(1, None, lives, &[]);
+    world.bucket
+}
+
+fn original() -> MemoryObjects {
+    bucket_naming(&[1])
+}
+
 /// An archive on a simulated store, and the log that it may read.
 struct Bench {
     archive: Archive,
@@ -36,13 +47,23 @@ struct Bench {
 
 impl Bench {
     fn new(settings: ArchiveSettings, seed: u64, faults: PerMille) -> Bench {
-        let store = FaultyObjects::new(MemoryObjects::default(), PerMille::default(), seed);
-        store.inner().tamper(&layout().key(crate::tier::layout::Name::Owner), |_| Some(owner(INCARNATION).encode()));
-        store.set_faults(faults);
+        let bench = Bench::beside(original(), settings, seed);
+        assert!(bench.archive.may_write());
+        bench.store.faulty().set_faults(faults);
+        bench
+    }
+
+    /// An archive that has looked at its store, which took no time.
+    fn beside(bucket: MemoryObjects, settings: ArchiveSettings, seed: u64) -> Bench {
+        let store = FaultyObjects::new(bucket, PerMille::default(), seed);
         let log = BTreeMap::new();
         let mut bench =
             Bench { archive: Archive::new(settings), store: Simulated::new(store, seed), log, log_from: 1, seen: Vec::new(), now_ms: 0 };
         bench.give(ArchiveEvent::Registered);
+        while !bench.seen.is_empty() {
+            bench.seen.clear();
+            bench.store.due(u64::MAX).into_iter().for_each(|event| bench.give(event));
+        }
         bench.give(ArchiveEvent::Lead { shard: SHARD, fork_epoch: 0, archived: Position::default(), committed: 0, bytes: 0 });
         bench
     }
@@ -392,4 +413,39 @@ fn volumes_that_are_behind_end_the_archive_for_good() {
     bench.commit(SHARD, vec![entry(1, 10, "one")]);
     bench.run(60_000);
     assert_eq!((bench.archived(SHARD), bench.archive.status(60_000).shards), (Vec::new(), Vec::new()));
+}
+
+fn copy_original(bench: &Bench) {
+    let original = original();
+    original.keys().iter().for_each(|key| bench.store.bucket().tamper(key, |_| original.peek(key)));
+}
+
+#[test]
+fn an_empty_store_and_a_stale_copy_get_no_write_until_the_archive_is_copied_there() {
+    for bucket in [MemoryObjects::default(), bucket_naming(&[9])] {
+        let mut bench = Bench::beside(bucket, settings(), 1);
+        bench.give(ArchiveEvent::LeadsBeat(true));
+        bench.commit(SHARD, vec![entry(1, 0, "a")]);
+        for _ in 0..70 {
+            bench.run(1_000);
+            let problem = bench.archive.problem().expect("it is named all the time");
+            assert!(problem.error.message.contains("copy the archive there"), "{problem:?}");
+        }
+        assert_eq!(bench.puts(), 0);
+        copy_original(&bench);
+        bench.run(10_000);
+        assert_eq!((bench.archived(SHARD).len(), bench.archive.problem()), (1, None));
+    }
+}
+
+#[test]
+fn an_absent_owner_revokes_the_right_to_write_and_an_outage_does_not() {
+    let mut bench = Bench::healthy();
+    bench.store.faulty().set_outage(Some(ErrorClass::Timeout));
+    bench.run(120_000);
+    assert!(bench.archive.may_write());
+    bench.store.faulty().set_outage(None);
+    bench.store.bucket().keys().iter().for_each(|key| bench.store.bucket().tamper(key, |_| None));
+    bench.run(60_000);
+    assert!(!bench.archive.may_write() && !bench.archive.has_found_life() && bench.archive.has_lost_path());
 }

@@ -58,10 +58,6 @@ impl Uploads {
         self.queue.len()
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.queue.is_empty()
-    }
-
     pub(super) fn confirmed(&self) -> u64 {
         self.confirmed
     }

@@ -4,7 +4,11 @@ use crate::{
     bridge::{TabletReader, apply_effect},
     clock::Moment,
     descriptor::Descriptor,
-    host::{Effect, Event, FilesWork, Host, TierSettings, pack, request_of, start::tests::host_with_voters, tier::Tier},
+    host::{
+        Effect, Event, FilesWork, Host, TierSettings, pack, request_of,
+        start::tests::host_with_voters,
+        tier::{Machine, Tier},
+    },
 };
 use bytes::Bytes;
 use std::sync::{
@@ -19,10 +23,10 @@ use strata_engine::{
     objects::{ErrorClass, MemoryObjects, ObjectError, Range, Request, Response, SimulatedObjects},
     tablet::{MomentReader, Tablet, TabletFamily, TabletMoment, TabletRead, TabletVisitor},
     tier::{
-        Call, Place,
+        Call, CallId, Place,
         archive::WhenFull,
-        documents::{ClusterDocument, Document},
-        layout::{Layout, Name, ObjectId},
+        documents::{ClusterDocument, Document, LifeDocument, Owner},
+        layout::{Layout, LifeId, Name, ObjectId},
         limits::PART_BYTES,
         segment::{FramePlace, SegmentWriter},
     },
@@ -65,12 +69,24 @@ fn layout() -> Layout {
     Layout::new("shop").expect("it is a path")
 }
 
+/// A bucket that the process of this life may write to.
+fn bucket_of(first: ClusterDocument, life: LifeId) -> MemoryObjects {
+    let (bucket, cluster, incarnation) = (MemoryObjects::default(), first.cluster.clone(), first.incarnation);
+    let owner = Owner { cluster, namespace_uid: String::new(), kv_cluster_uid: String::new(), incarnation, incarnations: Vec::new() };
+    let document = ClusterDocument { lives: vec![LifeDocument { life, store: StoreId(1) }], ..first };
+    bucket.tamper(&layout().key(Name::Owner), |_| Some(owner.encode()));
+    bucket.tamper(&layout().key(Name::Cluster(incarnation, 0)), |_| Some(document.encode()));
+    bucket
+}
+
 impl Node {
     /// A node of a restored cluster, with shards that are numbered from 1.
     pub(super) fn new(shards: u64, cold_after_ms: Option<u64>) -> Node {
         let text = include_str!("../../../../engine/testdata/format/v1/cluster.json");
-        let ClusterDocument { cluster, incarnation, .. } = ClusterDocument::decode(text.as_bytes()).expect("it is a fixture");
+        let first = ClusterDocument::decode(text.as_bytes()).expect("it is a fixture");
+        let (cluster, incarnation) = (first.cluster.clone(), first.incarnation);
         let mut host = host_with_voters(1);
+        let life = LifeId(host.life);
         let members = [Member { peer: PeerId(1), store: StoreId(1), role: MemberRole::Voter }];
         for shard in 2..=shards {
             assert_eq!(host.create_shard(None, Descriptor::create(ShardId(shard), TableId(0), SlotRange::ALL, &members), None), Ok(()));
@@ -89,7 +105,8 @@ impl Node {
         let (namespace_uid, kv_cluster_uid, document) = (String::new(), String::new(), text.to_owned());
         let claim = ArchiveClaim { namespace_uid, kv_cluster_uid, may_continue: true, gone: None, retire: Vec::new(), document };
         assert_eq!(host.open_archive(claim), Answer::Done);
-        (host.stores.identity.is_published, host.is_time_known) = (true, true);
+        host.note_registered(&[life]);
+        host.is_time_known = true;
         let mut node = Node {
             host,
             ticks: 0,
@@ -98,7 +115,7 @@ impl Node {
             reads_at_once: (0, 0),
             entry_bytes_max: 0,
             starts: Arc::default(),
-            bucket: MemoryObjects::default(),
+            bucket: bucket_of(first, life),
             asked: Vec::new(),
         };
         node.settle(vec![Event::Tick]);
@@ -199,7 +216,7 @@ impl Node {
 
     fn tick(&mut self) {
         self.ticks += 1;
-        // Nobody answers the archive's own requests, so the shards are declared to match it.
+        // Nobody answers the volume check, so the shards are declared to match it.
         self.host.replicas.values_mut().for_each(|replica| replica.compared_ends = 1);
         let asked = std::mem::take(&mut self.asked);
         let lengths: Vec<u64> = asked.iter().filter_map(|call| ranged_bytes(&call.request)).collect();
@@ -214,6 +231,10 @@ impl Node {
             events.push(Event::Answered { id, answered });
         }
         self.settle(events);
+    }
+
+    fn machine_of(&self, id: CallId) -> Option<Machine> {
+        self.host.tier.as_ref()?.calls.machine_of(id)
     }
 
     /// Runs turns until nothing follows. Disks and threads take no time.
@@ -236,6 +257,9 @@ impl Node {
                         events.push(Event::Files(Box::new(receiver.recv().expect("memory is read at once"))));
                     }
                     Effect::Call(call) if call.request.key().contains("/seg/") => self.asked.push(call),
+                    Effect::Call(Call { id, request, .. }) if self.machine_of(id) == Some(Machine::Archive) => {
+                        events.push(Event::Answered { id, answered: self.bucket.answer(0, request).result });
+                    }
                     _ => {}
                 }
             }
