@@ -30,7 +30,7 @@ use strata_engine::{
         documents::{ClusterDocument, Document, Owner, ParentReference, TableDocument},
         layout::{Layout, Name},
         lineage::{self, LineageError},
-        restore::{Options, Plan, PlanError, Planned, Planner, PlannerEvent, Target, plan},
+        restore::{Options, Plan, PlanError, Planner, PlannerEvent, Target},
     },
 };
 use tokio::{
@@ -145,7 +145,7 @@ pub struct PlannedRestore {
     pub feature_level: FeatureLevel,
     /// The last write that is restored.
     pub last_write: Hlc,
-    /// The last write that the bucket reaches: the wanted moment may lie before it or behind.
+    /// The bucket reaches at least this far. If the wanted moment lies behind it, the archive ends here.
     pub end: Hlc,
     /// Bytes of checkpoints, counted once.
     pub file_bytes: u64,
@@ -325,7 +325,7 @@ pub async fn survey(
     progress: &watch::Sender<Inquiry>,
 ) -> Finding {
     let options = Options { incarnation, accept_damage: false, compares_entries: true };
-    let mut planner = Planner::new(place, layout, moment.target(), options.clone());
+    let mut planner = Planner::new(place, layout, moment.target(), options);
     // Beats count the time: the machine wants a clock that never falls back, and needs no other.
     let (mut beat, mut now_ms) = (interval(BUCKET_BEAT), 0);
     let mut under_way = FuturesUnordered::new();
@@ -335,7 +335,7 @@ pub async fn survey(
             let store = store(&call.place);
             under_way.push(async move { (call.id, store.call(call.request).await) });
         }
-        if let Some(found) = found(&planner, &options, Timestamp::now()) {
+        if let Some(found) = found(&planner, Timestamp::now()) {
             return found;
         }
         calls = tokio::select! {
@@ -351,18 +351,13 @@ pub async fn survey(
 }
 
 /// What a planner found that is finished, read until a moment.
-pub fn found(planner: &Planner, options: &Options, read_at: Timestamp) -> Option<Finding> {
+pub fn found(planner: &Planner, read_at: Timestamp) -> Option<Finding> {
     let (outcome, survey) = planner.finished().zip(planner.survey())?;
-    let by_footers = Options { compares_entries: false, ..options.clone() };
-    let latest = match plan(survey, &Target::Latest, &by_footers, &Default::default()) {
-        Ok(Planned::Plan(latest)) => latest.last_write(),
-        _ => Hlc::ZERO,
-    };
     let others = match lineage::choose(survey, None) {
         Err(LineageError::AmbiguousLineage { leaves, .. }) => leaves,
         _ => Vec::new(),
     };
-    let planned = outcome.clone().map(|plan| reduce(plan, latest, others));
+    let planned = outcome.clone().map(|plan| reduce(plan, others));
     Some(Finding { read_at, owner: survey.owner.clone(), plan: Some(planned), document: None })
 }
 
@@ -375,7 +370,7 @@ fn show(progress: &watch::Sender<Inquiry>, problem: Option<&ObjectError>) {
     progress.send_if_modified(|shown| std::mem::replace(shown, now.clone()) != now);
 }
 
-fn reduce(plan: Plan, end: Hlc, mut others: Vec<IncarnationId>) -> PlannedRestore {
+fn reduce(plan: Plan, mut others: Vec<IncarnationId>) -> PlannedRestore {
     others.retain(|other| *other != plan.parent.incarnation);
     let (last_write, file_bytes, log_bytes) = (plan.last_write(), plan.file_bytes(), plan.log_bytes());
     let cut = |shard: strata_engine::tier::restore::ShardPlan| ShardCut {
@@ -394,7 +389,7 @@ fn reduce(plan: Plan, end: Hlc, mut others: Vec<IncarnationId>) -> PlannedRestor
         tables: plan.tables,
         feature_level: plan.feature_level,
         last_write,
-        end: end.max(last_write),
+        end: plan.end.max(last_write),
         file_bytes,
         log_bytes,
         others,

@@ -60,6 +60,7 @@ mod gossip;
 mod lag;
 mod lease;
 mod log_bound;
+mod log_growth;
 mod maintain;
 mod making;
 mod news;

@@ -424,6 +424,10 @@ pub const BEAT_TOLD_BYTES_MAX: usize = 1 << 10;
 /// between two reads of OWNER.
 pub const CLAIM_AGAIN_MILLIS: u64 = 60_000;
 
+/// A shard is checkpointed when the busiest node has uploaded so many log objects since its last checkpoint. This bounds what a restore reads. For a
+/// shard whose files have more parts than this, the number of parts counts: the files then take longer than the log.
+pub const CHECKPOINT_LOG_OBJECTS: u64 = 4_096;
+
 /// Checkpoints of one node at the same time: their uploads share its network.
 pub const CHECKPOINTS_MAX: usize = 2;
 

@@ -366,6 +366,7 @@ fn tier_settings(config: &Config, archive: &Archive) -> TierSettings {
             OnStoreDown::KeepThenDrop => WhenFull::DropAndRecordGap,
         },
         checkpoint_interval_ms: Some(config.checkpoint.interval_seconds * 1_000).filter(|interval| *interval > 0),
+        checkpoint_log_objects: limits::CHECKPOINT_LOG_OBJECTS,
         part_bytes: PART_BYTES,
         cold_after_ms: config.tiering.as_ref().map(|tiering| tiering.cold_after_seconds * 1_000),
     }

@@ -5,7 +5,7 @@
 
 use crate::{
     bucket_arguments::{BucketArguments, NoBucket},
-    config,
+    config, segment_rows,
     shell::{bucket::BucketReader, clock::SystemClock, objects::ObjectStores},
 };
 use clap::Args;
@@ -27,14 +27,20 @@ const LOOKS_PER_LINE: u64 = 40;
 /// Objects of one kind that are named in the text; JSON names all.
 const NAMED_MAX: usize = 50;
 
+/// What `--quick` leaves out.
+const NOT_CHECKED: &str = "the entries in log objects, cold values, older checkpoints and log, and unreferenced objects";
+
 /// Which bucket to read, and how.
 #[derive(Args)]
 pub struct Arguments {
     #[command(flatten)]
     bucket: BucketArguments,
-    /// Read all checkpoint files and segments and verify their checksums, not only their sizes. Log objects are always verified.
+    /// Read all checkpoint files and segments and verify their checksums, not only their sizes. Without --quick, log objects are always verified.
     #[arg(long)]
     deep: bool,
+    /// Check only that the latest state and each backup can be planned, and that their files are there. Takes about as long at any age of the archive.
+    #[arg(long)]
+    quick: bool,
     /// Print JSON.
     #[arg(long)]
     json: bool,
@@ -60,7 +66,11 @@ pub fn run(arguments: &Arguments, variables: impl Iterator<Item = (String, Strin
     let settings = arguments.bucket.settings(variables).map_err(CannotRead::from);
     match settings.and_then(|settings| Ok((verify(arguments, &settings)?, settings))) {
         Ok((report, settings)) => {
-            let text = if arguments.json { format!("{:#}\n", as_json(&report, &settings)) } else { as_text(&report, &settings) };
+            let text = if arguments.json {
+                format!("{:#}\n", as_json(&report, &settings, arguments.quick))
+            } else {
+                as_text(&report, &settings, arguments.quick)
+            };
             let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
             if report.is_sound() && written.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
         }
@@ -93,11 +103,12 @@ fn verify(arguments: &Arguments, settings: &config::Archive) -> Result<Report, C
         }
         known = problem;
         if looks.is_multiple_of(LOOKS_PER_LINE) {
-            let (named, left) = verifier.progress();
-            tell(&format!("{named} objects found so far, {left} left to read"));
+            tell(&format!("{} requests answered so far", verifier.progress()));
         }
     };
-    Ok(runtime.block_on(reader.verify(place, layout, depth, watch))?)
+    let verifier =
+        if arguments.quick { Verifier::quick(place, layout, depth) } else { Verifier::new(place, layout, depth, segment_rows::DECODER) };
+    Ok(runtime.block_on(reader.run_verifier(verifier, watch))?)
 }
 
 /// A line for people, beside the answer.
@@ -106,9 +117,10 @@ fn tell(line: &str) {
     let _ = writeln!(std::io::stderr(), "verify-bucket: {line}");
 }
 
-fn as_text(report: &Report, settings: &config::Archive) -> String {
+fn as_text(report: &Report, settings: &config::Archive, is_quick: bool) -> String {
     let config::Archive { path, bucket, endpoint, .. } = settings;
-    let mut text = format!("{path} in bucket {bucket} at {endpoint}: {} objects, {} bytes\n", report.objects, report.bytes);
+    let extent = if is_quick { "quick check".to_owned() } else { format!("{} objects, {} bytes", report.objects, report.bytes) };
+    let mut text = format!("{path} in bucket {bucket} at {endpoint}: {extent}\n");
     for one in &report.incarnations {
         describe(one, &mut text);
     }
@@ -124,6 +136,9 @@ fn as_text(report: &Report, settings: &config::Archive) -> String {
     list("damaged", damaged.iter(), &mut text);
     list("missing", report.missing.iter(), &mut text);
     list("unreferenced", report.unreferenced.iter(), &mut text);
+    if is_quick {
+        let _ = writeln!(text, "not checked: {NOT_CHECKED}");
+    }
     let verdict = if report.is_sound() { "sound" } else { "not sound" };
     let _ = writeln!(
         text,
@@ -136,7 +151,7 @@ fn as_text(report: &Report, settings: &config::Archive) -> String {
 }
 
 fn describe(one: &Restorable, text: &mut String) {
-    let written = |ms| if ms == 0 { "never written".to_owned() } else { format!("last write at {}", rfc3339(ms)) };
+    let written = |ms| if ms == 0 { "never written".to_owned() } else { format!("state as of {}", rfc3339(ms)) };
     // Writing into a text does not fail.
     let _ = match &one.shards {
         Ok(shards) => {
@@ -166,7 +181,7 @@ fn list<'a>(what: &str, keys: impl ExactSizeIterator<Item = &'a String>, text: &
     }
 }
 
-fn as_json(report: &Report, settings: &config::Archive) -> Value {
+fn as_json(report: &Report, settings: &config::Archive, is_quick: bool) -> Value {
     let incarnation = |one: &Restorable| {
         let mut value = json!({ "incarnation": one.incarnation });
         match &one.shards {
@@ -193,8 +208,9 @@ fn as_json(report: &Report, settings: &config::Archive) -> Value {
         "isSound": report.is_sound(),
         "place": place,
         "path": settings.path,
-        "objects": report.objects,
-        "bytes": report.bytes,
+        "notChecked": is_quick.then_some(NOT_CHECKED),
+        "objects": (!is_quick).then_some(report.objects),
+        "bytes": (!is_quick).then_some(report.bytes),
         "incarnations": report.incarnations.iter().map(incarnation).collect::<Vec<_>>(),
         "backups": report.backups.iter().map(backup).collect::<Vec<_>>(),
         "choice": choice,

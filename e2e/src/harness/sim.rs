@@ -60,6 +60,7 @@ mod tables;
 mod upkeep;
 mod violation;
 mod volumes;
+mod window;
 
 use crate::history::{Call, History};
 use bucket::Bucket;

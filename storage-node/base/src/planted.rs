@@ -139,6 +139,8 @@ mistakes! {
     StoreTrusted = "store-trusted",
     /// A node writes to its store as soon as gossip says that it is registered.
     GossipOpensStore = "gossip-opens-store",
+    /// A restore to a time stops reading at the first objects after that time, though older entries may arrive late.
+    WindowEndsByMade = "window-ends-by-made",
     /// The first cluster document of a child does not name its parent.
     ParentForgotten = "parent-forgotten",
     /// A restore begins from the oldest incarnation of a path, leaf or not.

@@ -267,6 +267,11 @@ impl Request {
 }
 
 impl Response {
+    /// The bytes of an object that it carries; none unless it answers a read.
+    pub fn into_bytes(self) -> Bytes {
+        if let Response::Bytes { bytes, .. } = self { bytes } else { Bytes::new() }
+    }
+
     /// How many bytes of an object it carries from the store.
     pub fn size(&self) -> u64 {
         match self {

@@ -15,7 +15,7 @@
 //! | [`ownership`] | who may write below a path | machine |
 //! | [`checkpoint`] | uploads a tablet's files and then the document that makes them count | machine |
 //! | [`ends`] | reads where the archive ends, to notice volumes that were rolled back | machine |
-//! | [`survey`] | reads what a bucket says of a cluster | machine |
+//! | [`survey`] | reads what a bucket says of a cluster | searches, run by a machine |
 //! | [`lineage`] | which log and checkpoints make up the past of a shard | pure |
 //! | [`restore`] | which of them reach a target, up to which cut | pure |
 //! | [`fetch`] | brings a plan's files and entries to a node | machine |
@@ -47,6 +47,7 @@ pub mod limits;
 pub mod lineage;
 pub mod log_object;
 pub mod ownership;
+mod reader;
 pub mod restore;
 pub mod retention;
 mod search;

@@ -1,4 +1,4 @@
-//! Checkpoints of the shards that this node leads: asked for by order, by the archive's gaps, or by time.
+//! Checkpoints of the shards that this node leads: asked for by order, by the archive's gaps, by time, or by the growth of the log.
 //!
 //! ```text
 //! wanted ─► hard links and checksums ─► upload what is new ─► agree in the shard ─► write the document ─► it counts
@@ -11,15 +11,16 @@ use super::{
     Host,
     event::Effect,
     files::{FilesDone, FilesWork},
+    log_growth::LogGrowth,
     replica::Replica,
     restore::problem_of,
-    tier::Machine,
+    tier::{Machine, Tier},
 };
 use crate::{agreement::AgreementKind, descriptor::Applied, limits};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use strata_base::{
-    ShardId,
+    ShardId, StoreId,
     planted::{Mistake, planted},
 };
 use strata_engine::{
@@ -45,6 +46,7 @@ pub(super) struct Checkpoints {
     written: BTreeMap<ShardId, Written>,
     /// Attempts that failed since the last that was written.
     failed: BTreeMap<ShardId, Failed>,
+    growth: LogGrowth,
 }
 
 /// What is known of a checkpoint that reads back. Its document names every file, so it is not read again for a report.
@@ -117,12 +119,16 @@ impl<T> Host<T> {
             return;
         }
         let is_time_to_look = self.tick.is_multiple_of(limits::CHECKPOINT_LOOK_TICKS);
+        if let Some(open) = self.tier.as_mut().and_then(|tier| tier.open.as_mut()).filter(|_| is_time_to_look) {
+            open.checkpoints.growth.look(self.replicas.values().map(|replica| (replica.shard, last_number(replica))));
+        }
         // A checkpoint of volumes that were rolled back would replace one that is needed.
         let led = self.replicas.values().filter(|replica| replica.is_serving() && replica.compared_ends > 0);
         let led: Vec<ShardId> = led.map(|replica| replica.shard).collect();
         for shard in led {
             if is_time_to_look {
                 self.want_by_interval(shard);
+                self.force_by_log_objects(shard);
             }
             let Some(open) = self.open() else { return };
             match open.checkpoints.runs.get(&shard).map(|run| run.attempt) {
@@ -155,6 +161,30 @@ impl<T> Host<T> {
         let last_ms = self.report_checkpoint(shard).map_or(started_ms, |known| known.covers_millis);
         if now_ms.saturating_sub(last_ms) >= interval_ms {
             self.want_checkpoint(shard, last_ms + 1);
+        }
+    }
+
+    /// A node says how many log objects its process has uploaded.
+    pub(super) fn note_log_objects(&mut self, store: StoreId, objects: u64) {
+        if let Some(open) = self.open() {
+            open.checkpoints.growth.hear(store, objects);
+        }
+    }
+
+    /// A checkpoint has the time of its shard's last write, and a restore reads the log of all shards from the oldest such time on. So the shard is
+    /// stamped first: otherwise one idle shard would drag every restore back for months.
+    fn force_by_log_objects(&mut self, shard: ShardId) {
+        let Some(Tier { settings, open: Some(open), .. }) = &self.tier else { return };
+        let checkpoints = &open.checkpoints;
+        let parts = checkpoints.written.get(&shard).map_or(0, |written| written.bytes / settings.part_bytes);
+        let is_due = checkpoints.growth.objects_since_checkpoint(shard) > settings.checkpoint_log_objects.max(parts);
+        let is_coming = checkpoints.runs.contains_key(&shard) || checkpoints.forced.contains_key(&shard);
+        if is_due
+            && !is_coming
+            && settings.checkpoint_interval_ms.is_some()
+            && let Some(index) = self.stamp(shard)
+        {
+            self.force_checkpoint(shard, index);
         }
     }
 
@@ -192,6 +222,10 @@ impl<T> Host<T> {
             return self.step_checkpoint(shard, attempt, CheckpointEvent::Tick);
         }
         let is_forced = checkpoints.forced.contains_key(&shard);
+        if checkpoints.forced.get(&shard).is_some_and(|above| *above > replica.applied.index) {
+            // The stamp is not applied yet.
+            return;
+        }
         if !is_forced && checkpoints.wanted.get(&shard).is_none_or(|wanted| covered >= *wanted) {
             checkpoints.wanted.remove(&shard);
             return;
@@ -386,6 +420,6 @@ fn last_document<T>(replica: &Replica<T>) -> Option<CheckpointDocument> {
 }
 
 /// Which tablet it is: file names mean the same file only within one.
-fn source<T>(store: strata_base::StoreId, replica: &Replica<T>) -> String {
+fn source<T>(store: StoreId, replica: &Replica<T>) -> String {
     format!("{store}/{}/{}", replica.shard, replica.generation)
 }

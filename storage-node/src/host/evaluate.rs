@@ -12,7 +12,7 @@ use crate::{bridge::ViewReader, descriptor::Applied, limits};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 use strata_base::{
-    Hlc, SlotRange, StoreId,
+    Hlc, ShardId, SlotRange, StoreId,
     planted::{Mistake, planted},
 };
 use strata_engine::tablet::Tablet;
@@ -201,6 +201,22 @@ impl<T> Host<T> {
         result.add_effects(hlc, evaluation.effects);
         result.told = evaluation.told;
         self.propose_round(replica, round, result);
+    }
+
+    /// Proposes a *stamp*: an entry with a fresh HLC and no effects. Returns its index.
+    pub(super) fn stamp(&mut self, shard: ShardId) -> Option<u64> {
+        let mut replica = self.replicas.remove(&shard)?;
+        let may_stamp = self.may_step(&replica) && self.may_propose();
+        if may_stamp {
+            replica.hlc = replica.hlc.next(self.now_ms());
+            let (round, mut result) = (replica.overlay.begin_round(), RoundResult::new());
+            result.add_effects(replica.hlc, Vec::new());
+            self.propose_round(&mut replica, round, result);
+        }
+        let index = replica.last_place.filter(|_| may_stamp && !replica.must_drain).map(|place| place.index);
+        self.replicas.insert(shard, replica);
+        self.touch(shard);
+        index
     }
 
     /// What a command knows and may take while the event loop evaluates it.

@@ -165,6 +165,8 @@ pub enum PeerMessage {
         sighting: Option<HeardSighting>,
         /// Which moments can still be restored from the archive.
         horizon: Horizon,
+        /// How many log objects its process has uploaded.
+        log_objects: u64,
     },
     /// The time that the sender's shards live in, and how far the shards are that it leads. Sent beside the gossip.
     Standing {

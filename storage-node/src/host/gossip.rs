@@ -29,7 +29,8 @@ impl<T> Host<T> {
             PeerMessage::Published(_) | PeerMessage::PublishedIn { .. } => {}
             PeerMessage::Tables { version, closed } => self.on_tables(from_store, version, &closed),
             PeerMessage::Catalog { incarnation, catalog } => self.on_catalog(incarnation, catalog),
-            PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, horizon } => {
+            PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, horizon, log_objects } => {
+                self.note_log_objects(from_store, log_objects);
                 self.note_horizon(horizon);
                 self.clock.hear(self.now, from_store, wall_ms);
                 self.lives.insert(from_store, life);
@@ -176,12 +177,17 @@ impl<T> Host<T> {
         let registered = publication.and_then(|publication| publication.lives.clone());
         let sighting = publication.and_then(|publication| publication.sighting_told(self.now.monotonic_ms));
         let (news, horizon) = (self.archive_news(), self.horizon());
+        let log_objects = self.open().map_or(0, |open| open.log_objects());
+        self.note_log_objects(own, log_objects);
         for store in others {
             if let Some(news) = &news {
                 self.queue_message(store, news.clone());
             }
             let (routes, registered, sighting) = (routes.clone(), registered.clone(), sighting.clone());
-            self.queue_message(store, PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, horizon: horizon.clone() });
+            self.queue_message(
+                store,
+                PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, horizon: horizon.clone(), log_objects },
+            );
             self.queue_message(store, PeerMessage::Standing { time_ms, led: led.clone() });
         }
     }

@@ -79,6 +79,7 @@ mod tests {
             local_log_bound_bytes: 20 * GIB,
             when_full,
             checkpoint_interval_ms: None,
+            checkpoint_log_objects: u64::MAX,
             part_bytes: PART_BYTES,
             cold_after_ms: None,
         }));

@@ -513,7 +513,13 @@ impl<T> Host<T> {
         let mut next = ClusterDocument { number: last.number + 1, ..ClusterDocument::clone(&last) };
         self.describe_tables(first, &mut next);
         let own = (self.stores.identity.store, LifeId(self.life));
-        let known = self.nodes.iter().map(|node| node.store).filter_map(|store| Some((store, *self.lives.get(&store)?)));
+        // A node that is not heard may have restarted, and its registered life must not be replaced by an older one.
+        let known = self
+            .nodes
+            .iter()
+            .map(|node| node.store)
+            .filter(|store| self.is_heard(*store))
+            .filter_map(|store| Some((store, *self.lives.get(&store)?)));
         for (store, life) in known.chain([own]) {
             next.lives.retain(|known| known.store != store);
             next.lives.push(LifeDocument { life, store });
@@ -571,6 +577,7 @@ mod tests {
             local_log_bound_bytes: 1 << 20,
             when_full: WhenFull::RefuseWrites,
             checkpoint_interval_ms: None,
+            checkpoint_log_objects: u64::MAX,
             part_bytes: 1 << 20,
             cold_after_ms: None,
         }));

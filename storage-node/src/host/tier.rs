@@ -63,6 +63,8 @@ pub struct TierSettings {
     pub when_full: WhenFull,
     /// How often a shard that changed is checkpointed, in milliseconds; none: by order only.
     pub checkpoint_interval_ms: Option<u64>,
+    /// After how many log objects of a node every shard is checkpointed: [`limits::CHECKPOINT_LOG_OBJECTS`], but in a simulation.
+    pub checkpoint_log_objects: u64,
     /// The size of a part of an upload or of a ranged read, in bytes: [`PART_BYTES`](strata_engine::tier::limits::PART_BYTES), but in a simulation.
     pub part_bytes: u64,
     /// After how long without use values move into the bucket, in milliseconds; none: never.
@@ -138,6 +140,11 @@ impl Open {
     /// Whether another node has seen this process in a cluster document that this process has not found in its own store.
     pub(super) fn is_registered_elsewhere(&self) -> bool {
         self.is_registered && !self.archive.has_found_life()
+    }
+
+    /// How many log objects this process has uploaded.
+    pub(super) fn log_objects(&self) -> u64 {
+        self.archive.objects()
     }
 
     /// Whether this node has claimed the path, and may write below it.

@@ -34,14 +34,18 @@ pub type PlanOutcome = (Result<Plan, PlanError>, Survey);
 impl BucketReader {
     /// Says what a path is worth. `watch` sees the machine again and again meanwhile.
     pub async fn verify(&self, place: Place, layout: Layout, depth: Depth, watch: impl FnMut(&Verifier)) -> Result<Report, ObjectError> {
-        let mut verifier = Verifier::new(place, layout, depth, segment_rows::DECODER);
+        self.run_verifier(Verifier::new(place, layout, depth, segment_rows::DECODER), watch).await
+    }
+
+    /// Likewise, for any kind of verification.
+    pub async fn run_verifier(&self, mut verifier: Verifier, watch: impl FnMut(&Verifier)) -> Result<Report, ObjectError> {
         let step = |verifier: &mut Verifier, now, answer: Option<(CallId, Answered)>| {
             verifier.step(now, answer.map_or(VerifyEvent::Tick, |(id, answered)| VerifyEvent::Answered { id, answered }))
         };
         self.run(&mut verifier, step, Verifier::problem, Verifier::finished, watch).await
     }
 
-    /// Plans a restore: the plan or why there is none, and the survey that it follows from.
+    /// Plans a restore: the plan or why there is none, and the lineage of the path.
     pub async fn plan(&self, place: Place, layout: Layout, target: Target, options: Options) -> Result<PlanOutcome, ObjectError> {
         let mut planner = Planner::new(place, layout, target, options);
         let step = |planner: &mut Planner, now, answer: Option<(CallId, Answered)>| {

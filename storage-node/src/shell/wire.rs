@@ -24,7 +24,7 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
         PeerMessage::Gone { shard, peer, epoch } => {
             proto::message::Kind::Gone(proto::Gone { shard: shard.0, peer: peer.0, epoch: epoch.0 })
         }
-        PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, horizon } => {
+        PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, horizon, log_objects } => {
             let routes = Bytes::from(serde_json::to_vec(&routes).expect("routes are plain data"));
             let registered = registered.map(|lives| proto::Registered { lives: lives.into_iter().map(|life| life.0).collect() });
             proto::message::Kind::Gossip(proto::Gossip {
@@ -36,6 +36,7 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
                 floor_ms: horizon.earliest_ms(),
                 window_ms: if horizon.backups_ms.is_empty() { 0 } else { horizon.floor_ms },
                 backups_ms: horizon.backups_ms,
+                log_objects,
             })
         }
         PeerMessage::Standing { time_ms, led } => {
@@ -90,7 +91,15 @@ pub fn from_wire(message: proto::Message) -> Option<PeerMessage> {
             let registered = gossip.registered.map(|registered| registered.lives.into_iter().map(LifeId).collect());
             let sighting = gossip.sighting.map(sighting_from_wire);
             let horizon = Horizon { floor_ms: gossip.floor_ms.max(gossip.window_ms), backups_ms: gossip.backups_ms };
-            PeerMessage::Gossip { wall_ms: gossip.wall_ms, routes, life: LifeId(gossip.life), registered, sighting, horizon }
+            PeerMessage::Gossip {
+                wall_ms: gossip.wall_ms,
+                routes,
+                life: LifeId(gossip.life),
+                registered,
+                sighting,
+                horizon,
+                log_objects: gossip.log_objects,
+            }
         }
         proto::message::Kind::Standing(standing) if standing.time_ms.is_some_and(|time_ms| time_ms >= WALL_MS_END) => return None,
         proto::message::Kind::Standing(standing) => {

@@ -73,12 +73,12 @@ fn the_bucket_is_named_by_flags_or_by_a_configuration_whose_keys_flags_replace()
 
 #[test]
 fn the_text_says_what_is_worth_what() {
-    let text = as_text(&report(), &parsed(&FLAGS).expect("flags suffice"));
+    let text = as_text(&report(), &parsed(&FLAGS).expect("flags suffice"), false);
     let expected = [
         "shop/orders in bucket archive at http://10.0.0.7:7070: 60 objects, 4096 bytes",
-        "incarnation 0000000000000001: 2 shards, last write at 2023-11-14T22:13:20.123Z",
-        "  shard 0000000000000002: index 12, last write at 2023-11-14T22:13:20.123Z",
-        "  shard 0000000000000003: index 12, last write at 2023-11-14T22:13:20.123Z; the log entries 13 to 14 are missing, and all later ones are lost",
+        "incarnation 0000000000000001: 2 shards, state as of 2023-11-14T22:13:20.123Z",
+        "  shard 0000000000000002: index 12, state as of 2023-11-14T22:13:20.123Z",
+        "  shard 0000000000000003: index 12, state as of 2023-11-14T22:13:20.123Z; the log entries 13 to 14 are missing, and all later ones are lost",
         "incarnation 0000000000000005: cannot be restored: shop/orders/x is missing",
         "backup nightly: 2023-11-14T22:13:20.000Z, incarnation 0000000000000001, 900 bytes",
         "incarnation restored by default: 0000000000000005",
@@ -93,7 +93,7 @@ fn the_text_says_what_is_worth_what() {
 
 #[test]
 fn the_json_says_all_of_it() {
-    let value = as_json(&report(), &parsed(&FLAGS).expect("flags suffice"));
+    let value = as_json(&report(), &parsed(&FLAGS).expect("flags suffice"), false);
     assert_eq!(value["isSound"], json!(false));
     assert_eq!(value["place"], json!({ "store": "http://10.0.0.7:7070", "bucket": "archive" }));
     assert_eq!(value["incarnations"][0]["shards"][1]["gap"], json!([12, 15]));
@@ -101,4 +101,12 @@ fn the_json_says_all_of_it() {
     assert_eq!(value["choice"], json!({ "incarnation": "0000000000000005" }));
     assert_eq!(value["damaged"][0]["key"], json!("shop/orders/a"));
     assert_eq!(value["unreferenced"].as_array().map(Vec::len), Some(52));
+}
+
+#[test]
+fn a_quick_check_says_what_it_left_out_and_counts_no_objects() {
+    let settings = parsed(&FLAGS).expect("flags suffice");
+    let (text, value) = (as_text(&report(), &settings, true), as_json(&report(), &settings, true));
+    assert!(text.contains("not checked: the entries in log objects, cold values") && !text.contains("60 objects"), "{text}");
+    assert!(value["objects"].is_null() && value["notChecked"].is_string(), "{value}");
 }

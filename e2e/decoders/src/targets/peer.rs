@@ -130,7 +130,7 @@ fn envelope_samples() -> Vec<(&'static str, Vec<u8>)> {
     let gossip = |sighting| {
         let (routes, registered) = (vec![route.clone()], registered.clone());
         let horizon = strata_engine::tier::retention::Horizon { floor_ms: 1_600_000_000_000, backups_ms: Vec::new() };
-        PeerMessage::Gossip { wall_ms: 1_700_000_000_000, routes, life: LifeId(11), registered, sighting, horizon }
+        PeerMessage::Gossip { wall_ms: 1_700_000_000_000, routes, life: LifeId(11), registered, sighting, horizon, log_objects: 0 }
     };
     let sighting = HeardSighting { incarnation: IncarnationId(1), beat: Some("a beat".into()), stood_ms: 60_000, age_ms: 5_000 };
     let end = Cut { fork_epoch: 0, index: 40, term: 9, hlc: Hlc::from_millis(1_700_000_000_000) };

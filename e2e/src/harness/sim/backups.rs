@@ -13,7 +13,7 @@ use strata_engine::{
     tablet::{MemoryTabletStore, TabletStore},
     tier::{
         layout::Name,
-        log_object,
+        log_object::{self, LogPlace},
         restore::{Plan, ShardPlan, Target},
         segment,
     },
@@ -109,9 +109,11 @@ fn restore(store: &MemoryObjects, shard: &ShardPlan) -> Result<(), Box<dyn std::
     let (tablet, file) = (tablets.create(shard.shard, FIRST_GENERATION)?, &checkpoint.files[0]);
     let mut applied = load(tablet.as_ref(), read(layout().key(Name::File(at.incarnation, file.object, file.kind())))?)?;
     for step in &shard.steps {
-        let mut entries = log_object::decode(&read(step.place.key())?, step.place.object)?.1.swap_remove(step.place.run);
-        entries.retain(|entry| entry.index <= step.to);
-        applied = replay(&tablet, applied, entries)?;
+        for at in (step.place.object.seq..=step.last_seq).map(|seq| LogPlace { seq, ..step.place.object }) {
+            let (footer, runs) = log_object::decode(&read(layout().key(Name::Log(at.incarnation, at.life, at.seq)))?, at)?;
+            let entries = footer.runs.iter().zip(runs).filter(|(run, _)| run.shard == step.run.shard).flat_map(|(_, entries)| entries);
+            applied = replay(&tablet, applied, entries.filter(|entry| entry.index <= step.to).collect())?;
+        }
     }
     let Some(file) = segment_rows::file_of(tablet.as_ref())? else { return Ok(()) };
     for row in segment::frames(&file)?.into_iter().filter_map(segment_rows::DECODER.of_frame).filter(|row| row.detached == Hlc::ZERO) {

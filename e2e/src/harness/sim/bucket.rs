@@ -16,6 +16,7 @@ use super::{
     planted::Planted,
     queue::{Action, MILLI},
     steps::Step,
+    window,
 };
 use bytes::Bytes;
 use std::{
@@ -102,6 +103,7 @@ pub(super) fn settings(options: &super::Options) -> TierSettings {
         local_log_bound_bytes: bytes,
         when_full: if drops { WhenFull::DropAndRecordGap } else { WhenFull::RefuseWrites },
         checkpoint_interval_ms: Some(4_000),
+        checkpoint_log_objects: 20,
         part_bytes: options.part_bytes.unwrap_or(PART_BYTES),
         cold_after_ms: options.cold_after_millis,
     }
@@ -378,6 +380,7 @@ impl Simulation {
         let too_much = if self.planted == Some(Planted::PromisesTooMuch) { 3_000 } else { 0 };
         let target_ms = promised.values().copied().max().unwrap_or(0).saturating_sub(self.draws.looks.u64(..20_000));
         let to_earlier = bucket.plan(now_ms, Target::Time(target_ms));
+        window::judge(bucket.store.inner(), &[Target::Latest, Target::Time(target_ms), plan.cuts()])?;
         if self.hand.floor_ms > 0 && target_ms >= self.hand.floor_ms {
             judge_trimmed(target_ms, &to_earlier, &bucket.plan_from_all(now_ms, Target::Time(target_ms)))?;
         }

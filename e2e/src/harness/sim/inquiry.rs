@@ -66,7 +66,7 @@ impl Bucket {
             Ask::Plan { moment, incarnation } => {
                 let options = Options { incarnation: *incarnation, accept_damage: false, compares_entries: true };
                 let layout = Layout::new(&question.path).expect("it is a path");
-                self.survey(now, Planner::new(place(), layout, moment.target(), options.clone()), &options)
+                self.survey(now, Planner::new(place(), layout, moment.target(), options))
             }
             Ask::Document { incarnation } => {
                 let [owner, first] = document_keys(&layout(), *incarnation);
@@ -76,11 +76,11 @@ impl Bucket {
         }
     }
 
-    fn survey(&self, now: u64, mut planner: Planner, options: &Options) -> Result<Finding, ObjectError> {
+    fn survey(&self, now: u64, mut planner: Planner) -> Result<Finding, ObjectError> {
         let mut now_ms = now / MILLI;
         let mut calls = planner.step(now_ms, PlannerEvent::Tick);
         for _ in 0..ROUNDS_MAX {
-            if let Some(finding) = found(&planner, options, time(now)) {
+            if let Some(finding) = found(&planner, time(now)) {
                 return Ok(finding);
             }
             calls = match calls.pop() {

@@ -111,7 +111,7 @@ impl Planted {
             AbsentRead, ArchivedAssumed, BackupLogRemoved, BackupSegmentsRemoved, CheckpointIndexLate, CutBeforeArchive, CutPerReplica,
             DocumentBeforeFiles, FrozenOverWrite, GossipOpensStore, JoinsTheDead, ListingBelieved, MinorityAdopted, OldestForLeaf,
             OwnerUnwatched, ParentForgotten, PromiseWithoutProof, SegmentDetachedInUse, SegmentNumberReused, SnapshotAmidRestore,
-            StoreTrusted, TrimmedTooFar, UploadTrusted, VolumesTrusted,
+            StoreTrusted, TrimmedTooFar, UploadTrusted, VolumesTrusted, WindowEndsByMade,
         };
         let of_tier = [
             FrozenOverWrite,
@@ -138,6 +138,7 @@ impl Planted {
             StoreTrusted,
             UploadTrusted,
             VolumesTrusted,
+            WindowEndsByMade,
         ];
         self == Planted::PromisesTooMuch || self.needs_table() || self.rule().is_some_and(|rule| of_tier.contains(&rule))
     }

@@ -477,6 +477,11 @@ impl Archive {
         self.guard.has_lost_path()
     }
 
+    /// Log objects confirmed in this life.
+    pub fn objects(&self) -> u64 {
+        self.uploads.confirmed()
+    }
+
     /// What ails it; none in health.
     pub fn problem(&self) -> Option<&Problem> {
         self.problem.as_ref()

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! files  GET parts ─► Write{file, offset} ─► all parts match the checksum ─► Finish{file} ─► FilesReady{shard}
-//! log    GET run ───► decode ─► in the order of indexes ─► Apply{shard, entries} ─► Applied ─► ShardReady{shard}
+//! log    GET object ► its runs ─► in the order of indexes ─► Apply{shard, entries} ─► Applied ─► ShardReady{shard}
 //! ```
 //!
 //! - Finished files are not fetched twice: the host keeps them under the ids of their objects, which are never used again, and says at the
@@ -10,11 +10,13 @@
 //! - Nothing is shown before all is there: a shard is ready when its last entry is applied, and what to do with it is the host's business.
 //! - A damaged or missing object ends the fetch with its key ([`FetchEffect::Failed`]), after it was read again a few times. Every other
 //!   failure of the store is repeated for ever, and shown.
+//! - The log is read after the files, for all shards together, so that a small object costs one request.
 //! - Memory is bounded: requests, parts that are being written and runs that wait for their turn share one budget.
 //!
 //! Not done here, and why: no files and no tablets: the host writes, links and applies.
 
 mod file;
+mod log;
 mod partial;
 
 use super::{
@@ -22,13 +24,14 @@ use super::{
     calls::{Backoff, Calls},
     documents::{FileDocument, ParentReference},
     layout::{Name, ObjectId},
-    limits::{DAMAGED_READS_MAX, FETCH_BYTES_MAX},
-    log_object,
-    restore::{Plan, ShardPlan, Step},
+    limits::{DAMAGED_READS_MAX, FETCH_BYTES_MAX, FETCH_TAIL_BYTES},
+    log_object::{self, End, RunSummary},
+    restore::{Plan, ShardPlan},
 };
 use crate::objects::{ErrorClass, ObjectError, Range, Request, Response};
 use bytes::Bytes;
 use file::FileFetch;
+use log::{LogObject, ShardLog};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use strata_base::ShardId;
 
@@ -131,8 +134,24 @@ impl Progress {
 
 #[derive(Clone, Debug)]
 enum Ask {
-    Part { object: ObjectId, offset: u64, length: u64 },
-    Run { shard: ShardId, step: usize },
+    Part {
+        object: ObjectId,
+        offset: u64,
+        length: u64,
+    },
+    /// The last bytes of a log object, for these slots.
+    Tail {
+        object: LogObject,
+        length: u64,
+        slots: Vec<(ShardId, u64)>,
+    },
+    /// A run that lies before the tail of its object.
+    Run {
+        object: LogObject,
+        run: RunSummary,
+        shard: ShardId,
+        slot: u64,
+    },
 }
 
 #[derive(Debug)]
@@ -143,10 +162,9 @@ struct ShardFetch {
     /// Files that are left in the bucket.
     deferred: Vec<FileDocument>,
     opened: bool,
-    /// Runs that wait for their turn.
-    fetched: BTreeMap<usize, Vec<Entry>>,
-    next_apply: usize,
-    applying: bool,
+    log: ShardLog,
+    /// The last index of the entries that are being applied, and the bytes of their runs.
+    applying: Option<(u64, u64)>,
     ready: bool,
 }
 
@@ -212,18 +230,14 @@ impl Fetch {
             unfinished.insert(file.object);
             self.add_file(plan.shard, at, file);
         }
-        for (step, number) in plan.steps.iter().zip(0..) {
-            self.progress.total_bytes += step.run.length;
-            self.queue.push_back(Ask::Run { shard: plan.shard, step: number });
-        }
+        self.progress.total_bytes += plan.steps.iter().map(|step| step.run.length).sum::<u64>();
         let shard = ShardFetch {
             plan: plan.clone(),
             unfinished,
             deferred: Vec::new(),
             opened: false,
-            fetched: BTreeMap::new(),
-            next_apply: 0,
-            applying: false,
+            log: ShardLog::new(plan.steps.clone()),
+            applying: None,
             ready: false,
         };
         self.shards.insert(plan.shard, shard);
@@ -284,32 +298,43 @@ impl Fetch {
     /// The next request that fits into the budget. Where nothing is under way, runs may wait for one that comes later in the queue: then
     /// what a shard needs next goes first, whatever is held.
     fn take_next(&mut self) -> Option<Ask> {
+        if self.queue.is_empty() {
+            return self.next_log_object();
+        }
         let fits = self.queue.front().is_some_and(|ask| self.held_bytes + self.length(ask) <= FETCH_BYTES_MAX);
         if fits {
             return self.queue.pop_front();
         }
         let busy = self.calls.len() > 0
-            || self.shards.values().any(|shard| shard.applying && shard.opened)
+            || self.shards.values().any(|shard| shard.applying.is_some() && shard.opened)
             || self.files.values().any(FileFetch::is_writing);
         if busy {
             return None;
         }
         let is_next = |ask: &Ask| match ask {
-            Ask::Part { .. } => true,
-            Ask::Run { shard, step } => self.shards.get(shard).is_some_and(|shard| shard.next_apply == *step),
+            Ask::Part { .. } | Ask::Tail { .. } => true,
+            Ask::Run { shard, slot, .. } => self.shards[shard].log.is_next_to_apply(*slot),
         };
         let place = self.queue.iter().position(is_next)?;
         self.queue.remove(place)
     }
 
-    fn step_of(&self, shard: ShardId, step: usize) -> &Step {
-        &self.shards[&shard].plan.steps[step]
+    fn next_log_object(&mut self) -> Option<Ask> {
+        let fits = self.held_bytes + FETCH_TAIL_BYTES <= FETCH_BYTES_MAX;
+        let at = log::next_object(self.shards.values().map(|shard| &shard.log)).filter(|_| fits)?;
+        let (mut object, mut slots) = (None, Vec::new());
+        for (id, shard) in self.shards.iter_mut().filter(|(_, shard)| shard.log.next_object() == Some(at)) {
+            let (same, slot) = shard.log.ask()?;
+            object = Some(same);
+            slots.push((*id, slot));
+        }
+        Some(Ask::Tail { object: object?, length: FETCH_TAIL_BYTES, slots })
     }
 
     fn length(&self, ask: &Ask) -> u64 {
         match ask {
-            Ask::Part { length, .. } => *length,
-            Ask::Run { shard, step } => self.step_of(*shard, *step).run.length,
+            Ask::Part { length, .. } | Ask::Tail { length, .. } => *length,
+            Ask::Run { run, .. } => run.length,
         }
     }
 
@@ -320,9 +345,9 @@ impl Fetch {
                 let range = if file.document.size == 0 { Range::All } else { Range::From { offset: *offset, length: *length } };
                 (file.place.clone(), file.key.clone(), range)
             }
-            Ask::Run { shard, step } => {
-                let step = self.step_of(*shard, *step);
-                (step.place.at.place.clone(), step.place.key(), Range::From { offset: step.run.offset, length: step.run.length })
+            Ask::Tail { object, length, .. } => (object.place.clone(), object.key.clone(), Range::Last(*length)),
+            Ask::Run { object, run, .. } => {
+                (object.place.clone(), object.key.clone(), Range::From { offset: run.offset, length: run.length })
             }
         }
     }
@@ -331,7 +356,7 @@ impl Fetch {
         let (_, key, range) = self.request(&ask);
         let length = self.length(&ask);
         let result = match answered {
-            Ok(Response::Bytes { bytes, .. }) => self.got(&ask, &key, bytes, effects),
+            Ok(Response::Bytes { bytes, size }) => self.got(&ask, &key, (bytes, size), effects),
             Ok(_) => Err(ObjectError::new(ErrorClass::Internal, format!("{key}: not an answer to a read"))),
             Err(error) => Err(error),
         };
@@ -342,10 +367,10 @@ impl Fetch {
         };
         self.held_bytes -= length;
         let from = if let Range::From { offset, .. } = range { offset } else { 0 };
-        let reads = self.reads.entry((key.clone(), Some(from))).or_default();
         let hopeless = match error.class {
             ErrorClass::NotFound => true,
             ErrorClass::Damaged => {
+                let reads = self.reads.entry((key.clone(), Some(from))).or_default();
                 *reads += 1;
                 *reads >= DAMAGED_READS_MAX
             }
@@ -368,7 +393,7 @@ impl Fetch {
         }
     }
 
-    fn got(&mut self, ask: &Ask, key: &str, bytes: Bytes, effects: &mut Vec<FetchEffect>) -> Result<(), ObjectError> {
+    fn got(&mut self, ask: &Ask, key: &str, (bytes, size): (Bytes, u64), effects: &mut Vec<FetchEffect>) -> Result<(), ObjectError> {
         match ask {
             Ask::Part { object, offset, length } => {
                 if bytes.len() as u64 != *length {
@@ -380,16 +405,51 @@ impl Fetch {
                 }
                 Ok(())
             }
-            Ask::Run { shard, step } => {
-                let wanted = self.step_of(*shard, *step).clone();
-                let entries = log_object::decode_run(&wanted.run, bytes).map_err(|error| ObjectError::damaged(key, error))?;
-                let entries = entries.into_iter().filter(|entry| (wanted.from..=wanted.to).contains(&entry.index)).collect();
-                if let Some(shard) = self.shards.get_mut(shard) {
-                    shard.fetched.insert(*step, entries);
-                }
+            Ask::Tail { object, length, slots } => {
+                self.got_tail(object, slots, bytes, size).map_err(|error| ObjectError::damaged(key, error))?;
+                self.held_bytes -= length;
+                Ok(())
+            }
+            Ask::Run { run, shard, slot, .. } => {
+                let entries = log_object::decode_run(run, bytes).map_err(|error| ObjectError::damaged(key, error))?;
+                self.fill(*shard, *slot, entries, run.length);
                 Ok(())
             }
         }
+    }
+
+    /// Takes the runs that lie within the last bytes of an object, and asks for the others. After an error nothing has changed.
+    fn got_tail(&mut self, object: &LogObject, slots: &[(ShardId, u64)], tail: Bytes, size: u64) -> Result<(), log_object::LogObjectError> {
+        let footer = match log_object::decode_end(tail.clone(), size, object.at)? {
+            End::Footer(footer) => footer,
+            End::Longer(length) => {
+                self.queue.push_front(Ask::Tail { object: object.clone(), length, slots: slots.to_vec() });
+                return Ok(());
+            }
+        };
+        let tail_offset = size - tail.len() as u64;
+        let (mut filled, mut asks) = (Vec::new(), Vec::new());
+        for &(shard, slot) in slots {
+            match self.shards[&shard].log.run_in(slot, &footer) {
+                None => filled.push((shard, slot, Vec::new(), 0)),
+                Some(run) if run.offset < tail_offset => asks.push(Ask::Run { object: object.clone(), run, shard, slot }),
+                Some(run) => {
+                    // A copy, so that a small run does not keep the whole tail in memory.
+                    let bytes = Bytes::copy_from_slice(&RunSummary { offset: run.offset - tail_offset, ..run.clone() }.slice(&tail));
+                    filled.push((shard, slot, log_object::decode_run(&run, bytes)?, run.length));
+                }
+            }
+        }
+        self.queue.extend(asks);
+        for (shard, slot, entries, bytes) in filled {
+            self.held_bytes += bytes;
+            self.fill(shard, slot, entries, bytes);
+        }
+        Ok(())
+    }
+
+    fn fill(&mut self, shard: ShardId, slot: u64, entries: Vec<Entry>, bytes: u64) {
+        self.shards.get_mut(&shard).expect("only its shards are asked for").log.fill(slot, entries, bytes);
     }
 
     fn written(&mut self, object: ObjectId, offset: u64, effects: &mut Vec<FetchEffect>) {
@@ -419,15 +479,10 @@ impl Fetch {
     }
 
     fn applied(&mut self, id: ShardId, index: u64) {
-        let Some(shard) = self.shards.get_mut(&id).filter(|shard| shard.applying) else { return };
-        let step = &shard.plan.steps[shard.next_apply];
-        if index < step.to {
-            return;
-        }
-        shard.applying = false;
-        shard.next_apply += 1;
-        self.held_bytes -= step.run.length;
-        self.progress.done_bytes += step.run.length;
+        let applied = self.shards.get_mut(&id).and_then(|shard| shard.applying.take_if(|(last, _)| *last <= index));
+        let Some((_, bytes)) = applied else { return };
+        self.held_bytes -= bytes;
+        self.progress.done_bytes += bytes;
     }
 }
 
@@ -438,15 +493,16 @@ impl ShardFetch {
             let files = self.plan.base.as_ref().map_or(Vec::new(), |(_, document)| document.files.clone());
             effects.push(FetchEffect::FilesReady { shard: id, files });
         }
-        if !self.opened || self.applying || self.ready {
+        if !self.opened || self.applying.is_some() || self.ready {
             return;
         }
-        if self.next_apply == self.plan.steps.len() {
+        let (entries, bytes) = self.log.take_ready();
+        if let Some(last) = entries.last() {
+            self.applying = Some((last.index, bytes));
+            effects.push(FetchEffect::Apply { shard: id, entries });
+        } else if self.log.is_done() {
             self.ready = true;
             effects.push(FetchEffect::ShardReady { shard: id });
-        } else if let Some(entries) = self.fetched.remove(&self.next_apply) {
-            self.applying = true;
-            effects.push(FetchEffect::Apply { shard: id, entries });
         }
     }
 }

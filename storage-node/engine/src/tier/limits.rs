@@ -46,6 +46,33 @@ pub const CHECKPOINT_PARTS_MAX: usize = 3;
 /// How many requests a survey has on their way at once.
 pub const SURVEY_CALLS_MAX: usize = 32;
 
+/// Maximum number of checkpoint documents or large files that a survey reads at once. A document can have 11 MB.
+pub const LARGE_READS_MAX: usize = 4;
+
+/// How much of a checkpoint document is read to learn its position, in bytes.
+pub const CHECKPOINT_PROBE_BYTES: u64 = 1 << 10;
+
+/// How many cluster documents are read together. At least so many are read, since a leader with outdated gossip may leave a life out of a few.
+pub const DOCUMENTS_READ_AT_ONCE: u64 = 16;
+
+/// How far the clocks of two processes may differ without hiding a life from a restore, in milliseconds. A further life costs about 50 requests.
+pub const LIVES_MARGIN_MS: u64 = 3_600_000;
+
+/// How far behind its record the log of a backup is read, in milliseconds.
+pub const BACKUP_MARGIN_MS: u64 = 60_000;
+
+/// The least by which a window grows while a shard has not passed the target, in milliseconds.
+pub const FRONTIER_STEP_MS_MIN: u64 = 10_000;
+
+/// How far behind a hole a window looks for the missing entries, in milliseconds.
+pub const HOLE_PATIENCE_MS: u64 = 3_600_000;
+
+/// How many log objects of each life before a window are read once it shows a hole.
+pub const WIDENED_OBJECTS: u64 = 4_096;
+
+/// Maximum distance between two runs of a shard that are folded into one span, in log objects.
+pub const FOLD_GAP_OBJECTS_MAX: u64 = 64;
+
 /// How many of the last log objects of a life are read to see where the archive ends. The last one would do: more of them name more shards, so that
 /// volumes that were rolled back are noticed by more leaders.
 pub const ENDS_OBJECTS_READ: u64 = 16;
@@ -77,6 +104,12 @@ pub const SMALL_FILES_PER_PART: u64 = 32;
 
 /// How many bytes a restore has on their way or waiting to be written at once.
 pub const FETCH_BYTES_MAX: u64 = 96 << 20;
+
+/// How much of a log object's end a restore reads first, in bytes. A smaller object then costs one request for all shards.
+pub const FETCH_TAIL_BYTES: u64 = 256 << 10;
+
+/// Maximum number of log objects that a restore reads ahead for one shard.
+pub const FETCH_SLOTS_MAX: usize = 128;
 
 /// How often an object that does not match its checksum is read again before it is called damaged: bytes flip on the way, too.
 pub const DAMAGED_READS_MAX: u32 = 3;

@@ -171,4 +171,12 @@ impl Stretch {
     pub fn holds(&self, fork_epoch: u64, index: u64) -> bool {
         self.bounds_of(fork_epoch).is_some_and(|(after, until)| after < index && index <= until)
     }
+
+    /// Whether a checkpoint of the stretch's incarnation at this position counts.
+    pub fn has_checkpoint_at(&self, Cut { fork_epoch, index, .. }: Cut) -> bool {
+        // A child may checkpoint before its first entry: then it holds its parent's last one.
+        let at_cut = self.origin.is_some_and(|origin| (origin.cut.fork_epoch, origin.cut.index) == (fork_epoch, index));
+        let is_empty = self.origin.is_none() && index == self.start.index;
+        self.holds(fork_epoch, index) || (at_cut && index <= self.until) || is_empty
+    }
 }

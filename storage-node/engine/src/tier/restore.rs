@@ -13,23 +13,25 @@
 //!   the base is younger than all that the object can hold. Only [`Options::accept_damage`] goes on without it, to where the log reaches.
 //! - Two histories of a shard are never joined: where runs of different lives hold the same index, it must be the same entry ([`PlanError::Forked`]).
 //! - A time is cut by HLC within a run, and runs that overlap are compared, so such runs must be read first: [`Planned::Need`] names them.
-//!   [`Planner`] is the machine that surveys, reads them, and plans.
+//!   [`Planner`] is the machine that surveys the target's window, reads them, and plans.
 
 mod backup;
 mod history;
 mod planner;
 mod shard;
 mod tables;
+mod window;
 
+pub(crate) use planner::read_and_plan;
 pub use planner::{Planner, PlannerEvent};
 
 use super::{
     Cut, Entry,
-    documents::{CheckpointDocument, Origin, ParentReference, TableDocument},
+    documents::{CheckpointDocument, Origin, ParentReference, ShardDocument, TableDocument},
     layout::Name,
     lineage::{self, LineageError},
     log_object::{LogPlace, RunSummary},
-    survey::Survey,
+    survey::{Limit, Survey},
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange, TableId, UnsupportedLevel, rfc3339};
@@ -52,6 +54,28 @@ pub enum Target {
     Named(String),
     /// Exactly these ends, by the shards of the chosen incarnation: what was planned before.
     Cuts(BTreeMap<ShardId, Cut>),
+}
+
+impl Target {
+    /// Where a shard ends; none where the target names shards, and not this one.
+    fn limit(&self, shard: ShardId) -> Option<Limit> {
+        let until = |ms: u64| Hlc::from_u64(Hlc::from_millis(ms.saturating_add(1)).as_u64() - 1);
+        match self {
+            Target::Named(_) => unreachable!("a name is resolved before shards are planned"),
+            Target::Latest => Some(Limit { until: Hlc::MAX, last: u64::MAX }),
+            Target::Time(ms) | Target::Backup { until_ms: ms, .. } => Some(Limit { until: until(*ms), last: u64::MAX }),
+            Target::Cuts(cuts) => cuts.get(&shard).map(|cut| Limit { until: Hlc::MAX, last: cut.index }),
+        }
+    }
+
+    /// The time of the last entry that may count, in milliseconds since the Unix epoch.
+    fn last_ms(&self) -> u64 {
+        match self {
+            Target::Latest | Target::Named(_) => u64::MAX,
+            Target::Time(ms) | Target::Backup { until_ms: ms, .. } => *ms,
+            Target::Cuts(cuts) => cuts.values().map(|cut| cut.hlc.millis()).max().unwrap_or(0),
+        }
+    }
 }
 
 /// How to plan.
@@ -127,6 +151,8 @@ pub struct Plan {
     pub tables: Vec<TableDocument>,
     /// The last level of the parent, at which the new incarnation starts.
     pub feature_level: FeatureLevel,
+    /// The archive reaches at least this far. If that is before the target, it ends here.
+    pub end: Hlc,
 }
 
 /// How one shard is restored.
@@ -149,17 +175,26 @@ pub struct ShardPlan {
     pub gap: Option<(u64, u64)>,
 }
 
-/// A part of a run to replay.
+/// A part of a run to replay, or consecutive runs in several objects of a life.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// Where the run lies.
+    /// Where the first run lies.
     pub place: RunPlace,
-    /// What the footer says of it.
+    /// The object of the last run. Objects between may lack the shard.
+    pub last_seq: u64,
+    /// What the footers say of all its runs together.
     pub run: RunSummary,
     /// The first index to replay.
     pub from: u64,
     /// The last index to replay.
     pub to: u64,
+}
+
+impl Step {
+    /// Whether it has several runs.
+    pub fn is_folded(&self) -> bool {
+        self.last_seq > self.place.object.seq
+    }
 }
 
 /// Why there is no plan.
@@ -265,42 +300,58 @@ impl PlanError {
     }
 }
 
+/// What a target means, as far as cluster documents tell.
+struct Subject {
+    parent: ParentReference,
+    /// Never a name.
+    target: Target,
+    tables: Vec<TableDocument>,
+    shards: Vec<ShardDocument>,
+    feature_level: FeatureLevel,
+    /// When a table last began or ceased to serve.
+    tables_changed: Hlc,
+}
+
+impl Subject {
+    fn of(survey: &Survey, target: &Target, options: &Options) -> Result<Subject, PlanError> {
+        // Damage may be skipped, but not this: an older document would lead to objects in formats that this build does not know.
+        if let Some(level) = survey.unsupported {
+            return Err(PlanError::Level(level));
+        }
+        if let Target::Named(name) = target {
+            let (target, options) = backup::resolve(survey, name, options)?;
+            return Subject::of(survey, &target, &options);
+        }
+        let parent = lineage::choose(survey, options.incarnation)?;
+        let document = survey.incarnations.get(&parent).and_then(|found| found.newest());
+        let document = document.ok_or_else(|| LineageError::ParentMissing { parent: Box::new(parent.clone()) })?;
+        if let (Target::Time(target_ms), Some(kept), Some(first)) = (target, &document.retention, document.shards.first())
+            && *target_ms < kept.floor_ms
+        {
+            return Err(PlanError::TooEarly { shard: first.shard, earliest_ms: kept.floor_ms, target_ms: *target_ms });
+        }
+        let tables = tables::choose(document, target)?;
+        let shards = document.shards.iter().filter(|shard| tables.iter().any(|chosen| chosen.table == shard.table)).cloned().collect();
+        let (feature_level, tables_changed) = (document.feature_level(), Hlc::from_millis(document.tables_changed_ms(u64::MAX)));
+        Ok(Subject { parent, target: target.clone(), tables, shards, feature_level, tables_changed })
+    }
+}
+
 /// Plans. `heads` holds what an earlier [`Planned::Need`] asked for.
 pub fn plan(survey: &Survey, target: &Target, options: &Options, heads: &Heads) -> Result<Planned, PlanError> {
-    // Damage may be skipped, but not this: an older document would lead to objects in formats that this build does not know.
-    if let Some(level) = survey.unsupported {
-        return Err(PlanError::Level(level));
-    }
-    if let Target::Named(name) = target {
-        let (target, options) = backup::resolve(survey, name, options)?;
-        return plan(survey, &target, &options, heads);
-    }
-    let parent = lineage::choose(survey, options.incarnation)?;
-    let document = survey.incarnations.get(&parent).and_then(|found| found.newest());
-    let missing = || LineageError::ParentMissing { parent: Box::new(parent.clone()) };
-    let document = document.ok_or_else(missing)?;
-    if let (Target::Time(target_ms), Some(kept), Some(first)) = (target, &document.retention, document.shards.first())
-        && *target_ms < kept.floor_ms
-    {
-        return Err(PlanError::TooEarly { shard: first.shard, earliest_ms: kept.floor_ms, target_ms: *target_ms });
-    }
-    let mut shards = Vec::new();
-    let mut need = BTreeSet::new();
-    let tables = tables::choose(document, target)?;
-    for described in document.shards.iter().filter(|shard| tables.iter().any(|chosen| chosen.table == shard.table)) {
-        let past = lineage::stretches(survey, &parent, described.shard);
-        let scope = shard::Scope { survey, target, options, heads, past: &past, shard: described.shard };
-        match scope.plan(described.table, described.slots)? {
+    let Subject { parent, target, tables, shards: described, feature_level, tables_changed } = Subject::of(survey, target, options)?;
+    let (mut shards, mut need, mut end) = (Vec::new(), BTreeSet::new(), tables_changed);
+    for ShardDocument { shard, table, slots, .. } in described {
+        let past = lineage::stretches(survey, &parent, shard);
+        let scope = shard::Scope { survey, target: &target, options, heads, past: &past, shard };
+        match scope.plan(table, slots)? {
             Ok(shard) => shards.push(shard),
             Err(places) => need.extend(places),
         }
+        end = end.max(scope.end());
     }
     shards.sort_by_key(|shard| shard.shard);
-    if need.is_empty() {
-        Ok(Planned::Plan(Plan { parent, shards, tables, feature_level: document.feature_level() }))
-    } else {
-        Ok(Planned::Need(need))
-    }
+    Ok(if need.is_empty() { Planned::Plan(Plan { parent, shards, tables, feature_level, end }) } else { Planned::Need(need) })
 }
 
 impl Plan {

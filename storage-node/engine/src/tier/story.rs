@@ -164,7 +164,7 @@ fn latest(survey: &Survey, target: &Target) -> Plan {
 }
 
 /// Restores all shards of a plan, and returns the entries that were applied.
-fn restore(plan: &Plan, bucket: MemoryObjects, seed: u64) -> BTreeMap<ShardId, Vec<Entry>> {
+pub(super) fn restore(plan: &Plan, bucket: MemoryObjects, seed: u64) -> BTreeMap<ShardId, Vec<Entry>> {
     let faults = PerMille { internal: 100, timeout_without_effect: 100, throttled: 50, ..PerMille::default() };
     let mut store = Simulated::new(FaultyObjects::new(bucket, faults, seed), seed);
     let wanted = plan.shards.iter().map(|shard| shard.shard).collect();
@@ -185,6 +185,8 @@ fn restore(plan: &Plan, bucket: MemoryObjects, seed: u64) -> BTreeMap<ShardId, V
                     }
                     FetchEffect::ShardReady { .. } => ready += 1,
                     FetchEffect::FilesReady { .. } => {}
+                    FetchEffect::WriteFile { object, offset, .. } => events.push(FetchEvent::Written { object, offset }),
+                    FetchEffect::FinishFile { object } => events.push(FetchEvent::Finished { object }),
                     other => panic!("nothing else happens: {other:?}"),
                 }
             }

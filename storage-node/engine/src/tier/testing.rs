@@ -8,6 +8,7 @@ use super::{
     },
     layout::{Layout, LifeId, Name, ObjectId},
     log_object::{self, LogPlace, Run},
+    restore::{Options, Plan, PlanError, Planner, PlannerEvent, Target},
     survey::{Survey, SurveyEvent, Surveyor},
 };
 use crate::objects::{FaultyObjects, MemoryObjects, PerMille, SimulatedObjects, faulty_draws};
@@ -155,14 +156,22 @@ impl World {
     }
 
     pub(crate) fn put_log_after(&self, incarnation: u64, life: u64, seq: u64, confirmed: u64, runs: &[(u64, u64, Vec<Entry>)]) {
-        let place = LogPlace { incarnation: IncarnationId(incarnation), life: LifeId(life), seq };
+        self.put_log_at(LogPlace { incarnation: IncarnationId(incarnation), life: LifeId(life), seq }, confirmed, 0, runs);
+    }
+
+    /// As [`World::put_log`], in the first incarnation, for an object that was not made before a moment.
+    pub(crate) fn put_log_made(&self, life: u64, seq: u64, made_ms: u64, runs: &[(u64, u64, Vec<Entry>)]) {
+        self.put_log_at(LogPlace { incarnation: INCARNATION, life: LifeId(life), seq }, seq, made_ms, runs);
+    }
+
+    fn put_log_at(&self, place: LogPlace, confirmed: u64, made_ms: u64, runs: &[(u64, u64, Vec<Entry>)]) {
         let run = |(shard, fork_epoch, entries): &(u64, u64, Vec<Entry>)| Run {
             shard: ShardId(*shard),
             fork_epoch: *fork_epoch,
             entries: entries.clone(),
         };
         let runs: Vec<Run> = runs.iter().map(run).collect();
-        let made = runs.iter().flat_map(|run| &run.entries).map(|entry| entry.hlc).max().unwrap_or_default();
+        let made = runs.iter().flat_map(|run| &run.entries).map(|entry| entry.hlc).fold(Hlc::from_millis(made_ms), Hlc::max);
         self.put(Name::Log(place.incarnation, place.life, place.seq), log_object::encode(place, confirmed, made, &runs));
     }
 
@@ -183,6 +192,17 @@ impl World {
         };
         self.put(Name::Checkpoint(document.incarnation, document.shard, number), document.encode());
         document
+    }
+
+    /// What a planner finds, and by how many requests.
+    pub(crate) fn plan(&self, target: Target, options: Options) -> (Result<Plan, PlanError>, usize) {
+        let mut planner = Planner::new(place(), layout(), target, options);
+        let (mut calls, mut requests) = (planner.step(0, PlannerEvent::Tick), 0);
+        while let Some(Call { id, request, .. }) = calls.pop() {
+            calls.extend(planner.step(0, PlannerEvent::Answered { id, answered: self.bucket.answer(0, request).result }));
+            requests += 1;
+        }
+        (planner.finished().expect("all is answered").clone(), requests)
     }
 
     /// Surveys the bucket through a store that fails by `faults`.

@@ -9,13 +9,21 @@ use crate::tier::{
     layout::Name,
     limits::CLOCK_ERROR_MS,
     lineage::{self, LineageError, Stretch},
-    survey::{IncarnationSurvey, LifeSurvey, Survey},
+    survey::{IncarnationSurvey, Lost, Survey},
 };
 use strata_base::Hlc;
 
 impl From<&Backup> for Target {
     fn from(backup: &Backup) -> Target {
         Target::Backup { checkpoints: backup.checkpoints.clone(), until_ms: backup.time_ms }
+    }
+}
+
+impl Target {
+    /// The record of the backup that it means.
+    pub(super) fn backup_in<'a>(&self, found: &'a IncarnationSurvey) -> Option<&'a Backup> {
+        let Target::Backup { until_ms, .. } = self else { return None };
+        found.backups().iter().find(|backup| backup.time_ms == *until_ms)
     }
 }
 
@@ -38,11 +46,9 @@ pub(super) fn resolve(survey: &Survey, name: &str, options: &Options) -> Result<
 impl Scope<'_> {
     /// The record of the backup that is the target, and where it lies.
     pub(super) fn recorded(&self) -> Option<(&Stretch, &IncarnationSurvey, &Backup)> {
-        let Target::Backup { until_ms, .. } = self.target else { return None };
         let own = self.past.last()?;
         let found = self.survey.incarnations.get(&own.at)?;
-        let backup = found.backups().iter().find(|backup| backup.time_ms == *until_ms)?;
-        Some((own, found, backup))
+        Some((own, found, self.target.backup_in(found)?))
     }
 
     /// The newest checkpoint that only a backup keeps, if its log reaches a cut that was planned before: `last`, or the origin of a child.
@@ -64,10 +70,9 @@ impl Scope<'_> {
         lost.map_or(Ok(()), |(life, seq)| Err(self.unreadable(&own.at, Name::Log(own.at.incarnation, life, seq))))
     }
 
-    /// Whether a log object was made after the backup was complete, so that its loss does not matter.
-    pub(super) fn is_after_backup(&self, life: &LifeSurvey, seq: u64) -> bool {
-        let mut before = life.objects().map(|(footer, _)| footer).take_while(|footer| footer.at.seq < seq);
-        self.recorded().is_some_and(|(.., backup)| before.any(|footer| footer.made.millis() > backup.recorded_ms + CLOCK_ERROR_MS))
+    /// Whether log objects were made after the backup was complete, so that their loss does not matter.
+    pub(super) fn is_after_backup(&self, lost: &Lost) -> bool {
+        self.recorded().is_some_and(|(.., backup)| lost.made_before.millis() > backup.recorded_ms + CLOCK_ERROR_MS)
     }
 
     /// Whether the log ends at `reached` only because what followed the backup was trimmed.

@@ -50,7 +50,7 @@ impl Scope<'_> {
                 let first_different = (first_shared..=last_shared).find(|index| entry_at(heads, *index) != entry_at(others, *index));
                 forked(first_different.unwrap_or(last_shared))
             }
-            _ if self.options.compares_entries => {
+            _ if self.options.compares_entries && !one.is_folded() && !other.is_folded() => {
                 needed.extend([one, other].map(|step| step.place.clone()).into_iter().filter(|place| !self.heads.contains_key(place)));
                 Ok(())
             }

@@ -1,18 +1,17 @@
-//! The planner: surveys a path, reads the runs that a target cuts, and plans.
+//! The planner: reads the window of a path that a target needs, reads the runs that the target cuts, and plans.
 
-use super::{Head, Heads, Options, Plan, PlanError, Planned, RunPlace, Target, plan};
+use super::{Head, Heads, Options, Plan, PlanError, Planned, RunPlace, Target, plan, window::read_window};
 use crate::{
-    objects::{ErrorClass, ObjectError, Range, Request, Response},
+    objects::{ObjectError, Range, Request, Response},
     tier::{
         Answered, Call, CallId, Place,
-        calls::{Backoff, Calls},
         layout::Layout,
-        limits::DAMAGED_READS_MAX,
-        log_object::{self, RunSummary},
-        survey::{Survey, SurveyEvent, Surveyor},
+        log_object,
+        reader::{Object, Reader, Task},
+        survey::{Survey, read_lineage},
     },
 };
-use std::collections::VecDeque;
+use futures_util::future::join_all;
 
 /// What happened.
 #[derive(Clone, Debug)]
@@ -28,123 +27,72 @@ pub enum PlannerEvent {
     },
 }
 
-#[derive(Clone, Debug)]
-enum Ask {
-    Survey(CallId),
-    Run(RunPlace, u32),
-}
-
 /// The planning of one restore. The same bucket and target give the same plan.
 #[derive(Debug)]
-pub struct Planner {
-    surveyor: Surveyor,
-    target: Target,
-    options: Options,
-    heads: Heads,
-    queue: VecDeque<(RunPlace, u32)>,
-    calls: Calls<Ask>,
-    backoff: Backoff,
-    problem: Option<ObjectError>,
-    outcome: Option<Result<Plan, PlanError>>,
-}
+pub struct Planner(Task<(Survey, Result<Plan, PlanError>)>);
 
 impl Planner {
     /// Begins with the first [`PlannerEvent::Tick`].
     pub fn new(place: Place, layout: Layout, target: Target, options: Options) -> Planner {
-        Planner {
-            surveyor: Surveyor::new(place, layout),
-            target,
-            options,
-            heads: Heads::new(),
-            queue: VecDeque::new(),
-            calls: Calls::default(),
-            backoff: Backoff::default(),
-            problem: None,
-            outcome: None,
-        }
+        Planner(Task::new(|reader| async move {
+            let lineage = read_lineage(&reader, place, layout).await;
+            let outcome = read_and_plan(&reader, lineage.clone(), &target, &options).await;
+            (lineage, outcome)
+        }))
     }
 
     /// What keeps it from going on, while the store fails: wait, and show it.
     pub fn problem(&self) -> Option<&ObjectError> {
-        self.problem.as_ref().or(self.surveyor.problem())
+        self.0.problem()
     }
 
     /// The plan, or why there is none. An error here does not pass by itself.
     pub fn finished(&self) -> Option<&Result<Plan, PlanError>> {
-        self.outcome.as_ref()
+        self.0.finished().map(|(_, outcome)| outcome)
     }
 
-    /// What the bucket says, once it was read.
+    /// The owner and the incarnations of the path, once planning has ended.
     pub fn survey(&self) -> Option<&Survey> {
-        self.surveyor.finished()
+        self.0.finished().map(|(lineage, _)| lineage)
     }
 
     /// Takes one event at `now_ms`, in milliseconds of a clock that never falls back, and returns what to ask.
     pub fn step(&mut self, now_ms: u64, event: PlannerEvent) -> Vec<Call> {
-        let mut asked = Vec::new();
-        if let PlannerEvent::Answered { id, answered } = event {
-            match self.calls.end(id) {
-                Some(Ask::Survey(id)) => asked = self.surveyor.step(now_ms, SurveyEvent::Answered { id, answered }),
-                Some(Ask::Run(place, reads)) => self.run_read(now_ms, place, reads, answered),
-                None => {}
-            }
-        }
-        asked.extend(self.surveyor.step(now_ms, SurveyEvent::Tick));
-        let mut calls: Vec<Call> = Vec::new();
-        for call in asked {
-            calls.push(Call { id: self.calls.begin(Ask::Survey(call.id)), ..call });
-        }
-        if self.outcome.is_none() && self.queue.is_empty() && self.calls.len() == 0 {
-            self.plan();
-        }
-        while self.backoff.is_due(now_ms)
-            && let Some((place, reads)) = self.queue.pop_front()
-        {
-            let Some(run) = self.run_of(&place) else { continue };
-            let request = Request::Get { key: place.key(), range: Range::From { offset: run.offset, length: run.length } };
-            let bucket = place.at.place.clone();
-            calls.push(Call { id: self.calls.begin(Ask::Run(place, reads)), place: bucket, request });
-        }
-        calls
+        self.0.step(now_ms, if let PlannerEvent::Answered { id, answered } = event { Some((id, answered)) } else { None })
     }
+}
 
-    fn plan(&mut self) {
-        let Some(survey) = self.surveyor.finished() else { return };
-        match plan(survey, &self.target, &self.options, &self.heads) {
-            Ok(Planned::Plan(plan)) => self.outcome = Some(Ok(plan)),
-            Ok(Planned::Need(places)) => self.queue.extend(places.into_iter().map(|place| (place, 0))),
-            Err(error) => self.outcome = Some(Err(error)),
+/// Plans from a survey that holds only the lineage so far.
+pub(crate) async fn read_and_plan(reader: &Reader, mut survey: Survey, target: &Target, options: &Options) -> Result<Plan, PlanError> {
+    read_window(reader, &mut survey, target, options).await?;
+    let mut heads = Heads::new();
+    loop {
+        let places = match plan(&survey, target, options, &heads)? {
+            Planned::Plan(plan) => return Ok(plan),
+            Planned::Need(places) => places,
+        };
+        let read = join_all(places.iter().map(|place| read_heads(reader, &survey, place))).await;
+        for (place, read) in places.into_iter().zip(read) {
+            heads.insert(place, read?);
         }
     }
+}
 
-    fn run_of(&self, place: &RunPlace) -> Option<RunSummary> {
-        let footer = self.surveyor.finished()?.incarnations.get(&place.at)?.footers().find(|footer| footer.at == place.object)?;
-        footer.runs.get(place.run).cloned()
-    }
-
-    fn run_read(&mut self, now_ms: u64, place: RunPlace, reads: u32, answered: Answered) {
-        let key = place.key();
-        let run = self.run_of(&place).ok_or_else(|| ObjectError::not_found(&key));
-        let entries = answered.and_then(|response| match response {
-            Response::Bytes { bytes, .. } => log_object::decode_run(&run?, bytes).map_err(|error| ObjectError::damaged(&key, error)),
-            other => Err(ObjectError::new(ErrorClass::Internal, format!("{key}: not an answer to a read of {} bytes", other.size()))),
-        });
-        match entries {
-            Ok(entries) => {
-                self.problem = None;
-                self.backoff.succeed();
-                self.heads.insert(place, entries.iter().map(Head::from).collect());
-            }
-            Err(error) if error.is_not_found() => self.outcome = Some(Err(PlanError::Missing { key })),
-            Err(error) if error.class == ErrorClass::Damaged && reads + 1 >= DAMAGED_READS_MAX => {
-                self.outcome = Some(Err(PlanError::Damaged { key, what: error.message }));
-            }
-            Err(error) => {
-                let damaged = u32::from(error.class == ErrorClass::Damaged);
-                self.problem = Some(error);
-                self.backoff.fail(now_ms);
-                self.queue.push_back((place, reads + damaged));
-            }
+async fn read_heads(reader: &Reader, survey: &Survey, place: &RunPlace) -> Result<Vec<Head>, PlanError> {
+    let (bucket, key) = (&place.at.place, place.key());
+    let run = survey.incarnations.get(&place.at).and_then(|found| found.single_run(place.object, place.run));
+    let run = run.expect("a plan cuts and compares only runs that its window left single");
+    let request = Request::Get { key: key.clone(), range: Range::From { offset: run.offset, length: run.length } };
+    let decode = move |response: Response| match log_object::decode_run(&run, response.into_bytes()) {
+        Ok(entries) => Ok(entries.iter().map(Head::from).collect::<Vec<Head>>()),
+        Err(error) => Err(error.to_string()),
+    };
+    match reader.read(bucket, request, decode).await {
+        Object::Whole(heads) => Ok(heads),
+        Object::Damaged => {
+            let what = reader.damaged().remove(&(bucket.clone(), key.clone())).unwrap_or_default();
+            Err(PlanError::Damaged { key, what })
         }
+        Object::Absent => Err(PlanError::Missing { key }),
     }
 }

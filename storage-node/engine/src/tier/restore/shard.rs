@@ -6,7 +6,7 @@ use crate::tier::{
     documents::{CheckpointDocument, ParentReference},
     layout::{LifeId, Name},
     lineage::{self, Stretch},
-    survey::{LifeSurvey, Survey},
+    survey::{IncarnationSurvey, LifeSurvey, Limit, Lost, Span, Survey},
 };
 use std::collections::BTreeSet;
 use strata_base::{Hlc, ShardId, SlotRange, TableId};
@@ -46,11 +46,18 @@ impl Scope<'_> {
             self.check_damage(start.hlc)?;
         }
         if base.is_none() {
-            self.check_beginning(cut)?;
+            self.check_beginning(reached)?;
         }
         let gap =
             if cut.index < reached || self.ends_with_backup(&pieces, reached) { None } else { torn.or_else(|| self.known_behind(reached)) };
         Ok(Ok(ShardPlan { shard: self.shard, table, slots, base, steps, cut, gap }))
+    }
+
+    /// The latest moment of which the survey has seen a write.
+    pub(super) fn end(&self) -> Hlc {
+        let of_log = self.pieces().into_iter().filter(|piece| piece.to == piece.run.last).map(|piece| piece.run.last_hlc);
+        let of_origins = self.past.iter().filter_map(|stretch| stretch.origin).map(|origin| origin.cut.hlc);
+        of_log.chain(of_origins).chain(self.checkpoints().map(|(_, document)| document.at.hlc)).max().unwrap_or_default()
     }
 
     /// What only a later checkpoint has: nobody can tell which of it came before the target.
@@ -66,33 +73,16 @@ impl Scope<'_> {
 
     /// The last moment that counts, and the last index.
     fn bounds(&self) -> Result<(Hlc, u64), PlanError> {
-        let until = |ms: u64| Hlc::from_u64(Hlc::from_millis(ms.saturating_add(1)).as_u64() - 1);
-        match self.target {
-            Target::Named(_) => unreachable!("a name is resolved before shards are planned"),
-            Target::Latest => Ok((Hlc::MAX, u64::MAX)),
-            Target::Time(ms) | Target::Backup { until_ms: ms, .. } => Ok((until(*ms), u64::MAX)),
-            Target::Cuts(cuts) => {
-                let cut = cuts.get(&self.shard).ok_or(PlanError::ShardNotNamed { shard: self.shard })?;
-                Ok((Hlc::MAX, cut.index))
-            }
-        }
+        let Limit { until, last } = self.target.limit(self.shard).ok_or(PlanError::ShardNotNamed { shard: self.shard })?;
+        Ok((until, last))
     }
 
     /// All checkpoints on the shard's past, with their places.
     fn checkpoints(&self) -> impl Iterator<Item = (&Stretch, &CheckpointDocument)> {
         self.past.iter().flat_map(|stretch| {
             let found = self.survey.incarnations.get(&stretch.at).and_then(|found| found.checkpoints.get(&stretch.shard));
-            found.into_iter().flat_map(|documents| documents.values()).filter_map(move |document| {
-                let Cut { fork_epoch, index, .. } = document.at;
-                // A child may checkpoint before its first entry: then it holds its parent's last one.
-                let at_cut = stretch.origin.is_some_and(|origin| (origin.cut.fork_epoch, origin.cut.index) == (fork_epoch, index));
-                let empty = stretch.origin.is_none() && index == stretch.start.index;
-                if stretch.holds(fork_epoch, index) || (at_cut && index <= stretch.until) || empty {
-                    Some((stretch, document))
-                } else {
-                    None
-                }
-            })
+            let documents = found.into_iter().flat_map(|documents| documents.values());
+            documents.filter(|document| stretch.has_checkpoint_at(document.at)).map(move |document| (stretch, document))
         })
     }
 
@@ -147,21 +137,9 @@ impl Scope<'_> {
 
     /// Everything of the log that counts, as steps of whole runs cut to the stretches they count in.
     fn pieces(&self) -> Vec<Step> {
-        let mut pieces = Vec::new();
-        for stretch in self.past {
-            for footer in self.survey.incarnations.get(&stretch.at).into_iter().flat_map(|found| found.footers()) {
-                for (run, number) in footer.runs.iter().zip(0..).filter(|(run, _)| run.shard == stretch.shard) {
-                    let Some((after, until)) = stretch.bounds_of(run.fork_epoch) else { continue };
-                    let (from, to) = (run.first.max(after + 1), run.last.min(until));
-                    if from <= to {
-                        let place = RunPlace { at: stretch.at.clone(), object: footer.at, run: number };
-                        pieces.push(Step { place, run: run.clone(), from, to });
-                    }
-                }
-            }
-        }
-        pieces.sort_by(|one, other| (one.from, other.to, &one.place).cmp(&(other.from, one.to, &other.place)));
-        pieces
+        let of_stretch = |stretch: &Stretch| self.survey.incarnations.get(&stretch.at).map(|found| pieces_of(found, stretch));
+        // Stretches follow each other, so the pieces stay sorted.
+        self.past.iter().filter_map(of_stretch).flatten().collect()
     }
 
     /// Cuts the steps where the target ends.
@@ -169,7 +147,7 @@ impl Scope<'_> {
         let (until, last) = self.bounds()?;
         let mut kept = 0;
         for step in steps.iter_mut() {
-            if step.from > last || (step.from == step.run.first && step.run.first_hlc > until) {
+            if step.from > last || ((step.from == step.run.first || step.is_folded()) && step.run.first_hlc > until) {
                 break;
             }
             step.to = step.to.min(last);
@@ -216,7 +194,7 @@ impl Scope<'_> {
     }
 
     /// Without a base the shard began empty. Where a later checkpoint knows more than the log reaches, the log's beginning is gone.
-    fn check_beginning(&self, cut: Cut) -> Result<(), PlanError> {
+    fn check_beginning(&self, reached: u64) -> Result<(), PlanError> {
         if let Some(oldest) = self.past.first() {
             lineage::require_parent(self.survey, oldest)?;
             // What was loaded is in no log.
@@ -230,31 +208,36 @@ impl Scope<'_> {
         }
         let earliest = self.checkpoints().map(|(_, document)| document.at).min_by_key(|at| at.index);
         match (self.target, earliest) {
-            (Target::Time(target_ms), Some(at)) if cut.index == self.start().index && at.index > cut.index && !self.reaches(at.index) => {
+            (Target::Time(target_ms), Some(at)) if reached == self.start().index && at.index > reached => {
                 Err(PlanError::TooEarly { shard: self.shard, earliest_ms: at.hlc.millis(), target_ms: *target_ms })
             }
             _ => Ok(()),
         }
     }
 
-    /// Whether the log alone reaches an index from the shard's beginning.
-    fn reaches(&self, index: u64) -> bool {
-        contiguous(&self.pieces(), self.start().index).0.last().is_some_and(|step| step.to >= index)
-    }
-
     /// Refuses what may be lost in damaged or missing objects: all but those that hold nothing later than the base.
     fn check_damage(&self, base: Hlc) -> Result<(), PlanError> {
         self.check_held_log()?;
         for (stretch, survey, life) in self.lives() {
-            for seq in survey.unreadable().chain(survey.missing()) {
-                if survey.behind(seq).is_some_and(|behind| behind.made <= base) || self.is_after_backup(survey, seq) {
-                    continue;
-                }
-                return Err(self.unreadable(&stretch.at, Name::Log(stretch.at.incarnation, life, seq)));
+            let matters = |lost: &&Lost| lost.made_behind.is_none_or(|made| made > base) && !self.is_after_backup(lost);
+            if let Some(lost) = survey.lost().iter().find(matters) {
+                return Err(self.unreadable(&stretch.at, Name::Log(stretch.at.incarnation, life, lost.seqs.start)));
             }
         }
         Ok(())
     }
+}
+
+/// The log of a stretch, as steps of whole spans cut to what counts, by their first index and the longest first.
+pub(super) fn pieces_of(found: &IncarnationSurvey, stretch: &Stretch) -> Vec<Step> {
+    let piece = |Span { object, number, last_seq, run }: Span| {
+        let (after, until) = stretch.bounds_of(run.fork_epoch)?;
+        let (from, to) = (run.first.max(after + 1), run.last.min(until));
+        (from <= to).then(|| Step { place: RunPlace { at: stretch.at.clone(), object, run: number }, last_seq, run, from, to })
+    };
+    let mut pieces: Vec<Step> = found.spans(stretch.shard).filter_map(piece).collect();
+    pieces.sort_by(|one, other| (one.from, other.to, &one.place).cmp(&(other.from, one.to, &other.place)));
+    pieces
 }
 
 /// The steps that follow `start` without a gap, each index once; and the gap behind them, if anything lies beyond.

@@ -25,7 +25,7 @@ fn simple() -> World {
 }
 
 /// Plans, reading the heads of runs from the bucket where they are asked for.
-fn plan_of(bucket: &MemoryObjects, survey: &Survey, target: &Target, options: &Options) -> Result<Plan, PlanError> {
+pub(super) fn plan_of(bucket: &MemoryObjects, survey: &Survey, target: &Target, options: &Options) -> Result<Plan, PlanError> {
     let mut heads = Heads::new();
     loop {
         match plan(survey, target, options, &heads)? {
@@ -45,7 +45,10 @@ fn plan_of(bucket: &MemoryObjects, survey: &Survey, target: &Target, options: &O
 
 fn try_plan(world: &World, target: Target) -> Result<Plan, PlanError> {
     let options = Options { compares_entries: true, ..Options::default() };
-    plan_of(&world.bucket, &world.survey(PerMille::default(), 1), &target, &options)
+    let whole = plan_of(&world.bucket, &world.survey(PerMille::default(), 1), &target, &options);
+    let told = |planned: &Result<Plan, PlanError>| planned.as_ref().map(told).map_err(Clone::clone);
+    assert_eq!(told(&world.plan(target, options).0), told(&whole), "the window gives another plan than the whole archive");
+    whole
 }
 
 /// The plan of the one shard, as a line.

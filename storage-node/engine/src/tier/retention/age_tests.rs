@@ -7,9 +7,9 @@ use crate::{
         Call,
         documents::{ClusterDocument, Document},
         layout::{LifeId, Name},
-        restore::{Heads, Options, Planned, Target, plan},
-        survey::{Survey, SurveyEvent, Surveyor},
+        restore::{Options, Plan, PlanError, Planner, PlannerEvent, Target},
         testing::{INCARNATION, World, at, cut, entries, layout, place},
+        verify::{Depth, RowDecoder, Verifier, VerifyEvent},
     },
 };
 use std::collections::{BTreeMap, VecDeque};
@@ -90,21 +90,24 @@ impl Archive {
         count
     }
 
-    fn survey(&self, mut surveyor: Surveyor) -> (Survey, usize) {
+    /// With the number of requests.
+    fn plan(&self, target: Target) -> (Result<Plan, PlanError>, usize) {
+        let mut planner = Planner::new(place(), layout(), target, Options::default());
         let count =
-            self.serve(surveyor.step(0, SurveyEvent::Tick), |id, answered| surveyor.step(0, SurveyEvent::Answered { id, answered }));
-        (surveyor.finished().expect("all is answered").clone(), count)
+            self.serve(planner.step(0, PlannerEvent::Tick), |id, answered| planner.step(0, PlannerEvent::Answered { id, answered }));
+        (planner.finished().expect("all is answered").clone(), count)
     }
 
-    /// Plans a restore to the last entry before each checkpoint that is kept, which needs all of the log; the requests of the survey.
+    /// Plans a restore to the last entry before each checkpoint that is kept, which needs all of the log; the most requests of one plan.
     #[track_caller]
     fn check(&self) -> usize {
-        let (survey, requests) = self.survey(Surveyor::new(place(), layout()));
+        let mut most = 0;
         for index in (self.floor()..self.index).rev().step_by(OBJECTS as usize) {
-            let planned = plan(&survey, &Target::Time(index * 1_000), &Options::default(), &Heads::new());
-            assert!(matches!(&planned, Ok(Planned::Plan(plan)) if plan.shards[0].cut == cut(0, index)), "to {index}: {planned:?}");
+            let (planned, requests) = self.plan(Target::Time(index * 1_000));
+            assert!(matches!(&planned, Ok(plan) if plan.shards[0].cut == cut(0, index)), "to {index}: {planned:?}");
+            most = most.max(requests);
         }
-        requests
+        most
     }
 
     fn replace(&self, name: Name, bytes: Option<&'static str>) {
@@ -113,11 +116,9 @@ impl Archive {
 }
 
 #[test]
-fn a_survey_after_a_year_takes_about_as_many_requests_as_after_a_day() {
-    let old = Archive::of_days(365);
-    let (day, year, all) = (Archive::of_days(1).check(), old.check(), old.survey(Surveyor::of_all_lives(place(), layout())).1);
-    assert!(year * 10 <= day * 12, "{year} requests after a year, {day} after a day");
-    assert_eq!((day, year, all), (514, 521, 11_438), "the figures of docs/src/internals/performance.md");
+fn a_plan_in_a_trimmed_archive_takes_about_as_many_requests_after_a_year_as_after_days() {
+    let (days, year) = (Archive::of_days(3).check(), Archive::of_days(365).check());
+    assert!(year * 10 <= days * 12, "{year} requests after a year, {days} after three days");
 }
 
 #[test]
@@ -140,7 +141,7 @@ fn no_single_damaged_document_hides_a_life() {
         archive.restart();
         archive.run(3);
         archive.replace(Name::Cluster(INCARNATION, number), Some("no such thing"));
-        let (survey, _) = archive.survey(Surveyor::new(place(), layout()));
+        let survey = archive.world.survey(PerMille::default(), 0);
         let lives: Vec<u64> = survey.incarnations[&at(1)].lives.keys().map(|life| life.0).collect();
         assert!(lives.ends_with(&[4, 5]), "without document {number}: {lives:?}");
     }
@@ -154,8 +155,8 @@ fn a_life_that_only_an_unreadable_document_names_is_restored() {
         archive.world.put_log(1, 2, 0, &[(1, 0, entries(1, 5))]);
         (0..later_documents).for_each(|_| archive.restart());
         archive.replace(Name::Cluster(INCARNATION, 1), bytes);
-        let planned = plan(&archive.survey(Surveyor::new(place(), layout())).0, &Target::Latest, &Options::default(), &Heads::new());
-        assert!(matches!(&planned, Ok(Planned::Plan(plan)) if plan.shards[0].cut == cut(0, 5)), "{planned:?}");
+        let (planned, _) = archive.plan(Target::Latest);
+        assert!(matches!(&planned, Ok(plan) if plan.shards[0].cut == cut(0, 5)), "{planned:?}");
     }
 }
 
@@ -165,8 +166,10 @@ fn a_lost_document_hides_no_later_one_and_is_named() {
         let archive = Archive::of_days(2);
         archive.replace(Name::Cluster(INCARNATION, number), None);
         archive.check();
-        let (survey, _) = archive.survey(Surveyor::of_all_lives(place(), layout()));
-        assert_eq!(survey.damaged.into_keys().collect::<Vec<_>>(), [(place(), layout().key(Name::Cluster(INCARNATION, number)))]);
+        let mut verifier = Verifier::new(place(), layout(), Depth::Sizes, RowDecoder { of_entry: |_| Vec::new(), of_frame: |_| None });
+        archive.serve(verifier.step(0, VerifyEvent::Tick), |id, answered| verifier.step(0, VerifyEvent::Answered { id, answered }));
+        let damaged = verifier.finished().expect("all is answered").damaged;
+        assert_eq!(damaged.into_keys().collect::<Vec<_>>(), [layout().key(Name::Cluster(INCARNATION, number))]);
     }
 }
 

@@ -220,6 +220,11 @@ impl Cluster {
     fn check_backup(&self, survey: &Survey, night: u64) -> Result<Plan, PlanError> {
         let planned = self.check(survey, &Target::Named(format!("night-{night}")), moment_of(night))?;
         assert!(planned.shards.iter().all(|shard| shard.gap.is_none()));
+        for target in [Target::Named(format!("night-{night}")), planned.cuts()] {
+            let windowed = self.world.plan(target, Options::default()).0.expect("the window holds it, too");
+            assert_eq!((windowed.origins(), windowed.file_bytes()), (planned.origins(), planned.file_bytes()), "night {night}");
+            assert!(windowed.shards.iter().all(|shard| shard.gap.is_none()));
+        }
         self.check(survey, &planned.cuts(), moment_of(night))
     }
 
@@ -329,6 +334,9 @@ fn a_child_of_an_old_backup_is_restored_before_it_has_checkpoints() {
     cluster.world.put_cluster(2, Some(1), &[], &shards);
     cluster.world.put_child(1, 0, 2);
     assert_eq!(cluster.check(&cluster.survey(), &Target::Latest, moment_of(1)).map(|plan| plan.parent), Ok(at(2)));
+    let origins = |planned: Result<Plan, PlanError>| planned.expect("it can be restored").origins();
+    let whole = cluster.check(&cluster.survey(), &Target::Latest, moment_of(1));
+    assert_eq!(origins(cluster.world.plan(Target::Latest, Options::default()).0), origins(whole));
     cluster.check(&cluster.survey(), &Target::Named("night-3".into()), moment_of(3)).expect("a name is found in the parent, too");
 }
 

@@ -1,58 +1,171 @@
-//! Which cluster documents of an incarnation a survey reads: it searches for the newest, and goes back from there as far as lives count.
+//! Reads OWNER and cluster documents: which incarnations exist, and which lives may hold a part of their log.
 
-use crate::tier::{documents::ClusterDocument, search::EndSearch};
+use super::{IncarnationSurvey, Source, Survey};
+use crate::{
+    objects::{Request, Response},
+    tier::{
+        Place,
+        documents::{ChildDocument, ClusterDocument, Document, DocumentError, Owner, ParentReference},
+        layout::{Layout, LifeId, NUMBER_MAX, Name},
+        limits::{DOCUMENTS_READ_AT_ONCE, LIVES_MARGIN_MS},
+        reader::{Object, Reader},
+        search::EndSearch,
+    },
+};
+use futures_util::future::{join, join_all};
 use std::collections::{BTreeMap, BTreeSet};
+use strata_base::{IncarnationId, UnsupportedLevel};
 
-/// How far a survey is with the cluster documents of one incarnation.
-#[derive(Debug, Default)]
-pub(super) struct DocumentWalk {
-    search: EndSearch,
-    /// Those that are there, readable or not.
-    answered: BTreeSet<u64>,
-    /// Whether the document behind the first absent one is absent, too: one that was lost must not hide all later ones.
-    is_end_sure: bool,
-    /// All from this one on are answered; none while the newest is searched for.
-    oldest: Option<u64>,
+/// Reads the first and the newest document of every incarnation below a path. Parents and children are followed whether OWNER names them or not:
+/// the dead may have put back an OWNER that knows of none.
+pub(crate) async fn read_lineage(reader: &Reader, place: Place, layout: Layout) -> Survey {
+    let owner = reader.document(&place, layout.key(Name::Owner), |_: &Owner| true).await.whole();
+    let mut wanted: BTreeSet<IncarnationId> = owner.iter().flat_map(|owner| &owner.incarnations).map(|one| one.id).collect();
+    let (incarnations, children, damaged) = Default::default();
+    let mut survey = Survey { place, layout, owner, incarnations, children, damaged, unsupported: None };
+    let mut seen = BTreeSet::new();
+    while !wanted.is_empty() {
+        let sources: Vec<Source> = wanted.iter().map(|id| Source::new(reader, survey.at(*id))).collect();
+        seen.append(&mut wanted);
+        let read = join_all(sources.iter().map(|source| join(source.documents(), source.children()))).await;
+        for (source, (documents, children)) in sources.into_iter().zip(read) {
+            let parent = documents.0.newest().and_then(|newest| newest.parent.as_ref()).filter(|parent| survey.is_here(parent));
+            wanted.extend(parent.map(|parent| parent.incarnation).into_iter().chain(children.iter().map(|child| child.child)));
+            survey.children.extend(children.iter().map(|child| ((child.incarnation, child.number), child.child)));
+            survey.add(source.at, documents);
+        }
+        wanted.retain(|id| !seen.contains(id));
+    }
+    survey.damaged = reader.damaged();
+    survey
 }
 
-impl DocumentWalk {
-    /// A document is there, readable or not, or it is absent.
-    pub(super) fn note(&mut self, number: u64, is_present: bool) {
-        self.answered.extend(is_present.then_some(number));
-        match self.search.next() {
-            Some(_) => self.search.note(number, is_present),
-            None if self.is_end_sure => {}
-            None if is_present => self.search = EndSearch::from(number + 1),
-            None => self.is_end_sure = true,
-        }
+impl Survey {
+    /// Reads the documents of a parent that lies elsewhere.
+    pub(crate) async fn read_parent(&mut self, reader: &Reader, parent: ParentReference) {
+        let documents = Source::new(reader, parent.clone()).documents().await;
+        self.add(parent, documents);
+        self.damaged = reader.damaged();
     }
 
-    /// Whether it goes back from the newest, so that every document that it asks for was written.
-    pub(super) fn is_going_back(&self) -> bool {
-        self.oldest.is_some()
+    fn add(&mut self, at: ParentReference, (found, unsupported): (IncarnationSurvey, Option<UnsupportedLevel>)) {
+        self.unsupported = self.unsupported.or(unsupported);
+        if !found.clusters.is_empty() {
+            self.incarnations.insert(at, found);
+        }
+    }
+}
+
+impl Source {
+    fn cluster_key(&self, number: u64) -> String {
+        self.key(Name::Cluster(self.at.incarnation, number))
     }
 
-    /// The next one to ask for; none once all from `first` on are answered.
-    pub(super) fn next(&mut self, first: u64, read: &BTreeMap<u64, ClusterDocument>) -> Option<u64> {
-        if let Some(number) = self.search.next() {
-            return Some(number);
-        }
-        if !self.is_end_sure && self.search.end() > 0 {
-            return Some(self.search.end() + 1);
-        }
-        let oldest = self.oldest.get_or_insert(self.search.end());
-        // Where the first one cannot be read, those before it may name its lives.
-        while *oldest > first || !read.contains_key(oldest) {
-            *oldest = oldest.checked_sub(1)?;
-            if !self.answered.contains(oldest) {
-                return Some(*oldest);
+    async fn children(&self) -> Vec<ChildDocument> {
+        let (incarnation, mut children) = (self.at.incarnation, Vec::new());
+        for number in 0.. {
+            let is_it = move |document: &ChildDocument| (document.incarnation, document.number) == (incarnation, number);
+            match self.reader.document(&self.at.place, self.key(Name::Child(incarnation, number)), is_it).await {
+                Object::Whole(child) => children.push(child),
+                Object::Damaged => {}
+                Object::Absent => break,
             }
         }
-        None
+        children
     }
 
-    /// Where the walk ended. The search may have read older ones, whose lives do not count.
-    pub(super) fn oldest(&self) -> u64 {
-        self.oldest.unwrap_or(0)
+    /// The first document and the newest one that can be read; and the level of a later one that a newer build wrote.
+    async fn documents(&self) -> (IncarnationSurvey, Option<UnsupportedLevel>) {
+        let (mut found, mut unsupported) = (IncarnationSurvey::default(), None);
+        match self.cluster(0).await {
+            Object::Whole(first) => found.clusters.extend([(0, first)]),
+            Object::Damaged => {}
+            Object::Absent => return (found, None),
+        }
+        let mut search = EndSearch::confirming(1);
+        while let Some(number) = search.next() {
+            let size = self.reader.ask(&self.at.place, Request::Head { key: self.cluster_key(number) }).await;
+            search.note(number, size.is_some());
+        }
+        for number in (0..search.end()).rev() {
+            if found.clusters.contains_key(&number) {
+                break;
+            }
+            if let Object::Whole(newest) = self.cluster(number).await {
+                found.clusters.insert(number, newest);
+                break;
+            }
+            found.is_newest_lost = true;
+            if unsupported.is_none() {
+                unsupported = self.unsupported_level(number).await;
+            }
+        }
+        (found, unsupported)
     }
+
+    async fn unsupported_level(&self, number: u64) -> Option<UnsupportedLevel> {
+        let decode = |response: Response| match ClusterDocument::decode(&response.into_bytes()) {
+            Ok(_) => Ok(None),
+            Err(DocumentError::Level(level)) => Ok(Some(level)),
+            Err(error) => Err(error.to_string()),
+        };
+        self.reader.read(&self.at.place, Request::get(self.cluster_key(number)), decode).await.whole().flatten()
+    }
+
+    /// The lives that may hold entries from `start_ms` on. Reads documents backwards, until one is older than that, or down to `oldest`.
+    pub(crate) async fn lives_since(&self, found: &IncarnationSurvey, oldest: u64, start_ms: u64) -> BTreeSet<LifeId> {
+        let Some(newest) = found.newest() else { return BTreeSet::new() };
+        let (mut lives, mut end, mut is_complete) = (lives_of(newest), newest.number, !found.is_newest_lost);
+        let (before_ms, mut is_old) = (start_ms.saturating_sub(LIVES_MARGIN_MS), BTreeMap::new());
+        while end > oldest {
+            let numbers = end.saturating_sub(DOCUMENTS_READ_AT_ONCE).max(oldest)..end;
+            end = numbers.start;
+            let named = join_all(numbers.map(|number| self.lives_in(found, number))).await;
+            is_complete &= named.iter().all(Option::is_some);
+            lives.extend(named.iter().flatten().flatten());
+            let Some(Some(earliest)) = named.first().filter(|_| before_ms > 0 && end > oldest) else { continue };
+            let unknown: Vec<LifeId> = lives.iter().copied().filter(|life| !is_old.contains_key(life)).collect();
+            let footers = join_all(unknown.iter().map(|life| self.footer(*life, newest.first_log(*life)))).await;
+            let began_before = footers.into_iter().map(|first| first.whole().is_some_and(|first| first.made.millis() < before_ms));
+            is_old.extend(unknown.into_iter().zip(began_before));
+            // A process ends before its successor on the same store uploads. So a life that only earlier documents name is too old if all lives of
+            // this document are old, or if a later document has added an old one.
+            let are_all_old = !earliest.is_empty() && earliest.iter().all(|life| is_old[life]);
+            if are_all_old || lives.difference(earliest).any(|life| is_old[life]) {
+                break;
+            }
+        }
+        // A document that cannot be read may be the only one to name a life.
+        if !is_complete {
+            lives.extend(self.listed_lives().await);
+        }
+        lives
+    }
+
+    /// The lives in a document before the newest; none where it cannot be read.
+    async fn lives_in(&self, found: &IncarnationSurvey, number: u64) -> Option<BTreeSet<LifeId>> {
+        if let Some(known) = found.clusters.get(&number) {
+            return Some(lives_of(known));
+        }
+        let read = self.cluster(number).await;
+        if matches!(read, Object::Absent) {
+            self.reader.note_damaged(&self.at.place, self.cluster_key(number), "it is missing, and later ones exist".to_owned());
+        }
+        read.whole().as_ref().map(lives_of)
+    }
+
+    /// All lives that have a log object, by one list each.
+    pub(crate) async fn listed_lives(&self) -> BTreeSet<LifeId> {
+        let mut lives = BTreeSet::new();
+        loop {
+            let after = lives.last().map(|last| self.log_key(*last, NUMBER_MAX));
+            let names = self.list(self.at.path.lives_prefix(self.at.incarnation), after).await;
+            let Some(Name::Log(_, life, _)) = names.first() else { return lives };
+            lives.insert(*life);
+        }
+    }
+}
+
+fn lives_of(document: &ClusterDocument) -> BTreeSet<LifeId> {
+    document.lives.iter().map(|named| named.life).collect()
 }

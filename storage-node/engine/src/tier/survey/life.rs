@@ -1,97 +1,166 @@
-//! What a survey knows of the log of one life.
+//! What a survey keeps of the log of one life. Consecutive runs of a shard are folded into one [`Span`], so memory follows the changes of leaders
+//! and not the number of objects.
+//!
+//! ```text
+//! runs of a shard   ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪
+//! spans             ▪ ▪ ▪ ▪ ═══════════ ▪ ═══════════════ ▪ ▪ ▪ ▪
+//!                   edge                mark              edge
+//! ```
+//!
+//! A plan reads the entries of runs that it cuts or compares, so these stay single: marked runs, and the edges, where leaders overlap.
 
-use crate::tier::{limits::LOG_UPLOADS_MAX, log_object::Footer};
-use std::collections::{BTreeMap, BTreeSet};
-use strata_base::planted::{Mistake, planted};
+use super::LogItem;
+use crate::tier::{
+    limits::{FOLD_GAP_OBJECTS_MAX, LOG_UPLOADS_MAX},
+    log_object::{Footer, LogPlace, RunSummary},
+};
+use std::{
+    collections::BTreeMap,
+    ops::{Range, RangeInclusive},
+};
+use strata_base::{Hlc, ShardId};
 
-/// The log objects of one life.
+/// How many runs stay single at both ends of a leadership.
+const EDGE: usize = LOG_UPLOADS_MAX;
+
+/// The log objects of one life, or those of a window.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LifeSurvey {
-    /// Footers by seq, with the size of the object in bytes.
-    objects: BTreeMap<u64, (Footer, u64)>,
-    damaged: BTreeSet<u64>,
-    absent: BTreeSet<u64>,
-    /// The next seq to ask for.
-    next: u64,
-    /// Beyond the last seq known to be there, or listed.
-    beyond: u64,
-    /// So many first seqs were confirmed, by what later objects say.
-    confirmed: u64,
-    /// Whether nobody could say what the first seq is.
-    begins_where_listed: bool,
+    /// In the order of their objects.
+    spans: BTreeMap<ShardId, Vec<Span>>,
+    lost: Vec<Lost>,
+    /// When the last readable object was made.
+    made: Hlc,
+}
+
+/// One run of a shard, or consecutive runs in several objects of a life.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Span {
+    /// The first object.
+    pub object: LogPlace,
+    /// Which run of that object, from 0.
+    pub number: usize,
+    /// The last object. Those between may lack the shard.
+    pub last_seq: u64,
+    /// All its runs as one. Offset and checksum are those of the first.
+    pub run: RunSummary,
+}
+
+/// Objects in a row that count, and are missing or damaged.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Lost {
+    /// Which.
+    pub seqs: Range<u64>,
+    /// When the readable object before them was made; zero where none was read.
+    pub made_before: Hlc,
+    /// When the readable object behind them was made, if there is one.
+    pub made_behind: Option<Hlc>,
+}
+
+/// Which runs are kept, and which of them stay single.
+#[derive(Clone, Debug)]
+pub(crate) struct Folding {
+    /// The runs of other shards are dropped.
+    pub(crate) shards: BTreeMap<ShardId, ShardFolding>,
+    /// The run that holds this moment stays single.
+    pub(crate) until: Hlc,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct ShardFolding {
+    /// Runs that end before this index are dropped.
+    pub(crate) from: u64,
+    /// Runs that hold one of these indexes stay single.
+    pub(crate) marks: Vec<RangeInclusive<u64>>,
+}
+
+impl Folding {
+    fn keeps(&self, run: &RunSummary) -> bool {
+        self.shards.get(&run.shard).is_some_and(|shard| run.last >= shard.from)
+    }
+
+    fn may_fold(&self, span: &Span, next: &Span) -> bool {
+        let (first, last) = (span.run.first, next.run.last);
+        let is_marked = self.shards[&span.run.shard].marks.iter().any(|mark| *mark.start() <= last && first <= *mark.end());
+        let is_late = [span.run.first_hlc, span.run.last_hlc, next.run.first_hlc, next.run.last_hlc].map(|hlc| hlc > self.until);
+        // A restore reads every object of a span, so it must not bridge many that lack the shard. Runs after the target are never read.
+        let is_near = next.object.seq - span.last_seq <= FOLD_GAP_OBJECTS_MAX;
+        !is_marked && next.object.seq > span.last_seq && (is_late == [true; 4] || (is_late == [false; 4] && is_near))
+    }
+}
+
+impl Span {
+    /// The runs of an object, each by itself.
+    pub(super) fn all_of(footer: &Footer) -> impl Iterator<Item = Span> {
+        let (object, last_seq) = (footer.at, footer.at.seq);
+        footer.runs.iter().enumerate().map(move |(number, run)| Span { object, number, last_seq, run: run.clone() })
+    }
+
+    fn leads_to(&self, next: &Span) -> bool {
+        (self.run.fork_epoch, self.run.last + 1) == (next.run.fork_epoch, next.run.first)
+    }
+
+    fn absorb(&mut self, next: &Span) {
+        let run = &mut self.run;
+        (run.last, run.last_term, run.last_hlc) = (next.run.last, next.run.last_term, next.run.last_hlc);
+        run.length += next.run.length;
+        self.last_seq = next.last_seq;
+    }
 }
 
 impl LifeSurvey {
-    /// Of a life whose log is kept from an object on, or from the first one that a list names.
-    pub(super) fn from(first: u64, is_known: bool) -> LifeSurvey {
-        LifeSurvey { next: first, beyond: first, confirmed: first, begins_where_listed: !is_known, ..LifeSurvey::default() }
-    }
-
-    /// A list names this seq. They come in order.
-    pub(super) fn listed(&mut self, seq: u64) {
-        if std::mem::take(&mut self.begins_where_listed) {
-            self.next = self.next.max(seq);
-            self.confirmed = self.next;
+    /// Takes the next item. Without a folding every run is kept by itself.
+    pub(crate) fn note(&mut self, item: &LogItem, folding: Option<&Folding>) {
+        let seqs = match item {
+            LogItem::Whole(footer, _) => return self.note_footer(footer, folding),
+            LogItem::Damaged(seq) => *seq..seq + 1,
+            LogItem::Missing(seqs) => seqs.clone(),
+        };
+        match self.lost.last_mut().filter(|last| last.made_behind.is_none()) {
+            Some(last) => last.seqs.end = seqs.end,
+            None => self.lost.push(Lost { seqs, made_before: self.made, made_behind: None }),
         }
-        self.hint(seq);
     }
 
-    /// This seq is there.
-    fn hint(&mut self, seq: u64) {
-        self.beyond = self.beyond.max(seq.saturating_add(1));
+    fn note_footer(&mut self, footer: &Footer, folding: Option<&Folding>) {
+        self.made = footer.made;
+        if let Some(last) = self.lost.last_mut() {
+            last.made_behind.get_or_insert(footer.made);
+        }
+        for span in Span::all_of(footer).filter(|span| folding.is_none_or(|folding| folding.keeps(&span.run))) {
+            let spans = self.spans.entry(span.run.shard).or_default();
+            spans.push(span);
+            if let Some(folding) = folding {
+                fold(spans, &self.lost, folding);
+            }
+        }
     }
 
-    /// Seqs to ask for now: as far as objects may lie that were on their way together.
-    pub(super) fn take_next(&mut self) -> std::ops::Range<u64> {
-        let from = self.next;
-        let ahead = if planted(Mistake::ListingBelieved) { 0 } else { LOG_UPLOADS_MAX as u64 };
-        self.next = self.next.max(self.beyond + ahead);
-        from..self.next
+    /// What it holds of a shard.
+    pub fn spans(&self, shard: ShardId) -> &[Span] {
+        self.spans.get(&shard).map_or(&[], Vec::as_slice)
     }
 
-    pub(super) fn present(&mut self, footer: Footer, size: u64) {
-        self.confirmed = self.confirmed.max(footer.confirmed);
-        self.hint(footer.at.seq);
-        self.objects.insert(footer.at.seq, (footer, size));
+    pub(super) fn single_run(&self, seq: u64, number: usize) -> Option<&RunSummary> {
+        let is_it = |span: &&Span| (span.object.seq, span.number, span.last_seq) == (seq, number, seq);
+        self.spans.values().flatten().find(is_it).map(|span| &span.run)
     }
 
-    pub(super) fn damaged(&mut self, seq: u64) {
-        self.hint(seq);
-        self.damaged.insert(seq);
+    /// The objects that count and cannot be read.
+    pub fn lost(&self) -> &[Lost] {
+        &self.lost
     }
+}
 
-    pub(super) fn absent(&mut self, seq: u64) {
-        self.absent.insert(seq);
-    }
-
-    /// The seqs that count are those below: dense, or confirmed.
-    pub fn end(&self) -> u64 {
-        let absent = self.absent.range(self.confirmed..).next().copied();
-        absent.unwrap_or(self.next)
-    }
-
-    /// The objects that count, by seq, with their sizes in bytes.
-    pub fn objects(&self) -> impl Iterator<Item = (&Footer, u64)> {
-        self.objects.range(..self.end()).map(|(_, (footer, size))| (footer, *size))
-    }
-
-    /// Objects behind a seq that was never confirmed: they were on their way when the life ended, and do not count.
-    pub fn stranded(&self) -> impl Iterator<Item = &Footer> {
-        self.objects.range(self.end()..).map(|(_, (footer, _))| footer)
-    }
-
-    /// Seqs that were confirmed and are absent.
-    pub fn missing(&self) -> impl Iterator<Item = u64> {
-        self.absent.range(..self.end()).copied()
-    }
-
-    /// Seqs that count and do not decode.
-    pub fn unreadable(&self) -> impl Iterator<Item = u64> {
-        self.damaged.range(..self.end()).copied()
-    }
-
-    /// The first readable object behind a seq, of those that count.
-    pub fn behind(&self, seq: u64) -> Option<&Footer> {
-        self.objects.range(seq..self.end().max(seq)).next().map(|(_, (footer, _))| footer)
+/// Folds the run that has just left the trailing edge into the span before it.
+fn fold(spans: &mut Vec<Span>, lost: &[Lost], folding: &Folding) {
+    let Some(leading_edge) = spans.len().checked_sub(2 * EDGE + 2) else { return };
+    let body = leading_edge + EDGE;
+    let is_chain = spans[leading_edge..].windows(2).all(|pair| pair[0].leads_to(&pair[1]));
+    let mut later = lost.iter().rev().take_while(|lost| lost.seqs.end > spans[body].last_seq);
+    let has_lost_between = later.any(|lost| lost.seqs.start < spans[body + 1].object.seq);
+    if is_chain && !has_lost_between && folding.may_fold(&spans[body], &spans[body + 1]) {
+        let next = spans.remove(body + 1);
+        spans[body].absorb(&next);
     }
 }

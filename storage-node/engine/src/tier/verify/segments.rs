@@ -5,7 +5,7 @@
 use crate::tier::{layout::Name, survey::IncarnationSurvey};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use strata_base::{Hlc, IncarnationId, ShardId};
+use strata_base::{Hlc, ShardId};
 
 /// The file of a checkpoint with the segment rows of its tablet, if it has any: in the format of a segment, with a frame for each row.
 pub const SEGMENTS_FILE: &str = "SEGMENTS";
@@ -30,32 +30,30 @@ pub struct RowDecoder {
     pub of_frame: fn(&[u8]) -> Option<SegmentRow>,
 }
 
-/// The last state of each row, by the incarnation that has it: a child may need what its parent detached. Each backup has rows of its own, under
-/// its moment.
+/// The last state of each row of one incarnation: a child may need what its parent detached. Each backup has rows of its own, under its moment.
 #[derive(Debug, Default)]
-pub(super) struct Rows(BTreeMap<(IncarnationId, Option<u64>, Name), SegmentRow>);
+pub(super) struct Rows(BTreeMap<(Option<u64>, Name), SegmentRow>);
 
 impl Rows {
-    pub(super) fn add(&mut self, incarnation: IncarnationId, backup_ms: Option<u64>, rows: impl Iterator<Item = SegmentRow>) {
+    pub(super) fn add(&mut self, backup_ms: Option<u64>, rows: impl Iterator<Item = SegmentRow>) {
         for row in rows {
-            let known = self.0.entry((incarnation, backup_ms, row.name)).or_insert(row);
+            let known = self.0.entry((backup_ms, row.name)).or_insert(row);
             known.detached = known.detached.max(row.detached);
         }
     }
 
-    /// Those that a backup or some moment from the floor of their incarnation on needs.
-    pub(super) fn needed(self, floor_ms: impl Fn(IncarnationId) -> u64) -> impl Iterator<Item = SegmentRow> {
-        let is_needed = move |of, row: &SegmentRow| row.detached == Hlc::ZERO || row.detached.millis() >= floor_ms(of);
-        self.0.into_iter().filter_map(move |((of, ..), row)| is_needed(of, &row).then_some(row))
+    /// Those that a backup or some moment from the floor on needs.
+    pub(super) fn needed(self, floor_ms: u64) -> Vec<SegmentRow> {
+        self.0.into_values().filter(|row| row.detached == Hlc::ZERO || row.detached.millis() >= floor_ms).collect()
     }
 }
 
 /// The index behind which all of a shard's log is kept. An earlier entry may attach a segment that an entry detached which is gone.
-pub(super) fn kept_after(found: &IncarnationSurvey, shard: ShardId) -> u64 {
+/// `oldest` is the index of the oldest checkpoint that is kept.
+pub(super) fn kept_after(found: &IncarnationSurvey, shard: ShardId, oldest: Option<u64>) -> u64 {
     if found.newest().is_some_and(|newest| newest.has_ended(shard, newest.floor_ms())) {
         return u64::MAX;
     }
     let is_trimmed = found.newest().and_then(|newest| newest.retention.as_ref()).is_some_and(|kept| kept.checkpoints.contains_key(&shard));
-    let oldest = found.checkpoints.get(&shard).and_then(|documents| documents.values().next());
-    if is_trimmed { oldest.map_or(u64::MAX, |document| document.at.index) } else { 0 }
+    if is_trimmed { oldest.unwrap_or(u64::MAX) } else { 0 }
 }

@@ -2,11 +2,12 @@ use super::*;
 use crate::{
     objects::{FaultyObjects, PerMille},
     tier::{
-        documents::{Backup, Document, Retention},
+        documents::{Backup, ClusterDocument, Document, Retention},
         layout::{FileKind, LifeId, ObjectId},
         testing::{Simulated, World, at, cut, entries, entry, layout, place},
     },
 };
+use bytes::Bytes;
 
 /// Rows as text: the number of a segment, and the millisecond at which it was detached.
 const DECODER: RowDecoder = RowDecoder { of_entry: |payload| row(payload).into_iter().collect(), of_frame: row };
@@ -35,8 +36,11 @@ fn world() -> World {
 }
 
 fn verify(world: &World, depth: Depth, faults: PerMille) -> Report {
+    run(world, Verifier::new(place(), layout(), depth, DECODER), faults)
+}
+
+fn run(world: &World, mut verifier: Verifier, faults: PerMille) -> Report {
     let mut store = Simulated::new(FaultyObjects::new(world.bucket.fork(), faults, 4), 4);
-    let mut verifier = Verifier::new(place(), layout(), depth, DECODER);
     for now_ms in (0..10_000_000).step_by(20) {
         let mut events = store.due(now_ms);
         events.push(VerifyEvent::Tick);
@@ -157,4 +161,23 @@ fn a_backup_with_a_gap_in_its_log_is_not_sound() {
     let report = verify(&world, Depth::Bytes, PerMille::default());
     assert!(report.backups[0].bytes.is_ok() && !report.is_sound(), "{report:?}");
     assert!(report.backups[1].bytes.as_ref().is_err_and(|why| why.contains("gap after entry 40")), "{report:?}");
+}
+
+#[test]
+fn a_quick_check_misses_only_what_no_restore_of_the_latest_state_needs() {
+    let world = World::new(&[(1, None)]);
+    world.put_cluster(1, None, &[1], &[(7, None, Vec::new())]);
+    (0..60).for_each(|seq| world.put_log(1, 1, seq, &[(7, 0, entries(seq + 1, seq + 1))]));
+    let file = &world.put_checkpoint(1, 7, 0, cut(0, 50)).files[0];
+    let file = layout().key(Name::File(IncarnationId(1), file.object, file.kind()));
+    let quick = || run(&world, Verifier::quick(place(), layout(), Depth::Sizes), PerMille::default());
+    world.bucket.tamper(&log_key(1, 20), |_| None);
+    assert!(quick().is_sound() && !verify(&world, Depth::Sizes, PerMille::default()).is_sound());
+    for key in [log_key(1, 55), file] {
+        let bytes: Option<Bytes> = world.bucket.peek(&key);
+        world.bucket.tamper(&key, |_| None);
+        let report = quick();
+        assert!(report.missing.contains(&key) && report.incarnations[0].shards.is_err(), "{report:?}");
+        world.bucket.tamper(&key, |_| bytes);
+    }
 }

@@ -99,6 +99,7 @@ impl Node {
             local_log_bound_bytes: 1 << 30,
             when_full: WhenFull::RefuseWrites,
             checkpoint_interval_ms: None,
+            checkpoint_log_objects: u64::MAX,
             part_bytes: PART_BYTES,
             cold_after_ms,
         }));

@@ -1,0 +1,166 @@
+use super::*;
+use crate::{
+    objects::PerMille,
+    tier::{
+        Entry,
+        documents::{ClusterDocument, Document},
+        layout::Name,
+        restore::{Plan, tests::plan_of},
+        story::restore,
+        testing::{INCARNATION, World, at, cut, entries, entry},
+    },
+};
+use fastrand::Rng;
+
+const SHARDS: [u64; 3] = [7, 8, 9];
+
+/// The time between two objects of a node. It is long, so that margins of an hour leave most of the archive unread.
+const STEP_MS: u64 = 60_000;
+
+/// Two nodes that restart, pass leaders to each other, upload late and twice, and sometimes drop entries.
+struct Cluster {
+    world: World,
+    rng: Rng,
+    document: ClusterDocument,
+    seqs: [u64; 2],
+    shards: Vec<Shard>,
+}
+
+#[derive(Default)]
+struct Shard {
+    log: Vec<Entry>,
+    uploaded: usize,
+    leader: usize,
+    checkpoints: u64,
+    /// Its leader uploads nothing before this moment.
+    paused_until_ms: u64,
+}
+
+impl Cluster {
+    fn after(steps: u64, seed: u64) -> Cluster {
+        let world = World::new(&[(1, None)]);
+        world.put_cluster(1, None, &[1, 2], &SHARDS.map(|shard| (shard, None, Vec::new())));
+        let document = world.survey(PerMille::default(), 0).incarnations[&at(1)].clusters[&0].clone();
+        let shards = SHARDS.iter().map(|_| Shard::default()).collect();
+        let mut cluster = Cluster { world, rng: Rng::with_seed(seed), document, seqs: [0; 2], shards };
+        (1..=steps).for_each(|step| cluster.step(step * STEP_MS));
+        cluster
+    }
+
+    fn step(&mut self, now_ms: u64) {
+        if self.rng.u8(..6) == 0 {
+            if self.rng.u8(..12) == 0 {
+                let node = self.rng.usize(..2);
+                (self.document.lives[node].life.0, self.seqs[node]) = (now_ms, 0);
+            }
+            self.document.number += 1;
+            self.world.put(Name::Cluster(INCARNATION, self.document.number), self.document.encode());
+        }
+        let mut runs = [Vec::new(), Vec::new()];
+        for (id, shard) in SHARDS.into_iter().zip(&mut self.shards) {
+            // The last shard is nearly idle.
+            let writes = if id == SHARDS[2] { u64::from(self.rng.u8(..60) == 0) } else { self.rng.u64(..3) };
+            for nth in 0..writes {
+                shard.log.push(entry(shard.log.len() as u64 + 1, now_ms + nth * 1_000, &format!("{id} at {now_ms}")));
+            }
+            match self.rng.u16(..400) {
+                0..6 => (shard.leader, shard.uploaded) = (1 - shard.leader, shard.uploaded.saturating_sub(self.rng.usize(..15))),
+                6..10 => shard.paused_until_ms = now_ms + 20 * STEP_MS,
+                10..16 if !shard.log.is_empty() => {
+                    let last = &shard.log[shard.log.len() - 1];
+                    self.world.put_checkpoint(1, id, shard.checkpoints, Cut { hlc: last.hlc, ..cut(0, last.index) });
+                    shard.checkpoints += 1;
+                    if self.rng.u8(..4) == 0 {
+                        shard.uploaded = shard.log.len();
+                    }
+                }
+                _ => {}
+            }
+            if shard.uploaded < shard.log.len() && shard.paused_until_ms <= now_ms {
+                runs[shard.leader].push((id, 0, shard.log[shard.uploaded..].to_vec()));
+                shard.uploaded = shard.log.len();
+            }
+        }
+        for (node, runs) in runs.iter().enumerate().filter(|(_, runs)| !runs.is_empty()) {
+            self.world.put_log_made(self.document.lives[node].life.0, self.seqs[node], now_ms + 5_000, runs);
+            self.seqs[node] += 1;
+        }
+    }
+}
+
+fn comparing() -> Options {
+    Options { compares_entries: true, ..Options::default() }
+}
+
+#[test]
+fn a_window_gives_the_plan_of_the_whole_archive_and_its_fetch_gives_the_log() {
+    const STEPS: u64 = 500;
+    let (mut folded, mut gaps) = (0, 0);
+    for seed in 0..25 {
+        let mut cluster = Cluster::after(STEPS, seed);
+        let (world, survey) = (&cluster.world, cluster.world.survey(PerMille::default(), seed));
+        let times = (0..6).map(|_| Target::Time(cluster.rng.u64(..(STEPS + 20) * STEP_MS)));
+        for target in times.chain([Target::Latest]) {
+            let ends =
+                |plan: &Plan| plan.shards.iter().map(|shard| (shard.base.clone(), shard.cut, shard.gap.is_some())).collect::<Vec<_>>();
+            let (whole, window) = (plan_of(&world.bucket, &survey, &target, &comparing()), world.plan(target.clone(), comparing()).0);
+            assert_eq!(window.as_ref().map(ends), whole.as_ref().map(ends), "seed {seed}, {target:?}");
+            let Ok(plan) = window else { continue };
+            let of_nodes = world.plan(plan.cuts(), Options::default()).0.expect("nodes reach the cuts");
+            let restored = restore(&of_nodes, world.bucket.fork(), seed);
+            for (planned, shard) in of_nodes.shards.iter().zip(&cluster.shards) {
+                let base = planned.base.as_ref().map_or(0, |(_, document)| document.at.index);
+                assert_eq!(restored[&planned.shard], shard.log[base as usize..planned.cut.index as usize], "seed {seed}, {target:?}");
+            }
+            assert_eq!(of_nodes.origins(), plan.origins());
+            folded += plan.shards.iter().flat_map(|shard| &shard.steps).filter(|step| step.is_folded()).count();
+            gaps += plan.shards.iter().filter(|shard| shard.gap.is_some()).count();
+        }
+    }
+    assert!(folded > 100 && gaps > 0, "it proves something: {folded} folded steps, {gaps} gaps");
+}
+
+/// One shard with an entry in each of 400 objects, and a checkpoint at entry 300.
+fn straight() -> World {
+    let world = World::new(&[(1, None)]);
+    world.put_cluster(1, None, &[1, 2], &[(7, None, Vec::new())]);
+    (0..400).for_each(|seq| world.put_log(1, 1, seq, &[(7, 0, entries(seq + 1, seq + 1))]));
+    world.put_checkpoint(1, 7, 0, cut(0, 300));
+    world
+}
+
+fn latest(world: &World) -> Result<(u64, Option<(u64, u64)>), PlanError> {
+    world.plan(Target::Latest, comparing()).0.map(|plan| (plan.shards[0].cut.index, plan.shards[0].gap))
+}
+
+#[test]
+fn objects_that_are_lost_before_the_window_cost_few_requests_and_those_within_it_are_named() {
+    let world = straight();
+    let key = |seq| at(1).path.key(Name::Log(INCARNATION, LifeId(1), seq));
+    (0..250).for_each(|seq| world.bucket.tamper(&key(seq), |_| None));
+    assert_eq!(latest(&world), Ok((400, None)));
+    assert!(world.plan(Target::Latest, comparing()).1 < 220, "the lost ones are not asked for one by one");
+    for lost in 340..380 {
+        world.bucket.tamper(&key(lost), |_| None);
+        assert_eq!(latest(&world), Err(PlanError::Missing { key: key(340) }), "without 340 to {lost}");
+    }
+}
+
+#[test]
+fn an_election_that_a_slow_clock_has_put_before_the_window_is_no_gap() {
+    let world = straight();
+    world.put_log_made(2, 0, 5_000, &[(7, 0, vec![entry(401, 1_000, "")])]);
+    (1..50).for_each(|seq| world.put_log_made(2, seq, 5_000, &[(8, 0, vec![entry(seq, 1_000, "of another shard")])]));
+    world.put_log(1, 2, 50, &[(7, 0, entries(402, 402))]);
+    assert_eq!(latest(&world), Ok((402, None)));
+}
+
+#[test]
+fn a_fork_deep_within_folded_spans_is_named_by_its_first_entry() {
+    let world = straight();
+    for (seq, index) in (0..).zip(320..=380) {
+        let payload = if index < 350 { format!("entry {index}") } else { "of another history".to_owned() };
+        world.put_log(1, 2, seq, &[(7, 0, vec![entry(index, index * 1_000, &payload)])]);
+    }
+    assert!(matches!(latest(&world), Err(PlanError::Forked { index: 350, before_ms: 350_000, .. })), "{:?}", latest(&world));
+}
