@@ -29,7 +29,7 @@ use strata_engine::{
         Cut,
         archive::ArchiveEvent,
         checkpoint::{Checkpoint, CheckpointEffect, CheckpointEvent, CheckpointRequest, LocalFile},
-        documents::{CheckpointDocument, Document},
+        documents::{CheckpointDocument, Document, FileDocument},
     },
 };
 use strata_node_api::{Answer, CheckpointReport, Checkpointing, ObjectProblem, RefusalClass, ShardOrigin};
@@ -237,8 +237,8 @@ impl<T> Host<T> {
         let Some(tablet) = replica.tablet.clone().filter(|tablet| tablet.attachment().is_none()) else { return };
         checkpoints.runs.insert(shard, Run { attempt, covers_ms: now_ms, machine: None, proposal: None });
         let source = source(self.stores.identity.store, replica);
-        let files = last_document(replica).filter(|document| document.source == source).map(|document| document.files).unwrap_or_default();
-        let known = files.into_iter().map(|file| LocalFile { name: file.name, size: file.size, crc32: file.crc32 }).collect();
+        let previous = last_document(replica).filter(|document| document.source == source);
+        let known = previous.map(|previous| trusted_files(previous, now_ms)).unwrap_or_default();
         self.effects.push(Effect::Files(FilesWork::Checkpoint { shard, attempt, tablet, known }));
     }
 
@@ -409,6 +409,14 @@ impl<T> Host<T> {
     }
 }
 
+/// The files of the previous checkpoint that need not be read again. Each file has its moment in the week, and is verified by the first checkpoint
+/// after it. So disks are scrubbed evenly, and no restart forgets how far that was.
+fn trusted_files(previous: CheckpointDocument, now_ms: u64) -> Vec<LocalFile> {
+    let week = |file: &FileDocument, ms: u64| (ms + u64::from(file.crc32)) / limits::SCRUB_PERIOD_MILLIS;
+    let trusted = previous.files.into_iter().filter(|file| week(file, previous.at.hlc.millis()) == week(file, now_ms));
+    trusted.map(|file| LocalFile { name: file.name, size: file.size, crc32: file.crc32 }).collect()
+}
+
 /// The number of the document that the shard agreed on last.
 fn last_number<T>(replica: &Replica<T>) -> Option<u64> {
     Some(replica.agreed.get(&AgreementKind::Checkpoint)?.number)
@@ -422,4 +430,28 @@ fn last_document<T>(replica: &Replica<T>) -> Option<CheckpointDocument> {
 /// Which tablet it is: file names mean the same file only within one.
 fn source<T>(store: StoreId, replica: &Replica<T>) -> String {
     format!("{store}/{}/{}", replica.shard, replica.generation)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use strata_base::{Hlc, IncarnationId};
+    use strata_engine::tier::layout::ObjectId;
+
+    #[test]
+    fn a_week_of_checkpoints_reads_each_file_once_and_few_at_a_time() {
+        const CHECKPOINTS: u64 = 28;
+        let mut rng = fastrand::Rng::with_seed(1);
+        let file = |nth: u128| FileDocument { name: format!("{nth}.sst"), object: ObjectId(nth), size: 1, crc32: rng.u32(..) };
+        let files: Vec<FileDocument> = (0..1_000).map(file).collect();
+        let moment_ms = |nth: u64| 1_700_000_000_000 + nth * limits::SCRUB_PERIOD_MILLIS / CHECKPOINTS;
+        let read = |nth: u64| {
+            let (at, files) = (Cut { hlc: Hlc::from_millis(moment_ms(nth)), ..Cut::default() }, files.clone());
+            let (incarnation, shard) = (IncarnationId(1), ShardId(1));
+            let previous = CheckpointDocument { incarnation, shard, number: nth, at, source: String::new(), files, manifest: None };
+            1_000 - trusted_files(previous, moment_ms(nth + 1)).len()
+        };
+        let counts: Vec<usize> = (0..CHECKPOINTS).map(read).collect();
+        assert!(counts.iter().sum::<usize>() == 1_000 && counts.iter().all(|count| *count < 70), "{counts:?}");
+    }
 }

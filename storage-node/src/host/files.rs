@@ -22,7 +22,7 @@ use strata_engine::{
 
 /// Work with files, in the order given; digests end when they end.
 pub enum FilesWork {
-    /// Verify a tablet where it has new files, make a checkpoint of it and tell its files. Comes back as [`FilesDone::Checkpointed`], after
+    /// Make a checkpoint of a tablet, verify the files that are not known, and tell its files. Comes back as [`FilesDone::Checkpointed`], after
     /// [`super::Event::TabletDamaged`] where it is damaged.
     Checkpoint {
         /// Whose.

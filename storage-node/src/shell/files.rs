@@ -29,7 +29,7 @@ use std::{
 };
 use strata_base::ShardId;
 use strata_engine::{
-    tablet::{Tablet, TabletFamily, TabletStore, is_immutable},
+    tablet::{FileChecksums, Tablet, TabletFamily, TabletStore, is_immutable},
     tier::{
         checkpoint::LocalFile,
         documents::{AttachmentDocument, FileDocument},
@@ -140,20 +140,23 @@ impl FilesWorker {
             fs::write(folder.join(SEGMENTS_FILE), rows).map_err(|error| format!("cannot write a checkpoint: {error}"))?;
         }
         let known: BTreeMap<String, LocalFile> = known.into_iter().map(|file| (file.name.clone(), file)).collect();
-        let mut files = Vec::new();
+        let recorded = FileChecksums::read(&folder).unwrap_or_default();
+        let (mut files, mut is_doubtful) = (Vec::new(), false);
         for entry in fs::read_dir(&folder).map_err(failed)? {
             let entry = entry.map_err(failed)?;
             let (name, size) = (entry.file_name().to_string_lossy().into_owned(), entry.metadata().map_err(failed)?.len());
             let crc32 = match known.get(&name).filter(|file| file.size == size && is_immutable(&name)) {
                 Some(file) => file.crc32,
-                None => self.checksum(&entry.path()).map_err(failed)?,
+                None => {
+                    let (crc32, crc32c) = self.checksums(&entry.path()).map_err(failed)?;
+                    is_doubtful |= is_immutable(&name) && recorded.of(&name) != Some(crc32c);
+                    crc32
+                }
             };
             files.push(LocalFile { name, size, crc32 });
         }
-        let is_new = |file: &LocalFile| is_immutable(&file.name) && known.get(&file.name) != Some(file);
-        if files.iter().any(is_new)
-            && let Err(error) = tablet.verify()
-        {
+        // RocksDB has the last word on a file that differs from its record, or has none. For that it reads the whole tablet.
+        if is_doubtful && let Err(error) = tablet.verify() {
             // Its checksum would be that of the damage, and a restore would take it for data.
             let (tablet, reason) = (Arc::clone(tablet), error.to_string());
             self.host.give(Input::Event(Event::TabletDamaged { shard, tablet, reason: reason.clone() }));
@@ -164,17 +167,19 @@ impl FilesWorker {
         Ok((files, applied))
     }
 
-    fn checksum(&self, path: &Path) -> io::Result<u32> {
-        let mut hasher = crc32fast::Hasher::new();
+    /// The CRC-32 of a file, for the bucket, and its CRC-32C, which RocksDB has recorded.
+    fn checksums(&self, path: &Path) -> io::Result<(u32, u32)> {
+        let (mut hasher, mut crc32c) = (crc32fast::Hasher::new(), 0);
         let mut file = File::open(path)?;
         let mut buffer = vec![0; 1 << 20];
         loop {
             let length = file.read(&mut buffer)?;
             if length == 0 {
-                return Ok(hasher.finalize());
+                return Ok((hasher.finalize(), crc32c));
             }
             self.pace.take(length as u64);
             hasher.update(&buffer[..length]);
+            crc32c = crc32c::crc32c_append(crc32c, &buffer[..length]);
         }
     }
 
