@@ -176,7 +176,12 @@ impl<T> Host<T> {
     fn force_by_log_objects(&mut self, shard: ShardId) {
         let Some(Tier { settings, open: Some(open), .. }) = &self.tier else { return };
         let checkpoints = &open.checkpoints;
-        let parts = checkpoints.written.get(&shard).map_or(0, |written| written.bytes / settings.part_bytes);
+        let written = checkpoints.written.get(&shard);
+        // A new leader does not know the size of the shard before it has read the last checkpoint.
+        if self.replicas.get(&shard).and_then(|replica| last_number(replica)) != written.map(|written| written.number) {
+            return;
+        }
+        let parts = written.map_or(0, |written| written.bytes / settings.part_bytes);
         let is_due = checkpoints.growth.objects_since_checkpoint(shard) > settings.checkpoint_log_objects.max(parts);
         let is_coming = checkpoints.runs.contains_key(&shard) || checkpoints.forced.contains_key(&shard);
         if is_due

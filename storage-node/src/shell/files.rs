@@ -141,7 +141,7 @@ impl FilesWorker {
         }
         let known: BTreeMap<String, LocalFile> = known.into_iter().map(|file| (file.name.clone(), file)).collect();
         let recorded = FileChecksums::read(&folder).unwrap_or_default();
-        let (mut files, mut is_doubtful) = (Vec::new(), false);
+        let (mut files, mut is_doubtful, mut differing) = (Vec::new(), false, None);
         for entry in fs::read_dir(&folder).map_err(failed)? {
             let entry = entry.map_err(failed)?;
             let (name, size) = (entry.file_name().to_string_lossy().into_owned(), entry.metadata().map_err(failed)?.len());
@@ -150,17 +150,24 @@ impl FilesWorker {
                 None => {
                     let (crc32, crc32c) = self.checksums(&entry.path()).map_err(failed)?;
                     is_doubtful |= is_immutable(&name) && recorded.of(&name) != Some(crc32c);
+                    if recorded.of(&name).is_some_and(|expected| expected != crc32c) {
+                        differing = Some(name.clone());
+                    }
                     crc32
                 }
             };
             files.push(LocalFile { name, size, crc32 });
         }
-        // RocksDB has the last word on a file that differs from its record, or has none. For that it reads the whole tablet.
+        // Where a file differs from its record, or has none, RocksDB reads the whole tablet and says whether that is damaged.
         if is_doubtful && let Err(error) = tablet.verify() {
             // Its checksum would be that of the damage, and a restore would take it for data.
             let (tablet, reason) = (Arc::clone(tablet), error.to_string());
             self.host.give(Input::Event(Event::TabletDamaged { shard, tablet, reason: reason.clone() }));
             return Err(reason);
+        }
+        // The tablet is sound without the file, since a compaction has replaced it meanwhile. The checkpoint is not.
+        if let Some(name) = differing {
+            return Err(format!("{name} differs from its checksum in the MANIFEST"));
         }
         let applied = self.tablets.peek(&folder, TabletFamily::System, APPLIED_KEY).map_err(|error| error.to_string())?;
         let applied = applied.and_then(|bytes| Applied::decode(&bytes)).ok_or("the checkpoint does not say what it holds")?;

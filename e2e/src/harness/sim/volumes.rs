@@ -127,7 +127,8 @@ impl Simulation {
     }
 
     fn node_finds_wrong_store(&mut self, is_copy: bool) -> Result<(), Violation> {
-        const STRAY: usize = 0;
+        // An evicted leader prefers the highest peer.
+        const STRAY: usize = 2;
         if self.options.replicas < 3 {
             return Ok(());
         }
@@ -143,7 +144,7 @@ impl Simulation {
         };
         let noticed = self.until(self.queue.now() + ARCHIVED_BOUND, is_noticed)?;
         must_live(noticed, || format!("node {STRAY} has the wrong store, and does not say so: {}", self.restoring()))?;
-        (1..self.nodes.len()).for_each(|other| self.evict_leaders(other, 8_000));
+        (0..self.nodes.len()).filter(|other| *other != STRAY).for_each(|other| self.evict_leaders(other, 8_000));
         self.until(self.queue.now() + 8 * SECOND, |_| false)?;
 
         self.tell(format!("node {STRAY} is told of the right store"));

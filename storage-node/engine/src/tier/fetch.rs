@@ -360,13 +360,14 @@ impl Fetch {
             Ok(_) => Err(ObjectError::new(ErrorClass::Internal, format!("{key}: not an answer to a read"))),
             Err(error) => Err(error),
         };
+        let from = if let Range::From { offset, .. } = range { offset } else { 0 };
         let Err(error) = result else {
+            self.reads.remove(&(key, Some(from)));
             self.backoff.succeed();
             self.problem = None;
             return;
         };
         self.held_bytes -= length;
-        let from = if let Range::From { offset, .. } = range { offset } else { 0 };
         let hopeless = match error.class {
             ErrorClass::NotFound => true,
             ErrorClass::Damaged => {

@@ -159,7 +159,7 @@ impl Verifier {
 async fn verify(reader: Reader, place: Place, layout: Layout, depth: Depth, decoder: Option<RowDecoder>) -> Report {
     // The list comes first, so that what a running cluster writes meanwhile is not called unreferenced.
     let listing = if decoder.is_some() { Listing::read(&reader, &place, &layout).await } else { Listing::default() };
-    let survey = read_lineage(&reader, place.clone(), layout.clone()).await;
+    let mut survey = read_lineage(&reader, place.clone(), layout.clone()).await;
     let mut findings = Findings::default();
     for name in survey.children.keys().map(|(parent, number)| Name::Child(*parent, *number)).chain([Name::Owner]) {
         findings.named.insert(name);
@@ -168,6 +168,8 @@ async fn verify(reader: Reader, place: Place, layout: Layout, depth: Depth, deco
         for (at, found) in &survey.incarnations {
             Walk::new(Source::new(&reader, at.clone()), found, &mut findings, depth, decoder).run().await;
         }
+        // The walk may take hours, in which a running cluster trims its archive and restarts nodes.
+        survey = read_lineage(&reader, place.clone(), layout.clone()).await;
     }
     let mut plans = Plans { reader: &reader, lineage: &survey, findings: &mut findings, depth };
     let incarnations = plans.incarnations().await;

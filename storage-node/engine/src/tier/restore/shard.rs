@@ -230,7 +230,7 @@ impl Scope<'_> {
 
 /// The log of a stretch, as steps of whole spans cut to what counts, by their first index and the longest first.
 pub(super) fn pieces_of(found: &IncarnationSurvey, stretch: &Stretch) -> Vec<Step> {
-    let piece = |Span { object, number, last_seq, run }: Span| {
+    let piece = |Span { object, number, last_seq, run, .. }: Span| {
         let (after, until) = stretch.bounds_of(run.fork_epoch)?;
         let (from, to) = (run.first.max(after + 1), run.last.min(until));
         (from <= to).then(|| Step { place: RunPlace { at: stretch.at.clone(), object, run: number }, last_seq, run, from, to })

@@ -14,7 +14,7 @@ mod log;
 use super::{Options, PlanError, Subject, Target};
 use crate::tier::{
     Cut,
-    documents::{Backup, CheckpointDocument},
+    documents::{Backup, CheckpointDocument, Lifetime},
     layout::LifeId,
     limits::{BACKUP_MARGIN_MS, LIVES_MARGIN_MS},
     lineage::{self, Stretch},
@@ -95,17 +95,22 @@ async fn read_incarnation(source: &Source, found: &mut IncarnationSurvey, parts:
         }
         let later = kept.values().map(|document| document.at).filter(|at| !part.limit.admits(*at) && part.stretch.has_checkpoint_at(*at));
         let later_index = later.map(|at| at.index).min();
-        let start_ms = base.map_or_else(|| beginning_ms(found, &part.stretch), |base| base.hlc.millis());
+        let lifetime = found.newest().and_then(|newest| newest.table(newest.shard(shard)?.table)).map(|table| table.lifetime);
+        let Lifetime { since_ms, until_ms: dropped_ms } = lifetime.unwrap_or_default();
+        // A table is created shortly before it serves.
+        let created_ms = since_ms.filter(|_| part.stretch.origin.is_none()).unwrap_or(0).saturating_sub(LIVES_MARGIN_MS);
+        let start_ms = base.map_or(created_ms, |base| base.hlc.millis());
         // The plan refuses a backup without its checkpoint, whatever the log holds.
         let limit = if base.is_none() && matches!(target, Target::Backup { .. }) { Limit { last: 0, ..part.limit } } else { part.limit };
-        goals.push(Goal { stretch: part.stretch.clone(), limit, base, start_ms, later_index });
+        goals.push(Goal { stretch: part.stretch.clone(), limit, base, start_ms, later_index, dropped_ms });
         found.checkpoints.insert(shard, kept);
     }
     found.held.log = source.held_log(held_log).await;
-    let end = match &backup {
-        Some(backup) => End::Recorded(backup.recorded_ms.max(backup.time_ms) + BACKUP_MARGIN_MS),
-        None => End::Expected(end_ms),
-    };
+    let end = backup.map_or(End::Expected(end_ms), |backup| {
+        let is_trimmed = found.newest().is_some_and(|newest| backup.time_ms < newest.floor_ms());
+        let complete_ms = backup.recorded_ms.max(backup.time_ms) + BACKUP_MARGIN_MS;
+        if is_trimmed { End::Trimmed(complete_ms) } else { End::Recorded(complete_ms) }
+    });
     read_log(source, found, &goals, end).await;
     goals
 }
@@ -120,6 +125,8 @@ async fn read_checkpoints(source: &Source, found: &IncarnationSurvey, part: &Par
     }
     if let Target::Backup { checkpoints, .. } = target {
         let Some(number) = recorded.map_or(checkpoints, |backup| &backup.checkpoints).get(&shard).copied() else { return read };
+        // The search may have kept it without its files.
+        read.kept.remove(&number);
         let Some(document) = source.checkpoint(shard, number).await.whole() else { return read };
         read.base = Some(document.at);
         if number < first {
@@ -136,12 +143,6 @@ async fn read_checkpoints(source: &Source, found: &IncarnationSurvey, part: &Par
         read.base = read.held.as_ref().map(|document| document.at);
     }
     read
-}
-
-/// A moment before the first entry of a shard that has no base. A table is created shortly before it serves.
-fn beginning_ms(found: &IncarnationSurvey, stretch: &Stretch) -> u64 {
-    let table = found.newest().and_then(|newest| newest.table(newest.shard(stretch.shard)?.table)).filter(|_| stretch.origin.is_none());
-    table.and_then(|table| table.lifetime.since_ms).unwrap_or(0).saturating_sub(LIVES_MARGIN_MS)
 }
 
 #[cfg(test)]

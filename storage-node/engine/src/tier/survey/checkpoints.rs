@@ -1,7 +1,10 @@
 //! Finds the checkpoint that a restore of a shard begins with, by bisection.
 
 use super::{IncarnationSurvey, Source};
-use crate::tier::{Cut, documents::CheckpointDocument, layout::Name, lineage::Stretch, reader::Object, search::EndSearch};
+use crate::{
+    objects::Request,
+    tier::{Cut, documents::CheckpointDocument, layout::Name, lineage::Stretch, reader::Object, search::EndSearch},
+};
 use std::collections::BTreeMap;
 use strata_base::{Hlc, ShardId};
 
@@ -31,6 +34,18 @@ impl Source {
         let numbers = names.into_iter().filter_map(|name| if let Name::Checkpoint(_, _, number) = name { Some(number) } else { None });
         // Those before the last hole are of backups.
         numbers.rev().reduce(|first, number| if number + 1 == first { number } else { first }).unwrap_or(0)
+    }
+
+    /// The number behind the last checkpoint of a shard that is known to have been written.
+    pub(crate) async fn checkpoints_end(&self, found: &IncarnationSurvey, shard: ShardId, first: u64) -> u64 {
+        let mut search = EndSearch::confirming(first);
+        while let Some(number) = search.next() {
+            let size = self.reader.ask(&self.at.place, Request::Head { key: self.checkpoint_key(shard, number) }).await;
+            search.note(number, size.is_some());
+        }
+        let is_named =
+            found.newest().and_then(|newest| newest.retention.as_ref()).is_some_and(|kept| kept.checkpoints.contains_key(&shard));
+        search.end().max(first + u64::from(is_named))
     }
 
     /// The newest checkpoint of a stretch within a limit, and the next one, by number. Only the former keeps its list of files.

@@ -42,6 +42,8 @@ pub struct Span {
     pub number: usize,
     /// The last object. Those between may lack the shard.
     pub last_seq: u64,
+    /// When the first object was made.
+    pub made: Hlc,
     /// All its runs as one. Offset and checksum are those of the first.
     pub run: RunSummary,
 }
@@ -92,8 +94,8 @@ impl Folding {
 impl Span {
     /// The runs of an object, each by itself.
     pub(super) fn all_of(footer: &Footer) -> impl Iterator<Item = Span> {
-        let (object, last_seq) = (footer.at, footer.at.seq);
-        footer.runs.iter().enumerate().map(move |(number, run)| Span { object, number, last_seq, run: run.clone() })
+        let (object, last_seq, made) = (footer.at, footer.at.seq, footer.made);
+        footer.runs.iter().enumerate().map(move |(number, run)| Span { object, number, last_seq, made, run: run.clone() })
     }
 
     fn leads_to(&self, next: &Span) -> bool {

@@ -22,10 +22,12 @@ impl Names {
     /// Whether it is new.
     pub(super) fn insert(&mut self, name: Name) -> bool {
         let Some((series, number)) = split(name) else { return self.others.insert(name) };
+        if self.contains(name) {
+            return false;
+        }
         let ranges = self.numbered.entry(series).or_default();
         let place = ranges.partition_point(|range| range.end < number);
         match ranges.get_mut(place) {
-            Some(range) if range.contains(&number) => return false,
             Some(range) if range.end == number => range.end += 1,
             _ => ranges.insert(place, number..number + 1),
         }

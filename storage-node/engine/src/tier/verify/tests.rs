@@ -73,6 +73,19 @@ fn a_sound_bucket_says_to_which_moment_it_can_be_restored() {
 }
 
 #[test]
+fn a_lost_checkpoint_is_missing_and_the_later_ones_are_still_named() {
+    for lost in 0..3 {
+        let world = world();
+        (1..4).for_each(|number| world.put_checkpoint(1, 7, number, cut(0, 10 + number)));
+        let key = layout().key(Name::Checkpoint(IncarnationId(1), ShardId(7), lost));
+        world.bucket.tamper(&key, |_| None);
+        let report = verify(&world, Depth::Sizes, PerMille::default());
+        assert_eq!(report.missing, BTreeSet::from([key]));
+        assert!(report.unreferenced.iter().all(|key| matches!(layout().parse(key), Ok(Name::File(..)))), "{report:?}");
+    }
+}
+
+#[test]
 fn what_is_damaged_missing_or_named_by_nobody_is_listed_by_key() {
     let world = world();
     let orphan = layout().key(Name::File(IncarnationId(1), ObjectId(99), FileKind::Sst));

@@ -12,6 +12,7 @@ use crate::{
         Entry,
         documents::{Backup, CheckpointDocument},
         layout::{LifeId, Name},
+        limits::SURVEY_CALLS_MAX,
         log_object::{self, Footer, LogPlace},
         reader::Object,
         segment,
@@ -19,6 +20,7 @@ use crate::{
     },
 };
 use bytes::Bytes;
+use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::ShardId;
 
@@ -84,17 +86,20 @@ impl<'a> Walk<'a> {
 
     async fn walk_checkpoints(&mut self, shard: ShardId) {
         let (found, first) = (self.found, self.source.first_checkpoint(self.found, shard).await);
-        let mut end = first;
-        loop {
-            match self.source.checkpoint(shard, end).await {
-                Object::Whole(document) => {
-                    self.oldest.entry(shard).or_insert(document.at.index);
-                    self.check_checkpoint(&document, true).await;
+        let end = self.source.checkpoints_end(found, shard, first).await;
+        for batch in (first..end).step_by(SURVEY_CALLS_MAX) {
+            let numbers = batch..end.min(batch + SURVEY_CALLS_MAX as u64);
+            let read = join_all(numbers.clone().map(|number| self.source.checkpoint(shard, number))).await;
+            for (number, object) in numbers.zip(read) {
+                match object {
+                    Object::Whole(document) => {
+                        self.oldest.entry(shard).or_insert(document.at.index);
+                        self.check_checkpoint(&document, true).await;
+                    }
+                    Object::Damaged => {}
+                    Object::Absent => self.findings.missing.extend([self.source.checkpoint_key(shard, number)]),
                 }
-                Object::Damaged => {}
-                Object::Absent => break,
             }
-            end += 1;
         }
         let mut of_backups = found.held_numbers(shard, u64::MAX);
         of_backups.retain(|number| !(first..end).contains(number));

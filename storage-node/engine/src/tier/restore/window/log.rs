@@ -14,12 +14,15 @@ use crate::{
             Step,
             shard::{contiguous, pieces_of},
         },
-        survey::{Folding, IncarnationSurvey, LifeSurvey, Limit, LogCursor, LogItem, ShardFolding, Source},
+        survey::{Folding, IncarnationSurvey, LifeSurvey, Limit, LogCursor, LogItem, ShardFolding, Source, Span},
     },
 };
 use futures_util::future::join_all;
 use std::ops::RangeInclusive;
-use strata_base::planted::{Mistake, planted};
+use strata_base::{
+    Hlc,
+    planted::{Mistake, planted},
+};
 
 /// What one shard needs of an incarnation's log.
 pub(super) struct Goal {
@@ -31,6 +34,8 @@ pub(super) struct Goal {
     pub(super) start_ms: u64,
     /// The index of the first checkpoint beyond the limit, which proves that the shard went on.
     pub(super) later_index: Option<u64>,
+    /// When its table ceased to serve.
+    pub(super) dropped_ms: Option<u64>,
 }
 
 /// Where reading ends, in milliseconds since the Unix epoch.
@@ -38,17 +43,30 @@ pub(super) struct Goal {
 pub(super) enum End {
     /// Probably here.
     Expected(u64),
-    /// Here: a backup was recorded, so all of its log was in the bucket.
+    /// A backup was recorded, so all of its log was in the bucket by then. Only a hole is looked into.
     Recorded(u64),
+    /// What followed that backup was trimmed, so holes say nothing.
+    Trimmed(u64),
 }
 
-/// How far the log that was read takes a shard; the worst comes first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+impl End {
+    fn ms(self) -> u64 {
+        let (End::Expected(ms) | End::Recorded(ms) | End::Trimmed(ms)) = self;
+        ms
+    }
+}
+
+/// How far the log that was read takes a shard.
 enum Progress {
-    /// The log ends before the limit, and more may follow.
-    Open,
-    /// Entries lie behind a hole.
-    Torn,
+    /// The log ends at this index, before the limit, and more may follow.
+    Open {
+        reached: u64,
+    },
+    /// Entries lie behind a hole; the first of them was uploaded at this moment. Every life has been read from its beginning on, so the hole may
+    /// be only log that has not been read yet.
+    Torn {
+        made_ms: u64,
+    },
     Passed,
 }
 
@@ -57,21 +75,36 @@ impl Goal {
         self.base.map_or(self.stretch.after, |base| base.index)
     }
 
-    /// With the last index that can be reached.
-    fn progress(&self, found: &IncarnationSurvey) -> (Progress, u64) {
+    fn progress(&self, found: &IncarnationSurvey) -> Progress {
         let (steps, hole) = contiguous(&pieces_of(found, &self.stretch), self.from());
         let reached = steps.last().map_or(self.from(), |step| step.to);
         if reached >= self.limit.last || steps.iter().any(|step| step.run.last_hlc > self.limit.until) {
-            return (Progress::Passed, reached);
+            return Progress::Passed;
         }
-        (if hole.is_some() { Progress::Torn } else { Progress::Open }, reached)
+        let counts = |span: &Span| span.run.last > reached && self.stretch.bounds_of(span.run.fork_epoch).is_some();
+        let made = hole.and_then(|_| found.spans(self.stretch.shard).filter(counts).map(|span| span.made).min());
+        made.map_or(Progress::Open { reached }, |made| Progress::Torn { made_ms: made.millis() })
+    }
+
+    /// Whether log behind the frontier may take the shard further.
+    fn needs_more(&self, found: &IncarnationSurvey, frontier_ms: u64, end: End) -> bool {
+        let may_follow = |moment_ms: u64| frontier_ms < moment_ms.max(end.ms()).saturating_add(HOLE_PATIENCE_MS);
+        match (self.progress(found), end) {
+            (Progress::Passed, _) | (_, End::Trimmed(_)) | (Progress::Open { .. }, End::Recorded(_)) => false,
+            // An earlier plan has reached this cut.
+            _ if self.limit.until == Hlc::MAX && self.limit.last < u64::MAX => true,
+            // A hole is filled by the next leader, or never.
+            (Progress::Torn { made_ms }, _) => may_follow(made_ms),
+            (Progress::Open { .. }, End::Expected(_)) => self.dropped_ms.is_none_or(may_follow),
+        }
     }
 
     /// Whether entries are known to exist that were not found.
     fn has_hole(&self, found: &IncarnationSurvey) -> bool {
         match self.progress(found) {
-            (Progress::Open, reached) => self.limit.last < u64::MAX || self.later_index.is_some_and(|later| later > reached),
-            (progress, _) => progress == Progress::Torn,
+            Progress::Open { reached } => self.limit.last < u64::MAX || self.later_index.is_some_and(|later| later > reached),
+            Progress::Torn { .. } => true,
+            Progress::Passed => false,
         }
     }
 
@@ -118,7 +151,7 @@ pub(super) async fn read_log(source: &Source, found: &mut IncarnationSurvey, goa
         let may_widen = matches!(end, End::Expected(_)) && objects_before < WIDENED_OBJECTS;
         if may_widen && goals.iter().any(|goal| goal.has_hole(found)) {
             objects_before = WIDENED_OBJECTS;
-            lives = source.lives_since(found, oldest, 0).await;
+            lives = source.lives_since(found, oldest, start_ms.saturating_sub(HOLE_PATIENCE_MS)).await;
             continue;
         }
         let mut is_final = true;
@@ -133,31 +166,24 @@ pub(super) async fn read_log(source: &Source, found: &mut IncarnationSurvey, goa
     }
 }
 
-/// Moves the frontier until the goals are met, or cannot be.
+/// Moves the frontier until the goals are met, or cannot be. The readers are in the order of their lives.
 async fn advance(mut readers: Vec<LifeReader>, found: &mut IncarnationSurvey, goals: &[&Goal], folding: &Folding, end: End) {
-    let (End::Expected(end_ms) | End::Recorded(end_ms)) = end;
-    let (mut frontier_ms, mut torn_since_ms) = (end_ms, None);
+    found.lives = readers.iter().map(|reader| (reader.life, LifeSurvey::default())).collect();
+    let mut frontier_ms = end.ms();
     loop {
-        join_all(readers.iter_mut().map(|reader| reader.read_until(frontier_ms, folding))).await;
-        found.lives = readers.iter().map(|reader| (reader.life, reader.survey.clone())).collect();
-        let is_done = match goals.iter().map(|goal| goal.progress(found).0).min() {
-            _ if matches!(end, End::Recorded(_)) || planted(Mistake::WindowEndsByMade) => true,
-            Some(Progress::Open) => false,
-            // A hole is filled by the next leader, or never.
-            Some(Progress::Torn) => frontier_ms - *torn_since_ms.get_or_insert(frontier_ms) >= HOLE_PATIENCE_MS,
-            Some(Progress::Passed) | None => true,
-        };
-        if is_done || readers.iter().all(|reader| reader.cursor.is_over()) {
+        let behind = readers.iter_mut().zip(found.lives.values_mut()).filter(|(reader, _)| reader.is_before(frontier_ms));
+        join_all(behind.map(|(reader, survey)| reader.read_until(frontier_ms, survey, folding))).await;
+        let needs_more = goals.iter().any(|goal| goal.needs_more(found, frontier_ms, end)) && !planted(Mistake::WindowEndsByMade);
+        if !needs_more || readers.iter().all(|reader| reader.cursor.is_over()) {
             return;
         }
-        frontier_ms = frontier_ms.saturating_add(((frontier_ms - end_ms) / 4).max(FRONTIER_STEP_MS_MIN));
+        frontier_ms = frontier_ms.saturating_add(((frontier_ms - end.ms()) / 4).max(FRONTIER_STEP_MS_MIN));
     }
 }
 
 struct LifeReader {
     life: LifeId,
     cursor: LogCursor,
-    survey: LifeSurvey,
     /// The time of the oldest entry in the last batch of objects.
     position_ms: u64,
 }
@@ -167,14 +193,18 @@ impl LifeReader {
         let first = source.first_log(found, life).await;
         let start = if start_ms == 0 { first } else { source.seek_log(life, first, start_ms).await };
         let cursor = LogCursor::new(source.clone(), life, start.saturating_sub(objects_before).max(first), Range::Last(FOOTER_GUESS_BYTES));
-        LifeReader { life, cursor, survey: LifeSurvey::default(), position_ms: 0 }
+        LifeReader { life, cursor, position_ms: 0 }
+    }
+
+    fn is_before(&self, frontier_ms: u64) -> bool {
+        !self.cursor.is_over() && self.position_ms <= frontier_ms
     }
 
     /// Pauses by the time of entries, not of objects: one moment with a fast clock makes all later objects of a life look late.
-    async fn read_until(&mut self, frontier_ms: u64, folding: &Folding) {
-        while !self.cursor.is_over() && self.position_ms <= frontier_ms {
+    async fn read_until(&mut self, frontier_ms: u64, survey: &mut LifeSurvey, folding: &Folding) {
+        while self.is_before(frontier_ms) {
             let items = self.cursor.next_batch().await;
-            items.iter().for_each(|item| self.survey.note(item, Some(folding)));
+            items.iter().for_each(|item| survey.note(item, Some(folding)));
             let footers = items.iter().filter_map(|item| if let LogItem::Whole(footer, _) = item { Some(footer) } else { None });
             self.position_ms = footers.flat_map(|footer| &footer.runs).map(|run| run.first_hlc.millis()).min().unwrap_or(0);
         }

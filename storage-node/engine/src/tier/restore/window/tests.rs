@@ -3,7 +3,7 @@ use crate::{
     objects::PerMille,
     tier::{
         Entry,
-        documents::{ClusterDocument, Document},
+        documents::{ClusterDocument, Document, Retention},
         layout::Name,
         restore::{Plan, tests::plan_of},
         story::restore,
@@ -153,6 +153,44 @@ fn an_election_that_a_slow_clock_has_put_before_the_window_is_no_gap() {
     (1..50).for_each(|seq| world.put_log_made(2, seq, 5_000, &[(8, 0, vec![entry(seq, 1_000, "of another shard")])]));
     world.put_log(1, 2, 50, &[(7, 0, entries(402, 402))]);
     assert_eq!(latest(&world), Ok((402, None)));
+}
+
+const HOUR_MS: u64 = 3_600_000;
+
+/// Shard 8 writes every minute for a day. Shard 7 has entries in the first minute and after five hours, and an election after a restart.
+fn with_a_quiet_shard() -> World {
+    let world = World::new(&[(1, None)]);
+    world.put_cluster(1, None, &[1, 2], &[(7, None, Vec::new()), (8, None, Vec::new())]);
+    for seq in 0..24 * 60 {
+        let now_ms = (seq + 1) * STEP_MS;
+        let quiet = [0, 5 * 60].iter().position(|at| *at == seq).map(|nth| (7, 0, vec![entry(nth as u64 + 1, now_ms, "rare")]));
+        let runs: Vec<_> = quiet.into_iter().chain([(8, 0, vec![entry(seq + 1, now_ms, "frequent")])]).collect();
+        world.put_log_made(1, seq, now_ms, &runs);
+    }
+    world.put_log_made(2, 0, 25 * HOUR_MS, &[(7, 0, vec![entry(3, 5 * HOUR_MS + STEP_MS, "")])]);
+    world
+}
+
+fn change_document(world: &World, change: impl FnOnce(&mut ClusterDocument)) {
+    let mut document = world.survey(PerMille::default(), 0).incarnations[&at(1)].clusters[&0].clone();
+    change(&mut document);
+    document.number += 1;
+    world.put(Name::Cluster(INCARNATION, document.number), document.encode());
+}
+
+#[test]
+fn log_that_has_not_been_read_is_no_gap() {
+    let world = with_a_quiet_shard();
+    SHARDS[..2].iter().for_each(|shard| world.put_checkpoint(1, *shard, 0, Cut { hlc: Hlc::from_millis(STEP_MS), ..cut(0, 1) }));
+    let checkpoints = SHARDS[..2].iter().map(|shard| (ShardId(*shard), 0)).collect();
+    let backup = Backup { name: "early".to_owned(), time_ms: HOUR_MS, recorded_ms: HOUR_MS, checkpoints, ..Backup::default() };
+    change_document(&world, |document| document.retention = Some(Retention { backups: vec![backup], ..Retention::default() }));
+    for target in [Target::Time(HOUR_MS), Target::Named("early".to_owned())] {
+        let (plan, requests) = world.plan(target.clone(), comparing());
+        let ends: Vec<_> = plan.expect("it can be restored").shards.iter().map(|shard| (shard.cut.index, shard.gap)).collect();
+        assert_eq!(ends, [(1, None), (60, None)], "{target:?}");
+        assert!(requests < 10 * 60, "{target:?} reads {requests} objects, far beyond the next entry of the quiet shard");
+    }
 }
 
 #[test]
