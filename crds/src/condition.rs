@@ -36,6 +36,8 @@ pub enum ErrorClass {
     ForeignOwner,
     /// The object store does not hold the archive of this cluster. Copy the archive there, or go back to the old store.
     ArchiveMissing,
+    /// The log is archived, but checkpoints keep failing, so restores get slower and retention frees nothing. Correct what the message names.
+    CheckpointFailing,
     /// The volumes were rolled back to an older state than the archive holds. Restore the cluster from its archive.
     VolumesBehind,
     /// The archive holds two histories of a shard. Restore to a time before they diverge.
@@ -97,7 +99,7 @@ pub enum ErrorClass {
 
 impl ErrorClass {
     /// The whole list.
-    pub const ALL: [ErrorClass; 41] = [
+    pub const ALL: [ErrorClass; 42] = [
         ErrorClass::AccessDenied,
         ErrorClass::NoSuchBucket,
         ErrorClass::NotFound,
@@ -111,6 +113,7 @@ impl ErrorClass {
         ErrorClass::Damaged,
         ErrorClass::ForeignOwner,
         ErrorClass::ArchiveMissing,
+        ErrorClass::CheckpointFailing,
         ErrorClass::VolumesBehind,
         ErrorClass::Forked,
         ErrorClass::SecretMissing,

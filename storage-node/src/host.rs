@@ -86,6 +86,7 @@ mod uses;
 mod waiting;
 
 pub use backfill::required_files;
+pub use checkpoint::KeeperAnswer;
 pub use cold::{ColdDone, ColdRead, ColdReturn, Grant};
 pub use departure::Departure;
 use departure::Leaving;

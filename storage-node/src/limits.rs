@@ -434,6 +434,21 @@ pub const SCRUB_PERIOD_MILLIS: u64 = 7 * 24 * 3_600_000;
 /// Checkpoints of one node at the same time: their uploads share its network.
 pub const CHECKPOINTS_MAX: usize = 2;
 
+/// After how long without a finished file a failing checkpoint makes room for others, in milliseconds. No leader waits longer for a silent keeper.
+pub const CHECKPOINT_STALL_MILLIS: u64 = 30 * 60_000;
+
+/// After how long a keeper gives up a checkpoint that no leader asks for, in milliseconds.
+pub const CHECKPOINT_UNASKED_MILLIS: u64 = 10 * 60_000;
+
+/// How often a leader asks the keeper of a shard for a checkpoint that is due, in milliseconds.
+pub const KEEPER_ASK_MILLIS: u64 = 500;
+
+/// The least that a leader waits for a silent or failing keeper, in milliseconds.
+pub const KEEPER_PATIENCE_MILLIS_MIN: u64 = 3_000;
+
+/// A leader waits for a silent or failing keeper as long as a full upload would take at this rate, in bytes a second.
+pub const KEEPER_PATIENCE_BYTES_PER_SECOND: u64 = 4 << 20;
+
 /// How long a shard waits after a checkpoint that failed, in milliseconds.
 pub const CHECKPOINT_RETRY_MILLIS: u64 = 5_000;
 

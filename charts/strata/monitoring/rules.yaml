@@ -104,6 +104,18 @@ groups:
           summary: "Writes to {{ $labels.namespace }}/{{ $labels.cluster }} do not reach the bucket."
           runbook_url: docs/src/runbooks/StrataArchiveLagging.md
 
+      - alert: StrataCheckpointsOverdue
+        expr: |
+          max by (namespace, cluster) (
+            strata_checkpoint_age_seconds{job="strata-nodes"} > 2 * (strata_checkpoint_interval_seconds{job="strata-nodes"} > 0)
+            or strata_checkpoints_failing{job="strata-nodes"} > 0
+          )
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Checkpoints of {{ $labels.namespace }}/{{ $labels.cluster }} fail or are overdue."
+          runbook_url: docs/src/runbooks/StrataCheckpointsOverdue.md
+
       - alert: StrataDiskFilling
         expr: |
           min by (namespace, cluster, pod) ((strata_disk_free_bytes{job="strata-nodes"} - strata_disk_reserve_bytes{job="strata-nodes"}) / strata_disk_size_bytes{job="strata-nodes"}) < 0.15

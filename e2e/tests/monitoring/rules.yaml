@@ -168,6 +168,27 @@ tests:
       - {eval_time: 4m, expr: *firing, exp_samples: []}
       - {eval_time: 5m, expr: *firing, exp_samples: [{labels: '{alertname="StrataArchiveLagging"}', value: 1}]}
 
+  - name: checkpoints are overdue
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_checkpoint_age_seconds{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 7200+60x20}
+      - {series: 'strata_checkpoint_interval_seconds{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 3600x20}
+    promql_expr_test:
+      - {eval_time: 15m, expr: *firing, exp_samples: []}
+      - {eval_time: 16m, expr: *firing, exp_samples: [{labels: '{alertname="StrataCheckpointsOverdue"}', value: 1}]}
+
+  - name: checkpoints are made only for backups, and one fails
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_checkpoint_age_seconds{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 7200+60x20}
+      - {series: 'strata_checkpoint_interval_seconds{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 0x20}
+      - {series: 'strata_checkpoints_failing{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 0 1x20}
+    promql_expr_test:
+      - {eval_time: 15m, expr: *firing, exp_samples: []}
+      - {eval_time: 16m, expr: *firing, exp_samples: [{labels: '{alertname="StrataCheckpointsOverdue"}', value: 1}]}
+
   - name: a volume fills
     interval: 1m
     input_series:

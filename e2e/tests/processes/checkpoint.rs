@@ -1,13 +1,18 @@
 //! Checkpoints: what they cost where nothing changed, and where little did.
 
 use redis::Value;
+use std::{collections::BTreeMap, time::Duration};
 use strata_e2e::{
     failure::Failure,
-    harness::{process::Options, s3_proxy::Traffic},
+    harness::{process::Options, s3_proxy::Traffic, wait},
     say::say,
-    scene::play_archived,
+    scene::{Scene, play_archived},
     workload::{Size, client::Door},
 };
+use strata_node_api::OrderKind;
+
+/// How long a write may wait for a leader.
+const WRITE_DEADLINE: Duration = Duration::from_secs(60);
 
 #[test]
 fn a_checkpoint_of_what_did_not_change_uploads_nothing() -> Result<(), Failure> {
@@ -46,4 +51,61 @@ fn a_checkpoint_of_what_did_not_change_uploads_nothing() -> Result<(), Failure> 
 /// How many tablet files were uploaded, in one piece or several.
 fn files(traffic: &Traffic) -> usize {
     traffic.requests.keys().filter(|(method, path)| method == "PUT" && path.contains("/file/")).count()
+}
+
+#[test]
+fn a_checkpoint_after_a_rolling_restart_uploads_only_new_files() -> Result<(), Failure> {
+    rolling_restart("a_checkpoint_after_a_rolling_restart_uploads_only_new_files", 32 << 20)
+}
+
+#[test]
+#[ignore = "writes 2 GiB to each of three nodes"]
+fn a_checkpoint_of_two_gibibytes_after_a_rolling_restart_uploads_only_new_files() -> Result<(), Failure> {
+    rolling_restart("a_checkpoint_of_two_gibibytes_after_a_rolling_restart_uploads_only_new_files", 2 << 30)
+}
+
+fn rolling_restart(name: &'static str, bytes: usize) -> Result<(), Failure> {
+    const VALUE_BYTES: usize = 64 << 10;
+    play_archived(name, Options::three_nodes(4), async |scene, ground| {
+        let stored_bytes = || -> Result<u64, Failure> {
+            let files = ground.store.keys("scenario")?.into_iter().filter(|key| key.contains("/file/"));
+            files.map(|key| ground.store.object(&key).metadata().map(|file| file.len()).map_err(Failure::of("size a file"))).sum()
+        };
+        let mut rng = fastrand::Rng::with_seed(1);
+        let mut write = async |scene: &Scene, count: usize| {
+            let mut client = scene.client(Door::Plain, 0);
+            for _ in 0..count {
+                let (key, mut value) = (rng.u64(..), vec![0; VALUE_BYTES]);
+                rng.fill(&mut value);
+                wait::until(WRITE_DEADLINE, "a value is set", async || client.ask(redis::cmd("SET").arg(key).arg(&value)).await).await?;
+            }
+            Ok::<(), Failure>(())
+        };
+        scene.cluster.bootstrap_archived().await?;
+        write(scene, bytes / VALUE_BYTES).await?;
+        scene.cluster.checkpoint_all().await?;
+        let (whole, mut keepers) = (stored_bytes()?, BTreeMap::new());
+        for shard in scene.cluster.shards() {
+            keepers.insert(shard, scene.cluster.leader_now(shard).await?.0);
+        }
+        for node in scene.cluster.indexes() {
+            scene.cluster.shut_down(node).await?;
+            scene.cluster.restart(node).await?;
+            scene.cluster.until_whole().await?;
+        }
+        scene.cluster.until_published().await?;
+        write(scene, 8).await?;
+        let mut moved = 0;
+        for (shard, keeper) in keepers {
+            if scene.cluster.leader_now(shard).await?.0 == keeper {
+                scene.cluster.order(keeper, OrderKind::EvictLeaders { for_millis: 1_000 }).await.map_err(Failure::Broken)?;
+            }
+            moved += usize::from(scene.cluster.until_whole().await?.leader(shard).is_some_and(|(leader, _)| leader != keeper));
+        }
+        scene.cluster.checkpoint_all().await?;
+        let new = stored_bytes()? - whole;
+        say(format!("checkpoint after a rolling restart: first={whole} new={new} bytes, moved_leaders={moved}"));
+        Failure::unless(moved > 0 && new > 0 && new * 20 < whole, || format!("{new} of {whole} bytes, {moved} leaders moved"))?;
+        super::archive::is_sound_but_for_orphans(scene).await
+    })
 }

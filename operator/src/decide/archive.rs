@@ -116,6 +116,9 @@ pub(super) fn go_on(seen: &Observation, life: &Life, epoch: Epoch, parts: Option
     for (pod, report) in view::ours(seen, life) {
         say(seen, pod, report, decision);
     }
+    if let Some(message) = failing_checkpoint(seen, life) {
+        status::problem(seen, &mut decision.status, ErrorClass::CheckpointFailing, message, true);
+    }
     // From a store without the archive nothing can be restored, whatever was true of another one.
     let is_missing = decision.status.problems.iter().any(|problem| problem.class == ErrorClass::ArchiveMissing);
     let old = decision.status.recovery.take().filter(|_| !is_missing);
@@ -179,6 +182,18 @@ fn say(seen: &Observation, pod: &str, report: &Report, decision: &mut Decision) 
             status::problem(seen, status, class, message, class != ErrorClass::VolumesBehind);
         }
     }
+}
+
+/// How long a checkpoint may fail before that is a problem of the cluster, in milliseconds.
+const CHECKPOINT_FAILING_MILLIS: u64 = 60_000;
+
+/// Why a checkpoint keeps failing on a node whose log reaches the bucket.
+fn failing_checkpoint(seen: &Observation, life: &Life) -> Option<String> {
+    let archiving = view::ours(seen, life).filter(|(_, report)| report.archive.as_ref().is_some_and(|archive| archive.problem.is_none()));
+    archiving.flat_map(|(_, report)| &report.shards).find_map(|shard| {
+        let problem = shard.checkpointing.as_ref()?.problem.as_ref().filter(|problem| problem.millis >= CHECKPOINT_FAILING_MILLIS)?;
+        Some(format!("the checkpoint of shard {} keeps failing: {}", shard.shard, problem.message))
+    })
 }
 
 /// What to do where volumes were rolled back.

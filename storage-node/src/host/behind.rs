@@ -233,7 +233,10 @@ impl<T> Host<T> {
         open.behind_until_ms = Some(archived_until_ms);
         tier.tell(ArchiveEvent::Halt);
         let shards: Vec<ShardId> = self.replicas.keys().copied().collect();
-        shards.into_iter().for_each(|shard| self.abandon_checkpoint(shard));
+        for shard in shards {
+            self.abandon_checkpoint(shard);
+            self.end_job(shard);
+        }
     }
 
     /// Whether these volumes are known to lack what the archive holds.

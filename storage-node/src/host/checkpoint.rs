@@ -1,38 +1,36 @@
 //! Checkpoints of the shards that this node leads: asked for by order, by the archive's gaps, by time, or by the growth of the log.
 //!
 //! ```text
-//! wanted ─► hard links and checksums ─► upload what is new ─► agree in the shard ─► write the document ─► it counts
+//! wanted ─► ask the keeper ─► its offer ─► agree in the shard ─► write the document ─► it counts
 //! ```
 //!
-//! A checkpoint covers the moment at which its files were linked: every write acknowledged before was applied here, and its document counts only if
-//! this node still led when the shard agreed. Leadership lost, the attempt is dropped; what it uploaded is named by nobody.
+//! The keeper is the member that made the last checkpoint; without one it is the leader. A checkpoint covers the moment at which the leader began to
+//! ask, if it holds all that the leader had applied then: its document counts only if this node still led when the shard agreed.
+
+mod keeper;
+
+pub use keeper::KeeperAnswer;
 
 use super::{
-    Host,
-    event::Effect,
-    files::{FilesDone, FilesWork},
+    Host, PeerMessage,
+    files::FilesDone,
     log_growth::LogGrowth,
     replica::Replica,
     restore::problem_of,
     tier::{Machine, Tier},
 };
-use crate::{agreement::AgreementKind, descriptor::Applied, limits};
+use crate::{agreement::AgreementKind, limits};
 use bytes::Bytes;
+use keeper::{Jobs, keeper_of, next_number};
 use std::collections::BTreeMap;
-use strata_base::{
-    ShardId, StoreId,
-    planted::{Mistake, planted},
+use strata_base::{ShardId, StoreId};
+use strata_engine::tier::{
+    Cut,
+    archive::ArchiveEvent,
+    checkpoint::{Checkpoint, CheckpointEffect, CheckpointEvent},
+    documents::{CheckpointDocument, Document},
 };
-use strata_engine::{
-    objects::ErrorClass,
-    tier::{
-        Cut,
-        archive::ArchiveEvent,
-        checkpoint::{Checkpoint, CheckpointEffect, CheckpointEvent, CheckpointRequest, LocalFile},
-        documents::{CheckpointDocument, Document, FileDocument},
-    },
-};
-use strata_node_api::{Answer, CheckpointReport, Checkpointing, ObjectProblem, RefusalClass, ShardOrigin};
+use strata_node_api::{Answer, CheckpointReport, Checkpointing, RefusalClass, ShardOrigin};
 
 /// The checkpoints of a node.
 #[derive(Default)]
@@ -44,9 +42,8 @@ pub(super) struct Checkpoints {
     runs: BTreeMap<ShardId, Run>,
     /// The last one that reads back.
     written: BTreeMap<ShardId, Written>,
-    /// Attempts that failed since the last that was written.
-    failed: BTreeMap<ShardId, Failed>,
     growth: LogGrowth,
+    jobs: Jobs,
 }
 
 /// What is known of a checkpoint that reads back. Its document names every file, so it is not read again for a report.
@@ -60,22 +57,32 @@ struct Written {
     bytes: u64,
 }
 
-/// Why there is no checkpoint yet.
-struct Failed {
-    reason: String,
-    since_ms: u64,
-    attempts: u64,
-    /// Not again before this moment, in monotonic milliseconds.
-    retry_ms: u64,
+/// A checkpoint under way, as the leader sees it.
+struct Run {
+    number: u64,
+    covers_ms: u64,
+    stage: Stage,
 }
 
-/// A checkpoint under way.
-struct Run {
-    attempt: u64,
-    covers_ms: u64,
-    machine: Option<Checkpoint>,
-    /// The document to agree on, and when it was last proposed.
-    proposal: Option<(u64, Bytes, Option<u64>)>,
+/// Times are monotonic milliseconds.
+enum Stage {
+    Asking(Asking),
+    Agreeing { document: Bytes, proposed_ms: Option<u64> },
+    Writing { attempt: u64, machine: Box<Checkpoint> },
+}
+
+struct Asking {
+    keeper: StoreId,
+    min_index: u64,
+    ask_ms: u64,
+    /// When the keeper last gave no cause for doubt.
+    trusted_ms: u64,
+    progress: Checkpointing,
+}
+
+/// How long a leader waits for a keeper that is silent or failing, in milliseconds: about as long as it would take to upload all files itself.
+fn patience_ms(bytes: u64) -> u64 {
+    (bytes / (limits::KEEPER_PATIENCE_BYTES_PER_SECOND / 1_000)).clamp(limits::KEEPER_PATIENCE_MILLIS_MIN, limits::CHECKPOINT_STALL_MILLIS)
 }
 
 impl<T> Host<T> {
@@ -118,6 +125,7 @@ impl<T> Host<T> {
         if !self.may_write_objects() || self.is_behind() {
             return;
         }
+        self.run_jobs();
         let is_time_to_look = self.tick.is_multiple_of(limits::CHECKPOINT_LOOK_TICKS);
         if let Some(open) = self.tier.as_mut().and_then(|tier| tier.open.as_mut()).filter(|_| is_time_to_look) {
             open.checkpoints.growth.look(self.replicas.values().map(|replica| (replica.shard, last_number(replica))));
@@ -130,16 +138,20 @@ impl<T> Host<T> {
                 self.want_by_interval(shard);
                 self.force_by_log_objects(shard);
             }
-            let Some(open) = self.open() else { return };
-            match open.checkpoints.runs.get(&shard).map(|run| run.attempt) {
-                Some(attempt) => {
-                    self.settle_proposal(shard);
-                    self.step_checkpoint(shard, attempt, CheckpointEvent::Tick);
-                }
-                None if self.may_begin(shard) => self.begin_checkpoint(shard),
+            if self.run_of(shard).is_none() && self.may_begin(shard) {
+                self.begin_checkpoint(shard);
+            }
+            match self.run_of(shard).map(|run| &run.stage) {
+                Some(Stage::Asking(_)) => self.ask_keeper(shard),
+                Some(Stage::Agreeing { .. }) => self.settle_proposal(shard),
+                Some(&Stage::Writing { attempt, .. }) => self.step_checkpoint(shard, attempt, CheckpointEvent::Tick),
                 None => {}
             }
         }
+    }
+
+    fn run_of(&mut self, shard: ShardId) -> Option<&mut Run> {
+        self.open()?.checkpoints.runs.get_mut(&shard)
     }
 
     fn want_by_interval(&mut self, shard: ShardId) {
@@ -203,28 +215,17 @@ impl<T> Host<T> {
     }
 
     fn begin_checkpoint(&mut self, shard: ShardId) {
-        let (now_ms, monotonic_ms) = (self.now_ms(), self.now.monotonic_ms);
+        let (own, now_ms, monotonic_ms) = (self.stores.identity.store, self.now_ms(), self.now.monotonic_ms);
         let covered = self.report_checkpoint(shard).map_or(0, |known| known.covers_millis);
-        let Some(replica) = self.replicas.get(&shard) else { return };
-        let Some(tier) = &mut self.tier else { return };
-        let attempt = tier.next_attempt();
-        let Some(open) = &mut tier.open else { return };
+        let (Some(replica), Some(Tier { open: Some(open), .. })) = (self.replicas.get(&shard), &mut self.tier) else { return };
         let checkpoints = &mut open.checkpoints;
-        if checkpoints.runs.len() >= limits::CHECKPOINTS_MAX
-            || checkpoints.failed.get(&shard).is_some_and(|failed| failed.retry_ms > monotonic_ms)
-        {
-            return;
-        }
         let written = checkpoints.written.get(&shard).filter(|written| Some(written.number) == last_number(replica));
-        if written.is_none()
-            && let Some(document) = last_document(replica)
-        {
-            // An earlier leader may have agreed on it and gone before it was written.
-            let covers_ms = document.at.hlc.millis();
-            let machine = Checkpoint::resume(tier.settings.place.clone(), &tier.settings.layout, document);
-            let run = Run { attempt, covers_ms, machine: Some(machine), proposal: None };
-            checkpoints.runs.insert(shard, run);
-            return self.step_checkpoint(shard, attempt, CheckpointEvent::Tick);
+        if written.is_none() && last_number(replica).is_some() {
+            // An earlier leader may have agreed on it and gone before it was written. Documents are long, so they take turns.
+            if checkpoints.runs.values().filter(|run| matches!(run.stage, Stage::Writing { .. })).count() < limits::CHECKPOINTS_MAX {
+                self.write_agreed(shard, 0);
+            }
+            return;
         }
         let is_forced = checkpoints.forced.contains_key(&shard);
         if checkpoints.forced.get(&shard).is_some_and(|above| *above > replica.applied.index) {
@@ -239,19 +240,72 @@ impl<T> Host<T> {
             // The last one covers the moment as soon as the quorum has confirmed that nothing was written up to it.
             return;
         }
-        let Some(tablet) = replica.tablet.clone().filter(|tablet| tablet.attachment().is_none()) else { return };
-        checkpoints.runs.insert(shard, Run { attempt, covers_ms: now_ms, machine: None, proposal: None });
-        let source = source(self.stores.identity.store, replica);
-        let previous = last_document(replica).filter(|document| document.source == source);
-        let known = previous.map(|previous| trusted_files(previous, now_ms)).unwrap_or_default();
-        self.effects.push(Effect::Files(FilesWork::Checkpoint { shard, attempt, tablet, known }));
+        if replica.tablet.as_ref().is_none_or(|tablet| tablet.attachment().is_some()) {
+            return;
+        }
+        let keeper = last_document(replica).and_then(|last| keeper_of(replica, &last)).unwrap_or(own);
+        let progress = Checkpointing { done_bytes: 0, total_bytes: 0, problem: None };
+        let asking = Asking { keeper, min_index: replica.applied.index, ask_ms: 0, trusted_ms: monotonic_ms, progress };
+        checkpoints.runs.insert(shard, Run { number: next_number(replica), covers_ms: now_ms, stage: Stage::Asking(asking) });
+    }
+
+    /// Repeats the request, since messages are lost and keepers restart.
+    fn ask_keeper(&mut self, shard: ShardId) {
+        let (own, now_ms) = (self.stores.identity.store, self.now.monotonic_ms);
+        let next = self.replicas.get(&shard).map(|replica| next_number(replica));
+        let Some(open) = self.open() else { return };
+        let (is_store_failing, bytes) = (open.is_failing(), open.checkpoints.written.get(&shard).map_or(0, |written| written.bytes));
+        let Some(Run { number, stage: Stage::Asking(asking), .. }) = open.checkpoints.runs.get_mut(&shard) else { return };
+        if next != Some(*number) {
+            // An earlier leader's document of this number came first.
+            return self.end_checkpoint(shard);
+        }
+        if is_store_failing {
+            asking.trusted_ms = now_ms;
+        } else if now_ms - asking.trusted_ms >= patience_ms(bytes) {
+            asking.keeper = own;
+        }
+        if asking.keeper == own || asking.ask_ms <= now_ms {
+            asking.ask_ms = now_ms + limits::KEEPER_ASK_MILLIS;
+            let (keeper, ask) = (asking.keeper, PeerMessage::CheckpointAsk { shard, number: *number, min_index: asking.min_index });
+            self.tell_store(keeper, ask);
+        }
+    }
+
+    /// Sends a message; one for this node arrives at once.
+    fn tell_store(&mut self, to: StoreId, message: PeerMessage) {
+        if to == self.stores.identity.store { self.on_message(to, message) } else { self.queue_message(to, message) }
+    }
+
+    pub(super) fn on_checkpoint_answer(&mut self, from: StoreId, shard: ShardId, number: u64, answer: KeeperAnswer) {
+        let (own, now_ms) = (self.stores.identity.store, self.now.monotonic_ms);
+        let Some(run) = self.run_of(shard).filter(|run| run.number == number) else { return };
+        let Stage::Asking(asking) = &mut run.stage else { return };
+        match answer {
+            _ if asking.keeper != from => {}
+            KeeperAnswer::Declined => asking.keeper = own,
+            KeeperAnswer::Working(progress) => {
+                asking.trusted_ms = if progress.problem.is_none() { now_ms } else { asking.trusted_ms };
+                asking.progress = progress;
+            }
+            KeeperAnswer::Offer(document) => {
+                let offered = CheckpointDocument::decode(&document).ok();
+                let Some(offered) = offered.filter(|offered| (offered.shard, offered.number) == (shard, number)) else { return };
+                // It was begun for an earlier leader. It saves most of the next upload, but does not cover this leader's moment.
+                if offered.at.index < asking.min_index {
+                    run.covers_ms = 0;
+                }
+                run.stage = Stage::Agreeing { document, proposed_ms: None };
+                self.settle_proposal(shard);
+            }
+        }
     }
 
     pub(super) fn on_files(&mut self, done: FilesDone) {
         match done {
-            FilesDone::Checkpointed { shard, attempt, result } => self.on_checkpointed(shard, attempt, result),
+            FilesDone::Checkpointed { shard, attempt, result } => self.on_linked(shard, attempt, result),
             FilesDone::CheckpointRead { shard, attempt, name, offset, bytes } => {
-                self.step_checkpoint(shard, attempt, CheckpointEvent::FileRead { name, offset, bytes });
+                self.step_upload(shard, attempt, CheckpointEvent::FileRead { name, offset, bytes });
             }
             FilesDone::Digested { shard, index, result } => self.on_digested(shard, index, result),
             FilesDone::Packed { shard, attempt, result } => self.on_packed(shard, attempt, result),
@@ -260,85 +314,52 @@ impl<T> Host<T> {
         }
     }
 
-    fn on_checkpointed(&mut self, shard: ShardId, attempt: u64, result: Result<(Vec<LocalFile>, Applied), String>) {
-        let is_current = self.open().and_then(|open| open.checkpoints.runs.get(&shard)).is_some_and(|run| run.attempt == attempt);
-        let (Some(replica), true) = (self.replicas.get(&shard), is_current) else {
-            return self.effects.push(Effect::Files(FilesWork::DropCheckpoint { shard, attempt }));
-        };
-        let (files, applied) = match result {
-            Ok(made) => made,
-            Err(reason) => return self.fail_checkpoint(shard, reason),
-        };
-        let applied = if planted(Mistake::CheckpointIndexLate) { replica.applied } else { applied };
-        let previous = last_document(replica);
-        let source = source(self.stores.identity.store, replica);
-        let nonce = u128::from(self.draws.u64(..)) << 64 | u128::from(self.draws.u64(..));
-        let Some(tier) = &mut self.tier else { return };
-        let Some(open) = &mut tier.open else { return };
-        let request = CheckpointRequest {
-            place: tier.settings.place.clone(),
-            layout: tier.settings.layout.clone(),
-            incarnation: open.first.incarnation,
-            shard,
-            number: previous.as_ref().map_or(0, |document| document.number + 1),
-            at: Cut { fork_epoch: 0, index: applied.index, term: applied.term, hlc: applied.hlc },
-            source,
-            files,
-            previous,
-            nonce,
-            part_bytes: tier.settings.part_bytes,
-        };
-        if let Some(run) = open.checkpoints.runs.get_mut(&shard) {
-            run.machine = Some(Checkpoint::new(request));
+    /// Proposes the offered document, or notices that the shard agreed on it, or on another one.
+    fn settle_proposal(&mut self, shard: ShardId) {
+        let now_ms = self.now.monotonic_ms;
+        let agreed = self.replicas.get(&shard).and_then(|replica| replica.agreed.get(&AgreementKind::Checkpoint).cloned());
+        let Some(Run { number, covers_ms, stage: Stage::Agreeing { document, proposed_ms } }) = self.run_of(shard) else { return };
+        let (number, covers_ms, document, proposed_ms) = (*number, *covers_ms, document.clone(), *proposed_ms);
+        match agreed {
+            Some(agreed) if agreed.number == number && agreed.document == document => self.write_agreed(shard, covers_ms),
+            // An earlier leader's document of this number came first.
+            Some(agreed) if agreed.number >= number => self.end_checkpoint(shard),
+            _ if proposed_ms.is_none_or(|at| now_ms.saturating_sub(at) >= limits::COMMAND_DEADLINE_MILLIS) => {
+                let proposed_ms = self.propose_agreement(shard, AgreementKind::Checkpoint, number, document.clone()).then_some(now_ms);
+                if let Some(run) = self.run_of(shard) {
+                    run.stage = Stage::Agreeing { document, proposed_ms };
+                }
+            }
+            _ => {}
         }
+    }
+
+    /// Writes the document that the shard agreed on last.
+    fn write_agreed(&mut self, shard: ShardId, covers_ms: u64) {
+        let (Some(document), Some(tier)) = (self.replicas.get(&shard).and_then(|replica| last_document(replica)), &mut self.tier) else {
+            return;
+        };
+        let (attempt, number, covers_ms) = (tier.next_attempt(), document.number, covers_ms.max(document.at.hlc.millis()));
+        let machine = Box::new(Checkpoint::resume(tier.settings.place.clone(), &tier.settings.layout, document));
+        let Some(open) = &mut tier.open else { return };
+        open.checkpoints.runs.insert(shard, Run { number, covers_ms, stage: Stage::Writing { attempt, machine } });
         self.step_checkpoint(shard, attempt, CheckpointEvent::Tick);
     }
 
     pub(super) fn step_checkpoint(&mut self, shard: ShardId, attempt: u64, event: CheckpointEvent) {
         let now_ms = self.now.monotonic_ms;
-        let run = self.open().and_then(|open| open.checkpoints.runs.get_mut(&shard)).filter(|run| run.attempt == attempt);
-        let Some(machine) = run.and_then(|run| run.machine.as_mut()) else { return };
-        for effect in machine.step(now_ms, event) {
+        let effects = match self.run_of(shard).map(|run| &mut run.stage) {
+            Some(Stage::Writing { attempt: current, machine }) if *current == attempt => machine.step(now_ms, event),
+            _ => return,
+        };
+        for effect in effects {
             match effect {
                 CheckpointEffect::Call(call) => self.call(Machine::Checkpoint(shard, attempt), call),
-                CheckpointEffect::ReadFile { name, offset, length } => {
-                    self.effects.push(Effect::Files(FilesWork::ReadCheckpoint { shard, attempt, name, offset, length }));
-                }
-                CheckpointEffect::Propose { number, bytes, .. } => {
-                    if let Some(run) = self.open().and_then(|open| open.checkpoints.runs.get_mut(&shard)) {
-                        run.proposal = Some((number, bytes, None));
-                    }
-                    self.settle_proposal(shard);
-                }
                 CheckpointEffect::Written(document) => return self.checkpoint_written(shard, &document),
-                CheckpointEffect::Failed(reason) => return self.fail_checkpoint(shard, reason),
-            }
-        }
-    }
-
-    /// Proposes a document that is ready, or notices that the shard agreed on it, or on another one.
-    fn settle_proposal(&mut self, shard: ShardId) {
-        let now_ms = self.now.monotonic_ms;
-        let agreed = self.replicas.get(&shard).and_then(|replica| replica.agreed.get(&AgreementKind::Checkpoint).cloned());
-        let Some(run) = self.open().and_then(|open| open.checkpoints.runs.get_mut(&shard)) else { return };
-        let Some((number, document, proposed_ms)) = run.proposal.clone() else { return };
-        let attempt = run.attempt;
-        match agreed {
-            Some(agreed) if agreed.number == number && agreed.document == document => {
-                run.proposal = None;
-                self.step_checkpoint(shard, attempt, CheckpointEvent::Agreed);
-            }
-            // An earlier leader's document of this number came first.
-            Some(agreed) if agreed.number >= number => self.end_checkpoint(shard),
-            _ if proposed_ms.is_none_or(|at| now_ms.saturating_sub(at) >= limits::COMMAND_DEADLINE_MILLIS) => {
-                run.proposal = Some((number, document.clone(), Some(now_ms)));
-                if !self.propose_agreement(shard, AgreementKind::Checkpoint, number, document.clone())
-                    && let Some(run) = self.open().and_then(|open| open.checkpoints.runs.get_mut(&shard))
-                {
-                    run.proposal = Some((number, document, None));
+                CheckpointEffect::ReadFile { .. } | CheckpointEffect::Propose { .. } | CheckpointEffect::Failed(_) => {
+                    unreachable!("the keeper has uploaded the files")
                 }
             }
-            _ => {}
         }
     }
 
@@ -350,35 +371,25 @@ impl<T> Host<T> {
         open.checkpoints.forced.retain(|forced, above| *forced != shard || *above > document.at.index);
         let written = Written { number: document.number, covers_ms: run.covers_ms, at: document.at, bytes: document.size() };
         open.checkpoints.written.insert(shard, written);
-        open.checkpoints.failed.remove(&shard);
         tier.tell(ArchiveEvent::Checkpointed { shard, at: document.at });
         self.end_checkpoint(shard);
     }
 
-    /// The attempt is given up; another one follows after a pause.
-    fn fail_checkpoint(&mut self, shard: ShardId, reason: String) {
-        let now_ms = self.now.monotonic_ms;
-        if let Some(open) = self.open() {
-            let (since_ms, attempts) = open.checkpoints.failed.get(&shard).map_or((now_ms, 0), |before| (before.since_ms, before.attempts));
-            let retry_ms = now_ms + limits::CHECKPOINT_RETRY_MILLIS;
-            open.checkpoints.failed.insert(shard, Failed { reason, since_ms, attempts: attempts + 1, retry_ms });
-        }
-        self.end_checkpoint(shard);
-    }
-
     fn end_checkpoint(&mut self, shard: ShardId) {
-        let Some(run) = self.open().and_then(|open| open.checkpoints.runs.remove(&shard)) else { return };
-        self.effects.push(Effect::Files(FilesWork::DropCheckpoint { shard, attempt: run.attempt }));
+        if let Some(open) = self.open() {
+            open.checkpoints.runs.remove(&shard);
+        }
     }
 
-    /// Leadership is lost: the next leader begins anew, if it is asked.
+    /// Leadership is lost. An upload goes on if the next leader will ask for it.
     pub(super) fn abandon_checkpoint(&mut self, shard: ShardId) {
-        self.end_checkpoint(shard);
-        if let Some(open) = self.open() {
-            open.checkpoints.failed.remove(&shard);
-            open.checkpoints.written.remove(&shard);
-            open.checkpoints.wanted.remove(&shard);
-            open.checkpoints.forced.remove(&shard);
+        let Some(checkpoints) = self.open().map(|open| &mut open.checkpoints) else { return };
+        checkpoints.runs.remove(&shard);
+        checkpoints.written.remove(&shard);
+        checkpoints.wanted.remove(&shard);
+        checkpoints.forced.remove(&shard);
+        if checkpoints.jobs.get(&shard).is_some_and(|job| !job.is_incremental) {
+            self.end_job(shard);
         }
     }
 
@@ -396,30 +407,25 @@ impl<T> Host<T> {
         is_last.then(|| CheckpointReport { number, at, covers_millis: closed_ms.max(covers_ms).max(hlc.millis()), bytes })
     }
 
-    pub(super) fn report_checkpointing(&self, shard: ShardId) -> Option<Checkpointing> {
-        let checkpoints = &self.tier.as_ref()?.open.as_ref()?.checkpoints;
-        let machine = checkpoints.runs.get(&shard).and_then(|run| run.machine.as_ref());
-        let failed = checkpoints.failed.get(&shard).map(|failed| ObjectProblem {
-            class: ErrorClass::Internal.name().to_owned(),
-            message: format!("a checkpoint cannot be made on this node: {}", failed.reason),
-            millis: self.now.monotonic_ms.saturating_sub(failed.since_ms),
-            attempts: failed.attempts,
-        });
-        if failed.is_none() && !checkpoints.runs.contains_key(&shard) {
-            return None;
-        }
-        let (done_bytes, total_bytes) = machine.map_or((0, 0), Checkpoint::progress);
-        let store = machine.and_then(Checkpoint::problem).map(problem_of);
-        Some(Checkpointing { done_bytes, total_bytes, problem: store.or(failed) })
+    /// The age of the oldest state that the checkpoints of led shards hold, and the interval that should bound it; both in milliseconds.
+    pub fn checkpoint_age(&self) -> Option<(u64, u64)> {
+        let interval_ms = self.tier.as_ref().filter(|tier| tier.open.is_some())?.settings.checkpoint_interval_ms.unwrap_or(0);
+        let covers_ms = |replica: &Replica<T>| match self.report_checkpoint(replica.shard) {
+            Some(report) => report.covers_millis,
+            None => last_document(replica).map_or(self.started.wall_ms, |document| document.at.hlc.millis()),
+        };
+        let oldest_ms = self.replicas.values().filter(|replica| replica.is_serving()).map(|replica| covers_ms(replica)).min()?;
+        Some((self.now_ms().saturating_sub(oldest_ms), interval_ms))
     }
-}
 
-/// The files of the previous checkpoint that need not be read again. Each file has its moment in the week, and is verified by the first checkpoint
-/// after it. So disks are scrubbed evenly, and no restart forgets how far that was.
-fn trusted_files(previous: CheckpointDocument, now_ms: u64) -> Vec<LocalFile> {
-    let week = |file: &FileDocument, ms: u64| (ms + u64::from(file.crc32)) / limits::SCRUB_PERIOD_MILLIS;
-    let trusted = previous.files.into_iter().filter(|file| week(file, previous.at.hlc.millis()) == week(file, now_ms));
-    trusted.map(|file| LocalFile { name: file.name, size: file.size, crc32: file.crc32 }).collect()
+    pub(super) fn report_checkpointing(&self, shard: ShardId) -> Option<Checkpointing> {
+        let problem = match &self.tier.as_ref()?.open.as_ref()?.checkpoints.runs.get(&shard)?.stage {
+            Stage::Asking(asking) => return Some(asking.progress.clone()),
+            Stage::Agreeing { .. } => None,
+            Stage::Writing { machine, .. } => machine.problem().map(problem_of),
+        };
+        Some(Checkpointing { done_bytes: 0, total_bytes: 0, problem })
+    }
 }
 
 /// The number of the document that the shard agreed on last.
@@ -430,33 +436,4 @@ fn last_number<T>(replica: &Replica<T>) -> Option<u64> {
 /// That document; it may be long.
 fn last_document<T>(replica: &Replica<T>) -> Option<CheckpointDocument> {
     CheckpointDocument::decode(&replica.agreed.get(&AgreementKind::Checkpoint)?.document).ok()
-}
-
-/// Which tablet it is: file names mean the same file only within one.
-fn source<T>(store: StoreId, replica: &Replica<T>) -> String {
-    format!("{store}/{}/{}", replica.shard, replica.generation)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use strata_base::{Hlc, IncarnationId};
-    use strata_engine::tier::layout::ObjectId;
-
-    #[test]
-    fn a_week_of_checkpoints_reads_each_file_once_and_few_at_a_time() {
-        const CHECKPOINTS: u64 = 28;
-        let mut rng = fastrand::Rng::with_seed(1);
-        let file = |nth: u128| FileDocument { name: format!("{nth}.sst"), object: ObjectId(nth), size: 1, crc32: rng.u32(..) };
-        let files: Vec<FileDocument> = (0..1_000).map(file).collect();
-        let moment_ms = |nth: u64| 1_700_000_000_000 + nth * limits::SCRUB_PERIOD_MILLIS / CHECKPOINTS;
-        let read = |nth: u64| {
-            let (at, files) = (Cut { hlc: Hlc::from_millis(moment_ms(nth)), ..Cut::default() }, files.clone());
-            let (incarnation, shard) = (IncarnationId(1), ShardId(1));
-            let previous = CheckpointDocument { incarnation, shard, number: nth, at, source: String::new(), files, manifest: None };
-            1_000 - trusted_files(previous, moment_ms(nth + 1)).len()
-        };
-        let counts: Vec<usize> = (0..CHECKPOINTS).map(read).collect();
-        assert!(counts.iter().sum::<usize>() == 1_000 && counts.iter().all(|count| *count < 70), "{counts:?}");
-    }
 }

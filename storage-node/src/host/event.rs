@@ -1,6 +1,7 @@
 //! What a host is told, and what it asks for.
 
 use super::{
+    checkpoint::KeeperAnswer,
     cold::{ColdRead, ColdReturn, Grant},
     files::{FilesDone, FilesWork},
     making::{Made, Making},
@@ -221,6 +222,24 @@ pub enum PeerMessage {
     VolumesBehind {
         /// When the last archived entry was written, in milliseconds since the Unix epoch.
         archived_until_ms: u64,
+    },
+    /// The leader of a shard wants a checkpoint of the receiver's tablet.
+    CheckpointAsk {
+        /// The shard.
+        shard: ShardId,
+        /// The number of its document.
+        number: u64,
+        /// It shall hold all entries up to this one.
+        min_index: u64,
+    },
+    /// How far that checkpoint is.
+    CheckpointAnswer {
+        /// The shard.
+        shard: ShardId,
+        /// The number of its document.
+        number: u64,
+        /// What the keeper says.
+        answer: KeeperAnswer,
     },
     /// Somebody published something: it is for the connections of the receiver, and no matter of its host.
     Published(Publication),

@@ -26,6 +26,8 @@ impl<T> Host<T> {
             }
             PeerMessage::ArchiveEnds { ends } => self.note_ends(ends.into_iter().collect()),
             PeerMessage::VolumesBehind { archived_until_ms } => self.volumes_are_behind(archived_until_ms),
+            PeerMessage::CheckpointAsk { shard, number, min_index } => self.on_checkpoint_ask(from_store, shard, number, min_index),
+            PeerMessage::CheckpointAnswer { shard, number, answer } => self.on_checkpoint_answer(from_store, shard, number, answer),
             PeerMessage::Published(_) | PeerMessage::PublishedIn { .. } => {}
             PeerMessage::Tables { version, closed } => self.on_tables(from_store, version, &closed),
             PeerMessage::Catalog { incarnation, catalog } => self.on_catalog(incarnation, catalog),

@@ -79,6 +79,7 @@ pub(super) enum Machine {
     Publish,
     Ends(u64),
     Checkpoint(ShardId, u64),
+    Upload(ShardId, u64),
     Plan(u64),
     Fetch(u64),
     Backfill(u64),
@@ -140,6 +141,11 @@ impl Open {
     /// Whether another node has seen this process in a cluster document that this process has not found in its own store.
     pub(super) fn is_registered_elsewhere(&self) -> bool {
         self.is_registered && !self.archive.has_found_life()
+    }
+
+    /// Whether this node's own requests to the store fail.
+    pub(super) fn is_failing(&self) -> bool {
+        self.archive.problem().is_some()
     }
 
     /// How many log objects this process has uploaded.
@@ -281,6 +287,7 @@ impl<T> Host<T> {
             Machine::Publish => self.document_answered(id, answered),
             Machine::Ends(attempt) => self.step_ends(attempt, EndsEvent::Answered { id, answered }),
             Machine::Checkpoint(shard, attempt) => self.step_checkpoint(shard, attempt, CheckpointEvent::Answered { id, answered }),
+            Machine::Upload(shard, attempt) => self.step_upload(shard, attempt, CheckpointEvent::Answered { id, answered }),
             Machine::Plan(attempt) => self.step_plan(attempt, PlannerEvent::Answered { id, answered }),
             Machine::Fetch(attempt) => self.step_fetch(attempt, FetchEvent::Answered { id, answered }),
             Machine::Backfill(attempt) => self.step_backfill(attempt, FetchEvent::Answered { id, answered }),

@@ -231,6 +231,9 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
     // Clients wait for absent files, so these do not queue behind the checkpoint of another shard.
     let ((backfill_sender, backfill_receiver), backfill) = (crossbeam_channel::bounded(limits::EVENTS_MAX), files.clone());
     spawn("backfill", Box::new(move || backfill.run(&backfill_receiver)));
+    // Checksums of a whole tablet take minutes, in which the uploads of other shards go on.
+    let ((checksums_sender, checksums_receiver), checksums) = (crossbeam_channel::bounded(limits::EVENTS_MAX), files.clone());
+    spawn("checksums", Box::new(move || checksums.run(&checksums_receiver)));
     spawn("files", Box::new(move || files.run(&files_receiver)));
     let worker = SlowWorker { log, tablets, handle: handle.clone(), data_dir: around.data_dir.clone() };
     spawn("tablets", Box::new(move || worker.run(&slow_receiver)));
@@ -244,6 +247,7 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
         slow: slow_sender,
         files: files_sender,
         backfill: backfill_sender,
+        checksums: checksums_sender,
         pace,
         tickets: BTreeMap::new(),
         next_ticket: 0,
@@ -265,6 +269,7 @@ struct Looper {
     slow: Sender<Slow>,
     files: Sender<FilesWork>,
     backfill: Sender<FilesWork>,
+    checksums: Sender<FilesWork>,
     pace: Arc<Pace>,
     tickets: BTreeMap<u64, oneshot::Sender<Answer>>,
     next_ticket: u64,
@@ -412,6 +417,7 @@ impl Looper {
             }
             // A look only passes through, and must not wait for a checkpoint of terabytes.
             Effect::Files(work @ (FilesWork::Supply { .. } | FilesWork::Pack { .. })) => self.backfill.send(work).map_err(|_| gone(()))?,
+            Effect::Files(work @ FilesWork::Checkpoint { .. }) => self.checksums.send(work).map_err(|_| gone(()))?,
             Effect::Files(work) => self.files.send(work).map_err(|_| gone(()))?,
             Effect::Log(event) => write_line(&event),
             Effect::Publish(routes) => {

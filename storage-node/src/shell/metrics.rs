@@ -15,6 +15,8 @@ pub struct Scrape {
     is_ready: bool,
     /// Unlike the report, this counts the log of followed shards, too.
     is_archive_full: bool,
+    /// With the interval of checkpoints; both in milliseconds.
+    checkpoint_age: Option<(u64, u64)>,
     slowest_turn_micros: u64,
     counters: Arc<ClientCounters>,
     latencies: Histograms,
@@ -23,15 +25,23 @@ pub struct Scrape {
 impl Scrape {
     /// None where the event loop does not answer in time.
     pub async fn take(host: &HostHandle, counters: Arc<ClientCounters>) -> Option<Scrape> {
-        let (mut report, is_ready, is_archive_full) =
-            host.look(|host| (host.report(), host.unready().is_none(), host.is_archive_full())).await?;
+        let (mut report, is_ready, is_archive_full, checkpoint_age) =
+            host.look(|host| (host.report(), host.unready().is_none(), host.is_archive_full(), host.checkpoint_age())).await?;
         let routes = host.routes.borrow().clone();
         // A peer that was never heard has been silent since the start; one that left the cluster is no peer.
         let silence = |store| report.heard.iter().find(|heard| heard.store == store).map_or(report.uptime_millis, |heard| heard.millis_ago);
         let peers = routes.nodes().map(|node| node.store).filter(|store| *store != report.store);
         report.heard = peers.map(|store| Heard { store, millis_ago: silence(store) }).collect();
         let latencies = counters.latencies.collect(|shard| routes.by_shard(shard).is_some());
-        Some(Scrape { report, is_ready, is_archive_full, slowest_turn_micros: host.slowest_turn.micros(), counters, latencies })
+        Some(Scrape {
+            report,
+            is_ready,
+            is_archive_full,
+            checkpoint_age,
+            slowest_turn_micros: host.slowest_turn.micros(),
+            counters,
+            latencies,
+        })
     }
 
     fn sum(&self, of: fn(&ShardReport) -> u64) -> u64 {
@@ -185,6 +195,20 @@ pub const METRICS: &[Metric<Scrape>] = &[
     ),
     Metric::gauge("strata_archive_failing", &["class"], "1 while uploads to the archive fail, by class of the last error.", |node, out| {
         node.archive().iter().flat_map(|archive| &archive.problem).for_each(|problem| out.add(&[&problem.class], 1));
+    }),
+    Metric::gauge(
+        "strata_checkpoint_age_seconds",
+        &[],
+        "Age of the oldest last checkpoint, in shards that this node leads.",
+        |node, out| {
+            out.set(node.checkpoint_age.map(|(age_ms, _)| age_ms / 1_000));
+        },
+    ),
+    Metric::gauge("strata_checkpoint_interval_seconds", &[], "The configured time between checkpoints; 0 for none.", |node, out| {
+        out.set(node.checkpoint_age.map(|(_, interval_ms)| interval_ms / 1_000));
+    }),
+    Metric::gauge("strata_checkpoints_failing", &[], "Shards that this node leads whose checkpoint fails.", |node, out| {
+        out.set(node.archived(|shard| shard.checkpointing.as_ref()?.problem.as_ref().map(|_| 1)));
     }),
     Metric::gauge("strata_cold_keys", &[], "Keys whose values are in the bucket, in shards that this node leads.", |node, out| {
         out.set(node.archived(|shard| Some(shard.frozen?.keys)));

@@ -10,7 +10,7 @@ use super::{
     wire,
 };
 use crate::{
-    host::{Event, NotDone, PeerMessage},
+    host::{Event, KeeperAnswer, NotDone, PeerMessage},
     limits,
     routes::RouteTable,
 };
@@ -186,7 +186,9 @@ impl Outgoing {
         while bytes < limits::ENVELOPE_BYTES_MAX {
             if let Some(message) = self.taken.pop_front() {
                 bytes += match &message {
-                    PeerMessage::Raft { bytes, .. } => bytes.len(),
+                    PeerMessage::Raft { bytes, .. } | PeerMessage::CheckpointAnswer { answer: KeeperAnswer::Offer(bytes), .. } => {
+                        bytes.len()
+                    }
                     PeerMessage::Published(publication) | PeerMessage::PublishedIn { publication, .. } => publication.message.len(),
                     _ => 0,
                 };

@@ -1,8 +1,11 @@
 //! Between the host's messages and those of the protocol.
 
-use super::{proto, reply_codec};
+use super::{
+    proto::{self, checkpoint_answer::State},
+    reply_codec,
+};
 use crate::{
-    host::{HeardSighting, LeadTerm, Led, NotDone, Outcome, PeerMessage},
+    host::{HeardSighting, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage},
     limits,
     routes::Route,
 };
@@ -58,6 +61,12 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
             ends: ends.into_iter().map(|(shard, end)| end_to_wire(shard, end)).collect(),
         }),
         PeerMessage::VolumesBehind { archived_until_ms } => proto::message::Kind::VolumesBehind(proto::VolumesBehind { archived_until_ms }),
+        PeerMessage::CheckpointAsk { shard, number, min_index } => {
+            proto::message::Kind::CheckpointAsk(proto::CheckpointAsk { shard: shard.0, number, min_index })
+        }
+        PeerMessage::CheckpointAnswer { shard, number, answer } => {
+            proto::message::Kind::CheckpointAnswer(proto::CheckpointAnswer { shard: shard.0, number, state: answer_to_wire(answer) })
+        }
         PeerMessage::Published(Publication { is_sharded, channel, message }) => {
             proto::message::Kind::Published(proto::Publication { is_sharded, channel, message })
         }
@@ -118,6 +127,12 @@ pub fn from_wire(message: proto::Message) -> Option<PeerMessage> {
         }
         proto::message::Kind::ArchiveEnds(told) => PeerMessage::ArchiveEnds { ends: told.ends.into_iter().map(end_from_wire).collect() },
         proto::message::Kind::VolumesBehind(told) => PeerMessage::VolumesBehind { archived_until_ms: told.archived_until_ms },
+        proto::message::Kind::CheckpointAsk(ask) => {
+            PeerMessage::CheckpointAsk { shard: ShardId(ask.shard), number: ask.number, min_index: ask.min_index }
+        }
+        proto::message::Kind::CheckpointAnswer(told) => {
+            PeerMessage::CheckpointAnswer { shard: ShardId(told.shard), number: told.number, answer: answer_from_wire(told.state)? }
+        }
         proto::message::Kind::Published(proto::Publication { is_sharded, channel, message }) => {
             PeerMessage::Published(Publication { is_sharded, channel, message })
         }
@@ -132,6 +147,22 @@ pub fn from_wire(message: proto::Message) -> Option<PeerMessage> {
             incarnation: IncarnationId(told.incarnation),
             catalog: Arc::new(serde_json::from_slice(&told.json).ok()?),
         },
+    })
+}
+
+fn answer_to_wire(answer: KeeperAnswer) -> Option<State> {
+    match answer {
+        KeeperAnswer::Working(progress) => Some(State::Working(serde_json::to_vec(&progress).expect("progress is plain data").into())),
+        KeeperAnswer::Offer(document) => Some(State::Offer(document)),
+        KeeperAnswer::Declined => None,
+    }
+}
+
+fn answer_from_wire(state: Option<State>) -> Option<KeeperAnswer> {
+    Some(match state {
+        Some(State::Working(json)) => KeeperAnswer::Working(serde_json::from_slice(&json).ok()?),
+        Some(State::Offer(document)) => KeeperAnswer::Offer(document),
+        None => KeeperAnswer::Declined,
     })
 }
 

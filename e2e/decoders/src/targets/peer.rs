@@ -13,7 +13,7 @@ use strata_engine::tier::{Cut, layout::LifeId};
 use strata_kv::{Reply, pubsub::Publication};
 use strata_node::{
     clock::{ClusterClock, Moment},
-    host::{HeardSighting, LeadTerm, Led, NotDone, Outcome, PeerMessage},
+    host::{HeardSighting, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage},
     routes::{Route, RouteTable},
     shell::{
         forward,
@@ -150,6 +150,8 @@ fn envelope_samples() -> Vec<(&'static str, Vec<u8>)> {
         ("published_in", PeerMessage::PublishedIn { table: "features".into(), publication }),
         ("tables", PeerMessage::Tables { version: 4, closed: vec![shard] }),
         ("catalog", PeerMessage::Catalog { incarnation: IncarnationId(1), catalog: super::api::catalog().into() }),
+        ("checkpoint_ask", PeerMessage::CheckpointAsk { shard, number: 3, min_index: 40 }),
+        ("checkpoint_offer", PeerMessage::CheckpointAnswer { shard, number: 3, answer: KeeperAnswer::Offer("a document".into()) }),
         ("volumes_behind", PeerMessage::VolumesBehind { archived_until_ms: 1_700_000_000_000 }),
     ];
     let envelope = |messages: Vec<PeerMessage>| {

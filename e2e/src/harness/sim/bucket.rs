@@ -312,10 +312,10 @@ impl Simulation {
             self.judge_restored(*shard, &whole.map_or(tablet.clone(), |whole| whole));
         }
         let work = match work {
-            FilesWork::Checkpoint { shard, attempt, tablet, known } => {
+            FilesWork::Checkpoint { shard, attempt, tablet, known, scrubbed } => {
                 // What is not whole says so again when it is read.
                 let tablet = self.whole(node, shard, &tablet).unwrap_or(tablet);
-                FilesWork::Checkpoint { shard, attempt, tablet, known }
+                FilesWork::Checkpoint { shard, attempt, tablet, known, scrubbed }
             }
             work => work,
         };

@@ -292,6 +292,9 @@ impl Trace {
                 }
                 PeerMessage::ArchiveEnds { ends } => ends.iter().for_each(|(shard, end)| self.note((shard.0, end.index, end.term))),
                 PeerMessage::VolumesBehind { archived_until_ms } => self.note(*archived_until_ms),
+                PeerMessage::CheckpointAsk { shard, number, .. } | PeerMessage::CheckpointAnswer { shard, number, .. } => {
+                    self.note((shard.0, number));
+                }
                 PeerMessage::Tables { version, closed } => self.note((version, closed.len())),
                 PeerMessage::Catalog { catalog, .. } => self.note(catalog.version),
                 PeerMessage::Published(publication) | PeerMessage::PublishedIn { publication, .. } => self.note(&publication.channel),

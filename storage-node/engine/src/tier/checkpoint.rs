@@ -173,6 +173,8 @@ pub struct Checkpoint {
     ended: bool,
     problem: Option<ObjectError>,
     uploaded_bytes: u64,
+    /// Multipart uploads that were begun anew, by key and id.
+    replaced: Vec<(String, String)>,
 }
 
 impl Checkpoint {
@@ -233,6 +235,7 @@ impl Checkpoint {
             ended: false,
             problem: None,
             uploaded_bytes: 0,
+            replaced: Vec::new(),
         }
     }
 
@@ -244,6 +247,17 @@ impl Checkpoint {
     /// How many bytes of files it uploaded, and how many it has to upload in all.
     pub fn progress(&self) -> (u64, u64) {
         (self.uploaded_bytes, self.files.iter().map(|file| file.local.size).sum())
+    }
+
+    /// Ends it. Returns the requests that abort its unfinished multipart uploads; their answers do not matter.
+    pub fn abort(mut self) -> Vec<Call> {
+        let unfinished = self.files.into_iter().filter(|file| !file.done).filter_map(|file| Some((file.key, file.upload?)));
+        let abort = |(key, upload)| Call {
+            id: self.calls.begin(Ask::Document),
+            place: self.place.clone(),
+            request: Request::AbortUpload { key, upload },
+        };
+        self.replaced.into_iter().chain(unfinished).map(abort).collect()
     }
 
     /// Takes one event at `now_ms`, in milliseconds of a clock that never falls back.
@@ -413,7 +427,8 @@ impl Checkpoint {
         self.reading.retain(|_, (of, _)| *of != file);
         self.calls.retain(|ask| ask.file() != Some(file));
         let state = &mut self.files[file];
-        (state.upload, state.parts, state.read) = (None, BTreeMap::new(), BTreeMap::new());
+        self.replaced.extend(state.upload.take().map(|upload| (state.key.clone(), upload)));
+        (state.parts, state.read) = (BTreeMap::new(), BTreeMap::new());
         self.work.push_back(Work::Begin(file));
     }
 }

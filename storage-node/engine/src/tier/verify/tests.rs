@@ -76,7 +76,9 @@ fn a_sound_bucket_says_to_which_moment_it_can_be_restored() {
 fn a_lost_checkpoint_is_missing_and_the_later_ones_are_still_named() {
     for lost in 0..3 {
         let world = world();
-        (1..4).for_each(|number| world.put_checkpoint(1, 7, number, cut(0, 10 + number)));
+        for number in 1..4 {
+            world.put_checkpoint(1, 7, number, cut(0, 10 + number));
+        }
         let key = layout().key(Name::Checkpoint(IncarnationId(1), ShardId(7), lost));
         world.bucket.tamper(&key, |_| None);
         let report = verify(&world, Depth::Sizes, PerMille::default());

@@ -181,7 +181,9 @@ fn change_document(world: &World, change: impl FnOnce(&mut ClusterDocument)) {
 #[test]
 fn log_that_has_not_been_read_is_no_gap() {
     let world = with_a_quiet_shard();
-    SHARDS[..2].iter().for_each(|shard| world.put_checkpoint(1, *shard, 0, Cut { hlc: Hlc::from_millis(STEP_MS), ..cut(0, 1) }));
+    for shard in &SHARDS[..2] {
+        world.put_checkpoint(1, *shard, 0, Cut { hlc: Hlc::from_millis(STEP_MS), ..cut(0, 1) });
+    }
     let checkpoints = SHARDS[..2].iter().map(|shard| (ShardId(*shard), 0)).collect();
     let backup = Backup { name: "early".to_owned(), time_ms: HOUR_MS, recorded_ms: HOUR_MS, checkpoints, ..Backup::default() };
     change_document(&world, |document| document.retention = Some(Retention { backups: vec![backup], ..Retention::default() }));
