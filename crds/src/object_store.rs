@@ -52,6 +52,10 @@ pub struct KVObjectStoreSpec {
     /// name (virtual-host addressing). Default: true.
     #[serde(default = "default_path_style")]
     pub path_style: bool,
+    /// Whether multipart uploads go without CRC-32 headers. Set it for a store that refuses them. Strata still verifies every file that it
+    /// restores. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub omit_multipart_checksums: bool,
     /// Secret with the entries `accessKeyID` and `secretAccessKey`. Set exactly one of `credentialsSecretRef`, `webIdentity` and
     /// `ambientCredentials`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -139,6 +143,7 @@ pub enum EncryptionKind {
 }
 
 /// State of a bucket. The operator tests the bucket every 30 seconds by writing, reading, listing and deleting a small object.
+/// It tests multipart uploads once for each spec. A bucket with versioning is written to once an hour, and otherwise only listed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KVObjectStoreStatus {
@@ -157,7 +162,7 @@ pub struct KVObjectStoreStatus {
     /// Why the last test of the bucket failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<Problem>,
-    /// The condition `Ready`.
+    /// The condition `Ready`, and `Versioned` for a bucket that keeps old versions of objects.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }

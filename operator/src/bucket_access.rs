@@ -116,7 +116,13 @@ pub fn decide(spec: &KVObjectStoreSpec, found: &Found, namespace: &str, grants: 
     });
     let ca = spec.ca_secret_ref.as_ref().map(|secret| entry(secret, CA)).transpose()?;
     let version = found.secrets.values().map(|(_, version)| version.as_str()).collect::<Vec<_>>().join(",");
-    let options = S3Options { ca, is_virtual_host: !spec.path_style, encryption };
+    let options = S3Options {
+        ca,
+        is_virtual_host: !spec.path_style,
+        encryption,
+        omits_multipart_checksums: spec.omit_multipart_checksums,
+        object_bytes_max: Some(crate::limits::OBJECT_BYTES_MAX),
+    };
     Ok(Access { place, region: spec.region.clone(), credentials, options, granted, version })
 }
 

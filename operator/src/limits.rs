@@ -93,6 +93,9 @@ pub const INQUIRY_IDLE_SECONDS_MAX: i64 = 60;
 /// How often a bucket is probed that answers.
 pub const PROBE_PERIOD: Duration = Duration::from_secs(30);
 
+/// The largest object that the operator reads whole, in bytes. A checkpoint document of terabytes takes about 11 MB.
+pub const OBJECT_BYTES_MAX: u64 = 64 << 20;
+
 /// How often a bucket is probed that fails: a mended one is noticed within this time.
 pub const PROBE_PERIOD_FAILING: Duration = Duration::from_secs(10);
 

@@ -49,6 +49,9 @@ pub struct BucketArguments {
     /// Put the bucket into the host name of URLs, and not into the path.
     #[arg(long)]
     virtual_host: bool,
+    /// Send multipart uploads without CRC-32 headers, which some stores refuse.
+    #[arg(long)]
+    omit_multipart_checksums: bool,
     /// Server-side encryption that uploads ask for. Default: that of the bucket.
     #[arg(long, ignore_case = true)]
     encryption: Option<EncryptionKind>,
@@ -96,6 +99,7 @@ impl BucketArguments {
             ambient_credentials: self.ambient_credentials || base.ambient_credentials,
             ca_file: self.ca_file.clone().or(base.ca_file),
             virtual_host: self.virtual_host || base.virtual_host,
+            omit_multipart_checksums: self.omit_multipart_checksums || base.omit_multipart_checksums,
             encryption: self.encryption.or(base.encryption),
             kms_key_id: self.kms_key_id.clone().or(base.kms_key_id),
             ..base

@@ -336,6 +336,7 @@ const OVERRIDES: &[(&str, &str)] = &[
     ("ARCHIVE_AMBIENT_CREDENTIALS", "archive.ambient_credentials"),
     ("ARCHIVE_CA_FILE", "archive.ca_file"),
     ("ARCHIVE_VIRTUAL_HOST", "archive.virtual_host"),
+    ("ARCHIVE_OMIT_MULTIPART_CHECKSUMS", "archive.omit_multipart_checksums"),
     ("ARCHIVE_ENCRYPTION", "archive.encryption"),
     ("ARCHIVE_KMS_KEY_ID", "archive.kms_key_id"),
     ("ARCHIVE_FLUSH_INTERVAL_MILLIS", "archive.flush_interval_millis"),
@@ -353,6 +354,7 @@ const NUMBERS: &[&str] = &["_bytes", "_millis", "_seconds", "_one_in", "connecti
 /// The keys that hold `true` or `false`.
 const SWITCHES: &[&str] = &[
     "archive.ambient_credentials",
+    "archive.omit_multipart_checksums",
     "archive.virtual_host",
     "client_tls.optional",
     "limits.direct_io",

@@ -115,9 +115,15 @@ impl Listeners {
 async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
     let certificates = Arc::new(Certificates::load(config.tls.clone())?);
     let sizes = choose_sizes(&config)?;
+    // If the port is taken, the disk may be, too, and that is the better message.
+    let early = TcpListener::bind(config.listen.status).await.ok();
+    let mut opening = early.map(|listener| status::answer_while_opening(&listener)).transpose()?.unwrap_or_default();
     let disk = open_disk(&config)?;
+    opening.shutdown().await;
     let listeners = Listeners::bind(&config).await?;
+    opening = status::answer_while_opening(&listeners.status)?;
     let mut node = Node::start(&config, sizes, disk, Some(certificates.clone()))?;
+    opening.shutdown().await;
 
     let (host, tablets) = (node.host.clone(), node.tablets.clone());
     let open = move |path: &Path| tablets.open_received(path).map_err(|error| error.to_string());

@@ -1,6 +1,6 @@
 //! KVObjectStore: how a bucket is reached, and whether it answers. Probed by writing, reading, listing and deleting one small object.
 //!
-//! - The first probe that fails shows its class; the first that succeeds heals. Nothing restarts for it.
+//! - A probe that fails shows its class; the first that succeeds heals. Nothing restarts for it. A passing error of the server is tried once more.
 //! - The probe's object lies outside of every cluster's path, under the UID of the KVObjectStore.
 //!
 //! Not done here, and why: new contents of a Secret are not held back until they are probed: nodes mount the Secret itself.
@@ -19,7 +19,7 @@ use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kube::{Api, ResourceExt, runtime::controller::Action};
 use std::{sync::Arc, time::Duration};
 use strata_crds::{ErrorClass, KVObjectStore, KVObjectStoreSpec, KVObjectStoreStatus, Problem};
-use strata_engine::objects::{ObjectError, Objects, Request, Response};
+use strata_engine::objects::{ErrorClass as Class, ObjectError, Objects, Request, Response};
 
 /// One pass over one KVObjectStore.
 pub async fn reconcile(object: Arc<KVObjectStore>, context: Arc<Context>) -> Result<Action, Error> {
@@ -38,8 +38,15 @@ async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
     }
     let probed = match &access {
         Ok(access) => {
-            let key = format!("strata-probe/{}", store.uid().unwrap_or_default());
-            probe(&*bucket::objects(access, &access.place), &key).await.map_err(|error| (class_of(&error), error.message))
+            let (bucket, key) = (bucket::objects(access, &access.place), format!("strata-probe/{}", store.uid().unwrap_or_default()));
+            let depth = depth(now, &store, &access.version);
+            let probed = match probe(&*bucket, &key, depth).await {
+                Err(error) if matches!(error.class, Class::Internal | Class::Throttled) => probe(&*bucket, &key, depth).await,
+                probed => probed,
+            };
+            probed
+                .map(|()| Found { is_versioned: depth == Depth::List || bucket.is_versioned() })
+                .map_err(|error| (class_of(&error), error.message))
         }
         Err(trouble) => Err(trouble.clone()),
     };
@@ -67,27 +74,86 @@ pub fn unverified_change(store: &KVObjectStore) -> (Option<KVObjectStoreSpec>, O
     (verified, problem.map(|problem| (problem.class, format!("{held}: {}", problem.message))))
 }
 
-/// Writes an object, reads it back, lists it and deletes it.
-pub async fn probe(store: &dyn Objects, key: &str) -> Result<(), ObjectError> {
+/// The condition of a bucket that keeps old versions.
+const VERSIONED: &str = "Versioned";
+
+/// What a probe asks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Depth {
+    /// Only a list: in a versioned bucket, every write leaves two versions.
+    List,
+    /// Writes an object, reads it back, lists it and deletes it.
+    Write,
+    /// A multipart upload, too, as checkpoints make them.
+    Multipart,
+}
+
+/// What a probe that passed has found.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Found {
+    /// Whether the bucket keeps old versions.
+    pub is_versioned: bool,
+}
+
+/// What the next probe asks, with this version of the credentials.
+pub fn depth(now: Timestamp, store: &KVObjectStore, version: &str) -> Depth {
+    let status = store.status.clone().unwrap_or_default();
+    let hour = |time: Timestamp| time.as_second() / 3_600;
+    let is_fresh = status.probed_at.is_some_and(|at| hour(at.0) == hour(now)) && status.credentials_version.as_deref() == Some(version);
+    if status.verified_spec.is_none() || unverified_change(store).0.is_some() {
+        Depth::Multipart
+    } else if is_fresh && status.conditions.iter().any(|condition| condition.type_ == VERSIONED) {
+        Depth::List
+    } else {
+        Depth::Write
+    }
+}
+
+/// Uploads an object in one part. An upload that fails is aborted.
+async fn probe_multipart(store: &dyn Objects, key: &str, text: &'static [u8]) -> Result<(), ObjectError> {
+    let unexpected = || ObjectError::new(Class::NotS3, format!("{key}: an unexpected answer"));
+    let Response::UploadBegun { upload } = store.call(Request::BeginUpload { key: key.to_owned() }).await? else {
+        return Err(unexpected());
+    };
+    let finished = async {
+        let put = Request::put_part(key, &upload, 1, text.into());
+        let Response::PartPut { part } = store.call(put).await? else { return Err(unexpected()) };
+        store.call(Request::FinishUpload { key: key.to_owned(), upload: upload.clone(), parts: vec![part] }).await
+    };
+    let finished = finished.await;
+    if finished.is_err() {
+        let _best_effort = store.call(Request::AbortUpload { key: key.to_owned(), upload }).await;
+    }
+    finished.map(drop)
+}
+
+/// Asks the bucket what nodes would, and leaves nothing behind.
+pub async fn probe(store: &dyn Objects, key: &str, depth: Depth) -> Result<(), ObjectError> {
     let text = b"Written and deleted by the operator, to see whether the bucket answers.\n".as_slice();
+    if depth == Depth::List {
+        return store.call(Request::List { prefix: key.to_owned(), after: None }).await.map(drop);
+    }
     store.call(Request::put(key, text)).await?;
     match store.call(Request::get(key)).await? {
         Response::Bytes { bytes, .. } if bytes == text => {}
         _ => return Err(ObjectError::damaged(key, "the bytes read differ from those written")),
     }
     store.call(Request::List { prefix: key.to_owned(), after: None }).await?;
+    let in_parts = if depth == Depth::Multipart { probe_multipart(store, key, text).await } else { Ok(()) };
     store.call(Request::Delete { key: key.to_owned() }).await?;
-    Ok(())
+    let remedy = "checkpoints need multipart uploads: allow them, or set spec.omitMultipartChecksums if the store refuses their checksums";
+    in_parts.map_err(|error| ObjectError::new(error.class, format!("{}; {remedy}", error.message)))
 }
 
 /// What is said after a probe.
 pub fn decide(
     now: Timestamp,
     store: &KVObjectStore,
-    probed: Result<(), (ErrorClass, String)>,
+    probed: Result<Found, (ErrorClass, String)>,
     version: Option<String>,
 ) -> KVObjectStoreStatus {
     let old = store.status.clone().unwrap_or_default();
+    let is_versioned = probed.as_ref().is_ok_and(|found| found.is_versioned);
     let problem = probed.err().map(|(class, message)| {
         let before = old.problem.as_ref().filter(|before| before.class == class);
         Problem {
@@ -104,12 +170,19 @@ pub fn decide(
         None => ("Answers".to_owned(), "an object was written, read back, listed and deleted".to_owned()),
     };
     let change = Change { now, generation: store.metadata.generation, reason, message };
+    let mut conditions = vec![status::condition(&old.conditions, &change, "Ready", problem.is_none())];
+    if is_versioned {
+        let message = "the bucket keeps what is deleted, so retention frees nothing: add a lifecycle rule with NoncurrentVersionExpiration and \
+                       ExpiredObjectDeleteMarker";
+        let change = Change { reason: "KeepsOldVersions".to_owned(), message: message.to_owned(), ..change };
+        conditions.push(status::condition(&old.conditions, &change, VERSIONED, true));
+    }
     KVObjectStoreStatus {
         observed_generation: store.metadata.generation.unwrap_or_default(),
         verified_spec: if problem.is_none() { serde_json::to_string(&store.spec).ok() } else { old.verified_spec },
         probed_at: Some(Time(now)),
         credentials_version: version,
-        conditions: vec![status::condition(&old.conditions, &change, "Ready", problem.is_none())],
+        conditions,
         problem,
     }
 }

@@ -31,6 +31,7 @@ pub(super) fn settings(store: &KVObjectStoreSpec) -> String {
         ("ambient_credentials", switch(store.ambient_credentials)),
         ("ca_file", file(store.ca_secret_ref.is_some(), CA)),
         ("virtual_host", switch(!store.path_style)),
+        ("omit_multipart_checksums", switch(store.omit_multipart_checksums)),
         ("encryption", encryption.map(|encryption| format!("\"{:?}\"", encryption.kind))),
         ("kms_key_id", text(encryption.and_then(|encryption| encryption.kms_key_id.as_ref()))),
     ];

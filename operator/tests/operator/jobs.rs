@@ -41,7 +41,7 @@ fn store() -> KVObjectStore {
 #[test]
 fn a_probe_leaves_nothing_behind() {
     let bucket = MemoryObjects::default();
-    block_on(object_store::probe(&bucket, "strata-probe/uid")).expect("memory answers");
+    block_on(object_store::probe(&bucket, "strata-probe/uid", object_store::Depth::Multipart)).expect("memory answers");
     assert_eq!(bucket.keys(), Vec::<String>::new());
 }
 
@@ -55,14 +55,14 @@ fn a_store_that_fails_says_its_class_since_when_and_heals() {
     let problem = status.problem.expect("it fails");
     assert_eq!((problem.since.0, problem.attempts), (at(1_000), 2));
     assert_eq!((status.conditions[0].status.as_str(), status.conditions[0].reason.as_str()), ("False", "AccessDenied"));
-    let healed = object_store::decide(at(21_000), &object, Ok(()), Some("2".to_owned()));
+    let healed = object_store::decide(at(21_000), &object, Ok(object_store::Found::default()), Some("2".to_owned()));
     assert_eq!((healed.problem, healed.conditions[0].status.as_str()), (None, "True"));
 }
 
 #[test]
 fn a_change_of_a_store_that_fails_holds_back_nothing_else() {
     let mut object = store();
-    object.status = Some(object_store::decide(at(1_000), &object, Ok(()), None));
+    object.status = Some(object_store::decide(at(1_000), &object, Ok(object_store::Found::default()), None));
     object.spec.region = "mistyped".to_owned();
     object.status = Some(object_store::decide(at(2_000), &object, Err((ErrorClass::Dns, String::new())), None));
     let mut seen = serving();
@@ -79,10 +79,26 @@ fn a_change_of_a_store_that_fails_holds_back_nothing_else() {
 fn a_store_is_probed_when_its_time_is_over_or_its_credentials_are_others() {
     let mut object = store();
     assert_eq!(object_store::not_due(at(0), &object, Some("1")), None);
-    object.status = Some(object_store::decide(at(1_000), &object, Ok(()), Some("1".to_owned())));
+    object.status = Some(object_store::decide(at(1_000), &object, Ok(object_store::Found::default()), Some("1".to_owned())));
     assert!(object_store::not_due(at(2_000), &object, Some("1")).is_some());
     assert_eq!(object_store::not_due(at(2_000), &object, Some("2")), None, "rotated credentials are probed at once");
     assert_eq!(object_store::not_due(at(40_000), &object, Some("1")), None);
+}
+
+#[test]
+fn multipart_uploads_are_probed_once_for_a_spec_and_a_versioned_bucket_is_written_once_an_hour() {
+    use object_store::{Depth, Found, decide, depth};
+    let mut object = store();
+    assert_eq!(depth(at(0), &object, "1"), Depth::Multipart);
+    object.status = Some(decide(at(0), &object, Ok(Found::default()), Some("1".to_owned())));
+    assert_eq!(depth(at(0), &object, "1"), Depth::Write);
+    object.status = Some(decide(at(0), &object, Ok(Found { is_versioned: true }), Some("1".to_owned())));
+    assert_eq!(
+        [depth(at(0), &object, "1"), depth(at(0), &object, "2"), depth(at(3_600_000), &object, "1")],
+        [Depth::List, Depth::Write, Depth::Write]
+    );
+    object.spec.omit_multipart_checksums = true;
+    assert_eq!(depth(at(0), &object, "1"), Depth::Multipart);
 }
 
 /// A cluster that archives and serves.

@@ -231,6 +231,11 @@ impl Request {
         Request::Put { key: key.into(), crc32: crc32fast::hash(&bytes), bytes }
     }
 
+    /// A part of an upload, with its checksum.
+    pub fn put_part(key: &str, upload: &str, number: u32, bytes: Bytes) -> Request {
+        Request::PutPart { key: key.to_owned(), upload: upload.to_owned(), number, crc32: crc32fast::hash(&bytes), bytes }
+    }
+
     /// Reads a whole object.
     pub fn get(key: impl Into<String>) -> Request {
         Request::Get { key: key.into(), range: Range::All }
@@ -288,6 +293,11 @@ pub type Pending<'a> = Pin<Box<dyn Future<Output = Result<Response, ObjectError>
 pub trait Objects: Send + Sync {
     /// Asks for one thing. The future ends within the store's deadline and never blocks its thread.
     fn call(&self, request: Request) -> Pending<'_>;
+
+    /// Whether the store gave the last object that was put a version: it then keeps what is overwritten or deleted.
+    fn is_versioned(&self) -> bool {
+        false
+    }
 }
 
 /// A store of a simulator: it answers at once, and says when the caller shall see the answer.

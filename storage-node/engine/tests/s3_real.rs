@@ -324,7 +324,10 @@ async fn check_headers(good: &S3Settings) {
     for (encryption, expected) in [
         (None, &[][..]),
         (Some(Encryption::S3), &["encryption: AES256"]),
-        (Some(Encryption::Kms(Some("ours".into()))), &["encryption-aws-kms-key-id: ours", "encryption: aws:kms"]),
+        (
+            Some(Encryption::Kms(Some("ours".into()))),
+            &["encryption-aws-kms-key-id: ours", "encryption-bucket-key-enabled: true", "encryption: aws:kms"],
+        ),
     ] {
         let settings = S3Settings { endpoint: endpoint.clone(), options: S3Options { encryption, ..S3Options::default() }, ..good.clone() };
         for request in

@@ -40,6 +40,9 @@ pub struct Archive {
     /// Whether URLs have the bucket in the host name and not in the path. Default: false.
     #[serde(default)]
     pub virtual_host: bool,
+    /// Whether multipart uploads go without CRC-32 headers, which some stores refuse. Default: false.
+    #[serde(default)]
+    pub omit_multipart_checksums: bool,
     /// Server-side encryption that uploads ask for. Default: that of the bucket.
     pub encryption: Option<EncryptionKind>,
     /// Id or ARN of the key for SSE-KMS. Default: the store's default key.
@@ -142,6 +145,7 @@ impl Default for Archive {
             ambient_credentials: false,
             ca_file: None,
             virtual_host: false,
+            omit_multipart_checksums: false,
             encryption: None,
             kms_key_id: None,
             flush_interval_millis: default_flush_interval(),
@@ -185,7 +189,13 @@ impl Archive {
             EncryptionKind::S3 => Encryption::S3,
             EncryptionKind::Kms => Encryption::Kms(self.kms_key_id.clone()),
         });
-        S3Options { ca: self.ca_file.clone().map(Source::File), is_virtual_host: self.virtual_host, encryption }
+        S3Options {
+            ca: self.ca_file.clone().map(Source::File),
+            is_virtual_host: self.virtual_host,
+            omits_multipart_checksums: self.omit_multipart_checksums,
+            object_bytes_max: None,
+            encryption,
+        }
     }
 
     /// What is wrong with it, naming the key and the remedy.

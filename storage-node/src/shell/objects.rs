@@ -2,6 +2,7 @@
 //!
 //! Credentials are those of the configuration, whatever the bucket; they are not shown to another endpoint than the configured one.
 
+mod hedge;
 mod traces;
 
 use crate::{config, limits};
@@ -29,6 +30,7 @@ struct Inner {
     runtime: Handle,
     buckets: Mutex<BTreeMap<String, Arc<dyn Objects>>>,
     under_way: Semaphore,
+    hedges: Semaphore,
     tasks: Mutex<JoinSet<()>>,
     traces: Traces,
 }
@@ -36,10 +38,10 @@ struct Inner {
 impl ObjectStores {
     /// Stores that were not yet asked for anything; requests run on `runtime`.
     pub fn new(settings: &config::Archive, runtime: Handle) -> ObjectStores {
-        let under_way = Semaphore::new(limits::OBJECT_REQUESTS_MAX);
+        let (under_way, hedges) = (Semaphore::new(limits::OBJECT_REQUESTS_MAX), Semaphore::new(limits::HEDGES_MAX));
         let (buckets, tasks) = (Mutex::default(), Mutex::default());
         ObjectStores {
-            inner: Arc::new(Inner { settings: settings.clone(), runtime, buckets, under_way, tasks, traces: Traces::default() }),
+            inner: Arc::new(Inner { settings: settings.clone(), runtime, buckets, under_way, hedges, tasks, traces: Traces::default() }),
         }
     }
 
@@ -77,7 +79,11 @@ impl ObjectStores {
         let request = &call.request;
         let span = child_span!(&spans::current(), "request", otel.name = operation(request), key = request.key(), bytes = request.size());
         let ask = async {
-            let answered = self.bucket(&call.place)?.call(call.request).await;
+            let bucket = self.bucket(&call.place)?;
+            let answered = match hedge::patience(&call.request) {
+                Some(patience) => hedge::hedged(patience, &self.inner.hedges, || bucket.call(call.request.clone())).await,
+                None => bucket.call(call.request).await,
+            };
             match &answered {
                 Ok(response) => tracing::debug!(bytes = response.size(), "the store answered"),
                 Err(error) if error.is_not_found() => tracing::debug!("the store has no such object"),

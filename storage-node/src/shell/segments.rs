@@ -5,9 +5,18 @@ use crate::{
     host::{opened, request_of},
     limits,
 };
-use futures_util::{StreamExt, stream};
-use std::{sync::Arc, time::Duration};
-use strata_engine::tier::{Place, layout::Layout};
+use futures_util::{
+    FutureExt, StreamExt,
+    future::{BoxFuture, WeakShared},
+    stream,
+};
+use std::{
+    collections::BTreeMap,
+    future::pending,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+use strata_engine::tier::{Answered, Call, Place, layout::Layout};
 use strata_kv::{
     ErrorReply,
     tiering::{Frame, Wanted},
@@ -22,8 +31,8 @@ pub const UNAVAILABLE: ErrorReply =
 /// What a client is told that asks for too many of them at once.
 const TOO_MUCH: ErrorReply = ErrorReply::fixed("ERR the command needs more than 64 MiB from the object store: ask for fewer keys at once");
 
-/// How often a value is asked for that arrives damaged: bytes flip on the way, too.
-const TRIES: usize = 3;
+/// How often a value is asked for that fails or arrives damaged: bytes flip on the way, too.
+const TRIES: u32 = 3;
 
 /// A value, and where it was frozen.
 pub type Thawed = Arc<(Wanted, Frame)>;
@@ -34,12 +43,16 @@ pub struct Segments {
     objects: ObjectStores,
     place: Place,
     layout: Layout,
+    reads: Arc<Mutex<Reads>>,
 }
+
+/// The requests under way, by key and offset. One ends when its last client has gone.
+type Reads = BTreeMap<(String, u64), WeakShared<BoxFuture<'static, Answered>>>;
 
 impl Segments {
     /// Those of the archive at `layout`, in the stores' own bucket.
     pub fn new(objects: ObjectStores, layout: Layout) -> Segments {
-        Segments { place: objects.place(), objects, layout }
+        Segments { place: objects.place(), objects, layout, reads: Arc::default() }
     }
 
     /// Fetches values, several at once; `done` gets them on a thread that may wait, or what to tell the client.
@@ -60,9 +73,31 @@ impl Segments {
         found.ok().and_then(|found| found.into_iter().collect()).ok_or(UNAVAILABLE)
     }
 
+    /// Clients that want the same value share one request.
+    fn ask_once(&self, call: Call, offset: u64) -> impl Future<Output = Answered> + use<> {
+        let mut reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
+        let name = (call.request.key().to_owned(), offset);
+        if let Some(shared) = reads.get(&name).and_then(WeakShared::upgrade) {
+            return shared;
+        }
+        // Sweeping at powers of two costs a constant for each request.
+        if reads.len().is_power_of_two() {
+            reads.retain(|_, read| read.upgrade().is_some());
+        }
+        let objects = self.objects.clone();
+        let shared = async move { objects.ask(call).await }.boxed().shared();
+        reads.extend(shared.downgrade().map(|weak| (name, weak)));
+        shared
+    }
+
     async fn fetch_one(&self, wanted: Wanted) -> Option<Thawed> {
-        for _ in 0..TRIES {
-            let answered = self.objects.ask(request_of(&wanted, &self.place, &self.layout)?).await;
+        let mut jitter = fastrand::Rng::with_seed(u64::from(wanted.stub.offset));
+        for tried in 0..TRIES {
+            if tried > 0 {
+                let longest = limits::FROZEN_RETRY_MILLIS << (tried - 1);
+                let _pause = timeout(Duration::from_millis(jitter.u64(longest / 4..longest)), pending::<()>()).await;
+            }
+            let answered = self.ask_once(request_of(&wanted, &self.place, &self.layout)?, u64::from(wanted.stub.offset)).await;
             if let Some(frame) = opened(&wanted, &answered) {
                 return Some(Arc::new((wanted, frame)));
             }

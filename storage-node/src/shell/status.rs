@@ -13,8 +13,9 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
-use std::sync::Arc;
+use std::{io, os::fd::AsFd, sync::Arc};
 use strata_telemetry::metrics::{CONTENT_TYPE, render};
+use tokio::{net::TcpListener, task::JoinSet};
 
 /// What the pages are made of.
 #[derive(Clone)]
@@ -28,6 +29,18 @@ pub struct Status {
 /// The routes of the status port.
 pub fn router(status: Status) -> Router {
     Router::new().route("/healthz", get(health)).route("/readyz", get(ready)).route("/metrics", get(metrics)).with_state(status)
+}
+
+/// Answers `/healthz` while the node opens its disk, which may take longer than any startup probe waits. It ends when the result is dropped.
+pub fn answer_while_opening(listener: &TcpListener) -> io::Result<JoinSet<io::Result<()>>> {
+    let listener = TcpListener::from_std(listener.as_fd().try_clone_to_owned()?.into())?;
+    // A connection that stayed open would never reach the real pages.
+    let close = [(header::CONNECTION, "close")];
+    let (alive, unready) = ((close.clone(), "ok\n"), (StatusCode::SERVICE_UNAVAILABLE, close, "the node opens its disk\n"));
+    let pages = Router::new().route("/healthz", get(alive)).fallback(unready);
+    let mut task = JoinSet::new();
+    task.spawn(async move { axum::serve(listener, pages).await });
+    Ok(task)
 }
 
 /// The process lives and its host turns.

@@ -89,6 +89,10 @@ pub struct S3Options {
     pub is_virtual_host: bool,
     /// What uploads ask for; `None` leaves it to the bucket.
     pub encryption: Option<Encryption>,
+    /// Whether multipart uploads go without CRC-32 headers, which some stores refuse.
+    pub omits_multipart_checksums: bool,
+    /// The largest object that is read whole, in bytes; `None` for any.
+    pub object_bytes_max: Option<u64>,
 }
 
 /// Server-side encryption.

@@ -4,6 +4,7 @@
 //! - HEAD answers carry no body, so a missing bucket and a missing key look alike: sizes are asked by a read of one byte.
 //! - Keys and CA certificates in files are read again before each request, so rotation needs no restart.
 
+mod bounded;
 mod classify;
 mod connect;
 
@@ -16,10 +17,17 @@ use aws_sdk_s3::{
     primitives::ByteStream,
     types::{ChecksumAlgorithm, CompletedMultipartUpload, CompletedPart, ServerSideEncryption},
 };
+use bounded::read_body;
 use bytes::Bytes;
 use classify::{base64_crc32, classify};
 use connect::{Material, connect, with_remedy};
-use std::{sync::Mutex, time::Duration};
+use std::{
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 /// Where a bucket is and who asks.
 #[derive(Clone, Debug)]
@@ -45,12 +53,13 @@ pub struct S3Settings {
 pub struct S3Objects {
     settings: S3Settings,
     client: Mutex<Option<(Material, Client)>>,
+    is_versioned: AtomicBool,
 }
 
 impl S3Objects {
     /// A bucket that was not yet asked for anything.
     pub fn new(settings: S3Settings) -> S3Objects {
-        S3Objects { settings, client: Mutex::new(None) }
+        S3Objects { settings, client: Mutex::new(None), is_versioned: AtomicBool::new(false) }
     }
 
     fn client(&self) -> Result<Client, ObjectError> {
@@ -69,7 +78,7 @@ impl S3Objects {
     async fn ask(&self, request: Request) -> Result<Response, ObjectError> {
         let client = self.client()?;
         let what = format!("{} in bucket {} at {}", request.key(), self.settings.bucket, self.settings.endpoint);
-        match tokio::time::timeout(self.settings.deadline, answer(&client, &self.settings, request, &what)).await {
+        match tokio::time::timeout(self.settings.deadline, answer(&client, self, request, &what)).await {
             Ok(result) => result.map_err(|error| with_remedy(error, &self.settings)),
             Err(_) => Err(ObjectError::new(ErrorClass::Timeout, format!("{what}: no answer within {:?}", self.settings.deadline))),
         }
@@ -80,35 +89,41 @@ impl Objects for S3Objects {
     fn call(&self, request: Request) -> Pending<'_> {
         Box::pin(self.ask(request))
     }
-}
 
-/// The headers that ask for server-side encryption: the algorithm and the key.
-fn encryption(settings: &S3Settings) -> (Option<ServerSideEncryption>, Option<String>) {
-    match &settings.options.encryption {
-        None => (None, None),
-        Some(Encryption::S3) => (Some(ServerSideEncryption::Aes256), None),
-        Some(Encryption::Kms(key)) => (Some(ServerSideEncryption::AwsKms), key.clone()),
+    fn is_versioned(&self) -> bool {
+        self.is_versioned.load(Relaxed)
     }
 }
 
-async fn answer(client: &Client, settings: &S3Settings, request: Request, what: &str) -> Result<Response, ObjectError> {
-    let (bucket, (algorithm, kms_key)) = (&settings.bucket, encryption(settings));
+/// The headers that ask for server-side encryption: the algorithm, the key, and a Bucket Key, which saves a billed KMS request for each object.
+fn encryption(settings: &S3Settings) -> (Option<ServerSideEncryption>, Option<String>, Option<bool>) {
+    match &settings.options.encryption {
+        None => (None, None, None),
+        Some(Encryption::S3) => (Some(ServerSideEncryption::Aes256), None, None),
+        Some(Encryption::Kms(key)) => (Some(ServerSideEncryption::AwsKms), key.clone(), Some(true)),
+    }
+}
+
+async fn answer(client: &Client, store: &S3Objects, request: Request, what: &str) -> Result<Response, ObjectError> {
+    let settings = &store.settings;
+    let (bucket, (algorithm, kms_key, bucket_key)) = (&settings.bucket, encryption(settings));
     match request {
         Request::Put { key, bytes, crc32 } => {
             let put = client.put_object().bucket(bucket).key(key).checksum_crc32(base64_crc32(crc32)).body(bytes.into());
-            let put = put.set_server_side_encryption(algorithm).set_ssekms_key_id(kms_key);
+            let put = put.set_server_side_encryption(algorithm).set_ssekms_key_id(kms_key).set_bucket_key_enabled(bucket_key);
             let output = put.send().await.map_err(|error| classify(&error, what))?;
+            store.is_versioned.store(output.version_id().is_some_and(|version| !["", "null"].contains(&version)), Relaxed);
             output.e_tag().map(|_| Response::Done).ok_or_else(|| not_s3(what))
         }
-        Request::Get { key, range } => get(client, bucket, key, range, what).await,
-        Request::Head { key } => match get(client, bucket, key, Range::From { offset: 0, length: 1 }, what).await? {
+        Request::Get { key, range } => get(client, settings, key, range, what).await,
+        Request::Head { key } => match get(client, settings, key, Range::From { offset: 0, length: 1 }, what).await? {
             Response::Bytes { size, .. } => Ok(Response::Size { size }),
             _ => Err(not_s3(what)),
         },
         Request::List { prefix, after } => list(client, bucket, prefix, after, what).await,
         Request::Copy { from, to } => {
             let copy = client.copy_object().bucket(bucket).copy_source(format!("{bucket}/{from}")).key(to);
-            let copy = copy.set_server_side_encryption(algorithm).set_ssekms_key_id(kms_key);
+            let copy = copy.set_server_side_encryption(algorithm).set_ssekms_key_id(kms_key).set_bucket_key_enabled(bucket_key);
             copy.send().await.map(|_| Response::Done).map_err(|error| classify(&error, what))
         }
         Request::Delete { key } => {
@@ -119,11 +134,16 @@ async fn answer(client: &Client, settings: &S3Settings, request: Request, what: 
 }
 
 async fn in_parts(client: &Client, settings: &S3Settings, request: Request, what: &str) -> Result<Response, ObjectError> {
-    let (bucket, (algorithm, kms_key)) = (&settings.bucket, encryption(settings));
+    let (bucket, (algorithm, kms_key, bucket_key)) = (&settings.bucket, encryption(settings));
+    let has_checksums = !settings.options.omits_multipart_checksums;
+    let checksum = |crc32: u32| has_checksums.then(|| base64_crc32(crc32));
     match request {
         Request::BeginUpload { key } => {
-            let begin = client.create_multipart_upload().bucket(bucket).key(key).checksum_algorithm(ChecksumAlgorithm::Crc32);
-            let begin = begin.set_server_side_encryption(algorithm).set_ssekms_key_id(kms_key);
+            let begin = client.create_multipart_upload().bucket(bucket).key(key);
+            let begin = begin.set_checksum_algorithm(has_checksums.then_some(ChecksumAlgorithm::Crc32));
+            let begin = begin.set_server_side_encryption(algorithm).set_ssekms_key_id(kms_key).set_bucket_key_enabled(bucket_key);
+            // The SDK sends no length for an empty body, and some stores refuse a POST without one.
+            let begin = begin.customize().mutate_request(|request| drop(request.headers_mut().insert("content-length", "0")));
             let output = begin.send().await.map_err(|error| classify(&error, what))?;
             output.upload_id.map(|upload| Response::UploadBegun { upload }).ok_or_else(|| not_s3(what))
         }
@@ -131,14 +151,14 @@ async fn in_parts(client: &Client, settings: &S3Settings, request: Request, what
             let part_number =
                 i32::try_from(number).map_err(|_| ObjectError::new(ErrorClass::Internal, format!("{what}: too many parts")))?;
             let put = client.upload_part().bucket(bucket).key(key).upload_id(upload).part_number(part_number);
-            let output = put.checksum_crc32(base64_crc32(crc32)).body(ByteStream::from(bytes)).send().await;
+            let output = put.set_checksum_crc32(checksum(crc32)).body(ByteStream::from(bytes)).send().await;
             let tag = output.map_err(|error| classify(&error, what))?.e_tag.ok_or_else(|| not_s3(what))?;
             Ok(Response::PartPut { part: Part { number, tag, crc32 } })
         }
         Request::FinishUpload { key, upload, parts } => {
             let part = |part: Part| {
                 let builder = CompletedPart::builder().part_number(part.number as i32).e_tag(part.tag);
-                builder.checksum_crc32(base64_crc32(part.crc32)).build()
+                builder.set_checksum_crc32(checksum(part.crc32)).build()
             };
             let parts = CompletedMultipartUpload::builder().set_parts(Some(parts.into_iter().map(part).collect())).build();
             let finish = client.complete_multipart_upload().bucket(bucket).key(key).upload_id(upload).multipart_upload(parts);
@@ -165,11 +185,12 @@ async fn in_parts(client: &Client, settings: &S3Settings, request: Request, what
     }
 }
 
-async fn get(client: &Client, bucket: &str, key: String, range: Range, what: &str) -> Result<Response, ObjectError> {
-    let header = match range {
-        Range::All => None,
-        Range::From { offset, length } => Some(format!("bytes={offset}-{}", offset.saturating_add(length).saturating_sub(1))),
-        Range::Last(length) => Some(format!("bytes=-{length}")),
+async fn get(client: &Client, settings: &S3Settings, key: String, range: Range, what: &str) -> Result<Response, ObjectError> {
+    let bucket = &settings.bucket;
+    let (header, bytes_max) = match range {
+        Range::All => (None, settings.options.object_bytes_max.unwrap_or(u64::MAX)),
+        Range::From { offset, length } => (Some(format!("bytes={offset}-{}", offset.saturating_add(length).saturating_sub(1))), length),
+        Range::Last(length) => (Some(format!("bytes=-{length}")), length),
     };
     let output = match client.get_object().bucket(bucket).key(&key).set_range(header).send().await {
         Ok(output) => output,
@@ -188,12 +209,7 @@ async fn get(client: &Client, bucket: &str, key: String, range: Range, what: &st
         return Err(not_s3(what));
     }
     let (size, expected) = sizes(&output);
-    let body = output.body.collect().await;
-    let bytes =
-        body.map_err(|error| ObjectError::new(ErrorClass::Unreachable, format!("{what}: the answer broke off: {error}")))?.into_bytes();
-    if expected.is_some_and(|expected| expected != bytes.len() as u64) {
-        return Err(ObjectError::new(ErrorClass::Unreachable, format!("{what}: the answer broke off after {} bytes", bytes.len())));
-    }
+    let bytes = read_body(output.body, expected, bytes_max, what).await?;
     Ok(Response::Bytes { size: size.unwrap_or(bytes.len() as u64), bytes })
 }
 
@@ -214,18 +230,24 @@ fn total_of(content_range: &str) -> Option<u64> {
     content_range.rsplit_once('/').and_then(|(_, total)| total.parse().ok())
 }
 
+/// Stores return truncated pages without keys, and only their token leads on. So a page that says `more` always has a last key.
 async fn list(client: &Client, bucket: &str, prefix: String, after: Option<String>, what: &str) -> Result<Response, ObjectError> {
-    let list = client.list_objects_v2().bucket(bucket).prefix(prefix).set_start_after(after);
-    let output = list.send().await.map_err(|error| classify(&error, what))?;
-    if output.is_truncated.is_none() && output.name.is_none() {
-        return Err(not_s3(what));
+    let mut token = None;
+    loop {
+        let list = client.list_objects_v2().bucket(bucket).prefix(&prefix).set_start_after(after.clone()).set_continuation_token(token);
+        let output = list.send().await.map_err(|error| classify(&error, what))?;
+        if output.is_truncated.is_none() && output.name.is_none() {
+            return Err(not_s3(what));
+        }
+        let more = output.is_truncated == Some(true);
+        let size = |size: Option<i64>| size.and_then(|size| u64::try_from(size).ok()).unwrap_or(0);
+        let found = output.contents.unwrap_or_default().into_iter();
+        let objects: Vec<Listed> = found.filter_map(|object| Some(Listed { key: object.key?, size: size(object.size) })).collect();
+        if !more || !objects.is_empty() {
+            return Ok(Response::Page { objects, more });
+        }
+        token = Some(output.next_continuation_token.ok_or_else(|| not_s3(what))?);
     }
-    let more = output.is_truncated == Some(true);
-    let found = output.contents.unwrap_or_default().into_iter();
-    let objects = found
-        .filter_map(|object| Some(Listed { key: object.key?, size: object.size.and_then(|size| u64::try_from(size).ok()).unwrap_or(0) }))
-        .collect();
-    Ok(Response::Page { objects, more })
 }
 
 fn not_s3(what: &str) -> ObjectError {

@@ -17,6 +17,11 @@ where
     if let Some(cause) = causes.find_map(|cause| cause.downcast_ref::<ObjectError>()) {
         return ObjectError::new(cause.class, format!("{what}: {}", cause.message));
     }
+    let misdirected = error.raw_response().filter(|raw| matches!(raw.status().as_u16(), 301 | 307));
+    if let Some(region) = misdirected.and_then(|raw| raw.headers().get("x-amz-bucket-region")) {
+        let message = format!("{what}: the bucket is in the region {region}: set that region, and its endpoint if you name one");
+        return ObjectError::new(ErrorClass::AccessDenied, message);
+    }
     let text = chain(error);
     let class = match error {
         SdkError::TimeoutError(_) => ErrorClass::Timeout,

@@ -2,6 +2,7 @@
 
 use super::{
     S3Settings,
+    bounded::BoundedXml,
     classify::{chain, classify},
 };
 use crate::objects::{Credentials, Encryption, ErrorClass, ObjectError, Source, WebIdentity};
@@ -67,6 +68,7 @@ pub(super) fn connect(settings: &S3Settings, material: &Material) -> Result<Clie
     let private = private.build();
     let config = aws_sdk_s3::config::Builder::from(&private)
         .endpoint_url(&settings.endpoint)
+        .interceptor(BoundedXml)
         .force_path_style(!settings.options.is_virtual_host)
         .identity_cache(IdentityCache::lazy().buffer_time(RENEWAL_MARGIN).load_timeout(settings.deadline).build())
         .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
