@@ -50,6 +50,8 @@ pub enum Mode {
     CutShort,
     /// Requests pass, and in the middle of what is read a bit is flipped. Lists pass unharmed: nothing in them could say so.
     Flip,
+    /// Of a hundred requests, one stalls for 30 s and one is answered with the wish for fewer of them.
+    Flaky,
 }
 
 /// What has passed.
@@ -95,6 +97,8 @@ struct Shared {
     bytes_up: AtomicU64,
     bytes_down: AtomicU64,
     segment_bytes: AtomicU64,
+    /// Requests that began while it was flaky.
+    flaky: AtomicU64,
     delay: Mutex<Option<Duration>>,
     bytes_per_second: Option<u64>,
     /// When the next byte from the server may pass.
@@ -120,6 +124,7 @@ impl S3Proxy {
             bytes_up: AtomicU64::new(0),
             bytes_down: AtomicU64::new(0),
             segment_bytes: AtomicU64::new(0),
+            flaky: AtomicU64::new(0),
             delay: Mutex::default(),
             bytes_per_second,
             next: Mutex::new(Instant::now()),
@@ -189,14 +194,15 @@ async fn serve(client: TcpStream, mode: Mode, shared: &Shared) -> io::Result<()>
         Mode::Hang => loop {
             read(&mut from_client).await?;
         },
-        Mode::Pass | Mode::Swallow | Mode::CutShort | Mode::Flip => {
+        Mode::Pass | Mode::Swallow | Mode::CutShort | Mode::Flip | Mode::Flaky => {
             let server = TcpStream::connect((Ipv4Addr::LOCALHOST, shared.upstream)).await?;
             server.set_nodelay(true)?;
             let (mut from_server, mut to_server) = server.into_split();
             tokio::select! {
-                ended = pass_up(&mut from_client, &mut to_server, shared) => ended,
-                ended = pass_down(&mut from_server, &mut to_client, mode, shared) => ended,
+                ended = pass_up(&mut from_client, &mut to_server, mode, shared) => ended?,
+                ended = pass_down(&mut from_server, &mut to_client, mode, shared) => ended?,
             }
+            to_client.write_all(b"HTTP/1.1 503 Slow Down\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").await
         }
     }
 }
@@ -207,13 +213,25 @@ async fn read(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     if from.read_buf(&mut piece).await? == 0 { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(piece) }
 }
 
-async fn pass_up(from: &mut (impl AsyncRead + Unpin), to: &mut (impl AsyncWrite + Unpin), shared: &Shared) -> io::Result<()> {
-    let mut requests = Requests::default();
+/// Ends without an error when it has taken a request that is to be refused.
+async fn pass_up(from: &mut (impl AsyncRead + Unpin), to: &mut (impl AsyncWrite + Unpin), mode: Mode, shared: &Shared) -> io::Result<()> {
+    let (mut requests, mut is_refused) = (Requests::default(), false);
     loop {
         let piece = read(from).await?;
-        requests.take(&piece, shared)?;
+        if mode == Mode::Flaky && requests.head.is_empty() && requests.body_left == 0 {
+            match shared.flaky.fetch_add(1, Ordering::Relaxed) % 100 {
+                25 => wait::pause(Duration::from_secs(30)).await,
+                75 => is_refused = true,
+                _ => {}
+            }
+        }
+        let ended = requests.take(&piece, shared)?;
         shared.bytes_up.fetch_add(piece.len() as u64, Ordering::Relaxed);
-        to.write_all(&piece).await?;
+        if !is_refused {
+            to.write_all(&piece).await?;
+        } else if ended > 0 {
+            return Ok(());
+        }
     }
 }
 

@@ -14,7 +14,10 @@ use strata_e2e::{
     },
     say::say,
     scene::{Ground, Scene, play_archived},
-    workload::client::{Door, RedisClient},
+    workload::{
+        Size,
+        client::{Door, RedisClient},
+    },
 };
 use strata_engine::tier::restore::Target;
 use strata_node_api::{OrderKind, RecordedBackup};
@@ -150,6 +153,29 @@ fn cold_values_wait_for_their_bucket_and_hot_ones_do_not() -> Result<(), Failure
             if found == Value::BulkString(value(1)) { Ok(()) } else { Err(format!("{found:?}")) }
         });
         is_back.await
+    })
+}
+
+#[test]
+fn a_store_that_stalls_and_throttles_now_and_then_fails_no_read() -> Result<(), Failure> {
+    play_archived("a_store_that_stalls_and_throttles_now_and_then_fails_no_read", options(), async |scene, ground| {
+        scene.cluster.bootstrap_archived().await?;
+        let mut client = scene.client(Door::Plain, 0);
+        freeze(scene, &mut client).await?;
+        ground.proxy.set_mode(Mode::Flaky);
+        let (before, load, mut lags) = (ground.proxy.traffic(), scene.load(Size::default()), Vec::new());
+        for number in 0..STRINGS {
+            let read = ask(&mut client, &[b"GET", format!("value:{number}").as_bytes()]).await?;
+            must(read == Value::BulkString(value(number)), || format!("value:{number} is answered with {read:?}"))?;
+            lags.extend(scene.cluster.recovery().await.lag_millis());
+        }
+        let traffic = ground.proxy.traffic().since(&before);
+        lags.sort_unstable();
+        let (gets, puts, p99) = (reads(&traffic), traffic.count("PUT"), lags.get(lags.len() * 99 / 100));
+        say(format!("flaky store: cold_gets={gets} puts={puts} lag_p99={p99:?}ms samples={}", lags.len()));
+        must(gets > STRINGS as u64, || format!("{gets} requests read {STRINGS} cold values, so none was repeated"))?;
+        ground.proxy.set_mode(Mode::Pass);
+        scene.judge(load).await
     })
 }
 
