@@ -512,14 +512,11 @@ pub const OBJECT_REQUESTS_MAX: usize = 64;
 /// How many of them are kept for the log archive, the claim and cluster documents, so that thaws and restores cannot delay those.
 pub const OBJECT_REQUESTS_RESERVED: usize = 8;
 
-/// How long a request without bytes to an object store may take before it is repeated beside itself, in milliseconds.
+/// How long a small request to an object store may take before it is repeated beside itself, in milliseconds.
 pub const HEDGE_MILLIS: u64 = 1_000;
 
-/// The bytes of a request add to that time at this rate, in bytes a second.
-pub const HEDGE_BYTES_PER_SECOND: u64 = 4 << 20;
-
-/// The largest request that is repeated beside itself, in bytes: a full log object, and less than a part of a file.
-pub const HEDGED_BYTES_MAX: u64 = 6 << 20;
+/// The largest request that is repeated beside itself, in bytes. Copies of larger ones would choke a slow link.
+pub const HEDGED_BYTES_MAX: u64 = 512 << 10;
 
 /// Such repetitions at the same time, for the archive and again for clients' reads of cold values.
 pub const HEDGES_MAX: usize = 8;

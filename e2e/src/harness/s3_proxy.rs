@@ -218,14 +218,15 @@ async fn pass_up(from: &mut (impl AsyncRead + Unpin), to: &mut (impl AsyncWrite 
     let (mut requests, mut is_refused) = (Requests::default(), false);
     loop {
         let piece = read(from).await?;
-        if mode == Mode::Flaky && requests.head.is_empty() && requests.body_left == 0 {
+        let is_first = requests.head.is_empty() && requests.body_left == 0;
+        let ended = requests.take(&piece, shared)?;
+        if mode == Mode::Flaky && is_first {
             match shared.flaky.fetch_add(1, Ordering::Relaxed) % 100 {
                 25 => wait::pause(Duration::from_secs(30)).await,
                 75 => is_refused = true,
                 _ => {}
             }
         }
-        let ended = requests.take(&piece, shared)?;
         shared.bytes_up.fetch_add(piece.len() as u64, Ordering::Relaxed);
         if !is_refused {
             to.write_all(&piece).await?;

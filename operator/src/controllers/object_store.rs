@@ -167,6 +167,7 @@ pub fn decide(
     });
     let (reason, message) = match &problem {
         Some(problem) => (problem.class.name(), problem.message.clone()),
+        None if is_versioned => ("Answers".to_owned(), "the bucket answers, and an object was written within the last hour".to_owned()),
         None => ("Answers".to_owned(), "an object was written, read back, listed and deleted".to_owned()),
     };
     let change = Change { now, generation: store.metadata.generation, reason, message };

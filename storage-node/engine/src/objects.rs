@@ -319,6 +319,10 @@ impl<S: Objects + ?Sized> Objects for std::sync::Arc<S> {
     fn call(&self, request: Request) -> Pending<'_> {
         (**self).call(request)
     }
+
+    fn is_versioned(&self) -> bool {
+        (**self).is_versioned()
+    }
 }
 
 impl<S: SimulatedObjects + ?Sized> SimulatedObjects for std::sync::Arc<S> {

@@ -30,7 +30,7 @@ use strata_engine::tier::{
     checkpoint::{Checkpoint, CheckpointEffect, CheckpointEvent},
     documents::{CheckpointDocument, Document},
 };
-use strata_node_api::{Answer, CheckpointReport, Checkpointing, RefusalClass, ShardOrigin};
+use strata_node_api::{Answer, CheckpointReport, Checkpointing, ObjectProblem, RefusalClass, ShardOrigin};
 
 /// The checkpoints of a node.
 #[derive(Default)]
@@ -68,7 +68,7 @@ struct Run {
 enum Stage {
     Asking(Asking),
     Agreeing { document: Bytes, proposed_ms: Option<u64> },
-    Writing { attempt: u64, machine: Box<Checkpoint> },
+    Writing { attempt: u64, machine: Box<Checkpoint>, since_ms: u64 },
 }
 
 struct Asking {
@@ -342,14 +342,16 @@ impl<T> Host<T> {
         let (attempt, number, covers_ms) = (tier.next_attempt(), document.number, covers_ms.max(document.at.hlc.millis()));
         let machine = Box::new(Checkpoint::resume(tier.settings.place.clone(), &tier.settings.layout, document));
         let Some(open) = &mut tier.open else { return };
-        open.checkpoints.runs.insert(shard, Run { number, covers_ms, stage: Stage::Writing { attempt, machine } });
+        open.checkpoints
+            .runs
+            .insert(shard, Run { number, covers_ms, stage: Stage::Writing { attempt, machine, since_ms: self.now.monotonic_ms } });
         self.step_checkpoint(shard, attempt, CheckpointEvent::Tick);
     }
 
     pub(super) fn step_checkpoint(&mut self, shard: ShardId, attempt: u64, event: CheckpointEvent) {
         let now_ms = self.now.monotonic_ms;
         let effects = match self.run_of(shard).map(|run| &mut run.stage) {
-            Some(Stage::Writing { attempt: current, machine }) if *current == attempt => machine.step(now_ms, event),
+            Some(Stage::Writing { attempt: current, machine, .. }) if *current == attempt => machine.step(now_ms, event),
             _ => return,
         };
         for effect in effects {
@@ -422,7 +424,9 @@ impl<T> Host<T> {
         let problem = match &self.tier.as_ref()?.open.as_ref()?.checkpoints.runs.get(&shard)?.stage {
             Stage::Asking(asking) => return Some(asking.progress.clone()),
             Stage::Agreeing { .. } => None,
-            Stage::Writing { machine, .. } => machine.problem().map(problem_of),
+            Stage::Writing { machine, since_ms, .. } => {
+                machine.problem().map(|error| ObjectProblem { millis: self.now.monotonic_ms - since_ms, ..problem_of(error) })
+            }
         };
         Some(Checkpointing { done_bytes: 0, total_bytes: 0, problem })
     }

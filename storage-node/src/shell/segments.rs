@@ -16,7 +16,10 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
-use strata_engine::tier::{Answered, Call, Place, layout::Layout};
+use strata_engine::{
+    objects::{ErrorClass, ObjectError},
+    tier::{Answered, Call, Place, layout::Layout},
+};
 use strata_kv::{
     ErrorReply,
     tiering::{Frame, Wanted},
@@ -85,7 +88,10 @@ impl Segments {
             reads.retain(|_, read| read.upgrade().is_some());
         }
         let objects = self.objects.clone();
-        let shared = async move { objects.ask(call).await }.boxed().shared();
+        // Clients that keep joining must not keep a stalled request alive.
+        let stalled = ObjectError::new(ErrorClass::Timeout, format!("{}: no answer in time", name.0));
+        let deadline = Duration::from_millis(limits::FROZEN_READ_MILLIS_MAX);
+        let shared = async move { timeout(deadline, objects.ask(call)).await.unwrap_or(Err(stalled)) }.boxed().shared();
         reads.extend(shared.downgrade().map(|weak| (name, weak)));
         shared
     }

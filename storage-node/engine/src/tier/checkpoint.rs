@@ -12,7 +12,7 @@
 //! - The names of new files are drawn: they follow from a random number given for this attempt, and are never used again. An attempt that
 //!   was given up leaves files that nothing names; their names tell a sweep which checkpoint they were for.
 //!
-//! Not done here, and why: no links and no reads. The host makes the checkpoint on disk, keeps it until [`CheckpointEffect::Written`], and
+//! Not done here, and why: no links and no reads. The host makes the checkpoint on disk, keeps it until [`CheckpointEffect::Propose`], and
 //! reads parts of files when asked.
 
 use super::{
@@ -247,6 +247,11 @@ impl Checkpoint {
     /// How many bytes of files it uploaded, and how many it has to upload in all.
     pub fn progress(&self) -> (u64, u64) {
         (self.uploaded_bytes, self.files.iter().map(|file| file.local.size).sum())
+    }
+
+    /// The parts of unfinished files that are uploaded.
+    pub fn parts(&self) -> usize {
+        self.files.iter().filter(|file| !file.done).map(|file| file.parts.len()).sum()
     }
 
     /// Ends it. Returns the requests that abort its unfinished multipart uploads; their answers do not matter.

@@ -52,21 +52,32 @@ pub(super) struct Job {
     /// Who asked last, and when.
     asked: (StoreId, u64),
     stage: Stage,
-    /// The last problem since a file was last uploaded, and since when there has been one.
+    /// The last problem since the last progress, and since when there has been one.
     trouble: Option<(ObjectProblem, u64)>,
 }
 
 enum Stage {
-    Waiting { until_ms: u64 },
-    Linking { attempt: u64 },
-    Uploading { attempt: u64, machine: Box<Checkpoint>, progressed_ms: u64 },
+    Waiting {
+        until_ms: u64,
+    },
+    Linking {
+        attempt: u64,
+        since_ms: u64,
+    },
+    /// `furthest` is in bytes of whole files and further parts. A file that is uploaded again and again is no progress.
+    Uploading {
+        attempt: u64,
+        machine: Box<Checkpoint>,
+        furthest: (u64, usize),
+        progressed_ms: u64,
+    },
     Offering(Bytes),
 }
 
 impl Job {
     fn attempt(&self) -> Option<u64> {
         match self.stage {
-            Stage::Linking { attempt } | Stage::Uploading { attempt, .. } => Some(attempt),
+            Stage::Linking { attempt, .. } | Stage::Uploading { attempt, .. } => Some(attempt),
             Stage::Waiting { .. } | Stage::Offering(_) => None,
         }
     }
@@ -129,6 +140,9 @@ impl<T> Host<T> {
     pub(super) fn run_jobs(&mut self) {
         let (own, now_ms) = (self.stores.identity.store, self.now.monotonic_ms);
         let shards: Vec<ShardId> = self.open().iter().flat_map(|open| open.checkpoints.jobs.keys().copied()).collect();
+        let is_stuck =
+            |job: &Job| matches!(job.stage, Stage::Linking { since_ms, .. } if now_ms - since_ms >= limits::CHECKPOINT_STALL_MILLIS);
+        let is_disk_stuck = self.open().is_some_and(|open| open.checkpoints.jobs.values().any(is_stuck));
         for shard in shards {
             let now = self.replicas.get(&shard).map(|replica| (next_number(replica), source(own, replica)));
             let Some(job) = self.job(shard) else { continue };
@@ -145,6 +159,9 @@ impl<T> Host<T> {
                     self.end_attempt(shard, Stage::Waiting { until_ms: now_ms + limits::CHECKPOINT_RETRY_MILLIS });
                 }
                 Stage::Uploading { attempt, .. } => self.step_upload(shard, attempt, CheckpointEvent::Tick),
+                Stage::Waiting { .. } | Stage::Linking { .. } if is_disk_stuck && job.trouble.is_none() => {
+                    job.note_problem(local_problem(own, "reading the files of a tablet does not end"), now_ms);
+                }
                 Stage::Waiting { .. } | Stage::Linking { .. } | Stage::Offering(_) => {}
             }
         }
@@ -159,7 +176,7 @@ impl<T> Host<T> {
         let has_room = jobs.values().filter_map(Job::attempt).count() < limits::CHECKPOINTS_MAX;
         let is_due = |job: &&mut Job| has_room && matches!(job.stage, Stage::Waiting { until_ms } if until_ms <= monotonic_ms);
         let Some(job) = jobs.get_mut(&shard).filter(is_due) else { return };
-        job.stage = Stage::Linking { attempt };
+        job.stage = Stage::Linking { attempt, since_ms: monotonic_ms };
         let previous = last_document(replica).filter(|previous| previous.source == job.source);
         let (known, scrubbed) = previous.map(|previous| split_for_scrub(previous, now_ms)).unwrap_or_default();
         self.effects.push(Effect::Files(FilesWork::Checkpoint { shard, attempt, tablet, known, scrubbed }));
@@ -196,7 +213,7 @@ impl<T> Host<T> {
             part_bytes: tier.settings.part_bytes,
         };
         if let Some(job) = open.checkpoints.jobs.get_mut(&shard) {
-            job.stage = Stage::Uploading { attempt, machine: Box::new(Checkpoint::new(request)), progressed_ms };
+            job.stage = Stage::Uploading { attempt, machine: Box::new(Checkpoint::new(request)), furthest: (0, 0), progressed_ms };
         }
         self.step_upload(shard, attempt, CheckpointEvent::Tick);
     }
@@ -204,11 +221,12 @@ impl<T> Host<T> {
     pub(in crate::host) fn step_upload(&mut self, shard: ShardId, attempt: u64, event: CheckpointEvent) {
         let now_ms = self.now.monotonic_ms;
         let Some(job) = self.job(shard).filter(|job| job.attempt() == Some(attempt)) else { return };
-        let Stage::Uploading { machine, progressed_ms, .. } = &mut job.stage else { return };
-        let (has_failed, before) = (matches!(event, CheckpointEvent::Answered { answered: Err(_), .. }), machine.progress());
+        let Stage::Uploading { machine, furthest, progressed_ms, .. } = &mut job.stage else { return };
+        let has_failed = matches!(event, CheckpointEvent::Answered { answered: Err(_), .. });
         let effects = machine.step(now_ms, event);
-        if machine.progress() != before {
-            (*progressed_ms, job.trouble) = (now_ms, None);
+        let reached = (machine.progress().0, machine.parts());
+        if reached > *furthest {
+            (*furthest, *progressed_ms, job.trouble) = (reached, now_ms, None);
         } else if let Some(problem) = machine.problem().filter(|_| has_failed).map(problem_of) {
             job.note_problem(problem, now_ms);
         }
@@ -232,9 +250,9 @@ impl<T> Host<T> {
     /// Another attempt follows after a pause.
     fn fail_attempt(&mut self, shard: ShardId, reason: &str) {
         let now_ms = self.now.monotonic_ms;
-        let message = format!("a checkpoint cannot be made on store {}: {reason}", self.stores.identity.store);
+        let problem = local_problem(self.stores.identity.store, reason);
         if let Some(job) = self.job(shard) {
-            job.note_problem(ObjectProblem { class: ErrorClass::Internal.name().to_owned(), message, millis: 0, attempts: 0 }, now_ms);
+            job.note_problem(problem, now_ms);
         }
         self.end_attempt(shard, Stage::Waiting { until_ms: now_ms + limits::CHECKPOINT_RETRY_MILLIS });
     }
@@ -256,6 +274,11 @@ impl<T> Host<T> {
             open.checkpoints.jobs.remove(&shard);
         }
     }
+}
+
+fn local_problem(store: StoreId, reason: &str) -> ObjectProblem {
+    let message = format!("a checkpoint cannot be made on store {store}: {reason}");
+    ObjectProblem { class: ErrorClass::Internal.name().to_owned(), message, millis: 0, attempts: 0 }
 }
 
 /// The files of the previous checkpoint that need not be read again, and the names of those that do. Each file has its moment in the week, and is

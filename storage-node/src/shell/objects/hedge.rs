@@ -2,34 +2,42 @@
 //! and so most likely another server of the store.
 
 use crate::limits;
-use futures_util::{StreamExt, stream::FuturesUnordered};
+use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use std::time::Duration;
-use strata_engine::objects::{Range, Request};
+use strata_engine::{
+    objects::{Range, Request},
+    tier::Answered,
+};
 use tokio::{sync::Semaphore, time::timeout};
 
 /// How long a request may take before it is repeated; none for one that is large, of unknown size, or not safe to repeat.
 pub(super) fn patience(request: &Request) -> Option<Duration> {
     let bytes = match request {
+        // A copy that lands late must change nothing, and only these two objects are ever overwritten.
+        Request::Put { key, .. } if key.ends_with("/OWNER") || key.ends_with("/BEAT") => return None,
         Request::Put { bytes, .. } => bytes.len() as u64,
         Request::Get { range: Range::From { length, .. } | Range::Last(length), .. } => *length,
         _ => return None,
     };
-    (bytes <= limits::HEDGED_BYTES_MAX)
-        .then(|| Duration::from_millis(limits::HEDGE_MILLIS + bytes * 1_000 / limits::HEDGE_BYTES_PER_SECOND))
+    (bytes <= limits::HEDGED_BYTES_MAX).then_some(Duration::from_millis(limits::HEDGE_MILLIS))
 }
 
 /// Asks up to three times. Each repetition takes one of the `spare` permits, so that a store that is slow for all gets little more load.
-pub(super) async fn hedged<F: Future>(patience: Duration, spare: &Semaphore, ask: impl Fn() -> F) -> F::Output {
-    let (mut under_way, mut permits) = (FuturesUnordered::from_iter([ask()]), Vec::new());
+pub(super) async fn hedged<F: Future<Output = Answered>>(patience: Duration, spare: &Semaphore, ask: impl Fn() -> F) -> Answered {
+    let numbered = |nth: usize| ask().map(move |answered| (nth, answered));
+    let (mut under_way, mut permits) = (FuturesUnordered::from_iter([numbered(0)]), Vec::new());
     loop {
-        if let Ok(answer) = timeout(patience, under_way.next()).await {
-            return answer.expect("a request is under way");
-        }
-        if permits.len() < 2
-            && let Ok(permit) = spare.try_acquire()
-        {
-            permits.push(permit);
-            under_way.push(ask());
+        match timeout(patience, under_way.next()).await {
+            // A repetition that is refused must not end the request that may still succeed.
+            Ok(Some((1.., Err(error)))) if !error.is_not_found() => {}
+            Ok(answer) => return answer.expect("the first request is under way").1,
+            Err(_) if permits.len() < 2 => {
+                if let Ok(permit) = spare.try_acquire() {
+                    permits.push(permit);
+                    under_way.push(numbered(permits.len()));
+                }
+            }
+            Err(_) => {}
         }
     }
 }
@@ -38,31 +46,32 @@ pub(super) async fn hedged<F: Future>(patience: Duration, spare: &Semaphore, ask
 mod tests {
     use super::*;
     use std::{cell::Cell, future::pending};
+    use strata_engine::objects::{ErrorClass, ObjectError, Response};
 
-    /// Which request answers, from 1, if so many stall first; and how many were sent.
-    async fn with_stalls(stalls: u32, spare: usize) -> (Option<u32>, u32) {
+    /// Plays requests that stall (`s`), fail (`f`) or are answered (`a`). Returns whether there was an answer, and how many were sent.
+    async fn play(script: &str, spare: usize, deadline: Duration) -> (bool, usize) {
         let (sent, spare) = (Cell::new(0), Semaphore::new(spare));
         let ask = || {
-            let nth = sent.get() + 1;
-            sent.set(nth);
-            async move { if nth <= stalls { pending().await } else { nth } }
+            let fate = script.as_bytes()[sent.replace(sent.get() + 1)];
+            async move {
+                match fate {
+                    b's' => pending().await,
+                    b'f' => Err(ObjectError::new(ErrorClass::Throttled, "slow down")),
+                    _ => Ok(Response::Done),
+                }
+            }
         };
-        (
-            timeout(
-                Duration::from_secs(if stalls < 3 && spare.available_permits() > 0 { 60 } else { 1 }),
-                hedged(Duration::from_millis(1), &spare, ask),
-            )
-            .await
-            .ok(),
-            sent.get(),
-        )
+        (matches!(timeout(deadline, hedged(Duration::from_millis(1), &spare, ask)).await, Ok(Ok(_))), sent.get())
     }
 
     #[tokio::test]
     async fn a_stalled_request_is_repeated_twice_at_most_and_only_with_spare_permits() {
-        assert_eq!(with_stalls(0, 8).await, (Some(1), 1));
-        assert_eq!(with_stalls(2, 8).await, (Some(3), 3));
-        assert_eq!(with_stalls(3, 8).await, (None, 3));
-        assert_eq!(with_stalls(1, 0).await, (None, 1));
+        let (long, short) = (Duration::from_secs(60), Duration::from_millis(200));
+        assert_eq!(play("a", 8, long).await, (true, 1));
+        assert_eq!(play("f", 8, long).await, (false, 1));
+        assert_eq!(play("ssa", 8, long).await, (true, 3));
+        assert_eq!(play("sfa", 8, long).await, (true, 3));
+        assert!(!play("sssa", 8, short).await.0);
+        assert_eq!(play("sa", 0, short).await, (false, 1));
     }
 }
