@@ -90,6 +90,6 @@ pub struct BackupCheckpoint {
     pub number: i64,
     /// Size of the checkpoint's files in bytes.
     pub bytes: i64,
-    /// Time of the last write in the checkpoint, in milliseconds since the Unix epoch.
+    /// The checkpoint holds the state of its shard as of this time, in milliseconds since the Unix epoch.
     pub last_write_millis: i64,
 }

@@ -180,7 +180,7 @@ pub struct KVRestoreStatus {
 pub struct RestorePlan {
     /// The `status.incarnation` of the source cluster whose data is restored.
     pub parent: String,
-    /// Time of the last write that the restore includes. This is earlier than the target time if nothing was written just before the target
+    /// The restore gives the state as of this time. This is earlier than the target time if nothing was written just before the target
     /// time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reachable: Option<Time>,

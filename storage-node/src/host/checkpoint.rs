@@ -417,7 +417,7 @@ impl<T> Host<T> {
             None => last_document(replica).map_or(self.started.wall_ms, |document| document.at.hlc.millis()),
         };
         let oldest_ms = self.replicas.values().filter(|replica| replica.is_serving()).map(|replica| covers_ms(replica)).min()?;
-        Some((self.now_ms().saturating_sub(oldest_ms), interval_ms))
+        Some((self.now.wall_ms.saturating_sub(oldest_ms), interval_ms))
     }
 
     pub(super) fn report_checkpointing(&self, shard: ShardId) -> Option<Checkpointing> {
