@@ -89,7 +89,7 @@ spec:
                       type: integer
                     lastWriteMillis:
                       default: 0
-                      description: Time of the last write in the checkpoint, in milliseconds since the Unix epoch.
+                      description: The checkpoint holds the state of its shard as of this time, in milliseconds since the Unix epoch.
                       format: int64
                       type: integer
                     number:
@@ -196,6 +196,7 @@ spec:
                     - Damaged
                     - ForeignOwner
                     - ArchiveMissing
+                    - CheckpointFailing
                     - VolumesBehind
                     - Forked
                     - SecretMissing

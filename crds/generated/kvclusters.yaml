@@ -3293,6 +3293,7 @@ spec:
                       - Damaged
                       - ForeignOwner
                       - ArchiveMissing
+                      - CheckpointFailing
                       - VolumesBehind
                       - Forked
                       - SecretMissing
@@ -3474,6 +3475,7 @@ spec:
                               - Damaged
                               - ForeignOwner
                               - ArchiveMissing
+                              - CheckpointFailing
                               - VolumesBehind
                               - Forked
                               - SecretMissing

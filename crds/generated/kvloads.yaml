@@ -165,6 +165,7 @@ spec:
                     - Damaged
                     - ForeignOwner
                     - ArchiveMissing
+                    - CheckpointFailing
                     - VolumesBehind
                     - Forked
                     - SecretMissing

@@ -113,6 +113,9 @@ spec:
                 x-kubernetes-validations:
                 - message: 'spec.endpoint is not an endpoint: write http:// or https:// and a host without a path, such as https://s3.example.com'
                   rule: self.matches('^https?://[^/]+/?$')
+              omitMultipartChecksums:
+                description: 'Whether multipart uploads go without CRC-32 headers. Set it for a store that refuses them. Strata still verifies every file that it restores. Default: false.'
+                type: boolean
               pathStyle:
                 default: true
                 description: 'Whether to use path-style addressing, with the bucket name in the path of the URL. If false, the bucket name is part of the host name (virtual-host addressing). Default: true.'
@@ -161,12 +164,12 @@ spec:
               message: 'spec.region is not a region of Amazon: write one such as eu-central-1, or set spec.webIdentity.stsEndpoint'
               rule: '!has(self.webIdentity) || has(self.webIdentity.stsEndpoint) || self.region.matches(''^[a-z]+(-[a-z]+)+-[0-9]+$'')'
           status:
-            description: State of a bucket. The operator tests the bucket every 30 seconds by writing, reading, listing and deleting a small object.
+            description: State of a bucket. The operator tests the bucket every 30 seconds by writing, reading, listing and deleting a small object. It tests multipart uploads once for each spec. A bucket with versioning is written to once an hour, and otherwise only listed.
             nullable: true
             properties:
               conditions:
                 default: []
-                description: The condition `Ready`.
+                description: The condition `Ready`, and `Versioned` for a bucket that keeps old versions of objects.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -239,6 +242,7 @@ spec:
                     - Damaged
                     - ForeignOwner
                     - ArchiveMissing
+                    - CheckpointFailing
                     - VolumesBehind
                     - Forked
                     - SecretMissing

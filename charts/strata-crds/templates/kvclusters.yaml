@@ -3295,6 +3295,7 @@ spec:
                       - Damaged
                       - ForeignOwner
                       - ArchiveMissing
+                      - CheckpointFailing
                       - VolumesBehind
                       - Forked
                       - SecretMissing
@@ -3476,6 +3477,7 @@ spec:
                               - Damaged
                               - ForeignOwner
                               - ArchiveMissing
+                              - CheckpointFailing
                               - VolumesBehind
                               - Forked
                               - SecretMissing

@@ -167,6 +167,7 @@ spec:
                     - Damaged
                     - ForeignOwner
                     - ArchiveMissing
+                    - CheckpointFailing
                     - VolumesBehind
                     - Forked
                     - SecretMissing

@@ -253,7 +253,7 @@ spec:
                     description: The `status.incarnation` of the source cluster whose data is restored.
                     type: string
                   reachable:
-                    description: Time of the last write that the restore includes. This is earlier than the target time if nothing was written just before the target time.
+                    description: The restore gives the state as of this time. This is earlier than the target time if nothing was written just before the target time.
                     format: date-time
                     nullable: true
                     type: string
@@ -287,6 +287,7 @@ spec:
                     - Damaged
                     - ForeignOwner
                     - ArchiveMissing
+                    - CheckpointFailing
                     - VolumesBehind
                     - Forked
                     - SecretMissing
