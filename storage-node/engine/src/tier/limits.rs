@@ -58,6 +58,9 @@ pub const DOCUMENTS_READ_AT_ONCE: u64 = 16;
 /// How far the clocks of two processes may differ without hiding a life from a restore, in milliseconds. A further life costs about 50 requests.
 pub const LIVES_MARGIN_MS: u64 = 3_600_000;
 
+/// How many lives are read together. A year of weekly restarts has hundreds.
+pub const LIVES_READ_AT_ONCE: usize = 8;
+
 /// How far behind its record the log of a backup is read, in milliseconds.
 pub const BACKUP_MARGIN_MS: u64 = 60_000;
 

@@ -30,6 +30,7 @@ pub(crate) enum LogItem {
     Missing(std::ops::Range<u64>),
 }
 
+#[derive(Clone)]
 pub(crate) struct LogCursor {
     source: Source,
     life: LifeId,

@@ -8,7 +8,10 @@ use crate::{
     tier::{
         Cut,
         layout::LifeId,
-        limits::{CLOCK_ERROR_MS, FOOTER_GUESS_BYTES, FRONTIER_STEP_MS_MIN, HOLE_PATIENCE_MS, LOG_UPLOADS_MAX, WIDENED_OBJECTS},
+        limits::{
+            CLOCK_ERROR_MS, FOOTER_GUESS_BYTES, FRONTIER_STEP_MS_MIN, HOLE_PATIENCE_MS, LIVES_READ_AT_ONCE, LOG_UPLOADS_MAX,
+            WIDENED_OBJECTS,
+        },
         lineage::Stretch,
         restore::{
             Step,
@@ -62,7 +65,7 @@ enum Progress {
     Open {
         reached: u64,
     },
-    /// Entries lie behind a hole; the first of them was uploaded at this moment. Every life has been read from its beginning on, so the hole may
+    /// Entries lie behind a hole; the first of them was uploaded at this moment. A later life may begin with an old entry, so the hole may
     /// be only log that has not been read yet.
     Torn {
         made_ms: u64,
@@ -144,7 +147,10 @@ pub(super) async fn read_log(source: &Source, found: &mut IncarnationSurvey, goa
     // Only the objects before the start tell whether the first ones behind it count.
     let mut objects_before = LOG_UPLOADS_MAX as u64;
     loop {
-        let readers = join_all(lives.iter().map(|life| LifeReader::open(source, found, *life, start_ms, objects_before))).await;
+        let mut readers = Vec::with_capacity(lives.len());
+        for some in Vec::from_iter(lives.iter().copied()).chunks(LIVES_READ_AT_ONCE) {
+            readers.extend(join_all(some.iter().map(|life| LifeReader::open(source, found, *life, start_ms, objects_before))).await);
+        }
         advance(readers, found, &goals, &folding, end).await;
 
         // Raft's own entries have only a rough HLC, so a life with a wrong clock may hold them before the start.
@@ -171,8 +177,11 @@ async fn advance(mut readers: Vec<LifeReader>, found: &mut IncarnationSurvey, go
     found.lives = readers.iter().map(|reader| (reader.life, LifeSurvey::default())).collect();
     let mut frontier_ms = end.ms();
     loop {
-        let behind = readers.iter_mut().zip(found.lives.values_mut()).filter(|(reader, _)| reader.is_before(frontier_ms));
-        join_all(behind.map(|(reader, survey)| reader.read_until(frontier_ms, survey, folding))).await;
+        let mut behind: Vec<_> =
+            readers.iter_mut().zip(found.lives.values_mut()).filter(|(reader, _)| reader.is_before(frontier_ms)).collect();
+        for some in behind.chunks_mut(LIVES_READ_AT_ONCE) {
+            join_all(some.iter_mut().map(|(reader, survey)| reader.read_until(frontier_ms, survey, folding))).await;
+        }
         let needs_more = goals.iter().any(|goal| goal.needs_more(found, frontier_ms, end)) && !planted(Mistake::WindowEndsByMade);
         if !needs_more || readers.iter().all(|reader| reader.cursor.is_over()) {
             return;
@@ -203,10 +212,15 @@ impl LifeReader {
     /// Pauses by the time of entries, not of objects: one moment with a fast clock makes all later objects of a life look late.
     async fn read_until(&mut self, frontier_ms: u64, survey: &mut LifeSurvey, folding: &Folding) {
         while self.is_before(frontier_ms) {
+            let unread = (self.position_ms == 0).then(|| self.cursor.clone());
             let items = self.cursor.next_batch().await;
-            items.iter().for_each(|item| survey.note(item, Some(folding)));
             let footers = items.iter().filter_map(|item| if let LogItem::Whole(footer, _) = item { Some(footer) } else { None });
             self.position_ms = footers.flat_map(|footer| &footer.runs).map(|run| run.first_hlc.millis()).min().unwrap_or(0);
+            match unread.filter(|_| self.position_ms > frontier_ms && items.iter().all(|item| matches!(item, LogItem::Whole(..)))) {
+                // Most lives that begin behind the frontier are never reached, and must take no memory.
+                Some(unread) => self.cursor = unread,
+                None => items.iter().for_each(|item| survey.note(item, Some(folding))),
+            }
         }
     }
 }

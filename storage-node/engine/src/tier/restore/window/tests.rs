@@ -167,7 +167,8 @@ fn with_a_quiet_shard() -> World {
         let runs: Vec<_> = quiet.into_iter().chain([(8, 0, vec![entry(seq + 1, now_ms, "frequent")])]).collect();
         world.put_log_made(1, seq, now_ms, &runs);
     }
-    world.put_log_made(2, 0, 25 * HOUR_MS, &[(7, 0, vec![entry(3, 5 * HOUR_MS + STEP_MS, "")])]);
+    // The election of a shard that was always idle has the oldest time.
+    world.put_log_made(2, 0, 25 * HOUR_MS, &[(7, 0, vec![entry(3, 5 * HOUR_MS + STEP_MS, "")]), (9, 0, vec![entry(1, 1, "")])]);
     world
 }
 
