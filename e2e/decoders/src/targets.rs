@@ -46,6 +46,7 @@ pub static TARGETS: &[Target] = &[
     disk::REPLICA_RECORDS,
     disk::IDENTITIES,
     disk::CONFIGURATIONS,
+    disk::VERSION_EDITS,
     bucket::LOG_OBJECTS,
     bucket::SEGMENTS,
     bucket::OWNERS,

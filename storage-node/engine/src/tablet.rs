@@ -16,6 +16,7 @@ use strata_base::ShardId;
 
 mod attachment;
 mod digest;
+mod manifest;
 mod memory;
 mod read_set;
 #[cfg(feature = "disk")]
@@ -23,10 +24,11 @@ mod rocks;
 
 pub use attachment::{Attachment, Supply};
 pub use digest::TabletDigest;
+pub use manifest::FileChecksums;
 pub use memory::{MemoryTablet, MemoryTabletStore};
 pub use read_set::{ReadSet, Recorder};
 #[cfg(feature = "disk")]
-pub use rocks::{FileChecksums, RocksSettings, RocksTabletStore, SortedWriter};
+pub use rocks::{RocksSettings, RocksTabletStore, SortedWriter};
 
 /// Whether a file of a tablet stays as it was written, for as long as it is there, and its name is not used again: a table file or a blob file. The others are
 /// short, and rewritten whenever the tablet opens.

@@ -4,11 +4,14 @@ use super::Target;
 use crate::{
     Verdict,
     check::{exact, steady},
-    meter::{CONFIGURATION_FACTOR, bounded_by},
+    meter::{CONFIGURATION_FACTOR, FACTOR, bounded_by},
 };
 use bytes::Bytes;
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
-use strata_engine::identity::{Identity, Membership};
+use strata_engine::{
+    identity::{Identity, Membership},
+    tablet::FileChecksums,
+};
 use strata_kv::Counts;
 use strata_node::{
     agreement::Agreed,
@@ -64,6 +67,28 @@ pub(super) const CONFIGURATIONS: Target = Target {
     play: configurations,
     samples: configuration_samples,
 };
+
+pub(super) const VERSION_EDITS: Target = Target {
+    name: "version_edits",
+    from: "the MANIFEST of a tablet",
+    sources: &["storage-node/engine/src/tablet/manifest.rs"],
+    play: version_edits,
+    samples: || {
+        let table = [&[103, 0, 12, 100, 1, b'a', 1, b'z', 1, 2, 7, 4][..], b"sums", &[1]].concat();
+        vec![("table", table), ("blob", [&[0x90, 3, 13, 1, 100, 1, b'c', 4][..], b"sums", &[0]].concat())]
+    },
+};
+
+/// The bytes as a whole MANIFEST, and as one edit with the checksum that no fuzzer would guess.
+fn version_edits(bytes: &[u8]) -> Verdict {
+    const WHOLE_RECORD: u8 = 1;
+    drop(bounded_by(FACTOR, bytes, || FileChecksums::decode(bytes)));
+    let Ok(length) = u16::try_from(bytes.len()) else { return Verdict::Refused };
+    let record = [&[WHOLE_RECORD], bytes].concat();
+    let masked = crc::Crc::<u32>::new(&crc::CRC_32_ISCSI).checksum(&record).rotate_right(15).wrapping_add(0xa282_ead8);
+    let manifest = [&masked.to_le_bytes()[..], &length.to_le_bytes(), &record].concat();
+    bounded_by(FACTOR, bytes, || FileChecksums::decode(&manifest)).map_or(Verdict::Refused, |_| Verdict::Taken)
+}
 
 fn configurations(bytes: &[u8]) -> Verdict {
     let Ok(text) = std::str::from_utf8(bytes) else { return Verdict::Refused };

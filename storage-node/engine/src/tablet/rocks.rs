@@ -29,12 +29,10 @@ use strata_base::ShardId;
 
 mod attached;
 mod compaction;
-mod manifest;
 mod open_tablets;
 mod options;
 mod sorted;
 
-pub use manifest::FileChecksums;
 use open_tablets::OpenTablets;
 pub use options::RocksSettings;
 use options::{memtable_filter_ratio, open_files_max, options_of, shared_options, size_pools};

@@ -34,7 +34,8 @@ impl FileChecksums {
         self.0.get(&name.split_once('.')?.0.parse().ok()?).copied()
     }
 
-    fn decode(manifest: &[u8]) -> Option<FileChecksums> {
+    /// Those in the bytes of a MANIFEST; none where it cannot be understood.
+    pub fn decode(manifest: &[u8]) -> Option<FileChecksums> {
         let (mut checksums, mut record) = (FileChecksums::default(), Vec::new());
         for mut block in manifest.chunks(BLOCK_BYTES) {
             // Fewer bytes at the end of a block are padding.
@@ -131,6 +132,7 @@ impl<'a> Fields<'a> {
 }
 
 #[cfg(test)]
+#[cfg(feature = "disk")]
 mod tests {
     use super::*;
     use crate::tablet::{RocksSettings, RocksTabletStore, TabletChange, TabletFamily, TabletStore, is_immutable};
