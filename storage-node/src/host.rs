@@ -54,6 +54,7 @@ mod evaluate;
 mod event;
 mod expiry;
 mod files;
+mod first_checkpoint;
 mod follower_reads;
 mod freeze;
 mod gossip;
@@ -117,6 +118,8 @@ pub struct HostSettings {
     pub tick_millis: u64,
     /// What the log may hold on disk, in bytes.
     pub log_bytes: u64,
+    /// Maximum number of log entries that are kept only for the archive. The log's index holds each of them in memory.
+    pub unarchived_entries_max: u64,
     /// Below this much free disk, writes that grow data are refused, in bytes.
     pub disk_reserve_bytes: u64,
     /// Whether this node, where it leads and was just confirmed, answers reads by itself.

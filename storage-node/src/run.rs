@@ -175,7 +175,7 @@ impl Node {
         let peers = Peers::new(identity.store, certificates, tokio::runtime::Handle::current());
         let tablets = open_tablets(config, &sizes, clock)?;
         let clients = Arc::new(Clients::new(peers.clone()));
-        let (host, fatal) = start_host(config, sizes.budgets.log_bytes, (identity, clock), (&peers, &clients), tablets.clone())?;
+        let (host, fatal) = start_host(config, &sizes, (identity, clock), (&peers, &clients), tablets.clone())?;
         peers.set_host(host.clone());
         let (closing, _) = watch::channel(false);
         let counters = Arc::default();
@@ -324,17 +324,19 @@ fn open_tablets(config: &Config, sizes: &Sizes, clock: SystemClock) -> Result<Ar
 
 fn start_host(
     config: &Config,
-    log_bytes: u64,
+    sizes: &Sizes,
     (identity, clock): (Identity, SystemClock),
     (peers, clients): (&Peers, &Arc<Clients>),
     tablets: Arc<RocksTabletStore>,
 ) -> Result<(HostHandle, oneshot::Receiver<String>), Failure> {
+    let log_bytes = sizes.budgets.log_bytes;
     let log = Arc::new(RaftEngineLogStore::open(&config.data_dir.join(LOG_FOLDER), log_bytes)?);
     let (fatal, ended) = Fatal::channel();
     let settings = HostSettings {
         seed: seed(clock),
         tick_millis: config.raft.tick_millis,
         log_bytes,
+        unarchived_entries_max: sizes.memory_bytes / limits::MEMORY_BYTES_PER_UNARCHIVED_ENTRY,
         disk_reserve_bytes: config.limits.disk_reserve_bytes,
         leases: config.raft.leases,
         pledge_millis: limits::PLEDGE_MILLIS,

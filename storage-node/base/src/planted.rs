@@ -141,6 +141,12 @@ mistakes! {
     GossipOpensStore = "gossip-opens-store",
     /// A restore to a time stops reading at the first objects after that time, though older entries may arrive late.
     WindowEndsByMade = "window-ends-by-made",
+    /// A restore reports a gap without looking further back for the entries that it lacks.
+    HoleNotWidened = "hole-not-widened",
+    /// A checkpoint that a keeper began for an earlier leader counts for this leader's moment.
+    StaleOfferCovers = "stale-offer-covers",
+    /// The archive that is added to a running cluster says that its shards began empty.
+    AddedFromEmpty = "added-from-empty",
     /// The first cluster document of a child does not name its parent.
     ParentForgotten = "parent-forgotten",
     /// A restore begins from the oldest incarnation of a path, leaf or not.

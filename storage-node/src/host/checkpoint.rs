@@ -23,7 +23,10 @@ use crate::{agreement::AgreementKind, limits};
 use bytes::Bytes;
 use keeper::{Jobs, keeper_of, next_number};
 use std::collections::BTreeMap;
-use strata_base::{ShardId, StoreId};
+use strata_base::{
+    ShardId, StoreId,
+    planted::{Mistake, planted},
+};
 use strata_engine::tier::{
     Cut,
     archive::ArchiveEvent,
@@ -292,7 +295,7 @@ impl<T> Host<T> {
                 let offered = CheckpointDocument::decode(&document).ok();
                 let Some(offered) = offered.filter(|offered| (offered.shard, offered.number) == (shard, number)) else { return };
                 // It was begun for an earlier leader. It saves most of the next upload, but does not cover this leader's moment.
-                if offered.at.index < asking.min_index {
+                if offered.at.index < asking.min_index && !planted(Mistake::StaleOfferCovers) {
                     run.covers_ms = 0;
                 }
                 run.stage = Stage::Agreeing { document, proposed_ms: None };
@@ -433,11 +436,11 @@ impl<T> Host<T> {
 }
 
 /// The number of the document that the shard agreed on last.
-fn last_number<T>(replica: &Replica<T>) -> Option<u64> {
+pub(super) fn last_number<T>(replica: &Replica<T>) -> Option<u64> {
     Some(replica.agreed.get(&AgreementKind::Checkpoint)?.number)
 }
 
 /// That document; it may be long.
-fn last_document<T>(replica: &Replica<T>) -> Option<CheckpointDocument> {
+pub(super) fn last_document<T>(replica: &Replica<T>) -> Option<CheckpointDocument> {
     CheckpointDocument::decode(&replica.agreed.get(&AgreementKind::Checkpoint)?.document).ok()
 }

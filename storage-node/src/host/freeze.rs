@@ -148,10 +148,13 @@ impl<T> Host<T> {
         let now_ms = self.now.monotonic_ms;
         let Some(tier) = &mut self.tier else { return };
         let is_restored = tier.open.as_ref().is_some_and(|open| open.first.parent.is_some());
+        let is_added = tier.open.as_ref().is_some_and(|open| open.first.added_at().is_some());
         let (freezing, replicas) = (&mut tier.freezing, &self.replicas);
         freezing.shards.retain(|shard, led| replicas.get(shard).and_then(|replica| serving_term(replica)) == Some(led.term));
         freezing.turns.retain(|turn| freezing.shards.contains_key(&turn.shard));
-        for (shard, term) in replicas.values().filter_map(|replica| Some((replica.shard, serving_term(replica)?))) {
+        // Nothing leaves the volumes before the shard can be restored.
+        let archived = replicas.values().filter(|replica| !is_added || replica.is_archived_at_all());
+        for (shard, term) in archived.filter_map(|replica| Some((replica.shard, serving_term(replica)?))) {
             let timetable = Timetable::new(now_ms, policy, is_restored);
             let new = || LedShard { term, timetable, walk: None, number_min: 0, workload_bytes: 0, last: Outcome::default() };
             freezing.shards.entry(shard).or_insert_with(new);

@@ -3,6 +3,8 @@
 //! The declared bound may be larger than the volume, and the log of a node holds what it follows beside what it leads. So each node compares what is on its
 //! own disk with at most half of its volume: tablets need the rest, and nobody else knows how full that disk is. What happens at the bound is declared:
 //! writes are refused, or the log is cut as if it were archived, and whoever leads next finds a gap that a checkpoint closes.
+//!
+//! The number of entries is bounded too, since the log's index holds each in memory: small writes reach that bound long before the one on disk.
 
 use super::{Host, replica::Replica};
 use strata_engine::tier::archive::{ArchiveEvent, WhenFull};
@@ -18,9 +20,9 @@ impl<T> Host<T> {
     /// Up to where the log may be cut as far as the archive is concerned.
     pub(super) fn archive_bound(&self, replica: &Replica<T>) -> u64 {
         match &self.tier {
-            None => u64::MAX,
+            _ if !self.keeps_log_for_archive(replica) => u64::MAX,
             Some(tier) if tier.settings.when_full == WhenFull::DropAndRecordGap && self.is_log_at_bound() => u64::MAX,
-            Some(_) => replica.archived.index.max(replica.released),
+            _ => replica.archived.index.max(replica.released),
         }
     }
 
@@ -47,7 +49,21 @@ impl<T> Host<T> {
             // Every write asks: copies are looked at only where the log is long.
             log_bytes >= bound && log_bytes.saturating_sub(self.copies_log_bytes()) >= bound
         });
-        is_long && self.replicas.values().any(|replica| replica.archived.index.max(replica.released) < replica.flushed)
+        let has_many = self.tier.as_ref().is_some_and(|tier| tier.unarchived_entries >= self.settings.unarchived_entries_max);
+        (is_long || has_many) && self.replicas.values().any(|replica| self.unarchived_entries(replica) > 0)
+    }
+
+    /// How many flushed entries of a replica the log holds because they are not archived.
+    fn unarchived_entries(&self, replica: &Replica<T>) -> u64 {
+        let released = replica.archived.index.max(replica.released).max(replica.group.truncated().0);
+        if self.keeps_log_for_archive(replica) { replica.flushed.saturating_sub(released) } else { 0 }
+    }
+
+    pub(super) fn count_unarchived_entries(&mut self) {
+        let count = self.replicas.values().map(|replica| self.unarchived_entries(replica)).sum();
+        if let Some(tier) = &mut self.tier {
+            tier.unarchived_entries = count;
+        }
     }
 }
 
@@ -66,10 +82,10 @@ mod tests {
 
     const GIB: u64 = 1 << 30;
 
-    /// A node with a volume of 10 GiB whose declared bound is larger, with a shard that is flushed up to entry 100 and archived up to 5.
+    /// A node with a volume of 10 GiB whose declared bound is larger, with a shard that is flushed up to entry 100 and archived up to 10.
     fn host(when_full: WhenFull, log_bytes: u64) -> (Host<()>, ShardId) {
         let (truncated_index, truncated_term) = Default::default();
-        let (archived_index, archived_hlc) = (5, Hlc::ZERO);
+        let (archived_index, archived_hlc) = (10, Hlc::ZERO);
         let here = ReplicaRecord::Here { peer: PeerId(1), generation: 0, truncated_index, truncated_term, archived_index, archived_hlc };
         let (mut host, shard) = host_over(vec![(LogState::Replica, here.encode())]);
         host.tier = Some(Tier::new(TierSettings {
@@ -90,7 +106,7 @@ mod tests {
 
     #[test]
     fn a_log_that_takes_half_of_the_volume_is_no_longer_kept_for_the_archive() {
-        for (log_bytes, bound) in [(5 * GIB - 1, 5), (5 * GIB, u64::MAX)] {
+        for (log_bytes, bound) in [(5 * GIB - 1, 10), (5 * GIB, u64::MAX)] {
             let (host, shard) = host(WhenFull::DropAndRecordGap, log_bytes);
             assert_eq!(host.archive_bound(&host.replicas[&shard]), bound);
             assert!(!host.is_archive_full(), "writes go on");
@@ -101,10 +117,27 @@ mod tests {
     fn writes_are_refused_when_the_log_takes_half_of_the_volume() {
         for (log_bytes, is_full) in [(5 * GIB - 1, false), (5 * GIB, true)] {
             let (mut host, shard) = host(WhenFull::RefuseWrites, log_bytes);
-            assert_eq!((host.is_archive_full(), host.archive_bound(&host.replicas[&shard])), (is_full, 5));
+            assert_eq!((host.is_archive_full(), host.archive_bound(&host.replicas[&shard])), (is_full, 10));
             host.replicas.get_mut(&shard).expect("it is here").archived.index = 100;
             assert!(!host.is_archive_full(), "the store is back: the log is about to be cut");
         }
+    }
+
+    #[test]
+    fn many_small_entries_reach_the_bound_of_a_short_log() {
+        for (entries_max, is_full) in [(91, false), (90, true)] {
+            let (mut host, _) = host(WhenFull::RefuseWrites, 0);
+            host.settings.unarchived_entries_max = entries_max;
+            host.count_unarchived_entries();
+            assert_eq!(host.is_archive_full(), is_full);
+        }
+    }
+
+    #[test]
+    fn a_node_that_has_only_just_got_a_bucket_keeps_no_log_for_it_and_refuses_no_write() {
+        let (mut host, shard) = host(WhenFull::RefuseWrites, 5 * GIB);
+        host.replicas.get_mut(&shard).expect("it is here").archived.index = strata_raft_group::Start::ORIGIN;
+        assert_eq!((host.is_archive_full(), host.archive_bound(&host.replicas[&shard])), (false, u64::MAX));
     }
 
     #[test]

@@ -149,6 +149,7 @@ pub(super) mod tests {
             seed: 1,
             tick_millis: 50,
             log_bytes: 1 << 20,
+            unarchived_entries_max: u64::MAX,
             disk_reserve_bytes: 0,
             leases: true,
             pledge_millis: 400,

@@ -110,6 +110,8 @@ pub(super) struct Tier {
     /// What replicas told since the tier last ran.
     inbox: Vec<ArchiveEvent>,
     is_tick_due: bool,
+    /// How many entries the log kept only for the archive at the last tick.
+    pub(super) unarchived_entries: u64,
 }
 
 /// The tier of a cluster whose archive was opened by order.
@@ -176,6 +178,7 @@ impl Tier {
             attempts: 0,
             inbox: Vec::new(),
             is_tick_due: false,
+            unarchived_entries: 0,
         }
     }
 
@@ -249,9 +252,7 @@ impl<T> Host<T> {
                     wanted: Vec::new(),
                     read_to: BTreeMap::new(),
                 });
-                let led: Vec<ArchiveEvent> =
-                    self.replicas.values().filter(|replica| replica.is_serving()).map(|replica| lead_of(replica)).collect();
-                led.into_iter().for_each(|event| tier.tell(event));
+                self.replicas.values().filter(|replica| replica.is_serving()).for_each(|replica| tier.tell_lead(replica));
             }
         }
         self.adopt_catalog(restored_tables);
@@ -304,6 +305,7 @@ impl<T> Host<T> {
         let told = std::mem::take(&mut tier.inbox);
         told.into_iter().for_each(|event| self.step_archive(event));
         if is_tick {
+            self.count_unarchived_entries();
             self.run_publication();
             self.close_lanes();
             self.step_archive(ArchiveEvent::Tick);
@@ -347,6 +349,7 @@ impl<T> Host<T> {
     /// The shard is archived this far: its log may be cut, and the other members shall know.
     fn note_archived(&mut self, shard: ShardId, position: Position) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        replica.is_recorded &= replica.is_archived_at_all() || position.index == replica.archived.index;
         replica.archived = position;
         let own = self.stores.identity.store;
         let members = replica.descriptor.iter().flat_map(|descriptor| &descriptor.stores).map(|(_, store)| *store);
@@ -369,7 +372,7 @@ impl<T> Host<T> {
         if position.index > replica.archived.index {
             // A log that a snapshot began: while its record says less than where it begins, a leader that starts from there finds a gap that is none. The
             // next batch writes it anew.
-            replica.is_recorded &= replica.archived.index >= replica.group.truncated().0;
+            replica.is_recorded &= replica.archived.index >= replica.group.truncated().0 && replica.is_archived_at_all();
             replica.archived = position;
         }
         if let Some(tier) = &mut self.tier {
@@ -389,7 +392,7 @@ impl<T> Host<T> {
 
     pub(super) fn tell_lead(&mut self, replica: &Replica<T>) {
         if let Some(tier) = &mut self.tier {
-            tier.tell(lead_of(replica));
+            tier.tell_lead(replica);
         }
     }
 
@@ -564,15 +567,6 @@ pub(super) fn leads<T>(replica: &Replica<T>) -> bool {
         Lead::Elect(term) | Lead::Serving(term) => term,
     };
     replica.stopped.is_none() && replica.applied.term == term
-}
-
-fn lead_of<T>(replica: &Replica<T>) -> ArchiveEvent {
-    let committed = replica.applied.index;
-    // Nobody counts the bytes of old entries: a round is about this long.
-    let bytes = committed.saturating_sub(replica.archived.index) * limits::ENTRY_BYTES_GUESS;
-    let assumed = Position { index: committed, hlc: replica.applied.hlc };
-    let archived = if planted(Mistake::ArchivedAssumed) { assumed } else { replica.archived };
-    ArchiveEvent::Lead { shard: replica.shard, fork_epoch: 0, archived, committed, bytes }
 }
 
 /// A committed entry as the archive sees it; `hlc` is that of the entry before.

@@ -141,7 +141,7 @@ impl Node {
     }
 
     /// Starts the process on its disk.
-    pub(super) fn start(&mut self, options: &Options, seed: u64, now: u64) -> Result<(), EngineError> {
+    pub(super) fn start(&mut self, options: &Options, has_bucket: bool, seed: u64, now: u64) -> Result<(), EngineError> {
         let usual = CommandBound { effect_bytes: strata_kv::limits::EFFECT_BYTES_MAX, records: limits::RECORDS_AT_ONCE };
         let bound = options.command_bound.unwrap_or(usual);
         // Where bounds are felt many writes need more than one look, and are evaluated aside.
@@ -150,6 +150,7 @@ impl Node {
             seed,
             tick_millis: TICK_MILLIS,
             log_bytes: options.log_bytes,
+            unarchived_entries_max: u64::MAX,
             disk_reserve_bytes: DISK_RESERVE_BYTES,
             leases: options.leases,
             pledge_millis: options.pledge_millis,
@@ -160,7 +161,7 @@ impl Node {
             write_records_at_once: write_records,
             script_clock: None,
             zone: String::new(),
-            tier: options.store.map(|_| bucket::settings(options)),
+            tier: has_bucket.then(|| bucket::settings(options)),
         };
         self.routes = Arc::default();
         self.disk.log.purge_beyond(options.log_bytes);

@@ -22,7 +22,8 @@
 //!   Without that promise it stays where the last archived entry was: it is never better than the truth.
 //! - What the log no longer has cannot be archived: the lane is broken, [`ArchiveEffect::NeedCheckpoint`] asks for a checkpoint, and the
 //!   position stands until [`ArchiveEvent::Checkpointed`] names one beyond the gap.
-//! - Held bytes above the log's bound either refuse writes ([`ArchiveEffect::Pressure`]) or are dropped with a recorded gap.
+//! - Held bytes above the log's bound either refuse writes ([`ArchiveEffect::Pressure`]) or are dropped with a recorded gap. A shard that was
+//!   added to the archive refuses none before its first checkpoint ([`ArchiveEvent::LeadAdded`]): its log alone restores nothing.
 //!
 //! Not done here, and why: the archived position of followers. It travels as a hint ([`ArchiveEvent::Hint`]), and it is the host that keeps
 //! each log up to it.
@@ -89,6 +90,17 @@ pub enum ArchiveEvent {
         /// started. Too low costs repeated uploads, which readers drop.
         archived: Position,
         /// The last committed index now. What lies between is read from the log.
+        committed: u64,
+        /// How many bytes lie between, roughly.
+        bytes: u64,
+    },
+    /// Like [`ArchiveEvent::Lead`], for a shard that held data before it had an archive, and whose first checkpoint may not be in the bucket.
+    LeadAdded {
+        /// The shard.
+        shard: ShardId,
+        /// The log is archived behind this position. Nothing counts before a checkpoint at or above it does.
+        after: Position,
+        /// The last committed index now.
         committed: u64,
         /// How many bytes lie between, roughly.
         bytes: u64,
@@ -292,6 +304,10 @@ impl Archive {
             ArchiveEvent::Lead { shard, fork_epoch, archived, committed, bytes } => {
                 self.lanes.insert(shard, Lane::new(fork_epoch, archived, committed, bytes));
             }
+            ArchiveEvent::LeadAdded { shard, after, committed, bytes } => {
+                self.lanes.insert(shard, Lane::added(after, committed, bytes));
+                effects.push(ArchiveEffect::NeedCheckpoint { shard, above: after.index });
+            }
             ArchiveEvent::Follow { shard } => drop(self.lanes.remove(&shard)),
             ArchiveEvent::Committed { shard, entries } => {
                 let room = limits::ARCHIVE_BUFFER_BYTES_MAX.saturating_sub(self.buffered_bytes());
@@ -405,24 +421,24 @@ impl Archive {
         let bound = self.settings.local_log_bound_bytes;
         let held: u64 = self.lanes.values().map(Lane::waiting_bytes).sum::<u64>() + self.uploads.bytes();
         let full = held >= bound || (self.pressure == Pressure::RefuseWrites && held >= bound - bound / 8);
-        match (self.settings.when_full, full) {
-            (WhenFull::DropAndRecordGap, true) => {
-                let longest = self.lanes.iter_mut().max_by_key(|(_, lane)| lane.waiting_bytes());
-                if let Some((shard, lane)) = longest
-                    && let Some(above) = lane.drop_waiting()
-                {
-                    effects.push(ArchiveEffect::Released { shard: *shard, index: above });
-                    effects.push(ArchiveEffect::NeedCheckpoint { shard: *shard, above });
-                }
+        let drops = self.settings.when_full == WhenFull::DropAndRecordGap;
+        let may_drop = |lane: &Lane| full && (drops || lane.awaits_first_checkpoint());
+        let longest = self.lanes.iter_mut().filter(|(_, lane)| may_drop(lane)).max_by_key(|(_, lane)| lane.waiting_bytes());
+        if let Some((shard, lane)) = longest
+            && let Some(above) = lane.drop_waiting()
+        {
+            effects.push(ArchiveEffect::Released { shard: *shard, index: above });
+            effects.push(ArchiveEffect::NeedCheckpoint { shard: *shard, above });
+            if !drops {
+                // What is left may fit.
+                return self.keep_bound(effects);
             }
-            (WhenFull::RefuseWrites, full) => {
-                let pressure = if full { Pressure::RefuseWrites } else { Pressure::Normal };
-                if pressure != self.pressure {
-                    self.pressure = pressure;
-                    effects.push(ArchiveEffect::Pressure(pressure));
-                }
-            }
-            (WhenFull::DropAndRecordGap, false) => {}
+        }
+        let is_all_added = !self.lanes.is_empty() && self.lanes.values().all(Lane::awaits_first_checkpoint);
+        let pressure = if full && !drops && !is_all_added { Pressure::RefuseWrites } else { Pressure::Normal };
+        if pressure != self.pressure {
+            self.pressure = pressure;
+            effects.push(ArchiveEffect::Pressure(pressure));
         }
     }
 
@@ -499,7 +515,7 @@ impl Archive {
         ShardStatus {
             shard,
             archived: lane.archived,
-            recovery_latest_ms: safe.millis().saturating_sub(limits::CLOCK_ERROR_MS),
+            recovery_latest_ms: if lane.awaits_first_checkpoint() { 0 } else { safe.millis().saturating_sub(limits::CLOCK_ERROR_MS) },
             lag_ms: now_ms.saturating_sub(safe.millis()),
             bytes_at_risk: in_flight.bytes + lane.bytes_at_risk(),
             gaps: lane.gaps.clone(),

@@ -16,7 +16,7 @@ use super::{
 };
 use std::collections::BTreeSet;
 use strata_base::{
-    IncarnationId, ShardId,
+    Hlc, IncarnationId, ShardId,
     planted::{Mistake, planted},
 };
 
@@ -157,6 +157,11 @@ pub fn require_parent(survey: &Survey, oldest: &Stretch) -> Result<(), LineageEr
 }
 
 impl Stretch {
+    /// Whether the shard ran before its archive began: see [`ShardDocument::added_at`](super::documents::ShardDocument::added_at).
+    pub fn is_added(&self) -> bool {
+        self.origin.is_none() && self.start.index == 0 && self.start.hlc != Hlc::ZERO
+    }
+
     /// The indexes that count in a fork epoch, as (last before, last).
     pub fn bounds_of(&self, fork_epoch: u64) -> Option<(u64, u64)> {
         let from =

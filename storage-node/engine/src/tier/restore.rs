@@ -220,6 +220,17 @@ pub enum PlanError {
         /// Its key.
         key: String,
     },
+    /// The archive was added to a running cluster, and a shard has no checkpoint.
+    #[error(
+        "the archive was added to a running cluster, and the first checkpoint of shard {shard}, {key}, is not there: wait until that cluster \
+         has uploaded it; if its volumes are lost, nothing can be restored"
+    )]
+    Unfinished {
+        /// The shard.
+        shard: ShardId,
+        /// The key of the checkpoint's document.
+        key: String,
+    },
     /// The bucket records no backup of a name.
     #[error("there is no backup {name} below {path}: strata-node verify-bucket lists the backups")]
     NoSuchBackup {
@@ -289,7 +300,7 @@ impl PlanError {
             PlanError::Lineage(LineageError::NoSuchIncarnation { .. }) => "NoSuchIncarnation",
             PlanError::Lineage(LineageError::AmbiguousLineage { .. }) => "AmbiguousLineage",
             PlanError::Lineage(LineageError::Damaged { .. }) | PlanError::Damaged { .. } => "Damaged",
-            PlanError::Lineage(LineageError::ParentMissing { .. }) | PlanError::Missing { .. } => "Missing",
+            PlanError::Lineage(LineageError::ParentMissing { .. }) | PlanError::Missing { .. } | PlanError::Unfinished { .. } => "Missing",
             PlanError::TooEarly { .. } | PlanError::OtherTables { .. } => "TooEarly",
             PlanError::NoSuchBackup { .. } => "NoSuchBackup",
             PlanError::CutUnreachable { .. } => "CutUnreachable",

@@ -68,6 +68,8 @@ struct Broken {
     beyond: Position,
     /// What the gap holds and what is archived behind it, in bytes.
     bytes: u64,
+    /// Whether the gap holds all that the shard had before it was added to the archive.
+    is_first: bool,
 }
 
 /// Committed entries that only the log holds.
@@ -99,6 +101,16 @@ impl Lane {
             pending_bytes: 0,
             last_hlc: archived.hlc,
         }
+    }
+
+    /// The lane of a shard that had data before it had an archive. Its first gap is no loss, so it is not among [`Lane::gaps`].
+    pub(super) fn added(after: Position, committed: u64, bytes: u64) -> Lane {
+        let broken = Some(Broken { last: after.index, beyond: after, bytes: 0, is_first: true });
+        Lane { archived: Position::default(), broken, ..Lane::new(0, after, committed, bytes) }
+    }
+
+    pub(super) fn awaits_first_checkpoint(&self) -> bool {
+        self.broken.is_some_and(|broken| broken.is_first)
     }
 
     /// The last index that is known here.
@@ -180,7 +192,8 @@ impl Lane {
     fn open_gap(&mut self, after: Position, last: u64, bytes: u64) {
         self.gaps.push(Gap { after, last });
         let bytes = bytes + self.broken.map_or(0, |broken| broken.bytes);
-        self.broken = Some(Broken { last, beyond: Position { index: last, hlc: after.hlc }, bytes });
+        let is_first = self.awaits_first_checkpoint();
+        self.broken = Some(Broken { last, beyond: Position { index: last, hlc: after.hlc }, bytes, is_first });
         if self.buffer.is_empty() {
             self.bound = last;
         }
@@ -274,9 +287,10 @@ impl Lane {
         self.advance(self.archived.index + 1, at)
     }
 
-    /// An HLC up to and including which every write is in the bucket; `in_flight` is the one below the objects on their way.
+    /// An HLC up to and including which every write is in the bucket; `in_flight` is the one below the objects on their way. Before the
+    /// first checkpoint it says so only of the log behind the gap.
     pub(super) fn safe(&self, in_flight: Option<Hlc>) -> Hlc {
-        if self.broken.is_some() {
+        if self.broken.is_some_and(|broken| !broken.is_first) {
             return self.archived.hlc;
         }
         in_flight

@@ -74,7 +74,11 @@ impl Bench {
 
     fn give(&mut self, event: ArchiveEvent) {
         // Whatever this node leads continues the archive.
-        let compared = if let ArchiveEvent::Lead { shard, .. } = event { Some(ArchiveEvent::Compared { shard }) } else { None };
+        let compared = if let ArchiveEvent::Lead { shard, .. } | ArchiveEvent::LeadAdded { shard, .. } = event {
+            Some(ArchiveEvent::Compared { shard })
+        } else {
+            None
+        };
         self.give_only(event);
         compared.into_iter().for_each(|event| self.give_only(event));
     }
@@ -307,6 +311,29 @@ fn a_leader_whose_log_begins_too_late_asks_for_a_checkpoint() {
     assert_eq!(bench.shard().gaps, [Gap { after: archived, last: 50 }]);
     bench.give(ArchiveEvent::Checkpointed { shard: SHARD, at: Cut { index: 55, hlc: Hlc::from_millis(55), ..Cut::default() } });
     assert_eq!(bench.shard().archived.index, 60);
+}
+
+#[test]
+fn a_shard_that_is_added_promises_nothing_and_refuses_no_write_before_its_first_checkpoint() {
+    let mut bench = Bench::new(ArchiveSettings { local_log_bound_bytes: 1_000, ..settings() }, 1, PerMille::default());
+    let (after, at) = (Position { index: 40, hlc: Hlc::from_millis(40) }, |index| Cut { index, ..Cut::default() });
+    bench.give(ArchiveEvent::LeadAdded { shard: SHARD, after, committed: 40, bytes: 0 });
+    bench.commit(SHARD, vec![entry(41, 41, "first")]);
+    bench.run(3_000);
+    bench.close();
+    assert!(bench.seen.contains(&ArchiveEffect::NeedCheckpoint { shard: SHARD, above: 40 }));
+    let status = bench.shard();
+    assert_eq!((bench.archived(SHARD).len(), status.recovery_latest_ms, status.lag_ms, status.gaps), (1, 0, 0, vec![]));
+
+    let large = |index| vec![Entry { payload: vec![1; 2_000].into(), ..entry(index, 3_000 + index, "") }];
+    let refuses = |bench: &Bench| bench.seen.contains(&ArchiveEffect::Pressure(Pressure::RefuseWrites));
+    bench.commit(SHARD, large(42));
+    bench.give(ArchiveEvent::Checkpointed { shard: SHARD, at: at(41) });
+    assert!(!refuses(&bench) && bench.shard().recovery_latest_ms == 0, "entry 42 was dropped, and the checkpoint lacks it");
+    bench.give(ArchiveEvent::Checkpointed { shard: SHARD, at: at(42) });
+    assert!(bench.shard().archived.index == 42 && bench.shard().recovery_latest_ms > 0);
+    bench.commit(SHARD, large(43));
+    assert!(refuses(&bench), "now the declared policy counts");
 }
 
 #[test]

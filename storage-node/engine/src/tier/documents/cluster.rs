@@ -4,7 +4,7 @@ use super::{Backup, Document, ParentReference};
 use crate::tier::{Cut, layout::LifeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use strata_base::{Epoch, FeatureLevel, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
+use strata_base::{Epoch, FeatureLevel, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 
 /// The setting that holds the feature level, from level 2 on.
 pub(super) const FEATURE_LEVEL: &str = "featureLevel";
@@ -93,8 +93,16 @@ pub struct ShardDocument {
     pub forks: Vec<Fork>,
     /// What it continues; none for a shard that began empty at index 0. The same in all documents of an incarnation.
     pub origin: Option<Origin>,
-    /// Where its log begins if it has no origin: the position before its first entry. With an HLC it was loaded, and only its checkpoints have that data.
+    /// Where its log begins if it has no origin: the position before its first entry. With an HLC it was loaded, or ran before the archive began
+    /// at that time, and only its checkpoints have that data.
     pub start: Cut,
+}
+
+impl ShardDocument {
+    /// When the archive was added, if the shard ran before that. A log that begins empty or loaded begins at a later index than 0.
+    pub fn added_at(&self) -> Option<Hlc> {
+        (self.origin.is_none() && self.start.index == 0 && self.start.hlc != Hlc::ZERO).then_some(self.start.hlc)
+    }
 }
 
 /// A member of a shard.
@@ -192,6 +200,11 @@ impl Document for ClusterDocument {
 }
 
 impl ClusterDocument {
+    /// When the archive was added to the running cluster; none if the incarnation began with it.
+    pub fn added_at(&self) -> Option<Hlc> {
+        self.shards.iter().find_map(ShardDocument::added_at)
+    }
+
     /// The level that a build needs to read the archive.
     pub fn feature_level(&self) -> FeatureLevel {
         self.settings.get(FEATURE_LEVEL).and_then(|level| FeatureLevel::deserialize(level).ok()).unwrap_or_default()

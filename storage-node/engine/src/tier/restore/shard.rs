@@ -27,6 +27,7 @@ type Need = BTreeSet<RunPlace>;
 
 impl Scope<'_> {
     pub(super) fn plan(&self, table: TableId, slots: SlotRange) -> Result<Result<ShardPlan, Need>, PlanError> {
+        self.check_added()?;
         let pieces = self.pieces();
         let base = self.base(&pieces)?;
         let start = base.as_ref().map_or(self.start(), |(_, document)| document.at);
@@ -193,16 +194,30 @@ impl Scope<'_> {
         Some(Cut { fork_epoch: run.fork_epoch, index: step.to, term, hlc })
     }
 
+    /// The checkpoint of an idle shard reaches back to before the archive was added, but the tables of that time are unknown.
+    fn check_added(&self) -> Result<(), PlanError> {
+        let (Target::Time(target_ms), Some(oldest)) = (self.target, self.past.first()) else { return Ok(()) };
+        let earliest_ms = oldest.start.hlc.millis();
+        if oldest.is_added() && *target_ms < earliest_ms {
+            return Err(PlanError::TooEarly { shard: self.shard, earliest_ms, target_ms: *target_ms });
+        }
+        Ok(())
+    }
+
     /// Without a base the shard began empty. Where a later checkpoint knows more than the log reaches, the log's beginning is gone.
     fn check_beginning(&self, reached: u64) -> Result<(), PlanError> {
         if let Some(oldest) = self.past.first() {
             lineage::require_parent(self.survey, oldest)?;
             // What was loaded is in no log.
             if oldest.origin.is_none() && oldest.start.hlc != Hlc::ZERO {
-                let earliest_ms = oldest.start.hlc.millis();
-                return Err(match *self.target {
-                    Target::Time(target_ms) if target_ms < earliest_ms => PlanError::TooEarly { shard: self.shard, earliest_ms, target_ms },
-                    _ => self.unreadable(&oldest.at, Name::Checkpoint(oldest.at.incarnation, oldest.shard, 0)),
+                let first = self.checkpoints().find(|(stretch, document)| stretch.is_added() && document.number == 0);
+                let earliest_ms = first.map_or(oldest.start.hlc, |(_, document)| document.at.hlc).millis();
+                return Err(match (self.target, self.unreadable(&oldest.at, Name::Checkpoint(oldest.at.incarnation, oldest.shard, 0))) {
+                    (&Target::Time(target_ms), _) if target_ms < earliest_ms => {
+                        PlanError::TooEarly { shard: self.shard, earliest_ms, target_ms }
+                    }
+                    (_, PlanError::Missing { key }) if oldest.is_added() => PlanError::Unfinished { shard: self.shard, key },
+                    (_, unreadable) => unreadable,
                 });
             }
         }
