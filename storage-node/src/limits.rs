@@ -446,6 +446,9 @@ pub const CHECKPOINT_UNASKED_MILLIS: u64 = 10 * 60_000;
 /// How often a leader asks the keeper of a shard for a checkpoint that is due, in milliseconds.
 pub const KEEPER_ASK_MILLIS: u64 = 500;
 
+/// How long after its start a keeper asks for patience while it has not checked its store, in milliseconds.
+pub const KEEPER_START_MILLIS: u64 = 20_000;
+
 /// The least that a leader waits for a silent or failing keeper, in milliseconds.
 pub const KEEPER_PATIENCE_MILLIS_MIN: u64 = 3_000;
 

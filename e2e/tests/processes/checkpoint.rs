@@ -53,18 +53,12 @@ fn files(traffic: &Traffic) -> usize {
     traffic.requests.keys().filter(|(method, path)| method == "PUT" && path.contains("/file/")).count()
 }
 
+/// `STRATA_CHECKPOINT_MIB` chooses another amount of data than 32 MiB.
 #[test]
 fn a_checkpoint_after_a_rolling_restart_uploads_only_new_files() -> Result<(), Failure> {
-    rolling_restart("a_checkpoint_after_a_rolling_restart_uploads_only_new_files", 32 << 20)
-}
-
-#[test]
-#[ignore = "writes 2 GiB to each of three nodes"]
-fn a_checkpoint_of_two_gibibytes_after_a_rolling_restart_uploads_only_new_files() -> Result<(), Failure> {
-    rolling_restart("a_checkpoint_of_two_gibibytes_after_a_rolling_restart_uploads_only_new_files", 2 << 30)
-}
-
-fn rolling_restart(name: &'static str, bytes: usize) -> Result<(), Failure> {
+    let mebibytes = std::env::var("STRATA_CHECKPOINT_MIB").map_or(Ok(32), |text| text.parse::<usize>());
+    let bytes = mebibytes.map_err(Failure::of("take STRATA_CHECKPOINT_MIB for a number"))? << 20;
+    let name = "a_checkpoint_after_a_rolling_restart_uploads_only_new_files";
     const VALUE_BYTES: usize = 64 << 10;
     play_archived(name, Options::three_nodes(4), async |scene, ground| {
         let stored_bytes = || -> Result<u64, Failure> {

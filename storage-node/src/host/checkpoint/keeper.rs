@@ -110,6 +110,12 @@ impl<T> Host<T> {
             return self.answer_leader(leader, shard, number, KeeperAnswer::Declined);
         };
         let has_entries = next_number(replica) == number && replica.applied.index >= min_index;
+        let is_starting = now_ms < self.started.monotonic_ms + limits::KEEPER_START_MILLIS;
+        if is_starting && self.open().is_some_and(|open| !open.may_write() && !open.is_failing()) && !self.is_behind() {
+            // It is still checking its store, which the leader must not take for silence.
+            let progress = Checkpointing { done_bytes: 0, total_bytes: 0, problem: None };
+            return self.answer_leader(leader, shard, number, KeeperAnswer::Working(progress));
+        }
         if !self.may_write_objects() || self.is_behind() || !has_entries {
             return;
         }
