@@ -1,5 +1,5 @@
 # The smallest cluster that survives the loss of a node: three nodes, three replicas of everything.
-# It has no archive in a bucket, and one cannot be added later: cluster.yaml has one.
+# It has no archive in a bucket. You can add one later, as cluster.yaml has it.
 apiVersion: strata.dev/v1alpha1
 kind: KVCluster
 metadata:

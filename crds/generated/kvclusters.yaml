@@ -53,7 +53,7 @@ spec:
               If you lose the cluster and its volumes but still have the bucket, apply the same manifest again to restore the data.
             properties:
               archive:
-                description: Continuous backup to an S3 bucket. The nodes upload their Raft log and periodic checkpoints (snapshots of each shard's data). Without an archive, the data is lost if the volumes are lost. You can add this field only when you create the cluster.
+                description: Continuous backup to an S3 bucket. The nodes upload their Raft log and periodic checkpoints (snapshots of each shard's data). Without an archive, the data is lost if the volumes are lost. You can add this field to a running cluster, which restarts the nodes one by one. You cannot remove it once archiving has begun.
                 nullable: true
                 properties:
                   flushInterval:
@@ -3067,9 +3067,6 @@ spec:
             - fieldPath: .zones
               message: 'spec.zones has more zones than spec.nodes has nodes: a zone without a node holds nothing; raise spec.nodes or drop zones'
               rule: self.zones.size() <= self.nodes
-            - fieldPath: .archive
-              message: 'spec.archive cannot be added or removed: create a new cluster and load the data into it'
-              rule: has(self.archive) == has(oldSelf.archive)
             - fieldPath: .auth
               message: 'spec.tables[].passwordSecretRef protects nothing while the user default has no password: set spec.auth, too'
               rule: has(self.auth) || self.tables.all(table, !has(table.passwordSecretRef))
@@ -3105,6 +3102,13 @@ spec:
                     description: The resourceVersion that all nodes have loaded, for each Secret named in `spec.tls` or `spec.auth.usersSecretRef`. A Secret is missing from this map while its latest change has not reached all nodes, or if that change was rejected.
                     type: object
                 type: object
+              addingArchive:
+                description: How far an archive is that was added to a running cluster.
+                enum:
+                - Pending
+                - Uploading
+                nullable: true
+                type: string
               clusterId:
                 description: UUID of the cluster. A restored cluster keeps the UUID of the original cluster.
                 nullable: true
@@ -3679,6 +3683,9 @@ spec:
         - fieldPath: .spec.storage.size
           message: 'spec.storage.size is below the size that the volumes have, which cannot shrink: set at least status.volumeSize'
           rule: self.spec.storage.size == oldSelf.spec.storage.size || !has(self.status) || !has(self.status.volumeSize) || !isQuantity(self.spec.storage.size) || !isQuantity(self.status.volumeSize) || quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0
+        - fieldPath: .spec.archive
+          message: 'spec.archive cannot be removed once archiving has begun: create a new cluster and load the data into it'
+          rule: has(self.spec.archive) || !has(oldSelf.spec.archive) || (has(oldSelf.status) && has(oldSelf.status.addingArchive) && oldSelf.status.addingArchive == 'Pending')
     served: true
     storage: true
     subresources:

@@ -6,8 +6,8 @@ mod tables;
 
 pub use access::{AccessStatus, Auth, ClientTls, TlsMode};
 pub use status::{
-    ClusterPhase, FeatureLevelStatus, KVClusterStatus, MemberState, MemberStatus, RecoveryStatus, RestoreProgress, RolloutStatus,
-    ShardsStatus, SourceDependency, TieringStatus, WorkStatus,
+    AddingArchive, ClusterPhase, FeatureLevelStatus, KVClusterStatus, MemberState, MemberStatus, RecoveryStatus, RestoreProgress,
+    RolloutStatus, ShardsStatus, SourceDependency, TieringStatus, WorkStatus,
 };
 pub use tables::{DeclaredState, LoadProgress, TablePhase, TableSpec, TableStatus};
 
@@ -67,13 +67,13 @@ use std::collections::BTreeMap;
     validation = Rule::new("self.metadata.name.size() <= 26").message(
         "metadata.name is too long: names of pods are made of it; choose one of at most 26 characters"
     ),
-    validation = keeps_volumes()
+    validation = keeps_volumes(),
+    validation = keeps_archive()
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
     validation = fits_nodes(),
     validation = has_node_per_zone(),
-    validation = keeps_archive(),
     validation = tables::guards_tables(),
     validation = tables::keeps_tables(),
     validation = tables::tables_fit_nodes(),
@@ -175,7 +175,8 @@ pub struct KVClusterSpec {
     #[serde(default)]
     pub repair: Repair,
     /// Continuous backup to an S3 bucket. The nodes upload their Raft log and periodic checkpoints (snapshots of each shard's data).
-    /// Without an archive, the data is lost if the volumes are lost. You can add this field only when you create the cluster.
+    /// Without an archive, the data is lost if the volumes are lost. You can add this field to a running cluster, which
+    /// restarts the nodes one by one. You cannot remove it once archiving has begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<Archive>,
     /// Settings for checkpoints, the snapshots of each shard's data in the archive. A restore loads the last checkpoint of each shard, and
@@ -240,9 +241,12 @@ fn has_node_per_zone() -> Rule {
 }
 
 fn keeps_archive() -> Rule {
-    Rule::new("has(self.archive) == has(oldSelf.archive)")
-        .message("spec.archive cannot be added or removed: create a new cluster and load the data into it")
-        .field_path(".archive")
+    Rule::new(
+        "has(self.spec.archive) || !has(oldSelf.spec.archive) || \
+         (has(oldSelf.status) && has(oldSelf.status.addingArchive) && oldSelf.status.addingArchive == 'Pending')",
+    )
+    .message("spec.archive cannot be removed once archiving has begun: create a new cluster and load the data into it")
+    .field_path(".spec.archive")
 }
 
 fn has_bucket_for_tiering() -> Rule {

@@ -18,6 +18,7 @@
 //! read back by the next pass before anything follows from them: a crash between any two writes, or a second operator, repeats the same.
 
 mod access;
+mod add_archive;
 mod archive;
 mod begin;
 mod certificates;
@@ -219,7 +220,9 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) {
     };
     let is_restored = restore::go_on(seen, state, parts.as_ref(), &planned, decision);
     archive::go_on(seen, life, epoch, parts.as_ref(), decision);
-    decision.acts.extend(retention::go_on(seen, life, epoch));
+    if !state.plan.adding {
+        decision.acts.extend(retention::go_on(seen, life, epoch));
+    }
     let policy = view::policy(&seen.cluster);
     let is_created = seen.cluster.status.as_ref().is_some_and(|status| status.phase == ClusterPhase::Running);
     let view = View { awaits_restore: !is_restored, is_created, ..view::view(seen, life, epoch, planned) };

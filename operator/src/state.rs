@@ -66,6 +66,9 @@ pub struct PersistedPlan {
     pub document: Option<String>,
     /// Whether the archive's path may hold a cluster already, to be continued; otherwise only a path where nobody ever was is taken.
     pub continues: bool,
+    /// Whether the archive was added to the running cluster, and some shard may still lack its first checkpoint.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub adding: bool,
     /// The UID of the KVCluster that owned the path and, as Kubernetes said when asked, is gone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gone: Option<String>,

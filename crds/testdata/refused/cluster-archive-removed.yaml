@@ -1,4 +1,4 @@
-# refused: spec.archive cannot be added or removed: create a new cluster and load the data into it
+# refused: spec.archive cannot be removed once archiving has begun: create a new cluster and load the data into it
 apiVersion: strata.dev/v1alpha1
 kind: KVCluster
 metadata:

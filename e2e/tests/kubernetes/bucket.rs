@@ -1,10 +1,10 @@
 //! The bucket: what it brings back, whom it lets in, and whose it is.
 
-use crate::world::World;
+use crate::{rollout::ROLLOUT_DEADLINE, world::World};
 use k8s_openapi::jiff::Timestamp;
 use redis::{Cmd, Value};
 use std::{sync::Arc, time::Duration};
-use strata_crds::{ClusterPhase, Condition, ErrorClass, JobPhase, KVBackup, KVClusterStatus, KVRestore};
+use strata_crds::{AddingArchive, ClusterPhase, Condition, ErrorClass, JobPhase, KVBackup, KVClusterStatus, KVRestore};
 use strata_e2e::{
     demo::{comparison, load::Model, loss, writer},
     failure::Failure,
@@ -17,7 +17,10 @@ use strata_e2e::{
         wait,
     },
     say::say,
-    workload::client::{Door, RedisClient},
+    workload::{
+        client::{Door, RedisClient},
+        patient::PatientClients,
+    },
 };
 
 /// How long a restore may take until every shard serves.
@@ -52,18 +55,60 @@ pub async fn everything_is_lost_but_the_bucket(world: &mut World) -> Result<(), 
     .await?;
     until_archived(&cluster, Timestamp::now()).await?;
     let (known, _) = loss::recovery(&cluster).await?;
-    let pods = cluster.pod_names().await?;
-    world.lab.kill(&pods.iter().map(String::as_str).collect::<Vec<_>>()).await?;
-    for pod in &pods {
-        world.lab.empty_disk(&cluster.volume_of(pod).await?).await?;
-    }
-    world.remove(&cluster).await?;
+    destroy(world, &cluster).await?;
     let (acks, _) = writer.finish().await?;
 
     world.kube.apply(&manifest("mortal", &archived(""))).await?;
     cluster.until(RESTORE_DEADLINE, "is restored", strata_e2e::harness::kubernetes::cluster::is_ready).await?;
     let (_, words) = comparison::run(&cluster, &Model::new(), &acks, &known).await?;
     say(words);
+    world.remove(&cluster).await
+}
+
+/// Kills all nodes at once, and leaves nothing of the cluster but its archive.
+async fn destroy(world: &World, cluster: &Cluster) -> Result<(), Failure> {
+    let pods = cluster.pod_names().await?;
+    world.lab.kill(&pods.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+    for pod in &pods {
+        world.lab.empty_disk(&cluster.volume_of(pod).await?).await?;
+    }
+    world.remove(cluster).await
+}
+
+pub async fn an_archive_is_added_under_load_and_restored(world: &mut World) -> Result<(), Failure> {
+    world.object_store().await?;
+    let cluster = world.declare("late", "").await?;
+    let (writer, _) = writer::start(&cluster).await?;
+    let patient = PatientClients::start(&Arc::new(cluster.endpoints().await?));
+
+    world.kube.apply(&manifest("late", &archived("").replace("name: s3", "name: mistyped"))).await?;
+    let is_pending = |status: &KVClusterStatus| match status.adding_archive {
+        Some(AddingArchive::Pending) => Ok(()),
+        other => Err(format!("addingArchive is {other:?}")),
+    };
+    cluster.until(TROUBLE_DEADLINE, "waits for its object store", is_pending).await?;
+    world.kube.apply(&manifest("late", "")).await?;
+
+    world.kube.apply(&manifest("late", &archived(""))).await?;
+    let is_complete = |status: &KVClusterStatus| match (status.adding_archive, &status.recovery) {
+        (None, Some(_)) => Ok(()),
+        (phase, _) => Err(format!("addingArchive is {phase:?}, waiting for {:?}, problems {:?}", status.waiting, status.problems)),
+    };
+    cluster.until(ROLLOUT_DEADLINE, "can be restored", is_complete).await?;
+    let refusal = world.kube.refusal(&manifest("late", "")).await?;
+    Failure::unless(refusal.contains("once archiving has begun"), || format!("its removal is refused with: {refusal}"))?;
+    let done = patient.finish().await?;
+    Failure::unless(done.failed.is_empty(), || format!("{} requests failed: {:?}", done.failed.len(), done.failed))?;
+
+    let (acks, _) = writer.finish().await?;
+    until_archived(&cluster, Timestamp::now()).await?;
+    let (known, _) = loss::recovery(&cluster).await?;
+    destroy(world, &cluster).await?;
+    world.kube.apply(&manifest("late", &archived(""))).await?;
+    cluster.until(RESTORE_DEADLINE, "is restored", strata_e2e::harness::kubernetes::cluster::is_ready).await?;
+    let (found, words) = comparison::run(&cluster, &Model::new(), &acks, &known).await?;
+    say(format!("archive added: {} requests served, {} attempts repeated, none failed; {words}", done.served, done.repeated));
+    Failure::unless(found.keys == acks.len(), || words)?;
     world.remove(&cluster).await
 }
 

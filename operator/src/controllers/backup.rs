@@ -120,10 +120,13 @@ pub fn decide(now: Timestamp, backup: &KVBackup, seen: Option<&Observation>) -> 
 /// The moment that is kept, once everything is there.
 fn go_on(now: Timestamp, seen: &Observation, status: &mut KVBackupStatus, orders: &mut Vec<Act>) -> Result<u64, Held> {
     let Some(archive) = &seen.cluster.spec.archive else {
-        let message = "the cluster has no spec.archive, which a backup needs and which cannot be added later";
+        let message = "the cluster has no spec.archive, which a backup needs: add it, and create another KVBackup";
         return Err(Held::Fails(ErrorClass::ReferenceMissing, message.to_owned()));
     };
     let of_cluster = seen.cluster.status.clone().unwrap_or_default();
+    if of_cluster.adding_archive.is_some() {
+        return Err(Held::Works("waiting until the archive that was added to the cluster is complete".to_owned()));
+    }
     let state = seen.state().filter(|state| state.epoch_holder == seen.identity);
     let document = state.and_then(|state| ClusterDocument::decode(state.plan.document.as_ref()?.as_bytes()).ok());
     let (Some(state), Some(document)) = (state, document) else {

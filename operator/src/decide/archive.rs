@@ -1,8 +1,8 @@
 //! The archive of a cluster that has begun: its first document, the claim of its path, and what the bucket would bring back.
 
-use super::{Act, Decision, begin, orders, status};
+use super::{Act, Decision, add_archive, orders, status};
 use crate::{
-    bucket::{Inquiry, Question},
+    bucket::{Finding, Inquiry, Question},
     observation::Observation,
     origin,
     state::{OperatorState, PersistedPlan},
@@ -12,10 +12,9 @@ use crate::{
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::SignedDuration};
 use std::collections::BTreeSet;
 use strata_base::{Epoch, ShardId};
-use strata_crds::{ErrorClass, RecoveryStatus, time_of_millis};
+use strata_crds::{AddingArchive, ErrorClass, RecoveryStatus, time_of_millis};
 use strata_engine::tier::documents::{ClusterDocument, Document};
 use strata_node_api::{ArchiveClaim, ClaimState, OrderKind, Report, ShardArchive, ShardRole, Table, TableState};
-use strata_planner::PlannedShard;
 
 /// What the first document of the incarnation says, and what else was decided when it began.
 pub(super) struct Parts {
@@ -47,11 +46,10 @@ fn is_refused(seen: &Observation) -> bool {
 
 /// The first document, as persisted; none without an archive, and while it is read from the bucket.
 pub(super) fn parts(seen: &Observation, life: &Life, plan: &PersistedPlan) -> Result<Option<Parts>, NotYet> {
-    let Some(question) = origin::document_question(seen, life.incarnation) else { return Ok(None) };
-    let found = match seen.answers.get(&question) {
-        Some(Inquiry::Found(finding)) => Some(finding),
-        _ => None,
-    };
+    if !add_archive::is_confirmed(seen, plan)? || seen.cluster.spec.archive.is_none() {
+        return Ok(None);
+    }
+    let found = finding(seen, life);
     let gone = found.and_then(|found| found.owner.as_ref()).and_then(|owner| origin::gone(seen, owner));
     if let Some(text) = &plan.document {
         if gone.is_some() && gone != plan.gone {
@@ -64,39 +62,36 @@ pub(super) fn parts(seen: &Observation, life: &Life, plan: &PersistedPlan) -> Re
         return if is_ours { Ok(Some(Parts { document, plan: plan.clone() })) } else { Err(wrong()) };
     }
     let Some(found) = found else { return Ok(None) };
-    let text = match &found.document {
-        Some(text) => text.clone(),
-        None => {
-            let known = found.owner.iter().flat_map(|owner| &owner.incarnations).find(|known| known.id == life.incarnation);
-            if known.is_some_and(|known| known.parent.is_some()) {
-                let message =
-                    "these volumes hold a restore that was never published, and its document is not in the bucket: delete the volumes";
-                return Err(NotYet::Wrong(format!("{message}, and it is restored again")));
-            }
-            let Some(planned) = as_reported(seen, life) else { return Ok(None) };
-            begin::document(seen, &life.cluster, life.incarnation, None, &planned)
-        }
-    };
-    Err(NotYet::Persist(Box::new(PersistedPlan { document: Some(text), continues: true, gone, ..plan.clone() })))
+    if let Some(text) = &found.document {
+        let adding = add_archive::phase(seen) == Some(AddingArchive::Uploading);
+        return Err(NotYet::Persist(Box::new(PersistedPlan {
+            document: Some(text.clone()),
+            continues: true,
+            adding,
+            gone,
+            ..plan.clone()
+        })));
+    }
+    let known = found.owner.iter().flat_map(|owner| &owner.incarnations).find(|known| known.id == life.incarnation);
+    if known.is_some_and(|known| known.parent.is_some()) {
+        let message = "these volumes hold a restore that was never published, and its document is not in the bucket: delete the volumes";
+        return Err(NotYet::Wrong(format!("{message}, and it is restored again")));
+    }
+    add_archive::plan(seen, life, plan, found).map_or(Ok(None), |plan| Err(NotYet::Persist(Box::new(plan))))
 }
 
-/// The shards as the nodes have them; none until every slot has one.
-fn as_reported(seen: &Observation, life: &Life) -> Option<Vec<PlannedShard>> {
-    let shards = view::view(seen, life, Epoch(0), Vec::new()).shards;
-    let slots: u32 = shards.iter().map(|shard| shard.slots.served_count()).sum();
-    let planned = |shard: &strata_planner::ShardView| PlannedShard {
-        shard: shard.shard,
-        table: strata_base::TableId(0),
-        slots: shard.slots,
-        members: shard.voters().map(|member| (member.peer, member.store)).collect(),
-    };
-    (slots == u32::from(strata_base::SLOT_COUNT)).then(|| shards.iter().map(planned).collect())
+/// What the cluster's own path holds, where it was asked and has answered.
+fn finding<'a>(seen: &'a Observation, life: &Life) -> Option<&'a Finding> {
+    match seen.answers.get(&origin::document_question(seen, life.incarnation)?)? {
+        Inquiry::Found(finding) => Some(finding),
+        Inquiry::Reading(_) => None,
+    }
 }
 
 /// Whether the cluster may count as running: the first document of its life reads back from the bucket. Restored shards serve nobody before, and what
-/// was begun at a path that is another's has begun by mistake. A cluster that was adopted with its volumes waits for no bucket.
+/// was begun at a path that is another's has begun by mistake. A cluster that was adopted with its volumes, or got its archive later, waits for no bucket.
 pub(super) fn is_open(seen: &Observation, life: &Life, parts: Option<&Parts>) -> bool {
-    let waits = parts.is_some_and(|parts| parts.document.parent.is_some() || !parts.plan.continues);
+    let waits = parts.is_some_and(|parts| parts.document.parent.is_some() || !(parts.plan.continues || parts.plan.adding));
     !waits || view::ours(seen, life).any(|(_, report)| report.archive.as_ref().is_some_and(|archive| archive.is_published))
 }
 
@@ -109,8 +104,10 @@ pub(super) fn go_on(seen: &Observation, life: &Life, epoch: Epoch, parts: Option
         status::problem(seen, &mut decision.status, class, message, true);
     }
     let Some(parts) = parts else {
-        decision.status.waiting.push("archiving starts when the bucket has been read".to_owned());
-        return;
+        return match decision.status.adding_archive {
+            Some(AddingArchive::Pending) => add_archive::tell_pending(seen, finding(seen, life), decision),
+            _ => decision.status.waiting.push("archiving starts when the bucket has been read".to_owned()),
+        };
     };
     decision.acts.extend(claims(seen, life, epoch, parts));
     for (pod, report) in view::ours(seen, life) {
@@ -122,7 +119,20 @@ pub(super) fn go_on(seen: &Observation, life: &Life, epoch: Epoch, parts: Option
     // From a store without the archive nothing can be restored, whatever was true of another one.
     let is_missing = decision.status.problems.iter().any(|problem| problem.class == ErrorClass::ArchiveMissing);
     let old = decision.status.recovery.take().filter(|_| !is_missing);
-    decision.status.recovery = if is_missing { None } else { recovery(seen, life, parts, old) };
+    if is_missing {
+        return;
+    }
+    let mut shards = tables::serving_shards(seen, &parts.document);
+    shards.extend(tables::catalog(seen).in_state(TableState::Closing).flat_map(Table::shard_ids));
+    let old = if parts.plan.adding {
+        let Some(first_ms) = add_archive::first_checkpoints(seen, (life, epoch), &shards, decision) else { return };
+        let added_ms = parts.document.added_at().unwrap_or_default().millis();
+        // Kubernetes stores whole seconds.
+        Some(RecoveryStatus { earliest: Some(time_of_millis(first_ms.max(added_ms).next_multiple_of(1_000))), ..Default::default() })
+    } else {
+        old
+    };
+    decision.status.recovery = recovery(seen, life, parts, &shards, old);
 }
 
 /// What keeps the bucket from being read, where it is asked.
@@ -212,13 +222,17 @@ fn leaders<'a>(seen: &'a Observation, life: &Life, shards: &BTreeSet<ShardId>) -
 
 /// What the bucket alone brings back. Never better than the truth: where a shard has no leader that reports, the last known moment stays.
 /// It is written anew when it moved by half a second: every write of a status calls for a pass, which must not call for the next write.
-fn recovery(seen: &Observation, life: &Life, parts: &Parts, old: Option<RecoveryStatus>) -> Option<RecoveryStatus> {
-    let mut shards = tables::serving_shards(seen, &parts.document);
-    shards.extend(tables::catalog(seen).in_state(TableState::Closing).flat_map(Table::shard_ids));
-    let leaders = leaders(seen, life, &shards);
+fn recovery(
+    seen: &Observation,
+    life: &Life,
+    parts: &Parts,
+    shards: &BTreeSet<ShardId>,
+    old: Option<RecoveryStatus>,
+) -> Option<RecoveryStatus> {
+    let leaders = leaders(seen, life, shards);
     let is_complete = leaders.len() == shards.len();
     let mut now = old.clone().unwrap_or_default();
-    if parts.document.parent.is_none() && !parts.plan.members.is_empty() {
+    if parts.document.parent.is_none() && parts.document.added_at().is_none() && !parts.plan.members.is_empty() {
         now.earliest = now.earliest.or_else(|| seen.cluster.metadata.creation_timestamp.clone());
     }
     let floor_ms = view::ours(seen, life).filter_map(|(_, report)| Some(report.archive.as_ref()?.floor_millis)).max().unwrap_or(0);
@@ -236,7 +250,7 @@ fn recovery(seen: &Observation, life: &Life, parts: &Parts, old: Option<Recovery
     let gap =
         |leader: &&ShardArchive| leader.gaps.iter().map(|(from, to)| format!("entries {from} to {to} of a shard")).collect::<Vec<_>>();
     now.gaps = parts.plan.gaps.iter().cloned().chain(leaders.iter().flat_map(gap)).collect();
-    now.latest.as_ref()?;
+    now.latest.as_ref().filter(|latest| !parts.plan.adding || now.earliest.as_ref().is_none_or(|earliest| earliest.0 <= latest.0))?;
     let old = old.filter(|old| old.latest.is_some());
     Some(old.filter(|old| is_much_the_same(old, &now)).unwrap_or(now))
 }

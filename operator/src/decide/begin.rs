@@ -1,6 +1,6 @@
 //! How a cluster begins, and what is persisted before the first order.
 
-use super::{Decision, hold_epoch, status};
+use super::{Decision, add_archive, hold_epoch, status};
 use crate::{
     bucket::{PlannedRestore, Question, ShardCut},
     limits::SILENT_SECONDS_MAX,
@@ -13,7 +13,7 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strata_base::{Epoch, IncarnationId, SlotRange};
-use strata_crds::{ClusterPhase, ErrorClass, KVClusterStatus, Slots};
+use strata_crds::{AddingArchive, ClusterPhase, ErrorClass, KVClusterStatus, Slots};
 use strata_engine::tier::{
     Cut,
     documents::{ClusterDocument, Document, MemberDocument, Origin, ParentReference, ShardDocument, TableDocument},
@@ -60,7 +60,8 @@ fn is_all_new(seen: &Observation, plan: &PersistedPlan) -> bool {
             !plan.members.iter().any(|members| members.contains(&store))
         })
     };
-    seen.cluster.spec.archive.is_some() && places(seen).iter().all(|place| is_new(&place.pod))
+    let is_pending = add_archive::phase(seen) == Some(AddingArchive::Pending);
+    seen.cluster.spec.archive.is_some() && !is_pending && places(seen).iter().all(|place| is_new(&place.pod))
 }
 
 /// What to ask a bucket: only when the nodes leave a choice.
@@ -113,7 +114,7 @@ pub(super) fn begin(seen: &Observation, decision: &mut Decision) {
             }
             persist(seen, decision, cluster, incarnation, PersistedPlan::default());
         }
-        Bootstrap::Initialise if has_served(seen) => {
+        Bootstrap::Initialise if has_served(seen) || status.adding_archive.is_some() => {
             let message = "the volumes of this cluster are lost, and there is no archive to restore: delete the KVCluster and apply it again \
                            to start with an empty cluster";
             status.phase = ClusterPhase::Refused;
@@ -296,6 +297,7 @@ fn persist(seen: &Observation, decision: &mut Decision, cluster: String, incarna
     status.incarnation = Some(incarnation.to_string());
     status.restored_by.clone_from(&plan.restore);
     status.recovery = None;
+    status.adding_archive = status.adding_archive.filter(|_| plan.document.is_none());
     let kv_cluster_uid = seen.cluster.metadata.uid.clone().unwrap_or_default();
     hold_epoch(seen, OperatorState { kv_cluster_uid, cluster, incarnation, plan, ..OperatorState::default() }, decision);
 }

@@ -1,6 +1,6 @@
 //! What is said about a cluster.
 
-use super::{health, volumes};
+use super::{add_archive, health, volumes};
 use crate::{
     names::{LABEL_CLUSTER, Names},
     observation::Observation,
@@ -36,6 +36,7 @@ pub(super) fn begin(seen: &Observation) -> KVClusterStatus {
         observed_generation: seen.cluster.metadata.generation.unwrap_or_default(),
         phase: old.phase,
         volume_size: volumes::size(seen),
+        adding_archive: add_archive::phase(seen),
         tiering: tiering(seen),
         members: members(seen, &old),
         nodes: i32::try_from(seen.pods.len()).unwrap_or(i32::MAX),

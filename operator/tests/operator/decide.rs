@@ -10,6 +10,8 @@
 //! pod orders-a-0 restarted                its process is another one, and remembers no order
 //! pod orders-a-0 outdated                it was made from an older template; or `crashed`; or `unbound`, placed without its volume
 //! archive                                the cluster declares one, in the bucket of the object store s3, which is empty
+//! archive removed                        it declares none any more
+//! shard 0 checkpointed at 4000           its leader reports a checkpoint with a last write at this time
 //! bucket Dns                             it fails with this class; or `bucket answers`, `bucket missing` for no KVObjectStore
 //! bucket holds 7 of old-uid until 9000   an incarnation of two shards, its KVCluster, and its last write; `at PATH` for another path
 //! bucket loses KEY                       an object is gone; `damages KEY` for one that is no longer what was stored
@@ -62,7 +64,7 @@ use strata_crds::{BootstrapPolicy, KVCluster, KVClusterStatus, Reference, Slots}
 use strata_engine::objects::{ErrorClass, MemoryObjects, ObjectError};
 use strata_node_api::{
     ArchiveReport, ClaimState, DiskReport, Member, NodeState, ObjectProblem, Order, OrderKind, Report, RestoreReport, RestoreState,
-    ShardArchive, ShardRole, SourceNeed, Trust,
+    ShardArchive, SourceNeed, Trust,
 };
 use strata_operator::{
     bucket::Inquiry,
@@ -173,6 +175,7 @@ impl World {
                 let spec = yaml("{bucket: strata, endpoint: 'http://s3.example', credentialsSecretRef: {name: s3-credentials}}");
                 self.seen.stores.insert("s3".to_owned(), StoreFact { spec: Some(spec), problem: None, verified: None });
             }
+            ["archive", "removed"] => self.seen.cluster.spec.archive = None,
             ["bucket", "missing"] => {
                 let problem = (strata_crds::ErrorClass::ReferenceMissing, "the KVObjectStore s3 does not exist".to_owned());
                 self.seen.stores.insert("s3".to_owned(), StoreFact { spec: None, problem: Some(problem), verified: None });
@@ -195,7 +198,6 @@ impl World {
             ["pod", pod, "needs", what @ ..] => self.node(pod).shards.iter_mut().for_each(|held| held.needs_source = needing(what)),
             ["pod", pod, "archives", state @ ..] => self.node(pod).archive = Some(archiving(state)),
             ["shard", ordinal, "archived", "until", millis, "risk", bytes] => {
-                let shard = self.shard(ordinal.parse().expect("an ordinal"));
                 let archive = ShardArchive {
                     archived: 5,
                     recovery_latest_millis: millis.parse().expect("milliseconds"),
@@ -203,10 +205,9 @@ impl World {
                     bytes_at_risk: bytes.parse().expect("bytes"),
                     gaps: Vec::new(),
                 };
-                let mut held = self.nodes.values_mut().flat_map(|node| &mut node.shards);
-                let leader = held.find(|held| held.shard == shard && held.role == ShardRole::Leader);
-                leader.expect("the shard has a leader").archive = Some(archive);
+                self.leader(ordinal).archive = Some(archive);
             }
+            ["shard", ordinal, "checkpointed", "at", millis] => self.checkpoint(ordinal, millis.parse().expect("milliseconds")),
             ["shard", ordinal, "led", "by", store] => {
                 let shard = self.shard(ordinal.parse().expect("an ordinal"));
                 self.elect(shard, id(store));
@@ -355,8 +356,10 @@ impl World {
             line(out, format!("depends on its source, {}% fetched: {}", source.percent(), source.reason));
         }
         if let Some(recovery) = &status.recovery {
-            line(out, format!("recovery until {}, {} bytes at risk", time(&recovery.latest), recovery.bytes_at_risk));
+            let since = recovery.earliest.as_ref().map(|earliest| format!(" from {}", earliest.0)).unwrap_or_default();
+            line(out, format!("recovery{since} until {}, {} bytes at risk", time(&recovery.latest), recovery.bytes_at_risk));
         }
+        status.adding_archive.iter().for_each(|phase| line(out, format!("the archive that is added is {phase:?}")));
         for work in &status.work {
             let (from, percent) = (work.from.as_deref().unwrap_or("nowhere"), work.percent.unwrap_or_default());
             let end = time(&work.expected_end);

@@ -213,7 +213,7 @@ impl Pass<'_> {
 
 /// What the bucket has at the path of a load.
 fn finding<'a>(seen: &'a Observation, request: &KVLoad) -> Result<&'a Finding, Step> {
-    let no_archive = "the cluster has no spec.archive, whose bucket a load is read from: use a cluster that has one";
+    let no_archive = "the cluster has no spec.archive, whose bucket a load is read from: add it, and create another KVLoad";
     let question = question_of(seen, request).ok_or_else(|| Step::Fails(ErrorClass::ReferenceMissing, no_archive.to_owned()))?;
     if let Some((class, message)) = seen.stores.get(&question.store).and_then(|store| store.problem.clone()) {
         return Err(Step::Waits(class, message));

@@ -2,7 +2,7 @@
 
 use super::{World, archiving, restoring};
 use strata_base::{Epoch, Hlc, ShardId, StoreId};
-use strata_node_api::{Member, MemberChange, NodeState, Order, OrderKind, Progress, ShardReport, ShardRole};
+use strata_node_api::{CheckpointReport, Member, MemberChange, NodeState, Order, OrderKind, Progress, ShardOrigin, ShardReport, ShardRole};
 
 impl World {
     /// A node does what it is ordered to.
@@ -70,6 +70,18 @@ impl World {
                 }
             }
         }
+    }
+
+    pub(super) fn leader(&mut self, ordinal: &str) -> &mut ShardReport {
+        let shard = self.shard(ordinal.parse().expect("an ordinal"));
+        let mut held = self.nodes.values_mut().flat_map(|node| &mut node.shards);
+        held.find(|held| held.shard == shard && held.role == ShardRole::Leader).expect("the shard has a leader")
+    }
+
+    pub(super) fn checkpoint(&mut self, ordinal: &str, millis: u64) {
+        let leader = self.leader(ordinal);
+        let at = ShardOrigin { shard: leader.shard, fork_epoch: 0, index: 9, term: 6, hlc: Hlc::from_millis(millis) };
+        leader.checkpoint = Some(CheckpointReport { number: 0, at, covers_millis: millis, bytes: 1 });
     }
 
     /// Members come and go at once, and whoever comes has caught up.
