@@ -22,10 +22,12 @@
 //! stand before the hosts, and the process scenarios judge them.
 
 mod account;
+mod added_archive;
 mod backups;
 mod bucket;
 mod checks;
 mod client;
+mod coverage;
 mod damage;
 mod draws;
 mod dump;
@@ -147,11 +149,16 @@ struct Simulation {
     /// Who founds and mends the cluster, where no hand does.
     operators: Option<Operators>,
     bucket: Option<Bucket>,
+    /// When the archive was added to the running cluster, in milliseconds since the Unix epoch.
+    archive_added_ms: Option<u64>,
+    /// False while an archive that is added later cannot be restored yet.
+    is_archive_whole: bool,
     /// Another KVCluster that claims the path.
     rival: Option<Rival>,
     rivals: u64,
     witness: Witness,
     evidence: Evidence,
+    applied_writes: coverage::AppliedWrites,
     /// How often everything was mended.
     era: u64,
     has_lost_disk: bool,
@@ -187,6 +194,8 @@ impl Simulation {
         let nodes = (0..options.nodes).map(node).collect();
         Simulation {
             crowd: Crowd::new(options.clients),
+            archive_added_ms: None,
+            is_archive_whole: options.adds_archive_micros.is_none(),
             options,
             schedule: run.faults.clone(),
             losses: run.losses.clone(),
@@ -207,6 +216,7 @@ impl Simulation {
             rivals: 0,
             witness: Witness::default(),
             evidence: Evidence::default(),
+            applied_writes: coverage::AppliedWrites::new(),
             era: 0,
             has_lost_disk: false,
             are_volumes_old: false,
@@ -293,6 +303,9 @@ impl Simulation {
         self.queue.after(0, Action::Look);
         if self.options.has_table {
             self.queue.after(0, Action::Table);
+        }
+        if let Some(micros) = self.options.adds_archive_micros {
+            self.queue.after(micros, Action::AddArchive);
         }
         let faults = std::mem::take(&mut self.schedule);
         self.plan_faults(faults);
@@ -517,6 +530,7 @@ impl Simulation {
             Action::Client { number } => self.client_steps(number),
             Action::Abandon { token } => self.abandon(token),
             Action::Table => self.use_table(),
+            Action::AddArchive => self.add_archive(),
             Action::Hand => self.hand_steps(),
             Action::Fault { era, fault } => self.break_something(era, &fault),
             Action::Drain { era, node, micros } => self.drain(era, node, micros),

@@ -109,6 +109,20 @@ fn restores_that_attach_first_keep_every_promise() -> Result<(), Failure> {
     Ok(())
 }
 
+#[test]
+fn an_archive_that_is_added_amid_trouble_restores_exactly_or_not_at_all() -> Result<(), Failure> {
+    let (first, count) = (number("STRATA_SEED")?.unwrap_or(21), number("STRATA_SEEDS")?.unwrap_or(4));
+    let runs = (first..).map(|seed| (seed, Run::by_operators(seed, true, None)));
+    let mut completed = 0;
+    for ((seed, run), _) in runs.filter(|(_, run)| run.options.adds_archive_micros.is_some()).zip(0..count) {
+        let (outcome, journal) = run.play_and_tell();
+        outcome.map_err(|violation| Failure::broken(format!("seed {seed} by operators: {violation}\n{journal}")))?;
+        completed += u64::from(journal.contains("the archive that was added is complete"));
+    }
+    say(format!("simulation: {completed} of {count} added archives were complete before the loss"));
+    Failure::unless(completed > 0, || "no archive that was added became complete".to_owned())
+}
+
 /// Where parts are small, so are segments, looks and steps: a walk takes many turns, between which the store fails and leaders change.
 #[test]
 fn walks_of_many_turns_keep_every_promise() -> Result<(), Failure> {

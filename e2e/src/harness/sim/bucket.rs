@@ -348,6 +348,7 @@ impl Simulation {
     pub(super) fn lose_everything(&mut self) -> Result<bool, Violation> {
         self.look_now();
         self.judge_backups()?;
+        self.judge_time_before_archive()?;
         self.tell("every process and every disk is lost");
         let now_ms = self.queue.now() / MILLI;
         for node in 0..self.nodes.len() {
@@ -368,6 +369,10 @@ impl Simulation {
             Ok(plan) => plan,
             // Lost before the first document was written: then nothing was promised.
             Err(error) if error.class() == "NoCluster" && bucket.promised.values().all(|promised| *promised == 0) => return Ok(false),
+            // Lost while the archive was being added, before this shard had promised anything.
+            Err(PlanError::Unfinished { shard, .. }) if bucket.promised.get(&shard).is_none_or(|promised| *promised == 0) => {
+                return Ok(false);
+            }
             // A child that was lost at once, and whose first document landed when its sibling was planned: people must say which one goes on.
             Err(error) if error.class() == "AmbiguousLineage" => return bucket.may_be_ambiguous().map(|()| false),
             Err(error) => {
@@ -436,6 +441,9 @@ impl Simulation {
     pub(super) fn is_archived(&self) -> Result<(), String> {
         if self.bucket.is_none() {
             return Ok(());
+        }
+        if !self.is_archive_whole {
+            return Err(format!("the archive that is added is not complete: {}", self.ordering()));
         }
         for (shard, _) in &self.hand.shards {
             let (_, leader) = self.leader(*shard).ok_or_else(|| format!("nobody leads shard {shard}"))?;

@@ -136,7 +136,8 @@ impl Simulation {
                     Some(reason) => return self.breaks(Check::Host.says(format!("node {node}: shard {shard} stopped: {reason}"))),
                     None => {}
                 }
-                if let Err(violation) = self.look_at_replica(node, &replica).and_then(|()| self.look_at_log(node, &replica)) {
+                let looked = self.look_at_replica(node, &replica).and_then(|()| self.look_at_log(node, &replica));
+                if let Err(violation) = looked.and_then(|()| self.look_at_coverage(&replica)) {
                     return self.breaks(violation);
                 }
             }

@@ -331,8 +331,9 @@ impl Simulation {
             return;
         }
         let (seed, now) = (self.draws.nodes.u64(..), self.queue.now());
+        let has_bucket = self.is_told_of_bucket(node);
         let at: &mut Node = &mut self.nodes[node];
-        if let Err(error) = at.start(&self.options, seed, now) {
+        if let Err(error) = at.start(&self.options, has_bucket, seed, now) {
             return self.breaks(Check::Host.says(format!("node {node} does not start: {error}")));
         }
         at.disk_free_at = now;

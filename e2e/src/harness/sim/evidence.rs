@@ -65,10 +65,10 @@ impl Simulation {
         Ok(())
     }
 
-    /// What is not archived lies in a log. New members are filled by snapshots, whose logs begin late.
+    /// What is not archived lies in a log. New members are filled by snapshots, whose logs begin late, and an added archive keeps none at first.
     pub(super) fn look_at_cuts(&self) -> Result<(), Violation> {
         let drops = self.options.archive_bound.is_some_and(|bound| bound.drops);
-        if self.bucket.is_none() || self.changes_members || drops {
+        if self.bucket.is_none() || self.changes_members || drops || self.options.adds_archive_micros.is_some() {
             return Ok(());
         }
         for (shard, _) in &self.hand.shards {

@@ -270,7 +270,9 @@ impl Simulation {
 
     /// Now and then, what is too old to be restored is to leave the bucket.
     fn trim_archive(&mut self) {
-        let Some(retention_ms) = self.options.retention_millis.filter(|_| self.draws.hand.u8(..8) == 0) else { return };
+        let Some(retention_ms) = self.options.retention_millis.filter(|_| self.is_archive_whole && self.draws.hand.u8(..8) == 0) else {
+            return;
+        };
         if let Some((_, leader, _)) = self.nth_leader(0) {
             let before_millis = EPOCH_MILLIS + (self.queue.now() / MILLI).saturating_sub(retention_ms);
             self.hand.floor_ms = self.hand.floor_ms.max(before_millis);

@@ -9,7 +9,7 @@ use super::{node::EPOCH_MILLIS, options::Options, queue::MILLI};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 use std::collections::{BTreeMap, VecDeque};
-use strata_crds::{KVCluster, KVClusterStatus};
+use strata_crds::{Archive, KVCluster, KVClusterStatus};
 use strata_operator::{
     names,
     observation::{AuthorityFact, NodeCertificateFact, SecretsFact},
@@ -68,6 +68,8 @@ pub(super) struct Kubernetes {
     pub(super) stale_until: u64,
     /// Which template of pods is declared: another one with every rollout.
     template: u64,
+    /// The first template with a bucket; none while the manifest has no archive.
+    archive_template: Option<u64>,
     /// The pods, by the place of their node.
     pods: Vec<PodObject>,
     next_pod: u64,
@@ -118,10 +120,11 @@ fn declared(options: &Options, zones: usize, uid: u64) -> KVCluster {
     if options.has_table {
         manifest["spec"]["tables"] = json!([{ "name": super::tables::TABLE, "shards": 2 }]);
     }
-    if options.store.is_some() {
-        manifest["spec"]["archive"] = json!({ "objectStoreRef": { "name": OBJECT_STORE }, "path": "simulated/cluster" });
-    }
     serde_json::from_value(manifest).expect("the manifest is a KVCluster")
+}
+
+fn archive() -> Archive {
+    serde_json::from_value(json!({ "objectStoreRef": { "name": OBJECT_STORE }, "path": "simulated/cluster" })).expect("it is an archive")
 }
 
 impl Kubernetes {
@@ -138,6 +141,7 @@ impl Kubernetes {
             away_until: 0,
             stale_until: 0,
             template: 0,
+            archive_template: (options.store.is_some() && options.adds_archive_micros.is_none()).then_some(0),
             pods: Vec::new(),
             next_pod: 0,
             sizes: BTreeMap::new(),
@@ -150,8 +154,28 @@ impl Kubernetes {
     /// The manifest is applied: another object than any before, of which nothing is known.
     pub(super) fn declare(&mut self, options: &Options, zones: usize) {
         self.next_uid += 1;
-        let cluster = declared(options, zones, self.next_uid);
+        let mut cluster = declared(options, zones, self.next_uid);
+        cluster.spec.archive = self.archive_template.map(|_| archive());
         self.keep(cluster);
+    }
+
+    /// The manifest gets an archive, and pods another template. Whether it had none.
+    pub(super) fn add_archive(&mut self) -> bool {
+        if self.archive_template.is_some() {
+            return false;
+        }
+        self.change_template();
+        self.archive_template = Some(self.template);
+        let mut cluster = self.cluster().clone();
+        cluster.spec.archive = Some(archive());
+        cluster.metadata.generation = cluster.metadata.generation.map(|generation| generation + 1);
+        self.keep(cluster);
+        true
+    }
+
+    /// Whether the pod of a node has the settings of the bucket.
+    pub(super) fn has_bucket(&self, node: usize) -> bool {
+        self.archive_template.is_some_and(|first| first <= self.pods[node].template)
     }
 
     /// Everything in it is lost, and the manifest is applied again. Older versions are not shown any more.

@@ -115,6 +115,8 @@ impl Simulation {
         let life = (state.cluster.clone(), incarnation);
         match operators.lives.note_life(life, plan.parent.is_some()) {
             Err(sentence) => return self.breaks(Check::Operator.says(sentence)),
+            // An archive may have been added.
+            Ok(false) if self.archive_added_ms.is_some() => return self.note_first_document(plan.document),
             Ok(false) => return,
             Ok(true) => {}
         }
@@ -122,7 +124,11 @@ impl Simulation {
         let slots = SlotRange::of_table(plan.members.len().max(1) as u16, plan.is_one_slot);
         let shard = |(ordinal, slots): (u32, SlotRange)| (ShardId::derive(incarnation.0, TableId(0).0, ordinal), slots);
         self.hand.shards = (0..).zip(slots).map(shard).collect();
-        let document = plan.document.and_then(|text| ClusterDocument::decode(text.as_bytes()).ok());
+        self.note_first_document(plan.document);
+    }
+
+    fn note_first_document(&mut self, text: Option<String>) {
+        let document = text.and_then(|text| ClusterDocument::decode(text.as_bytes()).ok());
         if let (Some(bucket), Some(document)) = (&mut self.bucket, document) {
             bucket.first = document;
         }

@@ -471,6 +471,8 @@ impl Simulation {
             OperatorFault::Away { micros } => operators.kubernetes.away_until = now + micros,
             OperatorFault::Stale { micros } => operators.kubernetes.stale_until = now + micros,
             OperatorFault::Rebuilt { .. } if operators.kubernetes.status().phase != ClusterPhase::Running => return false,
+            // The nodes go on running, and some of them may lack the bucket that their new pods have.
+            OperatorFault::Rebuilt { .. } if self.archive_added_ms.is_some() && !self.is_archive_whole => return false,
             OperatorFault::Rebuilt { micros } => {
                 operators.kubernetes.rebuild(&self.options, operators.trouble.zones);
                 self.take_over(micros);
@@ -478,7 +480,7 @@ impl Simulation {
             OperatorFault::Forgotten if operators.kubernetes.status().phase != ClusterPhase::Running => return false,
             OperatorFault::Forgotten => {
                 operators.kubernetes.delete_state();
-                (operators.disturbed_at, operators.is_at_rest) = (now, false);
+                self.disturb_operators();
             }
             OperatorFault::Unreached { node, micros } => operators.unreached_until[node] = now + micros,
             OperatorFault::Drain { node, micros } => {
@@ -488,10 +490,17 @@ impl Simulation {
             OperatorFault::Scale { nodes } => return self.scale(nodes),
             OperatorFault::Rollout => {
                 operators.kubernetes.change_template();
-                (operators.disturbed_at, operators.is_at_rest) = (now, false);
+                self.disturb_operators();
             }
         }
         true
+    }
+
+    /// Something happened that operators must look at.
+    pub(super) fn disturb_operators(&mut self) {
+        if let Some(operators) = &mut self.operators {
+            (operators.disturbed_at, operators.is_at_rest) = (self.queue.now(), false);
+        }
     }
 
     /// Another operator begins, and those that are there end when they notice.

@@ -84,6 +84,9 @@ pub struct Options {
     /// Whether the manifest declares no feature level, so that operators raise the new cluster to the newest one. Otherwise it declares level 1.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub starts_at_newest_level: bool,
+    /// When the archive is added to the manifest, in microseconds, where the cluster begins without one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub adds_archive_micros: Option<u64>,
 }
 
 impl Options {
@@ -282,6 +285,7 @@ impl Options {
             operator: None,
             has_table: false,
             starts_at_newest_level: false,
+            adds_archive_micros: None,
         };
         options.part_bytes = draw_part_bytes(draws).filter(|_| has_bucket);
         options.store = options.store.map(|trouble| trouble.of_parts(options.part_bytes));
@@ -335,6 +339,8 @@ impl Options {
         within(TROUBLE_MICROS.contains(&self.trouble_micros), format!("trouble_micros is not within {TROUBLE_MICROS:?}"))?;
         let part = self.part_bytes.is_none_or(|bytes| PART_BYTES.contains(&bytes));
         within(part, format!("part_bytes is not within {PART_BYTES:?}"))?;
+        let may_add = self.operator.is_some() && self.store.is_some();
+        within(may_add || self.adds_archive_micros.is_none(), "only operators add an archive, and only to a store".to_owned())?;
         let zones = self.operator.map_or(0, |operator| operator.zones);
         within(zones == 0 || (zones == 3 && nodes >= 3), format!("{zones} zones are neither none nor three of {nodes} nodes"))?;
         let rates = self.rates_percent.iter().all(|rate| RATES_PERCENT.contains(rate));

@@ -85,8 +85,8 @@ impl Planted {
 
     /// Whether it can only show where operators look after the cluster.
     pub fn needs_operators(self) -> bool {
-        use Mistake::{BudgetOpen, EpochIgnored, EpochShared, JoinsTheDead, MinorityAdopted, RolloutUngated};
-        let of_operators = [BudgetOpen, EpochIgnored, EpochShared, JoinsTheDead, MinorityAdopted, RolloutUngated];
+        use Mistake::{AddedFromEmpty, BudgetOpen, EpochIgnored, EpochShared, JoinsTheDead, MinorityAdopted, RolloutUngated};
+        let of_operators = [AddedFromEmpty, BudgetOpen, EpochIgnored, EpochShared, JoinsTheDead, MinorityAdopted, RolloutUngated];
         self == Planted::BlindWrites || self.needs_table() || self.rule().is_some_and(|rule| of_operators.contains(&rule))
     }
 
@@ -108,10 +108,11 @@ impl Planted {
     /// Whether it can only show beside a bucket.
     pub fn needs_bucket(self) -> bool {
         use Mistake::{
-            AbsentRead, ArchivedAssumed, BackupLogRemoved, BackupSegmentsRemoved, CheckpointIndexLate, CutBeforeArchive, CutPerReplica,
-            DocumentBeforeFiles, FrozenOverWrite, GossipOpensStore, JoinsTheDead, ListingBelieved, MinorityAdopted, OldestForLeaf,
-            OwnerUnwatched, ParentForgotten, PromiseWithoutProof, SegmentDetachedInUse, SegmentNumberReused, SnapshotAmidRestore,
-            StoreTrusted, TrimmedTooFar, UploadTrusted, VolumesTrusted, WindowEndsByMade,
+            AbsentRead, AddedFromEmpty, ArchivedAssumed, BackupLogRemoved, BackupSegmentsRemoved, CheckpointIndexLate, CutBeforeArchive,
+            CutPerReplica, DocumentBeforeFiles, FrozenOverWrite, GossipOpensStore, HoleNotWidened, JoinsTheDead, ListingBelieved,
+            MinorityAdopted, OldestForLeaf, OwnerUnwatched, ParentForgotten, PromiseWithoutProof, SegmentDetachedInUse,
+            SegmentNumberReused, SnapshotAmidRestore, StaleOfferCovers, StoreTrusted, TrimmedTooFar, UploadTrusted, VolumesTrusted,
+            WindowEndsByMade,
         };
         let of_tier = [
             FrozenOverWrite,
@@ -139,6 +140,9 @@ impl Planted {
             UploadTrusted,
             VolumesTrusted,
             WindowEndsByMade,
+            HoleNotWidened,
+            StaleOfferCovers,
+            AddedFromEmpty,
         ];
         self == Planted::PromisesTooMuch || self.needs_table() || self.rule().is_some_and(|rule| of_tier.contains(&rule))
     }

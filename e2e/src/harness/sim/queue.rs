@@ -138,6 +138,8 @@ pub(super) enum Action {
     Hand,
     /// The client of the named table takes a step.
     Table,
+    /// The archive is added to the manifest, if that is due.
+    AddArchive,
     /// An operator does what is next in a pass.
     Operator {
         process: u64,

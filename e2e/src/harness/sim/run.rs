@@ -4,7 +4,7 @@
 //! [`VERSION`], and `strata-sim replay FILE` plays it.
 
 use super::{
-    Check, Played, Simulation, Violation, damage,
+    Check, Played, Simulation, Violation, added_archive, damage,
     limits::{FAULTS_MAX, LOSSES_MAX, SEEDS_MAX},
     operator_faults,
     options::{ArchiveBound, CommandBound, LONG_PLEDGE_MILLIS, Options},
@@ -107,6 +107,7 @@ impl Run {
         options.attach_first = options.part_bytes.is_some() && root.u8(..4) > 0;
         options.has_table = options.operator.is_some() && (root.bool() || planted.is_some_and(Planted::needs_table));
         options.starts_at_newest_level = options.operator.is_some() && seed.is_multiple_of(2);
+        options.adds_archive_micros = added_archive::draw(&options, planted, &mut root);
         faults.sort_by_key(|timed| timed.at_micros);
         Run { about: format!("drawn from seed {seed}"), planted, expects: None, seed: draws, seeds: 1, options, faults, losses }
     }

@@ -100,12 +100,17 @@ impl Simulation {
     /// Builds the next load when it is due, and sends commands.
     pub(super) fn use_table(&mut self) {
         let now = self.queue.now();
-        if now < self.options.trouble_micros && (self.loads.newest == self.loads.count || now >= self.loads.next_at) {
+        if self.is_archive_whole
+            && now < self.options.trouble_micros
+            && (self.loads.newest == self.loads.count || now >= self.loads.next_at)
+        {
             self.build_load();
         }
         // Old volumes rightly show old tables.
         if !self.are_volumes_old {
             (0..if self.is_switching() { 2 * KEYS } else { 1 }).for_each(|_| _ = self.ask_table());
+        }
+        if !self.are_volumes_old && self.is_archive_whole {
             self.trim_tables();
             self.check_level();
         }

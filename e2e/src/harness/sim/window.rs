@@ -8,7 +8,7 @@ use strata_engine::{
     objects::{MemoryObjects, SimulatedObjects},
     tier::{
         Call, log_object,
-        restore::{Head, Heads, Options, Plan, PlanError, Planned, Target, plan},
+        restore::{Head, Heads, Options, Plan, PlanError, Planned, ShardPlan, Target, plan},
         survey::{Survey, SurveyEvent, Surveyor},
     },
 };
@@ -22,7 +22,9 @@ pub(super) fn judge(store: &MemoryObjects, targets: &[Target]) -> Result<(), Vio
     let survey = surveyor.finished().expect("memory answers everything");
     for target in targets {
         let ends = |planned: Result<Plan, PlanError>| {
-            let ends = |plan: Plan| plan.shards.iter().map(|shard| (shard.shard, shard.cut.index, shard.gap.is_some())).collect::<Vec<_>>();
+            // What lies behind a cut that was planned before is outside of the window.
+            let is_torn = |shard: &ShardPlan| shard.gap.is_some() && !matches!(target, Target::Cuts(_));
+            let ends = |plan: Plan| plan.shards.iter().map(|shard| (shard.shard, shard.cut.index, is_torn(shard))).collect::<Vec<_>>();
             planned.map(ends).map_err(|error| error.class())
         };
         let (whole, window) = (ends(plan_whole(store, survey, target)), ends(plan_from(store, 0, target.clone())));

@@ -1,0 +1,51 @@
+//! A cluster that begins without an archive, and gets one amid trouble. Every restore is then exact or refused.
+
+use super::{
+    Check, Options, Planted, Simulation, Violation,
+    bucket::plan_from,
+    node::EPOCH_MILLIS,
+    queue::{Action, MILLI, SECOND},
+};
+use fastrand::Rng;
+use strata_base::planted::Mistake;
+use strata_engine::tier::restore::Target;
+
+/// In one of four runs with operators and a bucket: the moment, after which there is time for a rollout.
+pub(super) fn draw(options: &Options, planted: Option<Planted>, draws: &mut Rng) -> Option<u64> {
+    let (is_added, micros) = (draws.u8(..4) == 0, draws.u64(2 * SECOND..options.trouble_micros / 2));
+    let is_needed = planted == Some(Planted::Rule(Mistake::AddedFromEmpty));
+    // Such a mistake shows only in a load, which needs the archive.
+    let is_in_the_way = planted.is_some_and(Planted::needs_table);
+    ((is_added || is_needed) && !is_in_the_way && options.operator.is_some() && options.store.is_some()).then_some(micros)
+}
+
+impl Simulation {
+    /// Adds `spec.archive` as soon as the cluster runs, and watches until its status says that it can be restored.
+    pub(super) fn add_archive(&mut self) {
+        let (is_founded, now_ms) = (self.is_founded(), EPOCH_MILLIS + self.queue.now() / MILLI);
+        let Some(operators) = &mut self.operators else { return };
+        if is_founded && operators.kubernetes.add_archive() {
+            self.archive_added_ms = Some(now_ms);
+            self.disturb_operators();
+            self.tell("an archive is added to the KVCluster");
+        } else if operators.kubernetes.status().recovery.is_some() {
+            self.is_archive_whole = true;
+            return self.tell("the archive that was added is complete");
+        }
+        self.queue.after(100 * MILLI, Action::AddArchive);
+    }
+
+    /// Whether a process of this node is configured with the bucket.
+    pub(super) fn is_told_of_bucket(&self, node: usize) -> bool {
+        self.operators.as_ref().map_or(self.options.store.is_some(), |operators| operators.kubernetes.has_bucket(node))
+    }
+
+    /// No moment before the archive can be restored: the shards were not empty then.
+    pub(super) fn judge_time_before_archive(&self) -> Result<(), Violation> {
+        let (Some(added_ms), Some(bucket)) = (self.archive_added_ms, &self.bucket) else { return Ok(()) };
+        match plan_from(bucket.store.inner(), self.queue.now() / MILLI, Target::Time(added_ms - 1)) {
+            Ok(plan) => Err(Check::Restore.says(format!("a moment before the archive was added is restored as {:?}", plan.origins()))),
+            Err(_) => Ok(()),
+        }
+    }
+}
