@@ -44,10 +44,12 @@ mod collections;
 mod etcd;
 mod families;
 mod generator;
+pub mod lab;
 #[cfg(feature = "disk")]
 mod load;
 mod meter;
 mod moves;
+pub mod old_archive;
 mod queue;
 mod replicas;
 #[cfg(feature = "disk")]
@@ -62,7 +64,7 @@ mod tiering;
 mod traces;
 mod walks;
 
-/// Every row's name; the last one is only measured where it is named.
+/// Every row's name; the last two run on the lab, and only where they are named.
 pub const ROWS: &[&str] = &[
     "idle_16_shards",
     "get_3x_vs_redis",
@@ -90,6 +92,7 @@ pub const ROWS: &[&str] = &[
     traces::NAME,
     "copy_5g",
     scale_out::NAME,
+    old_archive::NAME,
 ];
 
 /// How a run is wished.
@@ -135,6 +138,8 @@ pub struct Wish {
     pub scale_mib: u64,
     /// For how long it is watched afterwards.
     pub quiet_minutes: u64,
+    /// How many log objects an old archive has.
+    pub log_objects: usize,
     /// etcd's program.
     pub etcd: Option<PathBuf>,
 }
@@ -171,11 +176,12 @@ pub async fn run(wish: Wish) -> Result<(), Failure> {
     if let Some(unknown) = wish.rows.iter().find(|row| !ROWS.contains(&row.as_str())) {
         return Err(Failure::Lacking(format!("there is no row `{unknown}`: there are {}", ROWS.join(", "))));
     }
-    if wish.rows.iter().any(|row| row == scale_out::NAME) {
-        scale_out::raise(&wish).await?;
-        if wish.rows.len() == 1 {
-            return Ok(());
-        }
+    let on_lab: Vec<&String> = wish.rows.iter().filter(|row| [scale_out::NAME, old_archive::NAME].contains(&row.as_str())).collect();
+    for row in &on_lab {
+        lab::raise(&wish, row).await?;
+    }
+    if !on_lab.is_empty() && on_lab.len() == wish.rows.len() {
+        return Ok(());
     }
     let parent = test_folder()?;
     let folder = tempfile::Builder::new().prefix("bench-").tempdir_in(parent).map_err(Failure::of("make a folder"))?;

@@ -52,6 +52,16 @@ pub async fn fill_with(endpoints: &Arc<Endpoints>, keys: &[u32], value: impl Fn(
     futures_util::future::try_join_all((0..WRITERS).map(write)).await.map(drop)
 }
 
+/// Fails unless each key has its value.
+pub async fn check(endpoints: &Arc<Endpoints>, keys: &[u32]) -> Result<(), Failure> {
+    let mut client = RedisClient::new(Door::Cluster, endpoints.clone(), 0);
+    for key in keys {
+        let read = wait::until(WRITE_DEADLINE, "a value is read", async || client.ask(redis::cmd("GET").arg(key_name(*key))).await).await?;
+        Failure::unless(read == Value::BulkString(value(*key)), || format!("key {key} has another value than was written"))?;
+    }
+    Ok(())
+}
+
 /// What the disk of a folder lacks for so many MiB, in a sentence.
 pub fn lacking_disk(folder: &Path, wanted_mib: u64) -> Result<Option<String>, Failure> {
     let disk = rustix::fs::statvfs(folder).map_err(Failure::of("ask for free disk"))?;

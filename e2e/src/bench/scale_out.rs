@@ -1,7 +1,7 @@
 //! From three nodes to six and back, on a real Kubernetes, with some gigabytes of data and under load; then it is watched that nothing moves any more.
 //!
-//! It takes a quarter of an hour, so it runs only where it is named. Outside of the lab this program brings one up and starts itself again within its network, as
-//! the scenarios over Kubernetes do. What is printed beside each time is the least that it could take: so many bytes at the rate at which nodes copy, or at
+//! It takes a quarter of an hour, so it runs only where it is named.
+//! What is printed beside each time is the least that it could take: so many bytes at the rate at which nodes copy, or at
 //! that of the disk, which all nodes share here.
 
 use super::{Wish, bulk, meter, tell};
@@ -12,7 +12,7 @@ use crate::{
             cluster::Cluster,
             install,
             kube::Kube,
-            lab::{Lab, Lifetime},
+            lab::Lab,
             manifest::manifest,
             moves::{MoveWatch, Moves, scale},
         },
@@ -39,24 +39,12 @@ const MOVED_DEADLINE: Duration = Duration::from_secs(3_600);
 /// How often it is told that all is quiet.
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Outside: brings up a lab that goes with this process, and has the row measured within it.
-pub async fn raise(wish: &Wish) -> Result<(), Failure> {
+/// Inside: installs the operator, fills a cluster, and scales it.
+pub async fn measure(wish: &Wish, lab: &Lab) -> Result<(), Failure> {
     if let Some(lacking) = bulk::lacking_disk(&test_folder()?, wish.scale_mib * DISK_TIMES)? {
         tell(&format!("bench {NAME} skipped: {lacking}"));
         return Ok(());
     }
-    let name = format!("bench-{}", std::process::id());
-    let (lab, seconds) = Lab::up(&name, Lifetime::OfThisProcess).await?;
-    tell(&format!("  {NAME}: a Kubernetes of three machines is up after {seconds:.0} s"));
-    let mut arguments = vec![NAME.to_owned(), format!("--lab={name}"), format!("--scale-mib={}", wish.scale_mib)];
-    arguments.push(format!("--quiet-minutes={}", wish.quiet_minutes));
-    arguments.extend(wish.copy_mib_per_second.map(|mib| format!("--copy-mib-per-second={mib}")));
-    let status = lab.enter(&arguments)?;
-    Failure::unless(status.success(), || format!("{NAME} ended with {status}"))
-}
-
-/// Inside: installs the operator, fills a cluster, and scales it.
-pub async fn measure(wish: &Wish, lab: &Lab) -> Result<(), Failure> {
     install::load_image(lab).await?;
     install::install().await?;
     let kube = Kube::connect().await?;

@@ -3,14 +3,14 @@
 use clap::{Parser, Subcommand};
 use std::{path::PathBuf, time::Duration};
 use strata_e2e::{
-    bench::{ROWS, Wish, cold, run, scale_out, size},
+    bench::{ROWS, Wish, cold, lab, run, size},
     failure::Failure,
     harness::kubernetes::lab::Lab,
 };
 
 /// What we cost beside etcd and redis-server: ratios, measured in turn in one run on one disk.
 #[derive(Debug, Parser)]
-#[command(after_help = format!("Rows: {}. The last one takes a quarter of an hour, and is only measured where it is named.", ROWS.join(", ")))]
+#[command(after_help = format!("Rows: {}. The last two run on the lab for up to an hour, and only where they are named.", ROWS.join(", ")))]
 #[command(args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
 struct Arguments {
     #[command(subcommand)]
@@ -74,7 +74,10 @@ struct Arguments {
     /// For how long it is watched afterwards that nothing moves, in minutes.
     #[arg(long, default_value_t = 10)]
     quiet_minutes: u64,
-    /// Scale: within the network of this lab, where this program starts itself.
+    /// How many log objects the old archive has.
+    #[arg(long, default_value_t = 250_000)]
+    log_objects: usize,
+    /// Within the network of this lab, where this program starts itself.
     #[arg(long, hide = true)]
     lab: Option<String>,
     /// Be the reader that a row compares with: read these tablets, and tell how fast.
@@ -114,6 +117,7 @@ impl Arguments {
             copy_mib_per_second: self.copy_mib_per_second,
             scale_mib: self.scale_mib,
             quiet_minutes: self.quiet_minutes,
+            log_objects: self.log_objects,
             etcd: self.etcd.clone(),
         }
     }
@@ -130,7 +134,7 @@ fn main() -> Result<(), Failure> {
     }
     match (arguments.read_tablets, arguments.lab) {
         (Some(folder), _) => runtime.block_on(cold::read_tablets(&folder, wish.warm, wish.length)),
-        (None, Some(lab)) => runtime.block_on(scale_out::measure(&wish, &Lab::of(&lab))),
+        (None, Some(name)) => runtime.block_on(lab::measure(&wish, &Lab::of(&name))),
         (None, None) => runtime.block_on(run(wish)),
     }
 }

@@ -23,9 +23,9 @@ pub fn image() -> String {
     format!("{REPOSITORY}:{VERSION}")
 }
 
-/// Builds the image of all that runs in pods from the programs beside this one; gives the archive.
+/// Builds the image of all that runs in pods from the programs beside this one, or from those in the folder `STRATA_IMAGE_BIN`; gives the archive.
 pub async fn build_image() -> Result<PathBuf, Failure> {
-    let folder = target_directory()?;
+    let folder = std::env::var_os("STRATA_IMAGE_BIN").map_or_else(target_directory, |folder| Ok(folder.into()))?;
     let programs = ["strata-follow", "strata-load", "strata-node", "strata-operator"].map(|program| folder.join(program));
     if let Some(missing) = programs.iter().find(|program| !program.is_file()) {
         return Err(Failure::Lacking(format!("there is no {}: run `cargo build --workspace --bins`", missing.display())));
