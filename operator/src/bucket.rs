@@ -21,18 +21,18 @@ use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
 };
-use strata_base::{FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange, TableId};
+use strata_base::{IncarnationId, ShardId};
 use strata_crds::KVObjectStoreSpec;
 use strata_engine::{
     objects::{Credentials, ErrorClass, ObjectError, Objects, Pending, Request, Response, S3Options},
     tier::{
-        Answered, CallId, Cut, Place,
-        documents::{ClusterDocument, Document, Owner, ParentReference, TableDocument},
+        Answered, CallId, Place,
+        documents::{ClusterDocument, Document, Owner},
         layout::{Layout, Name},
-        lineage::{self, LineageError},
-        restore::{Options, Plan, PlanError, Planner, PlannerEvent, Target},
+        restore::{Options, PlanError, Planner, PlannerEvent, Target},
     },
 };
+pub use strata_founding::{PlannedRestore, ShardCut};
 use tokio::{
     sync::watch,
     task::{AbortHandle, JoinSet},
@@ -130,46 +130,6 @@ pub struct Finding {
     pub plan: Option<Result<PlannedRestore, PlanError>>,
     /// To [`Ask::Document`]: the bytes, or that there are none.
     pub document: Option<String>,
-}
-
-/// What a restore takes.
-#[derive(Clone, Debug, PartialEq)]
-pub struct PlannedRestore {
-    /// The incarnation that is restored, and where it lies.
-    pub parent: ParentReference,
-    /// Its shards, in the order of their tables and slots.
-    pub shards: Vec<ShardCut>,
-    /// Their tables.
-    pub tables: Vec<TableDocument>,
-    /// The level that nodes must support.
-    pub feature_level: FeatureLevel,
-    /// The last write that is restored.
-    pub last_write: Hlc,
-    /// The bucket reaches at least this far. If the wanted moment lies behind it, the archive ends here.
-    pub end: Hlc,
-    /// Bytes of checkpoints, counted once.
-    pub file_bytes: u64,
-    /// Bytes of log to replay, counted once.
-    pub log_bytes: u64,
-    /// Other living incarnations below the path, which an explicit restore leaves behind.
-    pub others: Vec<IncarnationId>,
-}
-
-/// A shard to restore.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ShardCut {
-    /// The shard of the parent.
-    pub shard: ShardId,
-    /// Its table.
-    pub table: TableId,
-    /// Its slots.
-    pub slots: SlotRange,
-    /// Where its log ends.
-    pub cut: Cut,
-    /// What lies behind the cut and cannot be reached: the last index before, and the first behind.
-    pub gap: Option<(u64, u64)>,
-    /// Bytes of its checkpoint; 0 without one.
-    pub file_bytes: u64,
 }
 
 /// How far an inquiry is.
@@ -353,11 +313,7 @@ pub async fn survey(
 /// What a planner found that is finished, read until a moment.
 pub fn found(planner: &Planner, read_at: Timestamp) -> Option<Finding> {
     let (outcome, survey) = planner.finished().zip(planner.survey())?;
-    let others = match lineage::choose(survey, None) {
-        Err(LineageError::AmbiguousLineage { leaves, .. }) => leaves,
-        _ => Vec::new(),
-    };
-    let planned = outcome.clone().map(|plan| reduce(plan, others));
+    let planned = outcome.clone().map(|plan| PlannedRestore::of(plan, survey));
     Some(Finding { read_at, owner: survey.owner.clone(), plan: Some(planned), document: None })
 }
 
@@ -368,32 +324,6 @@ fn answered_event(id: CallId, answered: Answered) -> PlannerEvent {
 fn show(progress: &watch::Sender<Inquiry>, problem: Option<&ObjectError>) {
     let now = Inquiry::Reading(problem.cloned());
     progress.send_if_modified(|shown| std::mem::replace(shown, now.clone()) != now);
-}
-
-fn reduce(plan: Plan, mut others: Vec<IncarnationId>) -> PlannedRestore {
-    others.retain(|other| *other != plan.parent.incarnation);
-    let (last_write, file_bytes, log_bytes) = (plan.last_write(), plan.file_bytes(), plan.log_bytes());
-    let cut = |shard: strata_engine::tier::restore::ShardPlan| ShardCut {
-        shard: shard.shard,
-        table: shard.table,
-        slots: shard.slots,
-        cut: shard.cut,
-        gap: shard.gap,
-        file_bytes: shard.base.map_or(0, |(_, checkpoint)| checkpoint.size()),
-    };
-    let mut shards: Vec<ShardCut> = plan.shards.into_iter().map(cut).collect();
-    shards.sort_by_key(|shard| (shard.table, shard.slots));
-    PlannedRestore {
-        parent: plan.parent,
-        shards,
-        tables: plan.tables,
-        feature_level: plan.feature_level,
-        last_write,
-        end: plan.end.max(last_write),
-        file_bytes,
-        log_bytes,
-        others,
-    }
 }
 
 /// Reads OWNER and the first document of an incarnation. What fails is repeated until it does not.

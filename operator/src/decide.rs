@@ -37,9 +37,9 @@ mod work;
 
 pub(crate) use retention::{needs_its_source, record_backup};
 
-pub use begin::gaps;
 pub use sizes::LIMITS_FIT;
 pub use status::reject;
+pub use strata_founding::gaps;
 
 use crate::{
     decision::{Act, Decision},

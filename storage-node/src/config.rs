@@ -5,6 +5,7 @@
 mod archive;
 
 pub use archive::{Archive, Checkpoint, EncryptionKind, OnStoreDown, Tiering};
+pub use strata_founding::STANDALONE;
 
 use serde::Deserialize;
 use std::{
@@ -12,9 +13,6 @@ use std::{
     path::{Path, PathBuf},
 };
 use strata_node_api::sizing::LOG_BYTES_MIN;
-
-/// The cluster that the store of a standalone node belongs to. No KVCluster has this name, since theirs are UUIDs.
-pub const STANDALONE: &str = "standalone";
 
 /// Why a configuration was refused.
 #[derive(Debug, thiserror::Error)]

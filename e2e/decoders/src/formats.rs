@@ -54,6 +54,7 @@ pub const FORMATS: &[Format] = &[
     ),
     format("the absent files of a tablet", Disk, &["storage-node/engine/testdata/format/v1/attachment.json"], "attachments"),
     format("the identity of a store", Disk, &["storage-node/engine/testdata/format/v1/identities.txt"], "identities"),
+    format("the founding of a standalone node", Disk, &["storage-node/founding/testdata/format/v1"], "foundings"),
     Format {
         name: "a whole disk: the log of raft-engine, a tablet of RocksDB",
         place: Disk,

@@ -45,6 +45,7 @@ pub static TARGETS: &[Target] = &[
     disk::DESCRIPTORS,
     disk::REPLICA_RECORDS,
     disk::IDENTITIES,
+    disk::FOUNDINGS,
     disk::CONFIGURATIONS,
     disk::VERSION_EDITS,
     bucket::LOG_OBJECTS,

@@ -102,7 +102,7 @@ fn failures_of_a_store_have_one_name() {
 #[test]
 fn pure_crates_share_the_stricter_lints() {
     check(company::stricter_lints(text("clippy.toml"), PURE_LINTS, text(PURE_LINTS)));
-    let pure = ["storage-node/kv", "storage-node/node-api", "storage-node/raft-group", "operator/planner"];
+    let pure = ["storage-node/founding", "storage-node/kv", "storage-node/node-api", "storage-node/raft-group", "operator/planner"];
     for folder in pure {
         assert_eq!(text(&format!("{folder}/clippy.toml")), text(PURE_LINTS), "{folder}/clippy.toml is not the shared list: link it");
     }

@@ -2,7 +2,7 @@
 
 use super::{Decision, add_archive, hold_epoch, status};
 use crate::{
-    bucket::{PlannedRestore, Question, ShardCut},
+    bucket::{PlannedRestore, Question},
     limits::SILENT_SECONDS_MAX,
     names::fingerprint,
     observation::Observation,
@@ -12,21 +12,16 @@ use crate::{
     tables, view,
 };
 use std::collections::BTreeMap;
-use strata_base::{Epoch, IncarnationId, SlotRange};
-use strata_crds::{AddingArchive, ClusterPhase, ErrorClass, KVClusterStatus, Slots};
-use strata_engine::tier::{
-    Cut,
-    documents::{ClusterDocument, Document, MemberDocument, Origin, ParentReference, ShardDocument, TableDocument},
-};
+use strata_base::{IncarnationId, SlotRange};
+use strata_crds::{ClusterPhase, ErrorClass, KVClusterStatus, Slots};
+use strata_engine::tier::documents::{Document, ParentReference, TableDocument};
+use strata_founding::{Beginning, STANDALONE, first_document, gaps};
 use strata_node_api::{NodeState, Report};
 use strata_planner::{
     PlannedShard, Policy,
     bootstrap::{self, Bootstrap, BootstrapRefusal, BootstrapWait, BucketFact},
     place,
 };
-
-/// Where the log of a shard that begins empty begins: behind this entry, as the Raft groups of nodes have it.
-pub(super) const BEGINNING: Cut = Cut { fork_epoch: 0, index: 5, term: 5, hlc: strata_base::Hlc::ZERO };
 
 /// Whether there is nothing left of the life that the state is about: the cluster begins again, or what the nodes hold is adopted.
 pub(super) fn is_over(seen: &Observation, state: &OperatorState) -> bool {
@@ -215,20 +210,21 @@ fn restore(seen: &Observation, decision: &mut Decision, chosen: &Chosen) {
     let incarnation = new_incarnation(seen);
     let mut planned = Vec::new();
     for table in &found.tables {
-        let slots: Vec<SlotRange> = found.shards.iter().filter(|shard| shard.table == table.table).map(|shard| shard.slots).collect();
-        if slots != SlotRange::of_table(u16::try_from(slots.len()).unwrap_or_default().max(1), slots.contains(&SlotRange::ONE)) {
-            let message =
-                format!("incarnation {} has shards that this version does not support: use a newer version", found.parent.incarnation);
-            decision.status.phase = ClusterPhase::Refused;
-            return status::problem(seen, &mut decision.status, ErrorClass::WrongVersion, message, false);
-        }
+        let slots = match found.slots_of(table.table) {
+            Ok(slots) => slots,
+            Err(message) => {
+                decision.status.phase = ClusterPhase::Refused;
+                return status::problem(seen, &mut decision.status, ErrorClass::WrongVersion, message, false);
+            }
+        };
         let Some(shards) = placed(seen, decision, incarnation, table, slots) else { return };
         planned.extend(shards);
     }
     let owner = finding.owner.as_ref().filter(|_| source.is_own);
-    // Below another path it is another cluster; below its own it stays the one it was.
+    // Below another path it is another cluster; below its own it stays the one it was, unless that was a standalone node: nodes of a cluster refuse
+    // volumes with that name.
     let uid = seen.cluster.metadata.uid.clone().unwrap_or_default();
-    let cluster = owner.map_or(uid, |owner| owner.cluster.clone());
+    let cluster = owner.filter(|owner| owner.cluster != STANDALONE).map_or(uid, |owner| owner.cluster.clone());
     let mut plan = view::to_persisted(&planned);
     plan.parent = Some(found.parent.incarnation.to_string());
     let own_bucket = seen.archive_store().map(crate::bucket::place).unwrap_or_default();
@@ -243,15 +239,6 @@ fn restore(seen: &Observation, decision: &mut Decision, chosen: &Chosen) {
     persist(seen, decision, cluster, incarnation, plan);
 }
 
-/// What cannot be reached behind the cuts, one sentence each.
-pub fn gaps(shards: &[ShardCut]) -> Vec<String> {
-    let sentence = |shard: &ShardCut| {
-        let (before, behind) = shard.gap?;
-        Some(format!("shard {} lacks the log entries {} to {}, and all later ones", shard.shard, before + 1, behind - 1))
-    };
-    shards.iter().filter_map(sentence).collect()
-}
-
 /// The text of `cluster/0.json`.
 pub(super) fn document(
     seen: &Observation,
@@ -260,34 +247,8 @@ pub(super) fn document(
     restored: Option<(ParentReference, &PlannedRestore)>,
     planned: &[PlannedShard],
 ) -> String {
-    let (parent, found) = restored.unzip();
-    let member = |(peer, store): &(strata_base::PeerId, strata_base::StoreId)| MemberDocument { peer: *peer, store: *store, voter: true };
-    let shard = |(planned, cut): (&PlannedShard, Option<&ShardCut>)| ShardDocument {
-        shard: planned.shard,
-        table: planned.table,
-        slots: planned.slots,
-        epoch: Epoch(1),
-        members: planned.members.iter().map(member).collect(),
-        forks: Vec::new(),
-        origin: cut.map(|cut| Origin { shard: cut.shard, cut: cut.cut }),
-        start: if cut.is_some() { Cut::default() } else { BEGINNING },
-    };
-    let cuts = found.iter().flat_map(|found| &found.shards).map(Some).chain(std::iter::repeat(None));
-    let mut shards: Vec<ShardDocument> = planned.iter().zip(cuts).map(shard).collect();
-    shards.sort_by_key(|shard| shard.shard);
-    let settings = [("replicationFactor".to_owned(), seen.cluster.spec.replication_factor.into())].into();
-    let mut document = ClusterDocument {
-        cluster: cluster.to_owned(),
-        incarnation,
-        number: 0,
-        parent,
-        shards,
-        lives: Vec::new(),
-        tables: found.map_or_else(|| vec![TableDocument::default()], |found| found.tables.clone()),
-        settings,
-        retention: None,
-    };
-    document.raise_level(found.map(|found| found.feature_level).unwrap_or_default());
+    let beginning = restored.map_or(Beginning::Empty, |(parent, plan)| Beginning::Restored { parent, plan: Box::new(plan.clone()) });
+    let document = first_document(cluster, incarnation, seen.cluster.spec.replication_factor, &beginning, planned);
     String::from_utf8_lossy(&document.encode()).into_owned()
 }
 

@@ -7,9 +7,10 @@ use crate::{
     places::{Place, places},
     view::Life,
 };
-use strata_base::{Epoch, ShardId, StoreId};
+use strata_base::{Epoch, StoreId};
 use strata_engine::tier::documents::ClusterDocument;
-use strata_node_api::{Member, MemberChange, MemberRole, NodeAddress, NodeState, Order, OrderKind, ShardOrigin};
+use strata_founding::orders::create_shard;
+use strata_node_api::{Member, MemberChange, MemberRole, NodeAddress, NodeState, Order, OrderKind};
 use strata_planner::{Action, Plan};
 
 /// Every node of this life is told of all others. It costs little, and saves remembering who knows what.
@@ -60,23 +61,10 @@ pub(super) fn order(life: &Life, epoch: Epoch, pod: String, store: StoreId, kind
     Act::Order { pod, order: Box::new(order), reason }
 }
 
-/// What a shard continues.
-pub(super) fn origin(document: &ClusterDocument, shard: ShardId) -> Option<ShardOrigin> {
-    let origin = document.shard(shard)?.origin?;
-    let cut = origin.cut;
-    Some(ShardOrigin { shard: origin.shard, fork_epoch: cut.fork_epoch, index: cut.index, term: cut.term, hlc: cut.hlc })
-}
-
 fn kind(action: &Action, document: Option<&ClusterDocument>) -> OrderKind {
     match action {
         Action::Join { .. } => OrderKind::Join,
-        Action::Create { shard, table, slots, members, .. } => OrderKind::CreateShard {
-            shard: *shard,
-            table: *table,
-            slots: *slots,
-            members: members.iter().map(|(peer, store)| Member { peer: *peer, store: *store, role: MemberRole::Voter }).collect(),
-            origin: document.and_then(|document| origin(document, *shard)),
-        },
+        Action::Create { shard, table, slots, members, .. } => create_shard(*shard, *table, *slots, members, document),
         Action::Transfer { shard, to, .. } => OrderKind::TransferLeader { shard: *shard, to: *to },
         Action::AddLearner { shard, shard_epoch, peer, store, .. } => {
             let member = Member { peer: *peer, store: *store, role: MemberRole::Learner };

@@ -11,8 +11,8 @@ use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::SignedDuration}
 use std::collections::BTreeSet;
 use strata_base::{Epoch, StoreId};
 use strata_crds::{ClusterPhase, ErrorClass, Problem, RestoreProgress};
-use strata_engine::tier::documents::{ClusterDocument, ParentReference, ShardDocument};
-use strata_node_api::{ArchivePlace, OrderKind, Report, RestoreOrder, RestoreReport, RestoreShard, RestoreState};
+use strata_engine::tier::documents::ParentReference;
+use strata_node_api::{OrderKind, Report, RestoreReport, RestoreState};
 use strata_planner::PlannedShard;
 
 /// Gives the orders to fetch, and says how far they are. Whether the shards may be created: every node has all it needs, or has its shards.
@@ -53,7 +53,9 @@ pub(super) fn go_on(
         };
         if is_due {
             attempted |= state.is_some();
-            let kind = OrderKind::Restore { restore: order(parent, &parts.document, seen.cluster.spec.bootstrap.attach_first) };
+            let kind = OrderKind::Restore {
+                restore: strata_founding::orders::restore(parent, &parts.document, seen.cluster.spec.bootstrap.attach_first),
+            };
             let reason = format!("restore from incarnation {}", parent.incarnation);
             decision.acts.push(orders::order(life, epoch, (*pod).clone(), report.store, kind, reason));
         }
@@ -119,24 +121,6 @@ fn say(seen: &Observation, pod: &str, restore: &RestoreReport, failure: Option<&
     }
     if let Some(problem) = &restore.problem {
         add(ErrorClass::named(&problem.class).unwrap_or(ErrorClass::Internal), format!("{pod} waits: {}", problem.message));
-    }
-}
-
-fn order(parent: &ParentReference, document: &ClusterDocument, attach_first: bool) -> RestoreOrder {
-    let shard = |shard: &ShardDocument| {
-        let stores = shard.members.iter().map(|member| member.store).collect();
-        Some(RestoreShard { shard: shard.shard, stores, origin: orders::origin(document, shard.shard)? })
-    };
-    RestoreOrder {
-        source: ArchivePlace {
-            store: parent.place.store.clone(),
-            bucket: parent.place.bucket.clone(),
-            path: parent.path.path().to_owned(),
-        },
-        incarnation: parent.incarnation,
-        accept_damage: false,
-        attach_first,
-        shards: document.shards.iter().filter_map(shard).collect(),
     }
 }
 

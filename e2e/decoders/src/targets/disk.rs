@@ -11,7 +11,9 @@ use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId
 use strata_engine::{
     identity::{Identity, Membership},
     tablet::FileChecksums,
+    tier::documents::Document,
 };
+use strata_founding::Founding;
 use strata_kv::Counts;
 use strata_node::{
     agreement::Agreed,
@@ -58,6 +60,14 @@ pub(super) const IDENTITIES: Target = Target {
     sources: &["storage-node/engine/src/identity.rs", "storage-node/src/host.rs", "storage-node/src/host/tier.rs"],
     play: |bytes| steady(bytes, |bytes| Identity::decode(&bytes).ok(), |identity| Bytes::from(identity.encode())),
     samples: identity_samples,
+};
+
+pub(super) const FOUNDINGS: Target = Target {
+    name: "foundings",
+    from: "the file founding.json",
+    sources: &["storage-node/founding/src/record.rs", "storage-node/src/standalone/folder.rs"],
+    play: |bytes| steady(bytes, |bytes| Founding::decode(&bytes).ok(), Founding::encode),
+    samples: || vec![("scratch", include_bytes!("../../../../storage-node/founding/testdata/format/v1/scratch.json").to_vec())],
 };
 
 pub(super) const CONFIGURATIONS: Target = Target {
