@@ -106,6 +106,7 @@ use proof::Proofs;
 use replica::{BarrierRound, Replica};
 use rounds::Rounds;
 use tables::Tables;
+pub use tables::document::first_catalog;
 pub use thaw::{opened, request_of};
 use tier::Tier;
 pub use tier::TierSettings;

@@ -56,6 +56,9 @@ use tokio::{
 /// Why a node could not start, or had to stop.
 pub type Failure = Box<dyn Error + Send + Sync>;
 
+/// Why a node ends whose host gave no reason.
+const STOPPED: &str = "the event loop of the node stopped";
+
 /// Runs a node of a cluster until it is told to shut down, or must end.
 pub fn run(config: Config, config_file: &Path) -> Result<(), Failure> {
     let traces = Traces::to(config.traces_endpoint.as_deref(), config.traces_one_in);
@@ -153,6 +156,8 @@ async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
 /// What a node of a cluster and a standalone one have in common: a host over a disk, and clients.
 pub(crate) struct Node {
     pub host: HostHandle,
+    /// The table of users that are bound to none; empty for the default table.
+    pub default_table: bytes::Bytes,
     sizes: Sizes,
     tablets: Arc<RocksTabletStore>,
     peers: Peers,
@@ -170,16 +175,39 @@ pub(crate) struct Node {
 impl Node {
     /// Starts the host over its disk. Without certificates it has no peers.
     pub fn start(config: &Config, sizes: Sizes, disk: Disk, certificates: Option<Arc<Certificates>>) -> Result<Node, Failure> {
-        let Disk { identity, clock, lock } = disk;
+        let Disk { identity, is_scratch, clock, lock } = disk;
         let access = Arc::new(ClientAccess::load(config)?);
         let peers = Peers::new(identity.store, certificates, tokio::runtime::Handle::current());
         let tablets = open_tablets(config, &sizes, clock)?;
         let clients = Arc::new(Clients::new(peers.clone()));
-        let (host, fatal) = start_host(config, &sizes, (identity, clock), (&peers, &clients), tablets.clone())?;
+        let (host, fatal) = start_host(config, &sizes, (identity, is_scratch, clock), (&peers, &clients), tablets.clone())?;
         peers.set_host(host.clone());
         let (closing, _) = watch::channel(false);
-        let counters = Arc::default();
-        Ok(Node { host, sizes, tablets, peers, access, counters, clients, closing, tasks: JoinSet::new(), fatal, _lock: lock })
+        let (counters, default_table) = Default::default();
+        Ok(Node {
+            host,
+            default_table,
+            sizes,
+            tablets,
+            peers,
+            access,
+            counters,
+            clients,
+            closing,
+            tasks: JoinSet::new(),
+            fatal,
+            _lock: lock,
+        })
+    }
+
+    /// Waits until the host must end, and says why.
+    pub async fn failure(&mut self) -> Failure {
+        (&mut self.fatal).await.unwrap_or_else(|_| STOPPED.to_owned()).into()
+    }
+
+    /// Runs a task for as long as the node. Its failure ends the node.
+    pub fn run_beside(&mut self, task: impl Future<Output = Result<(), Failure>> + Send + 'static) {
+        self.tasks.spawn(task);
     }
 
     /// Lets clients in, on both ports.
@@ -199,6 +227,7 @@ impl Node {
             client_write_millis: config.limits.client_write_millis,
             config_file: config_file.display().to_string(),
             data_dir: config.data_dir.clone(),
+            default_table: self.default_table.clone(),
         });
         let reloaded = node.clone();
         let reload = move || {
@@ -272,7 +301,7 @@ async fn failure(mut tasks: JoinSet<Result<(), Failure>>, fatal: oneshot::Receiv
     };
     tokio::select! {
         biased;
-        reason = fatal => reason.unwrap_or_else(|_| "the event loop of the node stopped".to_owned()).into(),
+        reason = fatal => reason.unwrap_or_else(|_| STOPPED.to_owned()).into(),
         failure = failed => failure,
     }
 }
@@ -280,6 +309,8 @@ async fn failure(mut tasks: JoinSet<Result<(), Failure>>, fatal: oneshot::Receiv
 /// A node's disk, which no other process uses.
 pub(crate) struct Disk {
     pub identity: Identity,
+    /// Whether it holds a scratch copy, whose node must not write to the bucket.
+    pub is_scratch: bool,
     clock: SystemClock,
     lock: File,
 }
@@ -299,12 +330,12 @@ pub(crate) fn open_disk(config: &Config) -> Result<Disk, Failure> {
     lock.try_lock().map_err(|_| format!("another process uses the data folder {folder}: stop it, or choose another folder"))?;
     if let Some(identity) = Identity::load(data_dir)? {
         let refusal = identity.membership.as_ref().and_then(|membership| config.refuse_disk_of(&membership.cluster));
-        return refusal.map_or(Ok(Disk { identity, clock, lock }), |refusal| Err(refusal.into()));
+        return refusal.map_or(Ok(Disk { identity, is_scratch: false, clock, lock }), |refusal| Err(refusal.into()));
     }
     let identity = Identity::new(StoreId(seed(clock).max(1)));
     identity.store(data_dir).map_err(|error| format!("cannot write to the data folder {folder}: {error}"))?;
     tracing::info!(store = %identity.store, data = %folder, "initialized new store");
-    Ok(Disk { identity, clock, lock })
+    Ok(Disk { identity, is_scratch: false, clock, lock })
 }
 
 fn open_tablets(config: &Config, sizes: &Sizes, clock: SystemClock) -> Result<Arc<RocksTabletStore>, Failure> {
@@ -325,7 +356,7 @@ fn open_tablets(config: &Config, sizes: &Sizes, clock: SystemClock) -> Result<Ar
 fn start_host(
     config: &Config,
     sizes: &Sizes,
-    (identity, clock): (Identity, SystemClock),
+    (identity, is_scratch, clock): (Identity, bool, SystemClock),
     (peers, clients): (&Peers, &Arc<Clients>),
     tablets: Arc<RocksTabletStore>,
 ) -> Result<(HostHandle, oneshot::Receiver<String>), Failure> {
@@ -347,10 +378,11 @@ fn start_host(
         write_records_at_once: limits::WRITE_RECORDS_AT_ONCE,
         script_clock: Some(crate::shell::clock::thread_cpu_time),
         zone: config.zone.clone(),
-        tier: config.archive.as_ref().map(|archive| tier_settings(config, archive)),
+        tier: config.archive.as_ref().map(|archive| tier_settings(config, archive, is_scratch)),
     };
     clear_checkpoints(&config.data_dir);
-    let stores = || config.archive.as_ref().map(|archive| ObjectStores::new(archive, tokio::runtime::Handle::current()));
+    let open = if is_scratch { ObjectStores::read_only } else { ObjectStores::new };
+    let stores = || config.archive.as_ref().map(|archive| open(archive, tokio::runtime::Handle::current()));
     let (objects, cold_objects) = (stores(), stores());
     let (peers, clients) = (peers.clone(), clients.clone());
     let around = Surroundings { clock, peers, clients, data_dir: config.data_dir.clone(), objects, cold_objects, fatal };
@@ -363,7 +395,7 @@ fn staleness_millis(config: &Config) -> u64 {
     if config.raft.leases { config.raft.staleness_millis } else { 0 }
 }
 
-fn tier_settings(config: &Config, archive: &Archive) -> TierSettings {
+fn tier_settings(config: &Config, archive: &Archive, read_only: bool) -> TierSettings {
     TierSettings {
         place: Place { store: archive.endpoint.clone(), bucket: archive.bucket.clone() },
         layout: Layout::new(archive.path.clone()).expect("the configuration was checked"),
@@ -377,6 +409,7 @@ fn tier_settings(config: &Config, archive: &Archive) -> TierSettings {
         checkpoint_log_objects: limits::CHECKPOINT_LOG_OBJECTS,
         part_bytes: PART_BYTES,
         cold_after_ms: config.tiering.as_ref().map(|tiering| tiering.cold_after_seconds * 1_000),
+        read_only,
     }
 }
 

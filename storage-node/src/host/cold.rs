@@ -333,7 +333,7 @@ impl<T> Host<T> {
         let hlc = replica.applied.hlc.max(Hlc::from_millis(now_ms));
         let log_archived = LogArchived { applied: replica.applied.index, archived: replica.archived.index };
         let facts = facts(&replica.applied, replica.slots(), self.draws.u64(..));
-        let log_archived = self.tier.is_some().then_some(log_archived);
+        let log_archived = self.archives().then_some(log_archived);
         let facts =
             Facts { log_archived, script_steps_max: limits::SCRIPT_STEPS_AT_ONCE, script_clock: self.settings.script_clock, ..facts };
         let brief = Brief::new(in_memory, self.settings.records_at_once);

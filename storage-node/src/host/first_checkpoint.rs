@@ -47,7 +47,7 @@ impl Tier {
 impl<T> Host<T> {
     /// Whether the node keeps the log of this replica until it is archived.
     pub(super) fn keeps_log_for_archive(&self, replica: &Replica<T>) -> bool {
-        self.tier.as_ref().is_some_and(|tier| !tier.awaits_first_checkpoint(replica))
+        self.tier.as_ref().is_some_and(|tier| !tier.settings.read_only && !tier.awaits_first_checkpoint(replica))
     }
 }
 

@@ -36,7 +36,7 @@ impl<T> Host<T> {
 
     /// How much unarchived log this node may keep, in bytes.
     pub(super) fn log_bound(&self) -> Option<u64> {
-        let declared = self.tier.as_ref()?.settings.local_log_bound_bytes;
+        let declared = self.tier.as_ref().filter(|_| self.archives())?.settings.local_log_bound_bytes;
         let half = if self.disk.total_bytes > 0 { self.disk.total_bytes / 2 } else { u64::MAX };
         Some(declared.min(half))
     }
@@ -98,6 +98,7 @@ mod tests {
             checkpoint_log_objects: u64::MAX,
             part_bytes: PART_BYTES,
             cold_after_ms: None,
+            read_only: false,
         }));
         (host.disk.total_bytes, host.disk.log_bytes) = (10 * GIB, log_bytes);
         host.replicas.get_mut(&shard).expect("it is here").flushed = 100;
@@ -137,6 +138,13 @@ mod tests {
     fn a_node_that_has_only_just_got_a_bucket_keeps_no_log_for_it_and_refuses_no_write() {
         let (mut host, shard) = host(WhenFull::RefuseWrites, 5 * GIB);
         host.replicas.get_mut(&shard).expect("it is here").archived.index = strata_raft_group::Start::ORIGIN;
+        assert_eq!((host.is_archive_full(), host.archive_bound(&host.replicas[&shard])), (false, u64::MAX));
+    }
+
+    #[test]
+    fn a_scratch_copy_keeps_no_log_for_an_archive() {
+        let (mut host, shard) = host(WhenFull::RefuseWrites, 5 * GIB);
+        host.tier.as_mut().expect("it has a bucket").settings.read_only = true;
         assert_eq!((host.is_archive_full(), host.archive_bound(&host.replicas[&shard])), (false, u64::MAX));
     }
 

@@ -580,6 +580,7 @@ mod tests {
             checkpoint_log_objects: u64::MAX,
             part_bytes: 1 << 20,
             cold_after_ms: None,
+            read_only: false,
         }));
         let (namespace_uid, kv_cluster_uid, document) = (String::new(), String::new(), text.to_owned());
         let claim = ArchiveClaim { namespace_uid, kv_cluster_uid, may_continue: true, gone: None, retire: Vec::new(), document };

@@ -69,6 +69,8 @@ pub struct TierSettings {
     pub part_bytes: u64,
     /// After how long without use values move into the bucket, in milliseconds; none: never.
     pub cold_after_ms: Option<u64>,
+    /// Whether the node only restores from the bucket and reads cold values there. It opens no archive, and keeps no log for one.
+    pub read_only: bool,
 }
 
 /// Which machine asked.
@@ -210,6 +212,9 @@ impl<T> Host<T> {
         let Some(tier) = &mut self.tier else {
             return refused("the node's configuration has no section [archive]: declare the bucket there".to_owned());
         };
+        if tier.settings.read_only {
+            return refused("this node is a scratch copy, and writes to no bucket".to_owned());
+        }
         let first = match ClusterDocument::decode(claim.document.as_bytes()) {
             Ok(first) => first,
             Err(error) => return refused(format!("claim.document is no cluster document: {error}")),
@@ -274,6 +279,11 @@ impl<T> Host<T> {
 
     pub(super) fn open(&mut self) -> Option<&mut Open> {
         self.tier.as_mut()?.open.as_mut()
+    }
+
+    /// Whether the node has a bucket that it is to archive to.
+    pub(super) fn archives(&self) -> bool {
+        self.tier.as_ref().is_some_and(|tier| !tier.settings.read_only)
     }
 
     pub(super) fn may_write_objects(&self) -> bool {

@@ -83,6 +83,8 @@ pub struct NodeView {
     pub config_file: String,
     /// The folder with the data.
     pub data_dir: PathBuf,
+    /// The table of users that are bound to none; empty for the default table.
+    pub default_table: Bytes,
 }
 
 /// A node as the connections of one table see it: shards, counts of keys and channels are those of the table.

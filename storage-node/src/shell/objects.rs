@@ -27,6 +27,7 @@ pub struct ObjectStores {
 
 struct Inner {
     settings: config::Archive,
+    is_read_only: bool,
     runtime: Handle,
     buckets: Mutex<BTreeMap<String, Arc<dyn Objects>>>,
     under_way: Semaphore,
@@ -38,10 +39,28 @@ struct Inner {
 impl ObjectStores {
     /// Stores that were not yet asked for anything; requests run on `runtime`.
     pub fn new(settings: &config::Archive, runtime: Handle) -> ObjectStores {
+        ObjectStores::open(settings, runtime, false)
+    }
+
+    /// Likewise, but every request that would change a bucket is refused unsent.
+    pub fn read_only(settings: &config::Archive, runtime: Handle) -> ObjectStores {
+        ObjectStores::open(settings, runtime, true)
+    }
+
+    fn open(settings: &config::Archive, runtime: Handle, is_read_only: bool) -> ObjectStores {
         let (under_way, hedges) = (Semaphore::new(limits::OBJECT_REQUESTS_MAX), Semaphore::new(limits::HEDGES_MAX));
         let (buckets, tasks) = (Mutex::default(), Mutex::default());
         ObjectStores {
-            inner: Arc::new(Inner { settings: settings.clone(), runtime, buckets, under_way, hedges, tasks, traces: Traces::default() }),
+            inner: Arc::new(Inner {
+                settings: settings.clone(),
+                is_read_only,
+                runtime,
+                buckets,
+                under_way,
+                hedges,
+                tasks,
+                traces: Traces::default(),
+            }),
         }
     }
 
@@ -77,6 +96,9 @@ impl ObjectStores {
 
     async fn ask_now(&self, call: Call) -> Answered {
         let request = &call.request;
+        if self.inner.is_read_only && request.is_write() {
+            return Err(ObjectError::new(ErrorClass::AccessDenied, format!("{}: this node only reads the bucket", request.key())));
+        }
         let span = child_span!(&spans::current(), "request", otel.name = operation(request), key = request.key(), bytes = request.size());
         let ask = async {
             let bucket = self.bucket(&call.place)?;
@@ -167,6 +189,18 @@ mod tests {
         let call = Call { id: CallId(1), place, request: Request::get("key") };
         stores(runtime.handle().clone()).call(call, move |answered| sender.send(answered).expect("the test waits"));
         answers.recv_timeout(Duration::from_secs(20)).expect("the answer comes").expect_err("nobody listens there")
+    }
+
+    #[tokio::test]
+    async fn a_reader_sends_no_write() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free");
+        let endpoint = format!("http://{}", listener.local_addr().expect("it is bound"));
+        let settings = config::Archive { endpoint, ..stores(Handle::current()).inner.settings.clone() };
+        let stores = ObjectStores::read_only(&settings, Handle::current());
+        for (request, is_refused) in [(Request::put("key", bytes::Bytes::new()), true), (Request::get("key"), false)] {
+            let error = stores.ask(Call { id: CallId(1), place: stores.place(), request }).await.expect_err("there are no credentials");
+            assert_eq!(error.message.contains("only reads"), is_refused, "{error}");
+        }
     }
 
     #[test]

@@ -106,6 +106,7 @@ pub(super) fn settings(options: &super::Options) -> TierSettings {
         checkpoint_log_objects: 20,
         part_bytes: options.part_bytes.unwrap_or(PART_BYTES),
         cold_after_ms: options.cold_after_millis,
+        read_only: false,
     }
 }
 

@@ -68,7 +68,7 @@ fn shard_document(table: TableId, shard: &TableShard) -> ShardDocument {
 }
 
 /// The catalog that an incarnation begins with: the tables and the feature level that were restored.
-pub(in crate::host) fn first_catalog(first: &ClusterDocument) -> Catalog {
+pub fn first_catalog(first: &ClusterDocument) -> Catalog {
     if first.added_at().is_some() {
         // The cluster had its catalog before this document.
         return Catalog::default();

@@ -19,15 +19,17 @@ impl Connection {
         pipeline: &mut Pipeline,
         output: &mut BytesMut,
     ) -> io::Result<Result<Call, ErrorReply>> {
-        let is_same_name = self.session.table == self.router.table_name();
+        let name = if self.session.table.is_empty() { &self.node.default_table } else { &self.session.table };
+        let is_same_name = name == self.router.table_name();
         if is_same_name && self.router.table(&pipeline.routes).is_some() {
             return Ok(Ok(call));
         }
+        let name = name.clone();
         self.answer(pipeline, output).await?;
         if !is_same_name {
             pubsub::leave(&mut self.session, &self.node.in_table(self.router.table_name()));
             self.session.refuse();
-            self.router = self.router.of_table(self.session.table.clone());
+            self.router = self.router.of_table(name);
         }
         let followed = self.router.follow_table().await;
         *pipeline = Pipeline::new(self.router.routes());

@@ -102,6 +102,7 @@ impl Node {
             checkpoint_log_objects: u64::MAX,
             part_bytes: PART_BYTES,
             cold_after_ms,
+            read_only: false,
         }));
         let (namespace_uid, kv_cluster_uid, document) = (String::new(), String::new(), text.to_owned());
         let claim = ArchiveClaim { namespace_uid, kv_cluster_uid, may_continue: true, gone: None, retire: Vec::new(), document };
