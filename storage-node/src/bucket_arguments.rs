@@ -5,7 +5,7 @@ use clap::Args;
 use std::path::PathBuf;
 
 /// A path in a bucket, and who may ask for it.
-#[derive(Args)]
+#[derive(Args, Clone, Default, PartialEq)]
 pub struct BucketArguments {
     /// Configuration file of a node, whose section [archive] is used; the flags below override its keys.
     #[arg(long)]
@@ -72,6 +72,27 @@ pub enum NoBucket {
 }
 
 impl BucketArguments {
+    /// Whether no flag is given, for a program that needs no bucket.
+    pub fn is_empty(&self) -> bool {
+        *self == BucketArguments::default()
+    }
+
+    /// The value of `--path`.
+    pub fn path(&self) -> Option<&str> {
+        self.path.as_deref()
+    }
+
+    /// The bucket with a path in it, for a program whose flags are all optional. It reads no variables.
+    pub fn settings_at(&self, path: &str) -> Result<config::Archive, NoBucket> {
+        let has_credentials = self.access_key_id_file.is_some() || self.role_arn.is_some() || self.ambient_credentials;
+        let keys = "--access-key-id-file and --secret-access-key-file, or --role-arn, or --ambient-credentials";
+        let needed = [(self.endpoint.is_some(), "--endpoint"), (self.bucket.is_some(), "--bucket"), (has_credentials, keys)];
+        if let Some((_, flag)) = needed.into_iter().find(|(is_given, _)| !is_given && self.config.is_none()) {
+            return Err(NoBucket::Settings(format!("cannot reach {path} without {flag}: add that")));
+        }
+        BucketArguments { path: Some(path.to_owned()), ..self.clone() }.settings(std::iter::empty())
+    }
+
     /// The bucket that is meant: the configuration's, with what flags replace.
     pub fn settings(&self, variables: impl Iterator<Item = (String, String)>) -> Result<config::Archive, NoBucket> {
         let base = match &self.config {

@@ -490,6 +490,28 @@ pub const PUBLICATIONS_MAX: usize = 16_384;
 /// Messages to one node travel together until they have this many bytes; heartbeats wait for no more than that, and one entry.
 pub const ENVELOPE_BYTES_MAX: usize = 4 << 20;
 
+/// How often a standalone node looks at its own report while it starts, in milliseconds.
+pub const START_LOOK_MILLIS: u64 = 20;
+
+/// How often it logs what its start waits for, in milliseconds.
+pub const START_PROGRESS_MILLIS: u64 = 5_000;
+
+/// Maximum time for which its event loop may give no report during the start, in milliseconds.
+pub const START_SILENCE_MILLIS_MAX: u64 = 120_000;
+
+/// How long it pauses between two plans of a restore that it has yet to publish, in milliseconds. The old node is silent for the last 60 s before a
+/// takeover, so this leaves 50 s for a plan.
+pub const RESTORE_REPLAN_MILLIS: u64 = 10_000;
+
+/// How often a standalone node looks at the state of its archive, in milliseconds.
+pub const ARCHIVE_LOOK_MILLIS: u64 = 5_000;
+
+/// How often it logs that it still cannot archive, in milliseconds.
+pub const ARCHIVE_TROUBLE_MILLIS: u64 = 60_000;
+
+/// Memory that an open tablet takes beside the shared block cache and memtables, in bytes.
+pub const TABLET_MEMORY_BYTES: u64 = 1 << 20;
+
 /// How long a call of another node's node-api may take, connecting included, in milliseconds; longer than a host may take to report.
 pub const API_CALL_MILLIS_MAX: u64 = COMMAND_DEADLINE_MILLIS + 1_000;
 

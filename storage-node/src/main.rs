@@ -25,7 +25,9 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     /// Runs one node by itself: a persistent, Redis-compatible server on one disk, without a cluster and without replicas.
-    Standalone(standalone::Arguments),
+    ///
+    /// With --path it archives to a bucket, and restores itself into an empty folder. With --from it serves a scratch copy of any archive.
+    Standalone(Box<standalone::Arguments>),
     /// Checks the configuration file and exits.
     CheckConfig,
     /// Checks an archive in a bucket: which states can be restored, and which objects are damaged, missing or unreferenced.

@@ -1,0 +1,126 @@
+//! Carries reports from the host to the [`Founder`], and its orders back.
+
+use crate::{
+    config::STANDALONE,
+    limits,
+    run::Failure,
+    shell::driver::{HostHandle, Input},
+};
+use std::time::Duration;
+use strata_base::{Epoch, FeatureLevel, IncarnationId};
+use strata_founding::{Founder, Step};
+use strata_node_api::{Answer, Catalog, Order, OrderKind, RefusalClass};
+use tokio::{
+    sync::oneshot,
+    time::{Interval, MissedTickBehavior, interval, timeout},
+};
+
+/// How long a new feature level may take until it is in effect.
+const RAISED: Duration = Duration::from_secs(30);
+
+/// How long the node waits for a new feature level to take effect before it repeats the order.
+const ORDER_AGAIN: Duration = Duration::from_millis(100);
+
+/// What stands in for the operator.
+pub(super) struct Director {
+    pub host: HostHandle,
+    pub epoch: Epoch,
+    pub incarnation: IncarnationId,
+    pub founder: Founder,
+}
+
+impl Director {
+    /// Returns when clients may come in.
+    pub async fn found(&mut self) -> Result<(), Failure> {
+        let (clock, mut looks) = (self.host.clock, every(limits::START_LOOK_MILLIS));
+        let (mut said_ms, mut heard_ms) = (clock.monotonic_ms(), clock.monotonic_ms());
+        loop {
+            let (report, now_ms) = (self.host.report().await, clock.monotonic_ms());
+            let step = match report {
+                Some(report) => {
+                    heard_ms = now_ms;
+                    self.founder.step(now_ms, &report)?
+                }
+                None if now_ms - heard_ms < limits::START_SILENCE_MILLIS_MAX => Step::Wait("waiting for the disk".to_owned()),
+                None => return Err("the node has stopped answering during its start: check the disk of the data folder".into()),
+            };
+            match step {
+                Step::Ready => return Ok(()),
+                Step::Order(order) => {
+                    if let Answer::Refused { class, message } = self.ask(order).await? {
+                        return Err(format!("the node cannot start: {message} ({class})").into());
+                    }
+                }
+                Step::Wait(what) => {
+                    if now_ms - said_ms >= limits::START_PROGRESS_MILLIS {
+                        said_ms = now_ms;
+                        tracing::info!("{what}");
+                    }
+                    looks.tick().await;
+                }
+            }
+        }
+    }
+
+    /// Trims the archive, and logs what keeps it from growing. Ends only with the host.
+    pub async fn keep_archive(self) -> Result<(), Failure> {
+        let mut looks = every(limits::ARCHIVE_LOOK_MILLIS);
+        let mut said_ms = None;
+        loop {
+            looks.tick().await;
+            let (Some(report), now) = (self.host.report().await, self.host.clock.now()) else { continue };
+            match self.founder.trouble(&report) {
+                Some(trouble) if said_ms.is_none_or(|said_ms| now.monotonic_ms - said_ms >= limits::ARCHIVE_TROUBLE_MILLIS) => {
+                    said_ms = Some(now.monotonic_ms);
+                    tracing::error!("{trouble}");
+                }
+                None if said_ms.take().is_some() => tracing::info!("the archive works again"),
+                _ => {}
+            }
+            if let Some(order) = self.founder.trim(now.wall_ms, &report) {
+                // One that is refused is given again at the next look.
+                self.ask(order).await?;
+            }
+        }
+    }
+
+    /// Returns once the catalog has this level, or a higher one.
+    pub async fn raise_level(&self, level: FeatureLevel) -> Result<(), Failure> {
+        let mut routes = self.host.routes.clone();
+        let raised = async {
+            loop {
+                let current = Catalog::clone(routes.borrow_and_update().catalog());
+                if current.feature_level >= level {
+                    return Ok(());
+                }
+                let catalog = Catalog { version: current.version + 1, feature_level: level, ..current };
+                // Other refusals pass: the shard has yet to apply its log, which may hold a raise of an earlier start.
+                if let Answer::Refused { class: RefusalClass::Invalid, message } = self.ask(OrderKind::ChangeCatalog { catalog }).await? {
+                    return Err(Failure::from(format!("cannot raise the feature level to {level}: {message}")));
+                }
+                let _ = timeout(ORDER_AGAIN, routes.changed()).await;
+            }
+        };
+        let waited = timeout(RAISED, raised).await;
+        waited.map_err(|_| {
+            format!(
+                "feature level {level} is not in effect after {} s: check that the disk is not full, and that the bucket works",
+                RAISED.as_secs()
+            )
+        })?
+    }
+
+    async fn ask(&self, order: OrderKind) -> Result<Answer, Failure> {
+        let (sender, answer) = oneshot::channel();
+        let order =
+            Order { epoch: self.epoch, cluster: STANDALONE.to_owned(), incarnation: self.incarnation, store: self.host.store, order };
+        self.host.give(Input::Order(Box::new(order), sender));
+        Ok(answer.await?)
+    }
+}
+
+pub(super) fn every(millis: u64) -> Interval {
+    let mut ticks = interval(Duration::from_millis(millis));
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks
+}

@@ -1,0 +1,195 @@
+//! Opens the data folder of a standalone node, and stores what it has to do with a bucket. A start that is refused writes nothing.
+
+use super::Arguments;
+use crate::{
+    config::Config,
+    limits,
+    run::{self, Disk, Failure},
+    shell::{bucket::BucketReader, clock::SystemClock, objects::ObjectStores},
+    sizing::Sizes,
+};
+use std::{
+    fs::{self, File},
+    io::{self, Write},
+    path::Path,
+    time::Duration,
+};
+use strata_base::{FeatureLevel, IncarnationId};
+use strata_engine::{
+    identity::Identity,
+    tier::{documents::Document, layout::Layout, restore::Options},
+};
+use strata_founding::{Beginning, Decision, Finding, Folder, Founding, PlannedRestore, Role, Wish, decide, gaps};
+use tokio::time::timeout;
+
+/// The file in the data folder that holds its [`Founding`].
+const FOUNDING: &str = "founding.json";
+
+/// A data folder that a node may start on.
+pub(super) struct Opened {
+    pub disk: Disk,
+    pub incarnation: IncarnationId,
+    /// None without a bucket.
+    pub founding: Option<Founding>,
+    /// The feature level that it is to have.
+    pub level: FeatureLevel,
+}
+
+pub(super) async fn open(arguments: &Arguments, config: &Config, sizes: &Sizes) -> Result<Opened, Failure> {
+    let (data, wish) = (&config.data_dir, arguments.wish(config));
+    // A new folder is made only after the bucket has been read. Any error of an old one is that of opening it.
+    let old = (data.is_dir() && !matches!(Identity::load(data), Ok(None))).then(|| run::open_disk(config)).transpose()?;
+    let folder =
+        old.as_ref().map_or_else(|| Ok(Folder { name: data.display().to_string(), ..Folder::default() }), |disk| inspect(data, disk))?;
+    let (clock, mut finding) = (SystemClock::start(), None);
+    let (mut founding, beginning) = loop {
+        match (decide(wish.as_ref(), &folder, finding.as_ref(), clock.now().wall_ms)?, &wish) {
+            (Decision::Plain, _) | (Decision::Read, None) => break (None, None),
+            (Decision::Read, Some(wish)) => finding = Some(read_bucket(config, &wish.role, arguments.settings().patience_ms).await?),
+            (Decision::Found(beginning), _) => break (None, Some(beginning)),
+            (Decision::Resume(founding), _) => break (Some(*founding), None),
+        }
+    };
+    let plan = if let Some(Beginning::Restored { plan, .. }) = &beginning { Some(plan) } else { None };
+    let first = founding.as_ref().map(|founding| &founding.first);
+    if let Some((tables, shards)) =
+        plan.map(|plan| (&plan.tables, plan.shards.len())).or(first.map(|first| (&first.tables, first.shards.len())))
+    {
+        require_table(arguments.table.as_deref(), tables.iter().map(|table| table.name.as_str()).collect())?;
+        require_memory(sizes, shards)?;
+    }
+    let stored = old.as_ref().filter(|_| folder.has_joined).map(|disk| FeatureLevel(disk.identity.format));
+    let current = stored.or(first.map(|first| first.feature_level())).or(plan.map(|plan| plan.feature_level));
+    let level = level_for(current, arguments.feature_level)?;
+    let mut disk = old.map_or_else(|| open_new(config), Ok)?;
+    let store = disk.identity.store;
+    let incarnation = disk.identity.membership.as_ref().map_or(IncarnationId(store.0), |membership| membership.incarnation);
+    if let Some((wish, beginning)) = wish.as_ref().zip(beginning.as_ref()) {
+        announce(wish, beginning);
+        founding = Some(Founding::new(wish, store, incarnation, beginning, current.unwrap_or(level)));
+    }
+    if let Some(founding) = founding.as_ref().filter(|founding| Some(*founding) != folder.founding.as_ref()) {
+        store_founding(data, founding).map_err(|error| format!("cannot write {}: {error}", data.join(FOUNDING).display()))?;
+    }
+    // These are stored together with the membership, so a first start that is interrupted leaves no folder that counts as an old one.
+    if !folder.has_joined {
+        disk.identity.format = current.unwrap_or(level).0;
+        if let Some(founding) = founding.as_ref().filter(|founding| founding.is_scratch()) {
+            // Other nodes get the restored tables when they open their archive.
+            disk.identity.catalog = serde_json::to_value(crate::host::first_catalog(&founding.first))?;
+        }
+    }
+    disk.is_scratch = founding.as_ref().is_some_and(Founding::is_scratch);
+    Ok(Opened { disk, incarnation, founding, level })
+}
+
+fn inspect(data: &Path, disk: &Disk) -> Result<Folder, Failure> {
+    require_log(data)?;
+    let (path, identity) = (data.join(FOUNDING), &disk.identity);
+    let unreadable =
+        |error: &dyn std::error::Error| format!("cannot read {}: {error}; put it back, or restore into an empty folder", path.display());
+    let founding = match fs::read(&path) {
+        Ok(bytes) => Some(Founding::decode(&bytes).map_err(|error| unreadable(&error))?),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        Err(error) => return Err(unreadable(&error).into()),
+    };
+    if founding.iter().flat_map(|founding| &founding.first.shards).flat_map(|shard| &shard.members).any(|one| one.store != identity.store) {
+        return Err(format!("{} is that of another data folder: put the right one back", path.display()).into());
+    }
+    let (has_joined, has_claim) = (identity.membership.is_some(), !identity.archive.is_null());
+    Ok(Folder { name: data.display().to_string(), founding, has_joined, has_claim, is_published: identity.is_published })
+}
+
+/// Opens a folder that held nothing before the bucket was read.
+fn open_new(config: &Config) -> Result<Disk, Failure> {
+    let (disk, data) = (run::open_disk(config)?, &config.data_dir);
+    if disk.identity.membership.is_some() || data.join(FOUNDING).exists() {
+        return Err(format!("another process has used the data folder {} during this start: start again", data.display()).into());
+    }
+    Ok(disk)
+}
+
+/// After a crash either the old or the new file is there, whole.
+fn store_founding(data: &Path, founding: &Founding) -> io::Result<()> {
+    let next = data.join(format!("{FOUNDING}.next"));
+    let mut file = File::create(&next)?;
+    file.write_all(&founding.encode())?;
+    file.sync_all()?;
+    fs::rename(&next, data.join(FOUNDING))?;
+    File::open(data)?.sync_all()
+}
+
+/// Plans the restore that a role asks for.
+pub(super) async fn read_bucket(config: &Config, role: &Role, patience_millis: u64) -> Result<Finding, Failure> {
+    let archive = config.archive.as_ref().ok_or("no bucket is named: add --endpoint and --bucket")?;
+    let (path, bucket, endpoint) = (&archive.path, &archive.bucket, &archive.endpoint);
+    let stores = ObjectStores::read_only(archive, tokio::runtime::Handle::current());
+    let (place, reader) = (stores.place(), BucketReader { stores, clock: SystemClock::start(), patience_millis });
+    let options = Options { compares_entries: true, ..Options::default() };
+    let mut reading = std::pin::pin!(reader.plan(place, Layout::new(path.as_str())?, role.target(), options));
+    let read = loop {
+        match timeout(Duration::from_millis(limits::START_PROGRESS_MILLIS), &mut reading).await {
+            Ok(read) => break read,
+            Err(_) => tracing::info!("reading {path} in bucket {bucket} at {endpoint}"),
+        }
+    };
+    let (plan, survey) = read
+        .map_err(|error| format!("cannot read bucket {bucket} at {endpoint}: {error}; check --endpoint, --bucket and the credentials"))?;
+    Ok(Finding { plan: plan.map(|plan| PlannedRestore::of(plan, &survey)), owner: survey.owner })
+}
+
+fn announce(wish: &Wish, beginning: &Beginning) {
+    let path = &wish.archive.path;
+    match beginning {
+        Beginning::Empty => tracing::info!("{path} holds no archive: starting empty"),
+        Beginning::Running { .. } => tracing::info!("adding the archive {path}: it can be restored once the first checkpoint is uploaded"),
+        Beginning::Restored { plan, .. } => {
+            tracing::info!(shards = plan.shards.len(), checkpoint_bytes = plan.file_bytes, log_bytes = plan.log_bytes, "restoring {path}");
+            gaps(&plan.shards).iter().for_each(|gap| tracing::warn!("{gap}"));
+        }
+    }
+}
+
+fn require_table(wanted: Option<&str>, names: Vec<&str>) -> Result<(), String> {
+    match wanted.filter(|wanted| !names.contains(wanted)) {
+        Some(wanted) => Err(format!("the copy has no table {wanted}: set --table to one of {}", names.join(", "))),
+        None => Ok(()),
+    }
+}
+
+/// The shares of the memory leave room for one tablet, and a copy has one for every shard of its source.
+fn require_memory(sizes: &Sizes, shards: usize) -> Result<(), String> {
+    let tablets = (shards as u64).saturating_sub(1) * limits::TABLET_MEMORY_BYTES;
+    if shards <= 1 || sizes.budgets.memory_bytes_needed() + tablets <= sizes.memory_bytes {
+        return Ok(());
+    }
+    // Block cache and memtables take less than half of any memory.
+    let needed_mib = (2 * (strata_node_api::sizing::OVERHEAD_BYTES + tablets)).div_ceil(1 << 20);
+    Err(format!(
+        "the copy has {shards} shards, too many for {}MiB of memory: set --memory to {needed_mib}MiB or more",
+        sizes.memory_bytes >> 20
+    ))
+}
+
+/// The feature level that a folder is to have, which has `current` from its data or from its archive.
+fn level_for(current: Option<FeatureLevel>, declared: Option<FeatureLevel>) -> Result<FeatureLevel, String> {
+    match declared.zip(current) {
+        Some((level, current)) if level < current => Err(format!(
+            "--feature-level is {level}, but the data is at level {current}, which cannot be lowered: leave the flag out, or set it to {current}"
+        )),
+        _ => Ok(declared.or(current).unwrap_or(FeatureLevel::NEWEST)),
+    }
+}
+
+/// Refuses a data folder whose Raft log is gone. The host removes tablets that the log does not know, and here they are the only copy.
+fn require_log(data: &Path) -> Result<(), String> {
+    let entries = |folder| std::fs::read_dir(data.join(folder)).into_iter().flatten().flatten().map(|entry| entry.path());
+    let has_log = entries(run::LOG_FOLDER).any(|path| path.extension().is_some_and(|extension| extension == "raftlog"));
+    if has_log || !entries(run::TABLETS_FOLDER).any(|path| path.is_dir()) {
+        return Ok(());
+    }
+    Err(format!(
+        "the data folder has tablets, but no Raft log in {}. That log is part of the data: put it back, or start with another --data",
+        data.join(run::LOG_FOLDER).display()
+    ))
+}
