@@ -31,6 +31,7 @@ mod scripts;
 mod serving;
 mod siege;
 mod standalone;
+mod standalone_bucket;
 mod strangers;
 mod tables;
 mod tiering;

@@ -1,0 +1,164 @@
+//! `--path`: a standalone node that archives, and restores itself.
+
+use super::{START_DEADLINE, Site, bucket, only_read};
+use std::{path::Path, process::Command};
+use strata_base::rfc3339;
+use strata_e2e::{
+    failure::Failure,
+    harness::{archive::unix_millis, process::Options, s3_proxy::Mode, wait},
+    scene::{Ground, play_archived},
+};
+
+const ARCHIVED: (&str, &str) = ("WAITARCHIVED 30000", "1");
+
+/// Copies a folder with the attributes of its files.
+fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
+    let status = Command::new("cp").arg("-a").args([from, to]).status().map_err(Failure::of("run cp"))?;
+    Failure::unless(status.success(), || format!("cp of {} ended with {status}", from.display()))
+}
+
+/// Starts a node and kills it as soon as each of these is in its folder.
+async fn kill_at(site: &mut Site, flags: &str, signs: &[(&str, &str)]) -> Result<(), Failure> {
+    for (file, words) in signs {
+        site.launch(flags)?;
+        wait::until(START_DEADLINE, &format!("{file} says {words:?}"), async || {
+            let path = site.data.join(file);
+            let is_there = path.exists() && std::fs::read_to_string(path).unwrap_or_default().contains(words);
+            if is_there { Ok(()) } else { Err(site.said()) }
+        })
+        .await?;
+        site.ward = None;
+    }
+    Ok(())
+}
+
+const STEPS: [(&str, &str); 4] = [("STORE", ""), ("founding.json", ""), ("STORE", "standalone"), ("STORE", "mayContinue")];
+
+#[test]
+fn a_standalone_node_restores_itself_after_the_loss_of_its_folder() -> Result<(), Failure> {
+    play_archived("a_standalone_node_restores_itself_after_the_loss_of_its_folder", Options::one_node(1), async |scene, ground| {
+        let (flags, parent) = (bucket(ground, "--path alone"), scene.cluster.folder());
+        let (mut lost, mut heir) = (Site::new(parent, "lost")?, Site::new(parent, "heir")?);
+        kill_at(&mut lost, &flags, &STEPS).await?;
+        lost.start(&flags).await?;
+        lost.expect(&[("MSET a 1 b 2 gone 3", "OK"), ("RPUSH list x y", "2"), ("INCR count", "1")]).await?;
+        lost.start(&flags).await?;
+        lost.expect(&[("DEL gone", "1"), ("INCR count", "2"), ARCHIVED]).await?;
+        lost.ward = None;
+
+        kill_at(&mut heir, &flags, &STEPS).await?;
+        heir.start(&flags).await?;
+        heir.until_said("waiting 90 s").await?;
+        heir.expect(&[("DBSIZE", "4"), ("GET b", "2"), ("LINDEX list 1", "y"), ("GET gone", "nil"), ("INCR count", "3"), ARCHIVED]).await?;
+        heir.start(&flags).await?;
+        heir.expect(&[("RENAME a c", "OK"), ARCHIVED]).await?;
+        heir.ward = None;
+
+        // The lost folder turns up again, when nobody else runs.
+        let before = ground.proxy.traffic();
+        lost.refuses(&flags, &["has taken alone over", "--serve-unarchived"]).await?;
+        let mut look = Site::new(parent, "look")?;
+        look.start(&bucket(ground, "--from alone")).await?;
+        look.expect(&[("DBSIZE", "4"), ("GET count", "3"), ("GET c", "1")]).await?;
+        only_read(&ground.proxy.traffic().since(&before))
+    })
+}
+
+#[test]
+fn a_second_node_does_not_take_the_path_of_one_that_writes() -> Result<(), Failure> {
+    play_archived("a_second_node_does_not_take_the_path_of_one_that_writes", Options::one_node(1), async |scene, ground| {
+        let (flags, parent) = (bucket(ground, "--path alone"), scene.cluster.folder());
+        let (mut first, mut second) = (Site::new(parent, "first")?, Site::new(parent, "second")?);
+        first.start(&flags).await?;
+        first.expect(&[("SET early 1", "OK"), ARCHIVED]).await?;
+        let owner = || std::fs::read(ground.store.object("alone/OWNER")).map_err(Failure::of("read OWNER"));
+        let before = owner()?;
+        second.launch(&flags)?;
+        second.until_said("waiting 90 s").await?;
+        // Its heartbeat stops, so the watch alone would let the second node in, without this write.
+        first.expect(&[("SET late 1", "OK"), ARCHIVED]).await?;
+        first.ward = None;
+        second.until_refused(&["another node has written to alone", "remove the folder"]).await?;
+        second.refuses(&flags, &["another node has written to alone"]).await?;
+        Failure::unless(owner()? == before, || "the path has another owner".to_owned())
+    })
+}
+
+#[test]
+fn an_archived_folder_writes_only_to_its_own_archive() -> Result<(), Failure> {
+    play_archived("an_archived_folder_writes_only_to_its_own_archive", Options::one_node(1), async |scene, ground| {
+        let (flags, parent) = (bucket(ground, "--path alone"), scene.cluster.folder());
+        let (mut node, mut old) = (Site::new(parent, "node")?, Site::new(parent, "old")?);
+        let other = Ground::start(scene.seed).await?;
+        node.start(&flags).await?;
+        node.expect(&[("INCR count", "1"), ARCHIVED]).await?;
+        node.ward = None;
+        copy(&node.data, &old.data)?;
+        node.refuses("", &["is archived", "--path alone"]).await?;
+        node.refuses(&bucket(ground, "--path other"), &["is archived", "--path alone"]).await?;
+        node.refuses(&bucket(ground, "--from alone"), &["is archived", "--path alone"]).await?;
+        let elsewhere = bucket(&other, "--path alone");
+        node.refuses(&elsewhere, &[&other.proxy.endpoint(), "does not hold the current archive"]).await?;
+
+        copy(&ground.store.object("alone"), &other.store.object("alone"))?;
+        for count in ["2", "3"] {
+            node.start(&flags).await?;
+            node.expect(&[("INCR count", count), ARCHIVED]).await?;
+        }
+        node.refuses(&elsewhere, &["does not hold the current archive", "older copy"]).await?;
+        node.start(&format!("{elsewhere} --serve-unarchived")).await?;
+        node.expect(&[("INCR count", "4"), ("WAITARCHIVED 300", "0")]).await?;
+        node.until_said("does not hold the current archive").await?;
+        node.ward = None;
+        only_read(&other.proxy.traffic())?;
+        old.refuses(&flags, &["older than its archive"]).await?;
+
+        ground.proxy.set_mode(Mode::Refuse);
+        node.start(&flags).await?;
+        node.expect(&[("INCR count", "5")]).await?;
+        ground.proxy.set_mode(Mode::Pass);
+        node.expect(&[ARCHIVED]).await?;
+        let mut look = Site::new(parent, "look")?;
+        look.start(&bucket(ground, "--from alone")).await?;
+        look.expect(&[("GET count", "5")]).await
+    })
+}
+
+#[test]
+fn a_retention_moves_the_earliest_state_of_a_standalone_archive() -> Result<(), Failure> {
+    play_archived("a_retention_moves_the_earliest_state_of_a_standalone_archive", Options::one_node(1), async |scene, ground| {
+        let (mut node, mut look) = (Site::new(scene.cluster.folder(), "node")?, Site::new(scene.cluster.folder(), "look")?);
+        node.start(&bucket(ground, "--path alone --retention 24h")).await?;
+        node.expect(&[("SET a 1", "OK"), ARCHIVED]).await?;
+        wait::until(START_DEADLINE, "the archive has a floor", async || {
+            let keys = ground.store.keys("alone").map_err(|failure| failure.to_string())?;
+            let has_floor = |key: &String| std::fs::read_to_string(ground.store.object(key)).is_ok_and(|text| text.contains("floorMs"));
+            if keys.iter().any(has_floor) { Ok(()) } else { Err(node.said()) }
+        })
+        .await?;
+        let too_early = rfc3339(unix_millis() - 25 * 3_600_000);
+        look.refuses(&bucket(ground, &format!("--from alone --at {too_early}")), &["does not keep that state"]).await
+    })
+}
+
+#[test]
+fn a_folder_with_data_gets_an_archive() -> Result<(), Failure> {
+    play_archived("a_folder_with_data_gets_an_archive", Options::one_node(1), async |scene, ground| {
+        let (flags, parent) = (bucket(ground, "--path added"), scene.cluster.folder());
+        let (mut node, mut other) = (Site::new(parent, "node")?, Site::new(parent, "other")?);
+        node.start("").await?;
+        node.expect(&[("MSET a 1 b 2", "OK"), ("INCR count", "1")]).await?;
+        other.start(&bucket(ground, "--path taken")).await?;
+        node.refuses(&bucket(ground, "--path taken"), &["taken holds an archive", "holds other data"]).await?;
+        node.refuses(&bucket(ground, "--from taken"), &["holds other data", "--data"]).await?;
+        node.start("").await?;
+
+        kill_at(&mut node, &flags, &STEPS[1..]).await?;
+        node.start(&flags).await?;
+        node.expect(&[("INCR count", "2"), ARCHIVED]).await?;
+        node.ward = None;
+        let mut look = Site::new(parent, "look")?;
+        look.start(&bucket(ground, "--from added")).await?;
+        look.expect(&[("DBSIZE", "3"), ("GET b", "2"), ("GET count", "2")]).await
+    })
+}
