@@ -8,7 +8,7 @@
 //!
 //! The first document says that every shard had data before, so no restore takes a shard without a checkpoint for an empty one.
 
-use super::{Decision, archive::NotYet, begin, orders, status};
+use super::{Decision, archive::NotYet, orders, status};
 use crate::{
     bucket::Finding,
     observation::Observation,
@@ -19,14 +19,12 @@ use crate::{
 };
 use std::collections::BTreeSet;
 use strata_base::{
-    Epoch, Hlc, SLOT_COUNT, ShardId, TableId,
+    Epoch, SLOT_COUNT, ShardId, TableId,
     planted::{Mistake, planted},
 };
 use strata_crds::{AddingArchive, ErrorClass};
-use strata_engine::tier::{
-    Cut,
-    documents::{ClusterDocument, Document, Lifetime, TableDocument},
-};
+use strata_engine::tier::documents::{ClusterDocument, Document, Lifetime, TableDocument};
+use strata_founding::{Beginning, first_document};
 use strata_node_api::{OrderKind, ShardReport, ShardRole, Table, TableState};
 use strata_planner::{PlannedShard, ShardView};
 
@@ -101,12 +99,9 @@ fn document(seen: &Observation, life: &Life) -> Option<ClusterDocument> {
     let named = catalog.tables.iter().flat_map(|table| table.shards.iter().map(|shard| (shard.shard, table.id, shard.slots)));
     let shards: Vec<PlannedShard> =
         default.chain(named).map(|(shard, table, slots)| PlannedShard { shard, table, slots, members: members(shard) }).collect();
-    let text = begin::document(seen, &life.cluster, life.incarnation, None, &shards);
-    let mut document = ClusterDocument::decode(text.as_bytes()).expect("it was encoded just now");
     let now_ms = u64::try_from(seen.now.as_millisecond()).unwrap_or_default();
-    if !planted(Mistake::AddedFromEmpty) {
-        document.shards.iter_mut().for_each(|shard| shard.start = Cut { hlc: Hlc::from_millis(now_ms), ..Cut::default() });
-    }
+    let beginning = if planted(Mistake::AddedFromEmpty) { Beginning::Empty } else { Beginning::Running { now_ms } };
+    let mut document = first_document(&life.cluster, life.incarnation, seen.cluster.spec.replication_factor, &beginning, &shards);
     document.tables.extend(catalog.tables.iter().map(|table| table_document(table, now_ms)));
     document.raise_level(catalog.feature_level);
     Some(document)

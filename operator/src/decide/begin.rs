@@ -240,7 +240,7 @@ fn restore(seen: &Observation, decision: &mut Decision, chosen: &Chosen) {
 }
 
 /// The text of `cluster/0.json`.
-pub(super) fn document(
+fn document(
     seen: &Observation,
     cluster: &str,
     incarnation: IncarnationId,
