@@ -55,8 +55,9 @@ impl Simulation {
                     pass.has_failed = true;
                 }
             }
-            // The simulated cluster has no volumes of Kubernetes, and its NetworkPolicy stays.
-            Act::Remove { .. } | Act::Grow { .. } => {}
+            Act::Remove { kind, name } => drop(self.write(|kubernetes| drop(kubernetes.applied.remove(&(kind, name))))),
+            // The simulated cluster has no volumes of Kubernetes.
+            Act::Grow { .. } => {}
             Act::Release { claim } => {
                 let is_done = self.release(process, &claim);
                 if let Some(pass) = self.pass_of(process).filter(|_| !is_done) {
