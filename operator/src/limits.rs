@@ -113,3 +113,6 @@ pub const SHARDS_MAX: usize = 512;
 
 /// How far the clock that built a load may be ahead, in milliseconds: as far as that of a node.
 pub const LOAD_AHEAD_MILLIS_MAX: u64 = 500;
+
+/// Maximum size of the operator's state with the outline of a restore, in bytes. A ConfigMap holds 1 MiB, and quoting makes the outline a fifth longer.
+pub const OUTLINED_STATE_BYTES_MAX: usize = 700 << 10;

@@ -78,6 +78,9 @@ pub struct PersistedPlan {
     /// The KVRestore that was obeyed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore: Option<String>,
+    /// The outline of the restore's plan, for the nodes; none where it would not fit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outline: Option<String>,
     /// Stretches of log that the bucket lacked, one sentence each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<String>,

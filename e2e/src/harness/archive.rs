@@ -371,7 +371,7 @@ impl ProcessCluster {
         let origins = shards.iter().map(|shard| (shard.shard, shard.origin)).collect();
         let source =
             ArchivePlace { store: parent.place.store.clone(), bucket: parent.place.bucket.clone(), path: parent.path.path().to_owned() };
-        let mut order = RestoreOrder { source, incarnation: parent.incarnation, accept_damage: false, attach_first, shards };
+        let mut order = RestoreOrder { source, incarnation: parent.incarnation, accept_damage: false, attach_first, shards, outline: None };
         let gone = format!("kvcluster-{}", parent.incarnation);
         let mut document = self.first_document(Some(parent), &origins);
         document.raise_level(plan.feature_level);

@@ -3,7 +3,7 @@
 use super::{Decision, add_archive, hold_epoch, status};
 use crate::{
     bucket::{PlannedRestore, Question},
-    limits::SILENT_SECONDS_MAX,
+    limits::{OUTLINED_STATE_BYTES_MAX, SILENT_SECONDS_MAX},
     names::fingerprint,
     observation::Observation,
     origin::{self, Chosen},
@@ -235,6 +235,8 @@ fn restore(seen: &Observation, decision: &mut Decision, chosen: &Chosen) {
     plan.retire = if source.is_own { found.others.iter().map(ToString::to_string).collect() } else { Vec::new() };
     plan.restore = source.restore.clone();
     plan.gaps = gaps(&found.shards);
+    let taken = plan.document.iter().chain(&plan.members).chain(&plan.gaps).map(String::len).sum::<usize>();
+    plan.outline = Some(found.outline.clone()).filter(|outline| taken + outline.len() <= OUTLINED_STATE_BYTES_MAX);
     decision.status.phase = ClusterPhase::Restoring;
     persist(seen, decision, cluster, incarnation, plan);
 }

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use strata_base::{Epoch, StoreId};
 use strata_crds::{ClusterPhase, ErrorClass, Problem, RestoreProgress};
 use strata_engine::tier::documents::ParentReference;
-use strata_node_api::{OrderKind, Report, RestoreReport, RestoreState};
+use strata_node_api::{OrderKind, Report, RestoreOrder, RestoreReport, RestoreState};
 use strata_planner::PlannedShard;
 
 /// Gives the orders to fetch, and says how far they are. Whether the shards may be created: every node has all it needs, or has its shards.
@@ -24,7 +24,7 @@ pub(super) fn go_on(
     decision: &mut Decision,
 ) -> bool {
     let (life, epoch) = (&Life::of(state), Epoch(state.epoch));
-    let status = &mut decision.status;
+    let (status, outline) = (&mut decision.status, &state.plan.outline);
     let parent_of = parts.and_then(|parts| Some((parts, parts.document.parent.as_ref()?)));
     if state.plan.parent.is_none() || status.phase == ClusterPhase::Running {
         return true;
@@ -53,9 +53,10 @@ pub(super) fn go_on(
         };
         if is_due {
             attempted |= state.is_some();
-            let kind = OrderKind::Restore {
-                restore: strata_founding::orders::restore(parent, &parts.document, seen.cluster.spec.bootstrap.attach_first),
-            };
+            // After a failure the node plans for itself: the archive may have changed since the outline was made.
+            let outline = outline.clone().filter(|_| report.takes_outlines && state.is_none());
+            let restore = strata_founding::orders::restore(parent, &parts.document, seen.cluster.spec.bootstrap.attach_first);
+            let kind = OrderKind::Restore { restore: RestoreOrder { outline, ..restore } };
             let reason = format!("restore from incarnation {}", parent.incarnation);
             decision.acts.push(orders::order(life, epoch, (*pod).clone(), report.store, kind, reason));
         }

@@ -91,6 +91,7 @@ fn empty_node(store: StoreId, pod: &str) -> Report {
         tables: None,
         version: "0.1.0".to_owned(),
         newest_level: strata_base::FeatureLevel::NEWEST,
+        takes_outlines: true,
         store,
         life: 1,
         state: NodeState::Empty,

@@ -27,6 +27,7 @@ pub fn restore(parent: &ParentReference, document: &ClusterDocument, attach_firs
         accept_damage: false,
         attach_first,
         shards: document.shards.iter().filter_map(shard).collect(),
+        outline: None,
     }
 }
 

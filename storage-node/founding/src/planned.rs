@@ -5,7 +5,7 @@ use strata_engine::tier::{
     Cut,
     documents::{ParentReference, TableDocument},
     lineage::{self, LineageError},
-    restore::{Plan, ShardPlan},
+    restore::{Outline, Plan, ShardPlan},
     survey::Survey,
 };
 
@@ -30,6 +30,8 @@ pub struct PlannedRestore {
     pub log_bytes: u64,
     /// Other living incarnations below the path, which an explicit restore leaves behind.
     pub others: Vec<IncarnationId>,
+    /// The text of its [`Outline`], which saves nodes from planning again.
+    pub outline: String,
 }
 
 /// A shard to restore.
@@ -58,6 +60,7 @@ impl PlannedRestore {
         };
         others.retain(|other| *other != plan.parent.incarnation);
         let (last_write, file_bytes, log_bytes) = (plan.last_write(), plan.file_bytes(), plan.log_bytes());
+        let outline = Outline::of(&plan).to_text();
         let cut = |shard: ShardPlan| ShardCut {
             shard: shard.shard,
             table: shard.table,
@@ -78,6 +81,7 @@ impl PlannedRestore {
             file_bytes,
             log_bytes,
             others,
+            outline,
         }
     }
 

@@ -192,6 +192,9 @@ pub struct RestoreOrder {
     pub attach_first: bool,
     /// All shards of the new incarnation; the node fetches those that have it as a member.
     pub shards: Vec<RestoreShard>,
+    /// The outline of the plan that found these cuts, which saves the node from planning. Only for nodes that report `takesOutlines`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outline: Option<String>,
 }
 
 /// A shard that continues one of the parent.

@@ -13,6 +13,9 @@ pub struct Report {
     /// The highest feature level that the software supports. The level in effect is that of the catalog.
     #[serde(default, skip_serializing_if = "FeatureLevel::is_first")]
     pub newest_level: FeatureLevel,
+    /// Whether an order to restore may carry an outline. Older builds refuse one that does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub takes_outlines: bool,
     /// The store on its disk.
     pub store: StoreId,
     /// The life of this process: drawn anew at every start.

@@ -26,6 +26,7 @@ impl<T> Host<T> {
         Report {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             newest_level: FeatureLevel::NEWEST,
+            takes_outlines: true,
             store: identity.store,
             life: self.life,
             state,

@@ -5,6 +5,7 @@
 //!                                                                                     CreateShard with origin ─► a replica
 //! ```
 //!
+//! - The plan comes from the outline in the order, if there is one.
 //! - Every member fetches for itself, and ends at the same cut with the same visible content.
 //! - Nothing is served before an order names it, so a restore that fails shows nothing partial.
 //! - A store that fails is asked again for ever. A damaged or missing object ends the restore with its key; the same order begins it anew.
@@ -36,7 +37,7 @@ use strata_engine::{
         documents::FileDocument,
         fetch::{Fetch, FetchEffect, FetchEvent},
         layout::{Layout, ObjectId},
-        restore::{Options, Plan, Planner, PlannerEvent, Target},
+        restore::{Options, Outline, Plan, Planner, PlannerEvent, Target},
     },
 };
 use strata_kv::AllCounts;
@@ -118,7 +119,7 @@ impl<T> Host<T> {
             attempt,
             started_ms: now_ms,
             state: RestoreState::Planning,
-            planner: Some(Planner::new(place, layout, target, options)),
+            planner: Some(Planner::outlined(place, layout, target, options, order.outline.as_deref().and_then(Outline::from_text))),
             plan: None,
             fetch: None,
             wanted,

@@ -58,6 +58,7 @@ fn answers(replica: ShardReport) -> Seen {
         tables: None,
         version: "0.1.0".to_owned(),
         newest_level: Default::default(),
+        takes_outlines: false,
         store,
         life: 1,
         state: NodeState::Member { cluster: "c".to_owned(), incarnation: IncarnationId(7) },

@@ -102,7 +102,14 @@ fn orders() -> Vec<(&'static str, OrderKind)> {
         (
             "restore",
             OrderKind::Restore {
-                restore: RestoreOrder { source, incarnation: IncarnationId(1), accept_damage: true, attach_first: false, shards },
+                restore: RestoreOrder {
+                    source,
+                    incarnation: IncarnationId(1),
+                    accept_damage: true,
+                    attach_first: false,
+                    shards,
+                    outline: None,
+                },
             },
         ),
         ("checkpoint", OrderKind::Checkpoint { shard, not_before_millis: 1_700_000_000_000 }),
@@ -218,6 +225,7 @@ fn report() -> Report {
         tables: Some(TablesReport { catalog: catalog(), closed: [ShardId(6)].into(), load: None }),
         version: "0.1.0".to_owned(),
         newest_level: Default::default(),
+        takes_outlines: false,
         store: StoreId(101),
         life: 11,
         state: NodeState::Member { cluster: "6f1c9a54".to_owned(), incarnation: IncarnationId(2) },

@@ -181,7 +181,7 @@ impl Bucket {
         let source =
             ArchivePlace { store: parent.place.store.clone(), bucket: parent.place.bucket.clone(), path: parent.path.path().to_owned() };
         let shards = self.first.shards.iter().filter_map(shard).collect();
-        Some(RestoreOrder { source, incarnation: parent.incarnation, accept_damage: false, attach_first, shards })
+        Some(RestoreOrder { source, incarnation: parent.incarnation, accept_damage: false, attach_first, shards, outline: None })
     }
 
     /// What a shard continues.

@@ -21,6 +21,7 @@ impl World {
             OrderKind::Restore { restore } => {
                 assert!(restore.shards.iter().all(|shard| shard.origin.index > 0), "a shard is restored up to its cut");
                 assert_eq!(restore.attach_first, self.seen.cluster.spec.bootstrap.attach_first);
+                assert_eq!(restore.outline.is_some(), node.restore.is_none(), "only a first attempt follows the operator's plan");
                 node.restore = Some(restoring(&["planning"]));
             }
             OrderKind::EvictLeaders { for_millis } => node.evicted_millis = *for_millis,

@@ -42,7 +42,8 @@ pub struct Run {
 }
 
 /// What a footer says of a run.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RunSummary {
     /// The shard.
     pub shard: ShardId,

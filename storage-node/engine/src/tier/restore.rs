@@ -7,7 +7,7 @@
 //! ```
 //!
 //! - Pure: the same survey and target give the same plan, on every node. `cluster/0` of the new incarnation takes [`Plan::origins`], and
-//!   nodes plan again with [`Target::Cuts`], so a late PUT cannot give replicas different ends.
+//!   nodes follow its [`Outline`] or plan again with [`Target::Cuts`], so a late PUT cannot give replicas different ends.
 //! - Only the contiguous prefix behind the base counts. The base is the newest checkpoint that does not lie behind the target.
 //! - A damaged or missing object that the target may rest on is an error that names its key: any, unless the log goes on behind the cut or
 //!   the base is younger than all that the object can hold. Only [`Options::accept_damage`] goes on without it, to where the log reaches.
@@ -17,11 +17,13 @@
 
 mod backup;
 mod history;
+mod outline;
 mod planner;
 mod shard;
 mod tables;
 mod window;
 
+pub use outline::Outline;
 pub(crate) use planner::read_and_plan;
 pub use planner::{Planner, PlannerEvent};
 

@@ -42,6 +42,7 @@ pub(crate) fn archive(uid: &str) -> Finding {
         file_bytes: 0,
         log_bytes: 0,
         others: Vec::new(),
+        outline: String::new(),
     };
     Finding { owner: owned_by(uid), plan: Ok(plan) }
 }

@@ -58,5 +58,12 @@ fn order_of(table: &Table) -> Option<RestoreOrder> {
         Some(RestoreShard { shard: shard.shard, stores: shard.members.iter().map(|member| member.store).collect(), origin: shard.origin? })
     };
     let shards = table.shards.iter().filter_map(shard).collect();
-    Some(RestoreOrder { source: load.source.clone(), incarnation: load.build, accept_damage: false, attach_first: false, shards })
+    Some(RestoreOrder {
+        source: load.source.clone(),
+        incarnation: load.build,
+        accept_damage: false,
+        attach_first: false,
+        shards,
+        outline: None,
+    })
 }

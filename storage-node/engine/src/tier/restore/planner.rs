@@ -1,6 +1,6 @@
 //! The planner: reads the window of a path that a target needs, reads the runs that the target cuts, and plans.
 
-use super::{Head, Heads, Options, Plan, PlanError, Planned, RunPlace, Target, plan, window::read_window};
+use super::{Head, Heads, Options, Outline, Plan, PlanError, Planned, RunPlace, Target, plan, window::read_window};
 use crate::{
     objects::{ObjectError, Range, Request, Response},
     tier::{
@@ -29,15 +29,25 @@ pub enum PlannerEvent {
 
 /// The planning of one restore. The same bucket and target give the same plan.
 #[derive(Debug)]
-pub struct Planner(Task<(Survey, Result<Plan, PlanError>)>);
+pub struct Planner(Task<(Option<Survey>, Result<Plan, PlanError>)>);
 
 impl Planner {
     /// Begins with the first [`PlannerEvent::Tick`].
     pub fn new(place: Place, layout: Layout, target: Target, options: Options) -> Planner {
+        Planner::outlined(place, layout, target, options, None)
+    }
+
+    /// Takes the plan that an outline gives, if that ends at the target's cuts and its checkpoints are still there. Otherwise plans anew.
+    pub fn outlined(place: Place, layout: Layout, target: Target, options: Options, outline: Option<Outline>) -> Planner {
         Planner(Task::new(|reader| async move {
+            if let Some(outline) = outline.filter(|outline| outline.cuts() == target)
+                && let Some(plan) = outline.read_plan(&reader, &place).await
+            {
+                return (None, Ok(plan));
+            }
             let lineage = read_lineage(&reader, place, layout).await;
             let outcome = read_and_plan(&reader, lineage.clone(), &target, &options).await;
-            (lineage, outcome)
+            (Some(lineage), outcome)
         }))
     }
 
@@ -51,9 +61,9 @@ impl Planner {
         self.0.finished().map(|(_, outcome)| outcome)
     }
 
-    /// The owner and the incarnations of the path, once planning has ended.
+    /// The owner and the incarnations of the path, once planning has ended; none where an outline gave the plan.
     pub fn survey(&self) -> Option<&Survey> {
-        self.0.finished().map(|(lineage, _)| lineage)
+        self.0.finished()?.0.as_ref()
     }
 
     /// Takes one event at `now_ms`, in milliseconds of a clock that never falls back, and returns what to ask.

@@ -1,11 +1,11 @@
 use super::*;
 use crate::{
-    objects::PerMille,
+    objects::{PerMille, SimulatedObjects},
     tier::{
         Entry,
         documents::{ClusterDocument, Document, Retention},
         layout::Name,
-        restore::{Plan, tests::plan_of},
+        restore::{Outline, Plan, Planner, PlannerEvent, tests::plan_of},
         story::restore,
         testing::{INCARNATION, World, at, cut, entries, entry},
     },
@@ -113,11 +113,35 @@ fn a_window_gives_the_plan_of_the_whole_archive_and_its_fetch_gives_the_log() {
                 assert_eq!(restored[&planned.shard], shard.log[base as usize..planned.cut.index as usize], "seed {seed}, {target:?}");
             }
             assert_eq!(of_nodes.origins(), plan.origins());
+            let bases = plan.shards.iter().filter(|shard| shard.base.is_some()).count();
+            assert_eq!(by_outline(world, &plan), (Ok(plan.clone()), bases), "seed {seed}, {target:?}");
             folded += plan.shards.iter().flat_map(|shard| &shard.steps).filter(|step| step.is_folded()).count();
             gaps += plan.shards.iter().filter(|shard| shard.gap.is_some()).count();
         }
     }
     assert!(folded > 100 && gaps > 0, "it proves something: {folded} folded steps, {gaps} gaps");
+}
+
+/// What a node makes of the outline of a plan, and how many requests that takes.
+fn by_outline(world: &World, plan: &Plan) -> (Result<Plan, PlanError>, usize) {
+    let (parent, outline) = (plan.parent.clone(), Outline::from_text(&Outline::of(plan).to_text()));
+    let mut planner = Planner::outlined(parent.place, parent.path, plan.cuts(), Options::default(), outline);
+    let (mut calls, mut requests) = (planner.step(0, PlannerEvent::Tick), 0);
+    while let Some(call) = calls.pop() {
+        requests += 1;
+        calls.extend(planner.step(0, PlannerEvent::Answered { id: call.id, answered: world.bucket.answer(0, call.request).result }));
+    }
+    (planner.finished().expect("memory answers everything").clone(), requests)
+}
+
+#[test]
+fn an_outline_whose_checkpoint_is_gone_is_planned_anew() {
+    let world = straight();
+    let plan = world.plan(Target::Latest, comparing()).0.expect("it can be restored");
+    world.put_checkpoint(1, 7, 1, cut(0, 350));
+    world.bucket.tamper(&at(1).path.key(Name::Checkpoint(INCARNATION, ShardId(7), 0)), |_| None);
+    let again = by_outline(&world, &plan).0.expect("the later checkpoint does as well");
+    assert_eq!((again.origins(), again.shards[0].base.as_ref().map(|(_, base)| base.number)), (plan.origins(), Some(1)));
 }
 
 /// One shard with an entry in each of 400 objects, and a checkpoint at entry 300.
