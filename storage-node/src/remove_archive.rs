@@ -226,8 +226,8 @@ impl<Ask: AsyncFn(Request) -> Answered> Removal<'_, Ask> {
         let mut after = None;
         loop {
             let request = Request::ListUploads { prefix: self.layout.prefix(), after };
-            let Response::Uploads { uploads, more } = (self.ask)(request).await? else { return Err(unexpected()) };
-            after = uploads.last().filter(|_| more).cloned();
+            let Response::Uploads { uploads, next } = (self.ask)(request).await? else { return Err(unexpected()) };
+            after = next;
             for upload in uploads.into_iter().filter(|upload| self.layout.parse(&upload.key).is_ok()) {
                 (self.ask)(Request::AbortUpload { key: upload.key, upload: upload.upload }).await?;
             }

@@ -100,7 +100,7 @@ pub enum Request {
     ListUploads {
         /// What keys begin with.
         prefix: String,
-        /// The last upload of the page before.
+        /// The `next` of the page before.
         after: Option<Upload>,
     },
     /// Reads bytes of an object.
@@ -198,10 +198,10 @@ pub enum Response {
     },
     /// ListUploads.
     Uploads {
-        /// In the order of keys.
+        /// In any order. A page may be empty although others follow.
         uploads: Vec<Upload>,
-        /// Whether to ask again, after the last of these.
-        more: bool,
+        /// The store's marker of the next page, if there is one. It need not name an upload.
+        next: Option<Upload>,
     },
     /// Get.
     Bytes {
@@ -219,7 +219,7 @@ pub enum Response {
     Page {
         /// In the order of keys.
         objects: Vec<Listed>,
-        /// Whether to ask again, after the last of these.
+        /// Whether to ask again, after the last of these. A page with `more` is never empty.
         more: bool,
     },
 }

@@ -1,4 +1,5 @@
 //! The S3 client against a real server: versitygw, found by `STRATA_VERSITYGW`, on the `PATH`, or built by the lab. Without it this prints what it lacks.
+//! `make stores` names another server by `STRATA_S3_STORE`.
 #![cfg(feature = "s3")]
 
 use bytes::Bytes;
@@ -68,6 +69,28 @@ fn start(binary: &PathBuf, flags: &[String]) -> Gateway {
     panic!("the gateway does not listen on {free}")
 }
 
+/// Starts a store of `make stores`, and waits until it takes objects.
+async fn start_other(name: &str) -> Gateway {
+    let folder = tempfile::tempdir().expect("a folder for the store");
+    let listeners = [(); 8].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
+    let free = listeners.map(|listener| listener.local_addr().expect("it has an address"));
+    let mut serve = Command::new("../../e2e/stores/serve");
+    serve.arg(name).arg(folder.path()).args(["bucket", ACCESS, SECRET]).args(free.map(|address| address.port().to_string()));
+    let process = serve.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the store starts");
+    let gateway = Gateway { process, address: free[0], _folder: folder };
+    let mut ticks = tokio::time::interval(Duration::from_millis(200));
+    let patient = S3Settings { deadline: Duration::from_secs(30), ..settings(format!("http://{}", gateway.address)) };
+    let takes_object = async || ask(&patient, Request::put("ready", "?")).await.is_ok();
+    for _ in 0..300 {
+        // A new SeaweedFS takes one object, and holds the next for 15 s.
+        if takes_object().await && takes_object().await {
+            return gateway;
+        }
+        ticks.tick().await;
+    }
+    panic!("{name} takes no object on {}", gateway.address)
+}
+
 fn settings(endpoint: String) -> S3Settings {
     S3Settings {
         endpoint,
@@ -86,6 +109,11 @@ async fn ask(settings: &S3Settings, request: Request) -> Result<Response, Object
 
 #[test]
 fn a_real_store_answers_every_request() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    #[expect(clippy::disallowed_methods, reason = "a test is told which tool of the machine to use")]
+    if let Ok(name) = std::env::var("STRATA_S3_STORE") {
+        return runtime.block_on(async { check_store(&start_other(&name).await, &name).await });
+    }
     let Some(binary) = find_binary() else {
         // Not by `eprintln!`, which libtest hides from the suite.
         let skipped =
@@ -94,17 +122,22 @@ fn a_real_store_answers_every_request() {
         return;
     };
     let gateway = start(&binary, &[]);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
-        let good = settings(format!("http://{}", gateway.address));
-        check_objects(&good).await;
-        check_lists(&good).await;
-        check_parts(&good).await;
-        check_failures(&good).await;
-        check_rotation(&good).await;
+        check_store(&gateway, "versitygw").await;
         check_private_ca(&binary).await;
-        check_headers(&good).await;
+        check_headers(&settings(format!("http://{}", gateway.address))).await;
     });
+}
+
+async fn check_store(gateway: &Gateway, name: &str) {
+    let good = settings(format!("http://{}", gateway.address));
+    check_objects(&good).await;
+    check_refused_puts(&good, name != "seaweedfs").await;
+    check_lists(&good).await;
+    check_list_starts(&good).await;
+    check_parts(&good).await;
+    check_failures(&good).await;
+    check_rotation(&good).await;
 }
 
 async fn check_objects(good: &S3Settings) {
@@ -135,8 +168,15 @@ async fn check_objects(good: &S3Settings) {
         let error = store.call(request).await.expect_err("there is none");
         assert_eq!(error.class, ErrorClass::NotFound, "{error}");
     }
-    let error = store.call(Request::Put { key: "a/d".into(), bytes: "x".into(), crc32: 1 }).await.expect_err("another checksum");
-    assert_eq!(error.class, ErrorClass::Damaged, "{error}");
+}
+
+/// SeaweedFS accepts both of these, as the guide to object stores says.
+async fn check_refused_puts(good: &S3Settings, are_refused: bool) {
+    let damaged = ask(good, Request::Put { key: "a/d".into(), bytes: "x".into(), crc32: 1 }).await;
+    let astray = ask(&S3Settings { bucket: "misspelt".into(), ..good.clone() }, Request::put("x", "y")).await;
+    for (answered, class) in [(damaged, ErrorClass::Damaged), (astray, ErrorClass::NoSuchBucket)] {
+        assert_eq!(answered.map_err(|error| error.class), if are_refused { Err(class) } else { Ok(Response::Done) }, "{class}");
+    }
 }
 
 async fn check_lists(good: &S3Settings) {
@@ -159,6 +199,27 @@ async fn check_lists(good: &S3Settings) {
         }
     }
     assert_eq!(found, expected);
+}
+
+/// Sweeps start behind keys that were deleted, and surveys behind keys that never existed.
+async fn check_list_starts(good: &S3Settings) {
+    let store = S3Objects::new(good.clone());
+    let keys = ["from/1/log/a/1", "from/1/log/a/3", "from/1/log/c/1", "from/2/log/a/1", "from/OWNER"];
+    for key in keys {
+        store.call(Request::put(key, "x")).await.expect("it is put");
+    }
+    for prefix in ["", "from/", "from/1/log/", "from/1/log/a/"] {
+        for after in ["from/1/log/a/0", "from/1/log/a/1", "from/1/log/a/2", "from/1/log/a/9", "from/1/log/b/1", "from/1/~"] {
+            if !after.starts_with(prefix) {
+                continue;
+            }
+            let page = store.call(Request::List { prefix: prefix.into(), after: Some(after.into()) }).await;
+            let Ok(Response::Page { objects, .. }) = page else { panic!("a page, not {page:?}") };
+            let found: Vec<&str> = objects.iter().map(|object| object.key.as_str()).filter(|key| *key < "g").collect();
+            let expected: Vec<&str> = keys.into_iter().filter(|key| key.starts_with(prefix) && *key > after).collect();
+            assert_eq!(found, expected, "below {prefix:?}, after {after}");
+        }
+    }
 }
 
 async fn check_parts(good: &S3Settings) {
@@ -187,13 +248,14 @@ async fn check_parts(good: &S3Settings) {
     assert_eq!(store.call(Request::get(key())).await, Ok(Response::Bytes { bytes: whole.into(), size }));
 
     let left = begin().await;
+    store.call(Request::BeginUpload { key: "parts-of-another/whole".into() }).await.expect("it begins");
     let list = || Request::ListUploads { prefix: "parts/".into(), after: None };
     let expected = vec![Upload { key: key(), upload: left.clone() }];
-    assert_eq!(store.call(list()).await, Ok(Response::Uploads { uploads: expected, more: false }));
+    assert_eq!(store.call(list()).await, Ok(Response::Uploads { uploads: expected, next: None }));
     for _ in 0..2 {
         assert_eq!(store.call(Request::AbortUpload { key: key(), upload: left.clone() }).await, Ok(Response::Done));
     }
-    assert_eq!(store.call(list()).await, Ok(Response::Uploads { uploads: Vec::new(), more: false }));
+    assert_eq!(store.call(list()).await, Ok(Response::Uploads { uploads: Vec::new(), next: None }));
 }
 
 fn crc32_of(bytes: &Bytes) -> u32 {
@@ -233,7 +295,7 @@ async fn check_failures(good: &S3Settings) {
             Request::put("x", "y"),
             Request::List { prefix: String::new(), after: None },
         ];
-        for request in requests {
+        for request in requests.into_iter().filter(|request| !(expected == ErrorClass::NoSuchBucket && request.is_write())) {
             let said = format!("{request:?}");
             match ask(&settings, request).await {
                 Err(error) if error.class == expected => {}
@@ -337,4 +399,47 @@ async fn check_headers(good: &S3Settings) {
             assert_eq!(sent.expect("it is sent"), expected, "{request:?}");
         }
     }
+}
+
+/// Answers requests with these bodies, one each. Returns its endpoint, and the first line of each request.
+async fn scripted(bodies: Vec<String>) -> (String, impl Future<Output = Vec<String>>) {
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let endpoint = format!("http://{}", listener.local_addr().expect("it has an address"));
+    let serve = async move {
+        let mut asked = Vec::new();
+        for body in bodies {
+            let mut lines = BufReader::new(listener.accept().await.expect("the client connects").0).lines();
+            asked.extend(lines.next_line().await.expect("a request is text"));
+            while lines.next_line().await.expect("headers are text").is_some_and(|line| !line.is_empty()) {}
+            let answer = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}", body.len());
+            lines.get_mut().write_all(answer.as_bytes()).await.expect("the client reads");
+        }
+        asked
+    };
+    (endpoint, async { tokio::time::timeout(Duration::from_secs(30), serve).await.expect("every page is asked for") })
+}
+
+#[tokio::test]
+async fn a_list_follows_truncated_pages_without_keys() {
+    let page = |inner: &str| format!("<ListBucketResult><IsTruncated>true</IsTruncated>{inner}</ListBucketResult>");
+    let pages = ["<NextContinuationToken>second</NextContinuationToken>", "<Contents><Key>a/1</Key><Size>7</Size></Contents>"];
+    let (endpoint, served) = scripted(pages.map(page).into()).await;
+    let settings = settings(endpoint);
+    let (asked, answered) = tokio::join!(served, ask(&settings, Request::List { prefix: "a/".into(), after: None }));
+    assert_eq!(answered, Ok(Response::Page { objects: vec![Listed { key: "a/1".into(), size: 7 }], more: true }));
+    assert!(asked[1].contains("continuation-token=second"), "{asked:?}");
+}
+
+#[tokio::test]
+async fn a_list_of_uploads_goes_on_at_the_marker_of_the_store_until_that_stands_still() {
+    let marker = "<IsTruncated>true</IsTruncated><NextUploadIdMarker>7</NextUploadIdMarker>";
+    let (endpoint, served) = scripted(vec![format!("<ListMultipartUploadsResult>{marker}</ListMultipartUploadsResult>"); 2]).await;
+    let settings = settings(endpoint);
+    let list = async |after| ask(&settings, Request::ListUploads { prefix: "a/".into(), after }).await;
+    let next = Some(Upload { key: String::new(), upload: "7".into() });
+    let (asked, (first, second)) = tokio::join!(served, async { (list(None).await, list(next.clone()).await) });
+    assert_eq!(first, Ok(Response::Uploads { uploads: Vec::new(), next }));
+    assert_eq!(second.map_err(|error| error.class), Err(ErrorClass::NotS3));
+    assert!(asked[1].contains("upload-id-marker=7") && !asked[1].contains("key-marker"), "{asked:?}");
 }

@@ -59,7 +59,7 @@ async fn a_removal_resumes_and_leaves_all_that_is_not_its_own() {
         assert!(check(&bucket, delete(), usize::MAX, || {}).await.starts_with("removed shop/orders"));
         assert_eq!(bucket.keys(), others.keys());
         let uploads = bucket.answer(0, Request::ListUploads { prefix: String::new(), after: None }).result;
-        assert_eq!(uploads, Ok(Response::Uploads { uploads: Vec::new(), more: false }));
+        assert_eq!(uploads, Ok(Response::Uploads { uploads: Vec::new(), next: None }));
     }
     assert_eq!(check(&others, delete(), 0, || {}).await, "there is no archive at shop/orders");
 }

@@ -156,8 +156,8 @@ impl State {
             .keys()
             .filter(|upload| upload.0.starts_with(prefix) && after.as_ref().is_none_or(|after| *upload > after))
             .map(|(key, upload)| Upload { key: key.clone(), upload: upload.clone() });
-        let uploads = found.by_ref().take(PAGE_LENGTH).collect();
-        Response::Uploads { uploads, more: found.next().is_some() }
+        let uploads: Vec<Upload> = found.by_ref().take(PAGE_LENGTH).collect();
+        Response::Uploads { next: found.next().and(uploads.last().cloned()), uploads }
     }
 }
 
@@ -203,7 +203,7 @@ mod tests {
         }
         assert!(ask(&store, Request::get("p/file")).expect_err("not finished").is_not_found());
         let listed = ask(&store, Request::ListUploads { prefix: "p/".into(), after: None });
-        assert_eq!(listed, Ok(Response::Uploads { uploads: vec![Upload { key: key(), upload: upload.clone() }], more: false }));
+        assert_eq!(listed, Ok(Response::Uploads { uploads: vec![Upload { key: key(), upload: upload.clone() }], next: None }));
         parts.sort_by_key(|part| part.number);
         ask(&store, Request::FinishUpload { key: key(), upload, parts }).expect("it finishes");
         assert_eq!(store.peek("p/file"), Some(Bytes::from("hello world")));

@@ -7,10 +7,9 @@
 mod bounded;
 mod classify;
 mod connect;
+mod uploads;
 
-use super::{
-    Credentials, Encryption, ErrorClass, Listed, ObjectError, Objects, Part, Pending, Range, Request, Response, S3Options, Upload,
-};
+use super::{Credentials, Encryption, ErrorClass, Listed, ObjectError, Objects, Part, Pending, Range, Request, Response, S3Options};
 use aws_sdk_s3::{
     Client,
     operation::get_object::GetObjectOutput,
@@ -28,6 +27,7 @@ use std::{
     },
     time::Duration,
 };
+use uploads::list_uploads;
 
 /// Where a bucket is and who asks.
 #[derive(Clone, Debug)]
@@ -172,15 +172,7 @@ async fn in_parts(client: &Client, settings: &S3Settings, request: Request, what
                 Err(error) => Err(error),
             }
         }
-        Request::ListUploads { prefix, after } => {
-            let (key, upload) = after.map_or((None, None), |after| (Some(after.key), Some(after.upload)));
-            let list = client.list_multipart_uploads().bucket(bucket).prefix(prefix).set_key_marker(key).set_upload_id_marker(upload);
-            let output = list.send().await.map_err(|error| classify(&error, what))?;
-            let more = output.is_truncated == Some(true);
-            let found = output.uploads.unwrap_or_default().into_iter();
-            let uploads = found.filter_map(|upload| Some(Upload { key: upload.key?, upload: upload.upload_id? })).collect();
-            Ok(Response::Uploads { uploads, more })
-        }
+        Request::ListUploads { prefix, after } => list_uploads(client, bucket, &prefix, after, what).await,
         other => Err(ObjectError::new(ErrorClass::Internal, format!("{what}: not an upload: {other:?}"))),
     }
 }

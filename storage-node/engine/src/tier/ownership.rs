@@ -15,7 +15,7 @@
 //!   them after two periods: a dead owner's last beats may take effect late, and nobody would ask again.
 //! - An error of access is never an absence: whatever is not `NotFound` is repeated for ever, and shown.
 //! - An existing OWNER never leads to initialise ([`Intent::Initialise`] is refused).
-//! - The last act aborts unfinished multipart uploads of the predecessor. It is a kindness: failures of it are counted, not waited for.
+//! - The last act aborts unfinished multipart uploads of the predecessor. It is a kindness: one request at a time, and none is repeated.
 //!
 //! Not done here, and why: no lock. Two claimants of a free path may both believe they took it; the one whose OWNER was overwritten finds
 //! out by [`super::archive`] within a beat's period, and their incarnations never share a key but OWNER.
@@ -149,7 +149,13 @@ enum State {
     Watching(Watch),
     Writing,
     ReadingBack,
-    Sweeping,
+    /// Lists a page of unfinished uploads.
+    Listing(Option<Upload>),
+    /// Aborts those of a page, and then goes on to the next page.
+    Aborting {
+        left: Vec<Upload>,
+        next: Option<Upload>,
+    },
     Done,
 }
 
@@ -272,7 +278,7 @@ impl Takeover {
     fn ask(&mut self, now_ms: u64, effects: &mut Vec<TakeoverEffect>) {
         let layout = &self.claim.layout;
         let owner_key = layout.key(Name::Owner);
-        let (ask, request) = match &self.state {
+        let (ask, request) = match &mut self.state {
             State::Reading => (Ask::Owner, Request::get(owner_key)),
             State::Watching(Watch { incarnation, .. }) if self.look_at_ms <= now_ms => {
                 self.look_at_ms = now_ms + LOOK_MS;
@@ -280,16 +286,16 @@ impl Takeover {
             }
             State::Writing => (Ask::WriteOwner, Request::put(owner_key, self.owner.encode())),
             State::ReadingBack => (Ask::ReadBack, Request::get(owner_key)),
-            State::Sweeping => (Ask::ListUploads, Request::ListUploads { prefix: layout.prefix(), after: None }),
+            State::Listing(after) => (Ask::ListUploads, Request::ListUploads { prefix: layout.prefix(), after: after.take() }),
+            State::Aborting { left, next } => match left.pop() {
+                Some(Upload { key, upload }) => (Ask::Abort, Request::AbortUpload { key, upload }),
+                None => {
+                    self.state = next.take().map_or(State::Done, |next| State::Listing(Some(next)));
+                    return self.ask(now_ms, effects);
+                }
+            },
             State::Watching(_) | State::Done => return,
         };
-        if ask == Ask::ListUploads {
-            self.state = State::Done;
-        }
-        self.call(ask, request, effects);
-    }
-
-    fn call(&mut self, ask: Ask, request: Request, effects: &mut Vec<TakeoverEffect>) {
         let id = self.calls.begin(ask);
         effects.push(TakeoverEffect::Call(Call { id, place: self.claim.place.clone(), request }));
     }
@@ -315,15 +321,21 @@ impl Takeover {
                 }
             }
             Ask::ListUploads => {
-                if let Ok(Response::Uploads { uploads, .. }) = answered {
-                    for Upload { key, upload } in uploads {
-                        self.call(Ask::Abort, Request::AbortUpload { key, upload }, effects);
-                    }
+                self.state = State::Done;
+                if let Ok(Response::Uploads { mut uploads, next }) = answered {
+                    uploads.retain(|upload| self.is_of_predecessor(&upload.key));
+                    self.state = State::Aborting { left: uploads, next };
                 }
             }
             Ask::Abort => {}
         }
         Ok(())
+    }
+
+    /// Our own nodes may upload by now, and another cluster's path may lie below ours.
+    fn is_of_predecessor(&self, key: &str) -> bool {
+        let layout = &self.claim.layout;
+        layout.parse(key).is_ok() && !key.starts_with(&layout.incarnation_prefix(self.owner.incarnation))
     }
 
     fn owner_of(&self, bytes: &[u8]) -> Result<Owner, ObjectError> {
@@ -397,7 +409,7 @@ impl Takeover {
     }
 
     fn take(&mut self, effects: &mut Vec<TakeoverEffect>) {
-        self.state = State::Sweeping;
+        self.state = State::Listing(None);
         effects.push(TakeoverEffect::Taken(self.owner.clone()));
     }
 }

@@ -3,7 +3,7 @@ use crate::{
     objects::{FaultyObjects, MemoryObjects, PerMille, SimulatedObjects},
     tier::{
         documents::Beat,
-        layout::LifeId,
+        layout::{FileKind, LifeId, ObjectId},
         testing::{INCARNATION, Simulated, layout, owner, place},
     },
 };
@@ -218,13 +218,16 @@ fn an_outage_while_watching_does_not_count_as_standing() {
 fn unfinished_uploads_of_the_predecessor_are_aborted() {
     let store = bucket(None);
     let upload = |key: &str| store.answer(0, Request::BeginUpload { key: key.into() }).result.expect("it begins");
-    upload("default/shop/0000000000000001/file/00/x.sst");
-    upload("default/shopping/of-somebody-else");
-    let (_, _, store) = run(claim(Intent::Initialise), store, 0, 5_000);
+    let file = |incarnation, number| layout().key(Name::File(incarnation, ObjectId(number), FileKind::of("1.sst")));
+    // More than two pages.
+    (0..2_100).for_each(|number| drop(upload(&file(INCARNATION, number))));
+    let others = [file(NEW, 1), "default/shop/nested/of-somebody-else".to_owned(), "default/shopping/of-somebody-else".to_owned()];
+    others.iter().for_each(|key| drop(upload(key)));
+    let (_, _, store) = run(claim(Intent::Initialise), store, 0, 3_000_000);
     let left = store.bucket().answer(0, Request::ListUploads { prefix: String::new(), after: None }).result;
     let Ok(Response::Uploads { uploads, .. }) = left else { panic!("a list") };
-    assert_eq!(uploads.len(), 1);
-    assert!(uploads[0].key.starts_with("default/shopping/"));
+    assert_eq!(uploads.len(), others.len());
+    assert!(uploads.iter().map(|upload| &upload.key).eq(&others), "{uploads:?}");
 }
 
 #[test]
