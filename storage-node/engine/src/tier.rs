@@ -46,6 +46,7 @@ pub mod layout;
 pub mod limits;
 pub mod lineage;
 pub mod log_object;
+mod log_ranges;
 pub mod ownership;
 mod reader;
 pub mod restore;

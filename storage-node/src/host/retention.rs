@@ -44,6 +44,8 @@ pub(super) struct Retaining {
     reviewed_ms: u64,
     /// What was swept by last.
     swept: Option<Retention>,
+    /// What the last sweep that came to its end was by. The next one starts there. A new leader has none, and so finds what others missed.
+    cleared: Option<Retention>,
     /// Why the last sweep was given up; none where it came to its end.
     failure: Option<ObjectError>,
     /// Objects that this process removed.
@@ -128,7 +130,8 @@ impl<T> Host<T> {
         let floor_ms = document.floor_ms();
         let work = match &document.retention {
             Some(kept) if retaining.swept.as_ref() != Some(kept) => {
-                Work::Sweep(Box::new(Sweep::new(place, layout, incarnation, kept)), kept.clone())
+                let sweep = Sweep::new(place, layout, incarnation, kept);
+                Work::Sweep(Box::new(sweep.after(retaining.cleared.as_ref().unwrap_or(&Retention::default()))), kept.clone())
             }
             _ if retaining.wanted_ms > floor_ms + retaining.step_ms
                 && retaining.next(document.retention.as_ref()) == document.retention =>
@@ -172,6 +175,9 @@ impl<T> Host<T> {
                 if let Some(removed) = sweep.finished() {
                     retaining.removed += removed;
                     retaining.failure = sweep.failure().cloned();
+                    if retaining.failure.is_none() {
+                        retaining.cleared = Some(kept.clone());
+                    }
                     (retaining.swept, retaining.work) = (Some(kept.clone()), None);
                 }
                 calls

@@ -1,7 +1,7 @@
 //! Backups, as cluster documents record them.
 
 use super::{ClusterDocument, Retention};
-use crate::tier::{layout::LifeId, limits::BACKUP_CHECKPOINTS_MAX};
+use crate::tier::{layout::LifeId, limits::BACKUP_CHECKPOINTS_MAX, log_ranges::LogRanges};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::ShardId;
@@ -83,8 +83,12 @@ impl Retention {
     }
 
     /// The log objects that only backups keep.
-    pub fn backup_log(&self) -> BTreeSet<(LifeId, u64)> {
-        self.backups.iter().flat_map(Backup::log_objects).collect()
+    pub(crate) fn backup_log(&self) -> LogRanges {
+        let mut all = LogRanges::default();
+        for (life, ranges) in self.backups.iter().flat_map(|backup| &backup.log) {
+            ranges.iter().for_each(|range| all.insert(*life, *range, 0));
+        }
+        all
     }
 }
 

@@ -9,6 +9,7 @@ use crate::{
         documents::{CheckpointDocument, Document, Retention},
         layout::{Layout, LifeId, Name, ObjectId, checkpoint_tag},
         limits::{DAMAGED_READS_MAX, SWEEP_CALLS_MAX},
+        log_ranges::LogRanges,
     },
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -60,7 +61,7 @@ pub struct Sweep {
     steps: VecDeque<Step>,
     /// What backups keep.
     held_checkpoints: BTreeSet<(ShardId, u64)>,
-    held_log: BTreeSet<(LifeId, u64)>,
+    held_log: LogRanges,
     /// The files of the kept checkpoints that were read.
     kept: BTreeSet<ObjectId>,
     /// How many of the checkpoints that [`Ask::Kept`] asked for were not read.
@@ -102,6 +103,21 @@ impl Sweep {
             problem: None,
             failure: None,
         }
+    }
+
+    /// Lists the log of each life only from where a sweep by `swept` ended, or from the first object that a backup has released since. That sweep must have
+    /// finished without a failure. A store with versions is slow to list a range of deleted keys.
+    #[must_use]
+    pub fn after(mut self, swept: &Retention) -> Sweep {
+        let held_then = swept.backup_log();
+        self.steps.retain_mut(|step| {
+            let Step::Life(life, first, after) = step else { return true };
+            let end = swept.log.get(life).copied().unwrap_or(0);
+            let start = held_then.first_not_in(&self.held_log, *life).map_or(end, |released| released.min(end));
+            *after = start.checked_sub(1).map(|seq| self.layout.key(Name::Log(self.incarnation, *life, seq)));
+            start < *first
+        });
+        self
     }
 
     /// What keeps it from going on, while the store fails.
@@ -218,7 +234,7 @@ impl Sweep {
                 if more && old.len() == objects.len() {
                     self.steps.push_front(Step::Life(*life, *first, objects.last().map(|object| object.key.clone())));
                 }
-                for seq in old.into_iter().filter(|seq| !self.held_log.contains(&(*life, *seq))) {
+                for seq in old.into_iter().filter(|seq| !self.held_log.contains(*life, *seq)) {
                     self.queue.push_back((self.removal(Name::Log(self.incarnation, *life, seq)), 0));
                 }
             }

@@ -3,7 +3,7 @@ use crate::{
     objects::{ErrorClass, FaultyObjects, MemoryObjects, ObjectError, PerMille, Request, SimulatedObjects},
     tier::{
         Call, Cut,
-        documents::{CheckpointDocument, ClusterDocument, Document, FileDocument, Retention},
+        documents::{Backup, CheckpointDocument, ClusterDocument, Document, FileDocument, Retention},
         layout::{LifeId, Name, ObjectId},
         limits::ENDS_OBJECTS_READ,
         restore::{Heads, Options, PlanError, Planned, Target, plan},
@@ -229,4 +229,35 @@ fn a_sweep_without_the_right_to_delete_ends_and_says_why() {
     assert_eq!(sweep.finished(), Some(0));
     assert_eq!(sweep.failure().map(|error| error.class), Some(ErrorClass::AccessDenied));
     assert_eq!(world.bucket.keys(), before);
+}
+
+/// Sweeps a store that never fails; the key behind which each list of log objects began.
+fn log_lists(world: &World, mut sweep: Sweep) -> Vec<Option<String>> {
+    let (mut calls, mut starts) = (sweep.step(0, RetentionEvent::Tick), Vec::new());
+    while let Some(Call { id, request, .. }) = calls.pop() {
+        match &request {
+            Request::List { prefix, after } if prefix.contains("/log/") => starts.push(after.clone()),
+            _ => {}
+        }
+        calls.extend(sweep.step(0, RetentionEvent::Answered { id, answered: world.bucket.answer(0, request).result }));
+    }
+    assert!(sweep.finished().is_some());
+    starts
+}
+
+#[test]
+fn a_sweep_starts_where_the_last_one_ended_or_a_backup_let_go() {
+    let (world, life) = (world(60, &[Vec::new(), Vec::new()]), LifeId(1));
+    let key = |seq| layout().key(Name::Log(INCARNATION, life, seq));
+    let mut swept = Retention::default();
+    for (first, held, start) in [(20, vec![(3, 4), (8, 9)], None), (30, vec![(3, 4), (8, 9)], Some(19)), (30, vec![(3, 4)], Some(7))] {
+        let backups = vec![Backup { log: [(life, held.clone())].into(), ..Backup::default() }];
+        let kept = Retention { log: [(life, first), (LifeId(2), 10)].into(), backups, ..Retention::default() };
+        let starts = log_lists(&world, Sweep::new(place(), layout(), INCARNATION, &kept).after(&swept));
+        // The log of the other life has not moved since the first sweep.
+        assert_eq!(starts, if start.is_none() { vec![None, None] } else { vec![start.map(key)] });
+        let left = (0..60).filter(|seq| world.bucket.peek(&key(*seq)).is_some());
+        assert!(left.eq(held.into_iter().flat_map(|(first, last)| first..=last).chain(first..60)));
+        swept = kept;
+    }
 }

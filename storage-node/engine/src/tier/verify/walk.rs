@@ -10,7 +10,7 @@ use crate::{
     objects::{Range, Request, Response},
     tier::{
         Entry,
-        documents::{Backup, CheckpointDocument},
+        documents::{Backup, CheckpointDocument, Retention},
         layout::{LifeId, Name},
         limits::SURVEY_CALLS_MAX,
         log_object::{self, Footer, LogPlace},
@@ -64,8 +64,8 @@ impl<'a> Walk<'a> {
         for shard in &newest.shards {
             self.walk_checkpoints(shard.shard).await;
         }
-        let held: BTreeSet<(LifeId, u64)> = found.backups().iter().flat_map(Backup::log_objects).collect();
-        for (life, seq) in held {
+        let held = newest.retention.as_ref().map(Retention::backup_log).unwrap_or_default();
+        for (life, seq) in held.objects() {
             self.check_log(LogPlace { incarnation, life, seq }, None).await;
         }
         let lives = self.source.lives_since(found, 0, 0).await;
