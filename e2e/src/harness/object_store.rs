@@ -1,9 +1,14 @@
-//! A real S3 server, versitygw over a plain folder, that a scenario may stop, freeze and damage.
+//! A real S3 server that a scenario may stop, freeze and damage: versitygw over a plain folder, or the store that `STRATA_S3_STORE` names
+//! (`make stores`).
 
-use super::{child::Ward, wait};
+mod requests;
+
+use super::{child::Ward, ports::Ports, wait};
 use crate::{failure::Failure, place::home};
+use requests::Requests;
 use rustix::process::Signal;
 use std::{
+    collections::BTreeMap,
     net::Ipv4Addr,
     path::{Path, PathBuf},
     process::Command,
@@ -12,8 +17,11 @@ use std::{
 };
 use tempfile::TempDir;
 
-/// How long the server may take until it listens.
-const START_DEADLINE: Duration = Duration::from_secs(20);
+/// How long the server may take until it answers. SeaweedFS first elects a master.
+const START_DEADLINE: Duration = Duration::from_secs(60);
+
+/// How many ports `e2e/stores/serve` takes beside the one for S3.
+const INNER_PORTS: usize = 7;
 
 /// The one bucket of a scenario.
 pub const BUCKET: &str = "archive";
@@ -28,9 +36,24 @@ const SECRET_ACCESS_KEY: &str = "a-secret-of-no-value";
 pub struct ObjectStore {
     // Fields are dropped in this order: first the process ends, then its folder goes.
     ward: Option<Ward>,
-    binary: PathBuf,
+    server: Server,
     port: u16,
     folder: TempDir,
+}
+
+enum Server {
+    /// The program of versitygw, whose objects are plain files.
+    Versitygw(PathBuf),
+    /// A store that `e2e/stores/serve` starts.
+    Other { name: String, inner_ports: Vec<u16>, _reserved: Ports },
+}
+
+impl Server {
+    fn chosen(seed: u64) -> Result<Server, Failure> {
+        let Ok(name) = std::env::var("STRATA_S3_STORE") else { return binary().map(Server::Versitygw) };
+        let mut reserved = Ports::reserve(seed)?;
+        Ok(Server::Other { name, inner_ports: (0..INNER_PORTS).map(|_| reserved.take()).collect(), _reserved: reserved })
+    }
 }
 
 /// Files that hold credentials, as a mounted Secret does.
@@ -45,11 +68,9 @@ pub struct CredentialFiles {
 impl ObjectStore {
     /// Starts a server whose data lies below `parent`, makes its bucket, and waits until it listens.
     pub async fn start(parent: &Path, port: u16) -> Result<ObjectStore, Failure> {
-        let binary = binary()?;
+        let server = Server::chosen(port.into())?;
         let folder = tempfile::Builder::new().prefix("store-").tempdir_in(parent).map_err(Failure::of("make a folder for the store"))?;
-        let mut store = ObjectStore { ward: None, binary, port, folder };
-        // versitygw takes a folder for a bucket.
-        std::fs::create_dir_all(store.bucket_folder()).map_err(Failure::of("make a bucket"))?;
+        let mut store = ObjectStore { ward: None, server, port, folder };
         store.credentials().write(SECRET_ACCESS_KEY)?;
         store.resume().await?;
         Ok(store)
@@ -76,8 +97,9 @@ impl ObjectStore {
         format!("{ACCESS_KEY_ID}:{SECRET_ACCESS_KEY}")
     }
 
-    /// The file that holds an object.
+    /// The file that holds an object. Only versitygw has one, so the scenarios of `make stores` use the methods below.
     pub fn object(&self, key: &str) -> PathBuf {
+        assert!(self.requests().is_none(), "only versitygw keeps objects as files: run this scenario without STRATA_S3_STORE");
         self.bucket_folder().join(key)
     }
 
@@ -90,26 +112,52 @@ impl ObjectStore {
         Ok(rustix::fs::setxattr(&path, "user.etag", b"\"linked\"", rustix::fs::XattrFlags::empty())?)
     }
 
-    /// The keys of all objects that begin with `prefix`, in order, as the folder has them: nobody is asked.
+    /// The keys of all objects that begin with `prefix`, in order.
     pub fn keys(&self, prefix: &str) -> Result<Vec<String>, Failure> {
+        Ok(self.sizes(prefix)?.into_keys().collect())
+    }
+
+    /// The size in bytes of each object whose key begins with `prefix`. versitygw is not asked, so it may be stopped.
+    pub fn sizes(&self, prefix: &str) -> Result<BTreeMap<String, u64>, Failure> {
+        if let Some(requests) = self.requests() {
+            return requests.list(prefix);
+        }
         let root = self.bucket_folder();
-        let (mut keys, mut folders) = (Vec::new(), vec![root.clone()]);
+        let (mut sizes, mut folders) = (BTreeMap::new(), vec![root.clone()]);
         while let Some(folder) = folders.pop() {
             for entry in std::fs::read_dir(&folder).map_err(Failure::of(format!("read {}", folder.display())))? {
                 let path = entry.map_err(Failure::of(format!("read {}", folder.display())))?.path();
                 let key = path.strip_prefix(&root).unwrap_or(&path).display().to_string();
-                if path.is_dir() {
-                    folders.push(path);
-                } else if key.starts_with(prefix) {
-                    keys.push(key);
+                match path.metadata() {
+                    Ok(found) if found.is_dir() => folders.push(path),
+                    Ok(found) if key.starts_with(prefix) => drop(sizes.insert(key, found.len())),
+                    // What was listed may be gone.
+                    _ => {}
                 }
             }
         }
-        keys.sort_unstable();
-        Ok(keys)
+        Ok(sizes)
     }
 
-    /// Flips a bit in the middle of an object's bytes, behind the server's back.
+    /// The bytes of an object.
+    pub fn read(&self, key: &str) -> Result<Vec<u8>, Failure> {
+        match self.requests() {
+            Some(requests) => requests.get(key),
+            None => std::fs::read(self.object(key)).map_err(Failure::of(format!("read {key}"))),
+        }
+    }
+
+    /// Creates or replaces an object. The server must run.
+    pub fn write(&self, key: &str, bytes: &[u8]) -> Result<(), Failure> {
+        Requests(self.endpoint()).put(key, bytes)
+    }
+
+    /// Removes an object. The server must run.
+    pub fn remove(&self, key: &str) -> Result<(), Failure> {
+        Requests(self.endpoint()).delete(key)
+    }
+
+    /// Flips a bit in the middle of an object's bytes.
     pub fn damage(&self, key: &str) -> Result<(), Failure> {
         self.change(key, |bytes| {
             let middle = bytes.len() / 2;
@@ -117,13 +165,15 @@ impl ObjectStore {
         })
     }
 
-    /// Exchanges an object's bytes behind the server's back.
+    /// Exchanges an object's bytes; with versitygw, behind the server's back.
     pub fn change(&self, key: &str, change: impl FnOnce(&mut Vec<u8>)) -> Result<(), Failure> {
-        let path = self.object(key);
-        let mut bytes = std::fs::read(&path).map_err(Failure::of(format!("read {}", path.display())))?;
+        let mut bytes = self.read(key)?;
         change(&mut bytes);
-        // In place: what the server keeps beside the bytes stays as it is.
-        std::fs::write(&path, bytes).map_err(Failure::of(format!("write {}", path.display())))
+        match self.requests() {
+            Some(requests) => requests.put(key, &bytes),
+            // In place: what the server keeps beside the bytes stays as it is.
+            None => std::fs::write(self.object(key), bytes).map_err(Failure::of(format!("write {key}"))),
+        }
     }
 
     /// Ends the server as `kill -9` does: connections to it are refused. What it holds stays.
@@ -133,18 +183,42 @@ impl ObjectStore {
 
     /// Starts it again where it was stopped.
     pub async fn resume(&mut self) -> Result<(), Failure> {
-        let address = format!("127.0.0.1:{}", self.port);
-        let data = self.data().display().to_string();
-        let arguments = ["--access", ACCESS_KEY_ID, "--secret", SECRET_ACCESS_KEY, "--port", &address, "--quiet", "posix", &data];
-        let ward = self.ward.insert(Ward::start(&self.binary, arguments, &self.folder.path().join("log"))?);
-        wait::until(START_DEADLINE, "the S3 server listens", async || {
+        let (started, requests) = (self.launch()?, self.requests());
+        let ward = self.ward.insert(started);
+        wait::until(START_DEADLINE, "the S3 server answers", async || {
             if let Some(status) = ward.ended() {
                 return Ok(Err(Failure::broken(format!("the S3 server ended at its start with {status}"))));
             }
-            let connected = tokio::net::TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).await;
-            connected.map(|_| Ok(())).map_err(|error| error.to_string())
+            tokio::net::TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).await.map_err(|error| error.to_string())?;
+            // The other stores listen before they have a bucket. A new SeaweedFS takes one object, and holds the next for 15 s.
+            let write = |requests: &Requests| requests.put("ready", b"?").and_then(|()| requests.delete("ready"));
+            let written = requests.iter().try_for_each(|requests| write(requests).and_then(|()| write(requests)));
+            written.map(Ok).map_err(|failure| failure.to_string())
         })
         .await?
+    }
+
+    fn launch(&self) -> Result<Ward, Failure> {
+        let (data, log) = (self.data().display().to_string(), self.folder.path().join("log"));
+        match &self.server {
+            Server::Versitygw(binary) => {
+                // versitygw takes a folder for a bucket.
+                std::fs::create_dir_all(self.bucket_folder()).map_err(Failure::of("make a bucket"))?;
+                let address = format!("127.0.0.1:{}", self.port);
+                let arguments = ["--access", ACCESS_KEY_ID, "--secret", SECRET_ACCESS_KEY, "--port", &address, "--quiet", "posix", &data];
+                Ward::start(binary, arguments, &log)
+            }
+            Server::Other { name, inner_ports, .. } => {
+                let words = [name.as_str(), &data, BUCKET, ACCESS_KEY_ID, SECRET_ACCESS_KEY].map(str::to_owned);
+                let ports = [&self.port].into_iter().chain(inner_ports).map(u16::to_string);
+                Ward::start(&home().join("stores/serve"), words.into_iter().chain(ports), &log)
+            }
+        }
+    }
+
+    /// The way to the objects, unless they are files.
+    fn requests(&self) -> Option<Requests> {
+        matches!(self.server, Server::Other { .. }).then(|| Requests(self.endpoint()))
     }
 
     /// Freezes it: connections are accepted by the kernel, and nothing is answered.
@@ -172,7 +246,7 @@ impl ObjectStore {
     /// After a failure: its folder stays.
     pub fn keep(&mut self) -> String {
         self.folder.disable_cleanup(true);
-        format!("the bucket is kept in {}", self.bucket_folder().display())
+        format!("the bucket and the server's log are kept in {}", self.folder.path().display())
     }
 }
 

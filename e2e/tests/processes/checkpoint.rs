@@ -62,8 +62,7 @@ fn a_checkpoint_after_a_rolling_restart_uploads_only_new_files() -> Result<(), F
     const VALUE_BYTES: usize = 64 << 10;
     play_archived(name, Options::three_nodes(4), async |scene, ground| {
         let stored_bytes = || -> Result<u64, Failure> {
-            let files = ground.store.keys("scenario")?.into_iter().filter(|key| key.contains("/file/"));
-            files.map(|key| ground.store.object(&key).metadata().map(|file| file.len()).map_err(Failure::of("size a file"))).sum()
+            Ok(ground.store.sizes("scenario")?.into_iter().filter(|(key, _)| key.contains("/file/")).map(|(_, size)| size).sum())
         };
         let mut rng = fastrand::Rng::with_seed(1);
         let mut write = async |scene: &Scene, count: usize| {
