@@ -105,6 +105,11 @@ clients: ## redis-py, go-redis, Jedis and ioredis while leaders change; needs No
 	cargo build --locked --workspace --bins
 	STRATA_CLIENTS="$(STRATA_CACHE)/clients" cargo test --locked --workspace --test processes libraries
 
+.PHONY: stores
+stores: ## The archive's scenarios against MinIO and SeaweedFS; needs micromamba. `make stores STORES=minio ONLY=restore::`
+	@e2e/suite --deps
+	@e2e/stores/run $(ONLY)
+
 fuzz: ## libFuzzer over every decoder in turn, or over one: `make fuzz TARGET=records SECONDS=600`
 	@e2e/suite --deps
 	@e2e/fuzz/run $(or $(SECONDS),60) $(TARGET)

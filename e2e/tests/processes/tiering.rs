@@ -209,11 +209,7 @@ fn what_is_too_old_leaves_the_bucket() -> Result<(), Failure> {
         let mut client = scene.client(Door::Plain, 0);
         freeze(scene, &mut client).await?;
         let below = |folder: &str| format!("scenario/tiering/{}/{folder}/", scene.cluster.incarnation());
-        let bytes_below = |folder: &str| -> Result<u64, Failure> {
-            let sizes = ground.store.keys(&below(folder))?.into_iter().map(|key| std::fs::metadata(ground.store.object(&key)));
-            // What was listed may be gone.
-            Ok(sizes.flatten().map(|object| object.len()).sum())
-        };
+        let bytes_below = |folder: &str| ground.store.sizes(&below(folder)).map(|sizes| sizes.values().sum::<u64>());
         let is_kept = |number: &usize| number.is_multiple_of(8);
         for number in (0..STRINGS).filter(|number| !is_kept(number)) {
             ask(&mut client, &[b"DEL", format!("value:{number}").as_bytes()]).await?;
@@ -256,7 +252,7 @@ fn a_backup_outlives_the_retention_with_its_cold_values() -> Result<(), Failure>
         let (released, mut garbage) = (back_up(scene, "released").await?, segments()?);
         garbage.retain(|key| !of_kept.contains(key));
         let abandoned = format!("{}{:032x}", &of_kept[0][..of_kept[0].len() - 32], 1);
-        std::fs::write(ground.store.object(&abandoned), "no row").map_err(Failure::of("write a segment"))?;
+        ground.store.write(&abandoned, b"no row")?;
         garbage.push(abandoned);
         overwrite(scene, &mut client, 800).await?;
         scene.cluster.checkpoint_all().await?;
@@ -267,7 +263,8 @@ fn a_backup_outlives_the_retention_with_its_cold_values() -> Result<(), Failure>
                 scene.cluster.order_path_holder(OrderKind::ReleaseBackup { backup: kept.clone(), grace_millis: 3_600_000 }).await;
             scene.cluster.order_path_holder(OrderKind::ReleaseBackup { backup: released.clone(), grace_millis: 100 }).await?;
             scene.cluster.trim_archive(unix_millis() - 100).await?;
-            garbage.iter().find(|key| ground.store.object(key).exists()).map_or(Ok(()), |key| Err(format!("{key} is there")))
+            let left = segments().map_err(|failure| failure.to_string())?;
+            garbage.iter().find(|key| left.contains(key)).map_or(Ok(()), |key| Err(format!("{key} is there")))
         });
         is_trimmed.await?;
         scene.cluster.lose_everything().await?;
@@ -317,8 +314,8 @@ fn missing_and_damaged_segments_are_found_from_the_bucket_alone() -> Result<(), 
 
         scene.cluster.checkpoint_all().await?;
         scene.cluster.lose_everything().await?;
-        let log = ground.store.keys("scenario/tiering")?.into_iter().filter(|key| key.contains("/log/"));
-        log.map(|key| ground.store.object(&key)).try_for_each(std::fs::remove_file).map_err(Failure::of("remove the log"))?;
+        let keys = ground.store.keys("scenario/tiering")?;
+        keys.iter().filter(|key| key.contains("/log/")).try_for_each(|key| ground.store.remove(key))?;
         spoiled_segments_are_named(scene, ground, "checkpoints").await
     })
 }
@@ -328,13 +325,14 @@ async fn spoiled_segments_are_named(scene: &Scene, ground: &Ground, named_by: &s
     let store = &ground.store;
     let segments: Vec<String> = store.keys("scenario/tiering")?.into_iter().filter(|key| key.contains("/seg/")).collect();
     let [gone, flipped, longer, ..] = &segments[..] else { return Err(Failure::broken(format!("four shards wrote {segments:?}"))) };
-    std::fs::rename(store.object(gone), store.object("aside")).map_err(Failure::of("move a segment"))?;
+    let bytes = store.read(gone)?;
+    store.remove(gone)?;
     store.damage(flipped)?;
     store.change(longer, |bytes| bytes.push(0))?;
     let report = scene.cluster.verify_bucket().await?;
     must(report.missing.iter().eq([gone]) && report.damaged.keys().eq([flipped, longer]), || format!("by {named_by}: {report:#?}"))?;
 
-    std::fs::rename(store.object("aside"), store.object(gone)).map_err(Failure::of("move a segment"))?;
+    store.write(gone, &bytes)?;
     store.damage(flipped)?;
     store.change(longer, |bytes| bytes.truncate(bytes.len() - 1))?;
     super::archive::is_sound_but_for_orphans(scene).await
@@ -367,7 +365,8 @@ fn a_node_with_the_wrong_store_moves_no_value_there() -> Result<(), Failure> {
             if unix_millis() > until_millis && !led.is_empty() { Ok(()) } else { Err(format!("it leads {led:?}")) }
         })
         .await?;
-        must(!ground.store.object(WRONG_PATH).exists(), || format!("the wrong store holds {:?}", ground.store.keys(WRONG_PATH)))?;
+        let strays = ground.store.keys(WRONG_PATH)?;
+        must(strays.is_empty(), || format!("the wrong store holds {strays:?}"))?;
         let problems = scene.cluster.archive_problems().await;
         must(problems.get(&stray).is_some_and(|class| class == "ArchiveMissing"), || format!("the nodes report {problems:?}"))?;
 
