@@ -111,6 +111,11 @@ impl RouteTable {
         self.nodes.get(&store)
     }
 
+    /// Whether a store has a member of some shard, or the members of a shard are not known yet.
+    pub fn may_have_member(&self, store: StoreId) -> bool {
+        self.routes.values().any(|route| route.stores.is_empty() || route.stores.contains(&store))
+    }
+
     /// Every node.
     pub fn nodes(&self) -> impl Iterator<Item = &NodeAddress> {
         self.nodes.values()

@@ -24,6 +24,7 @@ mod judged;
 mod libraries;
 mod listeners;
 mod load;
+mod lost_stores;
 mod queues;
 mod replicas;
 mod restore;

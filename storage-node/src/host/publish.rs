@@ -29,7 +29,7 @@ use crate::{
 use bytes::Bytes;
 use std::sync::Arc;
 use strata_base::{
-    Hlc, ShardId,
+    Hlc, ShardId, StoreId,
     planted::{Mistake, planted},
 };
 use strata_engine::{
@@ -507,6 +507,11 @@ impl<T> Host<T> {
         self.tier.as_ref()?.open.as_ref()?.publication.written.clone().filter(|written| written.number == agreed.number)
     }
 
+    /// Whether a store has nothing to upload any more. The directory alone may lack a node that the operator does not see at the moment.
+    fn has_left(&self, store: StoreId) -> bool {
+        self.routes.node(store).is_none() && !self.routes.may_have_member(store) && !self.is_heard(store)
+    }
+
     /// The document that should follow, if anything changed.
     fn next_document(&mut self, first: ShardId) -> Option<ClusterDocument> {
         let last = self.published_document(first)?;
@@ -520,11 +525,7 @@ impl<T> Host<T> {
             .map(|node| node.store)
             .filter(|store| self.is_heard(*store))
             .filter_map(|store| Some((store, *self.lives.get(&store)?)));
-        for (store, life) in known.chain([own]) {
-            next.lives.retain(|known| known.store != store);
-            next.lives.push(LifeDocument { life, store });
-        }
-        next.lives.sort_unstable();
+        next.register(known.chain([own]).map(|(store, life)| LifeDocument { life, store }), |store| self.has_left(store));
         for shard in &mut next.shards {
             let descriptor = self.replicas.get(&shard.shard).and_then(|replica| replica.descriptor.as_ref());
             if let Some(descriptor) = descriptor.filter(|descriptor| descriptor.epoch > shard.epoch) {

@@ -266,6 +266,18 @@ impl ClusterDocument {
         self.tables.retain(|table| named.contains(&table.table));
     }
 
+    /// Names the current life of each of these stores. If one of them is new, leaves out the lives of stores that have left the cluster.
+    ///
+    /// A life must leave only in a document that adds one. Documents have no time, so a restore dates them by when their lives began to upload, and
+    /// stops reading at one whose lives are all old: it would overlook a life that left alone.
+    pub fn register(&mut self, current: impl IntoIterator<Item = LifeDocument>, has_left: impl Fn(StoreId) -> bool) {
+        let current: BTreeMap<StoreId, LifeDocument> = current.into_iter().map(|named| (named.store, named)).collect();
+        let is_any_new = current.values().any(|named| !self.lives.contains(named));
+        self.lives.retain(|named| !(current.contains_key(&named.store) || is_any_new && has_left(named.store)));
+        self.lives.extend(current.into_values());
+        self.lives.sort_unstable();
+    }
+
     /// The shard of this id.
     pub fn shard(&self, shard: ShardId) -> Option<&ShardDocument> {
         self.shards.iter().find(|candidate| candidate.shard == shard)

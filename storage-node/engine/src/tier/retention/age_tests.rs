@@ -5,7 +5,7 @@ use crate::{
     objects::{PerMille, SimulatedObjects},
     tier::{
         Call,
-        documents::{ClusterDocument, Document},
+        documents::{ClusterDocument, Document, LifeDocument},
         layout::{LifeId, Name},
         restore::{Options, Plan, PlanError, Planner, PlannerEvent, Target},
         testing::{INCARNATION, World, at, cut, entries, layout, place},
@@ -13,6 +13,7 @@ use crate::{
     },
 };
 use std::collections::{BTreeMap, VecDeque};
+use strata_base::StoreId;
 
 /// Trims in a day, which is the retention.
 const DAY: u64 = 8;
@@ -183,4 +184,54 @@ fn lost_log_objects_are_not_taken_for_the_end_of_a_life() {
         archive.run(3);
         archive.check();
     }
+}
+
+/// The only life that stays has run for hours, when another one uploads entries 10,001 to 10,005 and its store leaves.
+fn archive_with_a_lost_store() -> Archive {
+    let (mut archive, lost) = (Archive::new(), LifeDocument { life: LifeId(100), store: StoreId(100) });
+    archive.newest.register([lost], |_| false);
+    archive.publish();
+    archive.world.put_log(1, 1, 0, &[(1, 0, entries(1, 1))]);
+    archive.world.put_checkpoint(1, 1, 0, cut(0, 10_000));
+    archive.world.put_log(1, lost.life.0, 0, &[(1, 0, entries(10_001, 10_005))]);
+    archive
+}
+
+/// Publishes more documents than a restore reads at once.
+fn go_on_alone(archive: &mut Archive, life: u64) {
+    for _ in 0..3 * crate::tier::limits::DOCUMENTS_READ_AT_ONCE {
+        archive.newest.register([LifeDocument { life: LifeId(life), store: StoreId(1) }], |store| store != StoreId(1));
+        archive.publish();
+    }
+}
+
+#[test]
+fn the_log_of_a_lost_store_is_restored_before_and_after_its_life_is_dropped() {
+    let mut archive = archive_with_a_lost_store();
+    for (life, named) in [(1, 2), (2, 1)] {
+        go_on_alone(&mut archive, life);
+        let (planned, _) = archive.plan(Target::Latest);
+        assert!(matches!(&planned, Ok(plan) if plan.shards[0].cut == cut(0, 10_005)), "{planned:?}");
+        assert_eq!(archive.newest.lives.len(), named);
+    }
+    let mut verifier = Verifier::new(place(), layout(), Depth::Sizes, RowDecoder { of_entry: |_| Vec::new(), of_frame: |_| None });
+    archive.serve(verifier.step(0, VerifyEvent::Tick), |id, answered| verifier.step(0, VerifyEvent::Answered { id, answered }));
+    let report = verifier.finished().expect("all is answered");
+    assert!(report.missing.is_empty() && report.unreferenced.is_empty(), "{report:?}");
+}
+
+#[test]
+fn the_log_of_a_dropped_life_is_kept_and_trimmed_like_any_other() {
+    let mut archive = Archive::new();
+    archive.run(3);
+    archive.newest.register([LifeDocument { life: LifeId(2), store: StoreId(2) }], |store| store == StoreId(1));
+    archive.seq = 0;
+    archive.publish();
+    let dropped_in = archive.newest.number;
+    for _ in 0..DAY + 3 {
+        archive.run(1);
+        archive.check();
+    }
+    assert_eq!(archive.newest.first_log(LifeId(1)), 3 * OBJECTS - crate::tier::limits::ENDS_OBJECTS_READ);
+    assert!(archive.newest.first_document() >= dropped_in, "no restore reads it any more");
 }
