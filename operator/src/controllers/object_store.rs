@@ -130,15 +130,16 @@ async fn probe_multipart(store: &dyn Objects, key: &str, text: &'static [u8]) ->
 /// Asks the bucket what nodes would, and leaves nothing behind.
 pub async fn probe(store: &dyn Objects, key: &str, depth: Depth) -> Result<(), ObjectError> {
     let text = b"Written and deleted by the operator, to see whether the bucket answers.\n".as_slice();
+    // The list comes first: SeaweedFS creates a misspelt bucket at the first PUT, and a cluster would then begin empty in it.
+    store.call(Request::List { prefix: key.to_owned(), after: None }).await?;
     if depth == Depth::List {
-        return store.call(Request::List { prefix: key.to_owned(), after: None }).await.map(drop);
+        return Ok(());
     }
     store.call(Request::put(key, text)).await?;
     match store.call(Request::get(key)).await? {
         Response::Bytes { bytes, .. } if bytes == text => {}
         _ => return Err(ObjectError::damaged(key, "the bytes read differ from those written")),
     }
-    store.call(Request::List { prefix: key.to_owned(), after: None }).await?;
     let in_parts = if depth == Depth::Multipart { probe_multipart(store, key, text).await } else { Ok(()) };
     store.call(Request::Delete { key: key.to_owned() }).await?;
     let remedy = "checkpoints need multipart uploads: allow them, or set spec.omitMultipartChecksums if the store refuses their checksums";

@@ -410,3 +410,22 @@ fn a_backup_holds_the_floor_until_it_is_recorded_and_is_released_only_if_it_was_
     seen.restores[0].spec.source.path = "shop/orders".to_owned();
     assert_eq!(retention_orders(&seen, Some(&uid)), ["trim 7400"], "a restore reads it");
 }
+
+#[test]
+fn a_probe_writes_nothing_to_a_bucket_that_does_not_exist() {
+    use strata_engine::objects::{ErrorClass, ObjectError, Objects, Pending, Request};
+    /// As SeaweedFS, which creates a bucket at its first PUT.
+    struct CreatedByPut(MemoryObjects);
+    impl Objects for CreatedByPut {
+        fn call(&self, request: Request) -> Pending<'_> {
+            if request.is_write() || !self.0.undeleted().keys().is_empty() {
+                return self.0.call(request);
+            }
+            Box::pin(std::future::ready(Err(ObjectError::new(ErrorClass::NoSuchBucket, "there is none"))))
+        }
+    }
+    let bucket = CreatedByPut(MemoryObjects::default());
+    let probed = block_on(object_store::probe(&bucket, "strata-probe/uid", object_store::Depth::Multipart));
+    assert_eq!(probed.map_err(|error| error.class), Err(ErrorClass::NoSuchBucket));
+    assert_eq!(bucket.0.undeleted().keys(), Vec::<String>::new());
+}
