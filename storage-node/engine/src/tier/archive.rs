@@ -389,7 +389,7 @@ impl Archive {
             }
         }
         self.flush(now_ms);
-        if self.may_write() {
+        if self.may_write() && self.guard.is_fresh(now_ms) {
             for (ask, request) in self.uploads.requests(now_ms) {
                 self.call(ask, request, effects);
             }

@@ -147,6 +147,8 @@ enum Ask {
 enum State {
     Reading,
     Watching(Watch),
+    /// The beat has stood. Reads OWNER again, since another claimant may have watched the same beat and been first.
+    Confirming,
     Writing,
     ReadingBack,
     /// Lists a page of unfinished uploads.
@@ -279,7 +281,7 @@ impl Takeover {
         let layout = &self.claim.layout;
         let owner_key = layout.key(Name::Owner);
         let (ask, request) = match &mut self.state {
-            State::Reading => (Ask::Owner, Request::get(owner_key)),
+            State::Reading | State::Confirming => (Ask::Owner, Request::get(owner_key)),
             State::Watching(Watch { incarnation, .. }) if self.look_at_ms <= now_ms => {
                 self.look_at_ms = now_ms + LOOK_MS;
                 (Ask::Beat, Request::get(layout.key(Name::Beat(*incarnation))))
@@ -304,7 +306,11 @@ impl Takeover {
         match ask {
             Ask::Owner => {
                 let found = present(answered)?.map(|bytes| self.owner_of(&bytes)).transpose()?;
-                self.decide(found, effects);
+                if matches!(self.state, State::Confirming) && found == self.found {
+                    self.write(found);
+                } else {
+                    self.decide(found, effects);
+                }
             }
             Ask::Beat => self.look(now_ms, present(answered)?, effects),
             Ask::WriteOwner => {
@@ -376,8 +382,7 @@ impl Takeover {
             (seen.last_ms, watch.news) = (now_ms, None);
             let has_stood = now_ms.saturating_sub(seen.first_ms) >= BEAT_PERIOD_MS * BEAT_PERIODS_WATCHED;
             if has_stood || planted(Mistake::OwnerUnwatched) {
-                let found = self.found.take();
-                self.write(found);
+                self.state = State::Confirming;
             }
         } else if watch.news.as_ref() == Some(&beat) {
             (*seen, watch.news) = (first, None);

@@ -47,6 +47,11 @@ impl Guard {
         self.owner == Standing::Ours && self.registration.is_found()
     }
 
+    /// Whether OWNER was read so recently that no claimant can have watched the beat since. After an outage the path may be another's.
+    pub(super) fn is_fresh(&self, now_ms: u64) -> bool {
+        self.read_ms.is_some_and(|read_ms| now_ms.saturating_sub(read_ms) < 2 * BEAT_PERIOD_MS)
+    }
+
     pub(super) fn has_lost_path(&self) -> bool {
         matches!(self.owner, Standing::Foreign | Standing::Missing)
     }

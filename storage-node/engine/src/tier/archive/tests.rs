@@ -337,6 +337,22 @@ fn a_shard_that_is_added_promises_nothing_and_refuses_no_write_before_its_first_
 }
 
 #[test]
+fn after_a_long_outage_nothing_is_uploaded_before_the_owner_is_known_again() {
+    let mut bench = Bench::healthy();
+    bench.store.faulty().set_outage(Some(ErrorClass::Unreachable));
+    bench.commit(SHARD, vec![entry(1, 1, "of the old owner")]);
+    bench.run(120_000);
+    bench.seen.clear();
+    bench.run(30_000);
+    let asked = |effect: &ArchiveEffect| if let ArchiveEffect::Call(call) = effect { Some(call.request.key().to_owned()) } else { None };
+    let keys: Vec<String> = bench.seen.iter().filter_map(asked).collect();
+    assert!(!keys.is_empty() && keys.iter().all(|key| key.ends_with("OWNER")), "{keys:?}");
+    bench.store.faulty().set_outage(None);
+    bench.run(15_000);
+    assert_eq!(bench.shard().archived.index, 1);
+}
+
+#[test]
 fn what_does_not_fit_into_memory_is_read_from_the_log() {
     let mut bench = Bench::healthy();
     bench.store.faulty().set_outage(Some(ErrorClass::Timeout));

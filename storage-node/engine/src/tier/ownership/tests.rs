@@ -103,6 +103,23 @@ fn a_standing_beat_is_watched_for_three_periods_and_the_past_is_kept() {
     assert_eq!(known, [(INCARNATION, true), (NEW, false)]);
 }
 
+#[test]
+fn a_claimant_that_was_first_to_end_its_watch_is_watched_in_turn() {
+    let (bucket, first) = (bucket(Some(owner(INCARNATION))), owner(IncarnationId(9)));
+    let mut takeover = Takeover::new(claim(Intent::Continue));
+    for now_ms in (0..120_000).step_by(500) {
+        if now_ms == 87_000 {
+            bucket.inner().tamper(&key(), |_| Some(first.encode()));
+        }
+        let mut effects = takeover.step(now_ms, TakeoverEvent::Tick);
+        while let Some(TakeoverEffect::Call(call)) = effects.pop() {
+            let answered = bucket.answer(now_ms, call.request).result;
+            effects.extend(takeover.step(now_ms, TakeoverEvent::Answered { id: call.id, answered }));
+        }
+    }
+    assert_eq!((bucket.inner().peek(&key()), takeover.watched()), (Some(first.encode()), Some(&first)));
+}
+
 /// Runs a claim beside a beat that is given for each moment, until it ends or writes OWNER, which is no effect; and when that is, in milliseconds.
 fn watch(mut takeover: Takeover, from_ms: u64, mut beat: impl FnMut(u64) -> Option<Bytes>) -> (Option<TakeoverEffect>, u64) {
     for now_ms in (from_ms..from_ms + 300_000).step_by(500) {
