@@ -68,6 +68,7 @@ use std::collections::BTreeMap;
         "metadata.name is too long: names of pods are made of it; choose one of at most 26 characters"
     ),
     validation = keeps_volumes(),
+    validation = may_add_archive(),
     validation = keeps_archive()
 )]
 #[serde(rename_all = "camelCase")]
@@ -240,13 +241,23 @@ fn has_node_per_zone() -> Rule {
         .field_path(".zones")
 }
 
+/// In CEL: the operator says that no archive has begun, and that it can begin one. Older operators never do.
+const IS_UNARCHIVED: &str = "has(oldSelf.status) && has(oldSelf.status.addingArchive) && oldSelf.status.addingArchive != 'Uploading'";
+
+fn may_add_archive() -> Rule {
+    let has_begun = "has(oldSelf.status) && has(oldSelf.status.incarnation)";
+    Rule::new(format!("!has(self.spec.archive) || has(oldSelf.spec.archive) || !({has_begun}) || ({IS_UNARCHIVED})"))
+        .message(
+            "spec.archive cannot be added before status.addingArchive is Possible: upgrade the operator and all nodes, and wait until they \
+             respond; if these volumes had an archive before, create a new cluster and load the data into it",
+        )
+        .field_path(".spec.archive")
+}
+
 fn keeps_archive() -> Rule {
-    Rule::new(
-        "has(self.spec.archive) || !has(oldSelf.spec.archive) || \
-         (has(oldSelf.status) && has(oldSelf.status.addingArchive) && oldSelf.status.addingArchive == 'Pending')",
-    )
-    .message("spec.archive cannot be removed once archiving has begun: create a new cluster and load the data into it")
-    .field_path(".spec.archive")
+    Rule::new(format!("has(self.spec.archive) || !has(oldSelf.spec.archive) || ({IS_UNARCHIVED})"))
+        .message("spec.archive cannot be removed once archiving has begun: create a new cluster and load the data into it")
+        .field_path(".spec.archive")
 }
 
 fn has_bucket_for_tiering() -> Rule {

@@ -49,7 +49,7 @@ pub struct KVClusterStatus {
     /// State of the TLS certificate and of the Secret with users. Present only if the spec configures either of them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub access: Option<AccessStatus>,
-    /// How far `spec.archive` is, if it was added to the running cluster. This field disappears once the cluster can be restored.
+    /// Whether `spec.archive` can be added to the running cluster, and how far that is. This field disappears once the cluster can be restored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub adding_archive: Option<AddingArchive>,
     /// The range of times that can be restored from the bucket, even if all volumes are lost.
@@ -134,6 +134,8 @@ pub enum ClusterPhase {
 /// How far an archive is that was added to a running cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum AddingArchive {
+    /// The cluster has no archive, and the operator and all nodes can add one.
+    Possible,
     /// The nodes are being restarted, or the bucket is being checked. Nothing was written to it, and you can still remove `spec.archive`.
     Pending,
     /// The first checkpoints are being uploaded.

@@ -1,6 +1,7 @@
 //! `spec.archive` is added to a cluster that runs.
 //!
 //! ```text
+//! Possible     every node says so; only then does the API server take the field
 //! Pending      every node is restarted with the bucket, and the path is found empty ─► the first document is persisted
 //! Uploading    the status says so, which ends the right to remove the field ─► nodes claim the path ─► a checkpoint of every shard
 //! (neither)    status.recovery appears ─► that is persisted
@@ -13,6 +14,7 @@ use crate::{
     bucket::Finding,
     observation::Observation,
     origin,
+    places::places,
     state::PersistedPlan,
     tables,
     view::{self, Life},
@@ -28,20 +30,30 @@ use strata_founding::{Beginning, first_document};
 use strata_node_api::{OrderKind, ShardReport, ShardRole, Table, TableState};
 use strata_planner::{PlannedShard, ShardView};
 
-/// How far it is; none where no archive is being added.
+/// How far it is; none where no archive is being added, or can be.
 pub(super) fn phase(seen: &Observation) -> Option<AddingArchive> {
-    seen.cluster.spec.archive.as_ref()?;
-    let Some(state) = seen.state() else { return said(seen) };
+    if seen.cluster.spec.archive.is_none() {
+        return is_possible(seen).then_some(AddingArchive::Possible);
+    }
+    let begun = said(seen).map(|said| if said == AddingArchive::Possible { AddingArchive::Pending } else { said });
+    let Some(state) = seen.state() else { return begun };
     if state.plan.document.is_some() {
         return state.plan.adding.then_some(AddingArchive::Uploading);
     }
     let life = Life::of(state);
     if has_opened(seen, &life) {
-        return said(seen).filter(|said| *said == AddingArchive::Uploading);
+        return begun.filter(|begun| *begun == AddingArchive::Uploading);
     }
     // Of adopted volumes only their nodes know that they had no archive.
     let had_none = !state.plan.members.is_empty() || leaders(seen, &life).any(tables::is_first);
-    said(seen).or(had_none.then_some(AddingArchive::Pending))
+    begun.or(had_none.then_some(AddingArchive::Pending))
+}
+
+/// An older node would refuse writes during the first upload, and a volume that had an archive would open that one again. A node that has fallen
+/// silent is as it last said.
+fn is_possible(seen: &Observation) -> bool {
+    let has_heard_all = said(seen).is_some() || places(seen).iter().all(|place| seen.reports.contains_key(&place.pod));
+    seen.state().is_some() && has_heard_all && seen.reports.values().all(|report| report.may_add_archive)
 }
 
 fn said(seen: &Observation) -> Option<AddingArchive> {
@@ -152,7 +164,7 @@ pub(super) fn first_checkpoints(
                     done.insert(led.shard);
                     earliest_ms = earliest_ms.max(checkpoint.at.hlc.millis());
                 }
-                // A node of an older release does not know that it needs one.
+                // A node of an older release, on adopted volumes, does not know that it needs one.
                 None if is_promised && led.checkpointing.is_none() => {
                     let (kind, reason) = (OrderKind::Checkpoint { shard: led.shard, not_before_millis: 1 }, "first checkpoint".to_owned());
                     decision.acts.push(orders::order(life, epoch, pod.clone(), report.store, kind, reason));

@@ -237,7 +237,7 @@ fn recovery(
     }
     let floor_ms = view::ours(seen, life).filter_map(|(_, report)| Some(report.archive.as_ref()?.floor_millis)).max().unwrap_or(0);
     if floor_ms > 0 {
-        let floor = time_of_millis(floor_ms);
+        let floor = time_of_millis(floor_ms.max(parts.document.added_at().unwrap_or_default().millis()));
         now.earliest = Some(now.earliest.take().filter(|earliest| earliest.0 >= floor.0).unwrap_or(floor));
     }
     let before = now.latest.clone();

@@ -92,6 +92,7 @@ fn empty_node(store: StoreId, pod: &str) -> Report {
         version: "0.1.0".to_owned(),
         newest_level: strata_base::FeatureLevel::NEWEST,
         takes_outlines: true,
+        may_add_archive: true,
         store,
         life: 1,
         state: NodeState::Empty,
@@ -360,7 +361,11 @@ impl World {
             let since = recovery.earliest.as_ref().map(|earliest| format!(" from {}", earliest.0)).unwrap_or_default();
             line(out, format!("recovery{since} until {}, {} bytes at risk", time(&recovery.latest), recovery.bytes_at_risk));
         }
-        status.adding_archive.iter().for_each(|phase| line(out, format!("the archive that is added is {phase:?}")));
+        status
+            .adding_archive
+            .iter()
+            .filter(|_| self.seen.cluster.spec.archive.is_some())
+            .for_each(|phase| line(out, format!("the archive that is added is {phase:?}")));
         for work in &status.work {
             let (from, percent) = (work.from.as_deref().unwrap_or("nowhere"), work.percent.unwrap_or_default());
             let end = time(&work.expected_end);
@@ -546,6 +551,18 @@ fn run(text: &str) -> String {
 #[test]
 fn decisions_are_what_was_recorded() {
     strata_golden::check_scripts("testdata/decide", run);
+}
+
+#[test]
+fn an_archive_can_be_added_only_where_every_node_says_so() {
+    let founded = "pod orders-a-0 holds a1\npod orders-b-0 holds b1\npod orders-c-0 holds c1\n> pass\n> pass\n> pass\n> pass\n";
+    let mut seen = seen_after(&format!("{founded}pod orders-c-0 silent"));
+    assert_eq!(decide(&seen).status.adding_archive, Some(strata_crds::AddingArchive::Possible), "the silent node said so before");
+    seen.reports.get_mut("orders-b-0").expect("it reports").may_add_archive = false;
+    seen.cluster.status = Some(decide(&seen).status);
+    assert_eq!(seen.cluster.status.as_ref().and_then(|status| status.adding_archive), None);
+    seen.reports.remove("orders-b-0");
+    assert_eq!(decide(&seen).status.adding_archive, None, "silence is no consent");
 }
 
 #[test]

@@ -27,6 +27,7 @@ impl<T> Host<T> {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             newest_level: FeatureLevel::NEWEST,
             takes_outlines: true,
+            may_add_archive: self.stores.identity.archive.is_null(),
             store: identity.store,
             life: self.life,
             state,

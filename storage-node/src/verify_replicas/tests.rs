@@ -59,6 +59,7 @@ fn answers(replica: ShardReport) -> Seen {
         version: "0.1.0".to_owned(),
         newest_level: Default::default(),
         takes_outlines: false,
+        may_add_archive: false,
         store,
         life: 1,
         state: NodeState::Member { cluster: "c".to_owned(), incarnation: IncarnationId(7) },

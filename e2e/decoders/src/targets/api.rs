@@ -226,6 +226,7 @@ fn report() -> Report {
         version: "0.1.0".to_owned(),
         newest_level: Default::default(),
         takes_outlines: false,
+        may_add_archive: false,
         store: StoreId(101),
         life: 11,
         state: NodeState::Member { cluster: "6f1c9a54".to_owned(), incarnation: IncarnationId(2) },

@@ -15,11 +15,14 @@ const LOAD: &str = "load";
 /// Makes a document say what a catalog says; what changes does so at `now_ms`.
 pub(super) fn follow(document: &mut ClusterDocument, catalog: &Catalog, now_ms: u64) {
     document.raise_level(catalog.feature_level);
-    for table in catalog.in_state(TableState::Staged) {
+    for table in catalog.tables.iter().filter(|table| table.state != TableState::Closing) {
         if document.table(table.id).is_none() {
             let lifetime = Lifetime { since_ms: None, until_ms: None };
             document.tables.push(TableDocument { table: table.id, name: table.name.clone(), lifetime, ..TableDocument::default() });
-            document.shards.extend(table.shards.iter().map(|shard| shard_document(table.id, shard)));
+            // One that serves already was created while the nodes ran without their bucket. Only checkpoints can hold its data.
+            let running = (table.state == TableState::Serving).then(|| Cut { hlc: Hlc::from_millis(now_ms), ..Cut::default() });
+            let shards = table.shards.iter().map(|shard| shard_document(table.id, shard));
+            document.shards.extend(shards.map(|shard| ShardDocument { start: running.unwrap_or(shard.start), ..shard }));
             document.shards.sort_by_key(|shard| shard.shard);
         }
     }
@@ -91,11 +94,24 @@ pub fn first_catalog(first: &ClusterDocument) -> Catalog {
 mod tests {
     use super::{TableState::*, *};
 
+    fn empty() -> ClusterDocument {
+        let text =
+            r#"{"cluster": "", "incarnation": "0000000000000001", "number": 0, "shards": [], "lives": [], "tables": [], "settings": {}}"#;
+        serde_json::from_str(text).expect("it is a document")
+    }
+
+    #[test]
+    fn a_table_that_was_created_without_the_bucket_is_added_with_its_data() {
+        let shard = TableShard { shard: strata_base::ShardId(7), slots: strata_base::SlotRange::ALL, members: vec![], origin: None };
+        let table = Table { id: TableId(1), name: "jobs".into(), state: Serving, shards: vec![shard], load: None };
+        let mut document = empty();
+        follow(&mut document, &Catalog { tables: vec![table], ..Catalog::default() }, 50);
+        assert_eq!((document.tables[0].lifetime.since_ms, document.shards[0].added_at()), (Some(50), Some(Hlc::from_millis(50))));
+    }
+
     #[test]
     fn one_table_of_a_name_lives_at_each_moment() {
-        let empty =
-            r#"{"cluster": "", "incarnation": "0000000000000001", "number": 0, "shards": [], "lives": [], "tables": [], "settings": {}}"#;
-        let mut document: ClusterDocument = serde_json::from_str(empty).expect("it is a document");
+        let mut document = empty();
         let versions: [(u64, &[TableState]); 4] = [(10, &[Staged]), (20, &[Serving]), (30, &[Serving, Staged]), (15, &[Closing, Serving])];
         for (now_ms, states) in versions {
             let table = |(id, &state)| Table { id: TableId(id), name: "features".into(), state, shards: vec![], load: None };
