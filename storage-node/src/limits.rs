@@ -231,6 +231,9 @@ pub const CLOSING_MILLIS_MAX: u64 = COMMAND_DEADLINE_MILLIS + 1_000;
 /// How long tablets may be flushed before the process ends, in milliseconds. The log has what is not flushed.
 pub const LAST_FLUSH_MILLIS_MAX: u64 = 20_000;
 
+/// How long a node without peers waits for its last writes to be archived, in milliseconds. Its tablets are flushed meanwhile.
+pub const LAST_UPLOAD_MILLIS_MAX: u64 = 8_000;
+
 /// From how long on an fsync of the log is told as slow, in microseconds: as long as the shortest election timeout.
 pub const SLOW_SYNC_MICROS: u64 = 500_000;
 
@@ -500,7 +503,7 @@ pub const START_PROGRESS_MILLIS: u64 = 5_000;
 pub const START_SILENCE_MILLIS_MAX: u64 = 120_000;
 
 /// How long it pauses between two plans of a restore that it has yet to publish, in milliseconds. The old node is silent for the last 60 s before a
-/// takeover, so this leaves 50 s for a plan.
+/// takeover, so a plan that takes up to 25 s sees all that it wrote.
 pub const RESTORE_REPLAN_MILLIS: u64 = 10_000;
 
 /// How often a standalone node looks at the state of its archive, in milliseconds.

@@ -158,6 +158,8 @@ pub(crate) struct Node {
     pub host: HostHandle,
     /// The table of users that are bound to none; empty for the default table.
     pub default_table: bytes::Bytes,
+    /// Whether clients are let in only once the users have been read from the data.
+    pub awaits_users: bool,
     sizes: Sizes,
     tablets: Arc<RocksTabletStore>,
     peers: Peers,
@@ -187,6 +189,7 @@ impl Node {
         Ok(Node {
             host,
             default_table,
+            awaits_users: false,
             sizes,
             tablets,
             peers,
@@ -246,7 +249,11 @@ impl Node {
         });
         for (listener, port) in [(plain, Port::Plain), (cluster, Port::Cluster)] {
             let (router, node, is_closing) = (router.clone(), node.clone(), self.closing.subscribe());
+            let awaits_users = self.awaits_users;
             self.tasks.spawn(async move {
+                if awaits_users {
+                    shared::until_learned(&node, &router).await;
+                }
                 server::serve(listener, port, router, node, is_closing).await;
                 Ok(())
             });

@@ -56,15 +56,19 @@ async fn serve(arguments: &Arguments, config: Config) -> Result<(), Failure> {
         found = director.found() => found?,
         failure = until_outdated(&config, restoring) => return Err(failure),
     }
-    director.raise_level(level).await?;
+    let is_raised = director.raise_level(level).await?;
     match founding.as_ref().filter(|founding| founding.is_scratch()) {
         Some(copy) => describe_copy(copy),
-        None => describe_level(level),
+        None if is_raised => describe_level(level),
+        // The folder must serve while its bucket is down.
+        None if archived.is_some() => tracing::warn!("feature level {level} takes effect when the bucket records it"),
+        None => return Err(format!("feature level {level} does not take effect: check that the disk is not full").into()),
     }
     if archived.is_some() {
         node.run_beside(director.keep_archive());
     }
     node.default_table = arguments.table.clone().filter(|table| table != "default").unwrap_or_default().into();
+    node.awaits_users = founding.as_ref().is_some_and(|founding| founding.first.parent.is_some());
     node.serve_clients(&config, plain, cluster, Path::new(""))?;
     tracing::info!(data = %config.data_dir.display(), redis = %plain_at, redis_cluster = %cluster_at, "ready to accept connections");
     node.until_stopped().await

@@ -15,7 +15,8 @@ use strata_engine::tier::{
     limits::{BEAT_PERIOD_MS, BEAT_PERIODS_WATCHED},
 };
 use strata_node_api::{
-    ArchiveClaim, ArchiveReport, ClaimState, NodeAddress, ObjectProblem, OrderKind, Report, RestoreState, ShardReport, ShardRole,
+    ArchiveClaim, ArchiveReport, ClaimState, NodeAddress, ObjectProblem, OrderKind, ProblemClass, Report, RestoreState, ShardReport,
+    ShardRole,
 };
 
 /// What the flags say beside the archive.
@@ -122,6 +123,14 @@ impl Founder {
         self.conflict(archive)
             .or_else(|| Some(format!("cannot archive: {}{refuses}", archive.problem.as_ref()?.message)))
             .or_else(|| Some(format!("cannot upload a checkpoint: {}", checkpoint()?.message)))
+            .or_else(|| report.problems.iter().find(|found| found.class == ProblemClass::ArchiveFailing).map(|found| found.message.clone()))
+    }
+
+    /// The orders for shards that have no checkpoint after a restart. Until the first one the interval counts from the start of the process, so a
+    /// node that restarts every few hours would never make it.
+    pub fn first_checkpoints(&self, report: &Report) -> Vec<OrderKind> {
+        let lacks_one = |shard: &&ShardReport| !self.has_published && shard.checkpoint.is_none() && shard.checkpointing.is_none();
+        report.shards.iter().filter(lacks_one).map(|shard| OrderKind::Checkpoint { shard: shard.shard, not_before_millis: 1 }).collect()
     }
 
     /// The order to remove what is older than the retention, at `now_ms` since the Unix epoch.

@@ -39,6 +39,12 @@ impl<T> Host<T> {
         Departure { leaders, flushes, awaits_last_flush: self.leaving.is_some_and(|leaving| !leaving.has_begun_last_flush) }
     }
 
+    /// How many led shards have writes that the open archive lacks.
+    pub fn unarchived_shards(&self) -> usize {
+        let is_open = self.tier.as_ref().is_some_and(|tier| tier.open.is_some());
+        self.replicas.values().filter(|replica| is_open && replica.is_serving() && replica.archived.index < replica.last_write).count()
+    }
+
     /// By the tick: whether anybody could take over what is still led here. Where all others are gone, too, nobody is waited for.
     pub(super) fn watch_departure(&mut self) {
         let Some(leaving) = self.leaving else { return };

@@ -60,6 +60,11 @@ impl Leaver {
         self.tell(|| Event::FlushTablets).await;
         let last = deadline::after(Duration::from_millis(limits::LAST_FLUSH_MILLIS_MAX));
         let is_flushed = async || matches!(self.departure().await, Departure { flushes: 0, awaits_last_flush: false, .. });
+        // In a cluster the next leaders upload the rest.
+        let is_archived = async || !is_alone || self.host.look(Host::unarchived_shards).await.is_none_or(|shards| shards == 0);
+        if !until(deadline::after(Duration::from_millis(limits::LAST_UPLOAD_MILLIS_MAX)), is_archived).await {
+            tracing::error!("the last writes are not in the archive: keep the data folder, and start the node again when the bucket works");
+        }
         let flushed = until(last, is_flushed).await;
         tracing::info!(closed, flushed, "client connections closed, exiting");
     }

@@ -183,10 +183,18 @@ pub async fn keep(node: &NodeView, router: &Router) -> Result<(), ErrorReply> {
     result
 }
 
-/// Asks the cluster what it has.
-async fn learn(node: &NodeView, router: &Router) {
+/// Returns once the users are those of the cluster. A restored folder has them in its data, and not yet in its file.
+pub async fn until_learned(node: &NodeView, router: &Router) {
+    let mut beat = interval(Duration::from_millis(limits::START_LOOK_MILLIS));
+    while !learn(node, router).await {
+        beat.tick().await;
+    }
+}
+
+/// Asks the cluster what it has; whether that counts here now.
+async fn learn(node: &NodeView, router: &Router) -> bool {
     let asked = node.shared.known().changes;
-    let Some((users, notifications)) = shared::texts(router.route(Port::Plain, shared::read_call()).await) else { return };
+    let Some((users, notifications)) = shared::texts(router.route(Port::Plain, shared::read_call()).await) else { return false };
     // The file first: a node that is killed now must not come back with older users than clients have met here.
     let is_new = |known: &Known| known.changes == asked && known.filed != users;
     if is_new(&node.shared.known()) {
@@ -198,7 +206,7 @@ async fn learn(node: &NodeView, router: &Router) {
     let (before, now) = {
         let mut known = node.shared.known();
         if known.changes != asked {
-            return;
+            return false;
         }
         let before = known.made.clone();
         if known.users != users {
@@ -213,6 +221,7 @@ async fn learn(node: &NodeView, router: &Router) {
     }
     // A host that is busy hears of it the next time.
     let _ = node.host.offer(Input::Event(Event::Notifications(node.shared.notifications())));
+    true
 }
 
 /// Ends the connections of deleted users, and those that listen of users whose permissions changed: they send no command that could be refused.

@@ -77,21 +77,21 @@ impl Director {
                 None if said_ms.take().is_some() => tracing::info!("the archive works again"),
                 _ => {}
             }
-            if let Some(order) = self.founder.trim(now.wall_ms, &report) {
+            for order in self.founder.trim(now.wall_ms, &report).into_iter().chain(self.founder.first_checkpoints(&report)) {
                 // One that is refused is given again at the next look.
                 self.ask(order).await?;
             }
         }
     }
 
-    /// Returns once the catalog has this level, or a higher one.
-    pub async fn raise_level(&self, level: FeatureLevel) -> Result<(), Failure> {
+    /// Whether the catalog has this level, or a higher one, in time.
+    pub async fn raise_level(&self, level: FeatureLevel) -> Result<bool, Failure> {
         let mut routes = self.host.routes.clone();
         let raised = async {
             loop {
                 let current = Catalog::clone(routes.borrow_and_update().catalog());
                 if current.feature_level >= level {
-                    return Ok(());
+                    return Ok(true);
                 }
                 let catalog = Catalog { version: current.version + 1, feature_level: level, ..current };
                 // Other refusals pass: the shard has yet to apply its log, which may hold a raise of an earlier start.
@@ -101,13 +101,7 @@ impl Director {
                 let _ = timeout(ORDER_AGAIN, routes.changed()).await;
             }
         };
-        let waited = timeout(RAISED, raised).await;
-        waited.map_err(|_| {
-            format!(
-                "feature level {level} is not in effect after {} s: check that the disk is not full, and that the bucket works",
-                RAISED.as_secs()
-            )
-        })?
+        timeout(RAISED, raised).await.unwrap_or(Ok(false))
     }
 
     async fn ask(&self, order: OrderKind) -> Result<Answer, Failure> {

@@ -1,6 +1,7 @@
 //! `--path`: a standalone node that archives, and restores itself.
 
 use super::{START_DEADLINE, Site, bucket, only_read};
+use rustix::process::Signal;
 use std::{path::Path, process::Command};
 use strata_base::rfc3339;
 use strata_e2e::{
@@ -160,5 +161,34 @@ fn a_folder_with_data_gets_an_archive() -> Result<(), Failure> {
         let mut look = Site::new(parent, "look")?;
         look.start(&bucket(ground, "--from added")).await?;
         look.expect(&[("DBSIZE", "3"), ("GET b", "2"), ("GET count", "2")]).await
+    })
+}
+
+#[test]
+fn a_clean_stop_archives_the_last_write_and_a_copy_keeps_the_stored_password() -> Result<(), Failure> {
+    let name = "a_clean_stop_archives_the_last_write_and_a_copy_keeps_the_stored_password";
+    play_archived(name, Options::one_node(1), async |scene, ground| {
+        let (flags, parent) = (bucket(ground, "--path alone"), scene.cluster.folder());
+        let (mut node, mut copy) = (Site::new(parent, "node")?, Site::new(parent, "copy")?);
+        node.start(&flags).await?;
+        node.expect(&[("SET first 1", "OK"), ARCHIVED]).await?;
+        node.start(&flags).await?;
+        wait::until(START_DEADLINE, "a restart brings the first checkpoint", async || {
+            let keys = ground.store.keys("alone").map_err(|failure| failure.to_string())?;
+            keys.iter().any(|key| key.contains("/file/")).then_some(()).ok_or_else(|| format!("{keys:?}"))
+        })
+        .await?;
+        node.expect(&[("SET last 2", "OK"), ("ACL SETUSER default resetpass >secret", "OK")]).await?;
+        node.ward.as_ref().map(|ward| ward.signal(Signal::TERM)).transpose()?;
+        node.until_said("exiting").await?;
+
+        copy.launch(&bucket(ground, "--from alone"))?;
+        // This client is there before the node is ready.
+        wait::until(START_DEADLINE, "the copy answers", async || match copy.client().ask(redis::cmd("GET").arg("last")).await {
+            Err(error) if !error.contains("NOAUTH") => Err(error),
+            answer => Ok(Failure::unless(answer.is_err(), || format!("without a password GET gives {answer:?}"))),
+        })
+        .await??;
+        copy.expect(&[("AUTH secret", "OK"), ("GET last", "2")]).await
     })
 }
