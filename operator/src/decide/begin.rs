@@ -13,7 +13,7 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strata_base::{IncarnationId, SlotRange};
-use strata_crds::{ClusterPhase, ErrorClass, KVClusterStatus, Slots};
+use strata_crds::{AddingArchive, ClusterPhase, ErrorClass, KVClusterStatus, Slots};
 use strata_engine::tier::documents::{Document, ParentReference, TableDocument};
 use strata_founding::{Beginning, STANDALONE, first_document, gaps};
 use strata_node_api::{NodeState, Report};

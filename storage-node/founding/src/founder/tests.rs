@@ -103,7 +103,7 @@ impl Process<'_> {
 }
 
 /// A report with a shard, from the fixtures of reports.
-fn sample(text: &str) -> Report {
+fn sample(text: &'static str) -> Report {
     let reports = strata_golden::fixture(text).map(|(text, _)| serde_json::from_str::<Report>(text).expect("it is a report"));
     reports.into_iter().find(|report| !report.shards.is_empty()).expect("one has a shard")
 }
