@@ -179,6 +179,7 @@ fn cannot_restore(path: &str, error: &PlanError) -> String {
                 "{path} has a file OWNER but no finished archive: wait for its writer, choose another path, or run remove-archive"
             );
         }
+        PlanError::Unfinished { .. } => "",
         _ if matches!(error.class(), "Damaged" | "Missing") => {
             "; put the object back, or copy an earlier state with --from and --at; verify-bucket lists all damage"
         }
