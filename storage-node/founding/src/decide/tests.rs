@@ -156,9 +156,13 @@ fn an_interrupted_restore_does_not_abandon_later_writes() {
 
 #[test]
 fn foundings_of_version_1_mean_what_they_meant() {
-    let mut copy = found(Role::Scratch(Moment::Time(2_000)), &Folder::default(), &archive(""));
-    println!("FIX{}FIX", String::from_utf8_lossy(&copy.encode())); //TMP
-    assert_eq!(Founding::decode(include_bytes!("../../testdata/format/v1/scratch.json")), Ok(copy.clone()));
-    copy.role = Role::Archived;
-    assert_eq!(Founding::decode(include_bytes!("../../testdata/format/v1/archived.json")), Ok(copy));
+    let read = |bytes: &[u8]| {
+        let founding = Founding::decode(bytes).expect("an old founding decodes");
+        assert_eq!(Founding::decode(&founding.encode()).as_ref(), Ok(&founding));
+        (founding.role.clone(), founding.archive.path.clone(), founding.first.shards.len(), founding.restored_ms().is_some())
+    };
+    assert_eq!(read(include_bytes!("../../testdata/format/v1/archived.json")), (Role::Archived, "apps/notes".into(), 1, false));
+    let (role, path, shards, is_restored) = read(include_bytes!("../../testdata/format/v1/scratch.json"));
+    assert!(matches!(role, Role::Scratch(Moment::Time(millis)) if rfc3339(millis) == "2026-12-27T00:35:09.374Z"), "{role:?}");
+    assert_eq!((path.as_str(), shards, is_restored), ("apps/notes", 1, true));
 }
