@@ -3107,6 +3107,7 @@ spec:
               addingArchive:
                 description: How far an archive is that was added to a running cluster.
                 enum:
+                - Possible
                 - Pending
                 - Uploading
                 nullable: true
@@ -3686,8 +3687,11 @@ spec:
           message: 'spec.storage.size is below the size that the volumes have, which cannot shrink: set at least status.volumeSize'
           rule: self.spec.storage.size == oldSelf.spec.storage.size || !has(self.status) || !has(self.status.volumeSize) || !isQuantity(self.spec.storage.size) || !isQuantity(self.status.volumeSize) || quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0
         - fieldPath: .spec.archive
+          message: 'spec.archive cannot be added before status.addingArchive is Possible: upgrade the operator and all nodes, and wait until they respond; if these volumes had an archive before, create a new cluster and load the data into it'
+          rule: '!has(self.spec.archive) || has(oldSelf.spec.archive) || !(has(oldSelf.status) && has(oldSelf.status.incarnation)) || (has(oldSelf.status) && has(oldSelf.status.addingArchive) && oldSelf.status.addingArchive != ''Uploading'')'
+        - fieldPath: .spec.archive
           message: 'spec.archive cannot be removed once archiving has begun: create a new cluster and load the data into it'
-          rule: has(self.spec.archive) || !has(oldSelf.spec.archive) || (has(oldSelf.status) && has(oldSelf.status.addingArchive) && oldSelf.status.addingArchive == 'Pending')
+          rule: has(self.spec.archive) || !has(oldSelf.spec.archive) || (has(oldSelf.status) && has(oldSelf.status.addingArchive) && oldSelf.status.addingArchive != 'Uploading')
     served: true
     storage: true
     subresources:
