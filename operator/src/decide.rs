@@ -73,7 +73,9 @@ pub fn decide(seen: &Observation) -> Decision {
     let seen = &*versions::without_old_nodes(seen);
     // First, since pods mount them.
     let (step, waiting) = certificates::next(seen);
-    let mut acts = step.map(Act::Certificates).into_iter().chain(access::acts(seen)).chain(objects(seen)).chain(stuck(seen)).collect();
+    let objects = objects(seen);
+    let is_template_changing = is_template_changing(seen, &objects);
+    let mut acts = step.map(Act::Certificates).into_iter().chain(access::acts(seen)).chain(objects).chain(stuck(seen)).collect();
     let held = access::hold_back(seen, &mut acts);
     let mut decision = Decision { acts, status: status::begin(seen), look_again: SOON };
     decision.status.waiting.extend(waiting.into_iter().chain(held));
@@ -94,6 +96,10 @@ pub fn decide(seen: &Observation) -> Decision {
             hold_epoch(seen, state.clone(), &mut decision);
         }
         Ok(Some(state)) => go_on(seen, state, &mut decision),
+    }
+    // No pod counts as outdated yet, and the new generation must not look rolled out.
+    if is_template_changing && decision.status.phase == ClusterPhase::Running {
+        decision.status.waiting.push("waiting for the StatefulSets to take the new settings".to_owned());
     }
     volumes::tell(seen, &mut decision.status);
     access::tell(seen, &mut decision.status);
@@ -160,6 +166,12 @@ fn unwanted(seen: &Observation, wanted: &[DynamicObject]) -> Vec<Act> {
 fn are_sets_current(seen: &Observation, wanted: &[DynamicObject]) -> bool {
     let mut sets = wanted.iter().filter(|object| object.types.as_ref().is_some_and(|types| types.kind == "StatefulSet")).peekable();
     sets.peek().is_some() && sets.all(|set| seen.has_applied(set)) && !seen.sets.values().any(|set| set.is_unobserved || set.is_going)
+}
+
+/// Whether this pass changes a StatefulSet, or its controller has not seen an earlier change yet.
+fn is_template_changing(seen: &Observation, acts: &[Act]) -> bool {
+    let is_set = |object: &DynamicObject| object.types.as_ref().is_some_and(|types| types.kind == "StatefulSet");
+    acts.iter().any(|act| matches!(act, Act::Apply(object) if is_set(object))) || seen.sets.values().any(|set| set.is_unobserved)
 }
 
 /// How many pods others may take away. Before a cluster serves nobody knows what its volumes hold.
