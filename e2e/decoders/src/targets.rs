@@ -56,6 +56,7 @@ pub static TARGETS: &[Target] = &[
     bucket::CHILDREN,
     bucket::CLUSTERS,
     bucket::CHECKPOINTS,
+    bucket::OUTLINES,
     bucket::OBJECT_NAMES,
     peer::ENVELOPES,
     peer::FORWARD_REQUESTS,

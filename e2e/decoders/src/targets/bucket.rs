@@ -8,7 +8,7 @@ use crate::{
 };
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
+use strata_base::{Epoch, FeatureLevel, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 use strata_engine::tier::{
     Cut, Entry, Place,
     documents::{
@@ -16,7 +16,8 @@ use strata_engine::tier::{
         MemberDocument, Origin, OwnedIncarnation, Owner, ParentReference, Retention, ShardDocument, TableDocument,
     },
     layout::{FileKind, Layout, LifeId, Name, ObjectId},
-    log_object::{self, LogPlace, Run, TAIL_BYTES},
+    log_object::{self, LogPlace, Run, RunSummary, TAIL_BYTES},
+    restore::{Outline, Plan, RunPlace, ShardPlan, Step},
     segment::{self, SegmentWriter},
 };
 
@@ -86,6 +87,14 @@ pub(super) const CHECKPOINTS: Target = Target {
     sources: &["storage-node/engine/src/tier/documents.rs", "storage-node/engine/src/tier/documents/checkpoint.rs"],
     play: document::<CheckpointDocument>,
     samples: || vec![("two_files", checkpoint().encode().to_vec())],
+};
+
+pub(super) const OUTLINES: Target = Target {
+    name: "outlines",
+    from: "the operator, within an order to restore",
+    sources: &["storage-node/engine/src/tier/restore/outline.rs"],
+    play: |bytes| steady(bytes, |bytes| Outline::from_text(str::from_utf8(&bytes).ok()?), |outline| outline.to_text().into()),
+    samples: || vec![("checkpoint_and_log", Outline::of(&plan()).to_text().into_bytes())],
 };
 
 pub(super) const OBJECT_NAMES: Target = Target {
@@ -230,6 +239,29 @@ fn parent() -> ParentReference {
         path: Layout::new("default/shop").expect("it is a path"),
         incarnation: IncarnationId(1),
     }
+}
+
+fn plan() -> Plan {
+    let (base, hlc) = (checkpoint(), Hlc::from_millis(1_700_000_000_000));
+    let (shard, Cut { fork_epoch, index, term, .. }) = (base.shard, base.at);
+    let (first, last, first_term, last_term) = (index + 1, index + 9, term, term);
+    let run = RunSummary {
+        shard,
+        fork_epoch,
+        first,
+        last,
+        first_term,
+        last_term,
+        first_hlc: hlc,
+        last_hlc: hlc,
+        offset: 8,
+        length: 90,
+        crc32: 7,
+    };
+    let place = RunPlace { at: parent(), object: LogPlace { incarnation: IncarnationId(1), life: LifeId(11), seq: 20 }, run: 0 };
+    let (steps, cut) = (vec![Step { place, last_seq: 23, run, from: first, to: last }], Cut { fork_epoch, index: last, term, hlc });
+    let shard = ShardPlan { shard, table: TableId::DEFAULT, slots: SlotRange::ALL, base: Some((parent(), base)), steps, cut, gap: None };
+    Plan { parent: parent(), shards: vec![shard], tables: vec![TableDocument::default()], feature_level: FeatureLevel::NEWEST, end: hlc }
 }
 
 fn owner() -> Owner {
