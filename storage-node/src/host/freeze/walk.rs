@@ -25,7 +25,10 @@ use std::{
     mem::take,
     sync::Arc,
 };
-use strata_base::{Hlc, IncarnationId, ShardId};
+use strata_base::{
+    Hlc, IncarnationId, ShardId,
+    planted::{Mistake, planted},
+};
 use strata_engine::{
     objects::Request,
     tier::{
@@ -261,7 +264,7 @@ impl Walk {
         let looked = take(&mut batch.last_look);
         pacer.refund(paid_bytes);
         pacer.spend(looked.cost_bytes);
-        self.number_min = self.number_min.max(looked.number);
+        self.number_min = self.number_min.max(looked.number.saturating_sub(planted(Mistake::SegmentNumberReused).into()));
         if self.knows_segments {
             self.stage = Stage::Filling(Box::new(batch));
             return;
@@ -285,7 +288,9 @@ impl Walk {
 
     /// Moves the position behind a batch whose values are in the bucket.
     fn pass(&mut self, batch: Packed, steps: VecDeque<Upkeep>) -> Stage {
-        self.census.add_passed(batch.live);
+        if batch.next.is_none() || !planted(Mistake::SegmentDetachedInUse) {
+            self.census.add_passed(batch.live);
+        }
         self.failure = None;
         let then = if batch.next.is_some() { Then::NextBatch } else { Then::Detach };
         self.position = batch.next.unwrap_or_default();
