@@ -8,8 +8,10 @@
 //! What a seed plays follows from the seed alone ([`Story::of`]), so `SEED=…` repeats it. One seed in twenty is played twice, and must be the same run.
 
 mod kept;
+mod mutants;
 
 pub use kept::{Shelf, replay, schedules, stands, tell};
+pub use mutants::planted;
 
 use crate::{
     checker,
@@ -18,17 +20,16 @@ use crate::{
     say::say,
 };
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     panic,
     path::Path,
     sync::{
         Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicBool, Ordering},
     },
     thread,
     time::{Duration, Instant},
 };
-use strata_base::planted::CAN_PLANT;
 
 /// One seed of so many is played a second time.
 const PLAYED_TWICE: u64 = 20;
@@ -182,62 +183,6 @@ fn is_linearizable(name: &str, played: &Played, folder: &Path) -> Result<(), Vio
     drop(std::fs::remove_file(&path));
     drop(std::fs::remove_file(path.with_extension("verdict")));
     Ok(())
-}
-
-/// Looks for every planted mistake, plays the same seeds without any as a control, and plays the schedules that were kept for mistakes of the nodes.
-/// Whether all were found, nothing else, and what was kept is as it says.
-pub fn planted(mistakes: &[Planted], seeds: Seeds) -> Result<bool, Failure> {
-    silence_panics();
-    checker::prepare()?;
-    let mut found = Vec::new();
-    for mistake in mistakes {
-        found.push(find(*mistake, seeds)?);
-    }
-    let control = control(Seeds { count: found.iter().flatten().copied().max().unwrap_or(1), ..seeds })?;
-    let (sought, hit) = (found.len(), found.iter().flatten().count());
-    let middle = median(found.iter().flatten().copied());
-    let are_kept_well = !CAN_PLANT || kept::rules_stand()?;
-    say(format!("planted: mistakes={sought} found={hit} seeds_median={middle} control_violations={control}"));
-    Ok(hit == sought && control == 0 && are_kept_well)
-}
-
-/// How many seeds it took to find a mistake, if it was found.
-fn find(mistake: Planted, seeds: Seeds) -> Result<Option<u64>, Failure> {
-    let begun = Instant::now();
-    let folder = tempfile::tempdir().map_err(Failure::of("make a folder for histories"))?;
-    let finds: Mutex<BTreeMap<u64, Check>> = Mutex::default();
-    Pace::new(seeds).over(|seed| {
-        let run = Story::for_mistake(Some(mistake), seed).run(seed, Some(mistake));
-        let outcome = judge(&format!("{seed}"), &run, folder.path());
-        let mut finds = finds.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Err(violation) = outcome {
-            finds.insert(seed.wrapping_sub(seeds.first) + 1, violation.check);
-        }
-        finds.is_empty()
-    })?;
-    let finds = finds.into_inner().unwrap_or_else(PoisonError::into_inner);
-    let (name, seconds) = (mistake.name(), begun.elapsed().as_secs_f64());
-    match finds.first_key_value() {
-        Some((nth, check)) => say(format!("planted {name} found=yes checker={} seeds={nth} seconds={seconds:.1}", check.name())),
-        None => say(format!("planted {name} found=no checker=none seeds={} seconds={seconds:.1}", seeds.count)),
-    }
-    Ok(finds.first_key_value().map(|(nth, _)| *nth))
-}
-
-/// How many of the same seeds break a promise when nothing is planted.
-fn control(seeds: Seeds) -> Result<u64, Failure> {
-    let folder = tempfile::tempdir().map_err(Failure::of("make a folder for histories"))?;
-    let violations = AtomicU64::new(0);
-    Pace::new(seeds).over(|seed| {
-        for story in [Story::Trouble, Story::Loss] {
-            if let Err(violation) = judge(&format!("{seed}"), &story.run(seed, None), folder.path()) {
-                violations.fetch_add(1, Ordering::Relaxed);
-                say(format!("planted: seed {seed}, {story:?}, breaks a promise with nothing planted: {violation}"));
-            }
-        }
-        true
-    })?;
-    Ok(violations.into_inner())
 }
 
 /// How far a run over seeds is.
