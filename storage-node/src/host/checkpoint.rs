@@ -248,7 +248,9 @@ impl<T> Host<T> {
         }
         let keeper = last_document(replica).and_then(|last| keeper_of(replica, &last)).unwrap_or(own);
         let progress = Checkpointing { done_bytes: 0, total_bytes: 0, problem: None };
-        let asking = Asking { keeper, min_index: replica.applied.index, ask_ms: 0, trusted_ms: monotonic_ms, progress };
+        // Followers may have applied writes that a leader with a slow disk has only proposed.
+        let min_index = replica.last_place.map_or(0, |place| place.index).max(replica.applied.index);
+        let asking = Asking { keeper, min_index, ask_ms: 0, trusted_ms: monotonic_ms, progress };
         checkpoints.runs.insert(shard, Run { number: next_number(replica), covers_ms: now_ms, stage: Stage::Asking(asking) });
     }
 
