@@ -39,7 +39,7 @@ async fn serve(arguments: &Arguments, config: Config) -> Result<(), Failure> {
     // Before anything is written: a second node by mistake finds the port taken, and leaves no folder behind.
     let (plain, cluster) = (listen("--port", config.listen.plain).await?, listen("--cluster-port", config.listen.cluster).await?);
     let (plain_at, cluster_at) = (plain.local_addr()?, cluster.local_addr()?);
-    let Opened { disk, incarnation, founding, level } = folder::open(arguments, &config, &sizes).await?;
+    let Opened { disk, incarnation, founding, has_moved, level } = folder::open(arguments, &config, &sizes).await?;
     let identity = disk.identity.clone();
     let mut node = Node::start(&config, sizes, disk, None)?;
     // A client that hears an empty host takes the address that it connected to.
@@ -55,6 +55,9 @@ async fn serve(arguments: &Arguments, config: Config) -> Result<(), Failure> {
         failure = node.failure() => return Err(failure),
         found = director.found() => found?,
         failure = until_outdated(&config, restoring) => return Err(failure),
+    }
+    if let Some(founding) = archived.filter(|_| has_moved && !arguments.settings().serves_unarchived) {
+        folder::store_founding(&config.data_dir, founding)?;
     }
     let is_raised = director.raise_level(level).await?;
     match founding.as_ref().filter(|founding| founding.is_scratch()) {
@@ -97,6 +100,9 @@ fn introduce(arguments: &Arguments, config: &Config) {
             "standalone node: one copy of the data, on this disk only; it is not replicated and not archived. Add --path, or deploy a KVCluster, for \
              data that must outlive this machine"
         ),
+        Some((Role::Archived, path)) if arguments.settings().serves_unarchived => {
+            tracing::warn!("standalone node: with --serve-unarchived, writes may never reach {path}")
+        }
         Some((Role::Archived, path)) => {
             tracing::info!("standalone node: the data is not replicated; it is on this disk, and archived to {path}")
         }
@@ -125,7 +131,7 @@ fn describe_copy(copy: &Founding) {
     let state = copy.restored_ms().filter(|ms| *ms > 0).map_or("before its first write".to_owned(), |ms| format!("as of {}", rfc3339(ms)));
     tracing::info!(shards = first.shards.len(), tables = tables.join(","), "this is a copy of {path} {state}");
     tracing::warn!(
-        "cold values are still read from {path}: once its retention deletes them, commands that need them fail with COLDUNAVAILABLE"
+        "cold values are still read from {path}, if it has any: once its retention deletes them, commands that need them fail with COLDUNAVAILABLE"
     );
     tracing::warn!("keys expire by today's clock: those that have expired since are gone");
     if first.shards.iter().any(|shard| shard.slots != SlotRange::ONE) {

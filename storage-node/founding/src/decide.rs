@@ -56,7 +56,7 @@ pub enum Decision {
     Read,
     /// Store a new founding, and follow it.
     Found(Beginning),
-    /// Follow this founding. Store it first if the folder has another one: the archive may have moved.
+    /// Follow this founding. It differs from the folder's if the archive has moved.
     Resume(Box<Founding>),
 }
 
@@ -109,6 +109,16 @@ fn resume(wish: Option<&Wish>, folder: &Folder, founding: &Founding, finding: Op
     if is_restoring && !founding.is_scratch() {
         let Some(finding) = finding else { return Ok(Decision::Read) };
         is_current(founding, finding, &folder.name)?;
+    }
+    // A folder serves while its own bucket is down. Another bucket may be a typo, and must answer first.
+    if folder.is_published && wish.archive != founding.archive {
+        let Some(finding) = finding else { return Ok(Decision::Read) };
+        if finding.owner.as_ref().is_none_or(|owner| owner.incarnation != founding.first.incarnation) {
+            let (ArchivePlace { store, bucket, .. }, name, flags) = (&wish.archive, &folder.name, founding.flags());
+            return Err(format!(
+                "bucket {bucket} at {store} does not hold the current archive of the data folder {name}: copy the archive there, or start with {flags}"
+            ));
+        }
     }
     Ok(Decision::Resume(Box::new(Founding { archive: wish.archive.clone(), ..founding.clone() })))
 }
@@ -201,7 +211,7 @@ fn check(wish: &Wish, plan: &PlannedRestore) -> Result<(), String> {
         }
         // The state before the first write is a true one, but whoever asks for it has mistyped a date.
         if plan.last_write.millis() == 0 {
-            return Err(format!("the archive {path} has no write before {wanted}: choose a later time"));
+            return Err(format!("the archive {path} has no write before {wanted}: choose a later time, or leave --at out"));
         }
     }
     match plan.shards.iter().find(|shard| shard.gap.is_some()).filter(|_| *moment != Moment::Latest) {

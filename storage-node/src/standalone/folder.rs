@@ -31,6 +31,8 @@ pub(super) struct Opened {
     pub incarnation: IncarnationId,
     /// None without a bucket.
     pub founding: Option<Founding>,
+    /// Whether the founding names another bucket than the stored one. It is stored once the node has accepted that bucket.
+    pub has_moved: bool,
     /// The feature level that it is to have.
     pub level: FeatureLevel,
 }
@@ -68,8 +70,9 @@ pub(super) async fn open(arguments: &Arguments, config: &Config, sizes: &Sizes) 
         announce(wish, beginning);
         founding = Some(Founding::new(wish, store, incarnation, beginning, current.unwrap_or(level)));
     }
-    if let Some(founding) = founding.as_ref().filter(|founding| Some(*founding) != folder.founding.as_ref()) {
-        store_founding(data, founding).map_err(|error| format!("cannot write {}: {error}", data.join(FOUNDING).display()))?;
+    let (is_new, has_moved) = (founding != folder.founding, founding != folder.founding && folder.is_published);
+    if let Some(founding) = founding.as_ref().filter(|_| is_new && !has_moved) {
+        store_founding(data, founding)?;
     }
     // These are stored together with the membership, so a first start that is interrupted leaves no folder that counts as an old one.
     if !folder.has_joined {
@@ -80,7 +83,7 @@ pub(super) async fn open(arguments: &Arguments, config: &Config, sizes: &Sizes) 
         }
     }
     disk.is_scratch = founding.as_ref().is_some_and(Founding::is_scratch);
-    Ok(Opened { disk, incarnation, founding, level })
+    Ok(Opened { disk, incarnation, founding, has_moved, level })
 }
 
 fn inspect(data: &Path, disk: &Disk) -> Result<Folder, Failure> {
@@ -110,13 +113,16 @@ fn open_new(config: &Config) -> Result<Disk, Failure> {
 }
 
 /// After a crash either the old or the new file is there, whole.
-fn store_founding(data: &Path, founding: &Founding) -> io::Result<()> {
-    let next = data.join(format!("{FOUNDING}.next"));
-    let mut file = File::create(&next)?;
-    file.write_all(&founding.encode())?;
-    file.sync_all()?;
-    fs::rename(&next, data.join(FOUNDING))?;
-    File::open(data)?.sync_all()
+pub(super) fn store_founding(data: &Path, founding: &Founding) -> Result<(), String> {
+    let (path, next) = (data.join(FOUNDING), data.join(format!("{FOUNDING}.next")));
+    let store = || {
+        let mut file = File::create(&next)?;
+        file.write_all(&founding.encode())?;
+        file.sync_all()?;
+        fs::rename(&next, &path)?;
+        File::open(data)?.sync_all()
+    };
+    store().map_err(|error| format!("cannot write {}: {error}", path.display()))
 }
 
 /// Plans the restore that a role asks for.
@@ -135,6 +141,9 @@ pub(super) async fn read_bucket(config: &Config, role: &Role, patience_millis: u
     };
     let (plan, survey) = read
         .map_err(|error| format!("cannot read bucket {bucket} at {endpoint}: {error}; check --endpoint, --bucket and the credentials"))?;
+    for ((_, key), what) in survey.damaged.iter().filter(|_| plan.is_ok()) {
+        tracing::warn!("{key} is damaged, but this state does not need it: {what}");
+    }
     Ok(Finding { plan: plan.map(|plan| PlannedRestore::of(plan, &survey)), owner: survey.owner })
 }
 

@@ -107,6 +107,7 @@ fn an_archived_folder_writes_only_to_its_own_archive() -> Result<(), Failure> {
             node.expect(&[("INCR count", count), ARCHIVED]).await?;
         }
         node.refuses(&elsewhere, &["does not hold the current archive", "older copy"]).await?;
+        node.refuses("", &["is archived", &ground.proxy.endpoint()]).await?;
         node.start(&format!("{elsewhere} --serve-unarchived")).await?;
         node.expect(&[("INCR count", "4"), ("WAITARCHIVED 300", "0")]).await?;
         node.until_said("does not hold the current archive").await?;

@@ -124,8 +124,8 @@ fn a_folder_keeps_its_role_and_its_archive() {
     for (role, finding, is_published, taken) in [
         (&copy, archive(""), false, vec![0]),
         (&own, archive(STANDALONE), false, vec![3]),
-        (&own, archive(STANDALONE), true, vec![3, 4]),
-        (&own, nothing(), true, vec![3, 4]),
+        (&own, archive(STANDALONE), true, vec![3]),
+        (&own, nothing(), true, vec![3]),
         (&own, nothing(), false, vec![3, 4, 5]),
     ] {
         let founding = found(role.clone(), &Folder::default(), &finding);
@@ -138,6 +138,19 @@ fn a_folder_keeps_its_role_and_its_archive() {
             }
         }
     }
+}
+
+#[test]
+fn only_a_bucket_that_the_folder_does_not_know_must_answer_before_the_start() {
+    let founding = found(Role::Archived, &Folder::default(), &nothing());
+    let folder = Folder { founding: Some(founding.clone()), is_published: true, ..plain() };
+    let (home, mut moved) = (wish(Role::Archived), wish(Role::Archived));
+    moved.archive.bucket = "another".into();
+    assert_eq!(decide(Some(&home), &folder, None, NOW_MS), Ok(Decision::Resume(Box::new(founding.clone()))));
+    assert_eq!(decide(Some(&moved), &folder, None, NOW_MS), Ok(Decision::Read));
+    let copied = Finding { owner: owned_by(STANDALONE).map(|owner| Owner { incarnation: OWN, ..owner }), ..nothing() };
+    let resumed = Founding { archive: moved.archive.clone(), ..founding };
+    assert_eq!(decide(Some(&moved), &folder, Some(&copied), NOW_MS), Ok(Decision::Resume(Box::new(resumed))));
 }
 
 #[test]
