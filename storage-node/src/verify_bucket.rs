@@ -30,6 +30,9 @@ const NAMED_MAX: usize = 50;
 /// What `--quick` leaves out.
 const NOT_CHECKED: &str = "the entries in log objects, cold values, older checkpoints and log, and unreferenced objects";
 
+/// What only `--deep` reads.
+const NOT_READ: &str = "the contents of checkpoint files and segments; --deep reads them";
+
 /// Which bucket to read, and how.
 #[derive(Args)]
 pub struct Arguments {
@@ -56,7 +59,7 @@ enum CannotRead {
     Settings(#[from] NoBucket),
     #[error("cannot start: {0}")]
     Start(#[from] std::io::Error),
-    #[error("cannot read the bucket: {0}")]
+    #[error("cannot read the bucket: {0}; check --endpoint, --bucket and the credentials")]
     Store(#[from] ObjectError),
 }
 
@@ -71,6 +74,11 @@ pub fn run(arguments: &Arguments, variables: impl Iterator<Item = (String, Strin
             } else {
                 as_text(&report, &settings, arguments.quick)
             };
+            if report.incarnations.is_empty() && report.damaged.is_empty() {
+                tell(&format!("there is no archive below {}: check --endpoint, --bucket and --path", settings.path));
+            } else if !arguments.deep {
+                tell(&format!("not read: {NOT_READ}"));
+            }
             let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
             if report.is_sound() && written.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
         }
