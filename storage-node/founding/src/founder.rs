@@ -163,8 +163,8 @@ impl Founder {
             RestoreState::Ready => return Ok(None),
             RestoreState::Failed { message, .. } => {
                 return Err(format!(
-                    "cannot restore {}: {message}; put the object back and start again, or copy an earlier state into another folder with --from and \
-                     --at; verify-bucket --deep lists all damage",
+                    "cannot restore {}: {message}; repair that and start again, or copy an earlier state into another folder with --from and \
+                     --at; verify-bucket --deep lists damaged objects",
                     self.path()
                 ));
             }
