@@ -249,8 +249,8 @@ impl Simulation {
             return Err(Check::Clock.says(format!("shard {shard} on node {node} lives {ahead} ms ahead of the true time")));
         }
         // Behind all slots lies what the shard knows of its segments.
-        let is_key = |key: &[u8]| key[0] != u8::MAX;
-        let metas = tablet.records(TabletFamily::Meta).iter().filter(|(key, _)| is_key(key)).count() as u64;
+        let mut metas = 0;
+        tablet.for_each_record(TabletFamily::Meta, |key, _| metas += u64::from(key[0] != u8::MAX));
         if metas != replica.keys {
             let counted = replica.keys;
             return Err(Check::Replicas.says(format!("shard {shard} on node {node} holds {metas} keys and counts {counted}")));
@@ -322,9 +322,11 @@ fn structure(tablet: &MemoryTablet, counts: &AllCounts) -> Result<(), String> {
 fn content(tablet: &MemoryTablet, replica: &ShardReport) -> Content {
     let mut hasher = DefaultHasher::new();
     let mut records = 0;
-    for (key, value) in TabletFamily::CONTENT.into_iter().flat_map(|family| tablet.records(family)) {
-        records += 1;
-        (&key[..], &value[..]).hash(&mut hasher);
+    for family in TabletFamily::CONTENT {
+        tablet.for_each_record(family, |key, value| {
+            records += 1;
+            (key, value).hash(&mut hasher);
+        });
     }
     let hash = hasher.finish();
     Content { hash, records, keys: replica.keys, expires: replica.expires, hlc: replica.hlc }

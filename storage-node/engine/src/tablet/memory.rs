@@ -33,6 +33,8 @@ pub struct MemoryTablet {
 struct State {
     now: Families,
     flushed: Families,
+    /// The size of `flushed` in bytes, once somebody has asked. Every report does.
+    flushed_bytes: Option<u64>,
     /// The batches since the last flush, and about as many bytes as they take.
     unflushed: Vec<Vec<TabletChange>>,
     unflushed_bytes: usize,
@@ -138,6 +140,11 @@ impl MemoryTablet {
     /// Every record, for comparison, whether it can be read or not.
     pub fn records(&self, family: TabletFamily) -> Vec<(Vec<u8>, Bytes)> {
         self.lock().now[family as usize].iter().map(|(key, value)| (key.clone(), value.clone())).collect()
+    }
+
+    /// Likewise, without a copy.
+    pub fn for_each_record(&self, family: TabletFamily, mut visit: impl FnMut(&[u8], &[u8])) {
+        self.lock().now[family as usize].iter().for_each(|(key, value)| visit(key, value));
     }
 
     fn at_once(&self, is_in_memory: bool) -> Moment {
@@ -355,7 +362,9 @@ impl Tablet for MemoryTablet {
     }
 
     fn file_bytes(&self) -> u64 {
-        self.lock().flushed.iter().flat_map(|family| family.iter()).map(|(key, value)| (key.len() + value.len()) as u64).sum()
+        let State { flushed, flushed_bytes, .. } = &mut *self.lock();
+        let records = flushed.iter().flat_map(|family| family.iter());
+        *flushed_bytes.get_or_insert_with(|| records.map(|(key, value)| (key.len() + value.len()) as u64).sum())
     }
 }
 
