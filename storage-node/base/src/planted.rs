@@ -151,7 +151,7 @@ mistakes! {
     ParentForgotten = "parent-forgotten",
     /// A restore begins from the oldest incarnation of a path, leaf or not.
     OldestForLeaf = "oldest-for-leaf",
-    /// A segment gets a number that another one has.
+    /// A new leader gives its first segment the number of the shard's last one.
     SegmentNumberReused = "segment-number-reused",
     /// The archive is trimmed up to the newest checkpoint, whatever must stay restorable.
     TrimmedTooFar = "trimmed-too-far",
@@ -159,7 +159,7 @@ mistakes! {
     BackupLogRemoved = "backup-log-removed",
     /// Segments are removed by the floor alone, whatever backups need.
     BackupSegmentsRemoved = "backup-segments-removed",
-    /// A segment counts as garbage though more was put into it since somebody looked.
+    /// A walk forgets what its earlier turns met, so a segment that keys need counts as garbage.
     SegmentDetachedInUse = "segment-detached-in-use",
     /// A value is frozen though somebody wrote to its key since it was looked at.
     FrozenOverWrite = "frozen-over-write",

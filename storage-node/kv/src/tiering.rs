@@ -398,7 +398,7 @@ pub fn freeze(view: &mut View<'_>, number: u32, segment: &Segment, values: &[Upl
 /// takes over the stub of another one: since then the segment can only have lost some, unless more was put into it, and that changes what is known of it.
 pub fn detach(view: &mut View<'_>, unneeded: &[(u32, Segment)]) -> Result<(), Failure> {
     for (number, seen) in unneeded {
-        if view.segment(*number)?.as_ref() == Some(seen) || planted(Mistake::SegmentDetachedInUse) {
+        if view.segment(*number)?.as_ref() == Some(seen) {
             view.put_segment(*number, &Segment { detached: view.hlc(), ..seen.clone() })?;
         }
     }
