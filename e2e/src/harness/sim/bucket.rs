@@ -386,7 +386,7 @@ impl Simulation {
         let too_much = if self.planted == Some(Planted::PromisesTooMuch) { 3_000 } else { 0 };
         let target_ms = promised.values().copied().max().unwrap_or(0).saturating_sub(self.draws.looks.u64(..20_000));
         let to_earlier = bucket.plan(now_ms, Target::Time(target_ms));
-        window::judge(bucket.store.inner(), &[Target::Latest, Target::Time(target_ms), plan.cuts()])?;
+        window::judge(bucket.store.inner(), &plan, target_ms, self.options.trouble_micros)?;
         if self.hand.floor_ms > 0 && target_ms >= self.hand.floor_ms {
             judge_trimmed(target_ms, &to_earlier, &bucket.plan_from_all(now_ms, Target::Time(target_ms)))?;
         }
