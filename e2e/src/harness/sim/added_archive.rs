@@ -32,7 +32,25 @@ impl Simulation {
             self.is_archive_whole = true;
             return self.tell("the archive that was added is complete");
         }
+        if let Err(violation) = self.judge_unfinished_archive() {
+            return self.breaks(violation);
+        }
         self.queue.after(100 * MILLI, Action::AddArchive);
+    }
+
+    /// Were all disks lost now, the restore would be refused, or have what the shards held before the archive.
+    fn judge_unfinished_archive(&self) -> Result<(), Violation> {
+        let (Some(added_ms), Some(bucket)) = (self.archive_added_ms, &self.bucket) else { return Ok(()) };
+        let Ok(plan) = plan_from(bucket.store.inner(), self.queue.now() / MILLI, Target::Latest) else { return Ok(()) };
+        for planned in plan.shards.iter().filter(|planned| planned.base.is_none()) {
+            let before = self.applied_writes.get(&planned.shard).and_then(|applied| applied.range(..added_ms).next_back());
+            if let Some((_, write)) = before.filter(|(_, write)| **write > planned.cut.hlc) {
+                let (shard, cut) = (planned.shard, planned.cut);
+                return Err(Check::Restore
+                    .says(format!("shard {shard} would be restored to {cut:?}, without the write {write} from before its archive")));
+            }
+        }
+        Ok(())
     }
 
     /// Whether a process of this node is configured with the bucket.
