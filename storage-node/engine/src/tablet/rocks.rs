@@ -28,6 +28,7 @@ use std::{
 use strata_base::ShardId;
 
 mod attached;
+mod blob_garbage;
 mod compaction;
 mod open_tablets;
 mod options;
@@ -257,6 +258,7 @@ struct RocksTablet {
     attachment: Option<Attachment>,
     /// Table files that still have a large whole filter; `None` until they were looked for.
     whole_filter_files: Mutex<Option<Vec<String>>>,
+    collects_blob_garbage: Mutex<bool>,
 }
 
 impl Drop for RocksTablet {
@@ -271,8 +273,19 @@ impl Drop for RocksTablet {
 impl RocksTablet {
     fn new(db: DB, write_options: WriteOptions, path: &Path, is_temporary: bool, attachment: Option<Attachment>) -> RocksTablet {
         let (anywhere, in_memory) = (ReadOptions::default(), in_memory_options());
-        let (deleted, whole_filter_files, path) = (Mutex::default(), Mutex::default(), path.to_owned());
-        RocksTablet { db, write_options, anywhere, in_memory, deleted, path, is_temporary, attachment, whole_filter_files }
+        let (path, (deleted, whole_filter_files, collects_blob_garbage)) = (path.to_owned(), Default::default());
+        RocksTablet {
+            db,
+            write_options,
+            anywhere,
+            in_memory,
+            deleted,
+            path,
+            is_temporary,
+            attachment,
+            whole_filter_files,
+            collects_blob_garbage,
+        }
     }
 
     fn family(&self, family: TabletFamily) -> &ColumnFamily {
@@ -476,6 +489,7 @@ impl Tablet for RocksTablet {
         let deleted = std::mem::take(&mut *self.deleted.lock().unwrap_or_else(PoisonError::into_inner));
         self.db.flush_cfs_opt(&families, &options).map_err(EngineError::failed("cannot flush a tablet"))?;
         let compact = |(family, from, to)| self.db.suggest_compact_range_cf(self.family(family), Some(from), Some(to));
+        self.switch_blob_garbage_collection()?;
         deleted.into_iter().try_for_each(compact).map_err(EngineError::failed("cannot compact a tablet"))
     }
 

@@ -50,6 +50,7 @@ impl RocksTablet {
     }
 
     fn compact_tombstones(&self) -> Result<(), EngineError> {
+        self.switch_blob_garbage_collection()?;
         let live = self.live_files()?;
         for family in TabletFamily::CONTENT {
             let files: Vec<&LiveFile> = live.iter().filter(|file| file.column_family_name == family.name()).collect();

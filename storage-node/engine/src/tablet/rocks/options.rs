@@ -66,7 +66,8 @@ fn set_blob_options(options: &mut Options, cache: &Cache) {
     // Only a quarter of the files is looked at, so that a small tablet needs several; and one of this size is uploaded by one request.
     options.set_blob_file_size(8 << 20);
     options.set_blob_compression_type(DBCompressionType::Lz4);
-    options.set_enable_blob_gc(true);
+    // Each tablet switches it on while it has garbage.
+    options.set_enable_blob_gc(false);
     options.set_blob_gc_age_cutoff(0.25);
     options.set_blob_gc_force_threshold(0.5);
     // A read in memory finds a blob in its cache only: what is flushed goes there, or a value that was just written would be read from the disk.

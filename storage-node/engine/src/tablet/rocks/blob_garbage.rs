@@ -1,0 +1,68 @@
+//! Switches RocksDB's garbage collection of blob files on only while there is garbage to collect.
+//!
+//! When it is on, every compaction rewrites the values that it meets in the oldest quarter of the files, even if all of them are live. The next
+//! checkpoint then uploads them again. RocksDB counts garbage, and removes files that hold nothing else, whether it is on or not.
+
+use super::{LIVE_BLOB_FILES_SIZE, RocksTablet};
+use crate::{EngineError, tablet::TabletFamily};
+use std::{ffi::CStr, sync::PoisonError};
+
+const LIVE_BLOB_GARBAGE_SIZE: &CStr = c"rocksdb.live-blob-file-garbage-size";
+
+/// Garbage is collected while more than one of this many bytes in blob files is garbage.
+const BYTES_PER_GARBAGE_BYTE: u64 = 10;
+
+impl RocksTablet {
+    pub(super) fn switch_blob_garbage_collection(&self) -> Result<(), EngineError> {
+        let data = self.family(TabletFamily::Data);
+        let bytes = |property: &CStr| self.db.property_int_value_cf(data, property).ok().flatten().unwrap_or_default();
+        let mut is_on = self.collects_blob_garbage.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_wanted = bytes(LIVE_BLOB_GARBAGE_SIZE) * BYTES_PER_GARBAGE_BYTE > bytes(LIVE_BLOB_FILES_SIZE);
+        if is_wanted != *is_on {
+            let options = [("enable_blob_garbage_collection", if is_wanted { "true" } else { "false" })];
+            self.db.set_options_cf(data, &options).map_err(EngineError::failed("cannot switch the garbage collection of a tablet"))?;
+            *is_on = is_wanted;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::tablet::{RocksSettings, RocksTabletStore, Tablet, TabletChange, TabletFamily, TabletStore};
+    use bytes::Bytes;
+    use std::collections::BTreeSet;
+    use strata_base::ShardId;
+
+    #[test]
+    fn compactions_rewrite_blob_files_only_once_there_is_garbage() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let settings = RocksSettings { block_cache_bytes: 1 << 20, write_buffer_bytes: 64 << 20, open_files: 512, direct_io: false };
+        let store = RocksTabletStore::new(folder.path(), settings).expect("a store");
+        drop(store.create(ShardId(1), 1).expect("a tablet"));
+        let tablet = store.open_files(&store.path(ShardId(1), 1), false).expect("it opens");
+        let mut rng = fastrand::Rng::with_seed(1);
+        let mut write = |keys: &mut dyn Iterator<Item = u8>| {
+            let mut value = || std::iter::repeat_with(|| rng.u8(..)).take(4_000).collect::<Bytes>();
+            let changes = keys.map(|key| TabletChange::Put(TabletFamily::Data, Bytes::from(vec![key]), value())).collect();
+            tablet.write(changes).and_then(|()| tablet.flush()).expect("it takes values");
+        };
+        let compact = || tablet.db.compact_range_cf(tablet.family(TabletFamily::Data), None::<&[u8]>, None::<&[u8]>);
+        let blob_files = || -> BTreeSet<_> {
+            let paths = std::fs::read_dir(&tablet.path).expect("a folder").map(|entry| entry.expect("a file").path());
+            paths.filter(|path| path.extension().is_some_and(|extension| extension == "blob")).collect()
+        };
+        (0..8).for_each(|file| write(&mut (file..160).step_by(8)));
+        compact();
+        let first = blob_files();
+        write(&mut [0, 159].into_iter());
+        compact();
+        assert!(first.len() == 8 && blob_files().is_superset(&first), "{first:?} became {:?}", blob_files());
+
+        write(&mut (0..60));
+        compact();
+        write(&mut [0, 159].into_iter());
+        compact();
+        assert!(!blob_files().contains(first.first().expect("there are eight")), "a quarter is garbage");
+    }
+}
