@@ -554,33 +554,6 @@ fn decisions_are_what_was_recorded() {
 }
 
 #[test]
-fn an_archive_can_be_added_only_where_every_node_says_so() {
-    let founded = "pod orders-a-0 holds a1\npod orders-b-0 holds b1\npod orders-c-0 holds c1\n> pass\n> pass\n> pass\n> pass\n";
-    let mut seen = seen_after(&format!("{founded}pod orders-c-0 silent"));
-    assert_eq!(decide(&seen).status.adding_archive, Some(strata_crds::AddingArchive::Possible), "the silent node said so before");
-    seen.reports.get_mut("orders-b-0").expect("it reports").may_add_archive = false;
-    seen.cluster.status = Some(decide(&seen).status);
-    assert_eq!(seen.cluster.status.as_ref().and_then(|status| status.adding_archive), None);
-    seen.reports.remove("orders-b-0");
-    assert_eq!(decide(&seen).status.adding_archive, None, "silence is no consent");
-}
-
-#[test]
-fn a_changed_setting_is_progressing_before_any_pod_is_outdated() {
-    let founded = "pod orders-a-0 holds a1\npod orders-b-0 holds b1\npod orders-c-0 holds c1\n".to_owned() + &"> pass\n".repeat(12);
-    let progressing = |seen: &Observation| {
-        let status = decide(seen).status;
-        assert_eq!(status.update, None);
-        status.conditions.into_iter().find(|condition| condition.type_ == "Progressing").expect("it has the condition").status
-    };
-    let mut seen = seen_after(&founded);
-    assert_eq!(progressing(&seen), "False", "{:?}", decide(&seen).status.waiting);
-    assert_eq!(progressing(&seen_after(&format!("{founded}leases false"))), "True");
-    seen.sets.values_mut().for_each(|set| set.is_unobserved = true);
-    assert_eq!(progressing(&seen), "True");
-}
-
-#[test]
 fn a_peer_of_the_plan_reads_as_it_was_persisted() {
     let planned = strata_operator::view::from_persisted(
         &PersistedPlan { members: vec!["1:00000000000000a1 2:00000000000000b1".to_owned()], ..PersistedPlan::default() },

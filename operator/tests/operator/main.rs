@@ -8,5 +8,6 @@ mod decide;
 mod jobs;
 mod schedules;
 mod sizes;
+mod status;
 mod tables;
 mod versions;
