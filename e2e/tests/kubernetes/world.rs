@@ -1,10 +1,11 @@
 //! What the stories share: the lab, the API server, and a cluster that serves.
 
+use crate::rollout::ROLLOUT_DEADLINE;
 use std::{path::PathBuf, sync::Arc, time::Instant};
 use strata_e2e::{
     failure::Failure,
     harness::kubernetes::{
-        cluster::Cluster,
+        cluster::{Cluster, is_whole},
         install,
         kube::Kube,
         lab::Lab,
@@ -55,7 +56,8 @@ impl World {
     pub async fn cluster(&self) -> Result<Cluster, Failure> {
         let cluster = Cluster::new(&self.kube, SHARED);
         self.kube.apply(&manifest(SHARED, "")).await?;
-        cluster.until_whole().await?;
+        // An earlier scenario may have left other settings, which then roll back.
+        cluster.until(ROLLOUT_DEADLINE, "is whole", is_whole).await?;
         Ok(cluster)
     }
 
