@@ -90,8 +90,9 @@ pub fn play_archived(
 }
 
 async fn in_time(playing: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
-    let late = || Failure::broken(format!("the scenario did not end within {} s", SCENE_DEADLINE.as_secs()));
-    tokio::time::timeout(SCENE_DEADLINE, playing).await.unwrap_or_else(|_| Err(late()))
+    let seconds = number("STRATA_SCENARIO_SECONDS", SCENE_DEADLINE.as_secs())?;
+    let late = || Failure::broken(format!("the scenario did not end within {seconds} s"));
+    tokio::time::timeout(Duration::from_secs(seconds), playing).await.unwrap_or_else(|_| Err(late()))
 }
 
 fn perform(name: &'static str, playing: impl AsyncFn(u64) -> Result<(), Failure>) -> Result<(), Failure> {

@@ -53,7 +53,7 @@ fn files(traffic: &Traffic) -> usize {
     traffic.requests.keys().filter(|(method, path)| method == "PUT" && path.contains("/file/")).count()
 }
 
-/// `STRATA_CHECKPOINT_MIB` chooses another amount of data than 32 MiB.
+/// `STRATA_CHECKPOINT_MIB` chooses another amount of data than 32 MiB. Gibibytes need `STRATA_SCENARIO_SECONDS`, too.
 #[test]
 fn a_checkpoint_after_a_rolling_restart_uploads_only_new_files() -> Result<(), Failure> {
     let mebibytes = std::env::var("STRATA_CHECKPOINT_MIB").map_or(Ok(32), |text| text.parse::<usize>());
