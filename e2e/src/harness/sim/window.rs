@@ -61,6 +61,7 @@ fn survey_of(store: &MemoryObjects) -> Survey {
 }
 
 fn compare(store: &MemoryObjects, survey: &Survey, targets: impl IntoIterator<Item = Target>) -> Result<(), Violation> {
+    let floor_ms = survey.incarnations.values().filter_map(|found| found.newest()).map(|newest| newest.floor_ms()).max().unwrap_or(0);
     for target in targets {
         let ends = |planned: Result<Plan, PlanError>| {
             // What lies behind a cut that was planned before is outside of the window.
@@ -69,7 +70,9 @@ fn compare(store: &MemoryObjects, survey: &Survey, targets: impl IntoIterator<It
             planned.map(ends).map_err(|error| error.class())
         };
         let (whole, window) = (ends(plan_whole(store, survey, &target)), ends(plan_from(store, 0, target.clone())));
-        if whole != window {
+        // Below an ancestor's floor nothing is promised, though the whole archive may happen to have enough left.
+        let is_given_up = matches!(target, Target::Time(ms) if ms < floor_ms) && window == Err("TooEarly");
+        if whole != window && !is_given_up {
             return Err(Check::Bucket.says(format!("{target:?} ends at {window:?} by its window, and at {whole:?} by the whole archive")));
         }
     }
