@@ -116,6 +116,19 @@ pub fn schedules(shelf: Shelf) -> Result<Vec<PathBuf>, Failure> {
     Ok(paths)
 }
 
+/// Plays the kept schedules that break a rule of the nodes. Whether all are as they say.
+pub(super) fn rules_stand() -> Result<bool, Failure> {
+    let (paths, mut well) = (schedules(Shelf::Rules)?, 0);
+    for path in &paths {
+        match stands(&Run::read(path)?)? {
+            Ok(_) => well += 1,
+            Err(sentence) => say(format!("planted: {}: {sentence}", path.display())),
+        }
+    }
+    say(format!("planted: schedules={} as_they_say={well}", paths.len()));
+    Ok(well == paths.len())
+}
+
 /// Whether a kept run is as it says: with all of its seeds promises are kept, or with one of them the check finds what it shall find. Both are told
 /// in a sentence. A failure where it cannot be played.
 pub fn stands(run: &Run) -> Result<Result<String, String>, Failure> {

@@ -1,8 +1,6 @@
 //! The proof that the checks can fail: each mutant is found, and the same runs pass without it.
-//!
-//! A mutant that drawn seeds rarely reach has a schedule on the shelf of rules, which stages its situation and names the check that must find it.
 
-use super::{Pace, Seeds, Shelf, Story, judge, median, schedules, silence_panics};
+use super::{Pace, Seeds, Story, judge, kept, median, silence_panics};
 use crate::{
     checker,
     failure::Failure,
@@ -18,6 +16,7 @@ use std::{
     },
     time::Instant,
 };
+use strata_base::planted::CAN_PLANT;
 
 /// The maximum number of characters of a violation that are shown beside a find.
 const SENTENCE_CHARS_MAX: usize = 200;
@@ -26,50 +25,46 @@ const SENTENCE_CHARS_MAX: usize = 200;
 struct Find {
     /// How many runs were tried.
     tried: u64,
-    /// Whether they came from a kept schedule.
-    is_staged: bool,
     run: Run,
     violation: Violation,
 }
 
-/// Looks for each mutant, and then plays the control. Whether all were found, and nothing was found without them.
+/// Looks for each mutant, and then plays the control and the kept schedules of rules. Whether all were found, and nothing was found without them.
 pub fn planted(mutants: &[Planted], seeds: Seeds) -> Result<bool, Failure> {
     silence_panics();
     checker::prepare()?;
     let folder = tempfile::tempdir().map_err(Failure::of("make a folder for histories"))?;
-    let kept: Vec<Run> = schedules(Shelf::Rules)?.iter().map(|path| Run::read(path)).collect::<Result<_, _>>()?;
     let mut finds = Vec::new();
     for mutant in mutants {
         let (name, begun) = (mutant.name(), Instant::now());
-        let schedule = kept.iter().find(|run| run.planted == Some(*mutant));
-        let found = find(*mutant, schedule, seeds, folder.path())?;
-        let (source, seconds) = (if schedule.is_some() { "schedule" } else { "drawn" }, begun.elapsed().as_secs_f64());
+        let found = find(*mutant, seeds, folder.path())?;
+        let seconds = begun.elapsed().as_secs_f64();
         let Some(Find { tried, violation, .. }) = &found else {
-            let tried = schedule.map_or(seeds.count, |run| run.seeds);
-            say(format!("planted {name} found=no checker=none seeds={tried} seconds={seconds:.1} source={source}"));
+            let tried = seeds.count;
+            say(format!("planted {name} found=no checker=none seeds={tried} seconds={seconds:.1}"));
             continue;
         };
-        say(format!("planted {name} found=yes checker={} seeds={tried} seconds={seconds:.1} source={source}", violation.check.name()));
+        say(format!("planted {name} found=yes checker={} seeds={tried} seconds={seconds:.1}", violation.check.name()));
         say(format!("  {}", violation.sentence.lines().next().unwrap_or_default().chars().take(SENTENCE_CHARS_MAX).collect::<String>()));
         finds.extend(found);
     }
     let violations = control(&finds, seeds, folder.path())?;
     let (sought, hit, middle) = (mutants.len(), finds.len(), median(finds.iter().map(|find| find.tried)));
+    let are_kept_well = !CAN_PLANT || kept::rules_stand()?;
     say(format!("planted: mistakes={sought} found={hit} seeds_median={middle} control_violations={violations}"));
-    Ok(hit == sought && violations == 0)
+    Ok(hit == sought && violations == 0 && are_kept_well)
 }
 
-/// Plays the seeds of the mutant's schedule, or else drawn ones, until one fails.
-fn find(mutant: Planted, schedule: Option<&Run>, seeds: Seeds, folder: &Path) -> Result<Option<Find>, Failure> {
-    let seeds = schedule.map_or(seeds, |run| Seeds { first: 0, count: run.seeds, ..seeds });
+/// Plays seeds until one fails.
+fn find(mutant: Planted, seeds: Seeds, folder: &Path) -> Result<Option<Find>, Failure> {
     let finds: Mutex<BTreeMap<u64, Find>> = Mutex::default();
     Pace::new(seeds).over(|seed| {
-        let run = schedule.map_or_else(|| Story::for_mistake(Some(mutant), seed).run(seed, Some(mutant)), |run| run.nth(seed));
+        let run = Story::for_mistake(Some(mutant), seed).run(seed, Some(mutant));
         let outcome = judge(&format!("{seed}"), &run, folder);
         let mut finds = finds.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(violation) = outcome.err().filter(|violation| run.expects.is_none_or(|check| check == violation.check)) {
+        if let Err(violation) = outcome {
             let tried = seed.wrapping_sub(seeds.first) + 1;
-            finds.insert(tried, Find { tried, is_staged: schedule.is_some(), run, violation });
+            finds.insert(tried, Find { tried, run, violation });
         }
         finds.is_empty()
     })?;
@@ -85,7 +80,7 @@ fn control(finds: &[Find], seeds: Seeds, folder: &Path) -> Result<u64, Failure> 
             say(format!("planted: {what} breaks a promise with nothing planted: {violation}"));
         }
     };
-    let count = finds.iter().filter(|find| !find.is_staged).map(|find| find.tried).max().unwrap_or(0);
+    let count = finds.iter().map(|find| find.tried).max().unwrap_or(0);
     say(format!("planted: the control plays {} runs that found a mutant, and {count} seeds", finds.len()));
     Pace::new(Seeds { first: 0, count: finds.len() as u64, ..seeds }).over(|nth| {
         let found = &finds[nth as usize].run;
