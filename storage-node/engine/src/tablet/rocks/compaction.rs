@@ -50,7 +50,6 @@ impl RocksTablet {
     }
 
     fn compact_tombstones(&self) -> Result<(), EngineError> {
-        self.switch_blob_garbage_collection()?;
         let live = self.live_files()?;
         for family in TabletFamily::CONTENT {
             let files: Vec<&LiveFile> = live.iter().filter(|file| file.column_family_name == family.name()).collect();
@@ -64,7 +63,7 @@ impl RocksTablet {
                 suggested.map_err(EngineError::failed("cannot compact a tablet"))?;
             }
         }
-        Ok(())
+        self.switch_blob_garbage_collection()
     }
 
     fn rewrite_whole_filter_file(&self) -> Result<usize, EngineError> {
