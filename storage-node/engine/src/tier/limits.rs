@@ -46,6 +46,9 @@ pub const CHECKPOINT_PARTS_MAX: usize = 3;
 /// How many requests a survey has on their way at once.
 pub const SURVEY_CALLS_MAX: usize = 32;
 
+/// Maximum number of passes of a verification over an archive that is trimmed meanwhile.
+pub const VERIFY_PASSES_MAX: usize = 3;
+
 /// Maximum number of checkpoint documents or large files that a survey reads at once. A document can have 11 MB.
 pub const LARGE_READS_MAX: usize = 4;
 

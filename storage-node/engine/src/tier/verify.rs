@@ -11,6 +11,7 @@
 
 mod listing;
 mod objects;
+mod pass;
 mod plans;
 mod segments;
 mod walk;
@@ -19,17 +20,16 @@ pub use segments::{RowDecoder, SEGMENTS_FILE, SegmentRow};
 
 use super::{
     Answered, Call, CallId, Place,
-    layout::{Layout, Name},
-    lineage,
+    layout::Layout,
+    limits::VERIFY_PASSES_MAX,
     reader::{Reader, Task},
-    survey::{Source, read_lineage},
+    survey::read_lineage,
 };
 use crate::objects::ObjectError;
 use listing::Listing;
-use plans::Plans;
+use pass::Pass;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{IncarnationId, ShardId};
-use walk::{Findings, Walk};
 
 /// How much is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -159,32 +159,34 @@ impl Verifier {
 async fn verify(reader: Reader, place: Place, layout: Layout, depth: Depth, decoder: Option<RowDecoder>) -> Report {
     // The list comes first, so that what a running cluster writes meanwhile is not called unreferenced.
     let listing = if decoder.is_some() { Listing::read(&reader, &place, &layout).await } else { Listing::default() };
-    let mut survey = read_lineage(&reader, place.clone(), layout.clone()).await;
-    let mut findings = Findings::default();
-    for name in survey.children.keys().map(|(parent, number)| Name::Child(*parent, *number)).chain([Name::Owner]) {
-        findings.named.insert(name);
-    }
-    if let Some(decoder) = decoder {
-        for (at, found) in &survey.incarnations {
-            Walk::new(Source::new(&reader, at.clone()), found, &mut findings, depth, decoder).run().await;
+    let pass = async |depth: Depth, suspects: Option<&BTreeSet<String>>| {
+        Pass::run(&reader, read_lineage(&reader, place.clone(), layout.clone()).await, depth, decoder, suspects).await
+    };
+    let mut last = pass(depth, None).await;
+    let named = std::mem::take(&mut last.findings.named);
+    // A pass may take hours, and what retention removes meanwhile looks missing. Retention publishes its floor before it deletes, so the next pass
+    // does not ask for such an object.
+    for _ in 1..VERIFY_PASSES_MAX {
+        if last.findings.missing.is_empty() || !last.was_overtaken(&reader).await {
+            break;
         }
-        // The walk may take hours, in which a running cluster trims its archive and restarts nodes.
-        survey = read_lineage(&reader, place.clone(), layout.clone()).await;
+        let suspects = std::mem::take(&mut last.findings.missing);
+        last = pass(Depth::Sizes, Some(&suspects)).await;
+        if last.findings.missing == suspects {
+            break;
+        }
     }
-    let mut plans = Plans { reader: &reader, lineage: &survey, findings: &mut findings, depth };
-    let incarnations = plans.incarnations().await;
-    let backups = plans.backups().await;
 
     let here = reader.damaged().into_iter().filter(|((bucket, _), _)| *bucket == place);
     let damaged: BTreeMap<String, String> = here.map(|((_, key), what)| (key, what)).collect();
-    let unnamed = listing.names.iter().filter(|name| !findings.named.contains(*name)).map(|name| layout.key(name));
+    let unnamed = listing.names.iter().filter(|name| !named.contains(*name)).map(|name| layout.key(name));
     let unreferenced = unnamed.filter(|key| !damaged.contains_key(key)).chain(listing.foreign.iter().cloned()).collect();
     Report {
-        incarnations,
-        backups,
-        choice: lineage::choose(&survey, None).map(|at| at.incarnation).map_err(|error| error.to_string()),
+        incarnations: last.incarnations,
+        backups: last.backups,
+        choice: last.choice,
         damaged,
-        missing: findings.missing,
+        missing: last.findings.missing,
         unreferenced,
         objects: listing.objects,
         bytes: listing.bytes,

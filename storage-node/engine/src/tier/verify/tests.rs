@@ -1,9 +1,9 @@
 use super::*;
 use crate::{
-    objects::{FaultyObjects, PerMille},
+    objects::{FaultyObjects, PerMille, SimulatedObjects},
     tier::{
         documents::{Backup, ClusterDocument, Document, Retention},
-        layout::{FileKind, LifeId, ObjectId},
+        layout::{FileKind, LifeId, Name, ObjectId},
         testing::{Simulated, World, at, cut, entries, entry, layout, place},
     },
 };
@@ -156,6 +156,46 @@ fn a_segment_is_missed_only_if_a_moment_that_can_be_restored_needs_it() {
     let first = world.survey(PerMille::default(), 0).incarnations[&at(1)].clusters[&0].clone();
     world.put(Name::Cluster(IncarnationId(1), 1), ClusterDocument { number: 1, retention, ..first }.encode());
     check(&[2, 3]);
+}
+
+#[test]
+fn what_retention_removes_during_a_verification_is_not_missing_and_a_loss_still_is() {
+    for trimmed_before in 0.. {
+        let world = World::new(&[(1, None)]);
+        world.put_cluster(1, None, &[1], &[(7, None, Vec::new())]);
+        world.put_log(1, 1, 0, &[(7, 0, vec![entry(1, 1_000, "0 0")])]);
+        world.put_log(1, 1, 1, &[(7, 0, vec![entry(2, 2_000, "1 0")])]);
+        world.put(segment_name(0), "x".into());
+        let old = world.put_checkpoint(1, 7, 0, cut(0, 1));
+        world.put_checkpoint(1, 7, 1, cut(0, 1));
+        let first = world.survey(PerMille::default(), 0).incarnations[&at(1)].clusters[&0].clone();
+        let trim = || {
+            world.put_log(1, 1, 2, &[(7, 0, vec![entry(3, 3_000, "0 3000")])]);
+            let (checkpoints, log) = ([(ShardId(7), 1)].into(), [(LifeId(1), 1)].into());
+            let retention = Some(Retention { floor_ms: 4_000, checkpoints, log, ..Retention::default() });
+            world.put(Name::Cluster(IncarnationId(1), 1), ClusterDocument { number: 1, retention, ..first.clone() }.encode());
+            let file = Name::File(old.incarnation, old.files[0].object, FileKind::Sst);
+            for name in [file, Name::Checkpoint(old.incarnation, old.shard, 0), Name::Log(old.incarnation, LifeId(1), 0), segment_name(0)] {
+                world.bucket.tamper(&layout().key(name), |_| None);
+            }
+        };
+
+        let mut verifier = Verifier::new(place(), layout(), Depth::Sizes, DECODER);
+        let (mut calls, mut requests) = (verifier.step(0, VerifyEvent::Tick), 0);
+        while let Some(Call { id, request, .. }) = calls.pop() {
+            if requests == trimmed_before {
+                trim();
+            }
+            calls.extend(verifier.step(0, VerifyEvent::Answered { id, answered: world.bucket.answer(0, request).result }));
+            requests += 1;
+        }
+        let report = verifier.finished().expect("all is answered");
+        assert_eq!(report.missing, BTreeSet::from([layout().key(segment_name(1))]), "trimmed before request {trimmed_before}");
+        assert!(report.incarnations[0].shards.is_ok(), "trimmed before request {trimmed_before}: {report:?}");
+        if trimmed_before >= requests {
+            break;
+        }
+    }
 }
 
 #[test]
