@@ -258,7 +258,8 @@ struct RocksTablet {
     attachment: Option<Attachment>,
     /// Table files that still have a large whole filter; `None` until they were looked for.
     whole_filter_files: Mutex<Option<Vec<String>>>,
-    collects_blob_garbage: Mutex<bool>,
+    /// None while it is not known.
+    collects_blob_garbage: Mutex<Option<bool>>,
 }
 
 impl Drop for RocksTablet {
@@ -273,7 +274,7 @@ impl Drop for RocksTablet {
 impl RocksTablet {
     fn new(db: DB, write_options: WriteOptions, path: &Path, is_temporary: bool, attachment: Option<Attachment>) -> RocksTablet {
         let (anywhere, in_memory) = (ReadOptions::default(), in_memory_options());
-        let (path, (deleted, whole_filter_files, collects_blob_garbage)) = (path.to_owned(), Default::default());
+        let (path, (deleted, whole_filter_files)) = (path.to_owned(), Default::default());
         RocksTablet {
             db,
             write_options,
@@ -284,7 +285,7 @@ impl RocksTablet {
             is_temporary,
             attachment,
             whole_filter_files,
-            collects_blob_garbage,
+            collects_blob_garbage: Mutex::new(Some(false)),
         }
     }
 

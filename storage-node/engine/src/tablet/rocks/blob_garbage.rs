@@ -18,10 +18,12 @@ impl RocksTablet {
         let bytes = |property: &CStr| self.db.property_int_value_cf(data, property).ok().flatten().unwrap_or_default();
         let mut is_on = self.collects_blob_garbage.lock().unwrap_or_else(PoisonError::into_inner);
         let is_wanted = bytes(LIVE_BLOB_GARBAGE_SIZE) * BYTES_PER_GARBAGE_BYTE > bytes(LIVE_BLOB_FILES_SIZE);
-        if is_wanted != *is_on {
+        if *is_on != Some(is_wanted) {
+            // RocksDB may take the option and still fail, when it cannot write its OPTIONS file.
+            *is_on = None;
             let options = [("enable_blob_garbage_collection", if is_wanted { "true" } else { "false" })];
             self.db.set_options_cf(data, &options).map_err(EngineError::failed("cannot switch the garbage collection of a tablet"))?;
-            *is_on = is_wanted;
+            *is_on = Some(is_wanted);
         }
         Ok(())
     }
