@@ -95,21 +95,35 @@ impl Held {
         loop {
             beat.tick().await;
             let name = self.lease.metadata.name.clone().unwrap_or_default();
-            if let Some(spec) = &mut self.lease.spec {
-                spec.renew_time = Some(MicroTime(Timestamp::now()));
-            }
-            match timeout(LEASE_BEAT, act::replace_lease(&self.api, &name, &self.lease)).await {
-                Ok(Ok(lease)) => {
-                    self.lease = lease;
-                    missed = 0;
-                }
-                Ok(Err(kube::Error::Api(status))) if status.is_conflict() || status.is_not_found() => {
-                    return format!("the lease {name} was taken over or deleted");
-                }
+            match timeout(LEASE_BEAT, self.renew(&name)).await {
+                Ok(Ok(true)) => missed = 0,
+                Ok(Ok(false)) => return format!("the lease {name} was taken over or deleted"),
                 Ok(Err(_)) | Err(_) => missed += 1,
             }
             if missed >= LEASE_BEATS_HELD {
                 return format!("the lease {name} could not be renewed: the API server does not answer");
+            }
+        }
+    }
+
+    /// Whether the lease is still ours, and renewed.
+    async fn renew(&mut self, name: &str) -> Result<bool, kube::Error> {
+        let holder = |lease: &Lease| (lease.spec.as_ref().and_then(|spec| spec.holder_identity.clone()), transitions(lease));
+        loop {
+            if let Some(spec) = &mut self.lease.spec {
+                spec.renew_time = Some(MicroTime(Timestamp::now()));
+            }
+            match act::replace_lease(&self.api, name, &self.lease).await {
+                Ok(renewed) => {
+                    self.lease = renewed;
+                    return Ok(true);
+                }
+                // An earlier renewal may have been stored although its answer was late or lost. The conflict is then with ourselves.
+                Err(kube::Error::Api(status)) if status.is_conflict() || status.is_not_found() => match self.api.get_opt(name).await? {
+                    Some(found) if holder(&found) == holder(&self.lease) => self.lease = found,
+                    _ => return Ok(false),
+                },
+                Err(error) => return Err(error),
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The operator's pure parts against recorded files.
+//! The operator's pure parts against recorded files, and its lease.
 
 mod access;
 mod bucket;
@@ -6,6 +6,7 @@ mod bucket_access;
 mod builders;
 mod decide;
 mod jobs;
+mod lease;
 mod schedules;
 mod sizes;
 mod status;
