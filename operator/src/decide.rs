@@ -97,13 +97,18 @@ pub fn decide(seen: &Observation) -> Decision {
         }
         Ok(Some(state)) => go_on(seen, state, &mut decision),
     }
+    let is_running = decision.status.phase == ClusterPhase::Running;
     // No pod counts as outdated yet, and the new generation must not look rolled out.
-    if is_template_changing && decision.status.phase == ClusterPhase::Running {
+    if is_template_changing && is_running {
         decision.status.waiting.push("waiting for the StatefulSets to take the new settings".to_owned());
     }
     volumes::tell(seen, &mut decision.status);
     access::tell(seen, &mut decision.status);
     sizes::tell(seen, &mut decision.status);
+    // Such a pass only persists, and has not looked at shards or rollouts.
+    if is_running && decision.look_again.is_zero() {
+        status::keep_findings(seen, &mut decision.status);
+    }
     status::conclude(seen, &mut decision.status);
     decision
 }

@@ -52,6 +52,15 @@ pub(super) fn begin(seen: &Observation) -> KVClusterStatus {
     }
 }
 
+/// Repeats the findings of the last pass. A status without them would say that all is well and rolled out.
+pub(super) fn keep_findings(seen: &Observation, status: &mut KVClusterStatus) {
+    let Some(last) = seen.cluster.status.clone().filter(|last| last.phase == status.phase) else { return };
+    let KVClusterStatus { shards, restore, update, work, problems, mut waiting, .. } = last;
+    waiting.retain(|old| !status.waiting.contains(old));
+    status.waiting.extend(waiting);
+    (status.shards, status.restore, status.update, status.work, status.problems) = (shards, restore, update, work, problems);
+}
+
 /// What leaders found in the bucket when they last looked for old values; none where nobody has.
 fn tiering(seen: &Observation) -> Option<TieringStatus> {
     let shards = || seen.reports.values().flat_map(|report| &report.shards).filter_map(|shard| Some((shard.file_bytes, shard.frozen?)));

@@ -554,6 +554,17 @@ fn decisions_are_what_was_recorded() {
 }
 
 #[test]
+fn the_first_pass_of_a_new_operator_still_shows_problems_and_waits() {
+    let founded = "pod orders-a-0 holds a1\npod orders-b-0 holds b1\npod orders-c-0 holds c1\n".to_owned() + &"> pass\n".repeat(12);
+    let troubled = format!("{founded}pod orders-a-0 missing 11\n> pass\nclock 600\n> pass\n");
+    let seen = seen_after(&format!("{troubled}> restart operator"));
+    let (before, after) = (seen.cluster.status.clone().expect("it has a status"), decide(&seen).status);
+    assert!(!before.waiting.is_empty() && !before.problems.is_empty(), "{before:?}");
+    assert_eq!((after.shards, after.waiting, after.problems), (before.shards, before.waiting, before.problems));
+    assert_eq!(after.conditions, before.conditions);
+}
+
+#[test]
 fn a_peer_of_the_plan_reads_as_it_was_persisted() {
     let planned = strata_operator::view::from_persisted(
         &PersistedPlan { members: vec!["1:00000000000000a1 2:00000000000000b1".to_owned()], ..PersistedPlan::default() },
