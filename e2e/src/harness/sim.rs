@@ -56,6 +56,7 @@ mod rival;
 mod run;
 mod scenes;
 mod schedule;
+mod scratch_copy;
 mod shrink;
 mod steps;
 mod tables;
@@ -108,6 +109,8 @@ pub struct Counts {
     pub leader_changes: u64,
     /// Restores after the loss of everything.
     pub restores: u64,
+    /// Tablets of scratch copies that were compared with their parents.
+    pub copied_tablets: u64,
     /// Digests that two replicas told of the same entry.
     pub agreed: u64,
     /// Uploads of segments that succeeded, and those that failed.
@@ -182,6 +185,8 @@ struct Simulation {
     followed_reads: u64,
     /// Values that clients read from the bucket.
     frozen_reads: u64,
+    /// Tablets of scratch copies that were compared with their parents.
+    copied_tablets: u64,
     journal: Journal,
     /// The first promise that was broken.
     broken: Option<Violation>,
@@ -230,6 +235,7 @@ impl Simulation {
             leased_reads: 0,
             followed_reads: 0,
             frozen_reads: 0,
+            copied_tablets: 0,
             journal: Journal::default(),
             broken: None,
         }
@@ -283,6 +289,7 @@ impl Simulation {
             faults: self.faults + self.ends.len() as u64,
             leader_changes: self.witness.leader_changes(),
             restores: self.bucket.as_ref().map_or(0, |bucket| bucket.restores),
+            copied_tablets: self.copied_tablets,
             agreed: self.witness.agreed,
             segment_uploads: self.bucket.as_ref().map_or((0, 0), |bucket| bucket.segment_uploads),
         };

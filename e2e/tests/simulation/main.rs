@@ -86,13 +86,15 @@ fn chosen_seeds_keep_every_promise() -> Result<(), Failure> {
 fn what_is_lost_comes_back_from_the_bucket() -> Result<(), Failure> {
     let first = number("STRATA_SEED")?;
     let count = number("STRATA_SEEDS")?.unwrap_or(1);
+    let mut copied_tablets = 0;
     for seed in RESTORED_SEEDS.chain(first.into_iter().flat_map(|first| (0..count).map(move |nth| first.wrapping_add(nth)))) {
         let played = hold_restores(seed, None)?;
+        copied_tablets += played.counts.copied_tablets;
         if Some(seed) == first {
             say(format!("simulation: seed {seed} holds beside a bucket: {}", played.summary));
         }
     }
-    Ok(())
+    Failure::unless(copied_tablets > 0, || "no tablet of a scratch copy was compared with its parent".to_owned())
 }
 
 #[test]

@@ -246,12 +246,13 @@ impl Bucket {
 }
 
 pub(super) fn plan_from(store: &impl SimulatedObjects, now_ms: u64, target: Target) -> Result<Plan, PlanError> {
+    finished_planner(store, now_ms, target).finished().expect("it ran to its end").clone()
+}
+
+pub(super) fn finished_planner(store: &impl SimulatedObjects, now_ms: u64, target: Target) -> Planner {
     let mut planner = Planner::new(place(), layout(), target, Options { compares_entries: true, ..Options::default() });
     let mut calls = planner.step(now_ms, PlannerEvent::Tick);
-    loop {
-        if let Some(outcome) = planner.finished() {
-            return outcome.clone();
-        }
+    while planner.finished().is_none() {
         let Some(call) = calls.pop() else {
             calls = planner.step(now_ms + 1, PlannerEvent::Tick);
             assert!(!calls.is_empty() || planner.finished().is_some(), "a planner without a call is finished");
@@ -260,6 +261,7 @@ pub(super) fn plan_from(store: &impl SimulatedObjects, now_ms: u64, target: Targ
         let answered = store.answer(now_ms, call.request).result;
         calls.extend(planner.step(now_ms, PlannerEvent::Answered { id: call.id, answered }));
     }
+    planner
 }
 
 /// What was removed was not needed for this moment: it is restored as if all were there.
@@ -407,6 +409,7 @@ impl Simulation {
             }
         }
         self.judge_plan_to(target_ms, to_earlier, &covered)?;
+        self.judge_scratch_copy()?;
         if self.operators.is_some() {
             self.declare_after_loss();
         } else {
@@ -522,7 +525,7 @@ impl super::node::Node {
         FilesDone::Built { shard, result }
     }
 
-    fn work_with_files(&mut self, work: FilesWork, options: &super::Options) -> Option<FilesDone> {
+    pub(super) fn work_with_files(&mut self, work: FilesWork, options: &super::Options) -> Option<FilesDone> {
         let files = &mut self.disk.files;
         Some(match work {
             FilesWork::Checkpoint { shard, attempt, tablet, .. } => {

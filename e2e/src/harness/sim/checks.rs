@@ -98,6 +98,11 @@ impl Witness {
         self.seen.get(&(shard, index)).map(|(_, content)| Shown { hash: content.hash, records: content.records })
     }
 
+    /// The time of an entry at which a replica was looked at, in milliseconds since the Unix epoch.
+    pub(super) fn draw_millis(&self, rng: &mut fastrand::Rng) -> Option<u64> {
+        rng.choice(self.seen.values()).map(|(_, content)| content.hlc.millis())
+    }
+
     /// Whether a cut loses an entry older than a promise. Raft's own entries repeat the HLC of the one before, and lose nothing.
     pub(super) fn broken_promise(&self, shard: ShardId, cut: Cut, promised_ms: u64) -> Option<String> {
         let lost = self.seen.range((shard, cut.index + 1)..=(shard, u64::MAX));

@@ -20,6 +20,8 @@ pub(super) struct Draws {
     pub(super) looks: Rng,
     /// What operators see, when they act, and what becomes of it.
     pub(super) operator: Rng,
+    /// The moments of scratch copies, and all that happens to them.
+    pub(super) copies: Rng,
 }
 
 impl Draws {
@@ -34,6 +36,7 @@ impl Draws {
             nodes: root.fork(),
             looks: root.fork(),
             operator: root.fork(),
+            copies: root.fork(),
         }
     }
 }

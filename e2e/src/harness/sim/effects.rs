@@ -1,7 +1,7 @@
 //! What a shell would do with a host's effects, done to models of disk and network.
 
 use super::{
-    Check, Simulation,
+    Check, Simulation, bucket,
     node::Node,
     planted::Planted,
     queue::{Action, MILLI, Parcel, SECOND, Token},
@@ -331,9 +331,9 @@ impl Simulation {
             return;
         }
         let (seed, now) = (self.draws.nodes.u64(..), self.queue.now());
-        let has_bucket = self.is_told_of_bucket(node);
+        let tier = self.is_told_of_bucket(node).then(|| bucket::settings(&self.options));
         let at: &mut Node = &mut self.nodes[node];
-        if let Err(error) = at.start(&self.options, has_bucket, seed, now) {
+        if let Err(error) = at.start(&self.options, tier, seed, now) {
             return self.breaks(Check::Host.says(format!("node {node} does not start: {error}")));
         }
         at.disk_free_at = now;

@@ -73,3 +73,9 @@ pub const SHRINK_ATTEMPTS_MAX: u64 = 400;
 
 /// How many seeds of the other draws are tried for a smaller cluster, in which everything happens at other moments.
 pub(super) const SHRINK_SEEDS: u64 = 3;
+
+/// Maximum number of crashes of one scratch copy.
+pub(super) const COPY_CRASHES_MAX: u32 = 4;
+
+/// How long a scratch copy runs once it is ready: longer than the checkpoint interval, so that every upload would be due.
+pub(super) const COPY_WATCHED: u64 = 6 * SECOND;

@@ -1,7 +1,7 @@
 //! A node: a host, the disk below it, and a clock that may be wrong.
 
 use super::{
-    bucket::{self, Files},
+    bucket::Files,
     options::{CommandBound, Options},
     queue::{MILLI, Token},
     steps::Doom,
@@ -20,7 +20,7 @@ use strata_engine::{
 };
 use strata_node::{
     clock::Moment,
-    host::{Event, Host, HostSettings, Stores},
+    host::{Event, Host, HostSettings, Stores, TierSettings},
     limits,
     routes::RouteTable,
 };
@@ -141,7 +141,7 @@ impl Node {
     }
 
     /// Starts the process on its disk.
-    pub(super) fn start(&mut self, options: &Options, has_bucket: bool, seed: u64, now: u64) -> Result<(), EngineError> {
+    pub(super) fn start(&mut self, options: &Options, tier: Option<TierSettings>, seed: u64, now: u64) -> Result<(), EngineError> {
         let usual = CommandBound { effect_bytes: strata_kv::limits::EFFECT_BYTES_MAX, records: limits::RECORDS_AT_ONCE };
         let bound = options.command_bound.unwrap_or(usual);
         // Where bounds are felt many writes need more than one look, and are evaluated aside.
@@ -161,7 +161,7 @@ impl Node {
             write_records_at_once: write_records,
             script_clock: None,
             zone: String::new(),
-            tier: has_bucket.then(|| bucket::settings(options)),
+            tier,
         };
         self.routes = Arc::default();
         self.disk.log.purge_beyond(options.log_bytes);

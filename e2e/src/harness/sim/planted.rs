@@ -29,13 +29,15 @@ pub enum Planted {
     DamageSpread,
     /// Kubernetes takes a status whatever version it was decided from.
     BlindWrites,
+    /// A scratch copy may write to the bucket, and is ordered to archive.
+    CopyArchives,
     /// A rule of the nodes is broken.
     Rule(Mistake),
 }
 
 impl Planted {
     /// Mistakes of the world around the nodes.
-    const OF_WORLD: [(Planted, &str); 11] = [
+    const OF_WORLD: [(Planted, &str); 12] = [
         (Planted::ForgetfulLog, "forgetful-log"),
         (Planted::FailedAppendBelieved, "failed-append-believed"),
         (Planted::CommandsTwice, "commands-twice"),
@@ -47,6 +49,7 @@ impl Planted {
         (Planted::LateClocks, "late-clocks"),
         (Planted::DamageSpread, "damage-spread"),
         (Planted::BlindWrites, "blind-writes"),
+        (Planted::CopyArchives, "copy-archives"),
     ];
 
     /// All that there are, whether this build can make them or not.
@@ -144,7 +147,9 @@ impl Planted {
             StaleOfferCovers,
             AddedFromEmpty,
         ];
-        self == Planted::PromisesTooMuch || self.needs_table() || self.rule().is_some_and(|rule| of_tier.contains(&rule))
+        matches!(self, Planted::PromisesTooMuch | Planted::CopyArchives)
+            || self.needs_table()
+            || self.rule().is_some_and(|rule| of_tier.contains(&rule))
     }
 }
 

@@ -1,0 +1,265 @@
+//! A scratch copy of the simulated archive: one more real host, with the founder of a standalone node.
+//!
+//! ```text
+//! the bucket at a loss ─► a drawn moment ─► decide ─► the founder's orders, amid crashes and store errors ─► ready ─► some seconds more
+//! ```
+//!
+//! The copy must become ready, its tablets must hold what their parents held at the cuts, and it must never write to the bucket.
+//! It has its own clock and a fork of the bucket, so the cluster's run is the same with and without it.
+
+use super::{
+    Check, Planted, Simulation, Violation,
+    bucket::{self, finished_planner, layout, place},
+    checks::{Witness, shown},
+    limits::{COPY_CRASHES_MAX, COPY_WATCHED, RESTORED_BOUND},
+    node::Node,
+    options::Options,
+    queue::{MILLI, Token},
+    steps::Step,
+};
+use fastrand::Rng;
+use std::{collections::BTreeSet, fmt::Display};
+use strata_base::{IncarnationId, ShardId, StoreId};
+use strata_engine::{
+    log::LogStore,
+    objects::{FaultyObjects, MemoryObjects, PerMille, SimulatedObjects},
+    tablet::{Tablet, TabletStore},
+    tier::documents::Document,
+};
+use strata_founding::{self as founding, Decision, Finding, Folder, Founder, Founding, Moment, PlannedRestore, Role, STANDALONE, Wish};
+use strata_node::host::{Effect, Event, FilesWork, TierSettings, first_catalog};
+use strata_node_api::{Answer, ArchiveClaim, ArchivePlace, NodeAddress, Order, OrderKind};
+
+/// No node of a simulated cluster has this store.
+const STORE: StoreId = StoreId(999);
+
+/// The incarnation of the copy.
+const INCARNATION: IncarnationId = IncarnationId(STORE.0);
+
+impl Simulation {
+    /// Opens a copy of the latest state, or of a moment at which a replica was looked at.
+    pub(super) fn judge_scratch_copy(&mut self) -> Result<(), Violation> {
+        // Other mutants are left to their own checks.
+        let is_wanted = self.planted.is_none_or(|planted| planted == Planted::CopyArchives);
+        let Some(bucket) = self.bucket.as_ref().filter(|_| is_wanted) else { return Ok(()) };
+        let (mut rng, now, source) = (self.draws.copies.fork(), self.queue.now(), bucket.store.inner().fork());
+        let moment = self.witness.draw_millis(&mut rng).filter(|_| rng.u8(..3) > 0).map_or(Moment::Latest, Moment::Time);
+        let founding = match found(&source, &moment, now / MILLI) {
+            Ok(founding) => founding,
+            Err(refusal) if moment == Moment::Latest => return Err(Check::Restore.says(format!("a scratch copy is refused: {refusal}"))),
+            // The moment is outside of the archive, or in a gap. The checks of plans judge that.
+            Err(_) => return Ok(()),
+        };
+        let document = String::from_utf8_lossy(&founding.first.encode()).into_owned();
+        let faults = self.options.store.map_or_else(PerMille::default, |trouble| trouble.per_mille());
+        let mut copy = ScratchCopy {
+            node: Node::new(STORE, 0, 100),
+            founder: None,
+            mistaken_claim: self.planted.map(|_| ArchiveClaim { document, may_continue: true, ..bucket.claim() }),
+            source: FaultyObjects::new(source, faults, rng.u64(..)),
+            founding,
+            options: &self.options,
+            witness: &self.witness,
+            now,
+            crashes_left: rng.u32(..=COPY_CRASHES_MAX),
+            steps_per_crash: 1 << rng.u32(2..7),
+            rng,
+            is_ordering: false,
+            looked_at: BTreeSet::new(),
+            compared: 0,
+        };
+        copy.play().map_err(|violation| violation.check.says(format!("a scratch copy{moment}: {}", violation.sentence)))?;
+        self.copied_tablets += copy.compared;
+        Ok(())
+    }
+}
+
+/// The founding of an empty folder, or why a standalone node refuses it.
+fn found(source: &MemoryObjects, moment: &Moment, now_ms: u64) -> Result<Founding, String> {
+    let archive = ArchivePlace { store: place().store, bucket: place().bucket, path: layout().path().to_owned() };
+    let wish = Wish { role: Role::Scratch(moment.clone()), archive };
+    let planner = finished_planner(source, now_ms, wish.role.target());
+    let (plan, survey) = planner.finished().zip(planner.survey()).ok_or("the planner has no result")?;
+    let finding = Finding { plan: plan.clone().map(|plan| PlannedRestore::of(plan, survey)), owner: survey.owner.clone() };
+    match (founding::decide(Some(&wish), &Folder::default(), Some(&finding), now_ms)?, finding.plan) {
+        (Decision::Found(beginning), Ok(plan)) => Ok(Founding::new(&wish, STORE, INCARNATION, &beginning, plan.feature_level)),
+        (other, _) => Err(format!("an empty folder is not founded: {other:?}")),
+    }
+}
+
+struct ScratchCopy<'a> {
+    node: Node,
+    founding: Founding,
+    /// The founder of the running process; none once that is ready.
+    founder: Option<Founder>,
+    /// The claim of [`Planted::CopyArchives`].
+    mistaken_claim: Option<ArchiveClaim>,
+    source: FaultyObjects<MemoryObjects>,
+    options: &'a Options,
+    witness: &'a Witness,
+    rng: Rng,
+    /// The copy's own time, in microseconds.
+    now: u64,
+    crashes_left: u32,
+    /// The process crashes before one of this many durable steps, on average.
+    steps_per_crash: u32,
+    /// Whether an order waits for its answer.
+    is_ordering: bool,
+    /// The shards whose tablets were looked at since the process started.
+    looked_at: BTreeSet<ShardId>,
+    /// How often a tablet could be compared with its parent.
+    compared: u64,
+}
+
+impl ScratchCopy<'_> {
+    fn play(&mut self) -> Result<(), Violation> {
+        let identity = &mut self.node.disk.identity;
+        identity.format = self.founding.first.feature_level().0;
+        identity.catalog = serde_json::to_value(first_catalog(&self.founding.first)).map_err(failed)?;
+        self.start()?;
+        let (deadline, mut tick_at, mut end) = (self.now + RESTORED_BOUND, self.now, None);
+        while end.is_none_or(|end| self.now < end) {
+            if self.node.inbox.is_empty() || self.now >= tick_at {
+                self.now = self.now.max(tick_at);
+                tick_at = self.now + self.node.tick_micros();
+                self.node.inbox.push(Event::Tick);
+            }
+            let waits_for = self.direct()?;
+            self.turn()?;
+            end = self.founder.is_none().then(|| end.unwrap_or(self.now + COPY_WATCHED));
+            if let Some(what) = waits_for.filter(|_| self.now > deadline) {
+                return Err(Check::Liveness.says(format!("it does not become ready: {what}")));
+            }
+        }
+        Ok(())
+    }
+
+    fn start(&mut self) -> Result<(), Violation> {
+        let tier = TierSettings { read_only: self.mistaken_claim.is_none(), ..bucket::settings(self.options) };
+        self.node.start(self.options, Some(tier), self.rng.u64(..), self.now).map_err(failed)?;
+        self.node.inbox.push(self.node.disk_event(self.now));
+        let (zone, peer, client_host) = Default::default();
+        let address = NodeAddress { store: STORE, zone, peer, client_host, plain_port: 0, cluster_port: 0 };
+        let settings = founding::Settings { patience_ms: u64::MAX, ..founding::Settings::default() };
+        self.founder = Some(Founder::new(address, INCARNATION, Some(self.founding.clone()), settings));
+        self.is_ordering = false;
+        self.looked_at.clear();
+        Ok(())
+    }
+
+    /// Gives the founder's next order. Returns what the start waits for, if it does.
+    fn direct(&mut self) -> Result<Option<String>, Violation> {
+        let (Some(founder), Some(host)) = (&mut self.founder, &self.node.host) else { return Ok(None) };
+        if self.is_ordering {
+            return Ok(Some("an order has no answer".to_owned()));
+        }
+        let report = host.report();
+        let order = match founder.step(self.now / MILLI, &report).map_err(failed)? {
+            founding::Step::Wait(what) => return Ok(Some(what)),
+            founding::Step::Order(order) => Some(order),
+            founding::Step::Ready => {
+                self.founder = None;
+                self.mistaken_claim.clone().map(|claim| OrderKind::OpenArchive { claim })
+            }
+        };
+        let epoch = self.node.disk.identity.epoch;
+        let order = order.map(|order| Order { epoch, cluster: STANDALONE.to_owned(), incarnation: INCARNATION, store: STORE, order });
+        self.is_ordering = order.is_some();
+        self.node.inbox.extend(order.map(|order| Event::Order { order: Box::new(order), ticket: 0 }));
+        Ok(None)
+    }
+
+    fn turn(&mut self) -> Result<(), Violation> {
+        self.now += MILLI;
+        let (moment, events) = (self.node.moment(self.now), std::mem::take(&mut self.node.inbox));
+        let effects = self.node.host.as_mut().map(|host| host.turn(moment, events)).unwrap_or_default();
+        self.look_at_new_replicas()?;
+        for effect in effects {
+            let is_done_later = matches!(effect, Effect::WriteLog { .. } | Effect::Flush { .. } | Effect::Make(_));
+            let is_durable = is_done_later || Step::of_effect(&effect).is_some();
+            if is_durable && self.crashes_left > 0 && self.rng.u32(..self.steps_per_crash) == 0 {
+                self.crashes_left -= 1;
+                self.node.crash(&mut self.rng, false);
+                return self.start();
+            }
+            let event = self.execute(effect)?;
+            self.node.inbox.extend(event);
+        }
+        Ok(())
+    }
+
+    /// Disk and bucket answer at once.
+    fn execute(&mut self, effect: Effect<Token>) -> Result<Option<Event<Token>>, Violation> {
+        let disk = &mut self.node.disk;
+        Ok(match effect {
+            Effect::Call(call) if call.request.is_write() => {
+                return Err(Check::Bucket.says(format!("it writes {} to its source", call.request.key())));
+            }
+            Effect::Call(call) => {
+                Some(Event::Answered { id: call.id, answered: self.source.answer(self.now / MILLI, call.request).result })
+            }
+            Effect::WriteLog { batch, number } => {
+                disk.log.write(batch).map_err(failed)?;
+                Some(Event::LogWritten { number, micros: 500 })
+            }
+            Effect::PurgeLog => Some(Event::Purged { late: disk.log.purge().map_err(failed)?, disk_bytes: disk.log.disk_bytes() }),
+            Effect::Flush { shard, generation, applied, tablet } => {
+                tablet.flush().map_err(failed)?;
+                Some(Event::Flushed { shard, generation, applied: Some(applied) })
+            }
+            Effect::Make(making) => Some(Event::Made(Box::new(making.perform(&*disk.tablets)))),
+            Effect::RetainTablet { shard, keep, .. } => disk.tablets.retain(shard, keep).map(|()| None).map_err(failed)?,
+            Effect::StoreIdentity(identity) => {
+                disk.identity = identity;
+                None
+            }
+            Effect::Files(work) => {
+                if let FilesWork::Seal { shard, tablet } = &work {
+                    self.compare(*shard, tablet.as_ref())?;
+                }
+                self.node.work_with_files(work, self.options).map(|done| Event::Files(Box::new(done)))
+            }
+            Effect::Prefetch(job) => {
+                let now_ms = self.node.moment(self.now).monotonic_ms;
+                Some(Event::Prefetched(Box::new(job.perform(|| now_ms))))
+            }
+            Effect::Answer { answer: Answer::Refused { message, .. }, .. } if self.founder.is_some() => return Err(failed(message)),
+            Effect::Answer { .. } => {
+                self.is_ordering = false;
+                None
+            }
+            // It has no clients and no peers.
+            _ => None,
+        })
+    }
+
+    /// Compares each tablet as a process first opens it, so what a crash left is compared too. Later the leader removes expired keys.
+    fn look_at_new_replicas(&mut self) -> Result<(), Violation> {
+        let Some(host) = self.node.host.as_ref().filter(|_| self.looked_at.len() < self.founding.first.shards.len()) else { return Ok(()) };
+        for replica in host.report().shards {
+            let origin = self.founding.first.shard(replica.shard).and_then(|shard| shard.origin);
+            if self.looked_at.insert(replica.shard) && origin.is_some_and(|origin| replica.hlc <= origin.cut.hlc) {
+                let tablet = self.node.disk.tablets.newest(replica.shard);
+                let tablet = tablet.ok_or_else(|| Check::Restore.says(format!("shard {} has no tablet", replica.shard)))?;
+                self.compare(replica.shard, tablet.as_ref())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A tablet holds what a replica of its parent held at the cut, if one was seen there.
+    fn compare(&mut self, shard: ShardId, tablet: &dyn Tablet) -> Result<(), Violation> {
+        let Some(origin) = self.founding.first.shard(shard).and_then(|shard| shard.origin) else { return Ok(()) };
+        let Some(before) = self.witness.shown_at(origin.shard, origin.cut.index) else { return Ok(()) };
+        let (held, parent, index) = (shown(tablet).map_err(failed)?, origin.shard, origin.cut.index);
+        self.compared += 1;
+        if held == before {
+            return Ok(());
+        }
+        Err(Check::Restore.says(format!("shard {shard} holds {held:?}, and its parent {parent} held {before:?} at entry {index}")))
+    }
+}
+
+fn failed(error: impl Display) -> Violation {
+    Check::Host.says(error.to_string())
+}
