@@ -7,13 +7,17 @@ use strata_crds::KVClusterStatus;
 use strata_e2e::{
     failure::Failure,
     harness::{
-        kubernetes::{cluster::Cluster, install, manifest::manifest},
+        kubernetes::{
+            cluster::{Cluster, is_ready},
+            install,
+            manifest::manifest,
+        },
         wait,
     },
 };
 
-/// How long a creation may take to get to a moment.
-const MOMENT_DEADLINE: Duration = Duration::from_secs(60);
+/// How long a creation may take to get to a moment, and from there to its end. It shares the machines with a cluster under load.
+const MOMENT_DEADLINE: Duration = Duration::from_secs(150);
 
 /// The moments of a creation at which the operator is killed.
 const MOMENTS: [&str; 3] = ["its first objects exist", "its incarnation is written", "its first shards are led"];
@@ -28,14 +32,17 @@ pub async fn the_operator_is_killed_in_mid_creation(world: &mut World) -> Result
         let what = format!("{moment} ({})", cluster.name);
         wait::until(MOMENT_DEADLINE, &what, async || has_come(world, &cluster, moment).await).await?;
         let written = status(&cluster).await.incarnation;
+        load.turn_page();
         kill_operator(world).await?;
-        let ready = cluster.until_ready().await?;
+        let ready = cluster.until(MOMENT_DEADLINE, "is Ready", is_ready).await?;
         let total = ready.shards.clone().unwrap_or_default().total;
         Failure::unless(total == 16, || format!("{total} shards were made, after a death when {moment}"))?;
         Failure::unless(written.is_none() || written == ready.incarnation, || {
             format!("incarnation {written:?} became {:?}, after a death when {moment}", ready.incarnation)
         })?;
+        load.turn_page();
         world.remove(&cluster).await?;
+        load.turn_page();
     }
     world.judge(&running, load).await
 }
