@@ -442,7 +442,8 @@ impl Call {
     pub fn try_evaluate(&self, view: &mut View<'_>) -> Result<Reply, Failure> {
         view.rights.clone_from(&self.rights);
         let result = self.evaluate_part(view);
-        if result.is_err() && !planted(Mistake::UndoForgotten) {
+        let is_forgotten = planted(Mistake::UndoForgotten) && matches!(result, Err(Failure::Reply(_)));
+        if result.is_err() && !is_forgotten {
             view.undo();
         }
         result
