@@ -26,6 +26,7 @@ use std::{
     sync::{
         Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering},
+        mpsc,
     },
     thread,
     time::{Duration, Instant},
@@ -39,6 +40,9 @@ const RESTORED: u64 = 6;
 
 /// How often a run says how far it is.
 const PROGRESS: Duration = Duration::from_secs(30);
+
+/// A seed that plays for this long is named. Shrinking a failure takes up to 90 s.
+const SLOW_SEED: Duration = Duration::from_secs(120);
 
 /// How many violations a run shows before it ends.
 const VIOLATIONS_MAX: usize = 10;
@@ -222,10 +226,32 @@ impl Pace {
             }
         };
         thread::scope(|scope| {
-            let begin = |nth: usize| thread::Builder::new().name(format!("seeds-{nth}")).spawn_scoped(scope, work);
-            (0..self.seeds.threads.max(1)).map(begin).collect::<Result<Vec<_>, _>>().map(drop)
+            let (at_work, workers) = mpsc::sync_channel(0);
+            for nth in 0..self.seeds.threads.max(1) {
+                let at_work = at_work.clone();
+                let worker = move || {
+                    work();
+                    drop(at_work);
+                };
+                thread::Builder::new().name(format!("seeds-{nth}")).spawn_scoped(scope, worker).map_err(Failure::of("start a thread"))?;
+            }
+            drop(at_work);
+            self.name_slow_seeds(&workers);
+            Ok(())
         })
-        .map_err(Failure::of("start a thread"))
+    }
+
+    /// Returns when all workers have dropped their senders. A host that loops within one turn is beyond the simulation's own bounds, so its seed is named.
+    fn name_slow_seeds(&self, workers: &mpsc::Receiver<()>) {
+        let mut last = None;
+        while workers.recv_timeout(SLOW_SEED) == Err(mpsc::RecvTimeoutError::Timeout) {
+            let oldest = self.place().playing.first().copied();
+            if let Some(nth) = oldest.filter(|_| oldest == last) {
+                let (seed, seconds) = (self.seeds.first.wrapping_add(nth), SLOW_SEED.as_secs());
+                say(format!("sim: seed {seed} has been playing for over {seconds} s; if it never ends, a host loops"));
+            }
+            last = oldest;
+        }
     }
 
     fn begin(&self) -> Option<u64> {
