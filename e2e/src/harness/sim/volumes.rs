@@ -24,7 +24,7 @@ use strata_engine::{
     objects::{FaultyObjects, MemoryObjects, PerMille, Request, SimulatedObjects},
     tier::{Answered, layout::Name},
 };
-use strata_node_api::Report;
+use strata_node_api::{ClaimState, Report};
 
 /// In one of so many losses something befalls volumes or store before.
 const SHARE: u8 = 4;
@@ -141,15 +141,25 @@ impl Simulation {
         self.restart_with_store(STRAY, Some(store))?;
         let is_noticed = |simulation: &Simulation| {
             simulation.nodes[STRAY].host.as_ref().is_some_and(|host| has_problem(&host.report(), "ArchiveMissing"))
+                || (is_copy && simulation.leads_unregistered(STRAY))
         };
         let noticed = self.until(self.queue.now() + ARCHIVED_BOUND, is_noticed)?;
         must_live(noticed, || format!("node {STRAY} has the wrong store, and does not say so: {}", self.restoring()))?;
-        (0..self.nodes.len()).filter(|other| *other != STRAY).for_each(|other| self.evict_leaders(other, 8_000));
-        self.until(self.queue.now() + 8 * SECOND, |_| false)?;
+        // The documented exception: such a leader cannot tell a fresh copy from the original.
+        if !(is_copy && self.leads_unregistered(STRAY)) {
+            (0..self.nodes.len()).filter(|other| *other != STRAY).for_each(|other| self.evict_leaders(other, 8_000));
+            self.until(self.queue.now() + 8 * SECOND, |_| false)?;
+        }
 
         self.tell(format!("node {STRAY} is told of the right store"));
         self.restart_with_store(STRAY, None)?;
         self.converge(self.queue.now())
+    }
+
+    /// Whether a node leads the first shard before any cluster document names its process.
+    fn leads_unregistered(&self, node: usize) -> bool {
+        let archive = self.nodes[node].host.as_ref().and_then(|host| host.report().archive);
+        archive.is_some_and(|archive| !archive.is_registered && archive.claim != ClaimState::Elsewhere)
     }
 
     /// Restarts a node with a store of its own, or with the cluster's.
