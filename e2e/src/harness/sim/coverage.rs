@@ -12,8 +12,10 @@ pub(super) type AppliedWrites = BTreeMap<ShardId, BTreeMap<u64, Hlc>>;
 impl Simulation {
     pub(super) fn look_at_coverage(&mut self, replica: &ShardReport) -> Result<(), Violation> {
         let applied = self.applied_writes.entry(replica.shard).or_default();
-        if applied.values().next_back().is_none_or(|last| *last < replica.hlc) {
-            applied.insert(EPOCH_MILLIS + self.queue.now() / MILLI, replica.hlc);
+        // Not the replica's own HLC: an agreement may raise that to the HLC of a proposal that was lost.
+        let write = self.evidence.last_command(replica.shard);
+        if applied.values().next_back().is_none_or(|last| *last < write) {
+            applied.insert(EPOCH_MILLIS + self.queue.now() / MILLI, write);
         }
         let Some(checkpoint) = replica.checkpoint.as_ref().filter(|_| self.options.time_is_sound) else { return Ok(()) };
         match applied.range(..checkpoint.covers_millis.saturating_sub(CLOCK_ERROR_MS)).next_back() {

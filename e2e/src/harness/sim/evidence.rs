@@ -31,6 +31,13 @@ pub(super) struct Evidence {
     resolved: BTreeSet<String>,
 }
 
+impl Evidence {
+    /// The HLC of the last applied command that was read in a log of the shard.
+    pub(super) fn last_command(&self, shard: ShardId) -> Hlc {
+        self.logs.get(&shard).map_or(Hlc::ZERO, |read| read.hlc)
+    }
+}
+
 impl Simulation {
     /// Every command in a shard's log has a later HLC than all before it.
     pub(super) fn look_at_log(&mut self, node: usize, replica: &ShardReport) -> Result<(), Violation> {
