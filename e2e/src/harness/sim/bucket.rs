@@ -26,7 +26,7 @@ use std::{
 use strata_base::{Epoch, IncarnationId, ShardId, SlotRange, StoreId, TableId};
 use strata_engine::{
     objects::{Answer, ErrorClass, FaultyObjects, MemoryObjects, PerMille, Request, SimulatedObjects},
-    tablet::{Tablet, TabletStore},
+    tablet::{Tablet, TabletFamily, TabletStore},
     tier::{
         Call, Cut, Place,
         archive::WhenFull,
@@ -37,7 +37,10 @@ use strata_engine::{
         restore::{Options, Plan, PlanError, Planner, PlannerEvent, Target},
     },
 };
-use strata_node::host::{Event, FIRST_GENERATION, FilesDone, FilesWork, TierSettings, digest, pack, replay, seal, supply_file};
+use strata_node::{
+    descriptor::{APPLIED_KEY, Applied},
+    host::{Event, FIRST_GENERATION, FilesDone, FilesWork, TierSettings, digest, pack, replay, seal, supply_file},
+};
 use strata_node_api::{ArchiveClaim, ArchivePlace, ClaimState, RestoreOrder, RestoreShard, ShardOrigin, SourceNeed};
 
 /// Beside the nodes: the store, and what the cluster promised of it.
@@ -488,6 +491,11 @@ impl Simulation {
             Ok(held) => held,
             Err(error) => return self.breaks(Check::Host.says(error.to_string())),
         };
+        let applied = tablet.get(TabletFamily::System, APPLIED_KEY).ok().flatten().and_then(|bytes| Applied::decode(&bytes));
+        if let Some(Applied { index, .. }) = applied.filter(|applied| applied.index > origin.cut.index) {
+            return self
+                .breaks(Check::Restore.says(format!("shard {shard} restored up to entry {index}, past its cut {}", origin.cut.index)));
+        }
         self.inherit(shard, tablet, origin.cut.hlc);
         let before: Option<Shown> = self.witness.shown_at(origin.shard, origin.cut.index);
         if before.is_some_and(|before| before != held) {
