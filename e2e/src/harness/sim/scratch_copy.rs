@@ -147,6 +147,11 @@ impl ScratchCopy<'_> {
         Ok(())
     }
 
+    fn restart(&mut self) -> Result<(), Violation> {
+        self.node.crash(&mut self.rng, false);
+        self.start()
+    }
+
     /// Gives the founder's next order. Returns what the start waits for, if it does.
     fn direct(&mut self) -> Result<Option<String>, Violation> {
         let (Some(founder), Some(host)) = (&mut self.founder, &self.node.host) else { return Ok(None) };
@@ -154,7 +159,14 @@ impl ScratchCopy<'_> {
             return Ok(Some("an order has no answer".to_owned()));
         }
         let report = host.report();
-        let order = match founder.step(self.now / MILLI, &report).map_err(failed)? {
+        let step = match founder.step(self.now / MILLI, &report) {
+            // Bits that flip in several reads of one object end the start, and its user starts it again.
+            Err(why) if why.contains("is damaged") && self.options.store.is_some_and(|trouble| trouble.flipped > 0) => {
+                return self.restart().map(|()| Some(why));
+            }
+            step => step.map_err(failed)?,
+        };
+        let order = match step {
             founding::Step::Wait(what) => return Ok(Some(what)),
             founding::Step::Order(order) => Some(order),
             founding::Step::Ready => {
@@ -179,8 +191,7 @@ impl ScratchCopy<'_> {
             let is_durable = is_done_later || Step::of_effect(&effect).is_some();
             if is_durable && self.crashes_left > 0 && self.rng.u32(..self.steps_per_crash) == 0 {
                 self.crashes_left -= 1;
-                self.node.crash(&mut self.rng, false);
-                return self.start();
+                return self.restart();
             }
             let event = self.execute(effect)?;
             self.node.inbox.extend(event);
