@@ -34,6 +34,7 @@ mod dump;
 mod effects;
 mod evidence;
 mod faults;
+mod files;
 mod followers;
 mod frozen;
 mod hand;

@@ -1,7 +1,7 @@
 //! A node: a host, the disk below it, and a clock that may be wrong.
 
 use super::{
-    bucket::Files,
+    files::Files,
     options::{CommandBound, Options},
     queue::{MILLI, Token},
     steps::Doom,

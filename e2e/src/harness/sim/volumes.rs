@@ -225,7 +225,7 @@ impl Disk {
             log: Arc::new(self.log.fork()),
             tablets: Arc::new(self.tablets.fork()),
             identity: self.identity.clone(),
-            files: super::bucket::Files::default(),
+            files: super::files::Files::default(),
             damaged: self.damaged.clone(),
         }
     }
