@@ -48,7 +48,7 @@ enum Command {
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     match &arguments.command {
-        Some(Command::Standalone(standalone)) => return ended(standalone::run(standalone)),
+        Some(Command::Standalone(standalone)) => end(standalone::run(standalone)),
         Some(Command::VerifyBucket(bucket)) => return verify_bucket::run(bucket, std::env::vars()),
         Some(Command::RemoveArchive(archive)) => return remove_archive::run(archive, std::env::vars()),
         Some(Command::VerifyReplicas(cluster)) => return verify_replicas::run(cluster, std::env::vars()),
@@ -61,11 +61,15 @@ fn main() -> ExitCode {
     if let Some(Command::CheckConfig) = arguments.command {
         return ExitCode::SUCCESS;
     }
-    ended(strata_node::run::run(config, &arguments.config))
+    end(strata_node::run::run(config, &arguments.config))
 }
 
-fn ended(outcome: Result<(), strata_node::run::Failure>) -> ExitCode {
-    outcome.map_or_else(|error| fail(&*error), |()| ExitCode::SUCCESS)
+/// Ends the process of a node at once. Its threads may still be inside RocksDB, and they would crash if `exit` ran the static destructors of C++.
+fn end(outcome: Result<(), strata_node::run::Failure>) -> ! {
+    if let Err(error) = &outcome {
+        fail(&**error);
+    }
+    signal_hook::low_level::exit(i32::from(outcome.is_err()))
 }
 
 fn fail(error: &dyn std::error::Error) -> ExitCode {

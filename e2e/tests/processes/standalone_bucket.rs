@@ -85,15 +85,16 @@ impl Site {
     }
 
     async fn until_refused(&mut self, words: &[&str]) -> Result<(), Failure> {
-        let is_refused = wait::until(START_DEADLINE, "the node ends", async || match self.ward.as_mut().and_then(Ward::ended) {
-            Some(status) => Ok(status.code() == Some(1)),
-            None if self.said().contains("ready to accept") => Ok(false),
+        let status = wait::until(START_DEADLINE, "the node ends", async || match self.ward.as_mut().and_then(Ward::ended) {
+            Some(status) => Ok(Some(status)),
+            None if self.said().contains("ready to accept") => Ok(None),
             None => Err(self.said()),
         })
         .await?;
         let said = self.said();
         let reason = said.lines().rfind(|line| line.starts_with("strata-node: ")).unwrap_or_default();
-        Failure::unless(is_refused && words.iter().all(|word| reason.contains(word)), || format!("it should refuse with {words:?}: {said}"))
+        let is_refused = status.is_some_and(|status| status.code() == Some(1)) && words.iter().all(|word| reason.contains(word));
+        Failure::unless(is_refused, || format!("it should exit with 1 and {words:?}, and its status is {status:?}: {said}"))
     }
 
     fn client(&self) -> RedisClient {
