@@ -111,12 +111,18 @@ fn document(seen: &Observation, life: &Life) -> Option<ClusterDocument> {
     let named = catalog.tables.iter().flat_map(|table| table.shards.iter().map(|shard| (shard.shard, table.id, shard.slots)));
     let shards: Vec<PlannedShard> =
         default.chain(named).map(|(shard, table, slots)| PlannedShard { shard, table, slots, members: members(shard) }).collect();
-    let now_ms = u64::try_from(seen.now.as_millisecond()).unwrap_or_default();
+    let now_ms = cluster_time_ms(seen, life);
     let beginning = if planted(Mistake::AddedFromEmpty) { Beginning::Empty } else { Beginning::Running { now_ms } };
     let mut document = first_document(&life.cluster, life.incarnation, seen.cluster.spec.replication_factor, &beginning, &shards);
     document.tables.extend(catalog.tables.iter().map(|table| table_document(table, now_ms)));
     document.raise_level(catalog.feature_level);
     Some(document)
+}
+
+/// Restores name times of the shards, which may be hours behind this clock. Nothing could be restored until they had caught up with it.
+fn cluster_time_ms(seen: &Observation, life: &Life) -> u64 {
+    let own_ms = u64::try_from(seen.now.as_millisecond()).unwrap_or_default();
+    view::ours(seen, life).filter_map(|(_, report)| report.time_millis).max().map_or(own_ms, |nodes_ms| nodes_ms.min(own_ms))
 }
 
 fn table_document(table: &Table, now_ms: u64) -> TableDocument {

@@ -133,6 +133,10 @@ pub(super) fn go_on(seen: &Observation, life: &Life, epoch: Epoch, parts: Option
         old
     };
     decision.status.recovery = recovery(seen, life, parts, &shards, old);
+    if parts.plan.adding && decision.status.recovery.is_none() {
+        let what = "the archived log has not passed the time of the first checkpoints; if this lasts, check the clocks of the nodes";
+        decision.status.waiting.push(format!("nothing can be restored yet: {what}"));
+    }
 }
 
 /// What keeps the bucket from being read, where it is asked.

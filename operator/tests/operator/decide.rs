@@ -28,6 +28,7 @@
 //! networkPolicy false                    none is wanted; `leases false` changes what pods are made from
 //! kubernetes rejects KIND WORDS          what the API server says to every change of this kind; `kubernetes accepts KIND`
 //! clock 60                               so many seconds later
+//! nodes live at 4000                     the time of their shards, in milliseconds
 //! shard 0 behind 12000                   a replica has not kept up with the leader for so many milliseconds; or `keeps up`
 //! shard 0 copied 40/100                  how much its newest member has of its files; all of them, and it keeps up
 //! shard 0 leaderless 6000                no replica that reports has known a leader for so many milliseconds
@@ -101,6 +102,7 @@ fn empty_node(store: StoreId, pod: &str) -> Report {
         uptime_millis: 1_000,
         evicted_millis: 0,
         clock_offset_millis: 0,
+        time_millis: None,
         disk: DiskReport { total_bytes: 100, free_bytes: 90, ..DiskReport::default() },
         shards: Vec::new(),
         heard: Vec::new(),
@@ -209,6 +211,7 @@ impl World {
                 };
                 self.leader(ordinal).archive = Some(archive);
             }
+            ["nodes", "live", "at", millis] => self.nodes.values_mut().for_each(|node| node.time_millis = millis.parse().ok()),
             ["shard", ordinal, "checkpointed", "at", millis] => self.checkpoint(ordinal, millis.parse().expect("milliseconds")),
             ["shard", ordinal, "led", "by", store] => {
                 let shard = self.shard(ordinal.parse().expect("an ordinal"));

@@ -35,6 +35,10 @@ pub struct Report {
     pub evicted_millis: u64,
     /// Its clock less the median of its quorum's, in milliseconds.
     pub clock_offset_millis: i64,
+    /// The time of its shards, in milliseconds since the Unix epoch. After a jump of the wall clocks it follows them slowly. None from an older
+    /// build, and until the nodes have agreed on it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_millis: Option<u64>,
     /// Its disk.
     pub disk: DiskReport,
     /// Its replicas, in the order of their slots.

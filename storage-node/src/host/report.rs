@@ -40,6 +40,7 @@ impl<T> Host<T> {
                 None => self.evicted_until_ms.saturating_sub(self.now.monotonic_ms),
             },
             clock_offset_millis: self.clock.skew_ms(self.now),
+            time_millis: self.clock.told_ms(self.now),
             disk: self.disk,
             shards,
             heard: self.heard.iter().map(|(store, tick)| Heard { store: *store, millis_ago: ago(*tick) }).collect(),
@@ -52,6 +53,21 @@ impl<T> Host<T> {
         }
     }
 
+    fn clock_problem(&self) -> Option<String> {
+        let (skew, bound) = (self.clock.skew_ms(self.now), limits::CLOCK_SKEW_MILLIS_MAX);
+        if !self.clock.is_wall_right(self.now) {
+            return Some(format!(
+                "the clock is {skew} ms off the clocks of a majority of nodes, more than the allowed {bound} ms: fix time synchronization"
+            ));
+        }
+        (!self.clock.is_in_time(self.now)).then(|| {
+            format!(
+                "the time of its shards is more than {bound} ms off that of the other nodes, so it hands over its leaders and then sets it: \
+                 if this repeats, check the machine's clock source"
+            )
+        })
+    }
+
     fn problems(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
         let mut add = |class, message| problems.push(Problem { class, message });
@@ -62,14 +78,8 @@ impl<T> Host<T> {
                 format!("free disk space is {free} bytes, below the reserve of {reserve}: grow the volume or delete data"),
             );
         }
-        if !(self.clock.is_in_time(self.now) && self.clock.is_wall_right(self.now)) {
-            let (skew, bound) = (self.clock.skew_ms(self.now), limits::CLOCK_SKEW_MILLIS_MAX);
-            add(
-                ProblemClass::ClockSkew,
-                format!(
-                    "the clock is {skew} ms off the clocks of a majority of nodes, more than the allowed {bound} ms: fix time synchronization"
-                ),
-            );
+        if let Some(message) = self.clock_problem() {
+            add(ProblemClass::ClockSkew, message);
         }
         if let Some(problem) = self.report_archive(self.clock.peek_ms(self.now)).0.and_then(|archive| archive.problem) {
             add(ProblemClass::ArchiveFailing, format!("cannot archive: {}: {}", problem.class, problem.message));

@@ -68,6 +68,7 @@ fn answers(replica: ShardReport) -> Seen {
         uptime_millis: 0,
         evicted_millis: 0,
         clock_offset_millis: 0,
+        time_millis: None,
         disk: DiskReport::default(),
         shards: vec![replica],
         heard: Vec::new(),

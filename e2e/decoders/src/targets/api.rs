@@ -235,6 +235,7 @@ fn report() -> Report {
         uptime_millis: 60_000,
         evicted_millis: 0,
         clock_offset_millis: -3,
+        time_millis: None,
         disk: DiskReport { total_bytes: 1 << 30, free_bytes: 1 << 29, ..DiskReport::default() },
         shards: vec![shard_report()],
         heard: vec![Heard { store: StoreId(102), millis_ago: 40 }],

@@ -10,6 +10,9 @@ use fastrand::Rng;
 use strata_base::planted::Mistake;
 use strata_engine::tier::restore::Target;
 
+/// How far the time of the shards may lag where it is sound, in milliseconds: the allowed skew, and the drift of the slowest clock.
+const BEHIND_MILLIS_MAX: u64 = 1_000;
+
 /// In one of four runs with operators and a bucket: the moment, after which there is time for a rollout.
 pub(super) fn draw(options: &Options, planted: Option<Planted>, draws: &mut Rng) -> Option<u64> {
     let (is_added, micros) = (draws.u8(..4) == 0, draws.u64(2 * SECOND..options.trouble_micros / 2));
@@ -61,7 +64,11 @@ impl Simulation {
     /// No moment before the archive can be restored: the shards were not empty then.
     pub(super) fn judge_time_before_archive(&self) -> Result<(), Violation> {
         let (Some(added_ms), Some(bucket)) = (self.archive_added_ms, &self.bucket) else { return Ok(()) };
-        match plan_from(bucket.store.inner(), self.queue.now() / MILLI, Target::Time(added_ms - 1)) {
+        // The archive begins by the time of the shards.
+        if !self.options.time_is_sound {
+            return Ok(());
+        }
+        match plan_from(bucket.store.inner(), self.queue.now() / MILLI, Target::Time(added_ms - BEHIND_MILLIS_MAX)) {
             Ok(plan) => Err(Check::Restore.says(format!("a moment before the archive was added is restored as {:?}", plan.origins()))),
             Err(_) => Ok(()),
         }
