@@ -26,7 +26,7 @@ use super::{
     survey::read_lineage,
 };
 use crate::objects::ObjectError;
-use listing::Listing;
+use listing::{Listing, Names};
 use pass::Pass;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{IncarnationId, ShardId};
@@ -159,23 +159,20 @@ impl Verifier {
 async fn verify(reader: Reader, place: Place, layout: Layout, depth: Depth, decoder: Option<RowDecoder>) -> Report {
     // The list comes first, so that what a running cluster writes meanwhile is not called unreferenced.
     let listing = if decoder.is_some() { Listing::read(&reader, &place, &layout).await } else { Listing::default() };
-    let pass = async |depth: Depth, suspects: Option<&BTreeSet<String>>| {
-        Pass::run(&reader, read_lineage(&reader, place.clone(), layout.clone()).await, depth, decoder, suspects).await
+    let pass = async |named_before: Names, suspects: Option<&BTreeSet<String>>| {
+        Pass::run(&reader, read_lineage(&reader, place.clone(), layout.clone()).await, (depth, named_before), decoder, suspects).await
     };
-    let mut last = pass(depth, None).await;
-    let named = std::mem::take(&mut last.findings.named);
-    // A pass may take hours, and what retention removes meanwhile looks missing. Retention publishes its floor before it deletes, so the next pass
-    // does not ask for such an object.
-    for _ in 1..VERIFY_PASSES_MAX {
-        if last.findings.missing.is_empty() || !last.was_overtaken(&reader).await {
+    let (mut last, mut suspects) = (pass(Names::default(), None).await, BTreeSet::new());
+    // A pass may take hours. What retention removes meanwhile looks missing, and may hide later checkpoints from the walk. Retention publishes its
+    // floor before it deletes, so the next pass does not ask for such an object, and what two passes miss is lost.
+    for number in 2..=VERIFY_PASSES_MAX {
+        if last.findings.missing.is_subset(&suspects) || !last.was_overtaken(&reader).await {
             break;
         }
-        let suspects = std::mem::take(&mut last.findings.missing);
-        last = pass(Depth::Sizes, Some(&suspects)).await;
-        if last.findings.missing == suspects {
-            break;
-        }
+        suspects.append(&mut last.findings.missing);
+        last = pass(last.findings.take_all_named(), (number == VERIFY_PASSES_MAX).then_some(&suspects)).await;
     }
+    let named = last.findings.take_all_named();
 
     let here = reader.damaged().into_iter().filter(|((bucket, _), _)| *bucket == place);
     let damaged: BTreeMap<String, String> = here.map(|((_, key), what)| (key, what)).collect();

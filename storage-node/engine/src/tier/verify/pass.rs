@@ -2,6 +2,7 @@
 
 use super::{
     BackupRestorable, Depth, Restorable, RowDecoder,
+    listing::Names,
     plans::Plans,
     walk::{Findings, Walk},
 };
@@ -25,15 +26,15 @@ pub(super) struct Pass {
 }
 
 impl Pass {
-    /// Walks only if there is a decoder. If `suspects` are given, the walk reports no other object as missing.
+    /// Walks only if there is a decoder. If `suspects` are given and retention moves during the walk, it reports no other object as missing.
     pub(super) async fn run(
         reader: &Reader,
         began_with: Survey,
-        depth: Depth,
+        (depth, named_before): (Depth, Names),
         decoder: Option<RowDecoder>,
         suspects: Option<&BTreeSet<String>>,
     ) -> Pass {
-        let (mut findings, mut survey) = (Findings::default(), began_with.clone());
+        let (mut findings, mut survey) = (Findings { named_before, ..Findings::default() }, began_with.clone());
         for name in survey.children.keys().map(|(parent, number)| Name::Child(*parent, *number)).chain([Name::Owner]) {
             findings.named.insert(name);
         }
@@ -41,9 +42,11 @@ impl Pass {
             for (at, found) in &survey.incarnations {
                 Walk::new(Source::new(reader, at.clone()), found, &mut findings, depth, decoder).run().await;
             }
-            findings.missing.retain(|key| suspects.is_none_or(|suspects| suspects.contains(key)));
             // The walk may take hours, in which a running cluster trims its archive and restarts nodes.
             survey = read_again(reader, &survey).await;
+            if let Some(suspects) = suspects.filter(|_| retentions(&survey).ne(retentions(&began_with))) {
+                findings.missing.retain(|key| suspects.contains(key));
+            }
         }
         let mut plans = Plans { reader, lineage: &survey, findings: &mut findings, depth };
         let (incarnations, backups) = (plans.incarnations().await, plans.backups().await);

@@ -1,10 +1,6 @@
 //! What can be restored: the latest state of each incarnation and each backup, planned as a restore would plan them.
 
-use super::{
-    BackupRestorable, Depth, Restorable, ShardRestorable,
-    objects::{self, Expected},
-    walk::Findings,
-};
+use super::{BackupRestorable, Depth, Restorable, ShardRestorable, objects::Expected, walk::Findings};
 use crate::tier::{
     layout::Name,
     reader::Reader,
@@ -59,10 +55,8 @@ impl Plans<'_> {
         for shard in &plan.shards {
             let Some((at, document)) = &shard.base else { continue };
             let source = Source::new(self.reader, at.clone());
-            let mut files: Vec<Expected> = document.files.iter().map(|file| Expected::of_file(&source, file)).collect();
-            files.retain(|file| self.findings.named.insert(file.name));
-            let missing = objects::check(&source, self.depth, &files).await;
-            self.findings.missing.extend(missing);
+            let files = document.files.iter().map(|file| Expected::of_file(&source, file)).collect();
+            self.findings.check_new(&source, self.depth, files).await;
         }
         let damaged: BTreeMap<String, String> = self.reader.damaged().into_iter().map(|((_, key), what)| (key, what)).collect();
         for keys in plan.shards.iter().flat_map(needed_keys) {

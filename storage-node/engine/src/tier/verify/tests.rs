@@ -166,16 +166,19 @@ fn what_retention_removes_during_a_verification_is_not_missing_and_a_loss_still_
         world.put_log(1, 1, 0, &[(7, 0, vec![entry(1, 1_000, "0 0")])]);
         world.put_log(1, 1, 1, &[(7, 0, vec![entry(2, 2_000, "1 0")])]);
         world.put(segment_name(0), "x".into());
-        let old = world.put_checkpoint(1, 7, 0, cut(0, 1));
-        world.put_checkpoint(1, 7, 1, cut(0, 1));
+        // Two absent numbers in a row end the search for checkpoints.
+        let old = [0, 1].map(|number| world.put_checkpoint(1, 7, number, cut(0, 1)));
+        world.put_checkpoint(1, 7, 2, cut(0, 1));
         let first = world.survey(PerMille::default(), 0).incarnations[&at(1)].clusters[&0].clone();
         let trim = || {
             world.put_log(1, 1, 2, &[(7, 0, vec![entry(3, 3_000, "0 3000")])]);
-            let (checkpoints, log) = ([(ShardId(7), 1)].into(), [(LifeId(1), 1)].into());
+            let (checkpoints, log) = ([(ShardId(7), 2)].into(), [(LifeId(1), 1)].into());
             let retention = Some(Retention { floor_ms: 4_000, checkpoints, log, ..Retention::default() });
             world.put(Name::Cluster(IncarnationId(1), 1), ClusterDocument { number: 1, retention, ..first.clone() }.encode());
-            let file = Name::File(old.incarnation, old.files[0].object, FileKind::Sst);
-            for name in [file, Name::Checkpoint(old.incarnation, old.shard, 0), Name::Log(old.incarnation, LifeId(1), 0), segment_name(0)] {
+            let of_checkpoints = old.iter().flat_map(|old| {
+                [Name::File(old.incarnation, old.files[0].object, FileKind::Sst), Name::Checkpoint(old.incarnation, old.shard, old.number)]
+            });
+            for name in of_checkpoints.chain([Name::Log(IncarnationId(1), LifeId(1), 0), segment_name(0)]) {
                 world.bucket.tamper(&layout().key(name), |_| None);
             }
         };

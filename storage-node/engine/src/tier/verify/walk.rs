@@ -29,6 +29,27 @@ use strata_base::ShardId;
 pub(super) struct Findings {
     pub(super) named: Names,
     pub(super) missing: BTreeSet<String>,
+    /// What earlier passes have named. Their bytes are not read again.
+    pub(super) named_before: Names,
+}
+
+impl Findings {
+    /// Checks those of these objects that this pass has not named yet.
+    pub(super) async fn check_new(&mut self, source: &Source, depth: Depth, mut expected: Vec<Expected>) {
+        expected.retain(|object| self.named.insert(object.name));
+        let (known, new): (Vec<_>, Vec<_>) = expected.into_iter().partition(|object| self.named_before.contains(object.name));
+        self.missing.extend(objects::check(source, Depth::Sizes, &known).await);
+        self.missing.extend(objects::check(source, depth, &new).await);
+    }
+
+    /// All that this pass and the earlier ones have named.
+    pub(super) fn take_all_named(&mut self) -> Names {
+        let mut all = std::mem::take(&mut self.named);
+        for name in std::mem::take(&mut self.named_before).iter() {
+            all.insert(name);
+        }
+        all
+    }
 }
 
 pub(super) struct Walk<'a> {
@@ -77,11 +98,8 @@ impl<'a> Walk<'a> {
         self.check_new(segments).await;
     }
 
-    /// Checks those of these objects that nothing has named before.
-    async fn check_new(&mut self, mut expected: Vec<Expected>) {
-        expected.retain(|object| self.findings.named.insert(object.name));
-        let missing = objects::check(&self.source, self.depth, &expected).await;
-        self.findings.missing.extend(missing);
+    async fn check_new(&mut self, expected: Vec<Expected>) {
+        self.findings.check_new(&self.source, self.depth, expected).await;
     }
 
     async fn walk_checkpoints(&mut self, shard: ShardId) {
