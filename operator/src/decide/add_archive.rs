@@ -119,10 +119,11 @@ fn document(seen: &Observation, life: &Life) -> Option<ClusterDocument> {
     Some(document)
 }
 
-/// Restores name times of the shards, which may be hours behind this clock. Nothing could be restored until they had caught up with it.
+/// The time of the shards, by the median of their nodes. Restores name times of the shards, which may be hours off the operator's clock.
 fn cluster_time_ms(seen: &Observation, life: &Life) -> u64 {
-    let own_ms = u64::try_from(seen.now.as_millisecond()).unwrap_or_default();
-    view::ours(seen, life).filter_map(|(_, report)| report.time_millis).max().map_or(own_ms, |nodes_ms| nodes_ms.min(own_ms))
+    let mut times: Vec<u64> = view::ours(seen, life).filter_map(|(_, report)| report.time_millis).collect();
+    times.sort_unstable();
+    times.get(times.len() / 2).copied().unwrap_or_else(|| u64::try_from(seen.now.as_millisecond()).unwrap_or_default())
 }
 
 fn table_document(table: &Table, now_ms: u64) -> TableDocument {
