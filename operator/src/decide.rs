@@ -102,11 +102,15 @@ pub fn decide(seen: &Observation) -> Decision {
     if is_template_changing && is_running {
         decision.status.waiting.push("waiting for the StatefulSets to take the new settings".to_owned());
     }
+    // Such a pass has not looked at shards or rollouts.
+    let only_persists = is_running && decision.look_again.is_zero();
+    if only_persists {
+        decision.status.update = seen.cluster.status.as_ref().and_then(|last| last.update.clone());
+    }
     volumes::tell(seen, &mut decision.status);
     access::tell(seen, &mut decision.status);
     sizes::tell(seen, &mut decision.status);
-    // Such a pass only persists, and has not looked at shards or rollouts.
-    if is_running && decision.look_again.is_zero() {
+    if only_persists {
         status::keep_findings(seen, &mut decision.status);
     }
     status::conclude(seen, &mut decision.status);

@@ -55,10 +55,13 @@ pub(super) fn begin(seen: &Observation) -> KVClusterStatus {
 /// Repeats the findings of the last pass. A status without them would say that all is well and rolled out.
 pub(super) fn keep_findings(seen: &Observation, status: &mut KVClusterStatus) {
     let Some(last) = seen.cluster.status.clone().filter(|last| last.phase == status.phase) else { return };
-    let KVClusterStatus { shards, restore, update, work, problems, mut waiting, .. } = last;
+    let KVClusterStatus { shards, restore, work, mut problems, mut waiting, .. } = last;
     waiting.retain(|old| !status.waiting.contains(old));
     status.waiting.extend(waiting);
-    (status.shards, status.restore, status.update, status.work, status.problems) = (shards, restore, update, work, problems);
+    let is_new = |problem: &Problem| problems.iter().all(|old| old.class != problem.class);
+    let new: Vec<Problem> = std::mem::take(&mut status.problems).into_iter().filter(is_new).collect();
+    problems.extend(new);
+    (status.shards, status.restore, status.work, status.problems) = (shards, restore, work, problems);
 }
 
 /// What leaders found in the bucket when they last looked for old values; none where nobody has.
