@@ -22,7 +22,10 @@ fn serve(mut stream: TcpStream, lease: &mut Lease, writes: &mut u32) {
     let head: Vec<String> = reader.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
     let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok()).unwrap_or(0);
     let mut body = vec![0; length];
-    reader.read_exact(&mut body).expect("the body arrives");
+    // A client that has given up on a request repeats it.
+    if head.is_empty() || reader.read_exact(&mut body).is_err() {
+        return;
+    }
     let error = |code: u16, reason: &str| (code, serde_json::json!({ "status": "Failure", "reason": reason, "code": code }).to_string());
     let (code, answer) = match serde_json::from_slice::<Lease>(&body) {
         Err(_) => (200, serde_json::json!(lease).to_string()),
@@ -34,7 +37,7 @@ fn serve(mut stream: TcpStream, lease: &mut Lease, writes: &mut u32) {
             if *writes == UNANSWERED { error(500, "Timeout") } else { (200, serde_json::json!(lease).to_string()) }
         }
     };
-    write!(stream, "HTTP/1.1 {code} X\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{answer}", answer.len()).expect("it listens");
+    let _may_be_gone = write!(stream, "HTTP/1.1 {code} X\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{answer}", answer.len());
 }
 
 #[tokio::test]
