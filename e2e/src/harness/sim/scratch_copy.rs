@@ -23,11 +23,14 @@ use strata_base::{IncarnationId, ShardId, StoreId};
 use strata_engine::{
     log::LogStore,
     objects::{FaultyObjects, MemoryObjects, PerMille, SimulatedObjects},
-    tablet::{Tablet, TabletStore},
+    tablet::{Tablet, TabletFamily, TabletStore},
     tier::documents::Document,
 };
 use strata_founding::{self as founding, Decision, Finding, Folder, Founder, Founding, Moment, PlannedRestore, Role, STANDALONE, Wish};
-use strata_node::host::{Effect, Event, FilesWork, TierSettings, first_catalog};
+use strata_node::{
+    descriptor::{APPLIED_KEY, Applied},
+    host::{Effect, Event, FilesWork, TierSettings, first_catalog},
+};
 use strata_node_api::{Answer, ArchiveClaim, ArchivePlace, NodeAddress, Order, OrderKind};
 
 /// No node of a simulated cluster has this store.
@@ -45,10 +48,9 @@ impl Simulation {
         let (mut rng, now, source) = (self.draws.copies.fork(), self.queue.now(), bucket.store.inner().fork());
         let moment = self.witness.draw_millis(&mut rng).filter(|_| rng.u8(..3) > 0).map_or(Moment::Latest, Moment::Time);
         let founding = match found(&source, &moment, now / MILLI) {
-            Ok(founding) => founding,
-            Err(refusal) if moment == Moment::Latest => return Err(Check::Restore.says(format!("a scratch copy is refused: {refusal}"))),
-            // The moment is outside of the archive, or in a gap. The checks of plans judge that.
-            Err(_) => return Ok(()),
+            Ok(Some(founding)) => founding,
+            Ok(None) => return Ok(()),
+            Err(refusal) => return Err(Check::Restore.says(format!("a scratch copy{moment} is refused: {refusal}"))),
         };
         let document = String::from_utf8_lossy(&founding.first.encode()).into_owned();
         let faults = self.options.store.map_or_else(PerMille::default, |trouble| trouble.per_mille());
@@ -74,15 +76,21 @@ impl Simulation {
     }
 }
 
-/// The founding of an empty folder, or why a standalone node refuses it.
-fn found(source: &MemoryObjects, moment: &Moment, now_ms: u64) -> Result<Founding, String> {
+/// The founding of an empty folder, or why a standalone node refuses it. None for a moment outside of the archive, or in a gap.
+fn found(source: &MemoryObjects, moment: &Moment, now_ms: u64) -> Result<Option<Founding>, String> {
     let archive = ArchivePlace { store: place().store, bucket: place().bucket, path: layout().path().to_owned() };
     let wish = Wish { role: Role::Scratch(moment.clone()), archive };
     let planner = finished_planner(source, now_ms, wish.role.target());
     let (plan, survey) = planner.finished().zip(planner.survey()).ok_or("the planner has no result")?;
     let finding = Finding { plan: plan.clone().map(|plan| PlannedRestore::of(plan, survey)), owner: survey.owner.clone() };
+    if let Moment::Time(wanted_ms) = *moment {
+        let Ok(plan) = &finding.plan else { return Ok(None) };
+        if plan.end.millis() < wanted_ms || plan.last_write.millis() == 0 || plan.shards.iter().any(|shard| shard.gap.is_some()) {
+            return Ok(None);
+        }
+    }
     match (founding::decide(Some(&wish), &Folder::default(), Some(&finding), now_ms)?, finding.plan) {
-        (Decision::Found(beginning), Ok(plan)) => Ok(Founding::new(&wish, STORE, INCARNATION, &beginning, plan.feature_level)),
+        (Decision::Found(beginning), Ok(plan)) => Ok(Some(Founding::new(&wish, STORE, INCARNATION, &beginning, plan.feature_level))),
         (other, _) => Err(format!("an empty folder is not founded: {other:?}")),
     }
 }
@@ -226,6 +234,7 @@ impl ScratchCopy<'_> {
             }
             Effect::Files(work) => {
                 if let FilesWork::Seal { shard, tablet } = &work {
+                    self.check_cut(*shard, tablet.as_ref())?;
                     self.compare(*shard, tablet.as_ref())?;
                 }
                 self.node.work_with_files(work, self.options).map(|done| Event::Files(Box::new(done)))
@@ -242,6 +251,13 @@ impl ScratchCopy<'_> {
             // It has no clients and no peers.
             _ => None,
         })
+    }
+
+    fn check_cut(&self, shard: ShardId, tablet: &dyn Tablet) -> Result<(), Violation> {
+        let Some(origin) = self.founding.first.shard(shard).and_then(|shard| shard.origin) else { return Ok(()) };
+        let applied = tablet.get(TabletFamily::System, APPLIED_KEY).map_err(failed)?.and_then(|bytes| Applied::decode(&bytes));
+        let Some(Applied { index, .. }) = applied.filter(|applied| applied.index > origin.cut.index) else { return Ok(()) };
+        Err(Check::Restore.says(format!("shard {shard} is restored up to entry {index}, past its cut {}", origin.cut.index)))
     }
 
     /// Compares each tablet as a process first opens it, so what a crash left is compared too. Later the leader removes expired keys.
