@@ -9,6 +9,7 @@ use std::fmt;
 /// | --- | --- |
 /// | 1 | all data types, tables, tiering and recorded backups |
 /// | 2 | the catalog, volumes and cluster documents record their level |
+/// | 3 | what the constants of level 3 below name |
 ///
 /// A change that the previous release cannot read gets a new level, and is used only once the catalog has that level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -19,7 +20,20 @@ impl FeatureLevel {
     /// The level of anything that names none.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest level that this build supports. New clusters and new standalone folders start at it.
-    pub const NEWEST: FeatureLevel = FeatureLevel(2);
+    pub const NEWEST: FeatureLevel = FeatureLevel(3);
+
+    /// A sorted set or a stream may keep stale rows, so that a removal of any size is one small entry.
+    pub const STALE_ROWS: FeatureLevel = FeatureLevel(3);
+    /// A sorted set marks where its members begin and end, so that nobody passes removed ones.
+    pub const END_MARKS: FeatureLevel = FeatureLevel(3);
+    /// A small hash numbers its fields in the order in which they were added.
+    pub const FIELD_ORDER: FeatureLevel = FeatureLevel(3);
+    /// A string may be longer than 8 MiB.
+    pub const LONG_STRINGS: FeatureLevel = FeatureLevel(3);
+    /// ACL categories are exactly those of Redis.
+    pub const REDIS_CATEGORIES: FeatureLevel = FeatureLevel(3);
+    /// A cursor of SCAN may be a ticket for a key within a hash tag.
+    pub const SCAN_TICKETS: FeatureLevel = FeatureLevel(3);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

@@ -21,7 +21,7 @@ use std::{
     fmt::Write,
     sync::Arc,
 };
-use strata_base::{Hlc, SlotRange, StoreId};
+use strata_base::{FeatureLevel, Hlc, SlotRange, StoreId};
 use xxhash_rust::xxh3::xxh3_128;
 
 /// The version of Redis whose behaviour is ours.
@@ -333,6 +333,9 @@ impl Call {
 pub trait Node {
     /// Milliseconds since the Unix epoch.
     fn now_ms(&self) -> u64;
+
+    /// The feature level in effect, as far as this node knows.
+    fn feature_level(&self) -> FeatureLevel;
 
     /// What INFO shows.
     fn facts(&self) -> NodeFacts;

@@ -16,6 +16,7 @@ use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard},
 };
+use strata_base::FeatureLevel;
 
 mod structure;
 
@@ -94,6 +95,8 @@ pub struct FixedNode {
     pub facts: NodeFacts,
     /// Who leads which slots.
     pub cluster: ClusterView,
+    /// The feature level in effect; none for the newest.
+    pub level: Option<FeatureLevel>,
     /// The answer of WAIT.
     pub replicas: u64,
     /// Who listens to what.
@@ -129,6 +132,10 @@ impl FixedNode {
 impl Node for FixedNode {
     fn now_ms(&self) -> u64 {
         self.now_ms
+    }
+
+    fn feature_level(&self) -> FeatureLevel {
+        self.level.unwrap_or(FeatureLevel::NEWEST)
     }
 
     fn facts(&self) -> NodeFacts {

@@ -16,7 +16,7 @@ use crate::{
 use bytes::Bytes;
 use std::{cell::Cell, ops::ControlFlow, sync::Arc};
 use strata_base::{
-    Hlc, SlotRange,
+    FeatureLevel, Hlc, SlotRange,
     planted::{Mistake, planted},
 };
 use strata_lua::CpuClock;
@@ -58,6 +58,8 @@ pub struct Facts {
     pub random: u64,
     /// The most bytes of effects that the command may have: [`limits::EFFECT_BYTES_MAX`], or less in simulations.
     pub effect_bytes_max: usize,
+    /// The feature level in effect. It decides which formats are written; all are read.
+    pub level: FeatureLevel,
     /// Where values are written to.
     pub layout: Layout,
     /// How far the shard's log is archived; none where the cluster has no archive.
@@ -102,6 +104,7 @@ impl Default for Facts {
             slots: SlotRange::ALL,
             random: 0,
             effect_bytes_max: limits::EFFECT_BYTES_MAX,
+            level: FeatureLevel::FIRST,
             layout: Layout::default(),
             log_archived: None,
             notifications: Notifications::NONE,
@@ -299,6 +302,11 @@ impl<'a> View<'a> {
     /// The most bytes of effects that the command may have.
     pub fn effect_bytes_max(&self) -> usize {
         self.facts.effect_bytes_max
+    }
+
+    /// The feature level in effect.
+    pub fn level(&self) -> FeatureLevel {
+        self.facts.level
     }
 
     /// The command's HLC.

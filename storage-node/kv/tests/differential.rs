@@ -8,7 +8,7 @@
 use bytes::{Bytes, BytesMut};
 use server::{Connection, Server, Value};
 use std::collections::BTreeMap;
-use strata_base::{Hlc, SlotRange};
+use strata_base::{FeatureLevel, Hlc, SlotRange};
 use strata_kv::{
     Effect, ErrorReply, Facts, Overlay, Protocol, Reply, View,
     command::{self, Call, Run},
@@ -166,7 +166,15 @@ impl Ours {
         self.overlay.begin_round();
         let (random, layout) = (self.random.next(), self.random.layout());
         let notifications = Notifications::parse(b"KEA").expect("it is one");
-        let facts = Facts { counts: self.tablet.counts, slots: SlotRange::ONE, random, layout, notifications, ..Facts::default() };
+        let facts = Facts {
+            level: FeatureLevel::NEWEST,
+            counts: self.tablet.counts,
+            slots: SlotRange::ONE,
+            random,
+            layout,
+            notifications,
+            ..Facts::default()
+        };
         let mut view = View::with_facts(&self.tablet, &mut self.overlay, self.hlc, facts);
         let reply = call.evaluate(&mut view);
         let evaluation = view.finish();

@@ -13,6 +13,7 @@
 //! ! keys                                    shows the records that are applied, expired or not
 //! ! expire 100                              runs the expiry step with this budget, and shows what it came to
 //! ! limit 100                               a command may write so many bytes from here on
+//! ! level 2                                 this feature level is in effect from here on; the newest is at first
 //! ! steps 100000                          the scripts of a request may take so many instructions from here on
 //! ! record 8                                records hold values of so many bytes from here on; chunks have four
 //! ! password secret                         the node asks for a password from here on; connects anew
@@ -27,11 +28,11 @@
 
 use bytes::{Bytes, BytesMut};
 use std::{fmt::Write, ops::ControlFlow, sync::Arc, time::Duration};
-use strata_base::{Hlc, SlotRange, StoreId};
+use strata_base::{FeatureLevel, Hlc, SlotRange, StoreId};
 use strata_kv::{
     Counts, Effect, ErrorReply, Facts, Family, Layout, Overlay, Protocol, Read, Reply, View, command, expiry, limits, record,
     resp::RequestReader,
-    session::{ClusterNode, ClusterView, LedRange, NodeFacts, Port, Session, node_id},
+    session::{ClusterNode, ClusterView, LedRange, Node, NodeFacts, Port, Session, node_id},
     statistics::Finished,
     testing::{FixedNode, MapStore, answer},
 };
@@ -124,8 +125,15 @@ impl Shard {
         self.hlc = self.hlc.next(self.node.now_ms);
         self.overlay.begin_round();
         let Shard { effect_bytes_max, script_steps_max, layout, .. } = *self;
-        let facts =
-            Facts { counts: self.tablet.counts, random: self.hlc.as_u64(), effect_bytes_max, script_steps_max, layout, ..Facts::default() };
+        let facts = Facts {
+            counts: self.tablet.counts,
+            random: self.hlc.as_u64(),
+            level: self.node.feature_level(),
+            effect_bytes_max,
+            script_steps_max,
+            layout,
+            ..Facts::default()
+        };
         let mut view = View::with_facts(&self.tablet, &mut self.overlay, self.hlc, facts);
         let result = run(&mut view);
         let evaluation = view.finish();
@@ -147,6 +155,7 @@ impl Shard {
         match words {
             ["advance", millis] => self.node.now_ms += millis.parse::<u64>().expect("advance takes milliseconds"),
             ["limit", bytes] => self.effect_bytes_max = bytes.parse().expect("limit takes a number of bytes"),
+            ["level", level] => self.node.level = Some(FeatureLevel(level.parse().expect("level takes a number"))),
             ["steps", steps] => self.script_steps_max = steps.parse().expect("steps takes a number of instructions"),
             ["record", bytes] => {
                 let bytes = bytes.parse().expect("record takes a number of bytes");

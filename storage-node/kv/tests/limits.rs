@@ -1,7 +1,7 @@
 //! Commands at the limit of what one may write, with the limits of the product.
 
 use bytes::Bytes;
-use strata_base::Hlc;
+use strata_base::{FeatureLevel, Hlc};
 use strata_kv::{Effect, ErrorReply, Facts, Family, Overlay, Reply, View, command, expiry, limits, testing::MapStore};
 
 /// A shard whose commands are applied at once.
@@ -18,7 +18,7 @@ impl Shard {
         self.hlc = self.hlc.next(1_700_000_000_000);
         let mut overlay = Overlay::default();
         overlay.begin_round();
-        let facts = Facts { counts: self.tablet.counts, ..Facts::default() };
+        let facts = Facts { level: FeatureLevel::NEWEST, counts: self.tablet.counts, ..Facts::default() };
         let mut view = View::with_facts(&self.tablet, &mut overlay, self.hlc, facts);
         let result = run(&mut view);
         let strata_kv::Evaluation { effects, hlc, .. } = view.finish();

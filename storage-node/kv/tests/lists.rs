@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use proptest::{collection::vec, prelude::*};
 use std::{cell::Cell, collections::VecDeque, ops::ControlFlow};
-use strata_base::Hlc;
+use strata_base::{FeatureLevel, Hlc};
 use strata_kv::{
     Effect, ErrorReply, Facts, Family, Layout, Overlay, Read, ReadError, Reply, View, Visitor, command, limits,
     record::{Body, Elements, Prefix, Record, meta_key},
@@ -59,7 +59,7 @@ impl Shard {
         self.tablet.visited.set(0);
         let mut overlay = Overlay::default();
         overlay.begin_round();
-        let facts = Facts { counts: self.tablet.store.counts, layout: self.layout, ..Facts::default() };
+        let facts = Facts { level: FeatureLevel::NEWEST, counts: self.tablet.store.counts, layout: self.layout, ..Facts::default() };
         let mut view = View::with_facts(&self.tablet, &mut overlay, self.hlc, facts);
         let reply = call.evaluate(&mut view);
         let evaluation = view.finish();

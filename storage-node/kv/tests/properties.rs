@@ -7,7 +7,7 @@ use std::{
     ops::ControlFlow,
     sync::Arc,
 };
-use strata_base::{Hlc, SlotRange};
+use strata_base::{FeatureLevel, Hlc, SlotRange};
 use strata_kv::{
     Effect, Facts, Failure, Family, Overlay, Read, ReadError, Reply, View, command,
     command::Run,
@@ -225,7 +225,8 @@ impl Shard {
         if new_round || self.rounds.is_empty() {
             self.begin_round();
         }
-        let mut facts = Facts { counts: self.tablet.counts, random, layout: Random(random).layout(), ..Facts::default() };
+        let mut facts =
+            Facts { level: FeatureLevel::NEWEST, counts: self.tablet.counts, random, layout: Random(random).layout(), ..Facts::default() };
         facts.effect_bytes_max = self.effect_bytes_max.unwrap_or(facts.effect_bytes_max);
         let frames = if self.has_fetched { &self.frames[..] } else { &[] };
         let tablet = WithFrames { tablet: &self.tablet, frames };

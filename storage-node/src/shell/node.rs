@@ -17,6 +17,7 @@ use std::{
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
+use strata_base::FeatureLevel;
 use strata_kv::{
     AllCounts, ErrorReply, Reply,
     acl::Users,
@@ -124,6 +125,10 @@ impl NodeView {
 impl Node for NodeInTable<'_> {
     fn now_ms(&self) -> u64 {
         self.node.now_ms()
+    }
+
+    fn feature_level(&self) -> FeatureLevel {
+        self.host.routes.borrow().catalog().feature_level
     }
 
     fn facts(&self) -> NodeFacts {
