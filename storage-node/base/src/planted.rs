@@ -55,6 +55,10 @@ mistakes! {
     DueLeft = "due-left",
     /// The queue of a shard goes on while a write is evaluated aside.
     AsideOvertaken = "aside-overtaken",
+    /// The rows of a staged write have no guard, so nothing reclaims them if its last entry never comes.
+    StagedWithoutGuard = "staged-without-guard",
+    /// The last entry of a staged write is proposed before the others are applied, and the next command misses their rows.
+    StagedUnapplied = "staged-unapplied",
     /// Writes that are applied while a prefetch runs do not reach its records.
     PrefetchJournalIgnored = "prefetch-journal-ignored",
     /// Writes that are applied after a prefetch has ended do not reach its records.

@@ -6,7 +6,8 @@
 //! has the rows of its subcommands in its file, each with its own arity and evaluation: [`parse`] finds them.
 
 use crate::{
-    ErrorReply, Failure, Reply, View, acl::Rights, error::shown, limits, number, record::Keyspace, session::ConnectionCommand, slot,
+    ErrorReply, Failure, ReadError, Reply, View, acl::Rights, error::shown, limits, number, record::Keyspace, session::ConnectionCommand,
+    slot,
 };
 use bytes::Bytes;
 use std::sync::Arc;
@@ -123,6 +124,7 @@ mod lset;
 mod ltrim;
 mod memory;
 mod mget;
+pub mod monitor;
 mod r#move;
 mod mset;
 mod msetnx;
@@ -441,7 +443,12 @@ impl Call {
     /// what it had written by then is undone.
     pub fn try_evaluate(&self, view: &mut View<'_>) -> Result<Reply, Failure> {
         view.rights.clone_from(&self.rights);
-        let result = self.evaluate_part(view);
+        let result = match self.evaluate_part(view) {
+            Err(Failure::Reply(error)) if error == ErrorReply::TOO_MUCH_AT_ONCE && view.may_stage_elsewhere() => {
+                Err(ReadError::Long.into())
+            }
+            result => result,
+        };
         let is_forgotten = planted(Mistake::UndoForgotten) && matches!(result, Err(Failure::Reply(_)));
         if result.is_err() && !is_forgotten {
             view.undo();
@@ -451,7 +458,7 @@ impl Call {
 
     /// Evaluates the call in its database; whoever calls it undoes what a call that fails had written.
     pub(crate) fn evaluate_part(&self, view: &mut View<'_>) -> Result<Reply, Failure> {
-        view.select(self.keyspace.database);
+        view.begin(self);
         let evaluate = match self.spec.run {
             Run::Keyed { evaluate, .. } | Run::EveryShard { evaluate, .. } => evaluate,
             Run::Cursor(evaluate) | Run::Slot(evaluate) | Run::AnyShard(evaluate) => evaluate,

@@ -21,18 +21,22 @@ impl ErrorReply {
     pub const OVERFLOW: ErrorReply = ErrorReply::fixed("ERR increment or decrement would overflow");
     /// A sum became infinite or no number.
     pub const NOT_FINITE: ErrorReply = ErrorReply::fixed("ERR increment would produce NaN or Infinity");
-    /// A string would exceed [`crate::limits::STRING_BYTES_MAX`].
+    /// A string would exceed [`crate::limits::LONG_STRING_BYTES_MAX`].
     pub const STRING_TOO_LONG: ErrorReply = ErrorReply::fixed("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
+    /// A string would exceed [`crate::limits::STRING_BYTES_MAX`], and the feature level allows no longer one.
+    pub const STRING_NEEDS_LEVEL: ErrorReply =
+        ErrorReply::fixed("ERR string exceeds maximum allowed size (8 MiB below feature level 3): raise the feature level");
     /// A key is longer than [`crate::limits::KEY_BYTES_MAX`].
     pub const KEY_TOO_LONG: ErrorReply = ErrorReply::fixed("ERR key exceeds maximum allowed size (65536 bytes): use a shorter key");
     /// A field is longer than [`crate::limits::FIELD_BYTES_MAX`].
-    pub const FIELD_TOO_LONG: ErrorReply = ErrorReply::fixed("ERR field exceeds maximum allowed size (65536 bytes): use a shorter field");
-    /// The effects of a command exceed [`crate::limits::EFFECT_BYTES_MAX`].
-    pub const TOO_MUCH_AT_ONCE: ErrorReply = ErrorReply::fixed("ERR command would write more than 12 MiB: split it");
-    /// The same for a collection that is to be copied, which writes every element anew.
-    pub const TOO_LARGE_TO_COPY: ErrorReply = ErrorReply::fixed("ERR value is larger than 12 MiB: copy it in parts");
+    pub const FIELD_TOO_LONG: ErrorReply =
+        ErrorReply::fixed("ERR field exceeds maximum allowed size (1 MiB): use a shorter field or member");
+    /// The effects of a command exceed [`crate::limits::EFFECT_BYTES_MAX`], or [`crate::limits::STAGED_BYTES_MAX`] where they can be staged.
+    pub const TOO_MUCH_AT_ONCE: ErrorReply =
+        ErrorReply::fixed("ERR command would write more than 12 MiB to existing values, or more than 128 MiB in all: split it");
     /// The reply would exceed [`crate::limits::REPLY_BYTES_MAX`].
-    pub const REPLY_TOO_LARGE: ErrorReply = ErrorReply::fixed("ERR the reply exceeds the maximum allowed size: use the SCAN family");
+    pub const REPLY_TOO_LARGE: ErrorReply =
+        ErrorReply::fixed("ERR the reply exceeds the maximum allowed size (256 MiB): use the SCAN family, or GETRANGE");
     /// The named key does not exist.
     pub const NO_SUCH_KEY: ErrorReply = ErrorReply::fixed("ERR no such key");
     /// The keys of one call lie in several slots.

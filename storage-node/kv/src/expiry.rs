@@ -63,7 +63,7 @@ impl Work {
 pub struct Step {
     /// Keys removed.
     pub removed: usize,
-    /// Fields of hashes removed.
+    /// Fields of hashes removed, and rows that a sweep has passed.
     pub fields: usize,
     /// Entries of the index that named no record that expires then; they are gone, too.
     pub stale: usize,

@@ -12,6 +12,7 @@
 //!   in there too: evaluated twice over the same view it gives the same reply and the same effects.
 //! - Evaluation happens once, on the leader. What is replicated are [`Effect`]s: bytes to put and to delete, with no semantics left.
 //! - A reply that is an error has no effects: [`Call::try_evaluate`](command::Call::try_evaluate) undoes what was written before it.
+//! - A write that is too large for one entry is [staged](staging): whole or absent all the same.
 //! - A key is hashed once per command, and its record read once.
 //! - The encodings in [`record`] and [`entry`] are a public format: versioned, documented there, and kept by fixtures.
 //!
@@ -52,12 +53,13 @@
 //! How it is judged: scripts with recorded replies (`testdata/*.txt`), random streams against redis-server reply by reply
 //! (`tests/differential.rs`), properties of encodings, overlay and walks, and fixtures of the formats (`testdata/format/v2`).
 //!
-//! Not done here, and why: tables. Each has shards of its own, so evaluation never sees more than one. COPY writes a value within one
-//! entry, so it refuses a large one.
+//! Not done here, and why: tables. Each has shards of its own, so evaluation never sees more than one.
 
 pub mod acl;
+pub mod changes;
 pub mod command;
 mod counts;
+mod draw;
 mod effect;
 pub mod entry;
 mod error;
@@ -73,6 +75,7 @@ mod overlay;
 mod places;
 pub mod pubsub;
 mod random;
+mod ranges;
 pub mod rdb;
 pub mod record;
 pub mod redis_commands;
@@ -84,13 +87,16 @@ pub mod settings;
 pub mod shared;
 pub mod slot;
 pub mod split;
+pub mod staging;
 pub mod statistics;
 mod stream_id;
 pub mod testing;
 pub mod tiering;
+pub mod tracking;
 pub mod transaction;
 mod view;
 pub mod waiting;
+pub mod watches;
 
 pub use counts::{AllCounts, Counts};
 pub use effect::{Effect, Family};
@@ -99,6 +105,6 @@ pub use overlay::{Layered, Overlay, Read, Round, Visitor};
 pub use resp::{Protocol, Reply};
 pub use stream_id::StreamId;
 pub use view::{
-    Evaluation, Facts, FieldVisitor, ItemVisitor, KeyVisitor, LastingVisitor, Layout, MemberVisitor, Members, NameCut, Position,
-    SetVisitor, Side, Span, ValueVisitor, View,
+    Evaluation, Facts, Field, FieldVisitor, ItemVisitor, KeyVisitor, Layout, LocalNode, Lookups, MemberVisitor, Members, NameCut,
+    PartVisitor, Position, SetVisitor, Side, Span, SparseString, ValueVisitor, View,
 };

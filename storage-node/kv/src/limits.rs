@@ -6,6 +6,18 @@ pub const WAIT_ARCHIVED_MILLIS_MAX: u64 = 600_000;
 /// The most keys that a connection watches.
 pub const WATCHED_KEYS_MAX: usize = 1 << 16;
 
+/// A leader keeps the ticket of a watched absent key for at least this long, in milliseconds, unless [`WATCHED_KEYS_MAX`] others follow.
+pub const WATCH_TICKET_MILLIS: u64 = 600_000;
+
+/// Maximum size of the changed keys that a leader keeps for nodes with caching clients, in bytes: half a second of the fastest writes.
+pub const CHANGE_LOG_BYTES_MAX: usize = 4 << 20;
+
+/// Maximum size of the keys that a node remembers for the caching clients of one table, in bytes: about half a million. Beyond it some are invalidated.
+pub const TRACKED_BYTES_MAX: usize = 64 << 20;
+
+/// Maximum number of prefixes of one connection in broadcast mode. Each is looked up for every batch of changes.
+pub const TRACKED_PREFIXES_MAX: usize = 1_000;
+
 /// The most instructions of Lua that the scripts of one request take: some seconds, as long as Redis lets one run before it answers others again.
 pub const SCRIPT_STEPS_MAX: u64 = 300_000_000;
 
@@ -16,19 +28,21 @@ pub const LIBRARY_STEPS_MAX: u64 = 50_000_000;
 pub const SCRIPTS_BYTES_MAX: usize = 64 << 20;
 
 /// The most calls of a transaction.
-pub const TRANSACTION_CALLS_MAX: usize = 1 << 16;
+pub const TRANSACTION_CALLS_MAX: usize = 1_000_000;
 
 /// The most bytes of all their arguments: they travel together, and wait on their connection.
 pub const TRANSACTION_BYTES_MAX: usize = 64 << 20;
 
-/// The longest bulk string of a request, in bytes; a longer one is a protocol error and closes the connection. It is above what a value may take, so
-/// that a client whose value is too long reads an error and keeps its connection.
+/// The longest bulk string of a request, in bytes. A request with a longer one is skipped and refused.
 pub const BULK_BYTES_MAX: usize = 64 << 20;
+
+/// The longest bulk string that is skipped, in bytes: Redis's limit. A longer one is a protocol error and closes the connection.
+pub const SKIPPED_BULK_BYTES_MAX: usize = 512 << 20;
 
 /// The longest inline request, in bytes: Redis's `PROTO_INLINE_MAX_SIZE`.
 pub const INLINE_BYTES_MAX: usize = 64 << 10;
 
-/// The most arguments of one request: Redis's multibulk limit.
+/// The most arguments of one request. One with more is skipped and refused.
 pub const ARGUMENTS_MAX: usize = 1 << 20;
 
 /// The most arguments of a request before authentication: Redis's limit.
@@ -37,21 +51,45 @@ pub const UNAUTHENTICATED_ARGUMENTS_MAX: usize = 10;
 /// The longest bulk string before authentication, in bytes: Redis's limit.
 pub const UNAUTHENTICATED_BULK_BYTES_MAX: usize = 16 << 10;
 
-/// The longest request in all its arguments, in bytes; a longer one is a protocol error and closes the connection.
+/// The longest request in all its arguments, in bytes; a longer one is skipped and refused.
 pub const REQUEST_BYTES_MAX: usize = 128 << 20;
 
 /// The longest key, in bytes. It is part of its record's key, so it is far below Redis's 512 MiB.
 pub const KEY_BYTES_MAX: usize = 64 << 10;
 
-/// The longest field of a hash, in bytes: it is part of its element's key.
-pub const FIELD_BYTES_MAX: usize = 64 << 10;
+/// The longest field of a hash, or member of a set or sorted set, in bytes. It is part of its element's key, and job queues use whole jobs as members.
+pub const FIELD_BYTES_MAX: usize = 1 << 20;
 
-/// The longest string value, in bytes: Redis's `proto-max-bulk-len`. It is lower than there, because a value travels in one log entry.
+/// The longest string that one log entry takes, in bytes. It is the limit of strings below feature level 3, and of those in bulk loads.
 pub const STRING_BYTES_MAX: usize = 8 << 20;
 
-/// The most bytes of effects that one command may have; above it the command is refused and changes nothing. Its effects go into one log entry, which
-/// takes the event loop, the log and every peer as long as it is large.
+/// The longest string, in bytes, as in Redis. Beyond [`BULK_BYTES_MAX`] it is written in parts, and beyond [`REPLY_BYTES_MAX`] read in parts.
+pub const LONG_STRING_BYTES_MAX: usize = 512 << 20;
+
+/// The most bytes of effects that one command may have in one log entry, which takes the event loop, the log and every peer as long as it is large.
+/// What it changes of values that exist must fit; otherwise it is refused and changes nothing.
 pub const EFFECT_BYTES_MAX: usize = 12 << 20;
+
+/// The most bytes of effects of a staged command: a result of 128 MiB with the keys of its rows, and its last entry.
+pub const STAGED_BYTES_MAX: usize = 144 << 20;
+
+/// A staged entry has at most this fraction of [`EFFECT_BYTES_MAX`], or one larger effect.
+pub const STAGED_ENTRY_SHARE: usize = 12;
+
+/// Maximum number of effects in a staged entry: a few milliseconds of the event loop that applies it.
+pub const STAGED_EFFECTS_MAX: usize = 4_096;
+
+/// Maximum number of effects of a command on a thread that others wait for.
+pub const EFFECTS_AT_ONCE: usize = 10_000;
+
+/// Members whose names take more than this fraction of [`EFFECT_BYTES_MAX`] are removed by a range, and so many bytes of a list are not shifted.
+pub const REMOVED_BY_KEY_SHARE: usize = 12;
+
+/// Maximum number of rows of a collection that is renewed: a sorted set of 2,048 members.
+pub const RENEWED_ROWS_MAX: u64 = 4_096;
+
+/// A collection that is renewed takes at most this fraction of [`EFFECT_BYTES_MAX`].
+pub const RENEWED_SHARE: usize = 16;
 
 /// A step over what is due ends when the keys that it removes take this many bytes: its effects name each of them up to three times.
 pub const DUE_BYTES_MAX: usize = 1 << 20;
@@ -73,12 +111,18 @@ pub const CUT_ANEW_BYTES_MAX: usize = 1 << 20;
 /// The most bytes of what a client sent that an error shows: Redis's figure for unknown commands.
 pub const SHOWN_BYTES_MAX: usize = 128;
 
-/// The most records one SCAN, HSCAN or expiry step visits: bounds the time a command holds its shard's loop. SCAN exceeds it for one hash tag
-/// with more keys than that, whose keys it can only visit together.
+/// The most records one SCAN, HSCAN or expiry step visits: bounds the time a command holds its shard's loop. Without a ticket SCAN exceeds it
+/// for one hash tag with more keys than that.
 pub const SCAN_RECORDS_MAX: usize = 10_000;
 
-/// A hash of up to this many fields is answered by one HSCAN, and drawn from exactly by HRANDFIELD: Redis's `hash-max-listpack-entries`. Likewise a set of
-/// up to this many members: Redis's `set-max-intset-entries`.
+/// SCAN passes so many keys of one hash tag before it ends a page within the tag. Its cursor then is a ticket, which only one node knows.
+pub const SCAN_TAG_KEYS_MIN: usize = 128;
+
+/// Maximum size of the keys that a node keeps for the tickets of SCAN, in bytes: some ten thousand walks.
+pub const SCAN_TICKET_BYTES_MAX: usize = 4 << 20;
+
+/// A collection of up to this many members is answered by one HSCAN, SSCAN or ZSCAN, and in the order that Redis has for small ones: Redis's
+/// `set-max-intset-entries`.
 pub const SMALL_HASH_FIELDS_MAX: u64 = 512;
 
 /// The most cells of the table that LCS fills, in bytes: Redis's rule with our longest bulk string.
@@ -97,5 +141,10 @@ const _: () = assert!(PAGE_BYTES_MAX + STRING_BYTES_MAX <= REPLY_BYTES_MAX, "a p
 const _: () = assert!(KEY_BYTES_MAX < BULK_BYTES_MAX, "a key is a bulk string");
 const _: () = assert!(STRING_BYTES_MAX <= BULK_BYTES_MAX, "a value must be readable by the protocol that wrote it");
 const _: () = assert!(STRING_BYTES_MAX + 8 * KEY_BYTES_MAX <= EFFECT_BYTES_MAX, "the longest value can be written under the longest key");
-const _: () = assert!(4 * (DUE_BYTES_MAX + KEY_BYTES_MAX) <= EFFECT_BYTES_MAX, "a step of expiry is never refused");
+const _: () = assert!(
+    4 * (DUE_BYTES_MAX + FIELD_BYTES_MAX) + 3 * EFFECT_BYTES_MAX / RENEWED_SHARE <= EFFECT_BYTES_MAX,
+    "a step of expiry is never refused"
+);
+const _: () = assert!(8 * FIELD_BYTES_MAX <= EFFECT_BYTES_MAX, "the longest member can get another score, and begin a run");
+const _: () = assert!(BULK_BYTES_MAX + EFFECT_BYTES_MAX <= STAGED_BYTES_MAX, "the longest argument can be written");
 const _: () = assert!(BULK_BYTES_MAX < REQUEST_BYTES_MAX, "a request holds at least one bulk string of any size");

@@ -1,6 +1,6 @@
 //! The overlay: effects that are proposed and not yet applied, seen as if they were.
 
-use crate::{Counts, Effect, Family, ReadError, record::Stub, tiering::Frame};
+use crate::{Counts, Effect, Family, ReadError, ranges, record::Stub, tiering::Frame};
 use bytes::Bytes;
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -266,47 +266,56 @@ pub struct Layered<'a> {
 }
 
 impl Layered<'_> {
-    /// Visits the records of both layers in one order. `changes` has those of the overlay, `scan` visits those of the tablet, and both have the order that
-    /// `is_before` tells.
-    fn merge<'a>(
-        &self,
-        family: Family,
-        changes: impl Iterator<Item = (&'a Bytes, &'a Change)>,
-        scan: impl FnOnce(&mut Visitor<'_>) -> Result<(), ReadError>,
-        is_before: fn(&[u8], &[u8]) -> bool,
-        visit: &mut Visitor<'_>,
-    ) -> Result<(), ReadError> {
-        let mut changes = changes.peekable();
-        let mut stopped = false;
-        scan(&mut |key, value| {
-            while let Some((changed, change)) = changes.next_if(|(changed, _)| is_before(changed, key)) {
-                if let Some(value) = &change.value
-                    && visit(changed, value).is_break()
-                {
-                    stopped = true;
-                    return ControlFlow::Break(());
-                }
-            }
-            let flow = match changes.next_if(|(changed, _)| ***changed == *key) {
-                Some((_, Change { value: Some(value), .. })) => visit(key, value),
-                Some((_, Change { value: None, .. })) => ControlFlow::Continue(()),
-                None if self.overlay.hides(family, key) => ControlFlow::Continue(()),
-                None => visit(key, value),
-            };
-            stopped = flow.is_break();
-            flow
-        })?;
-        if !stopped {
-            for (key, change) in changes {
-                if let Some(value) = &change.value
-                    && visit(key, value).is_break()
-                {
-                    break;
-                }
+    /// Scans the tablet around the hidden ranges, which may hold millions of records.
+    fn scan_tablet(&self, family: Family, range: (&[u8], &[u8]), is_reversed: bool, visit: &mut Visitor<'_>) -> Result<(), ReadError> {
+        let scan = |from: &[u8], to: &[u8], visit: &mut Visitor<'_>| {
+            if is_reversed { self.tablet.scan_back(family, from, to, visit) } else { self.tablet.scan(family, from, to, visit) }
+        };
+        if self.overlay.hidden.is_empty() {
+            return scan(range.0, range.1, visit);
+        }
+        let hidden = self.overlay.hidden.iter().filter(|range| range.family == family).map(|range| (&range.from[..], &range.to[..]));
+        ranges::scan_parts(ranges::without(range, hidden), is_reversed, visit, scan)
+    }
+}
+
+/// Visits the records of both layers in one order. `changes` has those of the overlay, `scan` visits those of the tablet, and both have the order that
+/// `is_before` tells.
+fn merge<'a>(
+    changes: impl Iterator<Item = (&'a Bytes, &'a Change)>,
+    scan: impl FnOnce(&mut Visitor<'_>) -> Result<(), ReadError>,
+    is_before: fn(&[u8], &[u8]) -> bool,
+    visit: &mut Visitor<'_>,
+) -> Result<(), ReadError> {
+    let mut changes = changes.peekable();
+    let mut stopped = false;
+    scan(&mut |key, value| {
+        while let Some((changed, change)) = changes.next_if(|(changed, _)| is_before(changed, key)) {
+            if let Some(value) = &change.value
+                && visit(changed, value).is_break()
+            {
+                stopped = true;
+                return ControlFlow::Break(());
             }
         }
-        Ok(())
+        let flow = match changes.next_if(|(changed, _)| ***changed == *key) {
+            Some((_, Change { value: Some(value), .. })) => visit(key, value),
+            Some((_, Change { value: None, .. })) => ControlFlow::Continue(()),
+            None => visit(key, value),
+        };
+        stopped = flow.is_break();
+        flow
+    })?;
+    if !stopped {
+        for (key, change) in changes {
+            if let Some(value) = &change.value
+                && visit(key, value).is_break()
+            {
+                break;
+            }
+        }
     }
+    Ok(())
 }
 
 fn range_of(from: &[u8], to: &[u8]) -> (Bound<Bytes>, Bound<Bytes>) {
@@ -329,7 +338,7 @@ impl Read for Layered<'_> {
             return Ok(());
         }
         let changes = self.overlay.changes[family as usize].range(range_of(from, to));
-        self.merge(family, changes, |visit| self.tablet.scan(family, from, to, visit), |changed, key| changed < key, visit)
+        merge(changes, |visit| self.scan_tablet(family, (from, to), false, visit), |changed, key| changed < key, visit)
     }
 
     fn scan_back(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> Result<(), ReadError> {
@@ -337,7 +346,7 @@ impl Read for Layered<'_> {
             return Ok(());
         }
         let changes = self.overlay.changes[family as usize].range(range_of(from, to)).rev();
-        self.merge(family, changes, |visit| self.tablet.scan_back(family, from, to, visit), |changed, key| changed > key, visit)
+        merge(changes, |visit| self.scan_tablet(family, (from, to), true, visit), |changed, key| changed > key, visit)
     }
 
     fn frame(&self, stub: Stub) -> Option<Arc<Frame>> {

@@ -5,20 +5,23 @@
 //!              (below `ff ff ff 00000000` lie the segments, see [`crate::tiering`], and below `ff 00 00 00000000` the libraries, see [`crate::script::Library`], and below `ff 00 01 00000000` what nodes share, see [`crate::shared`])
 //!       value  version(1)=2 type(1) flags(1) hlc(8) [read_minute(4)] [expire_ms(8)] [fields_due_ms(8)] [id(8)] [segment(4) offset(4) bytes(4) crc32(4)] state payload
 //!              flags    1: there is expire_ms; 2: fields of the hash expire, the first of them no earlier than at fields_due_ms; 4: there is id, and the payload lies in the data family; 8: it lies in a segment of the bucket, there;
-//!                       16: there is read_minute, the last time that a read was noted, in minutes since the Unix epoch
+//!                       16: there is read_minute, the last time that a read was noted, in minutes since the Unix epoch;
+//!                       from feature level 3 on, 32: there is order; 64: there is stale, and with it 2 says that a sweep is due at fields_due_ms
 //!              state    of a string that lies apart length(8) chunk_bits(1), otherwise nothing; of a collection size(8), of a hash whose fields expire also expiring(8), of a list or sorted set also low(8) high(8), and of a sorted set runs(4);
-//!                       of a stream also first(16) last(16) max_deleted(16) added(8) numbers(4) others(8)
+//!                       of a stream also first(16) last(16) max_deleted(16) added(8) numbers(4) others(8); then [order] [stale]
+//!              order    of a hash numbered(4); of a sorted set the mark of each end, low first: count(1) and as many of length(1) place, the bound and then the outliers
+//!              stale    of a sorted set or stream rows(8), and during a sweep length(1) and the section and suffix at which it goes on
 //!              payload  unless it lies apart: a string's bytes, or the elements of a collection (see below)
 //! data  key    database(1) slot(2) id(8) section(1) suffix
 //! due   key    due_ms(8) kind(1) rest
-//!              kind     1: a key expires, rest is its meta key; 2: fields of a hash expire, rest is its meta key; 3: a payload is reclaimed, rest is what its keys begin with
+//!              kind     1: a key expires, rest is its meta key; 2: fields of a hash expire, or stale rows are swept, rest is its meta key; 3: a payload is reclaimed, rest is what its keys begin with
 //!       value  of kind 3 the number of its records(8), otherwise empty
 //! ```
 //!
 //! | type | section: suffix → value |
 //! | --- | --- |
 //! | 1 string | 1: chunk(4) → bytes, 2^chunk_bits of them; what nobody wrote reads as zeros |
-//! | 2 hash | 1: xxh3_64(field)(8) field → flags(1) [expire_ms(8)] value, with flag 1 where there is expire_ms; 2: expire_ms(8) xxh3_64(field)(8) field → empty |
+//! | 2 hash | 1: xxh3_64(field)(8) field → flags(1) [expire_ms(8)] [number(4)] value, with flag 1 where there is expire_ms and 2 where there is number; 2: expire_ms(8) xxh3_64(field)(8) field → empty |
 //! | 3 list | 1: position(8) → element |
 //! | 4 set | 1: xxh3_64(member)(8) member → empty |
 //! | 5 sorted set | 1: xxh3_64(member)(8) member → score(8); 2: order(8) member → empty; 3: order(8) member → count(4), or nothing → count(4) |
@@ -33,6 +36,8 @@
 //!   together.
 //! - `runs` is the number of records in section 3 of a sorted set. Each says how many members lie from its place in the order up to that of the next one; the first has
 //!   no place, and lies before all members. Few members have no runs.
+//! - A hash numbers its new fields while it is small, so that it can show them in the order in which they came. `numbered` is the last number given.
+//! - [`EndMarks`] and [`Stale`] rows have pages of their own. Neither `size` nor `others` counts stale rows.
 //! - A field that has expired is invisible, and counts as one of `size` until it is removed. `expiring` is the number of fields with an expire time.
 //! - An id of a stream is a time in milliseconds(8) and a number(8). `first` is that of the first entry, or 0, and a group's `low` is no greater than that of its first pending
 //!   entry: whoever begins there need not pass what others removed. Groups and consumers are numbered together, and `numbers` is the last number given; `others` counts the
@@ -49,22 +54,26 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use strata_base::Hlc;
 
 mod keys;
+mod marks;
 mod packed;
+mod stale;
 mod streams;
 
 pub(crate) use keys::{
-    CLIENTS_BEGIN, CLIENTS_END, EXPIRING_BEGIN, EXPIRING_END, LIBRARIES_BEGIN, LIBRARIES_END, SCORED_BEGIN, SCORED_END, chunk_key,
-    expiring_key, named_key, order_of, place_of_run, position_key, run_key, scored_key, shared_key, split_expiring_key, split_position_key,
-    split_scored_key,
+    CLIENTS_BEGIN, CLIENTS_END, EXPIRING_BEGIN, EXPIRING_END, LIBRARIES_BEGIN, LIBRARIES_END, NAMED_BEGIN, NAMED_END, SCORED_BEGIN,
+    SCORED_END, chunk_key, expiring_key, name_of, named_key, order_of, place_of_run, position_key, run_key, scored_key, shared_key,
+    split_expiring_key, split_position_key, split_scored_key,
 };
 pub use keys::{
     DATABASES, Due, Keyspace, Prefix, SEGMENTS_END, database, due_key, library_key, meta_key, place, segment_key, split_due_key,
     split_segment_key, user_key,
 };
+pub use marks::EndMarks;
 pub use packed::Packed;
+pub use stale::{Stale, Sweep};
 pub(crate) use streams::{
-    ConsumerState, ENTRIES_END, GROUPS_END, GroupState, consumer_key, consumer_name_key, entry_key, group_key, id_of_key, pending_key,
-    pending_of_consumer_key,
+    ConsumerState, ENTRIES_END, GROUPS_END, GroupState, PENDING_BEGIN, PENDING_END, consumer_key, consumer_name_key, consumer_of_pending,
+    entry_key, group_key, id_of_key, pending_key, pending_of_consumer_key,
 };
 pub use streams::{Pending, StreamState};
 
@@ -76,6 +85,8 @@ const FLAG_FIELDS_EXPIRE: u8 = 2;
 const FLAG_ID: u8 = 4;
 const FLAG_FROZEN: u8 = 8;
 const FLAG_READ: u8 = 16;
+const FLAG_ORDER: u8 = 32;
+const FLAG_STALE: u8 = 64;
 const STRING: u8 = 1;
 
 /// What a Redis key holds: a meta record.
@@ -196,6 +207,12 @@ pub struct Collection {
     pub expiring: Option<Expiring>,
     /// What else is known of a stream; nothing but zeros in other collections.
     pub stream: StreamState,
+    /// The last number given to a field of a hash; 0 where none has one.
+    pub numbered: u32,
+    /// Where the members of a sorted set begin and end, once some were removed there. Never empty.
+    pub marks: Option<Box<EndMarks>>,
+    /// What a large removal has left in a sorted set or stream.
+    pub stale: Option<Box<Stale>>,
     /// Its elements.
     pub elements: Elements,
 }
@@ -212,12 +229,24 @@ pub struct Expiring {
 impl Collection {
     /// A collection of which nothing else is known.
     pub fn new(kind: Kind, size: u64, elements: Elements) -> Collection {
-        Collection { kind, size, low: 0, high: 0, runs: 0, expiring: None, stream: StreamState::default(), elements }
+        Collection {
+            kind,
+            size,
+            low: 0,
+            high: 0,
+            runs: 0,
+            expiring: None,
+            stream: StreamState::default(),
+            numbered: 0,
+            marks: None,
+            stale: None,
+            elements,
+        }
     }
 
     /// How many elements it has.
-    pub const fn records(&self) -> u64 {
-        match self.kind {
+    pub fn records(&self) -> u64 {
+        let counted = match self.kind {
             Kind::Hash => match self.expiring {
                 Some(expiring) => self.size.saturating_add(expiring.fields),
                 None => self.size,
@@ -225,7 +254,33 @@ impl Collection {
             Kind::List | Kind::Set => self.size,
             Kind::SortedSet => self.size.saturating_mul(2).saturating_add(self.runs as u64),
             Kind::Stream => self.size.saturating_add(self.stream.others),
+        };
+        counted.saturating_add(self.stale.as_ref().map_or(0, |stale| stale.rows))
+    }
+
+    fn encode(&self, out: &mut BytesMut) {
+        out.put_u64(self.size);
+        self.expiring.iter().for_each(|expiring| out.put_u64(expiring.fields));
+        if self.kind.has_ends() {
+            out.put_u64(self.low);
+            out.put_u64(self.high);
         }
+        if self.kind == Kind::SortedSet {
+            out.put_u32(self.runs);
+        }
+        if self.kind == Kind::Stream {
+            self.stream.encode(out);
+        }
+        if self.numbered > 0 {
+            out.put_u32(self.numbered);
+        }
+        self.marks.iter().for_each(|marks| marks.encode(out));
+        self.stale.iter().for_each(|stale| stale.encode(out));
+    }
+
+    fn flags(&self) -> u8 {
+        let order = if self.numbered > 0 || self.marks.is_some() { FLAG_ORDER } else { 0 };
+        order | if self.stale.is_some() { FLAG_STALE } else { 0 }
     }
 }
 
@@ -247,12 +302,10 @@ impl Body {
         }
     }
 
-    /// When fields of the hash are to be looked at, if some expire.
-    pub const fn fields_due_ms(&self) -> Option<u64> {
-        match self {
-            Body::Collection(Collection { expiring: Some(expiring), .. }) => Some(expiring.due_ms),
-            _ => None,
-        }
+    /// When elements are to be looked at: fields of a hash that expire, or stale rows that are swept.
+    pub fn fields_due_ms(&self) -> Option<u64> {
+        let Body::Collection(Collection { expiring, stale, .. }) = self else { return None };
+        expiring.map(|expiring| expiring.due_ms).or_else(|| Some(stale.as_ref()?.sweep.as_ref()?.due_ms))
     }
 
     /// Where the payload lies; none where the record has it.
@@ -315,6 +368,7 @@ impl Record {
         let flags = flag(self.expire_ms.is_some(), FLAG_EXPIRES)
             | flag(fields_due_ms.is_some(), FLAG_FIELDS_EXPIRE)
             | flag(self.read_minute.is_some(), FLAG_READ)
+            | if let Body::Collection(collection) = &self.body { collection.flags() } else { 0 }
             | place;
         out.put_slice(&[VERSION, self.body.type_number(), flags]);
         out.put_u64(self.hlc.as_u64());
@@ -333,20 +387,7 @@ impl Record {
                 out.put_u64(chunks.length);
                 out.put_u8(chunks.bits);
             }
-            Body::Collection(collection) => {
-                out.put_u64(collection.size);
-                collection.expiring.iter().for_each(|expiring| out.put_u64(expiring.fields));
-                if collection.kind.has_ends() {
-                    out.put_u64(collection.low);
-                    out.put_u64(collection.high);
-                }
-                if collection.kind == Kind::SortedSet {
-                    out.put_u32(collection.runs);
-                }
-                if collection.kind == Kind::Stream {
-                    collection.stream.encode(&mut out);
-                }
-            }
+            Body::Collection(collection) => collection.encode(&mut out),
         }
         out.put_slice(payload);
         out.freeze()
@@ -372,7 +413,7 @@ fn decode_body(head: &Head, mut rest: Bytes) -> Result<Body, &'static str> {
     };
     let size = rest.try_get_u64().ok().filter(|size| *size > 0 || kind == Kind::Stream).ok_or(MALFORMED)?;
     let mut expiring = None;
-    if let Some(due_ms) = head.fields_due_ms {
+    if let Some(due_ms) = head.fields_due_ms.filter(|_| kind == Kind::Hash) {
         let fields = rest.try_get_u64().ok().filter(|fields| (1..=size).contains(fields)).ok_or(MALFORMED)?;
         expiring = Some(Expiring { due_ms, fields });
     }
@@ -380,12 +421,21 @@ fn decode_body(head: &Head, mut rest: Bytes) -> Result<Body, &'static str> {
     let (low, high) = (end()?, end()?);
     let runs = if kind == Kind::SortedSet { rest.try_get_u32().map_err(|_| MALFORMED)? } else { 0 };
     let stream = if kind == Kind::Stream { StreamState::decode(&mut rest).ok_or(MALFORMED)? } else { StreamState::default() };
+    let (mut numbered, mut marks, mut stale) = (0, None, None);
+    if head.flags & FLAG_ORDER != 0 && kind == Kind::Hash {
+        numbered = rest.try_get_u32().ok().filter(|numbered| *numbered > 0).ok_or(MALFORMED)?;
+    } else if head.flags & FLAG_ORDER != 0 {
+        marks = Some(Box::new(EndMarks::decode(&mut rest).ok_or(MALFORMED)?));
+    }
+    if head.flags & FLAG_STALE != 0 {
+        stale = Some(Box::new(Stale::decode(&mut rest, head.fields_due_ms).ok_or(MALFORMED)?));
+    }
     let elements = match head.payload {
         Some(payload) if rest.is_empty() => Elements::Apart(payload),
         Some(_) => return Err(MALFORMED),
         None => Elements::Here(Packed::decode(rest).ok_or("the elements of a collection are malformed")?),
     };
-    Ok(Body::Collection(Collection { kind, size, low, high, runs, expiring, stream, elements }))
+    Ok(Body::Collection(Collection { kind, size, low, high, runs, expiring, stream, numbered, marks, stale, elements }))
 }
 
 /// What a scan reads of a record: all but its body, which may be large.
@@ -397,10 +447,11 @@ pub struct Head {
     pub read_minute: Option<u32>,
     /// When the key expires, in milliseconds since the Unix epoch.
     pub expire_ms: Option<u64>,
-    /// When fields of the hash are to be looked at, if some expire.
+    /// When elements are to be looked at: fields of a hash that expire, or stale rows that are swept.
     pub fields_due_ms: Option<u64>,
     /// Which collection it is; none where it is a string.
     kind: Option<Kind>,
+    flags: u8,
     /// Where the payload lies; none where the record has it.
     pub payload: Option<Payload>,
 }
@@ -437,10 +488,15 @@ impl Head {
         if kind.is_none() && number != STRING {
             return Err("the record has a type that this build does not know");
         }
-        if flags & !(FLAG_EXPIRES | FLAG_FIELDS_EXPIRE | FLAG_ID | FLAG_FROZEN | FLAG_READ) != 0
-            || flags & (FLAG_ID | FLAG_FROZEN) == FLAG_ID | FLAG_FROZEN
-            || flags & FLAG_FIELDS_EXPIRE != 0 && kind != Some(Kind::Hash)
-        {
+        let of_kind = match kind {
+            Some(Kind::Hash) => FLAG_FIELDS_EXPIRE | FLAG_ORDER,
+            Some(Kind::SortedSet) => FLAG_ORDER | FLAG_STALE,
+            Some(Kind::Stream) => FLAG_STALE,
+            Some(Kind::List | Kind::Set) | None => 0,
+        };
+        let of_sweep = if flags & FLAG_STALE == 0 { 0 } else { FLAG_FIELDS_EXPIRE };
+        let known = FLAG_EXPIRES | FLAG_ID | FLAG_FROZEN | FLAG_READ | of_kind | of_sweep;
+        if flags & !known != 0 || flags & (FLAG_ID | FLAG_FROZEN) == FLAG_ID | FLAG_FROZEN {
             return Err("the record has flags that this build does not know");
         }
         let hlc = Hlc::from_u64(rest.try_get_u64().map_err(|_| SHORT)?);
@@ -456,6 +512,6 @@ impl Head {
         } else {
             None
         };
-        Ok((Head { hlc, read_minute, expire_ms, fields_due_ms, kind, payload }, value.len() - rest.len()))
+        Ok((Head { hlc, read_minute, expire_ms, fields_due_ms, kind, flags, payload }, value.len() - rest.len()))
     }
 }

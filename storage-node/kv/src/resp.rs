@@ -190,21 +190,32 @@ fn put_items(out: &mut BytesMut, mark: u8, items: &[Reply], protocol: Protocol) 
     }
 }
 
-/// The peer does not speak RESP; the connection closes after this reply.
+/// Why there is no request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("Protocol error: {0}")]
-pub struct ProtocolError(String);
+pub enum ProtocolError {
+    /// The peer does not speak RESP; the connection closes after this reply.
+    #[error("Protocol error: {0}")]
+    Malformed(String),
+    /// A request was beyond this limit. All of it was skipped, so the connection goes on.
+    #[error("request exceeds maximum allowed size ({0}): split it")]
+    TooLarge(&'static str),
+}
 
 impl ProtocolError {
     fn new(text: impl Into<String>) -> ProtocolError {
-        ProtocolError(text.into())
+        ProtocolError::Malformed(text.into())
     }
 
-    /// The reply to send before closing.
+    /// The reply to send.
     pub fn reply(&self) -> Reply {
         Reply::Error(ErrorReply::new(format!("ERR {self}")))
     }
 }
+
+const _: () = assert!(
+    limits::BULK_BYTES_MAX == 64 << 20 && limits::REQUEST_BYTES_MAX == 128 << 20 && limits::ARGUMENTS_MAX == 1_048_576,
+    "errors say so"
+);
 
 /// Reads requests from a growing buffer. Keeps what it has understood of an unfinished request, so that every byte is looked at once.
 #[derive(Debug, Default)]
@@ -215,6 +226,8 @@ pub struct RequestReader {
     bulk: Option<usize>,
     bytes: usize,
     is_restricted: bool,
+    /// The limit that the request has passed. Its bytes are dropped as they come.
+    exceeded: Option<&'static str>,
 }
 
 impl RequestReader {
@@ -232,7 +245,8 @@ impl RequestReader {
                 }
                 if self.missing == 0 {
                     self.bytes = 0;
-                    return Ok(Some(std::mem::take(&mut self.arguments)));
+                    let arguments = std::mem::take(&mut self.arguments);
+                    return self.exceeded.take().map_or(Ok(Some(arguments)), |limit| Err(ProtocolError::TooLarge(limit)));
                 }
                 continue;
             }
@@ -255,13 +269,14 @@ impl RequestReader {
 
     fn begin(&mut self, count: &[u8]) -> Result<(), ProtocolError> {
         let count = parse_length(count).ok_or_else(|| ProtocolError::new("invalid multibulk length"))?;
-        if count > limits::ARGUMENTS_MAX as i64 {
+        if count > i64::from(i32::MAX) {
             return Err(ProtocolError::new("invalid multibulk length"));
         }
         if self.is_restricted && count > limits::UNAUTHENTICATED_ARGUMENTS_MAX as i64 {
             return Err(ProtocolError::new("unauthenticated multibulk length"));
         }
         self.missing = usize::try_from(count).unwrap_or(0);
+        self.exceeded = (self.missing > limits::ARGUMENTS_MAX).then_some("1048576 arguments");
         // The count is only a claim: memory is taken as arguments arrive.
         self.arguments = Vec::with_capacity(self.missing.min(64));
         Ok(())
@@ -277,23 +292,32 @@ impl RequestReader {
                     return Err(ProtocolError::new(format!("expected '$', got '{found}'")));
                 }
                 let length = parse_length(&line[1..]).and_then(|length| usize::try_from(length).ok());
-                let length = length.filter(|length| *length <= limits::BULK_BYTES_MAX);
+                let length = length.filter(|length| *length <= limits::SKIPPED_BULK_BYTES_MAX);
                 let length = length.ok_or_else(|| ProtocolError::new("invalid bulk length"))?;
                 if self.is_restricted && length > limits::UNAUTHENTICATED_BULK_BYTES_MAX {
                     return Err(ProtocolError::new("unauthenticated bulk length"));
                 }
                 self.bytes += length;
-                if self.bytes > limits::REQUEST_BYTES_MAX {
-                    return Err(ProtocolError::new(format!("request exceeds {} bytes", limits::REQUEST_BYTES_MAX)));
+                if length > limits::BULK_BYTES_MAX {
+                    self.exceeded.get_or_insert("64 MiB per argument");
+                } else if self.bytes > limits::REQUEST_BYTES_MAX {
+                    self.exceeded.get_or_insert("128 MiB");
                 }
                 self.bulk = Some(length);
                 length
             }
         };
-        if input.len() < length + 2 {
+        let skipped = if self.exceeded.is_some() { length.min(input.len()) } else { 0 };
+        input.advance(skipped);
+        if self.exceeded.is_some() {
+            (self.arguments, self.bulk) = (Vec::new(), Some(length - skipped));
+        }
+        if input.len() < length - skipped + 2 {
             return Ok(None);
         }
-        self.arguments.push(input.split_to(length).freeze());
+        if self.exceeded.is_none() {
+            self.arguments.push(input.split_to(length).freeze());
+        }
         input.advance(2);
         self.bulk = None;
         self.missing -= 1;

@@ -13,6 +13,7 @@ use crate::{
     record::Keyspace,
     settings::Settings,
     statistics::{Refusal, Statistics},
+    tracking::{Mode, Tracking},
     transaction::{Execution, Queue},
 };
 use bytes::Bytes;
@@ -108,6 +109,12 @@ pub struct Session {
     pub watched: BTreeMap<(u8, Bytes), Hlc>,
     /// What it listens to.
     pub subscriptions: BTreeSet<(Kind, Bytes)>,
+    /// Which keys it hears of when they change, after CLIENT TRACKING ON.
+    pub tracking: Option<Tracking>,
+    /// Whether CLIENT CACHING came right before the current call, or before its transaction.
+    pub has_caching_choice: bool,
+    /// Whether it hears the commands of the node, after MONITOR.
+    pub is_monitor: bool,
     /// The database that SELECT chose; how keys are spread is set by the host.
     pub keyspace: Keyspace,
 }
@@ -129,6 +136,7 @@ impl Session {
         if self.only_listens() && !LISTENING.contains(&call.spec.name) {
             return Err(pubsub::only_listens(call.spec.name));
         }
+        self.has_caching_choice &= self.last_command == "client|caching" || self.transaction.is_some();
         self.last_command = call.spec.name;
         let users = node.users();
         let Some(user) = users.shared(&self.user).filter(|user| self.follows(user)) else {
@@ -206,7 +214,7 @@ impl Session {
         match (call.spec.name, call.spec.run) {
             ("multi" | "discard" | "quit" | "reset", _) | (_, Run::Exec) => Ok(Some(call)),
             (_, Run::Watch(_)) => Err(ErrorReply::fixed("ERR WATCH inside MULTI is not allowed")),
-            _ if takes_time || call.spec.name == "save" || LISTENING[..6].contains(&call.spec.name) => {
+            _ if takes_time || ["save", "monitor"].contains(&call.spec.name) || LISTENING[..6].contains(&call.spec.name) => {
                 transaction.refuse();
                 Err(ErrorReply::fixed("ERR Command not allowed inside a transaction"))
             }
@@ -276,8 +284,11 @@ impl Session {
     pub fn describe(&self, now_ms: u64) -> String {
         let mut flags = String::new();
         for (is_set, flag) in [
+            (self.is_monitor, 'O'),
             (!self.subscriptions.is_empty(), 'P'),
             (self.transaction.is_some(), 'x'),
+            (self.tracking.is_some(), 't'),
+            (self.tracking.as_ref().is_some_and(|tracking| tracking.mode == Mode::Broadcast), 'B'),
             (self.is_closing, 'c'),
             (self.is_read_only, 'r'),
             (self.is_spared_from_eviction, 'e'),
@@ -291,7 +302,7 @@ impl Session {
         write!(
             line,
             "id={} addr={} laddr={} fd=0 name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} multi={} qbuf=0 qbuf-free=0 argv-mem=0 \
-             multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd={} user={} redir=-1 resp={} lib-name={} lib-ver={}",
+             multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd={} user={} redir={} resp={} lib-name={} lib-ver={}",
             self.id,
             self.address,
             self.local_address,
@@ -306,6 +317,7 @@ impl Session {
             self.transaction.as_ref().map_or(-1, |transaction| transaction.len() as i64),
             if self.last_command.is_empty() { "NULL" } else { self.last_command },
             self.user.escape_ascii(),
+            self.redirect(),
             self.protocol.number(),
             self.library_name.escape_ascii(),
             self.library_version.escape_ascii(),
@@ -428,6 +440,8 @@ pub struct NodeFacts {
     pub connected_clients: u64,
     /// Connections that wait for their keys, as after BLPOP.
     pub blocked_clients: u64,
+    /// Connections that track keys for their caches.
+    pub tracking_clients: u64,
     /// Connections that are allowed at once.
     pub max_clients: u64,
     /// Memory that caches, buffers and queues hold by their own count, in bytes.

@@ -38,7 +38,7 @@ use strata_base::{
 /// The version of frames and of what is known of segments.
 const VERSION: u8 = 1;
 
-/// The longest frame, in bytes: the longest string, its key, and what its chunks add.
+/// The longest frame, in bytes: the longest string of one log entry, its key, and what its chunks add. Longer values stay on the disk.
 pub const FRAME_BYTES_MAX: usize = crate::limits::STRING_BYTES_MAX + (128 << 10);
 
 /// What the records of a payload may take as effects, in bytes: what could not come home by one entry stays there.

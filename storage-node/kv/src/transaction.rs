@@ -8,18 +8,19 @@
 //! To the host it is a call like any other: evaluated at once, replicated in one entry, undone and repeated as a whole. So no other client sees a part of it, and no crash
 //! leaves one. As in Redis a call that fails does not undo the others.
 //!
-//! WATCH remembers the HLC of each key's last write. EXEC sends them along, and any difference stops it. No node keeps a list of who watches what, so leaders may change between
-//! the two.
+//! WATCH remembers the HLC of each key's last write. EXEC sends them along, and any difference stops it. So leaders may change between the two, unless a key
+//! was absent: see [`crate::watches`].
 
 use crate::{
     ErrorReply, Failure, Reply, View,
     acl::Rights,
-    command::{self, Call, Further, Keys, Run, Spec, select},
+    changes,
+    command::{self, Call, Further, Keys, Run, Spec, scan, select},
     limits,
     record::{DATABASES, Keyspace},
     script,
     session::{Node, Port, Session},
-    shared,
+    shared, watches,
 };
 use bytes::{Buf, Bytes};
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
@@ -48,11 +49,6 @@ impl Queue {
         self.calls.is_empty()
     }
 
-    /// Whether a command is among them, by the full name of its row.
-    pub fn has(&self, is_wanted: impl Fn(&str) -> bool) -> bool {
-        self.calls.iter().any(|arguments| command::parse(arguments.clone()).is_ok_and(|call| is_wanted(call.spec.name)))
-    }
-
     /// Something between MULTI and EXEC was refused.
     pub fn refuse(&mut self) {
         self.is_refused = true;
@@ -63,7 +59,7 @@ impl Queue {
         self.bytes += call.arguments.iter().map(|argument| argument.len() + size_of::<Bytes>()).sum::<usize>();
         if self.calls.len() >= limits::TRANSACTION_CALLS_MAX || self.bytes > limits::TRANSACTION_BYTES_MAX {
             self.refuse();
-            return Err(ErrorReply::fixed("ERR transaction is larger than 65536 commands or 64 MiB: split it"));
+            return Err(ErrorReply::fixed("ERR transaction is larger than 1000000 commands or 64 MiB: split it"));
         }
         self.calls.push(call.arguments);
         Ok(())
@@ -146,6 +142,17 @@ impl Execution {
         Some(Call { keyspace: self.keyspace, rights: self.rights.clone(), ..Call::new(spec, arguments) })
     }
 
+    /// Whether a command is among its calls, by the full name of its row.
+    pub fn has(&self, is_wanted: impl Fn(&str) -> bool) -> bool {
+        self.calls.iter().flatten().any(|call| is_wanted(call.spec.name))
+    }
+
+    /// The one call whose reply is that to EXEC, if the connection has nothing to do for the transaction before or afterwards.
+    pub fn as_one_call(&self) -> Option<Call> {
+        let is_plain = self.calls.iter().all(|call| call.as_ref().is_ok_and(|call| !is_own(call)));
+        (is_plain && !self.needs_libraries() && !self.needs_all_keys()).then(|| self.for_shard())?
+    }
+
     /// Whether a call runs a function, so that [`Execution::with_libraries`] must follow.
     pub fn needs_libraries(&self) -> bool {
         self.calls.iter().flatten().any(script::needs_libraries)
@@ -217,7 +224,17 @@ static GROW: Spec = row("exec|grow", &["write", "denyoom"]);
 
 /// The call of arguments that another node forwards, if it is one that clients cannot make: a transaction, a function with its code, what nodes share.
 pub fn call_of(arguments: &[Bytes]) -> Option<Call> {
-    let rows = [&READ, &WRITE, &GROW, &script::CALL_TO_READ, &script::CALL_TO_WRITE, &shared::READ, &shared::CHANGE];
+    let rows = [
+        &READ,
+        &WRITE,
+        &GROW,
+        &script::CALL_TO_READ,
+        &script::CALL_TO_WRITE,
+        &shared::READ,
+        &shared::CHANGE,
+        &changes::READ,
+        &scan::FROM_KEY,
+    ];
     let spec = rows.into_iter().find(|spec| arguments.first().is_some_and(|name| name == spec.name))?;
     Some(Call::new(spec, arguments.to_vec()))
 }
@@ -252,6 +269,13 @@ fn parts(arguments: &[Bytes]) -> Option<Parts> {
     (position == arguments.len()).then_some(parts)
 }
 
+/// The keys that a transaction watches, each with its database and what WATCH has replied. There are none for any other call.
+pub(crate) fn watched(call: &Call) -> impl Iterator<Item = (u8, &Bytes, u64)> {
+    let count = call.arguments.get(1).filter(|_| call.spec.keys.further == Further::InCalls).and_then(|count| split_number(count));
+    let pairs = call.arguments.get(2..).unwrap_or_default().as_chunks().0.iter().take(count.map_or(0, |(_, count)| count as usize));
+    pairs.filter_map(|[key, watched]| split_number(watched).map(|(database, watched)| (database, key, watched)))
+}
+
 /// The positions of all keys of a transaction among its arguments.
 pub(crate) fn key_positions(arguments: &[Bytes]) -> Vec<usize> {
     let Some(Parts { watched, calls }) = parts(arguments) else { return Vec::new() };
@@ -269,7 +293,7 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
     for position in parts.watched {
         let (database, hlc) = split_number(&arguments[position + 1]).ok_or(MALFORMED)?;
         view.select(database);
-        if written(&arguments[position], view)?.as_u64() != hlc {
+        if written(&arguments[position], view)? != watches::expected(hlc) {
             return Ok(Reply::NullArray);
         }
     }

@@ -1,17 +1,18 @@
 //! The view: what one command sees, and what it does to it.
 
 use crate::{
-    AllCounts, Counts, Effect, ErrorReply, Failure, Family, Layered, Overlay, Read, ReadError,
+    Counts, Effect, ErrorReply, Failure, Family, Layered, Overlay, Read, ReadError, Reply,
     acl::Rights,
     command::{Call, waitarchived::LogArchived},
     expiry::Budget,
     limits,
-    notifications::{self, Class, Notice, Notifications, Written},
+    notifications::{self, Class, Notice, Written},
     overlay,
     pubsub::Publication,
     random::Stream,
     record::{self, Body, DATABASES, Due, Head, Keyspace, Payload, Prefix, Record},
     slot,
+    staging::{self, Staging},
 };
 use bytes::Bytes;
 use std::{cell::Cell, ops::ControlFlow, sync::Arc};
@@ -19,119 +20,38 @@ use strata_base::{
     FeatureLevel, Hlc, SlotRange,
     planted::{Mistake, planted},
 };
-use strata_lua::CpuClock;
 
 mod elements;
 mod expiring;
+mod facts;
 mod frozen;
 mod groups;
 mod hashes;
 mod libraries;
 mod lists;
+mod renewal;
 mod runs;
 mod sets;
 mod sizes;
 mod sorted_sets;
+mod spans;
+mod sparse;
+mod stale;
 mod streams;
 mod strings;
 mod values;
 
 pub use elements::Members;
+pub use facts::{Evaluation, Facts, Layout, LocalNode, Lookups};
 pub(crate) use groups::Group;
-pub use hashes::{FieldVisitor, LastingVisitor};
+pub use hashes::{Field, FieldVisitor};
+pub(crate) use lists::ITEM_BYTES;
 pub use lists::{ItemVisitor, Position, Side};
 pub use sets::SetVisitor;
-pub use sorted_sets::{FallibleVisitor, MemberVisitor, NameCut, Span, score_of};
+pub use sorted_sets::{FallibleVisitor, MemberVisitor, NameCut, Span, score_bytes, score_of};
+pub use sparse::{PartVisitor, SparseString};
 pub use strings::string_length;
 pub use values::ValueVisitor;
-
-/// What the host knows beside the store, given to a view as plain facts.
-#[derive(Clone, Copy, Debug)]
-pub struct Facts {
-    /// The HLC of the last applied entry: what every later leader will know, too.
-    pub applied: Hlc,
-    /// The shard's counts, as of the last applied entry.
-    pub counts: AllCounts,
-    /// The slots of the shard.
-    pub slots: SlotRange,
-    /// A number drawn by the host for this command; the only randomness there is.
-    pub random: u64,
-    /// The most bytes of effects that the command may have: [`limits::EFFECT_BYTES_MAX`], or less in simulations.
-    pub effect_bytes_max: usize,
-    /// The feature level in effect. It decides which formats are written; all are read.
-    pub level: FeatureLevel,
-    /// Where values are written to.
-    pub layout: Layout,
-    /// How far the shard's log is archived; none where the cluster has no archive.
-    pub log_archived: Option<LogArchived>,
-    /// What clients want to hear of changes to keys.
-    pub notifications: Notifications,
-    /// How many instructions the scripts of the command may take here. Beyond that the command fails by [`ReadError::Long`], and is evaluated again where it may take longer:
-    /// [`limits::SCRIPT_STEPS_MAX`] is where it ends.
-    pub script_steps_max: u64,
-    /// Ends scripts whose instructions are few and slow; none in simulations, where a run must repeat.
-    pub script_clock: Option<CpuClock>,
-    /// Who reads a value that lies apart and was last used before this time is to say so ([`Evaluation::used`]), in milliseconds since the Unix epoch; 0: nobody is.
-    pub unused_before_ms: u64,
-}
-
-/// Which values lie in their records, and how larger ones are cut. A record says how it was written, so this may change at any time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Layout {
-    /// The longest string in a record, in bytes.
-    pub string_bytes_max: usize,
-    /// The most bytes of elements in a record; below 64 KiB.
-    pub elements_bytes_max: usize,
-    /// The chunks of strings that are written whole have 2 to the power of this many bytes: few, since they are read whole, too.
-    pub chunk_bits: u8,
-    /// Likewise of strings that are written in parts: small, since each write of a part writes a chunk.
-    pub edited_chunk_bits: u8,
-    /// The most members of a run: a sorted set with more of them counts them by runs.
-    pub run_members_max: u32,
-}
-
-impl Default for Layout {
-    fn default() -> Layout {
-        Layout { string_bytes_max: 1 << 10, elements_bytes_max: 512, chunk_bits: 16, edited_chunk_bits: 14, run_members_max: 2_048 }
-    }
-}
-
-impl Default for Facts {
-    fn default() -> Facts {
-        Facts {
-            applied: Hlc::MAX,
-            counts: AllCounts::default(),
-            slots: SlotRange::ALL,
-            random: 0,
-            effect_bytes_max: limits::EFFECT_BYTES_MAX,
-            level: FeatureLevel::FIRST,
-            layout: Layout::default(),
-            log_archived: None,
-            notifications: Notifications::NONE,
-            script_steps_max: u64::MAX,
-            script_clock: None,
-            unused_before_ms: 0,
-        }
-    }
-}
-
-/// What evaluation of one command came to, beside its reply.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Evaluation {
-    /// What to replicate; empty for a command that changed nothing.
-    pub effects: Vec<Effect>,
-    /// The last HLC that the command took, for itself or for an id. The commands that follow take later ones.
-    pub hlc: Hlc,
-    /// Whether the reply took a key for expired that a leader with an older clock would still show. It may go out only after an entry
-    /// with an HLC of at least this view's was applied.
-    pub needs_tick: bool,
-    /// Meta keys of values that had not been used for long, as [`Facts::unused_before_ms`] says; some of them, where they are many.
-    pub used: Vec<Bytes>,
-    /// Whether there was nothing for the command, and it may wait for something.
-    pub waits: bool,
-    /// What to tell those who listen, once the effects are applied.
-    pub told: Vec<Publication>,
-}
 
 /// One command's window on a shard: reads through overlay and tablet, and collects effects.
 ///
@@ -147,6 +67,8 @@ pub struct View<'a> {
     keyspace: Keyspace,
     effects: Vec<Effect>,
     effect_bytes: usize,
+    /// How many of these bytes can be staged.
+    staged_bytes: usize,
     /// How many ids were given out.
     ids: u64,
     /// How many keys more there are in the database since it was selected, and how many of them have a time to live.
@@ -161,6 +83,10 @@ pub struct View<'a> {
     /// Keys that the call under evaluation wrote, where somebody wants to hear of it.
     written: Vec<Written>,
     told: Vec<Publication>,
+    lookups: Lookups,
+    /// Whether the call under evaluation counts its lookups, and whether the record read last is counted.
+    counts_lookups: bool,
+    is_last_counted: bool,
     /// The record read last, expired or not, with its meta key: most commands write the key they have just read, so it is hashed once and
     /// read once.
     last: Option<(Bytes, Option<Record>)>,
@@ -174,6 +100,7 @@ pub(crate) struct Savepoint {
     told: usize,
     effects: usize,
     effect_bytes: usize,
+    staged_bytes: usize,
     keys: i64,
     expires: i64,
 }
@@ -199,6 +126,7 @@ impl<'a> View<'a> {
             keyspace: Keyspace::of(facts.slots),
             effects: Vec::new(),
             effect_bytes: 0,
+            staged_bytes: 0,
             ids: 0,
             keys: 0,
             expires: 0,
@@ -208,6 +136,9 @@ impl<'a> View<'a> {
             used: Vec::new(),
             written: Vec::new(),
             told: Vec::new(),
+            lookups: Lookups::default(),
+            counts_lookups: false,
+            is_last_counted: false,
             last: None,
         }
     }
@@ -217,8 +148,8 @@ impl<'a> View<'a> {
         self.settle_counts();
         self.overlay.commit();
         let hlc = Hlc::from_u64(self.hlc.as_u64() + self.ids.saturating_sub(1));
-        let Self { effects, used, waits, told, .. } = self;
-        Evaluation { effects, hlc, needs_tick: self.needs_tick.get(), used, waits, told }
+        let Self { effects, used, waits, told, lookups, .. } = self;
+        Evaluation { effects, hlc, needs_tick: self.needs_tick.get(), used, waits, told, lookups }
     }
 
     /// Goes to a database: the keys of every call after this one lie there.
@@ -232,6 +163,12 @@ impl<'a> View<'a> {
     /// Where the keys of the command lie.
     pub fn keyspace(&self) -> Keyspace {
         self.keyspace
+    }
+
+    /// A call begins. As in Redis, only one that reads counts its lookups.
+    pub(crate) fn begin(&mut self, call: &Call) {
+        self.select(call.keyspace.database);
+        (self.counts_lookups, self.is_last_counted) = (call.spec.flags.contains(&"readonly"), false);
     }
 
     /// A call has ended well: what it wrote is told as its work.
@@ -269,7 +206,7 @@ impl<'a> View<'a> {
         self.effects.clear();
         self.written.clear();
         self.told.clear();
-        (self.effect_bytes, self.ids, self.keys, self.expires, self.last) = (0, 0, 0, 0, None);
+        (self.effect_bytes, self.staged_bytes, self.ids, self.keys, self.expires, self.last) = (0, 0, 0, 0, 0, None);
     }
 
     /// There is nothing for the command: it may wait until one of its keys is written. Its reply says so to whoever does not wait.
@@ -284,9 +221,18 @@ impl<'a> View<'a> {
 
     /// This moment of the command, for [`View::restore`].
     pub(crate) fn savepoint(&self) -> Savepoint {
-        let Self { keyspace, effect_bytes, keys, expires, .. } = *self;
+        let Self { keyspace, effect_bytes, staged_bytes, keys, expires, .. } = *self;
         let told = self.told.len();
-        Savepoint { overlay: self.overlay.savepoint(), keyspace, told, effects: self.effects.len(), effect_bytes, keys, expires }
+        Savepoint {
+            overlay: self.overlay.savepoint(),
+            keyspace,
+            told,
+            effects: self.effects.len(),
+            effect_bytes,
+            staged_bytes,
+            keys,
+            expires,
+        }
     }
 
     /// Undoes what the command has written since a moment. Ids that it gave out since then are not given out again.
@@ -296,12 +242,32 @@ impl<'a> View<'a> {
         self.told.truncate(savepoint.told);
         self.written.clear();
         (self.keyspace, self.effect_bytes, self.last) = (savepoint.keyspace, savepoint.effect_bytes, None);
-        (self.keys, self.expires) = (savepoint.keys, savepoint.expires);
+        (self.staged_bytes, self.keys, self.expires) = (savepoint.staged_bytes, savepoint.keys, savepoint.expires);
     }
 
-    /// The most bytes of effects that the command may have.
+    /// The most bytes of effects that the command may have on values that exist.
     pub fn effect_bytes_max(&self) -> usize {
         self.facts.effect_bytes_max
+    }
+
+    /// The most bytes of effects that it may have in all.
+    pub fn result_bytes_max(&self) -> usize {
+        if let Staging::Here { bytes_max } = self.facts.staging { bytes_max } else { self.facts.effect_bytes_max }
+    }
+
+    /// Refuses a new value that is too large, before it is gathered.
+    pub fn check_result_size(&self, bytes: usize) -> Result<(), ErrorReply> {
+        if bytes > self.result_bytes_max() { Err(ErrorReply::TOO_MUCH_AT_ONCE) } else { Ok(()) }
+    }
+
+    /// Whether a command that is too large here may be staged on another thread.
+    pub(crate) fn may_stage_elsewhere(&self) -> bool {
+        self.facts.staging == Staging::Elsewhere
+    }
+
+    /// What the node that evaluates the command replies to a call; none where there is no node.
+    pub(crate) fn ask_node(&self, call: &Call) -> Option<Reply> {
+        self.facts.node.map(|(node, table)| node.answer(table, call))
     }
 
     /// The feature level in effect.
@@ -364,6 +330,9 @@ impl<'a> View<'a> {
     pub fn load(&mut self, key: &[u8]) -> Result<Option<Record>, Failure> {
         let record = self.load_stored(key)?;
         let record = record.filter(|record| self.is_visible(record));
+        if self.counts_lookups && !std::mem::replace(&mut self.is_last_counted, true) {
+            *(if record.is_some() { &mut self.lookups.hits } else { &mut self.lookups.misses }) += 1;
+        }
         if self.facts.unused_before_ms > 0
             && let Some(record) = &record
         {
@@ -600,8 +569,17 @@ impl<'a> View<'a> {
 
     /// Adds an effect. The limit is checked here, and not once all effects are there, so that it bounds memory and time, too.
     fn write(&mut self, effect: Effect) -> Result<(), Failure> {
-        self.effect_bytes += effect.size();
-        if self.effect_bytes > self.facts.effect_bytes_max {
+        let size = effect.size();
+        self.effect_bytes += size;
+        let is_too_much = match self.facts.staging {
+            Staging::Off => self.effect_bytes > self.facts.effect_bytes_max,
+            Staging::Elsewhere => self.effect_bytes > self.facts.effect_bytes_max || self.effects.len() >= limits::EFFECTS_AT_ONCE,
+            Staging::Here { bytes_max } => {
+                self.staged_bytes += staging::new_payload(&effect, self.hlc).map_or(0, |_| size);
+                self.effect_bytes > bytes_max || size.max(self.effect_bytes - self.staged_bytes) > self.facts.effect_bytes_max
+            }
+        };
+        if is_too_much {
             return Err(ErrorReply::TOO_MUCH_AT_ONCE.into());
         }
         self.overlay.record(&effect);
@@ -645,7 +623,7 @@ impl<'a> View<'a> {
         }
         let value = self.layered().get(Family::Meta, meta_key)?;
         let record = value.map(|value| Record::decode(meta_key, &value)).transpose()?;
-        self.last = Some((meta_key.clone(), record.clone()));
+        (self.last, self.is_last_counted) = (Some((meta_key.clone(), record.clone())), false);
         Ok(record)
     }
 }

@@ -65,7 +65,7 @@ fn a_value_of_any_size_gets_another_name_or_goes_by_one_record() {
     large_hash(&mut shard, b"{tag}hash");
     assert_eq!(shard.ask(["SET", "{tag}string", &"v".repeat(limits::STRING_BYTES_MAX)]), Reply::OK);
     let whole = shard.tablet.clone();
-    assert_eq!(shard.ask(["COPY", "{tag}hash", "{tag}copy"]), Reply::Error(ErrorReply::TOO_LARGE_TO_COPY));
+    assert_eq!(shard.ask(["COPY", "{tag}hash", "{tag}copy"]), Reply::Error(ErrorReply::TOO_MUCH_AT_ONCE));
     assert_eq!((shard.written, &shard.tablet), (0, &whole), "it leaves everything as it was");
     for name in ["hash", "string"] {
         let (old, new) = (format!("{{tag}}{name}"), format!("{{tag}}new-{name}"));
@@ -127,8 +127,6 @@ fn the_longest_value_fits_under_the_longest_key() {
     for _ in 0..2 {
         assert_eq!(shard.ask([&b"SET"[..], &long_key(0), &value, b"PX", b"1000"]), Reply::OK);
     }
-    let longer = [&value[..], b"v"].concat();
-    assert_eq!(shard.ask([&b"SET"[..], b"key", &longer]), Reply::Error(ErrorReply::STRING_TOO_LONG));
 }
 
 #[test]

@@ -65,7 +65,7 @@ fn a_record() -> impl Strategy<Value = Record> {
             let [low, high] = if kind.has_ends() { ends } else { [0; 2] };
             let runs = if kind == Kind::SortedSet { runs } else { 0 };
             let stream = if kind == Kind::Stream { stream } else { StreamState::default() };
-            Body::Collection(Collection { kind, size, low, high, runs, expiring, stream, elements })
+            Body::Collection(Collection { low, high, runs, expiring, stream, ..Collection::new(kind, size, elements) })
         },
     );
     let body = prop_oneof![bytes().prop_map(Body::String), chunks, collection];

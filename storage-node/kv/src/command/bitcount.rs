@@ -5,6 +5,7 @@
 use super::{Keys, Run, Spec, Split, getrange::part};
 use crate::{ErrorReply, Failure, Reply, View, number, view::string_length};
 use bytes::Bytes;
+use std::ops::ControlFlow;
 
 /// The row of BITCOUNT.
 pub static SPEC: Spec = Spec {
@@ -42,14 +43,19 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         }
         _ => return Err(ErrorReply::SYNTAX.into()),
     };
-    let bytes = view.read_range(key, &record, bits.start / 8..bits.end.div_ceil(8))?;
-    let mut count: u32 = bytes.iter().map(|byte| byte.count_ones()).sum();
-    // The first and the last byte may have bits that are not meant.
-    if let (Some(first), Some(last)) = (bytes.first(), bytes.last()) {
-        count -= (first & !(0xff >> (bits.start % 8))).count_ones();
-        count -= (last & (0xff_u8.checked_shr((bits.end - 1) as u32 % 8 + 1).unwrap_or(0))).count_ones();
-    }
-    Ok(Reply::Integer(count.into()))
+    let (mut count, bytes) = (0, bits.start / 8..bits.end.div_ceil(8));
+    view.scan_string(key, &record, bytes.clone(), &mut |offset, part| {
+        count += part.iter().map(|byte| u64::from(byte.count_ones())).sum::<u64>();
+        // The first and the last byte may have bits that are not meant.
+        if let Some(first) = part.first().filter(|_| offset == bytes.start) {
+            count -= u64::from((first & !(0xff >> (bits.start % 8))).count_ones());
+        }
+        if let Some(last) = part.last().filter(|_| offset + part.len() == bytes.end) {
+            count -= u64::from((last & (0xff_u8.checked_shr((bits.end - 1) as u32 % 8 + 1).unwrap_or(0))).count_ones());
+        }
+        ControlFlow::Continue(())
+    })?;
+    Ok(Reply::Integer(count as i64))
 }
 
 /// What the ends of a range count.

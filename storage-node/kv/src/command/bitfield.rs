@@ -8,7 +8,7 @@ use super::{
     Keys, Run, Spec, Split,
     getbit::{BAD_OFFSET, parse_offset, read_padded},
 };
-use crate::{ErrorReply, Failure, Reply, View, limits, number, record::Record, view::string_length};
+use crate::{ErrorReply, Failure, Reply, View, number, record::Record, view::string_length};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -163,8 +163,8 @@ pub(super) fn apply(key: &Bytes, operations: &[Operation], view: &mut View<'_>) 
     let old_length = record.as_ref().map_or(Some(0), string_length).ok_or(ErrorReply::WRONG_TYPE)?;
     let ends = operations.iter().filter(|operation| operation.is_write()).map(|operation| operation.field.place().0.end() + 1);
     let length = ends.fold(old_length, usize::max);
-    if length > limits::STRING_BYTES_MAX {
-        return Err(ErrorReply::STRING_TOO_LONG.into());
+    if length > old_length {
+        view.check_string_length(length)?;
     }
     let mut string = Edited { key, record, length, blocks: BTreeMap::new() };
     let mut answers = Vec::with_capacity(operations.len());

@@ -32,24 +32,20 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         b"NOT" => return Err(ONE_KEY.into()),
         _ => return Err(ErrorReply::SYNTAX.into()),
     };
-    let mut strings = Vec::with_capacity(sources.len());
-    for source in sources {
-        strings.push(view.load_string(source)?.map(|(value, _)| value).unwrap_or_default());
-    }
-    let mut result = strings[0].to_vec();
-    result.resize(strings.iter().map(Bytes::len).max().unwrap_or(0), 0);
+    let mut result = view.load_sparse(&sources[0])?;
     if operation == b"NOT" {
-        result.iter_mut().for_each(|byte| *byte = !*byte);
+        view.check_result_size(result.length())?;
+        result.invert();
     }
-    for string in &strings[1..] {
-        let padded = string.iter().copied().chain(std::iter::repeat(0));
-        result.iter_mut().zip(padded).for_each(|(byte, other)| *byte = combine(*byte, other));
+    for source in &sources[1..] {
+        result.combine(&view.load_sparse(source)?, combine);
+        view.check_sparse(&result)?;
     }
-    let length = result.len();
+    let length = result.length();
     if length == 0 {
         view.delete(destination)?;
     } else {
-        view.put_string(destination, Bytes::from(result), None)?;
+        view.put_sparse(destination, result, None)?;
     }
     Ok(Reply::Integer(length as i64))
 }

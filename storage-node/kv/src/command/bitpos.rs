@@ -7,8 +7,9 @@ use super::{
     bitcount::{Unit, parse_unit},
     getrange::between,
 };
-use crate::{ErrorReply, Failure, Reply, View, number, view::string_length};
+use crate::{ErrorReply, Failure, Reply, View, number, record::Record, view::string_length};
 use bytes::Bytes;
+use std::ops::{ControlFlow, Range};
 
 /// The row of BITPOS.
 pub static SPEC: Spec = Spec {
@@ -22,9 +23,6 @@ pub static SPEC: Spec = Spec {
     summary: "Returns the place of the first bit that is set, or not set, in a string value.",
     subcommands: &[],
 };
-
-/// As many bytes are read at once.
-const STRETCH_BYTES: usize = 64 << 10;
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     const NOT_A_BIT: ErrorReply = ErrorReply::fixed("ERR The bit argument must be 1 or 0.");
@@ -54,18 +52,30 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         let bytes = between(length, start, end);
         bytes.start * 8..bytes.end * 8
     };
-    for from in (bits.start / 8..bits.end.div_ceil(8)).step_by(STRETCH_BYTES) {
-        let bytes = view.read_range(key, &record, from..bits.end.div_ceil(8).min(from + STRETCH_BYTES))?;
-        // What is looked for is set here, and what lies before the range is not.
-        let wanted = |index: usize| {
-            let byte = if is_set { bytes[index] } else { !bytes[index] };
-            if from + index == bits.start / 8 { byte & 0xff >> (bits.start % 8) } else { byte }
-        };
-        if let Some(index) = (0..bytes.len()).find(|index| wanted(*index) != 0) {
-            let found = (from + index) * 8 + wanted(index).leading_zeros() as usize;
-            return Ok(Reply::Integer(if found < bits.end { found as i64 } else { -1 }));
-        }
+    if let Some(found) = find(key, &record, is_set, &bits, view)? {
+        return Ok(Reply::Integer(if found < bits.end { found as i64 } else { -1 }));
     }
     let is_open = arguments.len() < 5 && !bits.is_empty();
     Ok(Reply::Integer(if is_open && !is_set { bits.end as i64 } else { -1 }))
+}
+
+/// The first bit that is set, or not, from the beginning of a range up to the end of its last byte.
+fn find(key: &[u8], record: &Record, is_set: bool, bits: &Range<usize>, view: &View<'_>) -> Result<Option<usize>, Failure> {
+    let bytes = bits.start / 8..bits.end.div_ceil(8);
+    let (mut found, mut passed) = (None, bytes.start);
+    view.scan_string(key, record, bytes.clone(), &mut |offset, part| {
+        if !is_set && offset > passed {
+            return ControlFlow::Break(());
+        }
+        // What is looked for is set here, and what lies before the range is not.
+        let wanted = |(place, byte): (usize, &u8)| {
+            let byte = if is_set { *byte } else { !byte };
+            let byte = if place == bytes.start { byte & 0xff >> (bits.start % 8) } else { byte };
+            (byte != 0).then(|| place * 8 + byte.leading_zeros() as usize)
+        };
+        (found, passed) = ((offset..).zip(part).find_map(wanted), offset + part.len());
+        if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    })?;
+    // What is not stored is zeros.
+    Ok(found.or((!is_set && passed < bytes.end).then(|| bits.start.max(passed * 8))))
 }

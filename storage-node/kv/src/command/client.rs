@@ -12,6 +12,8 @@ use crate::{
 };
 use bytes::Bytes;
 
+mod tracking;
+
 /// The row of CLIENT.
 pub static SPEC: Spec = Spec {
     name: "client",
@@ -23,9 +25,9 @@ pub static SPEC: Spec = Spec {
     since: "2.4.0",
     summary: "A container for commands about connections.",
     subcommands: &[
-        &CACHING,
+        &tracking::CACHING,
         &GETNAME,
-        &GETREDIR,
+        &tracking::GETREDIR,
         &HELP,
         &ID,
         &INFO,
@@ -37,24 +39,11 @@ pub static SPEC: Spec = Spec {
         &REPLY,
         &SETINFO,
         &SETNAME,
-        &TRACKING,
-        &TRACKINGINFO,
+        &tracking::TRACKING,
+        &tracking::TRACKINGINFO,
         &UNBLOCK,
         &UNPAUSE,
     ],
-};
-
-/// The row of CLIENT CACHING.
-pub static CACHING: Spec = Spec {
-    name: "client|caching",
-    arity: 3,
-    flags: &["noscript", "loading", "stale"],
-    keys: Keys::NONE,
-    run: Run::Connection(refuse_caching),
-    group: "connection",
-    since: "6.0.0",
-    summary: "Refused: no connection is in tracking mode.",
-    subcommands: &[],
 };
 
 /// The row of CLIENT GETNAME.
@@ -67,19 +56,6 @@ pub static GETNAME: Spec = Spec {
     group: "connection",
     since: "2.6.9",
     summary: "Returns the name of the connection.",
-    subcommands: &[],
-};
-
-/// The row of CLIENT GETREDIR.
-pub static GETREDIR: Spec = Spec {
-    name: "client|getredir",
-    arity: 2,
-    flags: &["noscript", "loading", "stale"],
-    keys: Keys::NONE,
-    run: Run::Connection(|_, _, _| Ok(Reply::Integer(-1))),
-    group: "connection",
-    since: "6.0.0",
-    summary: "Returns -1: there is no tracking.",
     subcommands: &[],
 };
 
@@ -226,32 +202,6 @@ pub static SETNAME: Spec = Spec {
     subcommands: &[],
 };
 
-/// The row of CLIENT TRACKING.
-pub static TRACKING: Spec = Spec {
-    name: "client|tracking",
-    arity: -3,
-    flags: &["noscript", "loading", "stale"],
-    keys: Keys::NONE,
-    run: Run::Connection(track),
-    group: "connection",
-    since: "6.0.0",
-    summary: "Accepts OFF: nodes do not remember who read what.",
-    subcommands: &[],
-};
-
-/// The row of CLIENT TRACKINGINFO.
-pub static TRACKINGINFO: Spec = Spec {
-    name: "client|trackinginfo",
-    arity: 2,
-    flags: &["noscript", "loading", "stale"],
-    keys: Keys::NONE,
-    run: Run::Connection(|_, _, _| Ok(tracking())),
-    group: "connection",
-    since: "6.2.0",
-    summary: "Says that there is no tracking.",
-    subcommands: &[],
-};
-
 /// The row of CLIENT UNBLOCK.
 pub static UNBLOCK: Spec = Spec {
     name: "client|unblock",
@@ -280,6 +230,10 @@ pub static UNPAUSE: Spec = Spec {
 
 const HELP_LINES: &[&str] = &[
     "CLIENT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+    "CACHING (YES|NO)",
+    "    Say whether the keys of the next command are tracked.",
+    "GETREDIR",
+    "    Return the ID of the connection that gets the invalidations.",
     "GETNAME",
     "    Return the name of the current connection.",
     "ID",
@@ -302,10 +256,10 @@ const HELP_LINES: &[&str] = &[
     "    Set the name or version of the client library.",
     "SETNAME <name>",
     "    Assign the name <name> to the current connection.",
-    "TRACKING OFF",
-    "    Accepted: nodes do not remember who read what.",
+    "TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [...]] [OPTIN] [OPTOUT] [NOLOOP]",
+    "    Turn invalidations for a client-side cache on or off.",
     "TRACKINGINFO",
-    "    Say that there is no tracking.",
+    "    Describe how the current connection tracks keys.",
     "UNBLOCK <clientid> [TIMEOUT|ERROR]",
     "    End the waiting of another connection of this node.",
 ];
@@ -489,26 +443,4 @@ fn refuse_pause(arguments: &[Bytes], _: &mut Session, _: &dyn Node) -> Result<Re
         Some(..0) => Err(ErrorReply::fixed("ERR timeout is negative").into()),
         Some(_) => Err(ErrorReply::fixed("ERR CLIENT PAUSE is not supported: the clients of the other nodes would go on").into()),
     }
-}
-
-fn track(arguments: &[Bytes], _: &mut Session, _: &dyn Node) -> Result<Reply, Failure> {
-    match arguments[2].to_ascii_uppercase().as_slice() {
-        b"OFF" if arguments.len() == 3 => Ok(Reply::OK),
-        b"ON" if arguments.len() == 3 => {
-            Err(ErrorReply::fixed("ERR CLIENT TRACKING is not supported: nodes do not remember who read what, so a cache would grow stale")
-                .into())
-        }
-        _ => Err(ErrorReply::SYNTAX.into()),
-    }
-}
-
-fn tracking() -> Reply {
-    let pairs = [("flags", Reply::Set(vec![Reply::bulk("off")])), ("redirect", Reply::Integer(-1)), ("prefixes", Reply::Array(Vec::new()))];
-    Reply::Map(pairs.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
-}
-
-fn refuse_caching(_: &[Bytes], _: &mut Session, _: &dyn Node) -> Result<Reply, Failure> {
-    const NOT_TRACKING: ErrorReply =
-        ErrorReply::fixed("ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled");
-    Err(NOT_TRACKING.into())
 }

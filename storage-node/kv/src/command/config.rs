@@ -186,7 +186,7 @@ fn fixed(session: &Session, node: &dyn Node) -> Vec<(&'static str, String, &'sta
         ("cluster-enabled", cluster_enabled.to_owned(), ANOTHER_PORT),
         ("maxclients", facts.max_clients.to_string(), "edit spec.limits.connections of the KVCluster"),
         ("port", port.to_string(), ANOTHER_PORT),
-        ("proto-max-bulk-len", limits::STRING_BYTES_MAX.to_string(), "a value travels in one entry of the log"),
+        ("proto-max-bulk-len", limits::BULK_BYTES_MAX.to_string(), "a request is held in memory until it is replicated"),
     ];
     FIXED.iter().map(|(name, value, instead)| (*name, (*value).to_owned(), *instead)).chain(own).collect()
 }

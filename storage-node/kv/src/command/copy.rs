@@ -1,6 +1,6 @@
 //! `COPY source destination [DB index] [REPLACE]`: gives another key, perhaps of another database, the same value and time to live; 1 where it did.
 //!
-//! The value is written anew within one entry; one that exceeds [`limits::EFFECT_BYTES_MAX`](crate::limits::EFFECT_BYTES_MAX) is refused.
+//! The value is written anew, so a large one is [staged](crate::staging).
 
 use super::{Keys, Run, Spec, Split, select};
 use crate::{ErrorReply, Failure, Reply, View, record::Record, view::check_key};
@@ -60,14 +60,12 @@ pub(super) fn put_copy(
 ) -> Result<bool, Failure> {
     check_key(destination)?;
     let members = view.members(source, record);
-    let string = if members.is_none() { view.read_string(source, record)?.unwrap_or_default() } else { Bytes::new() };
+    let string = members.is_none().then(|| view.read_as_stored(source, record)).transpose()?;
     view.select(there);
     if !replaces && view.load(destination)?.is_some() {
         return Ok(false);
     }
-    match members {
-        Some(members) => view.copy_members(destination, &members)?,
-        None => view.put_string(destination, string, record.expire_ms)?,
-    }
+    members.map_or(Ok(()), |members| view.copy_members(destination, &members))?;
+    string.map_or(Ok(()), |string| view.put_sparse(destination, string, record.expire_ms))?;
     Ok(true)
 }

@@ -1,6 +1,6 @@
 //! `DUMP key`: the value of a key in the format of [`crate::rdb`], for RESTORE here or on a Redis server. The time to live is not part of it.
 
-use super::{Keys, Run, Spec, Split};
+use super::{Keys, Run, Spec, Split, hgetall::gather};
 use crate::{
     ErrorReply, Failure, Members, Reply, Side, Span, View, limits,
     rdb::{
@@ -67,11 +67,7 @@ fn value_of(key: &[u8], record: &Record, view: &mut View<'_>) -> Result<Option<V
             view.scan_items(&members, Side::Left, 0, &mut |_, element| elements.push(Bytes::copy_from_slice(element), element.len()))?;
             Value::List(elements.finish()?)
         }
-        Kind::Set => {
-            let mut names = Gathered::new();
-            view.scan_fields(&members, 0, &mut |_, member, _| names.push(Bytes::copy_from_slice(member), member.len()))?;
-            Value::Set(names.finish()?)
-        }
+        Kind::Set => Value::Set(gather(&members, view, |member| Bytes::copy_from_slice(member.name))?),
         Kind::SortedSet => {
             let mut scored = Gathered::new();
             view.scan_span(&members, &Span::all(), false, &mut |member, score| {
@@ -80,13 +76,9 @@ fn value_of(key: &[u8], record: &Record, view: &mut View<'_>) -> Result<Option<V
             Value::SortedSet(scored.finish()?)
         }
         Kind::Hash => {
-            let mut fields = Gathered::new();
-            view.scan_lasting_fields(&members, 0, &mut |_, name, value, expire_ms| {
-                let (name, value) = (Bytes::copy_from_slice(name), Bytes::copy_from_slice(value));
-                let bytes = name.len() + value.len();
-                fields.push(Field { name, value, expire_ms }, bytes)
-            })?;
-            let fields = fields.finish()?;
+            let copy = Bytes::copy_from_slice;
+            let fields =
+                gather(&members, view, |field| Field { name: copy(field.name), value: copy(field.value), expire_ms: field.expire_ms })?;
             if fields.is_empty() {
                 return Ok(None);
             }

@@ -33,7 +33,7 @@ pub(super) fn place(offset: u64) -> (usize, u8) {
 /// The place of a bit, as a client gives it: within the longest string that may be.
 pub(super) fn parse_offset(text: &[u8]) -> Result<u64, ErrorReply> {
     let offset = number::parse_integer(text).and_then(|offset| u64::try_from(offset).ok());
-    offset.filter(|offset| offset / 8 < limits::STRING_BYTES_MAX as u64).ok_or(BAD_OFFSET)
+    offset.filter(|offset| offset / 8 < limits::LONG_STRING_BYTES_MAX as u64).ok_or(BAD_OFFSET)
 }
 
 pub(super) const BAD_OFFSET: ErrorReply = ErrorReply::fixed("ERR bit offset is not an integer or out of range");

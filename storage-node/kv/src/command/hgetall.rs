@@ -3,7 +3,7 @@
 //! HKEYS and HVALS show one half of the same.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Members, Reply, View, limits};
+use crate::{ErrorReply, Failure, Field, Members, Reply, View, limits, number, record::Kind};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
@@ -22,7 +22,7 @@ pub static SPEC: Spec = Spec {
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     let hash = view.load_hash(&arguments[1])?;
-    gather(&hash, view, |field, value| (bulk(field), bulk(value))).map(Reply::Map)
+    gather(&hash, view, |field| (bulk(field.name), bulk(field.value))).map(Reply::Map)
 }
 
 /// A bulk string of bytes that a scan only lends.
@@ -30,13 +30,40 @@ pub(super) fn bulk(bytes: &[u8]) -> Reply {
     Reply::Bulk(Bytes::copy_from_slice(bytes))
 }
 
-/// What `show` makes of every field and value of a hash, or of every member of a set.
-pub(super) fn gather<T>(hash: &Members, view: &View<'_>, show: impl Fn(&[u8], &[u8]) -> T) -> Result<Vec<T>, Failure> {
+/// What `show` makes of every field of a hash, or of every member of a set, in Redis's order where that has one.
+pub(super) fn gather<T>(members: &Members, view: &View<'_>, show: impl Fn(Field<'_>) -> T) -> Result<Vec<T>, Failure> {
+    gather_up_to(members, limits::REPLY_BYTES_MAX, view, show)?.ok_or(ErrorReply::REPLY_TOO_LARGE.into())
+}
+
+/// The same; none if they have more bytes than this. A small hash has the order in which its fields came, and a small set of integers theirs.
+pub(super) fn gather_up_to<T>(
+    members: &Members,
+    bytes_max: usize,
+    view: &View<'_>,
+    show: impl Fn(Field<'_>) -> T,
+) -> Result<Option<Vec<T>>, Failure> {
     let (mut shown, mut bytes) = (Vec::new(), 0);
-    view.scan_fields(hash, 0, &mut |_, field, value| {
-        bytes += field.len() + value.len() + size_of::<T>();
-        shown.push(show(field, value));
-        if bytes > limits::REPLY_BYTES_MAX { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    let mut ranks = (members.len() <= limits::SMALL_HASH_FIELDS_MAX).then(Vec::new);
+    view.scan_hashes(members, 0..=u64::MAX, &mut |field| {
+        bytes += field.name.len() + field.value.len() + size_of::<T>();
+        if bytes > bytes_max {
+            return ControlFlow::Break(());
+        }
+        let rank = || if members.kind() == Kind::Hash { Some(field.number.into()) } else { number::parse_integer(field.name) };
+        match ranks.as_mut().and_then(|ranks| Some((ranks, rank()?))) {
+            Some((ranks, rank)) => ranks.push(rank),
+            None => ranks = None,
+        }
+        shown.push(show(field));
+        ControlFlow::Continue(())
     })?;
-    if bytes > limits::REPLY_BYTES_MAX { Err(ErrorReply::REPLY_TOO_LARGE.into()) } else { Ok(shown) }
+    Ok((bytes <= bytes_max).then(|| in_order(shown, ranks)))
+}
+
+/// Items in the order of their ranks, if they have some.
+pub(super) fn in_order<T>(items: Vec<T>, ranks: Option<Vec<i64>>) -> Vec<T> {
+    let Some(ranks) = ranks.filter(|ranks| !ranks.is_sorted()) else { return items };
+    let mut ranked: Vec<(i64, T)> = ranks.into_iter().zip(items).collect();
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().map(|(_, item)| item).collect()
 }

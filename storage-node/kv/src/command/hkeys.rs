@@ -22,5 +22,5 @@ pub static SPEC: Spec = Spec {
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     let hash = view.load_hash(&arguments[1])?;
-    gather(&hash, view, |field, _| bulk(field)).map(Reply::Array)
+    gather(&hash, view, |field| bulk(field.name)).map(Reply::Array)
 }

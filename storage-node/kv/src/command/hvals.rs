@@ -22,5 +22,5 @@ pub static SPEC: Spec = Spec {
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     let hash = view.load_hash(&arguments[1])?;
-    gather(&hash, view, |_, value| bulk(value)).map(Reply::Array)
+    gather(&hash, view, |field| bulk(field.value)).map(Reply::Array)
 }

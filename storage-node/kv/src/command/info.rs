@@ -6,6 +6,7 @@
 use super::{Keys, Run, Spec};
 use crate::{
     Failure, Reply,
+    pubsub::Kind,
     session::{Node, NodeFacts, Port, REDIS_VERSION, Session},
     statistics::Statistics,
 };
@@ -53,12 +54,16 @@ struct Subject<'a> {
     port: Port,
     now_ms: u64,
     replicas: u64,
+    /// How many channels and patterns have listeners.
+    listened: (usize, usize),
 }
 
 fn evaluate(arguments: &[Bytes], session: &mut Session, node: &dyn Node) -> Result<Reply, Failure> {
     let facts = node.facts();
     let (statistics, now_ms, replicas) = (node.statistics(), node.now_ms(), node.replicas_holding_writes());
-    let subject = Subject { statistics, facts: &facts, port: session.port, now_ms, replicas };
+    let mut listened = (0, 0);
+    node.with_listeners(&mut |listeners| listened = (listeners.of(Kind::Channel).count(), listeners.of(Kind::Pattern).count()));
+    let subject = Subject { statistics, facts: &facts, port: session.port, now_ms, replicas, listened };
     let wanted = &arguments[1..];
     let is_wanted = |section: &str| {
         let is_default = !BY_COMMAND.contains(&section);
@@ -144,7 +149,7 @@ fn clients(subject: &Subject<'_>, text: &mut String) {
             ("connected_clients", &facts.connected_clients),
             ("maxclients", &facts.max_clients),
             ("blocked_clients", &facts.blocked_clients),
-            ("tracking_clients", &0),
+            ("tracking_clients", &facts.tracking_clients),
         ],
     );
 }
@@ -180,7 +185,10 @@ fn persistence(subject: &Subject<'_>, text: &mut String) {
         text,
         &[
             ("loading", &0),
+            ("rdb_changes_since_last_save", &0),
             ("rdb_bgsave_in_progress", &0),
+            ("rdb_last_save_time", &(subject.now_ms / 1_000)),
+            ("rdb_last_bgsave_status", &"ok"),
             ("aof_enabled", &1),
             ("aof_rewrite_in_progress", &0),
             ("aof_last_write_status", &"ok"),
@@ -207,6 +215,7 @@ fn stats(subject: &Subject<'_>, text: &mut String) {
         text,
         &[("expired_keys", facts.expired_keys), ("keyspace_hits", facts.keyspace_hits), ("keyspace_misses", facts.keyspace_misses)],
     );
+    lines(text, &[("pubsub_channels", &subject.listened.0), ("pubsub_patterns", &subject.listened.1)]);
     lines(text, &[("latest_fork_usec", &0), ("total_error_replies", &facts.total_error_replies)]);
     for (reason, name) in [("auth", "auth"), ("command", "cmd"), ("key", "key"), ("channel", "channel")] {
         line(text, format_args!("acl_access_denied_{name}:{}", subject.statistics.refused(reason)));

@@ -1,7 +1,7 @@
 //! `RESTORE key ttl value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`: makes a key hold what DUMP returned, here or on a Redis server.
 //!
-//! The time to live is in milliseconds, and 0 for ever. How a value was used elsewhere is read and not kept: what is on disk is not evicted. The value is written within
-//! one entry; one that exceeds [`limits::EFFECT_BYTES_MAX`](crate::limits::EFFECT_BYTES_MAX) is refused.
+//! The time to live is in milliseconds, and 0 for ever. How a value was used elsewhere is read and not kept: what is on disk is not evicted. A large value is
+//! [staged](crate::staging).
 
 use super::{Keys, Run, Spec, Split};
 use crate::{
@@ -40,7 +40,7 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
     }
     check_key(key)?;
     // Elements take less in a payload than as effects, so a value that needs more than this could not be written.
-    let mut payload = Dumped::open(&arguments[3], 2 * view.effect_bytes_max()).ok_or(INVALID_PAYLOAD)?;
+    let mut payload = Dumped::open(&arguments[3], 2 * view.result_bytes_max()).ok_or(INVALID_PAYLOAD)?;
     let value = payload.read().map_err(|_| if payload.is_too_large() { ErrorReply::TOO_MUCH_AT_ONCE } else { ErrorReply::BAD_FORMAT })?;
     // One that leaves the range lies in the past, as in Redis.
     let expire_ms = if is_absolute { ttl } else { ttl.wrapping_add(view.now_ms() as i64) };

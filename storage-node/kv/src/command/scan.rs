@@ -1,9 +1,11 @@
 //! `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`: walks over all keys, a page per call.
 //!
 //! Keys lie in the order of slot, hash of the tag, key. A cursor is a number of 63 bits, as clients read it, so it cannot name a key: it names
-//! slot and hash, and what lies in one such place comes in one reply. A tag with more keys than [`limits::SCAN_RECORDS_MAX`] comes in
-//! windows of its keys' own hashes; each page then visits the whole tag. Cursors hold nothing but a place: they survive restarts and moves,
-//! and a key that is there from the walk's begin to its end is seen.
+//! slot and hash. Such cursors survive restarts and moves, and a key that is there from the walk's begin to its end is seen.
+//!
+//! A page that ends within one hash tag needs the next key itself. The client's node keeps that key, and gives the client one of its [`Tickets`].
+//! A node that does not know a ticket begins the slot again, without tickets: a tag then comes in windows of its keys' own hashes, up to
+//! [`limits::SCAN_RECORDS_MAX`] keys a page, and each page visits the whole tag.
 //!
 //! The walk goes from shard to shard: at the end of a shard's slots the cursor points at the slot after them, and it is 0 after the last.
 
@@ -13,6 +15,10 @@ use bytes::Bytes;
 use std::{collections::BTreeMap, ops::ControlFlow};
 use strata_base::SLOT_COUNT;
 use xxhash_rust::xxh3::xxh3_64;
+
+mod tickets;
+
+pub use tickets::Tickets;
 
 /// The row of SCAN.
 pub static SPEC: Spec = Spec {
@@ -27,6 +33,15 @@ pub static SPEC: Spec = Spec {
     subcommands: &[],
 };
 
+/// The row of a SCAN whose node keeps tickets. The meta key to go on at, or nothing, follows the cursor, and a third part of the reply is the next such
+/// key. It is no command: clients cannot name it.
+pub static FROM_KEY: Spec = Spec {
+    name: "scan|from",
+    arity: -3,
+    run: Run::Cursor(|arguments, view| page(&arguments[1], arguments.get(2), arguments.get(3..).unwrap_or_default(), view)),
+    ..SPEC
+};
+
 /// A place in the walk: `slot(14) | h(32) | window(17)`, 63 bits. 0 begins a walk, and ends it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cursor {
@@ -34,13 +49,15 @@ pub struct Cursor {
     pub slot: u16,
     /// The hash of the tag to go on at.
     pub h: u32,
-    /// The upper bits of the hash of the key to go on at, within the tag.
+    /// 0 where tickets may be given; all bits set where `h` is a ticket; otherwise the window of the keys to go on at, within the tag.
     pub window: u32,
 }
 
 impl Cursor {
     const WINDOW_BITS: u32 = 17;
     const H_BITS: u32 = 32;
+    const FIRST_WINDOW: u32 = 1;
+    const TICKET: u32 = (1 << Self::WINDOW_BITS) - 1;
 
     /// Reads an argument.
     pub fn parse(text: &[u8]) -> Result<Cursor, ErrorReply> {
@@ -63,7 +80,7 @@ impl Cursor {
     }
 
     fn window_of(key: &[u8]) -> u32 {
-        (xxh3_64(key) >> (u64::BITS - Self::WINDOW_BITS)) as u32
+        ((xxh3_64(key) >> (u64::BITS - Self::WINDOW_BITS)) as u32).clamp(Self::FIRST_WINDOW, Self::TICKET - 1)
     }
 }
 
@@ -163,22 +180,36 @@ impl Place {
 }
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
-    let begin = Cursor::parse(&arguments[1])?;
-    let options = Options::parse(&arguments[2..], true)?;
-    let mut place = Place::new((begin.slot, begin.h), begin.window);
-    let (mut page, mut next, mut visited) = (Vec::new(), None, 0);
-    view.scan_keys(&view.keyspace().place_bound(begin.slot, begin.h), &mut |encoded, head| {
-        let of = record::place(encoded).unwrap_or_default();
-        if of != place.of {
-            next = std::mem::replace(&mut place, Place::new(of, 0)).finish(&mut page);
+    page(&arguments[1], None, &arguments[2..], view)
+}
+
+/// One page. With a key to go on at, which may be empty, it may end within a hash tag.
+fn page(cursor: &[u8], from_key: Option<&Bytes>, options: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
+    let mut begin = Cursor::parse(cursor)?;
+    if begin.window == Cursor::TICKET {
+        begin = Cursor { slot: begin.slot, h: 0, window: Cursor::FIRST_WINDOW };
+    }
+    let options = Options::parse(options, true)?;
+    let bound = view.keyspace().place_bound(begin.slot, begin.h);
+    // The cluster port may have moved the cursor to another slot.
+    let resumed = from_key.filter(|key| key.starts_with(&bound));
+    let (mut place, mut of_place) = (Place::new((begin.slot, begin.h), begin.window), resumed.map_or(0, |_| limits::SCAN_TAG_KEYS_MIN));
+    let (mut page, mut next, mut next_key, mut visited) = (Vec::new(), None, None, 0);
+    view.scan_keys(resumed.unwrap_or(&bound), &mut |encoded, head| {
+        let of @ (slot, h) = record::place(encoded).unwrap_or_default();
+        let ends_in_tag = from_key.is_some() && of == place.of && of_place >= limits::SCAN_TAG_KEYS_MIN && visited >= options.count;
+        if of != place.of || ends_in_tag {
+            (next, of_place) = (std::mem::replace(&mut place, Place::new(of, 0)).finish(&mut page), 0);
             if next.is_none() && visited >= options.count {
-                next = Some(Cursor { slot: of.0, h: of.1, window: 0 });
+                // A slot that is walked without tickets stays so: the next one might be unknown again, and the walk would never end.
+                next = Some(Cursor { slot, h, window: if slot == begin.slot { begin.window.min(Cursor::FIRST_WINDOW) } else { 0 } });
+                next_key = ends_in_tag.then(|| Reply::Bulk(Bytes::copy_from_slice(encoded)));
             }
             if next.is_some() {
                 return ControlFlow::Break(());
             }
         }
-        visited += 1;
+        (visited, of_place) = (visited + 1, of_place + 1);
         let key = record::user_key(encoded).unwrap_or_default();
         let is_of_type = |wanted: &Bytes| head.is_some_and(|head| wanted.eq_ignore_ascii_case(head.type_name().as_bytes()));
         if head.is_some() && options.type_name.is_none_or(is_of_type) && options.matches(key) {
@@ -187,5 +218,5 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         ControlFlow::Continue(())
     })?;
     let next = next.or_else(|| place.finish(&mut page)).unwrap_or_else(|| Cursor::at_slot(view.slots().served().last() + 1));
-    Ok(Reply::Array(vec![Reply::bulk(next.as_u64().to_string()), Reply::Array(page)]))
+    Ok(Reply::Array([Reply::bulk(next.as_u64().to_string()), Reply::Array(page)].into_iter().chain(next_key).collect()))
 }

@@ -2,8 +2,8 @@
 //!
 //! It walks over the smallest of them and looks each member up in the others. SINTERCARD counts the same members, and SINTERSTORE keeps them.
 
-use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Members, Reply, SetVisitor, View, limits};
+use super::{Keys, Run, Spec, Split, hgetall::in_order};
+use crate::{ErrorReply, Failure, Members, Reply, SetVisitor, View, limits, number};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
@@ -36,7 +36,11 @@ pub(super) fn load_sets(keys: &[Bytes], view: &mut View<'_>) -> Result<Vec<Membe
 pub(super) fn combine_to_reply(keys: &[Bytes], combine: Combine, view: &mut View<'_>) -> Result<Reply, Failure> {
     let sets = load_sets(keys, view)?;
     let room = Room { bytes: limits::REPLY_BYTES_MAX, refusal: ErrorReply::REPLY_TOO_LARGE };
-    Ok(Reply::Set(combine(&sets, room, view)?.into_iter().map(Reply::Bulk).collect()))
+    let members = combine(&sets, room, view)?;
+    // Redis keeps few integers in their order.
+    let is_small = members.len() as u64 <= limits::SMALL_HASH_FIELDS_MAX;
+    let ranks = is_small.then(|| members.iter().map(|member| number::parse_integer(member)).collect()).flatten();
+    Ok(Reply::Set(in_order(members, ranks).into_iter().map(Reply::Bulk).collect()))
 }
 
 /// How many bytes of members may still be gathered, and what is said when they are more.

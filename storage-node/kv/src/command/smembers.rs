@@ -22,5 +22,5 @@ pub static SPEC: Spec = Spec {
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     let set = view.load_set(&arguments[1])?;
-    gather(&set, view, |member, _| bulk(member)).map(Reply::Set)
+    gather(&set, view, |member| bulk(member.name)).map(Reply::Set)
 }

@@ -1,11 +1,12 @@
 //! `SPOP key [count]`: removes members of a set, drawn at random as SRANDMEMBER draws different ones, and replies with them.
 //!
-//! Who asks for as many as there are gets them all and pays for one record. Where fewer are still more than one command may remove, the client gets a part, and asks
-//! again.
+//! Who asks for as many as there are gets them all and pays for one record. Where they are more than one command may remove, the others are written anew. If
+//! those are too many as well, the client gets a part, and asks again.
 
 use super::{Keys, Run, Spec, Split, hgetall::gather, hrandfield::draw};
-use crate::{ErrorReply, Failure, Members, Reply, View, limits, number, random::Stream};
+use crate::{ErrorReply, Failure, Members, Reply, View, number};
 use bytes::Bytes;
+use std::{collections::BTreeSet, ops::ControlFlow};
 
 /// The row of SPOP.
 pub static SPEC: Spec = Spec {
@@ -21,7 +22,7 @@ pub static SPEC: Spec = Spec {
 };
 
 /// What the removal of a member takes in an entry, beside its name.
-const REMOVAL_BYTES: usize = 32;
+const REMOVAL_BYTES: usize = 30;
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     const OUT_OF_RANGE: ErrorReply = ErrorReply::fixed("ERR value is out of range, must be positive");
@@ -40,30 +41,42 @@ fn pop(key: &[u8], mut set: Members, count: u64, view: &mut View<'_>) -> Result<
         return Ok(Vec::new());
     }
     if count >= set.len() {
-        let all = gather(&set, view, |member, _| Bytes::copy_from_slice(member))?;
+        let all = gather(&set, view, |member| Bytes::copy_from_slice(member.name))?;
         view.delete(key)?;
         return Ok(all);
     }
-    let (mut popped, mut bytes) = (Vec::new(), 0);
-    for (member, _) in draw(&set, count as i64, view)? {
+    let mut popped: Vec<Bytes> = draw(&set, count as i64, view)?.into_iter().map(|(member, _)| member).collect();
+    let mut bytes = 0;
+    let removable = popped.iter().take_while(|member| {
         bytes += member.len() + REMOVAL_BYTES;
-        if !popped.is_empty() && bytes > view.effect_bytes_max() / 2 {
-            break;
-        }
-        view.remove_from_set(&mut set, &member)?;
-        popped.push(member);
+        bytes <= view.effect_bytes_max() / 2
+    });
+    let removable = removable.count().max(1);
+    if removable < popped.len()
+        && let Some(others) = others(&set, &popped, view)?
+    {
+        view.put_set(key, &others, set.expire_ms)?;
+        return Ok(popped);
     }
-    if is_to_be_renewed(&set, view) {
-        view.renew_members(key, &set)?
-    } else {
-        view.put_members(key, &set)?
-    }
+    popped.truncate(removable);
+    popped.iter().try_for_each(|member| view.remove_from_set(&mut set, member).map(drop))?;
+    view.put_members(key, &set)?;
     Ok(popped)
 }
 
-/// Whether to leave the removed members behind. Sets serve as queues, and the last members of a long one lie far apart between those that went. By chance, a set
-/// of a few thousand members is written anew while they go, and later again: each pop then pays for about four members more.
-fn is_to_be_renewed(set: &Members, view: &View<'_>) -> bool {
-    const RENEWED_PER_POP: u64 = 4;
-    set.len() <= 4 * limits::SMALL_HASH_FIELDS_MAX && Stream::new(!view.random()).below(set.len()) < RENEWED_PER_POP
+/// The members of a set but for some; none if they are more than a command may write.
+fn others(set: &Members, popped: &[Bytes], view: &View<'_>) -> Result<Option<Vec<Bytes>>, Failure> {
+    let (popped, bytes_max) = (BTreeSet::from_iter(popped.iter().map(|member| &member[..])), view.result_bytes_max() / 2);
+    let (mut others, mut bytes) = (Vec::new(), 0);
+    view.scan_set(set, &mut |member| {
+        if !popped.contains(member) {
+            bytes += member.len() + REMOVAL_BYTES;
+            others.push(Bytes::copy_from_slice(member));
+        }
+        Ok(if bytes > bytes_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+    })?;
+    if bytes > bytes_max && view.may_stage_elsewhere() {
+        return Err(ErrorReply::TOO_MUCH_AT_ONCE.into());
+    }
+    Ok((bytes <= bytes_max).then_some(others))
 }

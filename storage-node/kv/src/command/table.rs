@@ -212,6 +212,7 @@ pub static TABLE: &[&Spec] = &[
     &super::ltrim::SPEC,
     &super::memory::SPEC,
     &super::mget::SPEC,
+    &super::monitor::SPEC,
     &super::r#move::SPEC,
     &super::mset::SPEC,
     &super::msetnx::SPEC,

@@ -167,7 +167,7 @@ pub(super) fn load_group(key: &[u8], name: &[u8], view: &mut View<'_>) -> Result
 }
 
 pub(super) fn no_group(key: &[u8], name: &[u8]) -> ErrorReply {
-    let (key, name) = (shown(key, limits::KEY_BYTES_MAX), shown(name, limits::FIELD_BYTES_MAX));
+    let (key, name) = (shown(key, limits::KEY_BYTES_MAX), shown(name, limits::KEY_BYTES_MAX));
     ErrorReply::new(format!("NOGROUP No such consumer group '{name}' for key name '{key}'"))
 }
 

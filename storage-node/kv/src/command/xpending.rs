@@ -66,7 +66,7 @@ pub(super) fn load_group(key: &[u8], name: &[u8], view: &mut View<'_>) -> Result
     let stream = view.load_stream(key)?;
     let group = stream.as_ref().map(|stream| view.group(stream, name)).transpose()?.flatten();
     stream.zip(group).ok_or_else(|| {
-        let (key, name) = (shown(key, limits::KEY_BYTES_MAX), shown(name, limits::FIELD_BYTES_MAX));
+        let (key, name) = (shown(key, limits::KEY_BYTES_MAX), shown(name, limits::KEY_BYTES_MAX));
         ErrorReply::new(format!("NOGROUP No such key '{key}' or consumer group '{name}'")).into()
     })
 }
@@ -78,7 +78,7 @@ fn summarize(stream: &Members, group: &Group, view: &View<'_>) -> Result<Reply, 
     let consumers = view.consumers(stream, group)?.into_iter().filter(|(_, consumer)| consumer.pending > 0);
     let consumers =
         consumers.map(|(_, consumer)| Reply::Array(vec![Reply::Bulk(consumer.name), Reply::bulk(consumer.pending.to_string())]));
-    let ends = (show_id(group.state.low), show_id(view.last_pending(stream, group)?));
+    let ends = (show_id(group.state.low), show_id(view.end_of_pending(stream, group, true)?));
     Ok(Reply::Array(vec![Reply::Integer(group.state.pending as i64), ends.0, ends.1, Reply::Array(consumers.collect())]))
 }
 

@@ -69,7 +69,7 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
 }
 
 fn no_group(key: &[u8], group: &[u8]) -> ErrorReply {
-    let (key, group) = (shown(key, limits::KEY_BYTES_MAX), shown(group, limits::FIELD_BYTES_MAX));
+    let (key, group) = (shown(key, limits::KEY_BYTES_MAX), shown(group, limits::KEY_BYTES_MAX));
     ErrorReply::new(format!("NOGROUP No such key '{key}' or consumer group '{group}' in XREADGROUP with GROUP option"))
 }
 

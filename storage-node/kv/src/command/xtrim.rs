@@ -88,18 +88,15 @@ impl Trimming {
 
     /// Removes what is to go; how many entries that were. [`View::put_members`] must follow.
     pub(super) fn apply(&self, stream: &mut Members, view: &mut View<'_>) -> Result<u64, Failure> {
+        // Without a limit as many as Redis removes at once.
+        let limit = Some(self.limit.unwrap_or(100 * BLOCK)).filter(|limit| self.is_approximate && *limit > 0).unwrap_or(u64::MAX);
         let mut count = match self.threshold {
             None => 0,
-            Some(Threshold::Length(length)) => stream.len().saturating_sub(length),
-            Some(Threshold::Id(id)) => view.count_before(stream, id)?,
+            Some(Threshold::Length(length)) => stream.len().saturating_sub(length).min(limit),
+            Some(Threshold::Id(id)) => view.count_before(stream, id, limit)?,
         };
-        if self.is_approximate {
-            // Without a limit as many as Redis removes at once.
-            let limit = self.limit.unwrap_or(100 * BLOCK);
-            count = if limit > 0 { count.min(limit) } else { count };
-            if count < stream.len() {
-                count -= count % BLOCK;
-            }
+        if self.is_approximate && count < stream.len() {
+            count -= count % BLOCK;
         }
         if count > 0 {
             view.drop_entries(stream, count)?;

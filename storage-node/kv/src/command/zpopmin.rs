@@ -3,11 +3,11 @@
 
 use super::{
     Keys, Run, Spec, Split,
-    zrange::{Scored, show},
+    zrange::{Bounds, Room, Scored, show},
 };
 use crate::{ErrorReply, Failure, Members, Reply, View, number};
 use bytes::Bytes;
-use std::ops::ControlFlow;
+use strata_base::FeatureLevel;
 
 /// The row of ZPOPMIN.
 pub static SPEC: Spec = Spec {
@@ -45,22 +45,25 @@ pub(super) fn answer(arguments: &[Bytes], is_highest: bool, view: &mut View<'_>)
 
 /// Removes the members with the lowest scores, or with the highest.
 pub(super) fn pop(key: &[u8], mut set: Members, count: u64, is_highest: bool, view: &mut View<'_>) -> Result<Scored, Failure> {
-    let (wanted, mut popped, mut bytes) = (count.min(set.len()), Scored::new(), 0);
-    view.scan_from_place(&set, 0, is_highest, &mut |member, score| {
-        // Where it is more than one command may remove, the client gets a part, and asks again.
-        let is_full = !popped.is_empty() && bytes > view.effect_bytes_max() / 2;
-        if popped.len() as u64 == wanted || is_full {
-            return ControlFlow::Break(());
-        }
+    let wanted = count.min(set.len());
+    if wanted == 0 {
+        return Ok(Scored::new());
+    }
+    let mut popped = Bounds::Places(0, wanted as i64 - 1).find(&set, is_highest, (0, u64::MAX), Room::REPLY, view)?;
+    let mut bytes = 0;
+    let removable = popped.iter().take_while(|(member, _)| {
         bytes += 2 * (member.len() + REMOVAL_BYTES);
-        popped.push((Bytes::copy_from_slice(member), score));
-        ControlFlow::Continue(())
-    })?;
-    for (member, _) in &popped {
-        view.remove_member(&mut set, member)?;
+        bytes <= view.effect_bytes_max() / 2
+    });
+    let removable = removable.count().max(1);
+    if (removable < popped.len() || wanted > view.removed_by_key_max()) && view.level() >= FeatureLevel::STALE_ROWS {
+        let span = view.span_of_places(&set, if is_highest { set.len() - wanted } else { 0 }, wanted)?;
+        view.remove_span(key, set, &span)?;
+        return Ok(popped);
     }
-    if !popped.is_empty() {
-        view.put_members(key, &set)?;
-    }
+    // Without stale rows the client gets as many as one command may remove, and asks again.
+    popped.truncate(removable);
+    popped.iter().try_for_each(|(member, score)| view.remove_scored(&mut set, member, *score))?;
+    view.put_members(key, &set)?;
     Ok(popped)
 }

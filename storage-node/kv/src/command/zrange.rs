@@ -83,7 +83,14 @@ impl Bounds {
             Bounds::Names(from, to) => view.span_of_names(set, from, to)?,
             Bounds::Places(start, stop) => {
                 let (first, count) = places(*start, *stop, set.len());
-                return room.gather((0, count), |visit| view.scan_from_place(set, first, is_reversed, visit));
+                // From the nearer end.
+                let behind = set.len().saturating_sub(first + count);
+                let mut found =
+                    room.gather((0, count), |visit| view.scan_from_place(set, first.min(behind), is_reversed != (behind < first), visit))?;
+                if behind < first {
+                    found.reverse();
+                }
+                return Ok(found);
             }
         };
         room.gather(limit, |visit| view.scan_span(set, &span, is_reversed, visit))
@@ -91,6 +98,18 @@ impl Bounds {
 }
 
 impl Bounds {
+    /// The span between them; none where places name no member.
+    pub(super) fn span(&self, set: &Members, view: &View<'_>) -> Result<Option<Span>, Failure> {
+        match self {
+            Bounds::Places(start, stop) => {
+                let (first, count) = places(*start, *stop, set.len());
+                (count > 0).then(|| view.span_of_places(set, first, count)).transpose()
+            }
+            Bounds::Scores(span) => Ok(Some(span.clone())),
+            Bounds::Names(from, to) => view.span_of_names(set, from, to).map(Some),
+        }
+    }
+
     /// The number of members between them.
     pub(super) fn count(&self, set: &Members, view: &View<'_>) -> Result<u64, Failure> {
         match self {
@@ -149,9 +168,9 @@ impl Room {
     /// For members that are shown.
     pub(super) const REPLY: Room = Room { bytes: limits::REPLY_BYTES_MAX, refusal: ErrorReply::REPLY_TOO_LARGE };
 
-    /// For members that are written or removed.
+    /// For members that are written.
     pub(super) fn to_write(view: &View<'_>) -> Room {
-        Room { bytes: view.effect_bytes_max(), refusal: ErrorReply::TOO_MUCH_AT_ONCE }
+        Room { bytes: view.result_bytes_max(), refusal: ErrorReply::TOO_MUCH_AT_ONCE }
     }
 
     /// A member to keep, which a scan only lends.

@@ -3,7 +3,7 @@
 
 use super::{
     Keys, Run, Spec, Split,
-    zrange::{Bounds, By, Room},
+    zrange::{Bounds, By},
 };
 use crate::{Failure, Reply, View};
 use bytes::Bytes;
@@ -25,17 +25,11 @@ pub static SPEC: Spec = Spec {
 pub(super) fn remove(arguments: &[Bytes], by: By, view: &mut View<'_>) -> Result<Reply, Failure> {
     let key = &arguments[1];
     let bounds = Bounds::parse(by, &arguments[2], &arguments[3])?;
-    let mut set = view.load_sorted_set(key)?;
+    let set = view.load_sorted_set(key)?;
     if bounds.hold_all(&set, view)? {
         view.delete(key)?;
         return Ok(Reply::Integer(set.len() as i64));
     }
-    let found = bounds.find(&set, false, (0, u64::MAX), Room::to_write(view), view)?;
-    for (member, _) in &found {
-        view.remove_member(&mut set, member)?;
-    }
-    if !found.is_empty() {
-        view.put_members(key, &set)?;
-    }
-    Ok(Reply::Integer(found.len() as i64))
+    let Some(span) = bounds.span(&set, view)? else { return Ok(Reply::Integer(0)) };
+    Ok(Reply::Integer(view.remove_span(key, set, &span)? as i64))
 }

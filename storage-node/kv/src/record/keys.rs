@@ -21,6 +21,10 @@ const SLOT_BYTES: usize = 3;
 /// The section of chunks, of a list's elements by their positions, and of other elements by their names.
 const NAMED: u8 = 1;
 
+/// Before all elements in that section, and after them.
+pub(crate) const NAMED_BEGIN: &[u8] = &[NAMED];
+pub(crate) const NAMED_END: &[u8] = &[NAMED + 1];
+
 /// The section of a sorted set's members in the order of their scores.
 const SCORED: u8 = 2;
 
@@ -158,6 +162,11 @@ impl Prefix {
         key.first_chunk().copied().map(Prefix)
     }
 
+    /// The id of the payload.
+    pub fn id(&self) -> Hlc {
+        Hlc::from_u64((&self.0[SLOT_BYTES..]).get_u64())
+    }
+
     /// The key of one record of the payload, given its section and suffix.
     pub fn key(&self, element: &[u8]) -> Bytes {
         Bytes::from([&self.0, element].concat())
@@ -196,6 +205,11 @@ pub(crate) fn split_position_key(key: &[u8]) -> Option<u64> {
 /// Section and suffix of a hash's field, whose hash HSCAN's cursor walks along, or of a sorted set's member.
 pub(crate) fn named_key(name: &[u8]) -> Vec<u8> {
     element_key(NAMED, xxh3_64(name), name)
+}
+
+/// The name in an element's key: it follows a section, and a hash or a score.
+pub(crate) fn name_of(key: &[u8]) -> &[u8] {
+    key.get(9..).unwrap_or_default()
 }
 
 /// Section and suffix of a hash's field in the order of expire times.
@@ -259,7 +273,7 @@ fn element_key(section: u8, place: u64, name: &[u8]) -> Vec<u8> {
 pub enum Due<'a> {
     /// The key of this meta key expires.
     Key(&'a [u8]),
-    /// Fields of the hash of this meta key expire.
+    /// Fields of the hash of this meta key expire, or stale rows of its collection are swept.
     Fields(&'a [u8]),
     /// Nothing names this payload any more: its records go.
     Payload(Prefix),

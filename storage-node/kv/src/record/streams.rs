@@ -168,6 +168,16 @@ pub(crate) fn pending_key(group: u32, id: StreamId) -> Vec<u8> {
     [&[PENDING], &group.to_be_bytes()[..], &id.to_be_bytes()].concat()
 }
 
+/// Before the pending entries of all groups, and after them.
+pub(crate) const PENDING_BEGIN: &[u8] = &[PENDING];
+pub(crate) const PENDING_END: &[u8] = &[PENDING + 1];
+
+/// Section and suffix of the consumer that a stored pending entry names.
+pub(crate) fn consumer_of_pending(key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
+    let group = key.strip_prefix(PENDING_BEGIN)?.try_get_u32().ok()?;
+    Some(consumer_key(group, Pending::decode(value)?.consumer))
+}
+
 /// Section and suffix of a pending entry among those of its consumer.
 pub(crate) fn pending_of_consumer_key(group: u32, consumer: u32, id: StreamId) -> Vec<u8> {
     [&[PENDING_OF_CONSUMERS], &group.to_be_bytes()[..], &consumer.to_be_bytes(), &id.to_be_bytes()].concat()

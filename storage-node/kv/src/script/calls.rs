@@ -93,6 +93,7 @@ impl<'a, 'view> Calls<'a, 'view> {
             ("ping", None) => Ok(Reply::Status("PONG")),
             ("ping" | "echo", Some(message)) => Ok(Reply::Bulk(message.clone())),
             ("time", _) => Ok(time::reply(self.view.now_ms())),
+            _ if name == "info" || name.starts_with("pubsub|") => self.view.ask_node(call).ok_or(NOT_ALLOWED.into()),
             _ => Err(NOT_ALLOWED.into()),
         }
     }

@@ -104,7 +104,8 @@ fn check_chunks(chunks: &Chunks, elements: &Pairs<'_>) -> Verdict {
 
 fn check_collection(collection: &Collection, elements: &Pairs<'_>) -> Verdict {
     let members = section(elements, 1);
-    require(members.len() as u64 == collection.size, "its size is not the number of its members")?;
+    let stale = collection.stale.as_ref().filter(|_| collection.kind == Kind::SortedSet).map_or(0, |stale| stale.rows);
+    require(members.len() as u64 == collection.size + stale, "its size is not the number of its members")?;
     require(elements.len() as u64 == collection.records(), "it has another number of elements than its record says")?;
     match collection.kind {
         Kind::Hash => check_hash(collection, &members, &section(elements, 2)),
@@ -115,9 +116,13 @@ fn check_collection(collection: &Collection, elements: &Pairs<'_>) -> Verdict {
     }
 }
 
-fn check_hash(Collection { expiring, .. }: &Collection, fields: &Pairs<'_>, by_time: &Pairs<'_>) -> Verdict {
+fn check_hash(Collection { expiring, numbered, .. }: &Collection, fields: &Pairs<'_>, by_time: &Pairs<'_>) -> Verdict {
+    let number_of = |value: &[u8]| number(&value[if value[0] & 1 == 1 { 9 } else { 1 }..][..4]);
+    let numbers: Vec<u64> = fields.iter().filter(|(_, value)| value[0] & 2 == 2).map(|(_, value)| number_of(value)).collect();
+    require(BTreeSet::from_iter(&numbers).len() == numbers.len(), "two fields have one number")?;
+    require(numbers.iter().all(|number| (1..=u64::from(*numbered)).contains(number)), "a field has a number that was never given")?;
     let with_time: BTreeSet<_> =
-        fields.iter().filter(|(_, value)| value[0] == 1).map(|(key, value)| [&value[1..9], key].concat()).collect();
+        fields.iter().filter(|(_, value)| value[0] & 1 == 1).map(|(key, value)| [&value[1..9], key].concat()).collect();
     require(with_time.iter().eq(by_time.iter().map(|(key, _)| key)), "the fields that expire are not those that are listed by time")?;
     require(expiring.map_or(0, |expiring| expiring.fields) == by_time.len() as u64, "it miscounts the fields that expire")?;
     let first_ms = by_time.first().map(|(key, _)| number(&key[..8]));
@@ -130,10 +135,19 @@ fn check_list(&Collection { low, high, .. }: &Collection, items: &Pairs<'_>) -> 
     require(high & 1 == 1 || positions.windows(2).all(|two| two[1] - two[0] == 1 << 16), "it is uneven and does not say so")
 }
 
-fn check_sorted_set(&Collection { low, high, runs, .. }: &Collection, members: &Pairs<'_>, elements: &Pairs<'_>) -> Verdict {
+fn check_sorted_set(
+    &Collection { low, high, runs, size, ref marks, .. }: &Collection,
+    members: &Pairs<'_>,
+    elements: &Pairs<'_>,
+) -> Verdict {
     let (places, counts): (Vec<_>, _) = (section(elements, 2).into_iter().map(|(place, _)| place).collect(), section(elements, 3));
-    let names: BTreeSet<_> = members.iter().map(|(key, _)| &key[8..]).collect();
-    require(names == places.iter().map(|place| &place[8..]).collect(), "its members by name are not those by score")?;
+    let order = |score: u64| if score >> 63 == 0 { score | 1 << 63 } else { !score };
+    let named: BTreeSet<_> = members.iter().map(|(key, score)| (order(number(score)), &key[8..])).collect();
+    let is_named = |place: &&[u8]| named.contains(&(number(&place[..8]), &place[8..]));
+    require(places.len() as u64 == size && places.iter().all(is_named), "its members by name are not those by score")?;
+    let gaps = marks.iter().flat_map(|marks| marks.gaps()).collect::<Vec<_>>();
+    let is_in_gap = |key: &[u8]| gaps.iter().any(|(from, to)| **from <= *key && *key < **to);
+    require(!elements.iter().any(|(key, _)| is_in_gap(key)), "a member lies beyond its end marks")?;
     let ends = [places.first(), places.last()].map(|place| place.map(|place| number(&place[..8])));
     require(ends == [Some(low), Some(high)], "its ends are not its lowest and highest score")?;
     require(counts.len() as u32 == runs && counts.first().is_none_or(|(first, _)| first.is_empty()), "its runs do not cover it")?;
@@ -145,15 +159,18 @@ fn check_sorted_set(&Collection { low, high, runs, .. }: &Collection, members: &
     require(runs == 0 || before == places.len() as u64, "the last run miscounts its members")
 }
 
-fn check_stream(Collection { stream, size, .. }: &Collection, entries: &Pairs<'_>, elements: &Pairs<'_>) -> Verdict {
+fn check_stream(Collection { stream, size, stale, .. }: &Collection, entries: &Pairs<'_>, elements: &Pairs<'_>) -> Verdict {
     let id = |(key, _): &(&[u8], &[u8])| StreamId::new(number(&key[..8]), number(&key[8..]));
     require(entries.first().map(id).unwrap_or_default() == stream.first, "its first id is not that of its first entry")?;
     require(entries.last().map(id) <= Some(stream.last) && stream.added >= *size, "it has entries that were never added")?;
     let below = |number: u8, prefix: &[u8]| -> Pairs<'_> {
         section(elements, number).into_iter().filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value))).collect()
     };
+    let mut stale_rows = section(elements, 5).len();
     for (_, group) in section(elements, 2) {
-        let [names, consumers, pending] = [3, 4, 5].map(|number| below(number, &group[..4]));
+        let [names, consumers, mut pending] = [3, 4, 5].map(|number| below(number, &group[..4]));
+        pending.retain(|(_, entry)| consumers.iter().any(|(consumer, _)| entry.starts_with(consumer)));
+        stale_rows -= pending.len();
         require(pending.len() as u64 == number(&group[28..36]), "a group miscounts its pending entries")?;
         require(pending.first().is_none_or(|(id, _)| group[36..] <= **id), "a pending entry lies before the lowest id of its group")?;
         require(names.len() == consumers.len(), "a consumer has no name")?;
@@ -164,5 +181,5 @@ fn check_stream(Collection { stream, size, .. }: &Collection, entries: &Pairs<'_
             require(listed.len() as u64 == number(&state[16..24]), "a consumer miscounts its pending entries")?;
         }
     }
-    Ok(())
+    require(stale_rows as u64 == stale.as_ref().map_or(0, |stale| stale.rows), "it miscounts its stale rows")
 }

@@ -17,15 +17,17 @@ pub struct Members {
     /// When the key expires, in milliseconds since the Unix epoch.
     pub expire_ms: Option<u64>,
     /// Whether this command gave out its id: the tablet has nothing under it.
-    is_new: bool,
+    pub(super) is_new: bool,
     meta_key: Bytes,
     /// What was done to a sorted set, and its record does not say yet.
     pub(super) unsettled: Unsettled,
+    /// How many rows the command has removed where later scans pass them.
+    pub(super) removed_rows: u64,
 }
 
 impl Members {
     fn of(state: Collection, expire_ms: Option<u64>, meta_key: Bytes) -> Members {
-        Members { state, expire_ms, is_new: false, meta_key, unsettled: Unsettled::default() }
+        Members { state, expire_ms, is_new: false, meta_key, unsettled: Unsettled::default(), removed_rows: 0 }
     }
 
     /// Its type.
@@ -76,15 +78,23 @@ impl View<'_> {
     pub fn put_members(&mut self, key: &[u8], members: &Members) -> Result<(), Failure> {
         let settled = self.settle(members)?;
         let members = settled.as_ref().unwrap_or(members);
-        if !members.is_empty() || members.state.kind == Kind::Stream {
-            let body = Body::Collection(members.state.clone());
-            return self.put_record(key, Record { hlc: self.hlc, read_minute: None, expire_ms: members.expire_ms, body });
+        if members.is_empty() && members.state.kind != Kind::Stream {
+            // Its elements went one by one.
+            if members.has_stale_rows() {
+                self.release(&members.meta_key, &Body::Collection(members.state.clone()))?;
+            }
+            return match self.load_stored(key)? {
+                Some(old) => self.remove_record(members.meta_key.clone(), &old),
+                None => Ok(()),
+            };
         }
-        // Its elements went one by one.
-        match self.load_stored(key)? {
-            Some(old) => self.remove_record(members.meta_key.clone(), &old),
-            None => Ok(()),
+        if let Some(elements) = self.elements_to_renew(members)? {
+            return self.put_elements(key, members, elements);
         }
+        let mut members = members.clone();
+        members.consider_sweep(self.now_ms());
+        let body = Body::Collection(members.state);
+        self.put_record(key, Record { hlc: self.hlc, read_minute: None, expire_ms: members.expire_ms, body })
     }
 
     /// The value of an element.
@@ -151,36 +161,30 @@ impl View<'_> {
         self.write(Effect::Delete { family: Family::Data, key })
     }
 
-    /// Removes the elements `from <= key < to` by one range. They are more than [`limits::RECLAIMED_BY_KEY_MAX`], so no record has them.
+    /// Removes the elements `from <= key < to` by one range.
     pub(super) fn remove_range(&mut self, members: &mut Members, from: &[u8], to: &[u8]) -> Result<(), Failure> {
-        let id = self.thaw_members(members)?.expect("a record has room for fewer elements");
+        if let Elements::Here(packed) = &members.state.elements {
+            let inside = packed.iter().filter(|(key, _)| from <= *key && *key < to);
+            members.state.elements = Elements::Here(inside.fold(packed.clone(), |left, (key, _)| left.with(key, None)));
+        }
+        let Some(id) = self.thaw_members(members)? else { return Ok(()) };
         let prefix = Prefix::new(&members.meta_key, id);
         self.write(Effect::DeleteRange { family: Family::Data, from: prefix.key(from), to: prefix.key(to) })
     }
 
-    /// Makes a key hold the same elements as a collection, whatever it held before; refused where they cannot be written at once.
+    /// Makes a key hold the same elements as a collection, whatever it held before.
     pub fn copy_members(&mut self, key: &[u8], members: &Members) -> Result<(), Failure> {
-        let elements = self.gather_elements(members, self.facts.effect_bytes_max)?.ok_or(ErrorReply::TOO_LARGE_TO_COPY)?;
+        let elements = self.gather_elements(members, self.result_bytes_max())?.ok_or(ErrorReply::TOO_MUCH_AT_ONCE)?;
         self.put_elements(key, members, elements)
     }
 
-    /// Does what [`View::put_members`] does, and leaves removed elements behind: those that are left get an id of their own, so that whoever looks for them
-    /// need not pass the others. Where they are too many to write they stay where they are.
-    pub fn renew_members(&mut self, key: &[u8], members: &Members) -> Result<(), Failure> {
-        // What this command wrote under an id must be named by a record, so it stays.
-        let is_old = matches!(members.state.elements, Elements::Apart(Payload::Under(_))) && !members.is_new;
-        let elements = if is_old { self.gather_elements(members, self.facts.effect_bytes_max / 16)? } else { None };
-        match elements {
-            Some(elements) if !elements.is_empty() => self.put_elements(key, members, elements),
-            _ => self.put_members(key, members),
-        }
-    }
-
-    /// All elements of a collection; none where they have more bytes than this.
-    fn gather_elements(&self, members: &Members, bytes_max: usize) -> Result<Option<Vec<(Bytes, Bytes)>>, Failure> {
+    /// All elements of a collection; none where their effects would have more bytes than this.
+    pub(super) fn gather_elements(&self, members: &Members, bytes_max: usize) -> Result<Option<Vec<(Bytes, Bytes)>>, Failure> {
+        /// What an effect takes beside an element: its head, and the prefix of its key.
+        const OVERHEAD: usize = 21;
         let (mut elements, mut bytes) = (Vec::new(), 0);
         self.scan_elements(members, &[], &[u8::MAX], &mut |key, value| {
-            bytes += key.len() + value.len();
+            bytes += OVERHEAD + key.len() + value.len();
             elements.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
             if bytes > bytes_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
@@ -189,7 +193,7 @@ impl View<'_> {
 
     /// Makes a key hold elements that were those of `members`, whatever it held before.
     fn put_elements(&mut self, key: &[u8], members: &Members, elements: Vec<(Bytes, Bytes)>) -> Result<(), Failure> {
-        let state = Collection { elements: Elements::Here(Packed::default()), ..members.state.clone() };
+        let state = Collection { elements: Elements::Here(Packed::default()), marks: None, ..members.state.clone() };
         let mut copy = Members::of(state, members.expire_ms, self.locate(key));
         for (key, value) in elements {
             self.put_element(&mut copy, &key, value)?;

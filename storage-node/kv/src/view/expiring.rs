@@ -49,16 +49,27 @@ impl View<'_> {
         new_ms.map_or(Ok(()), |due_ms| self.write(Effect::Put { family: Family::Due, key: key(due_ms), value: Bytes::new() }))
     }
 
-    /// Removes fields of a hash whose time has passed, as many as the budget has, and makes the others due in their time; a hash without fields is gone. Returns when
-    /// expired fields that are left are due. `None` where the hash is due at another time, or is gone: only the entry goes.
+    /// Removes fields of a hash whose time has passed, as many as the budget has, and makes the others due in their time; a hash without fields is gone. Or takes a step
+    /// of a sweep. Returns when the overdue rest is due. `None` where the hash is due at another time, or is gone: only the entry goes.
     pub(crate) fn expire_fields(&mut self, due_ms: u64, meta_key: &Bytes, left: &mut Budget) -> Result<Option<Option<u64>>, Failure> {
         self.select(record::database(meta_key).unwrap_or_default());
         let key = record::user_key(meta_key).map(Bytes::copy_from_slice).unwrap_or_default();
         let record = self.load_stored_at(meta_key)?.filter(|record| record.body.fields_due_ms() == Some(due_ms));
-        let Some(mut hash) = record.and_then(|record| self.members(&key, &record)) else {
+        let Some((members, record)) = record.and_then(|record| self.members(&key, &record).zip(Some(record))) else {
             self.write(Effect::Delete { family: Family::Due, key: record::due_key(due_ms, Due::Fields(meta_key)) })?;
             return Ok(None);
         };
+        let next_ms = if members.has_stale_rows() {
+            self.sweep(&key, record, members, left)
+        } else {
+            self.remove_expired(&key, members, due_ms, left)
+        };
+        // The key itself has not expired, and nobody is told so.
+        self.written.clear();
+        next_ms.map(Some)
+    }
+
+    fn remove_expired(&mut self, key: &[u8], mut hash: Members, due_ms: u64, left: &mut Budget) -> Result<Option<u64>, Failure> {
         let (now_ms, mut expired, mut next_ms) = (self.now_ms(), Vec::new(), None);
         // Before that lies only what was removed.
         let from = [EXPIRING_BEGIN, &due_ms.to_be_bytes()].concat();
@@ -74,13 +85,14 @@ impl View<'_> {
         })?;
         for (expire_ms, field) in expired {
             hash.state.size -= 1;
+            hash.removed_rows += 2;
             self.remove_element(&mut hash, &record::named_key(&field))?;
             self.change_field_time(&mut hash, &field, (Some(expire_ms), None))?;
         }
         if let (Some(expiring), Some(next_ms)) = (&mut hash.state.expiring, next_ms) {
             expiring.due_ms = next_ms;
         }
-        self.put_members(&key, &hash)?;
-        Ok(Some(next_ms.filter(|next_ms| *next_ms < now_ms)))
+        self.put_members(key, &hash)?;
+        Ok(next_ms.filter(|next_ms| *next_ms < now_ms))
     }
 }

@@ -1,6 +1,9 @@
 //! Groups of a stream: what was delivered to their consumers, and what is pending there.
 //!
 //! Entries are pending in the order of their ids, for the group as for each consumer. The lowest of these ids is known, so nobody passes what was acknowledged before it.
+//!
+//! A consumer with very many pending entries is removed by one range, and the group's rows of these entries stay behind as [stale rows](super::stale).
+//! A row is stale if its consumer does not exist; numbers of consumers are never used again.
 
 use super::{Members, View, streams::corrupt};
 use crate::{
@@ -17,6 +20,7 @@ use std::{
     collections::{BTreeMap, btree_map::Entry},
     ops::ControlFlow,
 };
+use strata_base::FeatureLevel;
 
 /// A group within one command. Whoever changes it ends with [`View::put_group`].
 #[derive(Clone, Debug)]
@@ -119,12 +123,7 @@ impl View<'_> {
         if group.state.pending == 0 {
             group.state.low = StreamId::MAX;
         } else if group.is_low_gone {
-            let mut low = group.state.low;
-            self.scan_pending(&stream, &group, None, (low, StreamId::MAX), &mut |id, _| {
-                low = id;
-                ControlFlow::Break(())
-            })?;
-            group.state.low = low;
+            group.state.low = self.end_of_pending(&stream, &group, false)?;
         }
         let has_new_state = group.stored != Some(group.state);
         if !has_new_state && !group.is_changed && group.consumers.is_empty() {
@@ -143,7 +142,13 @@ impl View<'_> {
     pub(crate) fn destroy_group(&mut self, stream: &mut Members, group: &Group) -> Result<(), Failure> {
         let GroupState { number, pending, .. } = group.state;
         let (first, last) = (StreamId::ZERO, StreamId::MAX);
-        self.remove_records(stream, (&pending_key(number, first), &pending_key(number, last)), pending)?;
+        if stream.has_stale_rows() {
+            // Nobody knows how many of them are this group's, so the sweep gets the others, too.
+            stream.state.stream.others -= pending;
+            stream.add_stale_rows(pending);
+        } else {
+            self.remove_records(stream, (&pending_key(number, first), &pending_key(number, last)), pending)?;
+        }
         let of_consumers = (pending_of_consumer_key(number, 0, first), pending_of_consumer_key(number, u32::MAX, last));
         self.remove_records(stream, (&of_consumers.0, &of_consumers.1), pending)?;
         for (consumer, state) in self.consumers(stream, group)? {
@@ -244,15 +249,20 @@ impl View<'_> {
     /// Removes a consumer with its pending entries; how many these were. [`View::put_group`] must follow.
     pub(crate) fn delete_consumer(&mut self, stream: &mut Members, group: &mut Group, number: u32) -> Result<u64, Failure> {
         let consumer = self.consumer(stream, group, number)?;
-        // That many could not be removed by one command.
-        let ids_max = self.effect_bytes_max() / size_of::<StreamId>();
-        let mut ids = Vec::new();
-        self.scan_pending(stream, group, Some(number), (StreamId::ZERO, StreamId::MAX), &mut |id, pending| {
-            ids.push((id, pending));
-            if ids.len() > ids_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        })?;
-        for (id, pending) in ids {
-            self.forget_pending(stream, group, id, pending)?;
+        if consumer.pending > self.removed_by_key_max() && self.level() >= FeatureLevel::STALE_ROWS {
+            let key = |consumer| pending_of_consumer_key(group.state.number, consumer, StreamId::ZERO);
+            self.remove_range(stream, &key(number), &key(number + 1))?;
+            stream.state.stream.others -= 2 * consumer.pending;
+            stream.add_stale_rows(consumer.pending);
+            (group.state.pending, group.is_low_gone) = (group.state.pending - consumer.pending, true);
+        } else {
+            // That many could not be removed by one command.
+            let (ids_max, mut ids) = (self.effect_bytes_max() / size_of::<StreamId>(), Vec::new());
+            self.scan_pending(stream, group, Some(number), (StreamId::ZERO, StreamId::MAX), &mut |id, pending| {
+                ids.push((id, pending));
+                if ids.len() > ids_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            })?;
+            ids.into_iter().try_for_each(|(id, pending)| self.forget_pending(stream, group, id, pending))?;
         }
         group.consumers.remove(&number);
         group.is_changed = true;
@@ -268,7 +278,14 @@ impl View<'_> {
         }
         let key = pending_key(group.state.number, id);
         let Some(stored) = self.element(stream, &key)? else { return Ok(None) };
-        Pending::decode(&stored).map(Some).ok_or_else(|| corrupt(&key).into())
+        let pending = Pending::decode(&stored).ok_or_else(|| corrupt(&key))?;
+        Ok(self.has_consumer(stream, group, pending.consumer)?.then_some(pending))
+    }
+
+    /// Whether the consumer that a pending entry names still exists.
+    fn has_consumer(&self, stream: &Members, group: &Group, consumer: u32) -> Result<bool, Failure> {
+        let is_known = !stream.has_stale_rows() || group.consumers.contains_key(&consumer);
+        Ok(is_known || self.element(stream, &consumer_key(group.state.number, consumer))?.is_some())
     }
 
     /// Makes an entry pending, which was so in another way before, or not at all. [`View::put_group`] must follow.
@@ -282,6 +299,9 @@ impl View<'_> {
         let number = group.state.number;
         group.is_changed = true;
         if old.is_none() {
+            if stream.has_stale_rows() && self.element(stream, &pending_key(number, id))?.is_some() {
+                stream.forget_stale_row();
+            }
             group.state.pending += 1;
             group.state.low = group.state.low.min(id);
             stream.state.stream.others += 1;
@@ -302,6 +322,7 @@ impl View<'_> {
     pub(crate) fn forget_pending(&mut self, stream: &mut Members, group: &mut Group, id: StreamId, old: Pending) -> Result<(), Failure> {
         group.state.pending -= 1;
         group.is_low_gone |= id == group.state.low;
+        stream.removed_rows += if id == group.state.low { 0 } else { 2 };
         self.consumer_mut(stream, group, old.consumer)?.pending -= 1;
         self.remove_record_of_stream(stream, &pending_of_consumer_key(group.state.number, old.consumer, id))?;
         self.remove_record_of_stream(stream, &pending_key(group.state.number, id))
@@ -327,12 +348,22 @@ impl View<'_> {
             return Ok(());
         }
         let key = |id| consumer.map_or_else(|| pending_key(number, id), |consumer| pending_of_consumer_key(number, consumer, id));
-        let mut failed = None;
-        self.scan_elements(stream, &key(from), &[&key(to)[..], &[0]].concat(), &mut |key, value| {
-            let id = id_of_key(key).unwrap_or_default();
-            let pending = if consumer.is_some() { self.pending(stream, group, id) } else { Ok(Pending::decode(value)) };
-            match pending.and_then(|pending| pending.ok_or_else(|| corrupt(key).into())) {
-                Ok(pending) => visit(id, pending),
+        let (mut failed, mut gone) = (None, None);
+        let mut look = |id: StreamId, row: &[u8], value: &[u8]| {
+            if consumer.is_some() {
+                return self.pending(stream, group, id)?.map(Some).ok_or_else(|| corrupt(row).into());
+            }
+            let pending = Pending::decode(value).ok_or_else(|| corrupt(row))?;
+            if gone == Some(pending.consumer) || !self.has_consumer(stream, group, pending.consumer)? {
+                gone = Some(pending.consumer);
+                return Ok(None);
+            }
+            Ok(Some(pending))
+        };
+        self.scan_elements(stream, &key(from), &[&key(to)[..], &[0]].concat(), &mut |row, value| {
+            let id = id_of_key(row).unwrap_or_default();
+            match look(id, row, value) {
+                Ok(pending) => pending.map_or(ControlFlow::Continue(()), |pending| visit(id, pending)),
                 Err(failure) => {
                     failed = Some(failure);
                     ControlFlow::Break(())
@@ -342,22 +373,34 @@ impl View<'_> {
         failed.map_or(Ok(()), Err)
     }
 
-    /// The greatest id that is pending.
-    pub(crate) fn last_pending(&self, stream: &Members, group: &Group) -> Result<StreamId, Failure> {
-        let (from, to) = (pending_key(group.state.number, group.state.low), pending_key(group.state.number, StreamId::MAX));
-        let mut last = StreamId::ZERO;
-        self.scan_elements_back(stream, &from, &[&to[..], &[0]].concat(), &mut |key, _| {
-            last = id_of_key(key).unwrap_or_default();
-            ControlFlow::Break(())
-        })?;
-        Ok(last)
+    /// The lowest id that is pending, or the greatest; there is one.
+    pub(crate) fn end_of_pending(&self, stream: &Members, group: &Group, is_last: bool) -> Result<StreamId, Failure> {
+        let (number, low) = (group.state.number, group.state.low);
+        let mut ranges = vec![(pending_key(number, low), pending_key(number, StreamId::MAX))];
+        // The lists of the consumers have no stale rows.
+        if stream.has_stale_rows() {
+            let consumers = self.consumers(stream, group)?.into_iter().filter(|(_, state)| state.pending > 0);
+            let range =
+                |consumer| (pending_of_consumer_key(number, consumer, low), pending_of_consumer_key(number, consumer, StreamId::MAX));
+            ranges = consumers.map(|(consumer, _)| range(consumer)).collect();
+        }
+        let mut ends = Vec::new();
+        for (from, last) in ranges {
+            let to = [&last[..], &[0]].concat();
+            let visit = &mut |key: &[u8], _: &[u8]| {
+                ends.extend(id_of_key(key));
+                ControlFlow::Break(())
+            };
+            if is_last { self.scan_elements_back(stream, &from, &to, visit) } else { self.scan_elements(stream, &from, &to, visit) }?;
+        }
+        Ok(if is_last { ends.into_iter().max() } else { ends.into_iter().min() }.unwrap_or(low))
     }
 }
 
 /// A number for a group or consumer that is to be created.
 fn new_number(stream: &mut Members, name: &[u8]) -> Result<u32, ErrorReply> {
     const NO_NUMBER: ErrorReply = ErrorReply::fixed("ERR the stream had too many groups and consumers: write it anew");
-    if name.len() > limits::FIELD_BYTES_MAX {
+    if name.len() > limits::KEY_BYTES_MAX {
         return Err(NAME_TOO_LONG);
     }
     // The one after the last is needed as the end of a range.

@@ -1,8 +1,8 @@
 //! Lists: elements at positions, and in their order.
 //!
 //! Positions begin in the middle of all numbers and lie [`STEP`] apart, so that a list can grow at both ends, and an element finds room between two others. While all
-//! neighbours lie that far apart, an index says where its element is. Once an element came between others, or left a gap there, the list is uneven, and an index is
-//! found by a walk from the nearer end. Positions are even numbers; the lowest bit of `high` says that a list is uneven, since its ends and its size cannot: a gap and an
+//! neighbours lie that far apart, an index says where its element is. If an element comes or goes near an end, those up to that end are shifted. Deeper inside that
+//! would cost too much: the list is uneven from then on, and an index is found by a walk from the nearer end. Positions are even numbers; the lowest bit of `high` says that a list is uneven, since its ends and its size cannot: a gap and an
 //! element in between add up to nothing.
 
 use super::{Members, View, hashes::PLAIN};
@@ -33,6 +33,9 @@ const START: Position = 1 << 63;
 
 /// How far neighbours lie apart, unless the list is uneven.
 const STEP: u64 = 1 << 16;
+
+/// What the effect of an element takes beside its value, in bytes.
+pub(crate) const ITEM_BYTES: usize = 31;
 
 /// The bit of `high` that says that the list is uneven.
 const UNEVEN: u64 = 1;
@@ -174,12 +177,63 @@ impl View<'_> {
         while positions.pop_back_if(|position| *position == ends(list).1).is_some() {
             self.drop_items(list, Side::Right, 1)?;
         }
+        if !is_uneven(list) {
+            let (first, last) = ends(list);
+            let right = positions.split_off(positions.partition_point(|position| position - first < last - position));
+            let left = std::mem::take(&mut positions);
+            for (side, mut removed) in [(Side::Left, left), (Side::Right, right)] {
+                let Some(&innermost) = (if side == Side::Left { removed.back() } else { removed.front() }) else { continue };
+                match self.items_to_shift(list, side, innermost)? {
+                    Some(items) => {
+                        let kept = items.into_iter().filter(|(position, _)| removed.binary_search(position).is_err());
+                        self.put_towards(list, side, innermost, kept.map(|(_, value)| value).rev())?;
+                        self.drop_items(list, side, removed.len() as u64)?;
+                    }
+                    None => positions.append(&mut removed),
+                }
+            }
+        }
         for position in positions {
             self.remove_element(list, &record::position_key(position))?;
             list.state.size -= 1;
             list.state.high |= UNEVEN;
         }
         Ok(())
+    }
+
+    /// The elements of an even list from one end up to a position, which is included; none if they are too many or too large to be shifted.
+    fn items_to_shift(&self, list: &Members, side: Side, innermost: Position) -> Result<Option<Vec<(Position, Bytes)>>, Failure> {
+        let end = if side == Side::Left { ends(list).0 } else { ends(list).1 };
+        if end.abs_diff(innermost) / STEP >= self.removed_by_key_max() {
+            return Ok(None);
+        }
+        let (mut items, mut bytes, bytes_max) = (Vec::new(), 0, self.effect_bytes_max() / limits::REMOVED_BY_KEY_SHARE);
+        self.scan_positions(list, side, end, &mut |position, value| {
+            bytes += value.len() + ITEM_BYTES;
+            if bytes <= bytes_max {
+                items.push((position, Bytes::copy_from_slice(value)));
+            }
+            if bytes > bytes_max || position == innermost { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+        // A transaction of many edits must not become too large by shifting.
+        Ok((bytes + self.effect_bytes <= bytes_max).then_some(items))
+    }
+
+    /// Overwrites the elements of an even list from a position towards one end.
+    fn put_towards(&mut self, list: &mut Members, side: Side, from: Position, values: impl Iterator<Item = Bytes>) -> Result<(), Failure> {
+        let position = |steps: u64| if side == Side::Left { from - steps * STEP } else { from + steps * STEP };
+        (0..).zip(values).try_for_each(|(steps, value)| self.put_item(list, position(steps), &value))
+    }
+
+    /// Makes a key hold a list of these elements until a time, whatever it held before. Without elements it holds nothing.
+    pub fn put_list(&mut self, key: &[u8], values: &[Bytes], expire_ms: Option<u64>) -> Result<(), Failure> {
+        if values.is_empty() {
+            return self.delete(key).map(drop);
+        }
+        let mut list = self.new_members(key, Kind::List);
+        list.expire_ms = expire_ms;
+        values.iter().try_for_each(|value| self.push_item(&mut list, Side::Right, value))?;
+        self.put_members(key, &list)
     }
 
     /// Adds an element between two neighbours; where there is only one it becomes the first or the last. [`View::put_members`] must follow.
@@ -194,6 +248,16 @@ impl View<'_> {
             (None, _) => return self.push_item(list, Side::Left, value),
             (_, None) => return self.push_item(list, Side::Right, value),
         };
+        let (first, last) = ends(list);
+        let (side, innermost) = if before - first < last - after { (Side::Left, before) } else { (Side::Right, after) };
+        if !is_uneven(list)
+            && let Some(items) = self.items_to_shift(list, side, innermost)?
+            && let [(_, outermost), inner @ ..] = &items[..]
+        {
+            let shifted = inner.iter().rev().map(|(_, value)| value.clone());
+            self.put_towards(list, side, innermost, std::iter::once(Bytes::copy_from_slice(value)).chain(shifted))?;
+            return self.push_item(list, side, outermost);
+        }
         let half = (after - before) / 4 * 2;
         let position = before + if half > 0 { half } else { self.make_room(list, before, after)? };
         list.state.size += 1;

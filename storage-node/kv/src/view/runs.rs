@@ -11,10 +11,11 @@
 use super::{Members, View, sorted_sets::corrupt};
 use crate::{
     Failure, Span,
-    record::{Kind, SCORED_BEGIN, SCORED_END, order_of, place_of_run, run_key, split_scored_key},
+    record::{Elements, Kind, SCORED_BEGIN, SCORED_END, order_of, place_of_run, run_key, split_scored_key},
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;
+use strata_base::FeatureLevel;
 
 /// What was done to a sorted set, and its record does not say yet.
 #[derive(Clone, Debug, Default)]
@@ -39,6 +40,10 @@ impl Members {
         let order = split_scored_key(&place).map(|(score, _)| order_of(score));
         self.unsettled.is_low_gone |= !has_come && order == Some(self.state.low);
         self.unsettled.is_high_gone |= !has_come && order == Some(self.state.high);
+        if has_come {
+            self.state.marks.iter_mut().for_each(|marks| marks.note_added(&place));
+            self.state.marks.take_if(|marks| marks.is_empty());
+        }
         if self.state.runs > 0 {
             self.unsettled.changes.push((place, has_come));
         }
@@ -107,9 +112,7 @@ impl View<'_> {
         let mut set = members.clone();
         let Unsettled { mut changes, is_low_gone, is_high_gone } = std::mem::take(&mut set.unsettled);
         for is_high in [(is_low_gone, false), (is_high_gone, true)].into_iter().filter_map(|(is_gone, end)| is_gone.then_some(end)) {
-            if let Some(score) = self.end_score(&set, is_high)? {
-                *(if is_high { &mut set.state.high } else { &mut set.state.low }) = order_of(score);
-            }
+            self.settle_end(&mut set, is_high)?;
         }
         if lacks_runs {
             set.state.runs = 1;
@@ -121,6 +124,62 @@ impl View<'_> {
             self.fit_run(&mut set, &begin)?;
         }
         Ok(Some(set))
+    }
+
+    /// Finds the lowest member, or the highest, so that the next look begins there.
+    fn settle_end(&self, set: &mut Members, is_high: bool) -> Result<(), Failure> {
+        let mut end = None;
+        self.scan_places_between(set, (SCORED_BEGIN, SCORED_END), is_high, &mut |place, _| {
+            end = Some(place.to_vec());
+            ControlFlow::Break(())
+        })?;
+        let Some(place) = end else { return Ok(()) };
+        let (score, _) = split_scored_key(&place).ok_or_else(|| corrupt(&place))?;
+        *(if is_high { &mut set.state.high } else { &mut set.state.low }) = order_of(score);
+        // A record has no tombstones.
+        if self.level() >= FeatureLevel::END_MARKS && matches!(set.state.elements, Elements::Apart(_)) {
+            set.state.marks.get_or_insert_default().note_end(&place, is_high);
+        }
+        Ok(())
+    }
+
+    /// Removes a span of `count` members from the order of scores by one range, and corrects the runs. Their names are the caller's to see to.
+    pub(super) fn remove_places(&mut self, set: &mut Members, span: &Span, count: u64) -> Result<(), Failure> {
+        let (first, end) = set.ends();
+        (set.unsettled.is_low_gone, set.unsettled.is_high_gone) =
+            (self.is_first(set, &span.from, false)?, self.is_first(set, &span.to, true)?);
+        let edges =
+            self.first_run(set, (SCORED_BEGIN, &behind(&span.from)), true)?.zip(self.first_run(set, (SCORED_BEGIN, &span.to), true)?);
+        let mut changed = Vec::new();
+        match edges {
+            None => {}
+            Some((only, last)) if only.begin == last.begin => changed.push(Run { members: only.members - count, ..only }),
+            Some((first, last)) => {
+                let (kept, removed) = (self.walk(set, &first.begin, &span.from)?, self.walk(set, &last.begin, &span.to)?);
+                let (from, mut between) = (behind(&first.begin), 0);
+                self.scan_runs(set, (&from, &last.begin), false, &mut |_| {
+                    between += 1;
+                    ControlFlow::Continue(())
+                })?;
+                set.state.runs -= between;
+                self.remove_range(set, &run_key(&from), &run_key(&last.begin))?;
+                changed.extend([Run { members: kept, ..first }, Run { members: last.members - removed, ..last }]);
+            }
+        }
+        self.remove_range(set, span.from.as_slice().max(&first), span.to.as_slice().min(&end))?;
+        set.state.size -= count;
+        changed.iter().try_for_each(|run| self.put_run(set, run))?;
+        changed.iter().try_for_each(|run| self.fit_run(set, &run.begin))
+    }
+
+    /// Whether no member lies before a place, or none at it or behind it.
+    fn is_first(&self, set: &Members, place: &[u8], is_reversed: bool) -> Result<bool, Failure> {
+        let mut is_first = true;
+        self.scan_places_between(set, if is_reversed { (place, SCORED_END) } else { (SCORED_BEGIN, place) }, is_reversed, &mut |_, _| {
+            is_first = false;
+            ControlFlow::Break(())
+        })?;
+        Ok(is_first)
     }
 
     /// Adds changes, which are in order, to the members of their runs. Returns where those runs begin that have too many now, or few.
@@ -176,10 +235,14 @@ impl View<'_> {
         let members_each = run.members.div_ceil(parts);
         let end = self.first_run(set, (&behind(&run.begin), SCORED_END), false)?.map_or(SCORED_END.to_vec(), |next| next.begin);
         let mut runs = vec![Run { begin: run.begin.clone(), members: 0 }];
+        let mut before = Vec::new();
         self.scan_places_between(set, (&run.begin, &end), false, &mut |place, _| {
             match runs.last_mut().filter(|last| last.members < members_each) {
                 Some(last) => last.members += 1,
-                None => runs.push(Run { begin: place.to_vec(), members: 1 }),
+                None => runs.push(Run { begin: separator(&before, place).to_vec(), members: 1 }),
+            }
+            if runs.last().is_some_and(|last| last.members == members_each) {
+                before = place.to_vec();
             }
             ControlFlow::Continue(())
         })?;
@@ -243,6 +306,12 @@ impl View<'_> {
     fn run_members_max(&self) -> u64 {
         self.facts.layout.run_members_max.into()
     }
+}
+
+/// The shortest beginning of a place that lies behind the place before it. A run is written with each of its members, and a member may be long.
+fn separator<'a>(before: &[u8], place: &'a [u8]) -> &'a [u8] {
+    let common = before.iter().zip(place).take_while(|(one, other)| one == other).count();
+    &place[..place.len().min(common + 1)]
 }
 
 /// The place right behind one.

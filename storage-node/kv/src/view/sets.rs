@@ -37,6 +37,7 @@ impl View<'_> {
         let existed = self.set_has(set, member)?;
         if existed {
             set.state.size -= 1;
+            set.removed_rows += 1;
             self.remove_element(set, &record::named_key(member))?;
         }
         Ok(existed)
@@ -55,13 +56,13 @@ impl View<'_> {
     }
 
     /// Makes a key hold a set of these members, each named once, whatever it held before. Without members it holds nothing.
-    pub fn put_set(&mut self, key: &[u8], members: &[Bytes]) -> Result<(), Failure> {
+    pub fn put_set(&mut self, key: &[u8], members: &[Bytes], expire_ms: Option<u64>) -> Result<(), Failure> {
         if members.is_empty() {
             self.delete(key)?;
             return Ok(());
         }
         let mut set = self.new_members(key, Kind::Set);
-        set.state.size = members.len() as u64;
+        (set.state.size, set.expire_ms) = (members.len() as u64, expire_ms);
         members.iter().try_for_each(|member| self.put_element(&mut set, &record::named_key(member), Bytes::new()))?;
         self.put_members(key, &set)
     }

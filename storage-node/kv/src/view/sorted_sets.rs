@@ -2,7 +2,7 @@
 
 use super::{Members, View, elements::ElementVisitor};
 use crate::{
-    Failure, ReadError,
+    Failure, ReadError, ranges,
     record::{self, Kind, SCORED_BEGIN, SCORED_END, order_of, scored_key},
 };
 use bytes::Bytes;
@@ -87,7 +87,17 @@ impl View<'_> {
     /// The score of a member.
     pub fn score(&self, set: &Members, member: &[u8]) -> Result<Option<f64>, Failure> {
         let Some(element) = self.element(set, &record::named_key(member))? else { return Ok(None) };
-        Ok(Some(score_of(&element).ok_or_else(|| corrupt(member))?))
+        let score = score_of(&element).ok_or_else(|| corrupt(member))?;
+        Ok((!self.is_stale_name(set, member, &element)?).then_some(score))
+    }
+
+    /// Whether the row of a name, with this value, is left over from a large removal.
+    pub(super) fn is_stale_name(&self, set: &Members, member: &[u8], element: &[u8]) -> Result<bool, Failure> {
+        if !set.has_stale_rows() {
+            return Ok(false);
+        }
+        let score = score_of(element).ok_or_else(|| corrupt(member))?;
+        Ok(self.element(set, &scored_key(order_of(score), member))?.is_none())
     }
 
     /// Gives a member a score, which is a number, and returns the one that it had. [`View::put_members`] must follow.
@@ -95,12 +105,15 @@ impl View<'_> {
         // There is one zero.
         let score = score + 0.0;
         let old = self.score(set, member)?;
+        if old.is_none() && set.has_stale_rows() && self.element(set, &record::named_key(member))?.is_some() {
+            set.forget_stale_row();
+        }
         match old {
             Some(old) if old == score => return Ok(Some(old)),
             Some(old) => self.leave_place(set, member, old)?,
             None => set.state.size += 1,
         }
-        self.put_element(set, &record::named_key(member), Bytes::copy_from_slice(&score.to_bits().to_be_bytes()))?;
+        self.put_element(set, &record::named_key(member), Bytes::copy_from_slice(&score_bytes(score)))?;
         let (order, place) = (order_of(score), scored_key(order_of(score), member));
         set.state.low = set.state.low.min(order);
         set.state.high = set.state.high.max(order);
@@ -112,26 +125,39 @@ impl View<'_> {
     /// Removes a member; whether it was there. [`View::put_members`] must follow.
     pub fn remove_member(&mut self, set: &mut Members, member: &[u8]) -> Result<bool, Failure> {
         let Some(score) = self.score(set, member)? else { return Ok(false) };
-        set.state.size -= 1;
-        self.remove_element(set, &record::named_key(member))?;
-        self.leave_place(set, member, score)?;
+        self.remove_scored(set, member, score)?;
         Ok(true)
+    }
+
+    /// Removes a member that has this score. [`View::put_members`] must follow.
+    pub(crate) fn remove_scored(&mut self, set: &mut Members, member: &[u8], score: f64) -> Result<(), Failure> {
+        set.state.size -= 1;
+        set.removed_rows += 1;
+        self.remove_element(set, &record::named_key(member))?;
+        self.leave_place(set, member, score)
     }
 
     fn leave_place(&mut self, set: &mut Members, member: &[u8], score: f64) -> Result<(), Failure> {
         let place = scored_key(order_of(score), member);
         self.remove_element(set, &place)?;
+        set.removed_rows += 1;
         set.note_change(place, false);
         Ok(())
     }
 
     /// Makes a key hold a sorted set of these members, each named once, whatever it held before. Without members it holds nothing.
     pub fn put_sorted_set(&mut self, key: &[u8], members: &[(Bytes, f64)]) -> Result<(), Failure> {
+        self.put_sorted_set_until(key, members, None)
+    }
+
+    /// The same, with a time at which the key expires.
+    pub(super) fn put_sorted_set_until(&mut self, key: &[u8], members: &[(Bytes, f64)], expire_ms: Option<u64>) -> Result<(), Failure> {
         if members.is_empty() {
             self.delete(key)?;
             return Ok(());
         }
         let mut set = self.new_members(key, Kind::SortedSet);
+        set.expire_ms = expire_ms;
         members.iter().try_for_each(|(member, score)| self.set_score(&mut set, member, *score).map(drop))?;
         self.put_members(key, &set)
     }
@@ -144,7 +170,7 @@ impl View<'_> {
     }
 
     /// The lowest score, or the highest.
-    pub(super) fn end_score(&self, set: &Members, is_highest: bool) -> Result<Option<f64>, Failure> {
+    fn end_score(&self, set: &Members, is_highest: bool) -> Result<Option<f64>, Failure> {
         let mut found = None;
         self.scan_span(set, &Span::all(), is_highest, &mut |_, score| {
             found = Some(score);
@@ -183,15 +209,21 @@ impl View<'_> {
         // Beyond them lies only what was removed.
         let (first, end) = set.ends();
         let (from, to) = (from.max(&first), to.min(&end));
-        if is_reversed { self.scan_elements_back(set, from, to, visit) } else { self.scan_elements(set, from, to, visit) }
+        let gaps = set.state.marks.as_ref().map(|marks| marks.gaps()).unwrap_or_default();
+        let parts = ranges::without((from, to), gaps.iter().map(|(from, to)| (&from[..], &to[..])));
+        ranges::scan_parts(parts, is_reversed, visit, |from, to, visit| {
+            if is_reversed { self.scan_elements_back(set, from, to, visit) } else { self.scan_elements(set, from, to, visit) }
+        })
     }
 
-    /// Visits the members of a sorted set, or of a set, in the order of their names' hashes, until the visitor breaks or fails.
+    /// Visits the members of a sorted set, or of a set, until the visitor breaks or fails.
     pub fn scan_scored(&self, set: &Members, visit: &mut FallibleVisitor<'_>) -> Result<(), Failure> {
+        if set.kind() == Kind::Set {
+            return self.scan_set(set, &mut |member| visit(member, 1.0));
+        }
         let mut failed = None;
-        self.scan_fields(set, 0, &mut |_, member, element| {
-            let flow = score_of(element).ok_or_else(|| corrupt(member).into()).and_then(|score| visit(member, score));
-            flow.unwrap_or_else(|failure| {
+        self.scan_span(set, &Span::all(), false, &mut |member, score| {
+            visit(member, score).unwrap_or_else(|failure| {
                 failed = Some(failure);
                 ControlFlow::Break(())
             })
@@ -202,10 +234,15 @@ impl View<'_> {
 
 impl Members {
     /// No member of a sorted set lies before the first of these places, nor at the second or behind it.
-    fn ends(&self) -> (Vec<u8>, Vec<u8>) {
+    pub(super) fn ends(&self) -> (Vec<u8>, Vec<u8>) {
         // The highest order is that of no number, so there is one behind each.
         (scored_key(self.state.low, &[]), scored_key(self.state.high.saturating_add(1), &[]))
     }
+}
+
+/// A score as the row of a name holds it.
+pub fn score_bytes(score: f64) -> [u8; 8] {
+    score.to_bits().to_be_bytes()
 }
 
 /// The score that an element holds; 1 where it holds nothing, as in a set.

@@ -145,16 +145,16 @@ impl View<'_> {
         Ok(self.ids_at_end(stream, 1, true)?.pop().unwrap_or_default())
     }
 
-    /// How many entries have lower ids than this one.
-    pub(crate) fn count_before(&self, stream: &Members, id: StreamId) -> Result<u64, Failure> {
+    /// How many entries have lower ids than this one, up to a limit.
+    pub(crate) fn count_before(&self, stream: &Members, id: StreamId, limit: u64) -> Result<u64, Failure> {
         let Some(last) = id.previous() else { return Ok(0) };
         if stream.state.stream.last <= last {
-            return Ok(stream.len());
+            return Ok(stream.len().min(limit));
         }
         let mut count = 0;
         self.scan_stored_entries(stream, (StreamId::ZERO, last), false, &mut |_, _| {
             count += 1;
-            ControlFlow::Continue(())
+            if count < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         Ok(count)
     }
@@ -166,6 +166,7 @@ impl View<'_> {
             if self.has_entry(stream, *id)? {
                 self.remove_element(stream, &entry_key(*id))?;
                 stream.state.size -= 1;
+                stream.removed_rows += u64::from(*id != stream.state.stream.first);
                 stream.state.stream.max_deleted = stream.state.stream.max_deleted.max(*id);
             }
         }

@@ -4,10 +4,11 @@ use super::{View, check_key};
 use crate::{
     Effect, ErrorReply, Failure, Family, Read, limits,
     record::{self, Body, Chunks, Payload, Prefix, Record},
+    staging::Staging,
 };
 use bytes::Bytes;
 use std::ops::{ControlFlow, Range};
-use strata_base::Hlc;
+use strata_base::{FeatureLevel, Hlc};
 
 impl View<'_> {
     /// The string of a key and its expire time; refused where the key holds another type.
@@ -27,40 +28,40 @@ impl View<'_> {
 
     /// A part of the string that a key's record holds; the range lies within its length.
     pub fn read_range(&self, key: &[u8], record: &Record, range: Range<usize>) -> Result<Bytes, Failure> {
+        if range.len() > limits::REPLY_BYTES_MAX {
+            return Err(ErrorReply::REPLY_TOO_LARGE.into());
+        }
         match &record.body {
-            Body::String(value) => Ok(value.slice(range)),
-            Body::Chunks(Chunks { payload: Payload::Under(id), bits, .. }) => {
-                self.read_chunks(Prefix::new(&self.locate(key), *id), *bits, range)
+            Body::String(value) => return Ok(value.slice(range)),
+            &Body::Chunks(Chunks { payload: Payload::Under(id), bits, .. }) if !range.is_empty() => {
+                let (number, begin) = (range.start >> bits, range.start % (1 << bits));
+                if begin + range.len() <= 1 << bits {
+                    let chunk = self.chunk(Prefix::new(&self.locate(key), id), number as u64)?;
+                    let stored = chunk.slice(begin.min(chunk.len())..(begin + range.len()).min(chunk.len()));
+                    let zeros = std::iter::repeat_n(0, range.len() - stored.len());
+                    return Ok(if zeros.len() == 0 { stored } else { stored.into_iter().chain(zeros).collect() });
+                }
             }
-            Body::Chunks(Chunks { payload: Payload::Frozen(stub), bits, .. }) => {
-                let (frame, mut out) = (self.frame(&self.locate(key), *stub)?, vec![0; range.len()]);
-                frame.iter().for_each(|(key, chunk)| copy_chunk(&mut out, &range, *bits, key, chunk));
-                Ok(Bytes::from(out))
-            }
-            Body::Collection(_) => Err(ErrorReply::WRONG_TYPE.into()),
-        }
-    }
-
-    fn read_chunks(&self, prefix: Prefix, bits: u8, range: Range<usize>) -> Result<Bytes, Failure> {
-        if range.is_empty() {
-            return Ok(Bytes::new());
-        }
-        let (first, last) = (range.start >> bits, (range.end - 1) >> bits);
-        if first == last {
-            let (from, to) = (range.start - (first << bits), range.end - (first << bits));
-            let chunk = self.chunk(prefix, first as u64)?;
-            if to <= chunk.len() {
-                return Ok(chunk.slice(from..to));
-            }
+            Body::Chunks(_) | Body::Collection(_) => {}
         }
         // What nobody wrote stays zero.
         let mut out = vec![0; range.len()];
-        let bound = |number: usize| prefix.key(&record::chunk_key(number as u64));
-        self.layered().scan(Family::Data, &bound(first), &bound(last + 1), &mut |key, chunk| {
-            copy_chunk(&mut out, &range, bits, key, chunk);
+        self.scan_string(key, record, range.clone(), &mut |offset, bytes| {
+            out[offset - range.start..][..bytes.len()].copy_from_slice(bytes);
             ControlFlow::Continue(())
         })?;
         Ok(Bytes::from(out))
+    }
+
+    /// Refuses a string that would be too long.
+    pub fn check_string_length(&self, length: usize) -> Result<(), ErrorReply> {
+        if length > limits::LONG_STRING_BYTES_MAX {
+            Err(ErrorReply::STRING_TOO_LONG)
+        } else if length > limits::STRING_BYTES_MAX && self.level() < FeatureLevel::LONG_STRINGS {
+            Err(ErrorReply::STRING_NEEDS_LEVEL)
+        } else {
+            Ok(())
+        }
     }
 
     fn chunk(&self, prefix: Prefix, number: u64) -> Result<Bytes, Failure> {
@@ -70,23 +71,19 @@ impl View<'_> {
 
     /// Makes the key hold a string, whatever it held before.
     pub fn put_string(&mut self, key: &[u8], value: Bytes, expire_ms: Option<u64>) -> Result<(), Failure> {
-        self.put_string_in(key, value, expire_ms, self.facts.layout.chunk_bits)
-    }
-
-    fn put_string_in(&mut self, key: &[u8], value: Bytes, expire_ms: Option<u64>, bits: u8) -> Result<(), Failure> {
         check_key(key)?;
-        if value.len() > limits::STRING_BYTES_MAX {
-            return Err(ErrorReply::STRING_TOO_LONG.into());
-        }
+        self.check_string_length(value.len())?;
         let is_short = value.len() <= self.facts.layout.string_bytes_max;
-        let body = if is_short { Body::String(value) } else { Body::Chunks(self.put_chunks(key, &value, bits)?) };
+        let body = if is_short { Body::String(value) } else { Body::Chunks(self.put_chunks(key, &value, self.facts.layout.chunk_bits)?) };
         self.put_record(key, Record { hlc: self.hlc, read_minute: None, expire_ms, body })
     }
 
-    /// Writes a string in chunks, over those that the key has where they are few, since that leaves nothing to reclaim.
+    /// Writes a string in chunks, over those that the key has where they are few, since that leaves nothing to reclaim. Only chunks under a
+    /// new id can be staged.
     fn put_chunks(&mut self, key: &[u8], value: &Bytes, bits: u8) -> Result<Chunks, Failure> {
         let new = Chunks { payload: Payload::Under(Hlc::ZERO), length: value.len() as u64, bits };
-        let is_near = |old: &Chunks| old.bits == bits && old.count().max(new.count()) <= limits::CHUNKS_AT_ONCE;
+        let may_stage = matches!(self.facts.staging, Staging::Here { .. });
+        let is_near = |old: &Chunks| !may_stage && old.bits == bits && old.count().max(new.count()) <= limits::CHUNKS_AT_ONCE;
         let old = match self.load_stored(key)?.map(|record| record.body) {
             Some(Body::Chunks(old @ Chunks { payload: Payload::Under(id), .. })) if is_near(&old) => Some((old, id)),
             _ => None,
@@ -108,26 +105,30 @@ impl View<'_> {
     pub fn patch_string(&mut self, key: &[u8], record: Option<Record>, offset: usize, patch: &[u8]) -> Result<usize, Failure> {
         let length = record.as_ref().map_or(Some(0), string_length).ok_or(ErrorReply::WRONG_TYPE)?;
         let end = offset.saturating_add(patch.len());
-        if end > limits::STRING_BYTES_MAX {
-            return Err(ErrorReply::STRING_TOO_LONG.into());
-        }
-        let (new_length, bits) = (length.max(end), self.facts.layout.edited_chunk_bits);
-        if let Some(Record { body: Body::Chunks(chunks @ Chunks { payload: Payload::Under(id), .. }), expire_ms, .. }) = record
-            && (chunks.bits <= bits || length > limits::CUT_ANEW_BYTES_MAX)
-        {
-            check_key(key)?;
-            self.patch_chunks(Prefix::new(&self.locate(key), id), chunks.bits, offset, patch)?;
-            let body = Body::Chunks(Chunks { length: new_length as u64, ..chunks });
-            self.put_record(key, Record { hlc: self.hlc, read_minute: None, expire_ms, body })?;
-            return Ok(new_length);
-        }
-        let mut value = match &record {
-            Some(record) => self.read_range(key, record, 0..length)?.to_vec(),
-            None => Vec::new(),
+        self.check_string_length(end)?;
+        check_key(key)?;
+        let (new_length, bits, expire_ms) =
+            (length.max(end), self.facts.layout.edited_chunk_bits, record.as_ref().and_then(|record| record.expire_ms));
+        // Only a patch under a new id can be staged.
+        let fits_entry = patch.len() <= self.effect_bytes_max() / 4 * 3;
+        let chunks = match &record {
+            Some(Record { body: Body::Chunks(chunks @ Chunks { payload: Payload::Under(_), .. }), .. })
+                if fits_entry && (chunks.bits <= bits || length > limits::CUT_ANEW_BYTES_MAX) =>
+            {
+                *chunks
+            }
+            _ => {
+                let mut string = self.read_sparse(key, record.as_ref(), bits)?;
+                string.patch(offset, patch);
+                self.put_sparse(key, string, expire_ms)?;
+                return Ok(new_length);
+            }
         };
-        value.resize(new_length, 0);
-        value[offset..end].copy_from_slice(patch);
-        self.put_string_in(key, Bytes::from(value), record.and_then(|record| record.expire_ms), bits)?;
+        let body = Body::Chunks(Chunks { length: new_length as u64, ..chunks });
+        if let Some(id) = body.id().filter(|_| !patch.is_empty()) {
+            self.patch_chunks(Prefix::new(&self.locate(key), id), chunks.bits, offset, patch)?;
+        }
+        self.put_record(key, Record { hlc: self.hlc, read_minute: None, expire_ms, body })?;
         Ok(new_length)
     }
 
@@ -145,22 +146,12 @@ impl View<'_> {
         Ok(())
     }
 
-    fn put_chunk(&mut self, prefix: Prefix, number: u64, value: Bytes) -> Result<(), Failure> {
+    pub(super) fn put_chunk(&mut self, prefix: Prefix, number: u64, value: Bytes) -> Result<(), Failure> {
         self.write(Effect::Put { family: Family::Data, key: prefix.key(&record::chunk_key(number)), value })
     }
 
     pub(super) fn delete_chunk(&mut self, prefix: Prefix, number: u64) -> Result<(), Failure> {
         self.write(Effect::Delete { family: Family::Data, key: prefix.key(&record::chunk_key(number)) })
-    }
-}
-
-/// Copies what a chunk has of a range of its string.
-fn copy_chunk(out: &mut [u8], range: &Range<usize>, bits: u8, key: &[u8], chunk: &[u8]) {
-    let number = key.last_chunk().map_or(0, |number| u32::from_be_bytes(*number) as usize);
-    let begin = number << bits;
-    let (from, to) = (range.start.max(begin), range.end.min(begin + chunk.len()));
-    if from < to {
-        out[from - range.start..to - range.start].copy_from_slice(&chunk[from - begin..to - begin]);
     }
 }
 

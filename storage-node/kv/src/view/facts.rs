@@ -1,0 +1,130 @@
+//! What a host gives to the evaluation of a command, and what it gets back.
+
+use crate::{
+    AllCounts, Effect, Reply,
+    command::{Call, waitarchived::LogArchived},
+    limits,
+    notifications::Notifications,
+    pubsub::Publication,
+    staging::Staging,
+};
+use bytes::Bytes;
+use strata_base::{FeatureLevel, Hlc, SlotRange, TableId};
+use strata_lua::CpuClock;
+
+/// What the host knows beside the store, given to a view as plain facts.
+#[derive(Clone, Copy, Debug)]
+pub struct Facts {
+    /// The HLC of the last applied entry: what every later leader will know, too.
+    pub applied: Hlc,
+    /// The shard's counts, as of the last applied entry.
+    pub counts: AllCounts,
+    /// The slots of the shard.
+    pub slots: SlotRange,
+    /// A number drawn by the host for this command; the only randomness there is.
+    pub random: u64,
+    /// The most bytes of effects that the command may have in one entry: [`limits::EFFECT_BYTES_MAX`], or less in simulations.
+    pub effect_bytes_max: usize,
+    /// Whether it may have more, in several entries.
+    pub staging: Staging,
+    /// The node that evaluates it, and the shard's table; none where there is only a shard.
+    pub node: Option<(&'static dyn LocalNode, TableId)>,
+    /// The feature level in effect. It decides which formats are written; all are read.
+    pub level: FeatureLevel,
+    /// Where values are written to.
+    pub layout: Layout,
+    /// How far the shard's log is archived; none where the cluster has no archive.
+    pub log_archived: Option<LogArchived>,
+    /// What clients want to hear of changes to keys.
+    pub notifications: Notifications,
+    /// How many instructions the scripts of the command may take here. Beyond that the command fails by [`ReadError::Long`], and is evaluated again where it may take longer:
+    /// [`limits::SCRIPT_STEPS_MAX`] is where it ends.
+    pub script_steps_max: u64,
+    /// Ends scripts whose instructions are few and slow; none in simulations, where a run must repeat.
+    pub script_clock: Option<CpuClock>,
+    /// Who reads a value that lies apart and was last used before this time is to say so ([`Evaluation::used`]), in milliseconds since the Unix epoch; 0: nobody is.
+    pub unused_before_ms: u64,
+}
+
+/// Which values lie in their records, and how larger ones are cut. A record says how it was written, so this may change at any time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Layout {
+    /// The longest string in a record, in bytes.
+    pub string_bytes_max: usize,
+    /// The most bytes of elements in a record; below 64 KiB.
+    pub elements_bytes_max: usize,
+    /// The chunks of strings that are written whole have 2 to the power of this many bytes: few, since they are read whole, too.
+    pub chunk_bits: u8,
+    /// Likewise of strings that are written in parts: small, since each write of a part writes a chunk.
+    pub edited_chunk_bits: u8,
+    /// The most members of a run: a sorted set with more of them counts them by runs.
+    pub run_members_max: u32,
+}
+
+impl Default for Layout {
+    fn default() -> Layout {
+        Layout { string_bytes_max: 1 << 10, elements_bytes_max: 512, chunk_bits: 16, edited_chunk_bits: 14, run_members_max: 2_048 }
+    }
+}
+
+impl Default for Facts {
+    fn default() -> Facts {
+        Facts {
+            applied: Hlc::MAX,
+            counts: AllCounts::default(),
+            slots: SlotRange::ALL,
+            random: 0,
+            effect_bytes_max: limits::EFFECT_BYTES_MAX,
+            staging: Staging::Off,
+            node: None,
+            level: FeatureLevel::FIRST,
+            layout: Layout::default(),
+            log_archived: None,
+            notifications: Notifications::NONE,
+            script_steps_max: u64::MAX,
+            script_clock: None,
+            unused_before_ms: 0,
+        }
+    }
+}
+
+/// What evaluation of one command came to, beside its reply.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Evaluation {
+    /// What to replicate; empty for a command that changed nothing.
+    pub effects: Vec<Effect>,
+    /// The last HLC that the command took, for itself or for an id. The commands that follow take later ones.
+    pub hlc: Hlc,
+    /// Whether the reply took a key for expired that a leader with an older clock would still show. It may go out only after an entry
+    /// with an HLC of at least this view's was applied.
+    pub needs_tick: bool,
+    /// Meta keys of values that had not been used for long, as [`Facts::unused_before_ms`] says; some of them, where they are many.
+    pub used: Vec<Bytes>,
+    /// Whether there was nothing for the command, and it may wait for something.
+    pub waits: bool,
+    /// What to tell those who listen, once the effects are applied.
+    pub told: Vec<Publication>,
+    /// What it has looked up.
+    pub lookups: Lookups,
+}
+
+/// How often commands that only read have found their keys, and how often not.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Lookups {
+    /// Keys that were found.
+    pub hits: u64,
+    /// Keys that were absent.
+    pub misses: u64,
+}
+
+/// The node on which a command is evaluated.
+pub trait LocalNode: std::fmt::Debug + Sync {
+    /// The reply to INFO or PUBSUB, for a script in a table.
+    fn answer(&self, table: TableId, call: &Call) -> Reply;
+
+    /// Counts the lookups of a command, for INFO.
+    fn count_lookups(&self, lookups: Lookups);
+
+    /// Counts keys that were removed since their time was over, for INFO.
+    fn count_expired(&self, keys: u64);
+}
