@@ -45,6 +45,7 @@ mod aside;
 mod backfill;
 mod behind;
 mod brief;
+mod changes;
 mod checkpoint;
 mod cold;
 mod comparison;
@@ -53,6 +54,7 @@ mod departure;
 mod evaluate;
 mod event;
 mod expiry;
+mod facts;
 mod files;
 mod first_checkpoint;
 mod follower_reads;
@@ -78,6 +80,7 @@ mod restore;
 mod retention;
 mod rounds;
 mod snapshot;
+mod staging;
 mod start;
 mod tables;
 mod thaw;
@@ -131,6 +134,8 @@ pub struct HostSettings {
     pub staleness_millis: u64,
     /// The most bytes of effects of one command: [`strata_kv::limits::EFFECT_BYTES_MAX`], or less, so that small runs reach it.
     pub effect_bytes_max: usize,
+    /// The same of a staged write: [`strata_kv::limits::STAGED_BYTES_MAX`], or less, likewise.
+    pub staged_bytes_max: usize,
     /// Which values lie in their records, and how larger ones are cut: the default, or smaller, likewise.
     pub layout: Layout,
     /// How many records a read may visit where others wait: [`limits::RECORDS_AT_ONCE`], or less, likewise.
@@ -139,6 +144,8 @@ pub struct HostSettings {
     pub write_records_at_once: usize,
     /// Ends scripts whose instructions are few and slow; none in simulations.
     pub script_clock: Option<strata_kv::script::CpuClock>,
+    /// Answers INFO for scripts, and counts for it; none in simulations.
+    pub node: Option<&'static dyn strata_kv::LocalNode>,
     /// Its failure domain.
     pub zone: String,
     /// Its bucket; none where nothing is archived.
@@ -389,8 +396,10 @@ impl<T> Host<T> {
         let Some(mut replica) = self.replicas.remove(&shard) else { return };
         if replica.stopped.is_none() {
             self.watch_lead(&mut replica);
+            self.stage(&mut replica);
             self.evaluate_queue(&mut replica);
             self.expire_due(&mut replica);
+            self.tell_changes(&mut replica);
             self.raise_barrier(&mut replica);
             self.take_readies(&mut replica);
             self.watch_log(&mut replica);

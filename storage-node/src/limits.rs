@@ -75,6 +75,31 @@ pub const RECORDS_AT_ONCE: usize = 1_000;
 /// For how much longer than its deadline a write is waited for that is evaluated aside, in milliseconds: it looks at the clock now and then.
 pub const ASIDE_GRACE_MILLIS: u64 = 1_000;
 
+/// Maximum number of entries of a staged write that are proposed and not applied. Other shards' appends wait behind them.
+pub const STAGED_ENTRIES_IN_FLIGHT: usize = 4;
+
+/// A record counts as one more for each so many of its bytes, where a read may visit only some.
+pub const BYTES_PER_RECORD: usize = 16 << 10;
+
+/// Records that a read which was too long for [`RECORDS_AT_ONCE`] may visit before it waits for a thread of long reads: a few milliseconds, and
+/// enough for a rank in a sorted set of millions.
+pub const READER_RECORDS_MAX: usize = 16_000;
+
+/// How long a leader holds a question for its changed keys while there are none, in milliseconds.
+pub const CHANGES_WAIT_MILLIS: u64 = 500;
+
+/// How long a node waits for the answer before it invalidates all that its clients cache, in milliseconds. No cache is stale for longer.
+pub const CHANGES_ANSWER_MILLIS_MAX: u64 = 2_000;
+
+/// Maximum size of the requests that a connection keeps while its client does not take replies, in bytes.
+pub const READ_AHEAD_BYTES_MAX: usize = 256 << 20;
+
+/// The same for all connections of a node together.
+pub const READ_AHEAD_NODE_BYTES_MAX: usize = 2 * READ_AHEAD_BYTES_MAX;
+
+/// How long a client that has sent that much may take no reply before its connection is closed, in milliseconds.
+pub const READ_AHEAD_FULL_MILLIS: u64 = 5_000;
+
 /// How long SCRIPT LOAD and SCRIPT FLUSH wait for other nodes, in milliseconds: many round trips, and little delay while a node is down.
 pub const SCRIPT_SHARING_MILLIS_MAX: u64 = 500;
 

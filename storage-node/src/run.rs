@@ -12,6 +12,7 @@ use crate::{
         driver::{self, Fatal, HostHandle, Surroundings},
         files::clear_checkpoints,
         leave::Leaver,
+        local_node::Local,
         machine,
         mounted::look_regularly,
         node::{ClientCounters, NodeView},
@@ -26,6 +27,7 @@ use crate::{
         status::{self, Status},
         tls::Certificates,
         tls_listener::TlsListener,
+        tracking,
     },
     sizing::Sizes,
 };
@@ -166,6 +168,7 @@ pub(crate) struct Node {
     access: Arc<ClientAccess>,
     counters: Arc<ClientCounters>,
     clients: Arc<Clients>,
+    local: &'static Local,
     /// Tells connections that the node is shutting down.
     closing: watch::Sender<bool>,
     /// None of them ends while the node is well.
@@ -181,8 +184,8 @@ impl Node {
         let access = Arc::new(ClientAccess::load(config)?);
         let peers = Peers::new(identity.store, certificates, tokio::runtime::Handle::current());
         let tablets = open_tablets(config, &sizes, clock)?;
-        let clients = Arc::new(Clients::new(peers.clone()));
-        let (host, fatal) = start_host(config, &sizes, (identity, is_scratch, clock), (&peers, &clients), tablets.clone())?;
+        let (clients, local) = (Arc::new(Clients::new(peers.clone())), Local::leaked());
+        let (host, fatal) = start_host(config, &sizes, (identity, is_scratch, clock), (&peers, &clients, local), tablets.clone())?;
         peers.set_host(host.clone());
         let (closing, _) = watch::channel(false);
         let (counters, default_table) = Default::default();
@@ -196,6 +199,7 @@ impl Node {
             access,
             counters,
             clients,
+            local,
             closing,
             tasks: JoinSet::new(),
             fatal,
@@ -223,6 +227,8 @@ impl Node {
             shared: Shared::open(&config.data_dir, self.access.users()),
             settings: Mutex::default(),
             statistics: Statistics::default(),
+            local: self.local,
+            scan_tickets: Mutex::new((Default::default(), fastrand::Rng::with_seed(seed(self.host.clock)))),
             access: self.access.clone(),
             ports: (plain.local_addr()?.port(), cluster.local_addr()?.port()),
             sizes: self.sizes.clone(),
@@ -232,6 +238,7 @@ impl Node {
             data_dir: config.data_dir.clone(),
             default_table: self.default_table.clone(),
         });
+        self.local.attach(&node);
         let reloaded = node.clone();
         let reload = move || {
             reloaded.access.reload();
@@ -245,6 +252,11 @@ impl Node {
         let (shared, asking) = (node.clone(), router.clone());
         self.tasks.spawn(async move {
             shared::follow(shared, asking).await;
+            Ok(())
+        });
+        let (clients, asking) = (self.clients.clone(), router.clone());
+        self.tasks.spawn(async move {
+            tracking::follow(clients, asking).await;
             Ok(())
         });
         for (listener, port) in [(plain, Port::Plain), (cluster, Port::Cluster)] {
@@ -364,7 +376,7 @@ fn start_host(
     config: &Config,
     sizes: &Sizes,
     (identity, is_scratch, clock): (Identity, bool, SystemClock),
-    (peers, clients): (&Peers, &Arc<Clients>),
+    (peers, clients, local): (&Peers, &Arc<Clients>, &'static Local),
     tablets: Arc<RocksTabletStore>,
 ) -> Result<(HostHandle, oneshot::Receiver<String>), Failure> {
     let log_bytes = sizes.budgets.log_bytes;
@@ -380,6 +392,8 @@ fn start_host(
         pledge_millis: limits::PLEDGE_MILLIS,
         staleness_millis: staleness_millis(config),
         effect_bytes_max: strata_kv::limits::EFFECT_BYTES_MAX,
+        staged_bytes_max: strata_kv::limits::STAGED_BYTES_MAX,
+        node: Some(local),
         layout: strata_kv::Layout::default(),
         records_at_once: limits::RECORDS_AT_ONCE,
         write_records_at_once: limits::WRITE_RECORDS_AT_ONCE,

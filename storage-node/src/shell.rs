@@ -17,6 +17,7 @@ pub mod forward;
 pub mod inbox;
 pub mod latencies;
 pub mod leave;
+pub(crate) mod local_node;
 pub mod machine;
 pub mod metrics;
 pub mod mounted;
@@ -37,6 +38,7 @@ pub mod status;
 pub mod tls;
 pub mod tls_listener;
 mod token;
+pub(crate) mod tracking;
 pub mod turns;
 pub mod wire;
 

@@ -76,6 +76,7 @@ impl<T> Host<T> {
         let Some(tablet) = &replica.tablet else { return self.stop(replica, "it has entries to apply and no tablet".to_owned()) };
         replica.prefetches.apply(&changes);
         replica.expiry.apply(&changes);
+        replica.changes.apply(&changes);
         if let Err(error) = tablet.write(changes) {
             return self.stop(replica, error.to_string());
         }
@@ -94,7 +95,8 @@ impl<T> Host<T> {
         for pending in replica.take_overtaken() {
             self.refuse_pending(pending);
         }
-        if (replica.must_drain && replica.pending.is_empty()) || replica.expiry.may_step(applied.index) {
+        let is_awaited = replica.staged.is_some() || replica.changes.is_asked();
+        if is_awaited || (replica.must_drain && replica.pending.is_empty()) || replica.expiry.may_step(applied.index) {
             self.touch(replica.shard);
         }
     }

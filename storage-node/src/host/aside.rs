@@ -2,7 +2,7 @@
 //! queue waits and everything else goes on.
 //!
 //! ```text
-//! queue ─► too long for the loop ─► all before it is applied ─► that moment of the tablet ─► evaluated aside ─► one entry, as for any write
+//! queue ─► too long for the loop ─► all before it is applied ─► that moment of the tablet ─► evaluated aside ─► one entry, or staged ones
 //! ```
 //!
 //! Nothing else of the shard is evaluated meanwhile, and no promise is made about its clock. So what comes back is what the host itself would have found. If the leader has
@@ -10,17 +10,19 @@
 
 use super::{
     Host, NotDone,
-    cold::{ColdRead, Grant, KeptMoment},
+    cold::{ColdRead, Grant, KeptMoment, Length},
     evaluate::RoundResult,
     event::{Command, Effect},
     replica::{Queued, Replica},
+    staging::Staged,
     waiting::WaitingPlace,
 };
 use crate::limits;
 use bytes::Bytes;
+use std::collections::VecDeque;
 use strata_base::{Hlc, ShardId};
 use strata_engine::tablet::Access;
-use strata_kv::{Evaluation, Facts, Failure, Overlay, Read, ReadError, Reply, View, command::Call};
+use strata_kv::{Evaluation, Facts, Failure, Overlay, Read, ReadError, Reply, View, command::Call, staging};
 
 /// What the queue of a shard waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,11 +43,19 @@ pub struct Evaluated<T> {
     pub(super) hlc: Hlc,
     pub(super) deadline_ms: u64,
     pub(super) command: Command<T>,
-    pub(super) found: Result<(Reply, Evaluation), ReadError>,
+    pub(super) found: Result<Found, ReadError>,
+}
+
+/// What its evaluation came to.
+pub(super) struct Found {
+    reply: Reply,
+    evaluation: Evaluation,
+    /// The entries that must be applied before that of the evaluation, if it is too large for one.
+    parts: VecDeque<Vec<strata_kv::Effect>>,
 }
 
 /// Evaluates a write over one moment.
-pub(super) fn evaluate(reader: &dyn Read, call: &Call, (hlc, facts): (Hlc, Facts)) -> Result<(Reply, Evaluation), ReadError> {
+pub(super) fn evaluate(reader: &dyn Read, call: &Call, (hlc, facts): (Hlc, Facts)) -> Result<Found, ReadError> {
     let mut empty = Overlay::default();
     let mut view = View::with_facts(reader, &mut empty, hlc, facts);
     let reply = match call.try_evaluate(&mut view) {
@@ -53,7 +63,11 @@ pub(super) fn evaluate(reader: &dyn Read, call: &Call, (hlc, facts): (Hlc, Facts
         Err(Failure::Reply(error)) => Reply::Error(error),
         Err(Failure::Read(error)) => return Err(error),
     };
-    Ok((reply, view.finish()))
+    let mut evaluation = view.finish();
+    Ok(match staging::split(&mut evaluation.effects, hlc, facts.effect_bytes_max) {
+        Ok(parts) => Found { reply, evaluation, parts },
+        Err(error) => Found { reply: Reply::Error(error), evaluation: Evaluation::default(), parts: VecDeque::new() },
+    })
 }
 
 impl<T> Host<T> {
@@ -65,7 +79,7 @@ impl<T> Host<T> {
         let (Queued { waiting_place, waiting_until_ms, .. }, woken_by) = (&queued, queued.woken_by.clone());
         let until_ms = queued.deadline_ms + limits::ASIDE_GRACE_MILLIS;
         replica.aside = Some(Aside { hlc, until_ms, waiting_place: *waiting_place, waiting_until_ms: *waiting_until_ms, woken_by });
-        let grant = Grant { tablet, generation: replica.generation, hlc, facts, is_long: false, moment, uses: None };
+        let grant = Grant { tablet, generation: replica.generation, hlc, facts, length: Length::Short, moment, uses: None };
         self.effects.push(Effect::Read(Box::new(ColdRead::of_moment(grant, queued))));
     }
 
@@ -88,18 +102,16 @@ impl<T> Host<T> {
         else {
             return self.refuse(command.token, NotDone::NotLeader(None));
         };
-        let Aside { waiting_place, waiting_until_ms, woken_by, .. } = replica.aside.take().expect("the replica was chosen for having one");
+        let aside = replica.aside.take().expect("the replica was chosen for having one");
+        let Aside { waiting_place, waiting_until_ms, woken_by, .. } = aside.clone();
         let queued = Queued { waiting_place, waiting_until_ms, woken_by, ..Queued::new(command, deadline_ms, self.draws.u64(..)) };
         match found {
             _ if !replica.is_serving() => self.refuse(queued.command.token, NotDone::NotLeader(None)),
-            Ok((reply, evaluation)) => {
-                let round = replica.overlay.begin_round();
-                replica.overlay.mark();
-                evaluation.effects.iter().for_each(|effect| replica.overlay.record(effect));
-                replica.overlay.commit();
-                let mut result = RoundResult::new();
-                self.conclude(&mut replica, &mut result, (hlc, queued, reply), evaluation);
-                self.end_round(&mut replica, round, result);
+            Ok(Found { reply, evaluation, parts }) if parts.is_empty() => {
+                self.propose_evaluated(&mut replica, (hlc, queued, reply), evaluation)
+            }
+            Ok(Found { reply, evaluation, parts }) => {
+                (replica.aside, replica.staged) = (Some(aside), Some(Box::new(Staged { queued, parts, reply, evaluation })));
             }
             Err(error @ (ReadError::Frozen(_) | ReadError::Absent)) => self.refuse_until_fetched(&mut replica, queued, error),
             Err(ReadError::Cold | ReadError::Long) => self.refuse(queued.command.token, NotDone::Deadline),
@@ -110,5 +122,16 @@ impl<T> Host<T> {
         }
         self.replicas.insert(shard, replica);
         self.touch(shard);
+    }
+
+    /// Proposes a write that was evaluated over another overlay, as a round of its own.
+    pub(super) fn propose_evaluated(&mut self, replica: &mut Replica<T>, done: (Hlc, Queued<T>, Reply), evaluation: Evaluation) {
+        let round = replica.overlay.begin_round();
+        replica.overlay.mark();
+        evaluation.effects.iter().for_each(|effect| replica.overlay.record(effect));
+        replica.overlay.commit();
+        let mut result = RoundResult::new();
+        self.conclude(replica, &mut result, done, evaluation);
+        self.end_round(replica, round, result);
     }
 }

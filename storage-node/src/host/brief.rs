@@ -1,5 +1,6 @@
 //! Reads that are over soon, on threads that others wait for.
 
+use crate::limits;
 use bytes::Bytes;
 use std::{cell::Cell, ops::ControlFlow};
 use strata_kv::{Family, Read, ReadError, Visitor};
@@ -47,9 +48,15 @@ impl<'a> Brief<'a> {
         let mut seen = Ok(());
         scan(&mut |key, value| {
             seen = self.take_record();
+            self.count_bytes(key.len() + value.len());
             if seen.is_ok() { visit(key, value) } else { ControlFlow::Break(()) }
         })?;
         seen
+    }
+
+    /// A large record counts as many, from the next one on.
+    fn count_bytes(&self, bytes: usize) {
+        self.records.set((self.records.get() + bytes / limits::BYTES_PER_RECORD).min(self.records_max).max(self.records.get()));
     }
 
     fn take_record(&self) -> Result<(), ReadError> {
@@ -61,7 +68,9 @@ impl<'a> Brief<'a> {
 impl Read for Brief<'_> {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
         self.take_call()?;
-        self.reader.get(family, key)
+        let value = self.reader.get(family, key)?;
+        self.count_bytes(value.as_ref().map_or(0, Bytes::len));
+        Ok(value)
     }
 
     fn scan(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> Result<(), ReadError> {

@@ -9,7 +9,7 @@ use super::{
     Host, NotDone, Outcome,
     aside::{self, Evaluated},
     brief::Brief,
-    evaluate::{facts, size},
+    evaluate::size,
     event::{Command, Effect},
     replica::{Queued, Reading, Replica},
     uses::Uses,
@@ -25,7 +25,7 @@ use strata_base::{Hlc, ShardId};
 use strata_engine::tablet::{Access, Tablet, TabletMoment};
 use strata_kv::{
     Evaluation, Facts, Failure, Family, Overlay, Read, ReadError, Reply, View, Visitor,
-    command::{Call, waitarchived::LogArchived},
+    command::{Call, Run, waitarchived::LogArchived},
     record::Stub,
     tiering::{self, Frame, Wanted, WithFrames},
 };
@@ -36,11 +36,32 @@ pub struct Grant {
     pub(super) generation: u64,
     pub(super) hlc: Hlc,
     pub(super) facts: Facts,
-    /// Whether it visits so many records that it takes a processor for long, and does not just wait for the disk.
-    pub(super) is_long: bool,
+    pub(super) length: Length,
     /// The one moment that it may read, where later ones would show too much.
     pub(super) moment: Option<KeptMoment>,
     pub(super) uses: Option<Arc<Uses>>,
+}
+
+/// How long a read takes a processor. Long ones have few threads, and wait for each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Length {
+    /// It waits for the disk, if at all.
+    Short,
+    /// It has visited more records than the event loop allows. It may visit [`limits::READER_RECORDS_MAX`], and is long beyond that.
+    Unknown,
+    /// It walks over very much, or runs a long script.
+    Long,
+}
+
+impl Length {
+    /// That of a read which has ended with an error on a thread that others wait for.
+    pub(super) fn after(error: &ReadError, lacked_records: bool) -> Length {
+        match error {
+            ReadError::Long => Length::Long,
+            _ if lacked_records => Length::Unknown,
+            _ => Length::Short,
+        }
+    }
 }
 
 /// A moment of a tablet that the host keeps for a read.
@@ -87,6 +108,8 @@ pub enum ColdDone<T> {
         /// Its client has too many replies waiting, or its deadline came.
         why: NotDone,
     },
+    /// It has turned out to be long, and begins again among the long ones.
+    Long(Box<ColdRead<T>>),
     /// It needs values from the bucket, and goes on with them.
     Frozen(Box<ColdRead<T>>, Vec<Wanted>),
     /// The host must see to it.
@@ -131,7 +154,7 @@ impl<T> ColdRead<T> {
 
     /// Reads one moment of the tablet, not before the read was granted. Waits for the disk. `clock` shows the host's monotonic time, in milliseconds.
     pub fn perform(self, clock: impl Fn() -> u64 + Send + 'static) -> ColdDone<T> {
-        let ColdRead { grant: Grant { tablet, generation, hlc, facts, moment, is_long, uses }, deadline_ms, command, frames } = self;
+        let ColdRead { grant: Grant { tablet, generation, hlc, facts, moment, length, uses }, deadline_ms, command, frames } = self;
         if moment.is_some() && command.call.spec.is_write() && (command.room.is_spent() || deadline_ms <= clock()) {
             return ColdDone::Returned(unevaluated(command, hlc, deadline_ms));
         }
@@ -154,13 +177,19 @@ impl<T> ColdRead<T> {
         let (fetched, is_kept, by) = (frames.clone(), moment.is_some(), uses.clone());
         let in_time = move |reader: &dyn Read, call: &Call| {
             let reader = InTime { reader, clock, deadline_ms, left: Cell::new(0) };
-            read(&WithFrames { tablet: &reader, frames: &fetched }, call, (hlc, facts), by.as_ref())
+            let brief = Brief::new(&reader, if length == Length::Unknown { limits::READER_RECORDS_MAX } else { usize::MAX });
+            let found = read(&WithFrames { tablet: &brief, frames: &fetched }, call, (hlc, facts), by.as_ref());
+            found.map_err(|error| if brief.lacked_records() { ReadError::Long } else { error })
         };
         let found = match moment {
             Some(kept) => read_moment(kept, command.call.clone(), in_time),
             None => in_time(&ViewReader(tablet.snapshot()), &command.call),
         };
         match found {
+            Err(ReadError::Long) if length == Length::Unknown => {
+                let grant = Grant { tablet, generation, hlc, facts, moment: None, length: Length::Long, uses };
+                ColdDone::Long(Box::new(ColdRead { grant, deadline_ms, command, frames }))
+            }
             Err(ReadError::Cold | ReadError::Long) => ColdDone::Refused { token: command.token, why: NotDone::Deadline },
             Err(ReadError::Absent) => ColdDone::Refused { token: command.token, why: NotDone::Loading },
             // What has seen its one moment cannot see it again: it comes anew.
@@ -169,7 +198,7 @@ impl<T> ColdRead<T> {
                 let all = wanted_by(&ViewReader(tablet.snapshot()), &command.call, hlc, facts);
                 let wanted = all.into_iter().filter(|wanted| frames.iter().all(|(stub, _)| *stub != wanted.stub)).collect::<Vec<_>>();
                 let wanted = if wanted.is_empty() { vec![*first] } else { wanted };
-                let grant = Grant { tablet, generation, hlc, facts, moment: None, is_long, uses };
+                let grant = Grant { tablet, generation, hlc, facts, moment: None, length, uses };
                 ColdDone::Frozen(Box::new(ColdRead { grant, deadline_ms, command, frames }), wanted)
             }
             Ok(Some(reply)) => {
@@ -204,7 +233,7 @@ impl<T> ColdRead<T> {
 
     /// Whether it takes a processor for long.
     pub fn is_long(&self) -> bool {
-        self.grant.is_long
+        self.grant.length == Length::Long
     }
 
     /// Who waits, while it goes on.
@@ -307,7 +336,8 @@ pub(super) fn read(
         Err(Failure::Reply(error)) => Reply::Error(error),
         Err(Failure::Read(error)) => return Err(error),
     };
-    let Evaluation { needs_tick, used, .. } = view.finish();
+    let Evaluation { needs_tick, used, lookups, .. } = view.finish();
+    facts.node.filter(|_| !needs_tick).into_iter().for_each(|(node, _)| node.count_lookups(lookups));
     uses.into_iter().for_each(|uses| uses.note(used.clone()));
     Ok((!needs_tick).then_some(reply))
 }
@@ -332,7 +362,8 @@ impl<T> Host<T> {
         }
         let hlc = replica.applied.hlc.max(Hlc::from_millis(now_ms));
         let log_archived = LogArchived { applied: replica.applied.index, archived: replica.archived.index };
-        let facts = facts(&replica.applied, replica.slots(), self.draws.u64(..));
+        let random = self.draws.u64(..);
+        let facts = self.facts(replica, random);
         let log_archived = self.archives().then_some(log_archived);
         let facts =
             Facts { log_archived, script_steps_max: limits::SCRIPT_STEPS_AT_ONCE, script_clock: self.settings.script_clock, ..facts };
@@ -348,10 +379,10 @@ impl<T> Host<T> {
                 replica.queue.push_back(queued);
             }
             Err(error @ (ReadError::Cold | ReadError::Long | ReadError::Frozen(_) | ReadError::Absent)) => {
-                let (tablet, is_long) = (tablet.clone(), error == ReadError::Long || brief.lacked_records());
+                let (tablet, length) = (tablet.clone(), Length::after(&error, brief.lacked_records()));
                 let facts = Facts { script_steps_max: u64::MAX, ..facts };
                 let uses = replica.uses.clone();
-                let grant = Grant { tablet, generation: replica.generation, hlc, facts, is_long, moment: None, uses };
+                let grant = Grant { tablet, generation: replica.generation, hlc, facts, length, moment: None, uses };
                 let read = ColdRead { grant, deadline_ms: queued.deadline_ms, command: queued.command, frames: Vec::new() };
                 self.effects.push(Effect::Read(Box::new(read)));
             }
@@ -374,7 +405,9 @@ impl<T> Host<T> {
         let Ok(moment) = tablet.clone().moment(Access::Random) else { return self.refuse(queued.command.token, NotDone::Busy) };
         let moment = Some(KeptMoment::new(moment, self.moments.clone()));
         let uses = replica.uses.clone();
-        let grant = Grant { tablet, generation: replica.generation, hlc: facts.applied, facts, is_long: true, moment, uses };
+        // The moment's own thread reads, and cannot begin again. What has keys is bounded by their size, and does not wait behind walks over all keys.
+        let length = if matches!(queued.command.call.spec.run, Run::Keyed { .. }) { Length::Short } else { Length::Long };
+        let grant = Grant { tablet, generation: replica.generation, hlc: facts.applied, facts, length, moment, uses };
         replica.readings.push(Reading::Kept(Box::new(ColdRead::of_moment(grant, queued))));
     }
 

@@ -8,15 +8,18 @@ use super::{
     replica::{Barrier, Lead, Pending, Queued, Reading, Replica},
     uses::Uses,
 };
-use crate::{bridge::ViewReader, descriptor::Applied, limits};
+use crate::{bridge::ViewReader, limits};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 use strata_base::{
-    Hlc, ShardId, SlotRange, StoreId,
+    Hlc, ShardId, StoreId,
     planted::{Mistake, planted},
 };
 use strata_engine::tablet::Tablet;
-use strata_kv::{Effect, ErrorReply, Evaluation, Facts, Failure, ReadError, Reply, View, entry::Entry, pubsub::Publication};
+use strata_kv::{
+    Effect, ErrorReply, Evaluation, Facts, Failure, ReadError, Reply, View, changes, command::Run, entry::Entry, pubsub::Publication,
+    watches::Tickets,
+};
 use strata_raft_group::Role;
 
 /// What one round came to.
@@ -69,9 +72,14 @@ impl<T> Host<T> {
         if replica.queue_bytes > limits::QUEUE_BYTES_MAX || replica.queue.len() + replica.readings.len() >= limits::QUEUE_COMMANDS_MAX {
             return self.refuse(command.token, NotDone::Busy);
         }
-        let is_beside = command.is_beside_queue && !command.call.spec.is_write() && command.call.patience().is_none();
+        // Only the queue hands out the tickets of WATCH.
+        let is_plain_read =
+            !command.call.spec.is_write() && command.call.patience().is_none() && !matches!(command.call.spec.run, Run::Watch(_));
+        let is_beside = command.is_beside_queue && is_plain_read;
         let queued = Queued::new(command, deadline_ms, self.draws.u64(..));
-        if is_beside {
+        if changes::is_read(&queued.command.call) {
+            replica.changes.ask(queued, self.now.monotonic_ms);
+        } else if is_beside {
             replica.readings.push(Reading::Beside(queued));
         } else {
             replica.queue_bytes += size(&queued);
@@ -113,7 +121,7 @@ impl<T> Host<T> {
         if !planted(Mistake::OverlayKept) {
             replica.overlay.clear();
         }
-        (replica.must_drain, replica.aside) = (false, None);
+        replica.tickets = Tickets::default();
         replica.prefetches = Prefetches::default();
         replica.expiry.rewind();
         replica.transfer = None;
@@ -123,10 +131,13 @@ impl<T> Host<T> {
         self.tell_follow(replica.shard);
         let hint = self.leader_store(replica);
         self.refuse_waiting(replica, NotDone::NotLeader(hint));
+        (replica.must_drain, replica.aside) = (false, None);
     }
 
     /// Refuses everything that waits and certainly had no effect.
     pub(super) fn refuse_waiting(&mut self, replica: &mut Replica<T>, why: NotDone) {
+        self.abandon_staged(replica, why);
+        self.refuse_questions(replica, why);
         replica.queue_bytes = 0;
         for queued in std::mem::take(&mut replica.queue).into_iter().chain(replica.waiting.take_all()) {
             self.refuse(queued.command.token, why);
@@ -219,18 +230,6 @@ impl<T> Host<T> {
         index
     }
 
-    /// What a command knows and may take while the event loop evaluates it.
-    pub(super) fn facts_on_loop(&self, replica: &Replica<T>, random: u64) -> Facts {
-        Facts {
-            effect_bytes_max: self.settings.effect_bytes_max,
-            layout: self.settings.layout,
-            notifications: self.notifications,
-            script_steps_max: limits::SCRIPT_STEPS_AT_ONCE,
-            script_clock: self.settings.script_clock,
-            ..facts(&replica.applied, replica.slots(), random)
-        }
-    }
-
     fn evaluate_round(&mut self, replica: &mut Replica<T>) -> Option<RoundResult<T>> {
         let tablet = replica.tablet.clone()?;
         let now_ms = self.now_ms();
@@ -260,8 +259,7 @@ impl<T> Host<T> {
                 Ok(evaluated) => evaluated,
                 Err(error @ (ReadError::Cold | ReadError::Long)) => {
                     let is_long = error == ReadError::Long || (queued.misses >= limits::PREFETCH_ATTEMPTS_MAX && self.may_keep_moment());
-                    facts.script_steps_max = u64::MAX;
-                    match self.postpone(replica, queued, (hlc, facts), is_long) {
+                    match self.postpone(replica, queued, (hlc, self.facts_aside(facts)), is_long) {
                         ControlFlow::Continue(()) => continue,
                         ControlFlow::Break(()) => break,
                     }
@@ -293,8 +291,11 @@ impl<T> Host<T> {
         (hlc, facts): (Hlc, Facts),
     ) -> Result<(Reply, Evaluation), ReadError> {
         let call = &queued.command.call;
+        if !replica.tickets.hold_for(call, facts.slots) {
+            return Ok((Reply::NullArray, Evaluation::default()));
+        }
         // What has waited for its keys is short, and keeps its place among others that wait.
-        let records_max = match call.spec.is_write() {
+        let records_max = match call.spec.is_write() || matches!(call.spec.run, Run::Watch(_)) {
             true if queued.waiting_place.is_some() => usize::MAX,
             true => self.settings.write_records_at_once,
             false => self.settings.records_at_once,
@@ -325,7 +326,10 @@ impl<T> Host<T> {
         done: (Hlc, Queued<T>, Reply),
         mut evaluation: Evaluation,
     ) {
-        let ((hlc, mut queued, reply), is_idle) = (done, evaluation.effects.is_empty());
+        let ((hlc, mut queued, mut reply), is_idle) = (done, evaluation.effects.is_empty());
+        self.count_lookups(&evaluation);
+        replica.tickets.note(&evaluation.effects);
+        replica.tickets.hand_out(&queued.command.call, replica.slots(), &mut reply, || self.draws.u64(..));
         let woken = queued.woken();
         if evaluation.waits && queued.command.call.patience().is_some() {
             if !is_idle {
@@ -498,6 +502,7 @@ impl<T> Host<T> {
         self.end_aside(replica);
         let now = self.now.monotonic_ms;
         replica.prefetches.drop_overdue(now);
+        replica.tickets.age(now);
         while let Some(queued) = replica.queue.pop_front_if(|front| front.deadline_ms <= now) {
             replica.queue_bytes -= size(&queued);
             self.refuse(queued.command.token, NotDone::Deadline);
@@ -544,10 +549,6 @@ impl<T> Host<T> {
             Role::Follower(None) | Role::Candidate => None,
         }
     }
-}
-
-pub(super) fn facts(applied: &Applied, slots: SlotRange, random: u64) -> Facts {
-    Facts { applied: applied.hlc, counts: applied.counts, slots, random, ..Facts::default() }
 }
 
 pub(super) fn size<T>(queued: &Queued<T>) -> usize {

@@ -86,6 +86,7 @@ impl<T> Host<T> {
         let has_more = match self.keep_up(replica, &Upkeep::Due(work)) {
             Some(Kept::Due(step)) => {
                 replica.expiry.charge(records);
+                self.settings.node.into_iter().for_each(|node| node.count_expired(step.removed as u64));
                 replica.expiry.last_index = replica.last_place.map_or(0, |place| place.index);
                 // Later commands add entries from the last proposed time on. That is earlier than this step's if it proposed nothing.
                 replica.expiry.cursor = step.resume_at.min(Bytes::copy_from_slice(&replica.hlc.millis().to_be_bytes()));

@@ -19,23 +19,24 @@
 use super::{
     Host,
     brief::Brief,
-    cold::{Grant, read},
+    cold::{Grant, Length, read},
     replica::Replica,
     uses::Uses,
 };
 use crate::{bridge::ViewReader, descriptor::Applied, limits};
 use std::sync::{
     Arc, Mutex, PoisonError,
-    atomic::{AtomicBool, AtomicU64, Ordering, fence},
+    atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering, fence},
 };
 use strata_base::{
-    Hlc, ShardId, SlotRange,
+    FeatureLevel, Hlc, ShardId,
     planted::{Mistake, planted},
 };
 use strata_engine::tablet::Tablet;
 use strata_kv::{
-    AllCounts, Facts, ReadError, Reply,
+    AllCounts, Facts, ReadError, Reply, changes,
     command::{Call, Run},
+    watches,
 };
 use strata_raft_group::Role;
 
@@ -43,7 +44,10 @@ use strata_raft_group::Role;
 pub struct ReadLease {
     tablet: Arc<dyn Tablet>,
     pub(super) generation: u64,
-    slots: SlotRange,
+    /// What is known of the shard, but for what changes and is kept below.
+    facts: Facts,
+    /// The feature level in effect.
+    level: AtomicU32,
     /// The host's monotonic time until which it lasts, in milliseconds; 0 once it is ended.
     pub(super) until_ms: AtomicU64,
     /// What turns the host's monotonic time into that of the cluster, in milliseconds.
@@ -83,8 +87,8 @@ pub enum Leased {
 impl ReadLease {
     /// Evaluates a command that only reads the shard, if the lease lasts and memory suffices. `clock` shows the host's monotonic time, in milliseconds.
     pub fn read(&self, call: &Call, clock: impl Fn() -> u64) -> Leased {
-        // What is archived only the host knows.
-        if call.spec.is_write() || matches!(call.spec.run, Run::UntilArchived(_)) {
+        // What is archived, and what has changed, only the host knows.
+        if call.spec.is_write() || changes::is_read(call) || matches!(call.spec.run, Run::UntilArchived(_)) {
             return Leased::Host;
         }
         if !self.is_wanted.load(Ordering::Relaxed) {
@@ -99,18 +103,20 @@ impl ReadLease {
         let random = fastrand::Rng::with_seed(self.draws.fetch_add(1, Ordering::Relaxed)).u64(..);
         let counts = if call.asks_for_counts() { self.counts() } else { AllCounts::NONE };
         let (script_steps_max, script_clock) = (limits::SCRIPT_STEPS_AT_ONCE, self.script_clock);
-        let facts = Facts { applied, counts, slots: self.slots, random, script_steps_max, script_clock, ..Facts::default() };
-        let (found, is_long) = self.read_memory(call, hlc, facts);
+        let level = FeatureLevel(self.level.load(Ordering::Relaxed));
+        let facts = Facts { applied, counts, random, level, script_steps_max, script_clock, ..self.facts };
+        let (found, lacked_records) = self.read_memory(call, hlc, facts);
         let reply = match found {
-            Ok(Some(reply)) => reply,
+            Ok(Some(reply)) if !watches::needs_tickets(call, &reply) => reply,
+            _ if matches!(call.spec.run, Run::Watch(_)) => return Leased::Host,
             Err(error @ (ReadError::Cold | ReadError::Long | ReadError::Frozen(_))) => {
-                let is_long = is_long || error == ReadError::Long;
+                let length = Length::after(&error, lacked_records);
                 let facts = Facts { script_steps_max: u64::MAX, ..facts };
                 // The moment that counts is this one, as for reads that the host grants: the disk may answer after the lease has ended.
                 let (tablet, generation) = (self.tablet.clone(), self.generation);
-                return Leased::Disk(Box::new(Grant { tablet, generation, hlc, facts, is_long, moment: None, uses: self.uses.clone() }));
+                return Leased::Disk(Box::new(Grant { tablet, generation, hlc, facts, length, moment: None, uses: self.uses.clone() }));
             }
-            Ok(None) | Err(_) => return Leased::Host,
+            Ok(_) | Err(_) => return Leased::Host,
         };
         fence(Ordering::SeqCst);
         if clock() < self.until_ms.load(Ordering::SeqCst) { Leased::Reply(reply) } else { Leased::Host }
@@ -155,7 +161,8 @@ impl<T> Host<T> {
         ReadLease {
             tablet,
             generation: replica.generation,
-            slots: replica.slots(),
+            facts: self.facts(replica, 0),
+            level: AtomicU32::new(self.routes.catalog().feature_level.0),
             until_ms: AtomicU64::new(0),
             ahead_ms: AtomicU64::new(self.ahead_ms()),
             applied: AtomicU64::new(replica.applied.hlc.as_u64()),
@@ -213,6 +220,11 @@ impl<T> Replica<T> {
         if let Some(lease) = &self.lease {
             lease.end();
         }
+    }
+
+    /// The feature level has risen.
+    pub(super) fn tell_level(&self, level: FeatureLevel) {
+        self.lease.iter().chain(&self.follower_lease).for_each(|lease| lease.level.store(level.0, Ordering::Relaxed));
     }
 
     /// More was applied.

@@ -12,7 +12,7 @@
 //! - The readers do not see the overlay, so they may read other records than the real evaluation needs. A command that still misses after
 //!   [`limits::PREFETCH_ATTEMPTS_MAX`] attempts is evaluated on another thread, like a long one.
 
-use super::{Host, evaluate::facts, event::Effect, replica::Replica, upkeep::Upkeep};
+use super::{Host, event::Effect, replica::Replica, upkeep::Upkeep};
 use crate::{bridge::ViewReader, limits};
 use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
@@ -188,7 +188,7 @@ impl<T> Host<T> {
 
         let lookahead_ms = if purpose == Purpose::Expiry { limits::EXPIRY_LOOKAHEAD_MILLIS } else { 0 };
         let hlc = replica.hlc.next(self.now_ms() + lookahead_ms);
-        let facts = if purpose == Purpose::Commands { self.facts_on_loop(replica, 0) } else { facts(&replica.applied, replica.slots(), 0) };
+        let facts = if purpose == Purpose::Commands { self.facts_on_loop(replica, 0) } else { self.facts(replica, 0) };
         let bytes_max = self.prefetch_bytes() / jobs.len();
         for reads in jobs {
             let job = PrefetchJob { address: address.clone(), tablet: tablet.clone(), hlc, facts, reads, bytes_max };

@@ -2,6 +2,7 @@
 
 use super::{
     aside::Aside,
+    changes::Changes,
     cold::ColdRead,
     comparison::Compared,
     copies::Copies,
@@ -12,6 +13,7 @@ use super::{
     lease::ReadLease,
     news::ToldLeader,
     prefetch::Prefetches,
+    staging::Staged,
     thaw::Thawing,
     uses::Uses,
     waiting::{Waiting, WaitingPlace},
@@ -29,7 +31,7 @@ use std::{
 };
 use strata_base::{Epoch, Hlc, PeerId, ShardId, StoreId};
 use strata_engine::{tablet::Tablet, tier::archive::Position};
-use strata_kv::{Overlay, Reply, Round, pubsub::Publication, record::Stub};
+use strata_kv::{Overlay, Reply, Round, pubsub::Publication, record::Stub, watches::Tickets};
 use strata_raft_group::{Committed, HardState, Message, Place, RaftGroup, Ready, Role, SnapshotInstall};
 
 /// A command that waits for evaluation.
@@ -261,6 +263,12 @@ pub(super) struct Replica<T> {
     pub(super) must_drain: bool,
     /// What the queue waits for, if a write is evaluated aside.
     pub(super) aside: Option<Aside>,
+    /// That write, once it is evaluated, if it takes several entries.
+    pub(super) staged: Option<Box<Staged<T>>>,
+    /// Absent keys that clients watch. Empty unless it leads.
+    pub(super) tickets: Tickets,
+    /// The keys that it has changed, for caching clients. Empty unless it leads.
+    pub(super) changes: Changes<T>,
     /// Records that were not in memory, for its queue and its upkeep steps. Empty unless it leads.
     pub(super) prefetches: Prefetches,
     /// Where readers say which values are used again.
@@ -339,6 +347,9 @@ impl<T> Replica<T> {
             is_removed: false,
             must_drain: false,
             aside: None,
+            staged: None,
+            tickets: Tickets::default(),
+            changes: Changes::default(),
             prefetches: Prefetches::default(),
             uses: None,
             thaws: BTreeMap::new(),

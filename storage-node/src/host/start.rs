@@ -155,6 +155,8 @@ pub(super) mod tests {
             pledge_millis: 400,
             staleness_millis: 0,
             effect_bytes_max: strata_kv::limits::EFFECT_BYTES_MAX,
+            staged_bytes_max: strata_kv::limits::STAGED_BYTES_MAX,
+            node: None,
             layout: strata_kv::Layout::default(),
             records_at_once: crate::limits::RECORDS_AT_ONCE,
             write_records_at_once: crate::limits::WRITE_RECORDS_AT_ONCE,

@@ -148,6 +148,7 @@ impl<T> Host<T> {
         self.stores.identity.catalog = serde_json::to_value(&*catalog).expect("a catalog is plain data");
         self.effects.push(Effect::StoreIdentity(self.stores.identity.clone()));
         self.note(HostEvent::CatalogChanged(catalog.clone()));
+        self.replicas.values().for_each(|replica| replica.tell_level(catalog.feature_level));
         self.routes.set_catalog(catalog);
         self.routes_changed = true;
         self.tables.closing.clear();

@@ -1,7 +1,7 @@
 //! What the leader of a shard does to its data by itself: it removes what is due, moves old values into the bucket, and brings them home. Each step is evaluated
 //! like a command, as a round of its own, and replicated like one.
 
-use super::{Host, evaluate::facts, prefetch::Purpose, replica::Replica};
+use super::{Host, prefetch::Purpose, replica::Replica};
 use bytes::Bytes;
 use std::sync::Arc;
 use strata_kv::{
@@ -73,7 +73,7 @@ impl<T> Host<T> {
         let reader = replica.prefetches.reader(purpose, &*tablet);
         let hlc = replica.hlc.next(self.now_ms());
         let round = replica.overlay.begin_round();
-        let facts = Facts { notifications: self.notifications, ..facts(&replica.applied, replica.slots(), 0) };
+        let facts = Facts { notifications: self.notifications, ..self.facts(replica, 0) };
         let mut view = View::with_facts(&reader, &mut replica.overlay, hlc, facts);
         let kept = upkeep.evaluate(&mut view).inspect_err(|_| view.undo());
         let evaluation = view.finish();

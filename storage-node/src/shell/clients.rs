@@ -5,7 +5,10 @@
 //!                              └─► the other nodes ─► Clients::hear
 //! ```
 
-use super::peer_client::Peers;
+use super::{
+    peer_client::Peers,
+    tracking::{TrackedTable, TrackedTables},
+};
 use crate::limits;
 use bytes::Bytes;
 use std::{
@@ -17,9 +20,11 @@ use std::{
 };
 use strata_kv::{
     Reply,
+    command::{Call, monitor},
     pubsub::{Listeners, Publication},
     script::Scripts,
     session::Session,
+    tracking::{Invalidation, Trackers},
 };
 use tokio::sync::{mpsc, oneshot};
 
@@ -45,12 +50,26 @@ pub struct Clients {
     listeners: Mutex<BTreeMap<Bytes, Listeners>>,
     scripts: Mutex<Scripts>,
     peers: Peers,
+    /// Who caches what.
+    pub tracked: TrackedTables,
+    /// The connections that hear all commands, each with the name of its table.
+    monitors: Mutex<BTreeMap<u64, Bytes>>,
+    /// Whether there is one: every command asks.
+    has_monitors: AtomicBool,
 }
 
 impl Clients {
     /// Nobody is connected yet.
     pub fn new(peers: Peers) -> Clients {
-        Clients { doors: Mutex::default(), listeners: Mutex::default(), scripts: Mutex::default(), peers }
+        Clients {
+            doors: Mutex::default(),
+            listeners: Mutex::default(),
+            scripts: Mutex::default(),
+            peers,
+            tracked: TrackedTables::default(),
+            monitors: Mutex::default(),
+            has_monitors: AtomicBool::new(false),
+        }
     }
 
     /// A client came.
@@ -77,6 +96,7 @@ impl Clients {
             is_waiting,
             messages: Messages { arriving, bytes },
             shown_ms: session.active_ms,
+            is_monitor: false,
         }
     }
 
@@ -132,21 +152,43 @@ impl Clients {
         if count > 0 {
             let mut doors = self.doors();
             for (id, message) in heard {
-                let size = message.size();
-                let is_open = doors.get(&id).is_some_and(|door| {
-                    door.bytes.fetch_add(size, Relaxed) + size <= limits::MESSAGE_BYTES_MAX && door.messages.try_send(message).is_ok()
-                });
-                // A client that takes nothing must not fill the node.
-                if !is_open {
-                    doors.remove(&id);
-                }
+                deliver(&mut doors, id, message);
             }
         }
         count
     }
 
+    /// Tells connections what to drop from their caches. The trackers stay locked until then, so that invalidations keep their order.
+    pub fn invalidate(&self, table: &TrackedTable, find: impl FnOnce(&mut Trackers) -> Vec<Invalidation>) {
+        let mut trackers = table.trackers();
+        for invalidation in find(&mut trackers) {
+            let (mut doors, Invalidation { client, receiver, .. }) = (self.doors(), &invalidation);
+            let (to, message) = match (doors.get(receiver), doors.get(client)) {
+                (Some(door), _) => (*receiver, invalidation.message(&door.session)),
+                (None, door) => (*client, door.and_then(|door| invalidation.broken_redirect(&door.session))),
+            };
+            message.into_iter().for_each(|message| deliver(&mut doors, to, message));
+        }
+    }
+
+    /// Shows a call to the monitors of its table. `now_micros` is the time since the Unix epoch.
+    pub fn show_to_monitors(&self, table: &Bytes, call: &Call, session: &Session, now_micros: impl FnOnce() -> u64) {
+        let Some(line) = self.has_monitors.load(Relaxed).then(|| monitor::line(call, session, now_micros())).flatten() else { return };
+        let monitors = self.monitors.lock().unwrap_or_else(PoisonError::into_inner);
+        monitors.iter().filter(|(_, of)| *of == table).for_each(|(id, _)| deliver(&mut self.doors(), *id, line.clone()));
+    }
+
     fn doors(&self) -> MutexGuard<'_, BTreeMap<u64, Door>> {
         self.doors.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Gives a connection a message. A client that takes nothing must not fill the node, so its connection ends where there is no room.
+fn deliver(doors: &mut BTreeMap<u64, Door>, id: u64, message: Reply) {
+    let size = message.size();
+    let has_room = |door: &Door| door.bytes.fetch_add(size, Relaxed) + size <= limits::MESSAGE_BYTES_MAX;
+    if !doors.get(&id).is_some_and(|door| has_room(door) && door.messages.try_send(message).is_ok()) {
+        doors.remove(&id);
     }
 }
 
@@ -185,9 +227,21 @@ pub struct Seat {
     /// What it hears.
     pub messages: Messages,
     shown_ms: u64,
+    is_monitor: bool,
 }
 
 impl Seat {
+    /// It hears the commands of a table from now on, or none.
+    pub fn monitor(&mut self, table: Option<&Bytes>) {
+        if !std::mem::replace(&mut self.is_monitor, table.is_some()) && table.is_none() {
+            return;
+        }
+        let mut monitors = self.clients.monitors.lock().unwrap_or_else(PoisonError::into_inner);
+        monitors.remove(&self.id);
+        monitors.extend(table.map(|table| (self.id, table.clone())));
+        self.clients.has_monitors.store(!monitors.is_empty(), Relaxed);
+    }
+
     /// Others see this from now on, unless they have seen it less than a second ago.
     pub fn show(&mut self, session: &Session) {
         const SHOWN_MILLIS: u64 = 1_000;
@@ -207,6 +261,7 @@ impl Seat {
 
 impl Drop for Seat {
     fn drop(&mut self) {
+        self.monitor(None);
         self.clients.close(self.id);
     }
 }

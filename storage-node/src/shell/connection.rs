@@ -1,15 +1,16 @@
 //! One client connection: requests in, replies out in their order.
 
+mod observers;
+mod own;
 mod record;
+mod socket;
 mod table;
 
 use super::{
-    client_stream::ClientStream,
     clients::Seat,
     deadline,
     node::NodeView,
     router::{Begun, Outgoing, Router, WaitingCall},
-    shared,
 };
 use crate::{
     host::{Grant, Leased, ReplyRoom},
@@ -18,34 +19,27 @@ use crate::{
     routes::RouteTable,
 };
 use bytes::{Buf, Bytes, BytesMut};
+use observers::Tracker;
 use record::Timer;
+pub use socket::Socket;
+use socket::{BUFFER_BYTES, READ_BYTES};
 use std::{
     io,
     ops::ControlFlow,
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::{Arc, PoisonError, atomic::Ordering::Relaxed},
     time::Duration,
 };
-use strata_base::ShardId;
+use strata_base::{FeatureLevel, ShardId};
 use strata_kv::{
     ErrorReply, Reply,
     command::{self, Call, Keys, Run},
     pubsub,
-    resp::RequestReader,
+    resp::{ProtocolError, RequestReader},
     script,
     session::{Port, QUEUED, Session},
 };
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    sync::oneshot::error::TryRecvError,
-    time::{Instant, timeout},
-};
+use tokio::{sync::oneshot::error::TryRecvError, time::Instant};
 use tracing::{Instrument, Span};
-
-/// Bytes read from a socket at once.
-const READ_BYTES: usize = 64 << 10;
-
-/// Replies are sent once there are this many bytes of them, and buffers that grew beyond it are not kept for the next request.
-const BUFFER_BYTES: usize = 1 << 20;
 
 /// A reply that is known, or under way.
 enum Waiting {
@@ -95,20 +89,10 @@ impl Drop for Blocked {
     }
 }
 
-/// Ends when the client has closed its connection. What it sends meanwhile is kept for later.
-async fn until_gone(stream: &mut ClientStream, input: &mut BytesMut) {
-    while input.len() < BUFFER_BYTES {
-        if !matches!(stream.read_buf(input).await, Ok(1..)) {
-            return;
-        }
-    }
-    std::future::pending::<()>().await;
-}
-
 /// Serves a connection until the client leaves or breaks the protocol.
 pub struct Connection {
     /// Its socket.
-    pub stream: ClientStream,
+    pub socket: Socket,
     /// What it remembers.
     pub session: Session,
     /// The way to shards.
@@ -119,6 +103,8 @@ pub struct Connection {
     pub seat: Seat,
     /// What it wrote.
     pub writes: OwnWrites,
+    /// What the node knows of its cache, if it has one.
+    pub tracker: Option<Tracker>,
 }
 
 impl Connection {
@@ -141,7 +127,7 @@ impl Connection {
             self.seat.show(&self.session);
             let Seat { closing, messages, .. } = &mut self.seat;
             let read = tokio::select! {
-                read = self.stream.read_buf(&mut input) => read?,
+                read = self.socket.read(&mut input) => read?,
                 _ = closing, if is_between_requests => 0,
                 message = messages.next() => {
                     self.tell(message, &mut output).await?;
@@ -155,7 +141,7 @@ impl Connection {
             let is_large = input.len() > BUFFER_BYTES;
             loop {
                 let is_drained = self.serve_batch(&mut reader, &mut input, &mut output).await?;
-                self.flush(&mut output).await?;
+                self.socket.send(&mut output).await?;
                 if is_drained || self.session.is_closing {
                     break;
                 }
@@ -164,8 +150,7 @@ impl Connection {
                 input = BytesMut::new();
             }
         }
-        // The client sees its last reply before the connection ends.
-        timeout(Duration::from_millis(self.node.client_write_millis), self.stream.shutdown()).await?
+        self.socket.shut_down().await
     }
 
     /// Sends a message that the client listens for, and those behind it.
@@ -176,7 +161,7 @@ impl Connection {
             message.encode(self.session.protocol, output);
             next = if output.len() < BUFFER_BYTES { self.seat.messages.next_now() } else { None };
         }
-        self.flush(output).await
+        self.socket.send(output).await
     }
 
     /// Serves the whole requests in `input`, up to a bound; whether all of them were.
@@ -196,6 +181,11 @@ impl Connection {
                 Ok(None) => {
                     is_drained = true;
                     break;
+                }
+                Err(error @ ProtocolError::TooLarge(_)) => {
+                    pipeline.waiting.push(Waiting::Known(error.reply()));
+                    self.session.refuse();
+                    continue;
                 }
                 Err(error) => {
                     pipeline.waiting.push(Waiting::Known(error.reply()));
@@ -219,11 +209,12 @@ impl Connection {
                     continue;
                 }
             };
-            if self.serve_call(call, &mut pipeline, (input, output), follower_deadline).await?.is_break() {
+            if self.serve_call(call, &mut pipeline, output, follower_deadline).await?.is_break() {
                 break;
             }
         }
         self.answer(&mut pipeline, output).await?;
+        self.invalidate_written(output);
         self.writes.answered(|| self.node.clock.monotonic_ms());
         Ok(is_drained)
     }
@@ -233,7 +224,7 @@ impl Connection {
         &mut self,
         call: Call,
         pipeline: &mut Pipeline,
-        (input, output): (&mut BytesMut, &mut BytesMut),
+        output: &mut BytesMut,
         follower_deadline: Instant,
     ) -> io::Result<ControlFlow<()>> {
         let mut call = script::resolve(call, &self.node.in_table(self.router.table_name()));
@@ -248,13 +239,19 @@ impl Connection {
                 }
             }
         }
-        if matches!(call.spec.run, Run::Connection(_) | Run::Exec) {
-            return self.serve_own(&call, pipeline, output).await;
+        let mut timer = self.time(&call);
+        match call.spec.run {
+            Run::Connection(_) => return self.serve_own((&call, timer), None, pipeline, output).await,
+            Run::Exec => match self.begin_execution() {
+                ControlFlow::Continue(whole) => timer.sent = Some(Box::new(std::mem::replace(&mut call, whole))),
+                ControlFlow::Break(execution) => return self.serve_own((&call, timer), Some(execution), pipeline, output).await,
+            },
+            _ => {}
         }
         if call.spec.is_write() {
             self.writes.begin();
         }
-        let mut timer = self.time(&call);
+        self.track(&call);
         let grant = match self.read_at_once(&call, pipeline) {
             (Leased::Reply(reply), shard) => {
                 self.record(&call, timer, shard, &reply);
@@ -274,7 +271,7 @@ impl Connection {
                     return Ok(ControlFlow::Break(()));
                 }
                 let asked = call.clone();
-                let routed = self.route(call, follower_deadline, (input, output)).instrument(timer.span.clone());
+                let routed = self.route(call, follower_deadline, output).instrument(timer.span.clone());
                 let Some(reply) = routed.await? else { return Ok(ControlFlow::Break(())) };
                 // How long a client wanted to wait for its keys says nothing of the node.
                 if asked.patience().is_some() {
@@ -284,27 +281,6 @@ impl Connection {
                 pipeline.waiting.push(Waiting::Known(reply));
             }
         }
-        Ok(ControlFlow::Continue(()))
-    }
-
-    /// Serves what the connection answers.
-    async fn serve_own(&mut self, call: &Call, pipeline: &mut Pipeline, output: &mut BytesMut) -> io::Result<ControlFlow<()>> {
-        // It may change how replies look: those before it go out first.
-        self.answer(pipeline, output).await?;
-        if self.session.is_closing {
-            return Ok(ControlFlow::Break(()));
-        }
-        let timer = self.time(call);
-        let reply = self.answer_call(call).instrument(timer.span.clone()).await;
-        self.record(call, timer, None, &reply);
-        self.seat.show_now(&self.session);
-        if call.spec.name.ends_with("unsubscribe") || call.spec.name == "reset" {
-            // They came before.
-            while let Some(message) = self.seat.messages.next_now() {
-                message.encode(self.session.protocol, output);
-            }
-        }
-        self.put(&reply, output);
         Ok(ControlFlow::Continue(()))
     }
 
@@ -340,25 +316,21 @@ impl Connection {
             self.session.refuse();
             return Err(Reply::Error(error));
         }
+        self.node.clients.show_to_monitors(self.router.table_name(), &call, &self.session, || self.node.now_ms() * 1_000);
         self.session.take(call).map_err(Reply::Error)?.ok_or(QUEUED)
     }
 
     /// The long way of a call, while nothing else of the connection is under way. None if the connection ends before there is a reply.
-    async fn route(
-        &mut self,
-        call: Call,
-        follower_deadline: Instant,
-        (input, output): (&mut BytesMut, &mut BytesMut),
-    ) -> io::Result<Option<Reply>> {
+    async fn route(&mut self, call: Call, follower_deadline: Instant, output: &mut BytesMut) -> io::Result<Option<Reply>> {
         if self.reads_followers()
             && let Some(reply) = self.router.read_follower(&call, follower_deadline).await
         {
             return Ok(Some(reply));
         }
         if call.patience().is_some() || matches!(call.spec.run, Run::UntilArchived(_)) {
-            self.flush(output).await?;
+            self.socket.send(output).await?;
             loop {
-                let reply = self.wait(call.clone(), input).await;
+                let reply = self.wait(call.clone()).await;
                 if !reply.as_ref().is_some_and(|reply| self.router.is_replaced(reply)) {
                     return Ok(reply);
                 }
@@ -366,6 +338,9 @@ impl Connection {
                     return Ok(Some(refusal));
                 }
             }
+        }
+        if self.has_tickets_for(&call) {
+            return Ok(Some(self.scan(call).await));
         }
         let watching = matches!(call.spec.run, Run::Watch(_)).then(|| call.clone());
         let reply = self.route_in_table(self.port_for(&call), call).await;
@@ -375,10 +350,24 @@ impl Connection {
         }))
     }
 
+    /// Whether a call is a SCAN whose cursors may be tickets. An older node would take one for a place, and skip keys.
+    fn has_tickets_for(&self, call: &Call) -> bool {
+        matches!(call.spec.run, Run::Cursor(_)) && self.router.routes().catalog().feature_level >= FeatureLevel::SCAN_TICKETS
+    }
+
+    async fn scan(&mut self, call: Call) -> Reply {
+        let node = self.node.clone();
+        let tickets = || node.scan_tickets.lock().unwrap_or_else(PoisonError::into_inner);
+        let resumed = tickets().0.resume(self.router.table_name(), &call);
+        let reply = self.route_in_table(self.session.port, resumed).await;
+        let (tickets, random) = &mut *tickets();
+        tickets.issue(self.router.table_name(), &call, reply, random.u32(..))
+    }
+
     /// The reply to a call that may take as long as the client likes; none if the connection ends before there is one.
-    async fn wait(&mut self, call: Call, input: &mut BytesMut) -> Option<Reply> {
+    async fn wait(&mut self, call: Call) -> Option<Reply> {
         let (_counted, now_ms) = (Blocked::new(&self.node), self.node.now_ms());
-        let Connection { stream, router, session, seat: Seat { closing, unblocked, is_waiting, .. }, .. } = self;
+        let Connection { socket, router, session, seat: Seat { closing, unblocked, is_waiting, .. }, .. } = self;
         // What was meant for an earlier wait is not for this one.
         while unblocked.try_recv().is_ok() {}
         is_waiting.store(true, Relaxed);
@@ -386,7 +375,7 @@ impl Connection {
             tokio::select! {
                 biased;
                 reply = router.route(session.port, call) => Some(reply),
-                () = until_gone(stream, input) => None,
+                () = socket.until_gone() => None,
                 _ = closing => None,
             }
         } else {
@@ -404,7 +393,7 @@ impl Connection {
                         },
                         reply => break reply,
                     },
-                    () = until_gone(stream, input) => break None,
+                    () = socket.until_gone() => break None,
                 }
             }
         };
@@ -426,58 +415,11 @@ impl Connection {
         if call.spec.keys == Keys::LIBRARIES { Port::Plain } else { self.session.port }
     }
 
-    /// Answers what is for the connection. What that changes of the cluster is there before the client hears of it.
-    async fn answer_call(&mut self, call: &Call) -> Reply {
-        let node = self.node.clone();
-        let is_exec = matches!(call.spec.run, Run::Exec);
-        let changes = |name: &str| ["acl|setuser", "acl|deluser", "config|set"].contains(&name);
-        let may_change = changes(call.spec.name) || (is_exec && self.session.transaction.as_ref().is_some_and(|queue| queue.has(changes)));
-        // One after the other, so that each hears what became of its own change.
-        let _alone = if may_change { Some(node.shared.changing.lock().await) } else { None };
-        let reply =
-            if is_exec { self.execute().await } else { call.answer(&mut self.session, &self.node.in_table(self.router.table_name())) };
-        if !matches!(reply, Reply::Error(_)) {
-            self.router.share_scripts(call).await;
-        }
-        if !may_change {
-            return reply;
-        }
-        shared::keep(&node, &self.router).await.map_or_else(Reply::Error, |()| reply)
-    }
-
-    /// Executes what was gathered since MULTI.
-    async fn execute(&mut self) -> Reply {
-        const NEEDS_ALL_KEYS: ErrorReply = ErrorReply::fixed(
-            "ERR KEYS, SCAN, DBSIZE, RANDOMKEY and FLUSHALL cannot be part of a transaction in a cluster of several shards; nothing was executed",
-        );
-        let mut execution = match self.session.execute(&self.node.in_table(self.router.table_name())) {
-            Ok(execution) => execution.with_scripts(&self.node.in_table(self.router.table_name())),
-            Err(error) => return Reply::Error(error),
-        };
-        if execution.needs_libraries() {
-            match self.libraries().await {
-                Ok(libraries) => execution = execution.with_libraries(&libraries),
-                Err(refusal) => return refusal,
-            }
-        }
-        if execution.needs_all_keys() && self.router.routes().announced(self.router.table_name()).len() != 1 {
-            return Reply::Error(NEEDS_ALL_KEYS);
-        }
-        let reply = match execution.for_shard() {
-            None => None,
-            Some(call) => {
-                if call.spec.is_write() {
-                    self.writes.begin();
-                }
-                Some(self.route_in_table(self.session.port, call).await)
-            }
-        };
-        execution.finish(reply, &mut self.session, &self.node.in_table(self.router.table_name()))
-    }
-
     /// Whether followers may answer: a cluster client says so, and for plain clients a setting.
     fn reads_followers(&self) -> bool {
         match self.session.port {
+            // No invalidation would follow a value that was old when it was read.
+            _ if self.tracker.is_some() => false,
             Port::Cluster => self.session.is_read_only,
             Port::Plain => self.node.plain_staleness_millis.is_some_and(|age| self.writes.are_in(|| self.node.clock.monotonic_ms(), age)),
         }
@@ -485,7 +427,7 @@ impl Connection {
 
     /// A reply that needs no host, while there is room for it.
     fn read_at_once(&self, call: &Call, pipeline: &Pipeline) -> (Leased, Option<ShardId>) {
-        if pipeline.room.is_spent() {
+        if pipeline.room.is_spent() || self.has_tickets_for(call) {
             return (Leased::Host, None);
         }
         self.router.read_at_once((self.session.port, self.reads_followers()), call, |shard| pipeline.order.may_answer_at_once(shard))
@@ -539,7 +481,7 @@ impl Connection {
             };
             self.put(&reply, output);
             if output.len() > BUFFER_BYTES {
-                self.flush(output).await?;
+                self.socket.send(output).await?;
             }
         }
         Ok(())
@@ -550,23 +492,5 @@ impl Connection {
         if self.session.takes_reply() || reply.is_push() {
             reply.encode(self.session.protocol, output);
         }
-    }
-
-    async fn flush(&mut self, output: &mut BytesMut) -> io::Result<()> {
-        if output.is_empty() {
-            return Ok(());
-        }
-        let is_large = output.len() > 2 * BUFFER_BYTES;
-        let deadline = Duration::from_millis(self.node.client_write_millis);
-        let write = async {
-            self.stream.write_all_buf(output).await?;
-            self.stream.flush().await
-        };
-        let written = timeout(deadline, write).await;
-        written.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "the client does not take its replies"))??;
-        if is_large {
-            *output = BytesMut::new();
-        }
-        Ok(())
     }
 }

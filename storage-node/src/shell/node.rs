@@ -6,6 +6,7 @@ use super::{
     clock::SystemClock,
     driver::{HostHandle, disk_bytes},
     latencies::Latencies,
+    local_node::Local,
     shared::Shared,
 };
 use bytes::Bytes;
@@ -14,13 +15,14 @@ use std::{
     path::PathBuf,
     sync::{
         Arc, Mutex, PoisonError,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
     },
 };
 use strata_base::FeatureLevel;
 use strata_kv::{
     AllCounts, ErrorReply, Reply,
     acl::Users,
+    command::scan::Tickets,
     pubsub::{Listeners, Publication},
     script::Scripts,
     session::{ClusterNode, ClusterView, LedRange, Node, NodeFacts, Session, node_id},
@@ -50,6 +52,12 @@ pub struct ClientCounters {
     pub commands: AtomicU64,
     /// Error replies so far.
     pub errors: AtomicU64,
+    /// Bytes that clients have sent so far.
+    pub input_bytes: AtomicU64,
+    /// Bytes that were sent to them so far.
+    pub output_bytes: AtomicU64,
+    /// Bytes of requests that are kept now, since their clients take no replies.
+    pub read_ahead_bytes: AtomicUsize,
     /// How long commands took.
     pub latencies: Latencies,
 }
@@ -70,6 +78,10 @@ pub struct NodeView {
     pub settings: Mutex<Settings>,
     /// What is counted of commands.
     pub statistics: Statistics,
+    /// What evaluation counts.
+    pub local: &'static Local,
+    /// The tickets of SCAN, and the numbers that they are drawn from.
+    pub scan_tickets: Mutex<(Tickets, fastrand::Rng)>,
     /// Who gets in.
     pub access: Arc<ClientAccess>,
     /// The ports of plain and of cluster clients.
@@ -169,7 +181,12 @@ impl Node for NodeInTable<'_> {
                 sum += one;
                 sum
             }),
-            ..NodeFacts::default()
+            tracking_clients: self.clients.tracked.clients(),
+            net_input_bytes: Some(self.counters.input_bytes.load(Relaxed)),
+            net_output_bytes: Some(self.counters.output_bytes.load(Relaxed)),
+            expired_keys: Some(self.local.expired.load(Relaxed)),
+            keyspace_hits: Some(self.local.hits.load(Relaxed)),
+            keyspace_misses: Some(self.local.misses.load(Relaxed)),
         }
     }
 
@@ -263,6 +280,12 @@ impl Node for NodeInTable<'_> {
 
     fn close_client(&self, id: u64) -> bool {
         self.clients.close(id)
+    }
+
+    /// Those that are also metrics go on counting.
+    fn reset_statistics(&self) {
+        let (Local { hits, misses, expired, .. }, ClientCounters { input_bytes, output_bytes, .. }) = (self.local, &*self.counters);
+        [hits, misses, expired, input_bytes, output_bytes].into_iter().for_each(|counter| counter.store(0, Relaxed));
     }
 
     fn replicas_holding_writes(&self) -> u64 {

@@ -30,19 +30,14 @@ impl Readers {
     /// Starts them; what has no reply goes back to the host. `segments` are where values lie that the disk has not.
     pub fn start(host: Arc<Inbox<Input>>, clock: SystemClock, segments: Option<Segments>) -> Readers {
         let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get());
-        let read = {
-            let around = Around { host: host.clone(), clock, segments };
-            move |read: Box<ColdRead<Token>>| perform(*read, &around)
-        };
+        let around = Around { host: host.clone(), clock, segments, walks: None };
+        let walks = threads("walker", (cores / limits::CORES_PER_WALKER).max(1), around.clone().reader());
+        let reads = threads("reader", limits::READERS, Around { walks: Some(walks.clone()), ..around }.reader());
         let prefetch = move |job: Box<PrefetchJob>| {
             let prefetched = Box::new(job.perform(|| clock.monotonic_ms()));
             host.give(Input::Event(Event::Prefetched(prefetched)), Kind::Urgent);
         };
-        Readers {
-            reads: threads("reader", limits::READERS, read.clone()),
-            walks: threads("walker", (cores / limits::CORES_PER_WALKER).max(1), read),
-            prefetches: threads("prefetch", limits::PREFETCH_THREADS, prefetch),
-        }
+        Readers { reads, walks, prefetches: threads("prefetch", limits::PREFETCH_THREADS, prefetch) }
     }
 
     /// Reads, and tells who waits; refused where too many wait. What comes back is for the host.
@@ -86,6 +81,14 @@ struct Around {
     host: Arc<Inbox<Input>>,
     clock: SystemClock,
     segments: Option<Segments>,
+    /// Where reads go that turn out to be long; none for the threads there.
+    walks: Option<Sender<Box<ColdRead<Token>>>>,
+}
+
+impl Around {
+    fn reader(self) -> impl Fn(Box<ColdRead<Token>>) + Clone {
+        move |read| perform(*read, &self)
+    }
 }
 
 fn perform(mut read: ColdRead<Token>, around: &Around) {
@@ -95,6 +98,10 @@ fn perform(mut read: ColdRead<Token>, around: &Around) {
     match read.perform(move || clock.monotonic_ms()) {
         ColdDone::Answered { token, reply } => drop(token.send(Outcome::Reply(reply))),
         ColdDone::Refused { token, why } => drop(token.send(Outcome::NotDone(why))),
+        ColdDone::Long(read) => match around.walks.as_ref().map(|walks| walks.try_send(read)) {
+            Some(Err(full)) => drop(full.into_inner().into_token().send(Outcome::NotDone(NotDone::Busy))),
+            Some(Ok(())) | None => {}
+        },
         ColdDone::Frozen(mut read, wanted) => match &around.segments {
             Some(segments) => {
                 let around = around.clone();

@@ -1,6 +1,12 @@
 //! The two client ports.
 
-use super::{client_stream, clients::Seat, connection::Connection, node::NodeView, router::Router};
+use super::{
+    client_stream,
+    clients::Seat,
+    connection::{Connection, Socket},
+    node::NodeView,
+    router::Router,
+};
 use crate::pipeline::OwnWrites;
 use std::{
     collections::BTreeSet,
@@ -78,7 +84,8 @@ async fn serve_one(socket: TcpStream, session: Session, mut seat: Seat, router: 
         _ = &mut seat.closing => return Ok(()),
     };
     let Some(stream) = opened.inspect_err(|error| note_failed_handshake(&node, &session.address, error))? else { return Ok(()) };
-    Connection { stream, session, router, node, seat, writes: OwnWrites::default() }.run().await
+    let socket = Socket::new(stream, node.counters.clone(), Duration::from_millis(node.client_write_millis));
+    Connection { socket, session, router, node, seat, writes: OwnWrites::default(), tracker: None }.run().await
 }
 
 /// Counts every failure and logs few: a misconfigured client tries thousands of times a second.

@@ -227,7 +227,8 @@ async fn learn(node: &NodeView, router: &Router) -> bool {
 /// Ends the connections of deleted users, and those that listen of users whose permissions changed: they send no command that could be refused.
 fn close_outdated(node: &NodeView, before: &Users, now: &Users) {
     let is_other = |session: &Session| !before.permit_the_same(now, &session.user);
-    node.clients.close_where(|session| now.get(&session.user).is_none() || (!session.subscriptions.is_empty() && is_other(session)));
+    let listens = |session: &Session| !session.subscriptions.is_empty() || session.is_monitor;
+    node.clients.close_where(|session| now.get(&session.user).is_none() || (listens(session) && is_other(session)));
 }
 
 /// Takes over the users of `auth.users_file` as they were last read.

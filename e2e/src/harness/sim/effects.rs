@@ -141,6 +141,7 @@ impl Simulation {
                 self.command_done(token, &outcome);
             }
             ColdDone::Refused { token, why } => self.command_done(token, &Outcome::NotDone(why)),
+            ColdDone::Long(read) => self.read_cold(node, *read),
             ColdDone::Frozen(read, wanted) => self.begin_frozen_read(node, read, wanted),
             ColdDone::Returned(returned) => self.arrive(node, Event::ColdReturned(returned)),
         }

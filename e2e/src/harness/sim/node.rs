@@ -156,6 +156,8 @@ impl Node {
             pledge_millis: options.pledge_millis,
             staleness_millis: if options.reads_followers { super::limits::STALENESS_MILLIS } else { 0 },
             effect_bytes_max: bound.effect_bytes,
+            staged_bytes_max: 12 * bound.effect_bytes,
+            node: None,
             layout: options.layout(),
             records_at_once: bound.records,
             write_records_at_once: write_records,

@@ -11,16 +11,23 @@ use tracing::{Span, field};
 pub(super) struct Timer {
     pub(super) begun_micros: u64,
     pub(super) span: Span,
+    /// What the client has sent, if another call goes to the shard in its place.
+    pub(super) sent: Option<Box<Call>>,
 }
 
 impl Connection {
     /// Begins to time a command. Its span has neither keys nor values.
     pub(super) fn time(&self, call: &Call) -> Timer {
-        Timer { begun_micros: self.node.clock.micros(), span: root_span!("command", name = call.spec.name, shard = field::Empty) }
+        Timer {
+            begun_micros: self.node.clock.micros(),
+            span: root_span!("command", name = call.spec.name, shard = field::Empty),
+            sent: None,
+        }
     }
 
     /// Counts a command that is answered. `shard` is none for one of several shards, or of the connection.
     pub(super) fn record(&self, call: &Call, timer: Timer, shard: Option<ShardId>, reply: &Reply) {
+        let call = timer.sent.as_deref().unwrap_or(call);
         let micros = self.node.clock.micros().saturating_sub(timer.begun_micros);
         let error = if let Reply::Error(error) = reply { Some(error) } else { None };
         self.node.statistics.record(Finished {

@@ -30,6 +30,7 @@ impl Connection {
             pubsub::leave(&mut self.session, &self.node.in_table(self.router.table_name()));
             self.session.refuse();
             self.router = self.router.of_table(name);
+            self.follow_choices().await;
         }
         let followed = self.router.follow_table().await;
         *pipeline = Pipeline::new(self.router.routes());

@@ -1,0 +1,58 @@
+//! The node as evaluation sees it: it answers INFO and PUBSUB for scripts, and counts lookups and expired keys.
+
+use super::node::NodeView;
+use bytes::Bytes;
+use std::sync::{
+    Arc, OnceLock, Weak,
+    atomic::{AtomicU64, Ordering::Relaxed},
+};
+use strata_base::TableId;
+use strata_kv::{ErrorReply, LocalNode, Lookups, Reply, command::Call, session::Session};
+
+/// There is one in a process. The host starts before clients are served, so their side is attached later.
+#[derive(Debug, Default)]
+pub struct Local {
+    view: OnceLock<Weak<NodeView>>,
+    /// Reads that found their key.
+    pub hits: AtomicU64,
+    /// Reads that found no key.
+    pub misses: AtomicU64,
+    /// Keys that were removed since their time was over.
+    pub expired: AtomicU64,
+}
+
+impl Local {
+    /// One that lives as long as the process, so that the facts of a command stay plain data.
+    pub fn leaked() -> &'static Local {
+        Box::leak(Box::default())
+    }
+
+    /// Clients are served from now on.
+    pub fn attach(&self, view: &Arc<NodeView>) {
+        self.view.get_or_init(|| Arc::downgrade(view));
+    }
+}
+
+impl LocalNode for Local {
+    fn answer(&self, table: TableId, call: &Call) -> Reply {
+        let Some(view) = self.view.get().and_then(Weak::upgrade) else {
+            return Reply::Error(ErrorReply::fixed("LOADING the node does not serve clients yet; try again"));
+        };
+        let routes = view.host.routes.borrow().clone();
+        let named = routes.catalog().tables.iter().find(|named| named.id == table);
+        let name = named.map(|named| Bytes::from(named.name.clone())).unwrap_or_default();
+        call.answer(&mut Session::default(), &view.in_table(&name))
+    }
+
+    fn count_lookups(&self, Lookups { hits, misses }: Lookups) {
+        for (counter, more) in [(&self.hits, hits), (&self.misses, misses)] {
+            if more > 0 {
+                counter.fetch_add(more, Relaxed);
+            }
+        }
+    }
+
+    fn count_expired(&self, keys: u64) {
+        self.expired.fetch_add(keys, Relaxed);
+    }
+}
