@@ -1,9 +1,12 @@
 //! Keyspace notifications: what clients may hear of changes to keys, as `notify-keyspace-events` of Redis chooses.
 //!
-//! A view notes which keys a command wrote; what that is called follows from the command. So every command that writes has its notice, and none tells of a change that was
+//! A view notes which keys a command wrote; what that is called follows from the command, unless the command names it. So every command that writes has its notice, and none tells of a change that was
 //! undone. They are published when the entry is applied that makes the change, at most once, and never through the log.
 
-use crate::{command::Call, pubsub::Publication};
+use crate::{
+    command::{Call, set},
+    pubsub::Publication,
+};
 use bytes::Bytes;
 use std::fmt;
 
@@ -141,6 +144,11 @@ pub(crate) struct Written {
 
 /// What to tell of the keys that a call wrote, in its order.
 pub(crate) fn notices(call: &Call, written: Vec<Written>) -> Vec<Notice> {
+    notices_by(written, |key, exists| events_of(call, key, exists))
+}
+
+/// The same, where `events_of` names the events of a key, given whether the key exists now.
+pub(crate) fn notices_by(written: Vec<Written>, events_of: impl Fn(&Bytes, bool) -> Vec<Event>) -> Vec<Notice> {
     let mut keys: Vec<Written> = Vec::new();
     for one in written {
         // A key that was removed to be written anew was written once.
@@ -156,7 +164,7 @@ pub(crate) fn notices(call: &Call, written: Vec<Written>) -> Vec<Notice> {
         if exists && !existed {
             told.push(notice(("new", Class::New)));
         }
-        let events = events_of(call, &key, exists);
+        let events = events_of(&key, exists);
         let is_told_as_gone = events.contains(&GONE) || events.iter().any(|(event, _)| ["rename_from", "move_from"].contains(event));
         told.extend(events.into_iter().map(notice));
         if !exists && !is_told_as_gone {
@@ -167,8 +175,14 @@ pub(crate) fn notices(call: &Call, written: Vec<Written>) -> Vec<Notice> {
 }
 
 const GONE: (&str, Class) = ("del", Class::Generic);
+pub(crate) const EXPIRE: Event = ("expire", Class::Generic);
+pub(crate) const HDEL: Event = ("hdel", Class::Hash);
+pub(crate) const HEXPIRE: Event = ("hexpire", Class::Hash);
+pub(crate) const HPERSIST: Event = ("hpersist", Class::Hash);
+pub(crate) const HSET: Event = ("hset", Class::Hash);
 
-type Event = (&'static str, Class);
+/// The name of an event, and its class.
+pub(crate) type Event = (&'static str, Class);
 
 /// What a call did to one of its keys, as Redis calls it.
 fn events_of(call: &Call, key: &Bytes, exists: bool) -> Vec<Event> {
@@ -177,11 +191,12 @@ fn events_of(call: &Call, key: &Bytes, exists: bool) -> Vec<Event> {
     let is_at = |position: usize| arguments.get(position) == Some(key);
     let event = match call.spec.group {
         _ if !exists && (name.ends_with("store") || name == "sort" || call.spec.group == "geo" || name == "bitop") => return vec![GONE],
-        "string" | "bitmap" | "hyperloglog" => return of_string(name, exists, has),
+        "string" | "bitmap" | "hyperloglog" => return of_string(call, exists, has),
         "list" => return of_list(call, is_at),
         "set" if name == "smove" => (if is_at(1) { "srem" } else { "sadd" }, Class::Set),
         "set" => (name, Class::Set),
         "sorted-set" | "geo" => (of_sorted_set(call, has), Class::SortedSet),
+        "hash" if name == "hgetdel" => HDEL,
         "hash" => (if ["hmset", "hsetnx"].contains(&name) { "hset" } else { name }, Class::Hash),
         "stream" => match of_stream(name) {
             Some(event) => (event, Class::Stream),
@@ -200,8 +215,8 @@ fn events_of(call: &Call, key: &Bytes, exists: bool) -> Vec<Event> {
     vec![event]
 }
 
-fn of_string(name: &'static str, exists: bool, has: impl Fn(&[&str]) -> bool) -> Vec<Event> {
-    const EXPIRE: Event = ("expire", Class::Generic);
+fn of_string(call: &Call, exists: bool, has: impl Fn(&[&str]) -> bool) -> Vec<Event> {
+    let name = call.spec.name;
     let event = match name {
         _ if !exists => return vec![GONE],
         "getex" if has(&["persist"]) => return vec![("persist", Class::Generic)],
@@ -212,7 +227,7 @@ fn of_string(name: &'static str, exists: bool, has: impl Fn(&[&str]) -> bool) ->
         "pfadd" | "pfmerge" => "pfadd",
         _ => "set",
     };
-    let expires = ["setex", "psetex"].contains(&name) || (name == "set" && has(&["ex", "px", "exat", "pxat"]));
+    let expires = ["setex", "psetex"].contains(&name) || (name == "set" && set::expires(&call.arguments));
     [(event, Class::String)].into_iter().chain(expires.then_some(EXPIRE)).collect()
 }
 
@@ -268,6 +283,7 @@ fn of_stream(name: &'static str) -> Option<&'static str> {
         "xgroup|delconsumer" => "xgroup-delconsumer",
         "xgroup|destroy" => "xgroup-destroy",
         "xgroup|setid" => "xgroup-setid",
+        "xackdel" | "xdelex" => "xdel",
         "xadd" | "xdel" | "xtrim" | "xsetid" => name,
         _ => return None,
     })

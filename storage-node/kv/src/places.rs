@@ -23,6 +23,8 @@ pub enum Further {
     None,
     /// The argument at this position says how many keys follow it.
     Counted(usize),
+    /// Likewise, and each key is followed by its value.
+    CountedPairs(usize),
     /// There are none. The call is about libraries of functions, which the shard of slot 0 has.
     Libraries,
     /// They are those of the calls that it has, and what these watch: see [`crate::transaction`].
@@ -69,11 +71,8 @@ impl Further {
         let range = match self {
             Further::None | Further::Libraries => 0..0,
             Further::InCalls => return transaction::key_positions(arguments),
-            Further::Counted(at) => {
-                let count = arguments.get(at).and_then(|count| number::parse_integer(count)).and_then(|count| usize::try_from(count).ok());
-                let end = count.and_then(|count| count.checked_add(at + 1)).filter(|end| *end <= arguments.len());
-                end.map_or(0..0, |end| at + 1..end)
-            }
+            Further::Counted(at) => counted(arguments, at, 1),
+            Further::CountedPairs(at) => return counted(arguments, at, 2).step_by(2).collect(),
             Further::Streams => command::xread::key_positions(arguments),
             Further::Stored(first) => {
                 // Forwards, as the command reads them: an operand may itself be called "store".
@@ -92,6 +91,13 @@ impl Further {
     }
 }
 
+/// The arguments that the count at a position announces, `width` for each key.
+fn counted(arguments: &[Bytes], at: usize, width: usize) -> std::ops::Range<usize> {
+    let count = arguments.get(at).and_then(|count| number::parse_integer(count)).and_then(|count| usize::try_from(count).ok());
+    let end = count.and_then(|count| count.checked_mul(width)?.checked_add(at + 1)).filter(|end| *end <= arguments.len());
+    end.map_or(0..0, |end| at + 1..end)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -105,6 +111,8 @@ mod tests {
         assert_eq!(positions(Further::Counted(1), "ZUNION 2 a b WITHSCORES"), [2, 3]);
         assert_eq!(positions(Further::Counted(1), "ZUNION 3 a b"), [0; 0]);
         assert_eq!(positions(Further::Counted(1), "ZUNION x a b"), [0; 0]);
+        assert_eq!(positions(Further::CountedPairs(1), "MSETEX 2 a 1 b 2 EX 5"), [2, 4]);
+        assert_eq!(positions(Further::CountedPairs(1), "MSETEX 2 a 1 b"), [0; 0]);
         assert_eq!(positions(Further::Streams, "XREADGROUP GROUP streams c COUNT 1 STREAMS a b > 0"), [7, 8]);
         assert_eq!(positions(Further::Streams, "XREAD STREAMS a b >"), [0; 0]);
         assert_eq!(positions(Further::Stored(2), "SORT a DESC STORE b"), [4]);

@@ -30,6 +30,7 @@ mod hashes;
 mod libraries;
 mod lists;
 mod renewal;
+mod notices;
 mod runs;
 mod sets;
 mod sizes;

@@ -3,7 +3,7 @@
 //! Reading means that something of the value comes back or is copied; whether a key exists, or how long it is, is told to whoever may do anything with it. Most rows
 //! of the command table say it by their flags; here are the others.
 
-use crate::command::Call;
+use crate::command::{Call, set};
 use bytes::Bytes;
 
 /// What is done with a key.
@@ -32,6 +32,7 @@ pub(super) fn of(call: &Call) -> (Access, Access) {
         | "hdel"
         | "hmset"
         | "hset"
+        | "hsetex"
         | "hsetnx"
         | "linsert"
         | "lpush"
@@ -40,6 +41,7 @@ pub(super) fn of(call: &Call) -> (Access, Access) {
         | "lset"
         | "ltrim"
         | "mset"
+        | "msetex"
         | "msetnx"
         | "persist"
         | "pexpire"
@@ -56,10 +58,12 @@ pub(super) fn of(call: &Call) -> (Access, Access) {
         | "srem"
         | "unlink"
         | "xack"
+        | "xackdel"
         | "xadd"
         | "xautoclaim"
         | "xclaim"
         | "xdel"
+        | "xdelex"
         | "xgroup|create"
         | "xgroup|createconsumer"
         | "xgroup|delconsumer"
@@ -72,7 +76,9 @@ pub(super) fn of(call: &Call) -> (Access, Access) {
         | "zremrangebylex"
         | "zremrangebyrank"
         | "zremrangebyscore" => (WRITES, WRITES),
-        "set" if !has("get") => (WRITES, WRITES),
+        // A comparison reveals the value, guess by guess, so it counts as reading.
+        "set" if !has("get") && !set::compares(&call.arguments) => (WRITES, WRITES),
+        "delex" if call.arguments.len() == 2 => (WRITES, WRITES),
         "bitfield" if !has("set") && !has("incrby") && !writes_first(&call.arguments) => (READS, READS),
         "xreadgroup" => (READS, READS),
         "copy" | "georadius" | "georadiusbymember" | "sort" => (READS, WRITES),

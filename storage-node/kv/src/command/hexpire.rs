@@ -7,7 +7,11 @@ use super::{
     Keys, Run, Spec, Split,
     expire::{Deadline, Unit},
 };
-use crate::{ErrorReply, Failure, Members, Reply, View, number};
+use crate::{
+    ErrorReply, Failure, Members, Reply, View,
+    notifications::{HDEL, HEXPIRE},
+    number,
+};
 use bytes::Bytes;
 
 /// The row of HEXPIRE.
@@ -77,7 +81,7 @@ pub(super) fn parse_fields(words: &[Bytes], no_count: ErrorReply) -> Result<&[By
 }
 
 /// The moment that the argument says, in milliseconds since the Unix epoch.
-fn parse_time(argument: &[u8], deadline: Deadline, now_ms: u64, command: &str) -> Result<u64, ErrorReply> {
+pub(super) fn parse_time(argument: &[u8], deadline: Deadline, now_ms: u64, command: &str) -> Result<u64, ErrorReply> {
     const NEGATIVE: ErrorReply = ErrorReply::fixed("ERR invalid expire time, must be >= 0");
     let time = number::parse_integer(argument).ok_or(ErrorReply::NOT_AN_INTEGER)?;
     if time < 0 {
@@ -103,6 +107,7 @@ pub(super) fn expire_fields(arguments: &[Bytes], deadline: Deadline, view: &mut 
     }
     if replies.iter().any(|reply| *reply > 0) {
         view.put_members(key, &hash)?;
+        view.notice_as(&[if expire_ms <= view.now_ms() { HDEL } else { HEXPIRE }]);
     }
     Ok(Reply::Array(replies.into_iter().map(Reply::Integer).collect()))
 }

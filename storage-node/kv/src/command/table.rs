@@ -130,6 +130,9 @@ pub static TABLE: &[&Spec] = &[
     &super::decr::SPEC,
     &super::decrby::SPEC,
     &super::del::SPEC,
+    &super::delex::SPEC,
+    &super::delifeq::SPEC,
+    &super::digest::SPEC,
     &super::discard::SPEC,
     &super::dump::SPEC,
     &super::echo::SPEC,
@@ -171,6 +174,8 @@ pub static TABLE: &[&Spec] = &[
     &super::hexpiretime::SPEC,
     &super::hget::SPEC,
     &super::hgetall::SPEC,
+    &super::hgetdel::SPEC,
+    &super::hgetex::SPEC,
     &super::hincrby::SPEC,
     &super::hincrbyfloat::SPEC,
     &super::hkeys::SPEC,
@@ -185,6 +190,7 @@ pub static TABLE: &[&Spec] = &[
     &super::hrandfield::SPEC,
     &super::hscan::SPEC,
     &super::hset::SPEC,
+    &super::hsetex::SPEC,
     &super::hsetnx::SPEC,
     &super::hstrlen::SPEC,
     &super::httl::SPEC,
@@ -215,6 +221,7 @@ pub static TABLE: &[&Spec] = &[
     &super::monitor::SPEC,
     &super::r#move::SPEC,
     &super::mset::SPEC,
+    &super::msetex::SPEC,
     &super::msetnx::SPEC,
     &super::multi::SPEC,
     &super::object::SPEC,
@@ -291,10 +298,12 @@ pub static TABLE: &[&Spec] = &[
     &super::waitarchived::SPEC,
     &super::watch::SPEC,
     &super::xack::SPEC,
+    &super::xackdel::SPEC,
     &super::xadd::SPEC,
     &super::xautoclaim::SPEC,
     &super::xclaim::SPEC,
     &super::xdel::SPEC,
+    &super::xdelex::SPEC,
     &super::xgroup::SPEC,
     &super::xinfo::SPEC,
     &super::xlen::SPEC,
@@ -487,7 +496,7 @@ fn get_keys(arguments: &[Bytes], _: &mut Session, _: &dyn Node) -> Result<Reply,
         return Ok(Reply::Array(Vec::new()));
     }
     // Where there is no such number of keys the command would be refused.
-    if matches!(call.spec.keys.further, Further::Counted(_) | Further::Streams)
+    if matches!(call.spec.keys.further, Further::Counted(_) | Further::CountedPairs(_) | Further::Streams)
         && call.spec.keys.further.positions(&call.arguments).is_empty()
     {
         return Err(INVALID_ARGUMENTS.into());

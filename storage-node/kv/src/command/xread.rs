@@ -1,7 +1,8 @@
 //! `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key …] id [id …]`: the entries of streams that follow the given ids, or no array if there are none. `$` is the
-//! last id that a stream has.
+//! last id that a stream has, and `+` asks for its last entry.
 //!
 //! With BLOCK it waits until there are entries. The node of the client then asks again and again, so it finds out first which entry is the last one: see [`unpinned`].
+//! `+` stays as it is: it waits only while the stream is empty, and then gets the entry that is last by that time, as in Redis.
 
 use super::{
     Call, Further, Keys, Run, Spec, Split,
@@ -135,6 +136,10 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         let stream = view.load_stream(key)?;
         let after = match &id[..] {
             b"$" => stream.map_or(StreamId::ZERO, |stream| stream.stream().last),
+            b"+" => match stream {
+                Some(stream) => view.last_entry(&stream)?.previous().unwrap_or_default(),
+                None => StreamId::ZERO,
+            },
             b">" => return Err(NOT_OF_GROUP.into()),
             id => parse_id(id, 0)?,
         };

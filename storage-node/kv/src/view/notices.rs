@@ -1,0 +1,12 @@
+//! Keyspace notifications of commands whose events depend on what they found, and so do not follow from their arguments.
+
+use super::View;
+use crate::notifications::{self, Event};
+
+impl View<'_> {
+    /// Names the events of every key that the command has written. `new` and `del` are added for a key that appeared or is gone.
+    pub(crate) fn notice_as(&mut self, events: &[Event]) {
+        let notices = notifications::notices_by(std::mem::take(&mut self.written), |_, _| events.to_vec());
+        self.told.extend(notices.into_iter().flat_map(|notice| notice.publications(self.facts.notifications)));
+    }
+}
