@@ -3,7 +3,7 @@
 //! Reading means that something of the value comes back or is copied; whether a key exists, or how long it is, is told to whoever may do anything with it. Most rows
 //! of the command table say it by their flags; here are the others.
 
-use crate::command::{Call, set};
+use crate::command::Call;
 use bytes::Bytes;
 
 /// What is done with a key.
@@ -26,6 +26,8 @@ pub(super) fn of(call: &Call) -> (Access, Access) {
         | "scard" | "sismember" | "strlen" | "touch" | "type" | "watch" | "xlen" | "zcard" => (NOTHING, NOTHING),
         "append"
         | "del"
+        | "delex"
+        | "delifeq"
         | "expire"
         | "expireat"
         | "geoadd"
@@ -76,9 +78,8 @@ pub(super) fn of(call: &Call) -> (Access, Access) {
         | "zremrangebylex"
         | "zremrangebyrank"
         | "zremrangebyscore" => (WRITES, WRITES),
-        // A comparison reveals the value, guess by guess, so it counts as reading.
-        "set" if !has("get") && !set::compares(&call.arguments) => (WRITES, WRITES),
-        "delex" if call.arguments.len() == 2 => (WRITES, WRITES),
+        // As in Redis and Valkey, a comparison such as IFEQ does not count as reading.
+        "set" if !has("get") => (WRITES, WRITES),
         "bitfield" if !has("set") && !has("incrby") && !writes_first(&call.arguments) => (READS, READS),
         "xreadgroup" => (READS, READS),
         "copy" | "georadius" | "georadiusbymember" | "sort" => (READS, WRITES),
