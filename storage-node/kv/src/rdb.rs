@@ -6,7 +6,7 @@
 //! string             length bytes; 0xc0..0xc2: an integer of 1, 2 or 4 bytes; 0xc3: compressed length, length, LZF
 //! ```
 //!
-//! [`read_value`] reads every type of Redis 2.6 to 7.4 but those of modules, from any [`Source`]: a payload here, a file in bulk load. [`dump`] writes plain types, those
+//! [`read_value`] reads every type of Redis 2.6 to 8.8 that Strata has, from any [`Source`]: a payload here, a file in bulk load. [`dump`] writes plain types, those
 //! without an encoding that only newer servers know, and names the lowest version that has them: what is dumped here is read by the oldest servers that can hold it.
 //!
 //! | value | type written | version | read since |
@@ -32,8 +32,11 @@ pub(crate) use dump::{put_string, seal};
 pub use dumped::Dumped;
 pub use streams::Stream;
 
-/// The newest version of the format that is read: that of Redis 7.4.
-pub const VERSION_MAX: u16 = 12;
+/// The newest version of the format that is read: that of Redis 8.8.
+pub const VERSION_MAX: u16 = 14;
+
+/// The version of Valkey 9. Its types after [`kind::STREAM_3`] are not those of Redis.
+const VALKEY_VERSION: u16 = 80;
 
 /// What sums up files and payloads.
 pub static CHECKSUM: Crc<u64, Table<16>> = Crc::<u64, Table<16>>::new(&CRC_64_REDIS);
@@ -61,6 +64,7 @@ pub mod kind {
     pub const STREAM_2: u8 = 19;
     pub const SET_LISTPACK: u8 = 20;
     pub const STREAM_3: u8 = 21;
+    pub const VALKEY_HASH_EXPIRING: u8 = 22;
     pub const HASH_EXPIRING: u8 = 24;
     pub const HASH_EXPIRING_LISTPACK: u8 = 25;
     pub const STREAM_4: u8 = 26;

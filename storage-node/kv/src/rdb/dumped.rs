@@ -1,6 +1,6 @@
 //! What DUMP returned, here or on another server, as RESTORE reads it.
 
-use super::{CHECKSUM, Source, VERSION_MAX, Value, read_value};
+use super::{CHECKSUM, Field, Source, VALKEY_VERSION, VERSION_MAX, Value, each, kind, read_value};
 use bytes::Bytes;
 
 /// The version and the checksum at its end.
@@ -12,6 +12,7 @@ pub struct Dumped {
     rest: Bytes,
     left: u64,
     is_spent: bool,
+    is_of_valkey: bool,
 }
 
 impl Dumped {
@@ -21,13 +22,28 @@ impl Dumped {
         let (summed, sum) = payload.split_last_chunk::<8>()?;
         let version = u16::from_le_bytes(*summed.last_chunk()?);
         let is_whole = CHECKSUM.checksum(summed) == u64::from_le_bytes(*sum);
-        (version <= VERSION_MAX && is_whole).then(|| Dumped { rest: payload.slice(..length), left: memory_max as u64, is_spent: false })
+        let is_of_valkey = version == VALKEY_VERSION;
+        ((version <= VERSION_MAX || is_of_valkey) && is_whole).then(|| Dumped {
+            rest: payload.slice(..length),
+            left: memory_max as u64,
+            is_spent: false,
+            is_of_valkey,
+        })
     }
 
     /// Reads the value. What follows it is not looked at, as in Redis.
     pub fn read(&mut self) -> Result<Value, String> {
-        let kind = self.byte()?;
-        read_value(kind, self)
+        match (self.byte()?, self.is_of_valkey) {
+            (kind::VALKEY_HASH_EXPIRING, true) => each(self, Dumped::valkey_field).map(Value::Hash),
+            (other, true) if other > kind::STREAM_3 => Err(format!("this build does not know Valkey's type {other}")),
+            (kind, _) => read_value(kind, self),
+        }
+    }
+
+    /// A field with its expiry time, which is -1 if it has none.
+    fn valkey_field(&mut self) -> Result<Field, String> {
+        let (name, value, expire_ms) = (self.string()?, self.string()?, self.number()?);
+        Ok(Field { name, value, expire_ms: (expire_ms != u64::MAX).then_some(expire_ms) })
     }
 
     /// Whether all of it was read.
