@@ -12,22 +12,20 @@
 //! Rules may name commands of Redis that Strata does not have, so that the rules of a Redis server can be taken over.
 
 mod access;
+pub(crate) mod categories;
 mod file;
 mod rights;
 mod selector;
 
-use crate::{
-    ErrorReply,
-    command::{self, Call},
-    error::shown,
-    limits,
-};
+use crate::{ErrorReply, command::Call, error::shown, limits};
 use bytes::Bytes;
+pub use categories::CATEGORIES;
 pub use file::UserFile;
 pub use rights::Rights;
 use selector::Selector;
 use sha2::{Digest, Sha256};
 use std::{collections::BTreeMap, fmt, sync::Arc};
+use strata_base::FeatureLevel;
 
 /// The user of a connection that named none.
 pub const DEFAULT_USER: &[u8] = b"default";
@@ -194,11 +192,11 @@ impl User {
         Ok(())
     }
 
-    /// Whether the user may make a call.
-    pub fn check(&self, call: &Call) -> Result<(), Denial> {
+    /// Whether the user may make a call, with the categories of a feature level.
+    pub fn check(&self, call: &Call, level: FeatureLevel) -> Result<(), Denial> {
         let mut denial = None;
         for selector in &self.selectors {
-            match selector.check(call) {
+            match selector.check(call, level) {
                 Ok(()) => return Ok(()),
                 // The one that came furthest is told.
                 Err(other) => denial = denial.max(Some(other)),
@@ -416,43 +414,10 @@ fn joined(words: &[Bytes]) -> Result<Vec<Vec<u8>>, ErrorReply> {
     }
 }
 
-/// The categories of commands.
-pub const CATEGORIES: [&str; 21] = [
-    "keyspace",
-    "read",
-    "write",
-    "set",
-    "sortedset",
-    "list",
-    "hash",
-    "string",
-    "bitmap",
-    "hyperloglog",
-    "geo",
-    "stream",
-    "pubsub",
-    "admin",
-    "fast",
-    "slow",
-    "blocking",
-    "dangerous",
-    "connection",
-    "transaction",
-    "scripting",
-];
-
-/// The names of the commands of a category, those of subcommands included.
-pub fn members(category: &[u8]) -> Option<Vec<&'static str>> {
-    let category = CATEGORIES.iter().find(|known| category.eq_ignore_ascii_case(known.as_bytes()))?;
-    let is_member = |spec: &&&command::Spec| command::categories(spec).iter().any(|of| &of[1..] == *category);
-    let mut names: Vec<_> = crate::rows::rows().iter().filter(is_member).map(|spec| spec.name).collect();
-    names.sort_unstable();
-    Some(names)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::command;
 
     const DEFAULT: &str = "user default on nopass ~* &* +@all";
 
@@ -464,8 +429,8 @@ mod tests {
         let call =
             |line: &str| command::parse(line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()).expect("a call");
         let eve = users.get(b"eve").expect("she is there");
-        assert_eq!(eve.check(&call("GET key")), Ok(()));
-        assert_eq!(eve.check(&call("SET key x")), Err(Denial::Command("set")));
+        assert_eq!(eve.check(&call("GET key"), FeatureLevel::NEWEST), Ok(()));
+        assert_eq!(eve.check(&call("SET key x"), FeatureLevel::NEWEST), Err(Denial::Command("set")));
     }
 
     #[test]

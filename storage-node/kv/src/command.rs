@@ -263,7 +263,7 @@ mod zunionstore;
 pub use crate::places::{Further, Keys};
 use crate::waiting;
 pub use table::TABLE;
-pub(crate) use table::{categories, find};
+pub(crate) use table::find;
 
 /// A row of the command table.
 #[derive(Debug)]

@@ -174,7 +174,7 @@ impl Session {
 
     /// Whether the rules of the connection's user allow a call; what they do not is remembered for ACL LOG.
     fn check(&self, user: &User, call: &Call, node: &dyn Node) -> Result<(), Denial> {
-        user.check(call).inspect_err(|denial| {
+        user.check(call, node.feature_level()).inspect_err(|denial| {
             let (reason, object) = match denial {
                 Denial::Command(name) => ("command", Bytes::from_static(name.as_bytes())),
                 Denial::Key(_, key) => ("key", key.clone()),

@@ -4,6 +4,7 @@ use super::{Names, User, selector::Selector};
 use crate::command::Call;
 use bytes::Bytes;
 use std::sync::Arc;
+use strata_base::FeatureLevel;
 
 /// What the sender of a call may do.
 #[derive(Debug)]
@@ -19,13 +20,13 @@ impl Rights {
     }
 
     /// Refuses a call that the user may not make, with the reason.
-    pub(crate) fn check(&self, call: &Call) -> Result<(), String> {
-        self.user.check(call).map_err(|denial| denial.reason(&self.name))
+    pub(crate) fn check(&self, call: &Call, level: FeatureLevel) -> Result<(), String> {
+        self.user.check(call, level).map_err(|denial| denial.reason(&self.name))
     }
 
     /// Whether one set of rules allows the call, and to read every key.
-    pub(crate) fn allow_with_any_key(&self, call: &Call) -> bool {
-        self.user.selectors.iter().any(|selector| selector.reads_all_keys() && selector.check(call).is_ok())
+    pub(crate) fn allow_with_any_key(&self, call: &Call, level: FeatureLevel) -> bool {
+        self.user.selectors.iter().any(|selector| selector.reads_all_keys() && selector.check(call, level).is_ok())
     }
 
     /// The name, then a line for each set of rules. Passwords stay behind.
@@ -62,7 +63,7 @@ mod tests {
         for (line, is_allowed) in
             [("GET cart:1", true), ("GET f(x)", true), ("SET log:1 x", true), ("SET cart:1 x", false), ("GET log:1", false)]
         {
-            assert_eq!(rights.check(&command::parse(words(line)).expect("a call")).is_ok(), is_allowed, "{line}");
+            assert_eq!(rights.check(&command::parse(words(line)).expect("a call"), FeatureLevel::NEWEST).is_ok(), is_allowed, "{line}");
         }
     }
 }

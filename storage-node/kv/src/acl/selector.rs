@@ -1,12 +1,13 @@
 //! One set of rules about commands, keys and channels; a call must be allowed by all three.
 
-use super::{Denial, Names, SYNTAX, access};
+use super::{Denial, Names, SYNTAX, access, categories};
 use crate::{
     command::{self, Call, Spec},
     glob, redis_commands,
     rows::{number_of, rows},
 };
 use std::collections::{BTreeMap, BTreeSet};
+use strata_base::FeatureLevel;
 
 const UNKNOWN: &str = "Unknown command or category name in ACL";
 const OF_A_SUBCOMMAND: &str = "Allowing first-arg of a subcommand is not supported";
@@ -29,6 +30,46 @@ enum Scope<T> {
     Some(Vec<T>),
 }
 
+/// The feature levels at which the categories change.
+const LEVELS: [FeatureLevel; 2] = [FeatureLevel::FIRST, FeatureLevel::REDIS_CATEGORIES];
+
+/// The commands that rules allow.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Commands {
+    /// By the number of their row.
+    allowed: Vec<bool>,
+    /// What the first argument may be, of commands that are not allowed with any.
+    first_arguments: BTreeMap<&'static str, BTreeSet<String>>,
+}
+
+impl Commands {
+    /// Every command, or none.
+    fn all(allows: bool) -> Commands {
+        Commands { allowed: vec![allows; rows().len()], first_arguments: BTreeMap::new() }
+    }
+
+    /// Allows or forbids a command with all of its subcommands.
+    fn set(&mut self, spec: &'static Spec, allows: bool) {
+        for spec in std::iter::once(spec).chain(spec.subcommands.iter().copied()) {
+            if let Some(number) = number_of(spec) {
+                self.allowed[number] = allows;
+            }
+            self.first_arguments.remove(spec.name);
+        }
+    }
+
+    fn allow(&self, call: &Call) -> bool {
+        number_of(call.spec).is_none_or(|number| self.allowed[number])
+            || call.spec.flags.contains(&"no_auth")
+            || self.allows_first_argument(call)
+    }
+
+    fn allows_first_argument(&self, call: &Call) -> bool {
+        let (Some(allowed), Some(first)) = (self.first_arguments.get(call.spec.name), call.arguments.get(1)) else { return false };
+        allowed.iter().any(|allowed| first.eq_ignore_ascii_case(allowed.as_bytes()))
+    }
+}
+
 /// A set of rules.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Selector {
@@ -36,10 +77,8 @@ pub(super) struct Selector {
     allows_others: bool,
     /// The rules about commands since then, in their order.
     rules: Vec<String>,
-    /// By the number of their row.
-    allowed: Vec<bool>,
-    /// What the first argument may be, of commands that are not allowed with any.
-    first_arguments: BTreeMap<&'static str, BTreeSet<String>>,
+    /// What these rules allow at each of [`LEVELS`]. Both are kept, so that a higher level takes effect without reading the rules again.
+    commands: [Commands; 2],
     keys: Scope<KeyPattern>,
     channels: Scope<Vec<u8>>,
 }
@@ -49,8 +88,7 @@ impl Default for Selector {
         Selector {
             allows_others: false,
             rules: Vec::new(),
-            allowed: vec![false; rows().len()],
-            first_arguments: BTreeMap::new(),
+            commands: LEVELS.map(|_| Commands::all(false)),
             keys: Scope::Some(Vec::new()),
             channels: Scope::Some(Vec::new()),
         }
@@ -76,8 +114,7 @@ impl Selector {
     fn allow_others(&mut self, allows: bool) {
         self.allows_others = allows;
         self.rules.clear();
-        self.first_arguments.clear();
-        self.allowed.fill(allows);
+        self.commands.fill(Commands::all(allows));
     }
 
     /// Takes one more rule.
@@ -128,15 +165,15 @@ impl Selector {
     /// Allows or forbids a command, a subcommand, a category, or a command with one first argument.
     fn allow(&mut self, allows: bool, name: &str, names: Names) -> Result<(), &'static str> {
         if let Some(category) = name.strip_prefix('@') {
-            match super::members(category.as_bytes()) {
-                Some(members) => {
-                    members.into_iter().filter_map(|name| command::find(name.as_bytes())).for_each(|spec| self.set(spec, allows))
+            for (commands, level) in self.commands.iter_mut().zip(LEVELS) {
+                match categories::members(category.as_bytes(), level) {
+                    Some(members) => members.into_iter().for_each(|spec| commands.set(spec, allows)),
+                    None if names == Names::Known => return Err(UNKNOWN),
+                    None => {}
                 }
-                None if names == Names::Known => return Err(UNKNOWN),
-                None => {}
             }
         } else if let Some(spec) = command::find(name.as_bytes()) {
-            self.set(spec, allows);
+            self.commands.iter_mut().for_each(|commands| commands.set(spec, allows));
         } else if !(allows && self.allow_first_argument(name)?) && names == Names::Known && !redis_commands::is_missing(name) {
             return Err(UNKNOWN);
         }
@@ -155,27 +192,18 @@ impl Selector {
                 if argument.is_empty() {
                     return Err(SYNTAX);
                 }
-                self.first_arguments.entry(spec.name).or_default().insert(argument.to_owned());
+                for commands in &mut self.commands {
+                    commands.first_arguments.entry(spec.name).or_default().insert(argument.to_owned());
+                }
                 Ok(true)
             }
             _ => Ok(false),
         }
     }
 
-    /// Allows or forbids a command with all of its subcommands.
-    fn set(&mut self, spec: &'static Spec, allows: bool) {
-        for spec in std::iter::once(spec).chain(spec.subcommands.iter().copied()) {
-            if let Some(number) = number_of(spec) {
-                self.allowed[number] = allows;
-            }
-            self.first_arguments.remove(spec.name);
-        }
-    }
-
     /// Whether the rules allow a call.
-    pub fn check(&self, call: &Call) -> Result<(), Denial> {
-        let is_allowed = number_of(call.spec).is_none_or(|number| self.allowed[number]) || call.spec.flags.contains(&"no_auth");
-        if !is_allowed && !self.allows_first_argument(call) {
+    pub fn check(&self, call: &Call, level: FeatureLevel) -> Result<(), Denial> {
+        if !self.commands[usize::from(level >= FeatureLevel::REDIS_CATEGORIES)].allow(call) {
             return Err(Denial::Command(call.spec.name));
         }
         if let Scope::Some(patterns) = &self.keys {
@@ -209,15 +237,10 @@ impl Selector {
         patterns.iter().any(|known| known.allows.reads && known.pattern == b"*")
     }
 
-    /// Whether everything is allowed.
+    /// Whether everything is allowed, at every feature level.
     pub fn is_all(&self) -> bool {
         let has_everything = matches!((&self.keys, &self.channels), (Scope::All, Scope::All));
-        has_everything && self.allowed.iter().all(|is_allowed| *is_allowed)
-    }
-
-    fn allows_first_argument(&self, call: &Call) -> bool {
-        let (Some(allowed), Some(first)) = (self.first_arguments.get(call.spec.name), call.arguments.get(1)) else { return false };
-        allowed.iter().any(|allowed| first.eq_ignore_ascii_case(allowed.as_bytes()))
+        has_everything && self.commands.iter().all(|commands| !commands.allowed.contains(&false))
     }
 
     /// The rules about commands.

@@ -218,10 +218,11 @@ const HELP_LINES: &[&str] = &[
     "    Return the user of this connection.",
 ];
 
-fn cat(arguments: &[Bytes], _: &mut Session, _: &dyn Node) -> Result<Reply, Failure> {
+fn cat(arguments: &[Bytes], _: &mut Session, node: &dyn Node) -> Result<Reply, Failure> {
     let names = match &arguments[2..] {
         [] => acl::CATEGORIES.to_vec(),
-        [category] => acl::members(category)
+        [category] => acl::categories::members(category, node.feature_level())
+            .map(|members| members.iter().map(|spec| spec.name).collect())
             .ok_or_else(|| ErrorReply::new(format!("ERR Unknown category '{}'", shown(category, limits::SHOWN_BYTES_MAX))))?,
         _ => return Err(session::too_many_arguments(arguments).into()),
     };
@@ -281,7 +282,7 @@ fn dry_run(arguments: &[Bytes], _: &mut Session, node: &dyn Node) -> Result<Repl
     if !is_known {
         return Err(ErrorReply::new(format!("ERR Command '{}' not found", named(&call[0]))).into());
     }
-    Ok(user.check(&parse(call)?).map_or_else(|denial| Reply::bulk(denial.explain(name)), |()| Reply::OK))
+    Ok(user.check(&parse(call)?, node.feature_level()).map_or_else(|denial| Reply::bulk(denial.explain(name)), |()| Reply::OK))
 }
 
 fn generate_password(arguments: &[Bytes], _: &mut Session, node: &dyn Node) -> Result<Reply, Failure> {

@@ -5,10 +5,13 @@
 
 use super::{Further, Keys, Merge, Run, Spec, Split, lookup, parse};
 use crate::{
-    ErrorReply, Failure, Reply, glob,
+    ErrorReply, Failure, Reply,
+    acl::categories,
+    glob,
     session::{self, Node, Session},
 };
 use bytes::Bytes;
+use strata_base::FeatureLevel;
 
 /// The row of COMMAND.
 pub static SPEC: Spec = Spec {
@@ -16,7 +19,7 @@ pub static SPEC: Spec = Spec {
     arity: -1,
     flags: &["loading", "stale"],
     keys: Keys::NONE,
-    run: Run::Connection(|_, _, _| Ok(Reply::Array(TABLE.iter().map(|spec| describe(spec)).collect()))),
+    run: Run::Connection(info),
     group: "server",
     since: "2.8.13",
     summary: "Describes every command.",
@@ -370,9 +373,10 @@ pub fn find(name: &[u8]) -> Option<&'static Spec> {
     lookup(&name[..bar])?.subcommand(&name[bar + 1..])
 }
 
-fn info(arguments: &[Bytes], _: &mut Session, _: &dyn Node) -> Result<Reply, Failure> {
-    if arguments.len() == 2 {
-        return Ok(Reply::Array(TABLE.iter().map(|spec| describe(spec)).collect()));
+fn info(arguments: &[Bytes], _: &mut Session, node: &dyn Node) -> Result<Reply, Failure> {
+    let describe = |spec: &Spec| describe(spec, node.feature_level());
+    if arguments.len() <= 2 {
+        return Ok(Reply::Array(TABLE.iter().copied().map(describe).collect()));
     }
     Ok(Reply::Array(arguments[2..].iter().map(|name| find(name).map_or(Reply::NullArray, describe)).collect()))
 }
@@ -381,59 +385,18 @@ fn statuses(words: &[&'static str]) -> Vec<Reply> {
     words.iter().map(|word| Reply::Status(word)).collect()
 }
 
-fn describe(spec: &Spec) -> Reply {
+fn describe(spec: &Spec, level: FeatureLevel) -> Reply {
     let Keys { first, last, step, further } = spec.keys;
     let place = [first as i64, i64::from(last), step as i64].map(Reply::Integer);
     let moving: &[&str] = if matches!(further, Further::None | Further::Libraries) { &[] } else { &["movablekeys"] };
     let flags = Reply::Set(statuses(&[spec.flags, moving].concat()));
     let mut parts = vec![Reply::bulk(spec.name), Reply::Integer(i64::from(spec.arity)), flags];
     parts.extend(place);
-    parts.push(Reply::Set(statuses(&categories(spec))));
+    parts.push(Reply::Set(categories::of(spec, level).map(|category| Reply::Line(format!("@{category}").into())).collect()));
     parts.push(Reply::Set(tips(spec).iter().map(|tip| Reply::bulk(*tip)).collect()));
     parts.push(Reply::Set(key_specification(spec).into_iter().collect()));
-    parts.push(Reply::Set(spec.subcommands.iter().map(|spec| describe(spec)).collect()));
+    parts.push(Reply::Set(spec.subcommands.iter().map(|spec| describe(spec, level)).collect()));
     Reply::Array(parts)
-}
-
-/// The ACL categories, in Redis's order.
-pub fn categories(spec: &Spec) -> Vec<&'static str> {
-    let has = |flag: &str| spec.flags.contains(&flag);
-    let of_group = |group: &str| spec.group == group;
-    // It belongs to the types that it reads.
-    let sorts = spec.name.starts_with("sort");
-    let is_for_administrators = has("admin") || ["lastsave", "role"].contains(&spec.name);
-    [
-        (of_group("generic") && spec.subcommands.is_empty() && !is_about_connections(spec) && !sorts, "@keyspace"),
-        (of_group("server") && (has("write") || has("readonly")) && !spec.name.contains('|'), "@keyspace"),
-        (has("readonly") && !of_group("scripting"), "@read"),
-        (has("pubsub"), "@pubsub"),
-        (has("write"), "@write"),
-        (of_group("hash"), "@hash"),
-        (of_group("set") || sorts, "@set"),
-        (of_group("sorted-set") || sorts, "@sortedset"),
-        (of_group("list") || sorts, "@list"),
-        (of_group("string"), "@string"),
-        (of_group("transactions"), "@transaction"),
-        (of_group("scripting") && spec.subcommands.is_empty(), "@scripting"),
-        (of_group("bitmap"), "@bitmap"),
-        (of_group("hyperloglog"), "@hyperloglog"),
-        (of_group("geo"), "@geo"),
-        (of_group("stream") && spec.subcommands.is_empty(), "@stream"),
-        (is_for_administrators, "@admin"),
-        (has("fast"), "@fast"),
-        (!has("fast"), "@slow"),
-        (has("blocking"), "@blocking"),
-        (is_for_administrators || sorts || ["keys", "flushall", "flushdb", "info", "restore"].contains(&spec.name), "@dangerous"),
-        (is_about_connections(spec), "@connection"),
-    ]
-    .into_iter()
-    .filter_map(|(is_member, category)| is_member.then_some(category))
-    .collect()
-}
-
-fn is_about_connections(spec: &Spec) -> bool {
-    let is_named = spec.name.starts_with("command") || ["readonly", "readwrite", "wait"].contains(&spec.name);
-    spec.subcommands.is_empty() && spec.group == "connection" || is_named
 }
 
 /// How a client with several servers asks and merges; follows from how the plain port does it.
@@ -505,7 +468,7 @@ fn get_keys(arguments: &[Bytes], _: &mut Session, _: &dyn Node) -> Result<Reply,
     if keys.is_empty() { Err(NO_KEYS.into()) } else { Ok(Reply::Array(keys)) }
 }
 
-fn list(arguments: &[Bytes], _: &mut Session, _: &dyn Node) -> Result<Reply, Failure> {
+fn list(arguments: &[Bytes], _: &mut Session, node: &dyn Node) -> Result<Reply, Failure> {
     let names = |is_wanted: &dyn Fn(&Spec) -> bool| {
         let all = TABLE.iter().flat_map(|spec| std::iter::once(spec).chain(spec.subcommands));
         let wanted = all.filter(|spec| is_wanted(spec));
@@ -517,7 +480,7 @@ fn list(arguments: &[Bytes], _: &mut Session, _: &dyn Node) -> Result<Reply, Fai
     match (filter.to_ascii_uppercase().as_slice(), kind.to_ascii_uppercase().as_slice()) {
         (b"FILTERBY", b"PATTERN") => names(&|spec| glob::matches(value, spec.name.as_bytes())),
         (b"FILTERBY", b"ACLCAT") => {
-            names(&|spec| categories(spec).iter().any(|category| category.as_bytes()[1..].eq_ignore_ascii_case(value)))
+            names(&|spec| categories::of(spec, node.feature_level()).any(|category| category.as_bytes().eq_ignore_ascii_case(value)))
         }
         (b"FILTERBY", b"MODULE") => names(&|_| false),
         _ => Err(ErrorReply::SYNTAX.into()),

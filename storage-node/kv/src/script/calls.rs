@@ -100,7 +100,7 @@ impl<'a, 'view> Calls<'a, 'view> {
 
     fn check_rights(&self, call: &Call) -> Result<(), ErrorReply> {
         let Some(rights) = &self.view.rights else { return Ok(()) };
-        rights.check(call).map_err(|reason| ErrorReply::new(format!("ERR ACL failure in script: {reason}")))
+        rights.check(call, self.view.level()).map_err(|reason| ErrorReply::new(format!("ERR ACL failure in script: {reason}")))
     }
 
     /// Refuses keys that another shard may have, now or later.
