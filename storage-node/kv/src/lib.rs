@@ -68,6 +68,7 @@ mod float;
 mod geo;
 mod glob;
 mod hyperloglog;
+mod key_specs;
 pub mod limits;
 pub mod notifications;
 mod number;

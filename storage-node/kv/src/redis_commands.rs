@@ -31,7 +31,6 @@ pub const MISSING: &[(&str, &str)] = &[
     ("cluster|set-config-epoch", "the operator and the nodes keep the cluster: edit the KVCluster"),
     ("cluster|setslot", "the operator and the nodes keep the cluster: edit the KVCluster"),
     ("cluster|slaves", "use CLUSTER SHARDS"),
-    ("command|getkeysandflags", "use COMMAND GETKEYS"),
     ("failover", "shards are replicated by Raft: see the KVCluster"),
     ("lolwut", "it shows a picture of Redis's version: use INFO server"),
     ("migrate", "use DUMP and RESTORE"),

@@ -11,7 +11,7 @@ pub static SPEC: Spec = Spec {
     name: "georadius",
     arity: -6,
     flags: &["write", "denyoom"],
-    keys: Keys::ONE.and(Further::Stored(5)),
+    keys: Keys::ONE.and(Further::Stored(6)),
     run: Run::Keyed {
         evaluate: |arguments, view| search(arguments, Form::Radius { is_of_member: false, may_store: true }, view),
         split: Split::Refuse,

@@ -1,13 +1,13 @@
 //! `COMMAND …`: the command table, for clients that find the keys of a call by it.
 //!
 //! Everything shown follows from the rows: the categories and key specifications from flags, group and keys, the tips from how a call is
-//! evaluated. What a row does not say is not shown: arguments and complexity in COMMAND DOCS, and exact flags of key specifications.
+//! evaluated. What a row does not say is not shown: arguments and complexity in COMMAND DOCS.
 
-use super::{Further, Keys, Merge, Run, Spec, Split, lookup, parse};
+use super::{Call, Further, Keys, Merge, Run, Spec, Split, lookup, parse};
 use crate::{
     ErrorReply, Failure, Reply,
     acl::categories,
-    glob,
+    glob, key_specs,
     session::{self, Node, Session},
 };
 use bytes::Bytes;
@@ -23,7 +23,7 @@ pub static SPEC: Spec = Spec {
     group: "server",
     since: "2.8.13",
     summary: "Describes every command.",
-    subcommands: &[&COUNT, &DOCS, &GETKEYS, &HELP, &INFO, &LIST],
+    subcommands: &[&COUNT, &DOCS, &GETKEYS, &GETKEYSANDFLAGS, &HELP, &INFO, &LIST],
 };
 
 /// The row of COMMAND COUNT.
@@ -58,10 +58,25 @@ pub static GETKEYS: Spec = Spec {
     arity: -3,
     flags: &["loading", "stale"],
     keys: Keys::NONE,
-    run: Run::Connection(get_keys),
+    run: Run::Connection(|arguments, _, _| get_keys(arguments, |_, _, key| key)),
     group: "server",
     since: "2.8.13",
     summary: "Returns the keys in the arguments of a command.",
+    subcommands: &[],
+};
+
+/// The row of COMMAND GETKEYSANDFLAGS.
+pub static GETKEYSANDFLAGS: Spec = Spec {
+    name: "command|getkeysandflags",
+    arity: -3,
+    flags: &["loading", "stale"],
+    keys: Keys::NONE,
+    run: Run::Connection(|arguments, _, _| {
+        get_keys(arguments, |call, place, key| Reply::Array(vec![key, key_specs::flags_in(call, place)]))
+    }),
+    group: "server",
+    since: "7.0.0",
+    summary: "Returns the keys in the arguments of a command, and what it does with each.",
     subcommands: &[],
 };
 
@@ -365,6 +380,8 @@ const HELP_LINES: &[&str] = &[
     "    Return documentation details about multiple Redis commands.",
     "GETKEYS <full-command>",
     "    Return the keys from a full Redis command.",
+    "GETKEYSANDFLAGS <full-command>",
+    "    Like GETKEYS, with what the command does to each key.",
 ];
 
 /// The row of `name` or `container|name`.
@@ -394,7 +411,7 @@ fn describe(spec: &Spec, level: FeatureLevel) -> Reply {
     parts.extend(place);
     parts.push(Reply::Set(categories::of(spec, level).map(|category| Reply::Line(format!("@{category}").into())).collect()));
     parts.push(Reply::Set(tips(spec).iter().map(|tip| Reply::bulk(*tip)).collect()));
-    parts.push(Reply::Set(key_specification(spec).into_iter().collect()));
+    parts.push(Reply::Set(key_specs::of(spec)));
     parts.push(Reply::Set(spec.subcommands.iter().map(|spec| describe(spec, level)).collect()));
     Reply::Array(parts)
 }
@@ -418,19 +435,6 @@ fn map(pairs: Vec<(&'static str, Reply)>) -> Reply {
     Reply::Map(pairs.into_iter().map(|(key, value)| (Reply::bulk(key), value)).collect())
 }
 
-fn key_specification(spec: &Spec) -> Option<Reply> {
-    let Keys { first, last, step, .. } = spec.keys;
-    if first == 0 {
-        return None;
-    }
-    let flags: &[&str] = if spec.is_write() { &["RW", "ACCESS", "UPDATE"] } else { &["RO", "ACCESS"] };
-    let begin = map(vec![("type", Reply::bulk("index")), ("spec", map(vec![("index", Reply::Integer(first as i64))]))]);
-    let last = if last < 0 { i64::from(last) } else { i64::from(last) - first as i64 };
-    let range = map(vec![("lastkey", Reply::Integer(last)), ("keystep", Reply::Integer(step as i64)), ("limit", Reply::Integer(0))]);
-    let find = map(vec![("type", Reply::bulk("range")), ("spec", range)]);
-    Some(map(vec![("flags", Reply::Set(statuses(flags))), ("begin_search", begin), ("find_keys", find)]))
-}
-
 fn docs(arguments: &[Bytes], _: &mut Session, _: &dyn Node) -> Result<Reply, Failure> {
     let named: Vec<&Spec> = match &arguments[2..] {
         [] => TABLE.to_vec(),
@@ -447,7 +451,8 @@ fn document(spec: &Spec) -> (Reply, Reply) {
     (Reply::bulk(spec.name), map(pairs))
 }
 
-fn get_keys(arguments: &[Bytes], _: &mut Session, _: &dyn Node) -> Result<Reply, Failure> {
+/// The keys of the call in the arguments. `show` gets the call, the place of a key among its keys, and the key.
+fn get_keys(arguments: &[Bytes], show: fn(&Call, usize, Reply) -> Reply) -> Result<Reply, Failure> {
     const INVALID_COMMAND: ErrorReply = ErrorReply::fixed("ERR Invalid command specified");
     const NO_KEYS: ErrorReply = ErrorReply::fixed("ERR The command has no key arguments");
     const INVALID_ARITY: ErrorReply = ErrorReply::fixed("ERR Invalid number of arguments specified for command");
@@ -464,7 +469,8 @@ fn get_keys(arguments: &[Bytes], _: &mut Session, _: &dyn Node) -> Result<Reply,
     {
         return Err(INVALID_ARGUMENTS.into());
     }
-    let keys: Vec<_> = call.key_positions().map(|position| Reply::Bulk(call.arguments[position].clone())).collect();
+    let keys: Vec<_> =
+        call.key_positions().enumerate().map(|(place, at)| show(&call, place, Reply::Bulk(call.arguments[at].clone()))).collect();
     if keys.is_empty() { Err(NO_KEYS.into()) } else { Ok(Reply::Array(keys)) }
 }
 
