@@ -105,6 +105,10 @@ clients: ## redis-py, go-redis, Jedis and ioredis while leaders change; needs No
 	cargo build --locked --workspace --bins
 	STRATA_CLIENTS="$(STRATA_CACHE)/clients" cargo test --locked --workspace --test processes libraries
 
+.PHONY: peers
+peers: ## Newer commands, ACL categories and key specifications against Redis 7.2, Redis 8.8 and Valkey 9.1; needs micromamba
+	@e2e/peers/run
+
 .PHONY: stores
 stores: ## The archive's scenarios against MinIO and SeaweedFS; needs micromamba. `make stores STORES=minio ONLY=restore::`
 	@e2e/suite --deps

@@ -27,6 +27,8 @@ mod acl;
 mod functions;
 #[path = "differential/notifications.rs"]
 mod notifications;
+#[path = "differential/peers.rs"]
+mod peers;
 #[path = "differential/scripts.rs"]
 mod scripts;
 #[path = "differential/server.rs"]
@@ -75,6 +77,7 @@ const DIFFERENCES: &[Difference] = &[
         theirs: "",
         reason: "7.2 refuses a rank that has no opposite",
     },
+    Difference { request: "XREAD STREAMS X1 +", ours: "", theirs: "Invalid stream ID", reason: "7.4 takes + for the last entry" },
     Difference { request: "XREAD", ours: "Unbalanced '", theirs: "Unbalanced XREAD", reason: "7.2 names the command" },
     Difference {
         request: "XSETID",
@@ -385,6 +388,7 @@ const TABLE_DIFFERENCES: &[(&str, &str)] = &[
     ("client|no-touch", "new in 7.2"),
     ("client|setinfo", "new in 7.2"),
     ("command|getkeys", "7.2 takes a call of one word"),
+    ("command|getkeysandflags", "likewise"),
     ("debug|error", "the judge has no rows for these"),
     ("debug|object", "the judge has no rows for these"),
     ("debug|quicklist-packed-threshold", "the judge has no rows for these"),
@@ -399,6 +403,15 @@ const TABLE_DIFFERENCES: &[(&str, &str)] = &[
     ("hpexpiretime", "new in 7.4"),
     ("hpttl", "new in 7.4"),
     ("httl", "new in 7.4"),
+    ("hgetdel", "new in 8.0"),
+    ("hgetex", "new in 8.0"),
+    ("hsetex", "new in 8.0"),
+    ("xackdel", "new in 8.2"),
+    ("xdelex", "new in 8.2"),
+    ("delex", "new in 8.4"),
+    ("digest", "new in 8.4"),
+    ("msetex", "new in 8.4"),
+    ("delifeq", "new in Valkey 9.0"),
     ("eval", "it says that it may write, so that every part of us knows"),
     ("evalsha", "likewise"),
     ("fcall", "likewise"),

@@ -25,7 +25,7 @@ const DIFFERENCES: &[(&[&str], &str, &str)] = &[
 ];
 
 /// What the judge has told since it was last asked.
-fn heard(listener: &mut Connection) -> Vec<(String, String)> {
+pub fn heard(listener: &mut Connection) -> Vec<(String, String)> {
     listener.send(b"PING\r\n");
     let mut heard = Vec::new();
     loop {

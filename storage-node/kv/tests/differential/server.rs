@@ -24,8 +24,13 @@ impl Server {
     /// Starts a server without persistence, whose limits are ours.
     pub fn start(name: &str) -> Server {
         assert!(Path::new(BINARY).exists(), "{BINARY} is missing: install Debian's package redis-server (`make deps` does)");
+        Server::start_other(Path::new(BINARY), name)
+    }
+
+    /// Likewise, another build of Redis or Valkey.
+    pub fn start_other(binary: &Path, name: &str) -> Server {
         for _ in 0..5 {
-            if let Some(server) = Server::try_start(name) {
+            if let Some(server) = Server::try_start(binary, name) {
                 return server;
             }
         }
@@ -34,11 +39,11 @@ impl Server {
 
     /// `None` where the port was taken between its choice and the server's start.
     #[expect(clippy::disallowed_types, reason = "the judge is a process, which this test owns")]
-    fn try_start(name: &str) -> Option<Server> {
+    fn try_start(binary: &Path, name: &str) -> Option<Server> {
         let port = std::net::TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a free port").port();
         let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("redis-{name}-{port}"));
         fs::create_dir_all(&folder).expect("a folder in the target directory");
-        let process = std::process::Command::new(BINARY)
+        let process = std::process::Command::new(binary)
             .current_dir(&folder)
             .args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"])
             // Entries are trimmed by nodes of the judge: one is all of them.
