@@ -82,6 +82,7 @@ pub const DIFFERENT: &[(&str, &str)] = &[
     ("latency|doctor", "it lists what was slow, without advice about Redis"),
     ("latency|histogram", "of the node that is asked"),
     ("monitor", "commands that the node receives, without those that scripts call"),
+    ("msetex", "atomic, so its keys must share a slot"),
     ("object|freq", "refused, as by a Redis without an LFU policy"),
     ("object|idletime", "always 0"),
     ("object|refcount", "always 1"),

@@ -39,7 +39,7 @@ pub fn commands(table: &File, files: &[&File]) -> Result<String, String> {
     let mut out = head("Commands", "`storage-node/kv/src/command/`");
     let _written = write!(
         out,
-        "{} commands, in RESP2 and RESP3, with the replies and errors of Redis 7.2. The column *since* is the version of Redis that had the\n\
+        "{} commands, in RESP2 and RESP3, with the replies and errors of Redis 7.2, or of 8.8 if newer. The column *since* is the version of Redis that had the\n\
          command first. Any other command is refused as unknown, in the words of Redis.\n",
         listed.len()
     );

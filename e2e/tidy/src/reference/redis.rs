@@ -24,7 +24,7 @@ pub fn redis(known: &File, files: &[&File]) -> Result<String, String> {
     let mut out = head("Commands of Redis", &format!("`{}` and the command table", known.path));
     let _written = write!(
         out,
-        "All {} commands and subcommands of Redis 7.2, of which Strata has {}. [Commands](commands.md) says what they do. A missing command\n\
+        "All {} commands and subcommands: those of Redis 7.2, and some newer ones. Strata has {}. [Commands](commands.md) says what they do. A missing command\n\
          returns the error that Redis returns for an unknown one.\n\n\
          | command | in Strata | difference, or what to use instead |\n| --- | --- | --- |\n",
         states.len(),
