@@ -1,7 +1,7 @@
 //! The arguments of a function that a script calls, read as Lua's own functions read theirs.
 
-use crate::{errors::mistake, number};
-use mlua::{Error, Lua, MultiValue, Result, Value};
+use crate::{cost, errors::mistake, number};
+use mlua::{Error, Lua, LuaString, MultiValue, Result, Value};
 
 pub(crate) struct Arguments<'a> {
     pub lua: &'a Lua,
@@ -35,6 +35,8 @@ impl<'a> Arguments<'a> {
 
     /// A number, or a text that is one.
     pub fn number(&self, index: usize) -> Result<f64> {
+        let bytes = self.get(index).and_then(Value::as_string).map_or(0, |text| text.as_bytes().len());
+        cost::charge(self.lua, cost::scanned(bytes))?;
         self.get(index).and_then(to_number).ok_or_else(|| self.expected(index, "number"))
     }
 
@@ -48,9 +50,10 @@ impl<'a> Arguments<'a> {
         if matches!(self.get(index), None | Some(Value::Nil)) { Ok(other) } else { self.integer(index) }
     }
 
-    /// A text, or a number as one.
-    pub fn text(&self, index: usize) -> Result<Vec<u8>> {
-        self.get(index).and_then(to_text).ok_or_else(|| self.expected(index, "string"))
+    /// A text, or a number as one. It is not copied: the caller charges for as much as it reads.
+    pub fn text(&self, index: usize) -> Result<LuaString> {
+        let value = self.get(index).cloned().unwrap_or(Value::Nil);
+        self.lua.coerce_string(value)?.ok_or_else(|| self.expected(index, "string"))
     }
 }
 

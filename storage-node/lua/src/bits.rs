@@ -1,6 +1,6 @@
 //! The library `bit`: operations on the lower 32 bits of numbers, with signed results.
 
-use crate::arguments::Arguments;
+use crate::{arguments::Arguments, cost};
 use mlua::{Lua, MultiValue, Result, Table};
 
 /// The lower 32 bits of a number. Adding this constant moves them to the end of the fraction, rounded; so large numbers lose theirs, as they do in the original.
@@ -10,6 +10,7 @@ fn bits_of(number: f64) -> i32 {
 }
 
 fn bits(arguments: &Arguments<'_>, index: usize) -> Result<i32> {
+    cost::charge(arguments.lua, 1)?;
     arguments.number(index).map(bits_of)
 }
 

@@ -1,12 +1,19 @@
 //! Values between RESP and Lua, by the rules of Redis's scripts.
 
-use crate::{DEPTH_MAX, Value, arguments::to_number, errors::check_room, number};
+use crate::{
+    DEPTH_MAX, Value,
+    arguments::to_number,
+    cost::{self, VALUE_STEPS},
+    errors::check_room,
+    number,
+};
 use bytes::Bytes;
 use mlua::{Lua, LuaString, Result, Table, Value as LuaValue};
 
 /// What a script sees of a value. In RESP2, no value is `false`.
 pub(crate) fn to_lua(lua: &Lua, value: Value, is_resp3: bool) -> Result<LuaValue> {
-    let text = |text: &[u8]| lua.create_string(text).map(LuaValue::String);
+    cost::charge(lua, VALUE_STEPS)?;
+    let text = |text: &[u8]| cost::charge(lua, cost::copied(text.len())).and_then(|()| lua.create_string(text)).map(LuaValue::String);
     let named = |name: &str, value: LuaValue| lua.create_table_from([(name, value)]).map(LuaValue::Table);
     match value {
         Value::Nil if is_resp3 => Ok(LuaValue::Nil),
@@ -64,12 +71,13 @@ impl Names {
 }
 
 /// What a client sees of a value.
-pub(crate) fn from_lua(value: &LuaValue, is_resp3: bool, names: &Names) -> Result<Value> {
-    Reader { names, is_resp3, bytes: 0 }.value(value, 0)
+pub(crate) fn from_lua(lua: &Lua, value: &LuaValue, is_resp3: bool, names: &Names) -> Result<Value> {
+    Reader { lua, names, is_resp3, bytes: 0 }.value(value, 0)
 }
 
 /// Reads what a script returned. The fields of a table say what it stands for; without any of them it is a sequence up to its first gap.
 struct Reader<'a> {
+    lua: &'a Lua,
     names: &'a Names,
     is_resp3: bool,
     /// What was read so far takes about so many bytes.
@@ -80,7 +88,8 @@ impl Reader<'_> {
     fn take(&mut self, bytes: usize) -> Result<()> {
         const VALUE_BYTES: usize = 48;
         self.bytes += VALUE_BYTES + bytes;
-        check_room(self.bytes)
+        check_room(self.bytes)?;
+        cost::charge(self.lua, VALUE_STEPS + cost::copied(bytes))
     }
 
     fn copy(&mut self, text: &LuaString) -> Result<Bytes> {

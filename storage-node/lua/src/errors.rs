@@ -1,6 +1,6 @@
 //! Why a script ended without a value, and how errors travel through Lua.
 
-use crate::{MEMORY_BYTES_MAX, convert::to_lua, shared::Shared};
+use crate::{MEMORY_BYTES_MAX, convert::to_lua, cost, shared::Shared};
 use mlua::{Error, Lua, Value, debug::Debug};
 use std::{fmt, sync::Arc};
 
@@ -134,7 +134,9 @@ fn with_code(raised: Raised) -> String {
 pub(crate) fn describe(lua: &Lua, value: &Value, shared: &Shared) {
     let Some(mut raised) = raised(value) else { return shared.stop(Ended::Memory) };
     let place = place(lua);
-    if let (true, Some((_, source, line))) = (is_of_prelude(value), &place) {
+    // Lua's own sort compares outside any line, and its errors name none.
+    let has_line = is_of_prelude(value) && !raised.text.starts_with("attempt to compare");
+    if let (true, Some((_, source, line))) = (has_line, &place) {
         raised.text = format!("{source}:{line}: {}", raised.text);
     }
     shared.stop(Ended::Raised { text: with_code(raised), place: place.map(|(name, _, line)| (name, line)) });
@@ -167,6 +169,7 @@ pub(crate) fn caught(lua: &Lua, value: Value, is_text: bool, shared: &Shared) ->
         shared.stop(Ended::Memory);
         return Err(plain(NO_MEMORY));
     };
+    go_on_if(shared.charge(cost::ERROR_STEPS + cost::scanned(raised.text.len())))?;
     match value {
         Value::Error(_) if raised.is_reply && !is_text => to_lua(lua, crate::Value::Error(raised.text.into()), false),
         Value::Error(_) => Ok(Value::String(lua.create_string(raised.text)?)),

@@ -2,6 +2,7 @@
 
 use crate::{
     arguments::{Arguments, type_name},
+    cost::{self, VALUE_STEPS},
     errors::{check_room, mistake},
     number,
     shared::Shared,
@@ -157,8 +158,9 @@ impl Writer<'_> {
 
     fn value(&mut self, value: &Value, depth: i64) -> Result<()> {
         check_room(self.out.len())?;
+        cost::charge(self.lua, VALUE_STEPS)?;
         match value {
-            Value::String(text) => self.text(&text.as_bytes()),
+            Value::String(text) => self.text(&text.as_bytes())?,
             Value::Integer(number) => self.number(*number as f64)?,
             Value::Number(number) => self.number(*number)?,
             Value::Boolean(yes) => self.out.extend_from_slice(if *yes { b"true" } else { b"false" }),
@@ -181,7 +183,8 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn text(&mut self, text: &[u8]) {
+    fn text(&mut self, text: &[u8]) -> Result<()> {
+        cost::charge(self.lua, cost::scanned(text.len()))?;
         self.out.push(b'"');
         for byte in text {
             let escape = match byte {
@@ -192,7 +195,8 @@ impl Writer<'_> {
                 0x08 => b'b',
                 0x0c => b'f',
                 0..0x20 | 0x7f => {
-                    self.out.extend(format!("\\u{byte:04x}").into_bytes());
+                    let digit = |half: u8| b"0123456789abcdef"[usize::from(half)];
+                    self.out.extend([b'\\', b'u', b'0', b'0', digit(byte >> 4), digit(byte & 0x0f)]);
                     continue;
                 }
                 _ => {
@@ -203,6 +207,7 @@ impl Writer<'_> {
             self.out.extend([b'\\', escape]);
         }
         self.out.push(b'"');
+        Ok(())
     }
 
     fn table(&mut self, table: &Table, depth: i64) -> Result<()> {
@@ -230,7 +235,7 @@ impl Writer<'_> {
                 self.out.push(b',');
             }
             match &key {
-                Value::String(text) => self.text(&text.as_bytes()),
+                Value::String(text) => self.text(&text.as_bytes())?,
                 Value::Integer(_) | Value::Number(_) => {
                     self.out.push(b'"');
                     self.value(&key, depth)?;
@@ -249,6 +254,7 @@ impl Writer<'_> {
     fn length(&self, table: &Table) -> Result<Option<i64>> {
         let (mut last, mut count) = (0, 0);
         for pair in table.pairs::<Value, Value>() {
+            cost::charge(self.lua, VALUE_STEPS)?;
             let Value::Integer(index @ 1..) = pair?.0 else { return Ok(None) };
             (last, count) = (last.max(index), count + 1);
         }
@@ -262,7 +268,8 @@ impl Writer<'_> {
 
 fn decode(arguments: &Arguments<'_>, settings: &mut Settings) -> Result<MultiValue> {
     only(arguments)?;
-    let text = arguments.text(0)?;
+    let text = arguments.text(0)?.as_bytes();
+    cost::charge(arguments.lua, cost::scanned(text.len()))?;
     let mut reader = Reader { lua: arguments.lua, settings, text: &text, at: 0 };
     let token = reader.next();
     let value = reader.value(token, 0)?;
@@ -391,6 +398,7 @@ impl Reader<'_> {
     }
 
     fn value(&mut self, token: (usize, Token), depth: i64) -> Result<Value> {
+        cost::charge(self.lua, VALUE_STEPS)?;
         Ok(match token.1 {
             Token::Text(text) => Value::String(self.lua.create_string(text)?),
             Token::Number(number) => Value::Number(number),

@@ -11,6 +11,7 @@
 //! - A script changes nothing that a later one sees. Its globals and the libraries are behind empty tables that refuse writes; where a script finds a way around that, the
 //!   whole Lua state goes after the run.
 //! - Random numbers follow from one that the caller gives, and the only clock counts instructions. So a script that is run twice over the same data does the same.
+//! - Built-in functions whose time grows with their arguments are charged as instructions, before they begin wherever the work is known by then: see `cost.rs`.
 //! - A script ends once it has taken [`MEMORY_BYTES_MAX`] or its [`Budget`]. It cannot catch that by `pcall`: see `prelude.lua`.
 //!
 //! ```
@@ -24,14 +25,18 @@
 //! assert_eq!(run.result, Ok(Value::Bulk("hello!".into())));
 //! ```
 //!
-//! Not done, and why: a function of C cannot be interrupted, so a script is stopped only between two of them; pattern matching, whose time has no bound, is charged in advance.
+//! Not done, and why: the interpreter does not show the operands of an instruction, nor a table its empty slots. So `..`, `<` and arithmetic on long strings, `...` with many
+//! values, colliding keys, and `next` over an emptied table count as one step each. Only [`Budget::clock`] ends a script that spends its time there, within [`STEPS_BETWEEN`]
+//! instructions where the state is large. A function of C cannot be interrupted, but one call handles no more than the script's memory holds.
 //! There is no debugger; `redis.breakpoint` answers that there is none.
 
 #![expect(clippy::disallowed_macros, reason = "each thread keeps a Lua state: a script cannot tell whether its own is new")]
 
 mod arguments;
 mod bits;
+mod builtins;
 mod convert;
+mod cost;
 mod errors;
 mod json;
 mod msgpack;
@@ -109,7 +114,7 @@ pub type CpuClock = fn() -> std::time::Duration;
 /// What a run may take.
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
-    /// Instructions, to within [`STEPS_BETWEEN`].
+    /// Instructions, to within [`STEPS_BETWEEN`]. The work of built-in functions counts as instructions.
     pub steps: u64,
     /// One instruction may copy megabytes. With a clock, a run also ends when it has taken far longer than its instructions should.
     pub clock: Option<CpuClock>,

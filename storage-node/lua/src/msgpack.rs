@@ -2,6 +2,7 @@
 
 use crate::{
     arguments::Arguments,
+    cost::{self, VALUE_STEPS},
     errors::{check_room, mistake, plain},
 };
 use mlua::{Lua, MultiValue, Result, Table, Value};
@@ -18,7 +19,7 @@ pub(crate) fn library(lua: &Lua) -> Result<Table> {
     let unpack = |name: &'static str, limits: fn(&Arguments<'_>) -> Result<(i64, i64)>| {
         let unpack = move |lua: &Lua, values: MultiValue| {
             let arguments = Arguments::new(lua, &values, name);
-            let text = arguments.text(0)?;
+            let text = arguments.text(0)?.as_bytes();
             let (limit, offset) = limits(&arguments)?;
             unpack(lua, &text, limit, offset, arguments.len() > 1 || name != "unpack")
         };
@@ -39,13 +40,14 @@ fn pack(lua: &Lua, values: MultiValue) -> Result<mlua::LuaString> {
     }
     let mut out = Vec::new();
     for value in &values {
-        write(value, 0, &mut out)?;
+        write(lua, value, 0, &mut out)?;
     }
     lua.create_string(out)
 }
 
-fn write(value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<()> {
+fn write(lua: &Lua, value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<()> {
     check_room(out.len())?;
+    cost::charge(lua, VALUE_STEPS)?;
     match value {
         Value::Integer(number) => write_integer(*number, out),
         Value::Number(number) if *number == 0.0 => out.push(0),
@@ -53,13 +55,14 @@ fn write(value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<()> {
         Value::Boolean(yes) => out.push(0xc2 + u8::from(*yes)),
         Value::String(text) => {
             let text = text.as_bytes();
+            cost::charge(lua, cost::copied(text.len()))?;
             match text.len() {
                 length @ 0..32 => out.push(0xa0 | length as u8),
                 length => write_length(length, Some(0xd9), 0xda, out),
             }
             out.extend_from_slice(&text);
         }
-        Value::Table(table) if depth < DEPTH_MAX => write_table(table, depth + 1, out)?,
+        Value::Table(table) if depth < DEPTH_MAX => write_table(lua, table, depth + 1, out)?,
         _ => out.push(0xc0),
     }
     Ok(())
@@ -107,10 +110,11 @@ fn write_float(number: f64, out: &mut Vec<u8>) {
 }
 
 /// A table whose keys are 1, 2, 3 and so on is an array, an empty one too; any other is a map.
-fn write_table(table: &Table, depth: usize, out: &mut Vec<u8>) -> Result<()> {
+fn write_table(lua: &Lua, table: &Table, depth: usize, out: &mut Vec<u8>) -> Result<()> {
     let (mut count, mut last, mut is_array) = (0, 0, true);
     for pair in table.pairs::<Value, Value>() {
         let (key, _) = pair?;
+        cost::charge(lua, VALUE_STEPS)?;
         count += 1;
         match key {
             Value::Integer(index @ 1..) => last = last.max(index),
@@ -122,7 +126,7 @@ fn write_table(table: &Table, depth: usize, out: &mut Vec<u8>) -> Result<()> {
             0..16 => out.push(0x90 | count as u8),
             _ => write_length(count, None, 0xdc, out),
         }
-        return (1..=count).try_for_each(|index| write(&table.raw_get(index)?, depth, out));
+        return (1..=count).try_for_each(|index| write(lua, &table.raw_get(index)?, depth, out));
     }
     match count {
         0..16 => out.push(0x80 | count as u8),
@@ -130,8 +134,8 @@ fn write_table(table: &Table, depth: usize, out: &mut Vec<u8>) -> Result<()> {
     }
     for pair in table.pairs::<Value, Value>() {
         let (key, value) = pair?;
-        write(&key, depth, out)?;
-        write(&value, depth, out)?;
+        write(lua, &key, depth, out)?;
+        write(lua, &value, depth, out)?;
     }
     Ok(())
 }
@@ -166,6 +170,7 @@ impl<'a> Reader<'a> {
     fn take(&mut self, count: usize) -> Result<&'a [u8]> {
         let Some((taken, rest)) = self.rest.split_at_checked(count) else { return Err(mistake(self.lua, "Missing bytes in input.")) };
         self.rest = rest;
+        cost::charge(self.lua, cost::copied(count))?;
         Ok(taken)
     }
 
@@ -178,6 +183,7 @@ impl<'a> Reader<'a> {
     }
 
     fn value(&mut self, depth: usize) -> Result<Value> {
+        cost::charge(self.lua, VALUE_STEPS)?;
         let mark = self.take(1)?[0];
         Ok(match mark {
             0..0x80 => Value::Integer(i64::from(mark)),

@@ -5,6 +5,7 @@
 
 use crate::{
     arguments::Arguments,
+    cost::{self, VALUE_STEPS},
     errors::{check_room, mistake},
     number,
 };
@@ -62,8 +63,10 @@ struct Format<'a> {
 }
 
 impl<'a> Format<'a> {
-    fn new(lua: &'a Lua, text: &'a [u8]) -> Format<'a> {
-        Format { lua, rest: text, is_big_endian: false, alignment_max: 1 }
+    /// Charges for the whole format; the strings that it names are charged as they come.
+    fn new(lua: &'a Lua, text: &'a [u8]) -> Result<Format<'a>> {
+        cost::charge(lua, VALUE_STEPS * text.len() as u64)?;
+        Ok(Format { lua, rest: text, is_big_endian: false, alignment_max: 1 })
     }
 
     /// A number that follows a letter.
@@ -144,13 +147,13 @@ fn pack(lua: &Lua, mut values: MultiValue) -> Result<mlua::LuaString> {
     // What is missing is called nil here.
     values.push_back(Value::Nil);
     let arguments = Arguments::new(lua, &values, "pack");
-    let text = arguments.text(0)?;
-    let mut format = Format::new(lua, &text);
+    let text = arguments.text(0)?.as_bytes();
+    let mut format = Format::new(lua, &text)?;
     let (mut out, mut next) = (Vec::new(), 1);
     while let Some(part) = format.next()? {
         out.resize(out.len() + format.padding(part, out.len()), 0);
         check_room(out.len())?;
-        let index = next;
+        let (index, written) = (next, out.len());
         next += usize::from(part != Part::Unused);
         match part {
             Part::Unused => out.push(0),
@@ -164,16 +167,17 @@ fn pack(lua: &Lua, mut values: MultiValue) -> Result<mlua::LuaString> {
                 out.extend(little);
             }
             Part::Text { bytes } => {
-                let text = arguments.text(index)?;
+                let text = arguments.text(index)?.as_bytes();
                 let bytes = if bytes == 0 { text.len() } else { bytes };
                 out.extend_from_slice(text.get(..bytes).ok_or_else(|| arguments.bad(index + 1, "string too short"))?);
             }
             Part::Terminated => {
-                out.extend(arguments.text(index)?);
+                out.extend_from_slice(&arguments.text(index)?.as_bytes());
                 out.push(0);
             }
             Part::Unknown(letter) => return Err(unknown(&arguments, letter)),
         }
+        cost::charge(lua, cost::copied(out.len() - written))?;
     }
     lua.create_string(out)
 }
@@ -184,11 +188,11 @@ fn unknown(arguments: &Arguments<'_>, letter: u8) -> mlua::Error {
 
 fn unpack(lua: &Lua, values: MultiValue) -> Result<MultiValue> {
     let arguments = Arguments::new(lua, &values, "unpack");
-    let (text, data) = (arguments.text(0)?, arguments.text(1)?);
+    let (text, data) = (arguments.text(0)?.as_bytes(), arguments.text(1)?.as_bytes());
     let Some(mut at) = usize::try_from(arguments.integer_or(2, 1)? - 1).ok() else {
         return Err(arguments.bad(2, "offset must be 1 or greater"));
     };
-    let mut format = Format::new(lua, &text);
+    let mut format = Format::new(lua, &text)?;
     let mut found: Vec<Value> = Vec::new();
     while let Some(part) = format.next()? {
         at += format.padding(part, at);
@@ -201,6 +205,7 @@ fn unpack(lua: &Lua, values: MultiValue) -> Result<MultiValue> {
         };
         let taken = at.checked_add(bytes).and_then(|end| data.get(at..end)).ok_or_else(|| arguments.bad(1, "data string too short"))?;
         at += bytes;
+        cost::charge(lua, cost::copied(bytes))?;
         match part {
             Part::Unused => {}
             Part::Integer { is_signed, .. } => found.push(Value::Number(take_integer(taken, is_signed, format.is_big_endian))),
@@ -208,7 +213,9 @@ fn unpack(lua: &Lua, values: MultiValue) -> Result<MultiValue> {
             Part::Text { .. } => found.push(Value::String(lua.create_string(taken)?)),
             Part::Terminated => {
                 let rest = &data[at..];
-                let end = rest.iter().position(|byte| *byte == 0).ok_or_else(|| mistake(lua, "unfinished string in data"))?;
+                let end = rest.iter().position(|byte| *byte == 0);
+                cost::charge(lua, cost::scanned(end.unwrap_or(rest.len())))?;
+                let end = end.ok_or_else(|| mistake(lua, "unfinished string in data"))?;
                 found.push(Value::String(lua.create_string(&rest[..end])?));
                 at += end + 1;
             }
@@ -244,8 +251,8 @@ fn take_float(bytes: &[u8], is_big_endian: bool) -> f64 {
 
 fn size(lua: &Lua, values: MultiValue) -> Result<i64> {
     let arguments = Arguments::new(lua, &values, "size");
-    let text = arguments.text(0)?;
-    let mut format = Format::new(lua, &text);
+    let text = arguments.text(0)?.as_bytes();
+    let mut format = Format::new(lua, &text)?;
     let mut at = 0;
     while let Some(part) = format.next()? {
         match part {

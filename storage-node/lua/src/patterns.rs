@@ -5,6 +5,7 @@
 
 use crate::{
     arguments::to_number,
+    cost,
     errors::{go_on_if, plain},
     shared::Shared,
 };
@@ -14,7 +15,7 @@ use std::ops::{ControlFlow, Range};
 /// Matching takes stack for each item of a pattern, here and in Lua.
 const PATTERN_BYTES_MAX: usize = 8_192;
 
-/// Charges the script for a search. The arguments: subject, pattern, where it begins, how many matches are wanted, and whether `^` is an anchor.
+/// Charges the script for a search. The arguments: subject, pattern, where it begins, how many matches are wanted, whether `^` is an anchor, and the replacement of `gsub`.
 pub(crate) fn rehearse(lua: &Lua, values: MultiValue, shared: &Shared) -> Result<Value> {
     let Some((subject, pattern, start)) = operands(lua, &values)? else { return Ok(Value::Nil) };
     let (subject, pattern) = (subject.as_bytes(), pattern.as_bytes());
@@ -26,10 +27,21 @@ pub(crate) fn rehearse(lua: &Lua, values: MultiValue, shared: &Shared) -> Result
         values.get(3).and_then(to_number).map_or(usize::MAX, |limit| (crate::number::to_integer(limit) as i32).max(0) as usize);
     let pattern = pattern.split(|byte| *byte == 0).next().unwrap_or_default();
     let anchored = pattern.strip_prefix(b"^").filter(|_| values.get(4) == Some(&Value::Boolean(true)));
-    let mut search = Search { subject: &subject, captures: Vec::new(), steps: 0, steps_max: shared.steps_left() };
+    let mut search =
+        Search { subject: &subject, captures: Vec::new(), replacement_bytes: 0, copies: 0, steps: 0, steps_max: shared.steps_left() };
+    search.steps = cost::scanned(pattern.len());
+    if let Some(replacement) = values.get(5) {
+        // The subject is copied whatever matches, and a replacement is read anew for each match.
+        search.steps += cost::copied(subject.len());
+        if let Value::String(text) = replacement {
+            let text = text.as_bytes();
+            search.steps += cost::scanned(text.len());
+            (search.replacement_bytes, search.copies) = (text.len(), text.iter().filter(|byte| **byte == b'%').count() as u64);
+        }
+    }
     // How it ended does not matter, only what it took.
     let _ = match anchored {
-        Some(pattern) => search.end_of_match(start, pattern).map_continue(drop),
+        Some(pattern) => search.replaced_match(start, pattern).map_continue(drop),
         None => search.find(start, pattern, matches_max),
     };
     go_on_if(shared.charge(search.steps))
@@ -73,6 +85,9 @@ enum Capture {
 struct Search<'a> {
     subject: &'a [u8],
     captures: Vec<Capture>,
+    replacement_bytes: usize,
+    /// The maximum number of captures that the replacement names.
+    copies: u64,
     steps: u64,
     steps_max: u64,
 }
@@ -85,11 +100,20 @@ impl Search<'_> {
 
     fn find(&mut self, mut at: usize, pattern: &[u8], mut matches_left: usize) -> Step<()> {
         while at <= self.subject.len() && matches_left > 0 {
-            let end = self.end_of_match(at, pattern)?;
+            let end = self.replaced_match(at, pattern)?;
             matches_left -= usize::from(end.is_some());
             at = end.unwrap_or_default().max(at + 1);
         }
         Step::Continue(())
+    }
+
+    /// Tries a match at `at`, and charges for replacing it. Each `%0` of a replacement copies all of the match.
+    fn replaced_match(&mut self, at: usize, pattern: &[u8]) -> Step<Option<usize>> {
+        let end = self.end_of_match(at, pattern)?;
+        if let Some(end) = end {
+            self.charge((cost::scanned(self.replacement_bytes) + self.copies * cost::copied(end - at)) as usize)?;
+        }
+        Step::Continue(end)
     }
 
     /// Where a match ends that begins at `at`. Leaves the captures as it found them.
@@ -262,7 +286,14 @@ mod tests {
             let pattern: String = (0..4).map(|place| ITEMS[number / ITEMS.len().pow(place) % ITEMS.len()]).collect();
             let subject = ["aa1-]a", "(a(1))a", "", "11 aa", "a"][number % 5];
             let (true, end): (bool, Option<usize>) = find.call((subject, &*pattern)).expect("errors are caught") else { continue };
-            let mut search = Search { subject: subject.as_bytes(), captures: Vec::new(), steps: 0, steps_max: u64::MAX };
+            let mut search = Search {
+                subject: subject.as_bytes(),
+                captures: Vec::new(),
+                replacement_bytes: 0,
+                copies: 0,
+                steps: 0,
+                steps_max: u64::MAX,
+            };
             assert_eq!(search.end_of_match(0, pattern.as_bytes()), Step::Continue(end), "{pattern:?} in {subject:?}");
             matched += usize::from(end.is_some());
         }

@@ -40,6 +40,7 @@ end
 -- Compiled code is not checked by Lua, so only text is loaded.
 function shown.loadstring(text, name)
   if kind(text) == 'string' and byte(text) == 27 then return nil, 'attempt to load a binary chunk' end
+  host.charge_code(text)
   return create_loaded(text, name)
 end
 
@@ -54,7 +55,7 @@ function shown.load(read, name)
 end
 
 -- A search is paid for before it begins: see patterns.rs.
-local rehearse, find, gmatch, gsub, match, rep = host.rehearse, string.find, string.gmatch, string.gsub, string.match, string.rep
+local rehearse, find, gmatch, gsub, match = host.rehearse, string.find, string.gmatch, string.gsub, string.match
 
 function string.find(...)
   local text, pattern, start, is_plain = ...
@@ -69,8 +70,8 @@ function string.match(...)
 end
 
 function string.gsub(...)
-  local text, pattern, _, limit = ...
-  rehearse(text, pattern, 1, limit, true)
+  local text, pattern, replacement, limit = ...
+  rehearse(text, pattern, 1, limit, true, replacement)
   return gsub(...)
 end
 
@@ -81,10 +82,61 @@ function string.gmatch(...)
 end
 string.gfind = string.gmatch
 
--- To repeat nothing takes no memory, and so nothing else would end it.
-function string.rep(...)
-  if ... == '' then return '' end
-  return rep(...)
+local charge, is_native, longest, raise = host.charge, host.is_native, host.longest, error
+
+-- Refuses an argument in Lua's words, at the line of the script.
+local function expect(name, position, wanted, value)
+  if kind(value) == wanted then return end
+  raise('bad argument #' .. position .. " to '" .. name .. "' (" .. wanted .. ' expected, got ' .. kind(value) .. ')', 3)
+end
+
+-- Instructions are counted only in functions of Lua. So a function of C that calls back is given one of those, and can be stopped at each call.
+local function counted(callback)
+  if not is_native(callback) then return callback end
+  return function(first, second) return (callback(first, second)) end
+end
+
+for _, name in ipairs { 'foreach', 'foreachi' } do
+  local foreach = table[name]
+  table[name] = function(list, visit)
+    expect(name, 1, 'table', list)
+    expect(name, 2, 'function', visit)
+    return foreach(list, counted(visit))
+  end
+end
+
+-- Comparing strings of up to so many bytes takes no longer than the instructions around it.
+local SHORT_BYTES = 256
+local sort = table.sort
+
+local function is_less(first, second) return first < second end
+
+local function charging(order)
+  return function(first, second)
+    if kind(first) == 'string' and kind(second) == 'string' then charge((#first < #second and #first or #second) / 64) end
+    return (order(first, second))
+  end
+end
+
+function table.sort(list, order)
+  expect('sort', 1, 'table', list)
+  if order == nil then order = is_less end
+  expect('sort', 2, 'function', order)
+  sort(list, longest(list) > SHORT_BYTES and charging(order) or counted(order))
+end
+
+-- Lua refuses more than UNPACKED_MAX results before it copies any, and FEW are paid for by the instructions here.
+local UNPACKED_MAX, FEW = 8000, 32
+local unpack, number = unpack, tonumber
+
+function shown.unpack(list, first, last)
+  if kind(list) ~= 'table' then expect('unpack', 1, 'table', list) end
+  local count = #list
+  if first or last then count = (last and number(last) or count) - (first and number(first) or 1) end
+  -- Lua cuts the bounds down to C's int, so a count out of range may still give many results.
+  if not (count >= -UNPACKED_MAX and count <= UNPACKED_MAX) then count = UNPACKED_MAX end
+  if count > FEW then charge(count / 2) end
+  return unpack(list, first, last)
 end
 
 -- The host decides when garbage is collected.
@@ -94,7 +146,7 @@ end
 
 for _, name in ipairs {
   'assert', 'error', 'gcinfo', 'getmetatable', 'ipairs', 'next', 'pairs', 'rawequal', 'rawget', 'rawset', 'select', 'setmetatable', 'tonumber',
-  'tostring', 'type', 'unpack', '_VERSION',
+  'tostring', 'type', '_VERSION',
 } do
   shown[name] = _G[name]
 end

@@ -3,6 +3,7 @@
 use crate::{
     Function, MALFORMED_NAME,
     arguments::{Arguments, to_text},
+    cost,
     errors::{mistake, plain, reply},
     is_name, sha1_hex,
     shared::Shared,
@@ -14,6 +15,9 @@ use std::rc::Rc;
 /// What we say we are: see `kv::session::REDIS_VERSION`.
 const VERSION: &str = "7.2.0";
 const VERSION_NUMBER: u32 = 0x0007_0200;
+
+/// The steps of a digest, beside those for its input.
+const DIGEST_STEPS: u64 = 100;
 
 const LEVELS: [(&str, i64); 4] = [("LOG_DEBUG", 0), ("LOG_VERBOSE", 1), ("LOG_NOTICE", 2), ("LOG_WARNING", 3)];
 /// What could be replicated of a script, if it were replicated by its commands.
@@ -41,9 +45,11 @@ pub(crate) fn library(lua: &Lua, shared: &Rc<Shared>) -> Result<Table> {
     Ok(library)
 }
 
-fn sha1(_: &Lua, values: MultiValue) -> Result<String> {
+fn sha1(lua: &Lua, values: MultiValue) -> Result<String> {
     let [value] = values.iter().collect::<Vec<_>>()[..] else { return Err(plain("wrong number of arguments")) };
-    Ok(sha1_hex(&to_text(value).unwrap_or_default()))
+    let text = to_text(value).unwrap_or_default();
+    cost::charge(lua, DIGEST_STEPS + cost::scanned(text.len()))?;
+    Ok(sha1_hex(&text))
 }
 
 /// A table that stands for an error or a status. An error has a code, which is its first word if there are more.
@@ -52,6 +58,7 @@ fn line_reply(lua: &Lua, values: &MultiValue, field: &str) -> Result<Table> {
         return lua.create_table_from([("err", "ERR wrong number or type of arguments")]);
     };
     let text = text.as_bytes();
+    cost::charge(lua, cost::scanned(text.len()))?;
     let mut line = text.to_vec();
     if field == "err" {
         line = text.strip_prefix(b"-").unwrap_or(&text).to_vec();

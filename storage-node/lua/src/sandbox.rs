@@ -2,9 +2,10 @@
 
 use crate::{
     Abandon, Asked, Budget, Caller, Ended, Entry, Function, MEMORY_BYTES_MAX, Run, STACK_BYTES, Script, Value,
-    arguments::to_text,
-    bits,
+    arguments::{to_number, to_text},
+    bits, builtins,
     convert::{self, Names},
+    cost::{self, VALUE_STEPS},
     errors::{self, PRELUDE, plain, reply},
     json, msgpack, number, packing, patterns, random, redis,
     shared::{STEPS_BETWEEN, Shared},
@@ -70,6 +71,10 @@ impl State {
     fn new() -> Result<State> {
         let lua = Lua::new_with(StdLib::TABLE | StdLib::STRING | StdLib::MATH, LuaOptions::new().catch_rust_panics(false))?;
         let shared = Rc::new(Shared::default());
+        // The prelude calls functions that charge.
+        shared.begin(Budget::of_steps(u64::MAX), 0);
+        lua.set_app_data(shared.clone());
+        builtins::meter(&lua)?;
         let (host, shown, fronts) = (lua.create_table()?, lua.create_table()?, lua.create_table()?);
         let redis = redis::library(&lua, &shared)?;
         let libraries = lua.create_table_from([
@@ -91,7 +96,9 @@ impl State {
         let (globals, call): (Table, LuaFunction) = prelude.call((host, shown.clone(), fronts.clone()))?;
         lua.set_globals(globals)?;
         let counting = shared.clone();
-        let count = move |_: &Lua, _: &Debug<'_>| if counting.step() { Ok(VmState::Continue) } else { Err(plain("the script was ended")) };
+        let count = move |lua: &Lua, _: &Debug<'_>| {
+            if counting.step(lua.used_memory()) { Ok(VmState::Continue) } else { Err(plain("the script was ended")) }
+        };
         lua.set_global_hook(HookTriggers::new().every_nth_instruction(STEPS_BETWEEN), count)?;
         let names = Names::new(&lua)?;
         Ok(State { lua, shared, shown, redis, fronts, call, names, scripts: Chunks::new(), libraries: Chunks::new() })
@@ -116,7 +123,7 @@ impl State {
     }
 
     pub fn check(&mut self, code: &[u8]) -> std::result::Result<(), Ended> {
-        self.begin(Budget::of_steps(0), 0);
+        self.begin(Budget::of_steps(u64::MAX), 0);
         self.compile(code, false).map(drop)
     }
 
@@ -130,6 +137,10 @@ impl State {
         let (chunks, name) = if is_library { (&mut self.libraries, "@user_function") } else { (&mut self.scripts, "@user_script") };
         if let Some(chunk) = chunks.get(code) {
             return Ok(chunk.clone());
+        }
+        // Shorter code is free: whether it is compiled depends on what this thread ran before.
+        if code.len() > CHUNK_BYTES_MAX && !self.shared.charge(cost::compiled(code)) {
+            return Err(Ended::Steps);
         }
         let chunk = self.lua.load(code).set_name(name).set_mode(ChunkMode::Text).into_function().map_err(|error| match error {
             mlua::Error::SyntaxError { message, .. } => Ended::Malformed(message),
@@ -194,7 +205,7 @@ impl State {
             None => self.call.call(function)?,
         };
         if is_done {
-            return convert::from_lua(&value, self.shared.is_resp3.get(), &self.names).map(Ok);
+            return convert::from_lua(&self.lua, &value, self.shared.is_resp3.get(), &self.names).map(Ok);
         }
         // Without memory nothing was described.
         Ok(Err(self.shared.stopped().unwrap_or(Ended::Memory)))
@@ -226,6 +237,7 @@ impl State {
             let register = scope.create_function(|_, values: MultiValue| {
                 let function = crate::redis::registration(&values)?;
                 let mut registered = registered.borrow_mut();
+                cost::charge(&lua, registered.len() as u64 + cost::scanned(function.0.name.len()))?;
                 if registered.iter().any(|(other, _): &(Function, LuaFunction)| other.name == function.0.name) {
                     return Err(reply("ERR Function already exists in the library"));
                 }
@@ -247,15 +259,21 @@ type HostFunction = fn(&Lua, MultiValue, &Shared) -> Result<LuaValue>;
 const HOST: &[(&str, HostFunction)] = &[
     ("caught", |lua, values, shared| errors::caught(lua, first(values), false, shared)),
     ("caught_text", |lua, values, shared| errors::caught(lua, first(values), true, shared)),
+    ("charge", |_, values, shared| errors::go_on_if(shared.charge(to_number(&first(values)).unwrap_or_default() as u64))),
+    ("charge_code", |_, values, shared| {
+        errors::go_on_if(shared.charge(first(values).as_string().map_or(0, |code| cost::compiled(&code.as_bytes()))))
+    }),
     ("check", |_, values, shared| errors::check(&first(values), shared)),
     ("describe", |lua, values, shared| {
         errors::describe(lua, &first(values), shared);
         Ok(LuaValue::Nil)
     }),
+    ("is_native", |_, values, _| Ok(LuaValue::Boolean(first(values).as_function().is_some_and(|function| function.info().what == "C")))),
+    ("longest", |lua, values, _| builtins::longest(lua, &first(values))),
     ("random", |lua, values, shared| random::random(lua, values, shared).map(LuaValue::Number)),
     ("rehearse", patterns::rehearse),
     ("rehearse_plain", patterns::rehearse_plain),
-    ("step", |_, _, shared| errors::go_on_if(shared.step())),
+    ("step", |lua, _, shared| errors::go_on_if(shared.step(lua.used_memory()))),
     ("seed_random", |lua, values, shared| random::seed(lua, values, shared).map(|()| LuaValue::Nil)),
 ];
 
@@ -274,7 +292,9 @@ fn ask(values: &MultiValue, asked: Asked, shared: &Shared, call: &mut Caller<'_>
         return Ok(Err("ERR Please specify at least one argument for this redis lib call"));
     }
     let text_bytes = |value: &LuaValue| if let LuaValue::String(text) = value { text.as_bytes().len() } else { 0 };
-    errors::check_room(values.iter().map(text_bytes).sum())?;
+    let bytes = values.iter().map(text_bytes).sum();
+    errors::check_room(bytes)?;
+    errors::go_on_if(shared.charge(VALUE_STEPS * values.len() as u64 + cost::copied(bytes)))?;
     let Some(arguments) = values.iter().map(text).collect() else {
         return Ok(Err("ERR Lua redis lib command arguments must be strings or integers"));
     };

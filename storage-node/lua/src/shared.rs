@@ -7,7 +7,16 @@ use std::{
 };
 
 /// Instructions are counted so many at a time.
-pub const STEPS_BETWEEN: u32 = 1_000;
+pub const STEPS_BETWEEN: u32 = 100;
+
+/// The clock takes a system call, so it is read once in so many steps while instructions are cheap.
+const STEPS_BETWEEN_READINGS: u64 = 1_000;
+
+/// One instruction may pass over all of the state. Above this size, in bytes, the clock is read whenever instructions are counted.
+const LARGE_STATE_BYTES: usize = 4 << 20;
+
+/// The same for a brief run, which has only milliseconds.
+const BRIEF_LARGE_STATE_BYTES: usize = 256 << 10;
 
 /// The CPU time that a run may take for each instruction of its budget: several times what a plain one takes.
 const NANOS_PER_STEP: u64 = 10;
@@ -21,6 +30,9 @@ pub(crate) struct Shared {
     pub steps: Cell<u64>,
     steps_max: Cell<u64>,
     deadline: Cell<Option<(CpuClock, Duration)>>,
+    /// The number of steps at which the clock is read next.
+    next_reading: Cell<u64>,
+    large_state_bytes: Cell<usize>,
     stopped: RefCell<Option<Ended>>,
     /// Whether the script chose RESP3.
     pub is_resp3: Cell<bool>,
@@ -36,15 +48,28 @@ impl Shared {
         self.steps_max.set(budget.steps);
         let time = TIME_FOR_CALLS + Duration::from_nanos(budget.steps.saturating_mul(NANOS_PER_STEP));
         self.deadline.set(budget.clock.map(|clock| (clock, clock() + time)));
+        self.next_reading.set(STEPS_BETWEEN_READINGS);
+        self.large_state_bytes.set(if budget.is_brief { BRIEF_LARGE_STATE_BYTES } else { LARGE_STATE_BYTES });
         self.is_resp3.set(false);
         self.random.set(crate::random::seeded(seed));
         self.json.set(json::Settings::default());
     }
 
-    /// Another [`STEPS_BETWEEN`] instructions were taken; whether the script may go on.
-    pub fn step(&self) -> bool {
-        let is_late = self.deadline.get().is_some_and(|(clock, deadline)| clock() > deadline);
-        self.charge(u64::from(STEPS_BETWEEN) + if is_late { self.steps_left() } else { 0 })
+    /// Another [`STEPS_BETWEEN`] instructions were taken in a state of this size; whether the script may go on.
+    pub fn step(&self, state_bytes: usize) -> bool {
+        if state_bytes > self.large_state_bytes.get() {
+            self.next_reading.set(0);
+        }
+        self.charge(u64::from(STEPS_BETWEEN))
+    }
+
+    /// Whether the time is up, if the clock is due to be read.
+    fn is_late(&self) -> bool {
+        if self.steps.get() < self.next_reading.get() {
+            return false;
+        }
+        self.next_reading.set(self.steps.get().saturating_add(STEPS_BETWEEN_READINGS));
+        self.deadline.get().is_some_and(|(clock, deadline)| clock() > deadline)
     }
 
     pub fn steps_left(&self) -> u64 {
@@ -53,7 +78,12 @@ impl Shared {
 
     /// Counts work as so many instructions; whether the script may go on.
     pub fn charge(&self, steps: u64) -> bool {
-        self.steps.set(self.steps.get() + steps);
+        // Work that the budget cannot pay for is not done, so it counts only as far as it ends the run.
+        let spent = self.steps_max.get().saturating_add(1);
+        self.steps.set(self.steps.get().saturating_add(steps).min(spent));
+        if self.is_late() {
+            self.steps.set(spent);
+        }
         let may_go_on = self.steps.get() <= self.steps_max.get();
         if !may_go_on {
             self.stop(Ended::Steps);

@@ -73,7 +73,7 @@ fn a_script_that_takes_all_memory_is_ended_and_cannot_catch_it() {
         "local s, t = ('x'):rep(1e6), {} for i = 1, 1000 do t[i] = s end pcall(redis.call, unpack(t)) return 1",
         "local t = {} for i = 1, 60 do t = { t, t, t, t, t, t, t, t } end return t",
     ] {
-        assert_eq!(result_of(code), Err(Ended::Memory), "{code}");
+        assert_eq!(result_within(Budget::of_steps(10 * STEPS_MAX), code), Err(Ended::Memory), "{code}");
     }
     assert_eq!(result_of("return 'next'"), text("next"));
 }
@@ -218,6 +218,142 @@ fn recursion_ends_before_the_stack_does() {
         "return (('x'):rep(1e6)):gsub(('x?'):rep(4096), '')",
     ] {
         let _ = result_of(code);
+    }
+    assert_eq!(result_of("return 'next'"), text("next"));
+}
+
+/// Each of these takes a few thousand instructions, and far more work than the budget inside one built-in function.
+#[test]
+fn work_inside_built_in_functions_is_charged() {
+    const SETUP: &str = "local s, digits = ('x'):rep(1e5), ('1'):rep(1e5)
+        local t = { s:byte(1, 4000) }
+        local json, packed = cjson.encode(s), cmsgpack.pack(t)";
+    let budget = Budget::of_steps(300_000);
+    assert_eq!(result_within(budget, &format!("{SETUP} for i = 1, 500 do end")), Ok(Value::Nil));
+    for work in [
+        "table.sort(t)",
+        "table.sort(t, redis.debug)",
+        "table.sort({ s, digits, s, digits })",
+        "table.insert(t, 1, 0)",
+        "table.insert({}, -1e5, 0)",
+        "table.remove(t, 1)",
+        "table.concat(t)",
+        "table.concat({ s, s })",
+        "table.maxn(t)",
+        "table.foreach(t, redis.debug)",
+        "table.foreachi(t, redis.debug)",
+        "unpack(t)",
+        "unpack({}, 2^32 + 1, 4000)",
+        "s:rep(2)",
+        "s:upper()",
+        "s:lower()",
+        "s:reverse()",
+        "s:sub(2)",
+        "s:sub(2, 99999)",
+        "s:byte(1, 4000)",
+        "s:gsub('^y', '')",
+        "string.gsub('ab', '(x?)', ('%1'):rep(2000))",
+        "string.format('%q', s)",
+        "tonumber(digits)",
+        "bit.tobit(digits)",
+        "loadstring(s)",
+        "pcall(error, s)",
+        "cjson.encode(s)",
+        "cjson.encode(t)",
+        "cjson.decode(json)",
+        "cmsgpack.pack(s)",
+        "cmsgpack.pack(t)",
+        "cmsgpack.unpack(packed)",
+        "struct.pack('s', s)",
+        "struct.unpack('c100000', s)",
+        "struct.size(s)",
+        "redis.sha1hex(s)",
+        "redis.status_reply(s)",
+    ] {
+        assert_eq!(result_within(budget, &format!("{SETUP} for i = 1, 500 do {work} end")), Err(Ended::Steps), "{work}");
+    }
+}
+
+#[test]
+fn a_single_call_without_bound_does_not_begin() {
+    for code in [
+        "table.insert({}, -2e9, 0)",
+        "loadstring('if x then ' .. ('elseif x then '):rep(50000) .. 'end')",
+        "cjson.encode_sparse_array(false, 0) cjson.encode({ [5e6] = 1 })",
+    ] {
+        assert_eq!(result_of(code), Err(Ended::Steps), "{code}");
+    }
+}
+
+#[test]
+fn the_clock_is_read_often_where_single_instructions_may_be_slow() {
+    static READINGS: AtomicU64 = AtomicU64::new(0);
+    let clock = || {
+        READINGS.fetch_add(1, Ordering::Relaxed);
+        Duration::ZERO
+    };
+    let readings = |bytes: usize| {
+        let code = format!("local s = ('x'):rep({bytes}) for i = 1, 10000 do end");
+        assert_eq!(result_within(Budget { steps: STEPS_MAX, clock: Some(clock), is_brief: true }, &code), Ok(Value::Nil));
+        READINGS.swap(0, Ordering::Relaxed)
+    };
+    assert!(readings(1) < 15);
+    assert!(readings(500_000) >= 100);
+}
+
+#[test]
+fn a_job_of_a_queue_fits_into_a_brief_run() {
+    let code = "local job = cjson.decode(cjson.encode({ data = ('x'):rep(100000) }))
+        local ids = {}
+        for i = 1, 200 do table.insert(ids, string.format('%d', tonumber('1000') - i)) end
+        table.sort(ids)
+        return #cmsgpack.unpack(cmsgpack.pack(job)).data + #table.concat({ unpack(ids) })";
+    assert_eq!(result_within(Budget { steps: 100_000, clock: None, is_brief: true }, code), Ok(Value::Integer(100_600)));
+}
+
+#[test]
+fn charged_functions_answer_and_refuse_as_those_of_lua() {
+    let plain = mlua::Lua::new();
+    for expression in [
+        "('abc'):sub(2, 2), ('abc'):sub(3, 1), ('abc'):sub(2, 9), ('abc'):sub(-2), string.sub(123, 2, 3), ('abc'):sub(2, 1)",
+        "('abc'):byte(2), ('abc'):byte(1, -1)",
+        "('abc'):byte(4)",
+        "('ab'):rep(2), ('ab'):rep(-1), string.rep(1.5, '2')",
+        "tonumber('0x10'), tonumber(' 1e2 '), tonumber('z', 36), tonumber('x'), tonumber(nil), tonumber(2^63), tonumber('-0')",
+        "table.insert({}, 1)",
+        "table.remove({ 1, 2 }, 1), table.remove({})",
+        "table.concat({ 1, 'b' }, '-'), table.maxn({ [7.5] = 1 })",
+        "string.format('%5.1f %s %g %d', 1.25, 'x', 1e300, 2^53)",
+        "unpack({ 1, 2, 3 }, '2')",
+        "table.foreach({ 5 }, math.max), table.foreachi({}, type)",
+        "#{ unpack({ string.rep('x', 7990):gsub('x', 'y') }, 1, 7990) }",
+        "table.insert(nil, 1)",
+        "table.insert({}, 1, 2, 3)",
+        "table.concat({ {} })",
+        "table.sort({ 1, 'a' })",
+        "table.sort({}, 1)",
+        "unpack(nil)",
+        "tonumber()",
+        "('x'):rep({})",
+        "string.format('%d', 'x')",
+        "pcall(string.upper)",
+    ] {
+        let code = format!(
+            "local function show(...) local all = {{ ... }} for i = 1, select('#', ...) do all[i] = tostring(all[i]) end return table.concat(all, '|') end \
+             return select(2, pcall(function() local shown = show({expression}) return shown end))"
+        );
+        let expected: String = plain.load(&code).set_name("@user_script").eval().expect("errors are caught");
+        assert_eq!(result_of(&code), text(&expected), "{expression}");
+    }
+    let raised = |text: &str| Err(Ended::Raised { text: text.to_owned(), place: Some(("@user_script".to_owned(), 1)) });
+    assert_eq!(result_of("return table.concat(nil)"), raised("ERR user_script:1: bad argument #1 to 'concat' (table expected, got nil)"));
+    assert_eq!(result_of("table.sort({ 1, 'a' })"), raised("ERR attempt to compare string with number"));
+}
+
+#[test]
+fn calls_with_as_many_strings_as_lua_allows_do_not_panic() {
+    for call in ["string.format", "string.char", "redis.call", "cmsgpack.pack"] {
+        let _ = result_of(&format!("local t = {{}} for i = 1, 7995 do t[i] = '1' end return {call}(unpack(t))"));
     }
     assert_eq!(result_of("return 'next'"), text("next"));
 }
