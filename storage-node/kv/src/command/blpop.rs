@@ -14,7 +14,7 @@ use bytes::Bytes;
 pub static SPEC: Spec = Spec {
     name: "blpop",
     arity: -3,
-    flags: &["write", "noscript", "blocking"],
+    flags: &["write", "blocking"],
     keys: Keys::from(1, -2, 1),
     run: Run::Keyed { evaluate: |arguments, view| pop_any(arguments, Side::Left, view), split: Split::Waits(Timeout::Last) },
     group: "list",

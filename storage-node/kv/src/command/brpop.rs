@@ -7,7 +7,7 @@ use crate::Side;
 pub static SPEC: Spec = Spec {
     name: "brpop",
     arity: -3,
-    flags: &["write", "noscript", "blocking"],
+    flags: &["write", "blocking"],
     keys: Keys::from(1, -2, 1),
     run: Run::Keyed { evaluate: |arguments, view| pop_any(arguments, Side::Right, view), split: Split::Waits(Timeout::Last) },
     group: "list",

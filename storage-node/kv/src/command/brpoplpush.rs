@@ -12,7 +12,7 @@ use bytes::Bytes;
 pub static SPEC: Spec = Spec {
     name: "brpoplpush",
     arity: 4,
-    flags: &["write", "denyoom", "noscript", "blocking"],
+    flags: &["write", "denyoom", "blocking"],
     keys: Keys::TWO,
     run: Run::Keyed { evaluate, split: Split::Waits(Timeout::Last) },
     group: "list",

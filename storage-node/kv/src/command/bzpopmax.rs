@@ -6,7 +6,7 @@ use super::{Keys, Run, Spec, Split, bzpopmin::pop_any, waiting::Timeout};
 pub static SPEC: Spec = Spec {
     name: "bzpopmax",
     arity: -3,
-    flags: &["write", "noscript", "fast", "blocking"],
+    flags: &["write", "fast", "blocking"],
     keys: Keys::from(1, -2, 1),
     run: Run::Keyed { evaluate: |arguments, view| pop_any(arguments, true, view), split: Split::Waits(Timeout::Last) },
     group: "sorted-set",

@@ -13,7 +13,7 @@ use bytes::Bytes;
 pub static SPEC: Spec = Spec {
     name: "bzpopmin",
     arity: -3,
-    flags: &["write", "noscript", "fast", "blocking"],
+    flags: &["write", "fast", "blocking"],
     keys: Keys::from(1, -2, 1),
     run: Run::Keyed { evaluate: |arguments, view| pop_any(arguments, false, view), split: Split::Waits(Timeout::Last) },
     group: "sorted-set",

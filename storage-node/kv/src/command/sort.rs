@@ -28,6 +28,21 @@ pub static SPEC: Spec = Spec {
     subcommands: &[],
 };
 
+/// The rows that scripts call in place of SORT and SORT_RO.
+static IN_SCRIPT: Spec = Spec { run: Run::Keyed { evaluate: evaluate_in_script, split: Split::Refuse }, ..SPEC };
+static READ_ONLY_IN_SCRIPT: Spec = Spec { run: Run::Keyed { evaluate: evaluate_in_script, split: Split::Refuse }, ..super::sort_ro::SPEC };
+
+impl Call {
+    /// The call as a script makes it. As in Redis, SORT then gives the members of a set in the order of their bytes where BY asks for no order.
+    pub(crate) fn with_script_order(self) -> Call {
+        match self.spec.name {
+            "sort" => Call { spec: &IN_SCRIPT, ..self },
+            "sort_ro" => Call { spec: &READ_ONLY_IN_SCRIPT, ..self },
+            _ => self,
+        }
+    }
+}
+
 /// By what elements are sorted.
 #[derive(Clone, Copy)]
 enum Order<'a> {
@@ -91,11 +106,21 @@ struct Options<'a> {
     /// What is shown for each element: itself where this is empty.
     shown: Vec<Pattern<'a>>,
     destination: Option<&'a Bytes>,
+    is_in_script: bool,
 }
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     let options = parse_options(arguments, true, view)?;
-    let sorted = sort(&arguments[1], &options, view)?;
+    sort_and_store(&arguments[1], &options, view)
+}
+
+fn evaluate_in_script(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
+    let options = parse_options(arguments, arguments[0].eq_ignore_ascii_case(b"sort"), view)?;
+    sort_and_store(&arguments[1], &Options { is_in_script: true, ..options }, view)
+}
+
+fn sort_and_store(key: &[u8], options: &Options<'_>, view: &mut View<'_>) -> Result<Reply, Failure> {
+    let sorted = sort(key, options, view)?;
     let Some(destination) = options.destination else { return Ok(Reply::Array(sorted)) };
     view.delete(destination)?;
     let mut list = view.load_list(destination)?;
@@ -122,6 +147,7 @@ fn parse_options<'a>(arguments: &'a [Bytes], takes_store: bool, view: &View<'_>)
         limit: (0, usize::MAX),
         shown: Vec::new(),
         destination: None,
+        is_in_script: false,
     };
     let may_read_any_key = || {
         let spec = if takes_store { &SPEC } else { &super::sort_ro::SPEC };
@@ -171,8 +197,9 @@ fn sort(key: &[u8], options: &Options<'_>, view: &mut View<'_>) -> Result<Vec<Re
     let Some(record) = view.load(key)? else { return Ok(Vec::new()) };
     let is_sortable = [Kind::List, Kind::Set, Kind::SortedSet].into_iter().any(|kind| is_of(&record, kind));
     let members = view.members(key, &record).filter(|_| is_sortable).ok_or(ErrorReply::WRONG_TYPE)?;
-    // A set has no order of its own that one could store.
-    let is_unordered = matches!(options.order, Order::Own) && is_of(&record, Kind::Set) && options.destination.is_some();
+    // A set has no order of its own that one could store, or that a script could rely on.
+    let is_unordered =
+        matches!(options.order, Order::Own) && is_of(&record, Kind::Set) && (options.destination.is_some() || options.is_in_script);
     let (order, is_by_bytes) = if is_unordered { (Order::Themselves, true) } else { (options.order, options.is_by_bytes) };
     let (offset, count) = options.limit;
     let needed = if matches!(order, Order::Own) && !options.is_descending { offset.saturating_add(count) } else { usize::MAX };

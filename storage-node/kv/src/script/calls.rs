@@ -66,7 +66,8 @@ impl<'a, 'view> Calls<'a, 'view> {
         }
         let call = Call { keyspace: self.keyspace, ..Call::new(spec, arguments) };
         self.check_rights(&call)?;
-        if call.patience().is_some() {
+        // As in a transaction, a blocking command answers at once. Redis 7.2 makes an exception of the option BLOCK, and refuses it.
+        if matches!(spec.name, "xread" | "xreadgroup") && call.patience().is_some() {
             let name = String::from_utf8_lossy(&call.arguments[0]);
             return Err(ErrorReply::new(format!("ERR {name} command is not allowed with BLOCK option from scripts")).into());
         }
@@ -74,7 +75,7 @@ impl<'a, 'view> Calls<'a, 'view> {
             return self.answer(&call);
         }
         self.check_place(&call)?;
-        transaction::part(&call, self.view)
+        transaction::part(&call.with_script_order(), self.view)
     }
 
     /// Answers what a connection answers, as far as that needs no connection.
@@ -92,6 +93,7 @@ impl<'a, 'view> Calls<'a, 'view> {
         match (name, call.arguments.get(1)) {
             ("ping", None) => Ok(Reply::Status("PONG")),
             ("ping" | "echo", Some(message)) => Ok(Reply::Bulk(message.clone())),
+            ("wait", _) => call.wait_in_script(),
             ("time", _) => Ok(time::reply(self.view.now_ms())),
             _ if name == "info" || name.starts_with("pubsub|") => self.view.ask_node(call).ok_or(NOT_ALLOWED.into()),
             _ => Err(NOT_ALLOWED.into()),
@@ -120,7 +122,8 @@ fn row_of(arguments: &[Bytes]) -> Result<&'static Spec, ErrorReply> {
     const WRONG_ARITY: ErrorReply = ErrorReply::fixed("ERR Wrong number of args calling Redis command from script");
     let mut spec = arguments.first().and_then(|name| command::lookup(name)).ok_or(UNKNOWN)?;
     if let (false, Some(word)) = (spec.subcommands.is_empty(), arguments.get(1)) {
-        spec = spec.subcommand(word).ok_or(UNKNOWN)?;
+        // The subcommands of CLUSTER that Strata lacks change the cluster, which Redis does not let scripts do either.
+        spec = spec.subcommand(word).ok_or(if spec.name == "cluster" { NOT_ALLOWED } else { UNKNOWN })?;
     }
     if spec.takes(arguments.len()) { Ok(spec) } else { Err(WRONG_ARITY) }
 }
