@@ -157,9 +157,9 @@ fn lag(stream: &Members, group: &Group) -> Option<u64> {
     if added == 0 {
         return Some(0);
     }
-    let read = group.state.read.filter(|_| !stream.has_gap_from(last)).or_else(|| stream.added_up_to(last));
-    // XGROUP takes any number for what was read.
-    read.map(|read| added.wrapping_sub(read))
+    // XGROUP and XSETID take any counts. A group cannot have read more than was added, so such a count is treated as unknown.
+    let read = group.state.read.filter(|read| *read <= added && !stream.has_gap_from(last)).or_else(|| stream.added_up_to(last));
+    read.map(|read| added.saturating_sub(read))
 }
 
 fn groups(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
