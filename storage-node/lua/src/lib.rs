@@ -187,9 +187,14 @@ pub fn check(code: &[u8]) -> Result<(), Ended> {
     sandbox::with_state(|state| state.check(code))
 }
 
-/// Runs the code of a library, and tells what it registered.
+/// Runs the code of a new library, and tells what it registered. As in Redis, code outside its functions sees only a few fields of `redis`.
 pub fn functions(code: &[u8], budget: Budget) -> Result<Vec<Function>, Ended> {
-    sandbox::with_state(|state| state.functions(code, budget))
+    sandbox::with_state(|state| state.functions(code, budget, true))
+}
+
+/// Likewise for a library from a dump. It sees all globals, since a dump may come from a build that showed them to new libraries, too.
+pub fn restored_functions(code: &[u8], budget: Budget) -> Result<Vec<Function>, Ended> {
+    sandbox::with_state(|state| state.functions(code, budget, false))
 }
 
 /// What to say where [`is_name`] does not hold.

@@ -7,9 +7,11 @@ local create_loaded, concat, byte, kind = loadstring, table.concat, string.byte,
 local protected_call, handled_call, resume = pcall, xpcall, coroutine.resume
 local protect = setmetatable
 
--- An empty table in front of another one, so that every write is seen, and refused.
-local function seal(of)
-  local front = protect({}, { __index = of, __newindex = host.refuse_write, __metatable = false })
+-- An empty table in front of another one, so that every write is seen, and refused. `getmetatable` answers with `decoy`.
+local is_sealed = {}
+local function seal(of, decoy)
+  local front = protect({}, { __index = of, __newindex = host.refuse_write, __metatable = decoy or false })
+  is_sealed[front] = true
   libraries[#libraries + 1] = front
   return front
 end
@@ -139,13 +141,19 @@ function shown.unpack(list, first, last)
   return unpack(list, first, last)
 end
 
+local setmetatable = setmetatable
+function shown.setmetatable(...)
+  if is_sealed[(...)] then raise('Attempt to modify a readonly table', 2) end
+  return setmetatable(...)
+end
+
 -- The host decides when garbage is collected.
 function shown.collectgarbage(what)
   return what == 'count' and collectgarbage('count') or 0
 end
 
 for _, name in ipairs {
-  'assert', 'error', 'gcinfo', 'getmetatable', 'ipairs', 'next', 'pairs', 'rawequal', 'rawget', 'rawset', 'select', 'setmetatable', 'tonumber',
+  'assert', 'error', 'gcinfo', 'getmetatable', 'ipairs', 'next', 'pairs', 'rawequal', 'rawget', 'rawset', 'select', 'tonumber',
   'tostring', 'type', '_VERSION',
 } do
   shown[name] = _G[name]
@@ -174,8 +182,12 @@ for name, library in pairs(host.libraries) do
   shown[name] = seal(library)
 end
 
+-- The global `redis` while a library registers its functions.
+host.registrar = protect({}, { __index = host.libraries.redis })
+host.registrar_front = seal(host.registrar)
+
 protect(shown, { __index = host.refuse_read })
-shown._G = seal(shown)
+shown._G = seal(shown, seal({}))
 return shown._G, function(call, keys, arguments)
   if keys then return handled_call(function() return call(keys, arguments) end, host.describe) end
   return handled_call(call, host.describe)

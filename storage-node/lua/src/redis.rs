@@ -115,6 +115,26 @@ pub(crate) fn refuse_write(lua: &Lua, _: MultiValue) -> Result<()> {
     Err(mistake(lua, "Attempt to modify a readonly table"))
 }
 
+/// The error for a function that registers another one.
+pub(crate) fn refuse_registration(_: &Lua, _: MultiValue) -> Result<()> {
+    Err(reply("ERR redis.register_function can only be called on FUNCTION LOAD command"))
+}
+
+/// The globals of a library while it is loaded: the part of `redis` that registers functions and logs.
+pub(crate) fn globals_while_loading(lua: &Lua, redis: &Table) -> Result<Table> {
+    let sealed = |fields: Table| {
+        fields.set_metatable(Some(lua.create_table_from([("__index", lua.create_function(refuse_read)?)])?))?;
+        let rules = [("__index", Value::Table(fields)), ("__newindex", Value::Function(lua.create_function(refuse_write)?))];
+        let front = lua.create_table()?;
+        front.set_metatable(Some(lua.create_table_from(rules)?)).map(|()| front)
+    };
+    let part = lua.create_table()?;
+    for name in ["register_function", "log", "REDIS_VERSION", "REDIS_VERSION_NUM"].into_iter().chain(LEVELS.map(|(name, _)| name)) {
+        part.raw_set(name, redis.get::<Value>(name)?)?;
+    }
+    sealed(lua.create_table_from([("redis", sealed(part)?)])?)
+}
+
 /// What flags a function may have.
 const FUNCTION_FLAGS: [&[u8]; 5] = [b"no-writes", b"allow-oom", b"allow-stale", b"no-cluster", b"allow-cross-slot-keys"];
 

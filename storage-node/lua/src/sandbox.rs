@@ -59,6 +59,11 @@ pub(crate) struct State {
     fronts: Table,
     /// Calls a function, and describes an error before its frames are gone.
     call: LuaFunction,
+    /// `redis` with `register_function`, which a library sees while it registers, and the table in front of it.
+    registrar: Table,
+    registrar_front: Table,
+    /// Takes the place of `register_function` afterwards, for a library that kept the table.
+    refuse_registration: LuaFunction,
     names: Names,
     scripts: Chunks,
     libraries: Chunks,
@@ -93,7 +98,7 @@ impl State {
             host.raw_set(*name, lua.create_function(move |lua, values| call(lua, values, &shared))?)?;
         }
         let prelude = lua.load(include_str!("prelude.lua")).set_name(PRELUDE);
-        let (globals, call): (Table, LuaFunction) = prelude.call((host, shown.clone(), fronts.clone()))?;
+        let (globals, call): (Table, LuaFunction) = prelude.call((&host, shown.clone(), fronts.clone()))?;
         lua.set_globals(globals)?;
         let counting = shared.clone();
         let count = move |lua: &Lua, _: &Debug<'_>| {
@@ -101,7 +106,22 @@ impl State {
         };
         lua.set_global_hook(HookTriggers::new().every_nth_instruction(STEPS_BETWEEN), count)?;
         let names = Names::new(&lua)?;
-        Ok(State { lua, shared, shown, redis, fronts, call, names, scripts: Chunks::new(), libraries: Chunks::new() })
+        let (registrar, registrar_front) = (host.raw_get("registrar")?, host.raw_get("registrar_front")?);
+        let refuse_registration = lua.create_function(redis::refuse_registration)?;
+        Ok(State {
+            lua,
+            shared,
+            shown,
+            redis,
+            fronts,
+            call,
+            registrar,
+            registrar_front,
+            refuse_registration,
+            names,
+            scripts: Chunks::new(),
+            libraries: Chunks::new(),
+        })
     }
 
     /// Whether the next script finds it as the last one did.
@@ -127,9 +147,9 @@ impl State {
         self.compile(code, false).map(drop)
     }
 
-    pub fn functions(&mut self, code: &[u8], budget: Budget) -> std::result::Result<Vec<Function>, Ended> {
+    pub fn functions(&mut self, code: &[u8], budget: Budget, is_new: bool) -> std::result::Result<Vec<Function>, Ended> {
         self.begin(budget, 0);
-        let registered = self.register(code).unwrap_or_else(|error| Err(errors::ended(&error, &self.shared)))?;
+        let registered = self.register(code, is_new).unwrap_or_else(|error| Err(errors::ended(&error, &self.shared)))?;
         Ok(registered.into_iter().map(|(function, _)| function).collect())
     }
 
@@ -166,7 +186,7 @@ impl State {
                 (self.compile(script.code, false), None)
             }
             Entry::Function(name) => {
-                let registered = match self.register(script.code)? {
+                let registered = match self.register(script.code, false)? {
                     Ok(registered) => registered,
                     Err(ended) => return Ok(Err(ended)),
                 };
@@ -220,7 +240,7 @@ impl State {
     }
 
     /// Runs a library, and gives the functions that it registers, each with what it is called by.
-    fn register(&mut self, code: &[u8]) -> Result<std::result::Result<Vec<(Function, LuaFunction)>, Ended>> {
+    fn register(&mut self, code: &[u8], is_new: bool) -> Result<std::result::Result<Vec<(Function, LuaFunction)>, Ended>> {
         for name in ["KEYS", "ARGV"] {
             self.shown.raw_set(name, LuaValue::Nil)?;
         }
@@ -233,6 +253,8 @@ impl State {
         };
         let registered = RefCell::new(Vec::new());
         let lua = self.lua.clone();
+        let redis_front: Table = self.shown.raw_get("redis")?;
+        self.shown.raw_set("redis", &self.registrar_front)?;
         let ended = lua.scope(|scope| {
             let register = scope.create_function(|_, values: MultiValue| {
                 let function = crate::redis::registration(&values)?;
@@ -244,10 +266,13 @@ impl State {
                 registered.push(function);
                 Ok(())
             })?;
-            self.redis.raw_set("register_function", register)?;
+            self.registrar.raw_set("register_function", register)?;
+            let globals = if is_new { redis::globals_while_loading(&lua, &self.registrar)? } else { lua.globals() };
+            library.set_environment(globals)?;
             self.finish(&library, None)
         });
-        self.redis.raw_set("register_function", LuaValue::Nil)?;
+        self.shown.raw_set("redis", redis_front)?;
+        self.registrar.raw_set("register_function", &self.refuse_registration)?;
         Ok(ended?.map(|_| registered.into_inner()))
     }
 }

@@ -191,12 +191,7 @@ fn flush(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
         [] => {}
         [word] if word.eq_ignore_ascii_case(b"async") || word.eq_ignore_ascii_case(b"sync") => {}
         [_] => return Err(ErrorReply::fixed("ERR FUNCTION FLUSH only supports SYNC|ASYNC option").into()),
-        _ => {
-            let word = shown(&arguments[1], limits::SHOWN_BYTES_MAX);
-            return Err(
-                ErrorReply::new(format!("ERR unknown subcommand or wrong number of arguments for '{word}'. Try FUNCTION HELP.")).into()
-            );
-        }
+        _ => return Err(wrong_arguments(&arguments[1]).into()),
     }
     remove_all(view)?;
     Ok(Reply::OK)
@@ -266,9 +261,17 @@ fn load(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     Ok(Reply::Bulk(library.name))
 }
 
+fn wrong_arguments(subcommand: &[u8]) -> ErrorReply {
+    let word = shown(subcommand, limits::SHOWN_BYTES_MAX);
+    ErrorReply::new(format!("ERR unknown subcommand or wrong number of arguments for '{word}'. Try FUNCTION HELP."))
+}
+
 fn restore(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     let policy = arguments.get(3).map_or(b"APPEND".to_vec(), |word| word.to_ascii_uppercase());
-    if arguments.len() > 4 || ![&b"FLUSH"[..], b"APPEND", b"REPLACE"].contains(&policy.as_slice()) {
+    if arguments.len() > 4 {
+        return Err(wrong_arguments(&arguments[1]).into());
+    }
+    if ![&b"FLUSH"[..], b"APPEND", b"REPLACE"].contains(&policy.as_slice()) {
         return Err(ErrorReply::fixed("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.").into());
     }
     let codes = payload::decode(&arguments[2], view.effect_bytes_max())?;
@@ -277,7 +280,7 @@ fn restore(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     }
     for code in codes {
         let libraries = view.libraries()?;
-        let library = Library::of_code(&code, view.script_budget(), |_| false)?;
+        let library = Library::of_dumped_code(&code, view.script_budget())?;
         if policy == b"APPEND" && libraries.iter().any(|other| other.name == library.name) {
             return Err(ErrorReply::new(format!("ERR Library {} already exists", String::from_utf8_lossy(&library.name))).into());
         }

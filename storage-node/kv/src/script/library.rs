@@ -29,18 +29,33 @@ const VERSION: u8 = 1;
 impl Library {
     /// Reads the first line of some code, and runs the rest to see what it registers; `is_taken` says which names of libraries there are already.
     pub(crate) fn of_code(code: &Bytes, budget: Budget, is_taken: impl Fn(&[u8]) -> bool) -> Result<Library, Failure> {
+        Library::registered_by(strata_lua::functions, code, budget, is_taken)
+    }
+
+    /// The same for code from a dump.
+    pub(crate) fn of_dumped_code(code: &Bytes, budget: Budget) -> Result<Library, Failure> {
+        Library::registered_by(strata_lua::restored_functions, code, budget, |_| false)
+    }
+
+    fn registered_by(
+        run: fn(&[u8], Budget) -> Result<Vec<LibraryFunction>, Ended>,
+        code: &Bytes,
+        budget: Budget,
+        is_taken: impl Fn(&[u8]) -> bool,
+    ) -> Result<Library, Failure> {
         let (name, body) = split_name(code)?;
         if is_taken(&name) {
             return Err(ErrorReply::new(format!("ERR Library '{}' already exists", String::from_utf8_lossy(&name))).into());
         }
-        let registered = strata_lua::functions(body, Budget { steps: budget.steps.min(limits::LIBRARY_STEPS_MAX), ..budget });
+        let registered = run(body, Budget { steps: budget.steps.min(limits::LIBRARY_STEPS_MAX), ..budget });
         if budget.is_brief && matches!(registered, Err(Ended::Steps | Ended::Memory)) {
             return Err(ReadError::Long.into());
         }
         let functions = registered.map_err(|ended| match ended {
             Ended::Malformed(why) => ErrorReply::new(format!("ERR Error compiling function: {why}")),
             Ended::Raised { text, .. } => ErrorReply::new(format!("ERR Error registering functions: {text}")),
-            _ => ErrorReply::fixed("ERR Error registering functions: the library takes too long, or too much memory"),
+            Ended::Steps => ErrorReply::fixed("ERR Error registering functions: ERR FUNCTION LOAD timeout"),
+            _ => ErrorReply::fixed("ERR Error registering functions: the library takes too much memory"),
         })?;
         if functions.is_empty() {
             return Err(ErrorReply::fixed("ERR No functions registered").into());
@@ -104,7 +119,7 @@ fn split_name(code: &[u8]) -> Result<(Bytes, &[u8]), ErrorReply> {
         return Err(ErrorReply::fixed("ERR Missing library metadata"));
     }
     let end = code.iter().position(|byte| *byte == b'\n').ok_or(INVALID)?;
-    let words = split_words(&code[2..end]).map_err(|_| INVALID)?;
+    let words = split_words(&code[..end]).map_err(|_| INVALID)?;
     let mut name: Option<Bytes> = None;
     for word in words.iter().skip(1) {
         let Some(given) = word.get(..5).filter(|head| head.eq_ignore_ascii_case(b"name=")).map(|head| word.slice(head.len()..)) else {
@@ -118,7 +133,7 @@ fn split_name(code: &[u8]) -> Result<(Bytes, &[u8]), ErrorReply> {
     if !is_name(&name) {
         return Err(ErrorReply::new(format!("ERR {MALFORMED_NAME}")));
     }
-    match words.first() {
+    match words.first().and_then(|word| word.strip_prefix(b"#!")) {
         Some(engine) if engine.eq_ignore_ascii_case(b"lua") => Ok((name, &code[end..])),
         engine => {
             let engine = engine.map(|engine| String::from_utf8_lossy(engine)).unwrap_or_default();
