@@ -52,7 +52,7 @@ fmt: ## Format Rust and Go
 	cargo fmt --all
 	git ls-files -z '*.go' | xargs -0 --no-run-if-empty gofmt -w
 
-lint: ## The gates that run no program of ours: format, shell, Python and JavaScript, licences, tidy, clippy, the simulation without RocksDB and S3
+lint: ## The gates that run no program of ours: format, shell, Python, JavaScript and Ruby, licences, tidy, clippy, the simulation without RocksDB and S3
 	@e2e/suite fmt shell linters licences tidy clippy slim
 
 test: ## Every gate and every test; on two cores 50 minutes, and 110 with nothing cached
