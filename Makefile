@@ -99,7 +99,7 @@ conformance: ## Redis's own tests of strings, hashes and keys, against a standal
 	cargo build --locked --workspace --bins
 	@e2e/conformance $(UNIT)
 
-clients: ## redis-py, go-redis, Jedis and ioredis while leaders change; needs Node.js and Maven, too
+clients: ## redis-py, go-redis, Jedis and ioredis while leaders change, then Celery, BullMQ, Sidekiq and node-redis; needs Node.js, Maven and Ruby, too
 	@e2e/suite --deps
 	e2e/clients/install "$(STRATA_CACHE)/clients"
 	cargo build --locked --workspace --bins

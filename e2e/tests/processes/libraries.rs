@@ -2,6 +2,8 @@
 //!
 //! The Rust client always takes part. `make clients` adds the programs of `e2e/clients`: they take both ports of a node, and print a line for each round, which is `ok`,
 //! `error: …` if the library raised one, or `wrong: …` for a reply that Redis would not give.
+//!
+//! `make clients` also runs applications with large payloads or a client-side cache. Each takes the plain port of a node, checks its own results once, and exits with 0 if they are right.
 
 use futures_util::StreamExt;
 use redis::{RedisResult, cmd};
@@ -14,7 +16,7 @@ use std::{
 };
 use strata_e2e::{
     failure::Failure,
-    harness::{process::Options, wait},
+    harness::{child::Ward, process::Options, wait},
     say::say,
     scene::play,
 };
@@ -26,6 +28,9 @@ use tokio::{
 
 const RUST: &str = "redis-rs";
 const PROGRAMS: [&str; 6] = ["redis-py", "redis-py-cluster", "redis-py-asyncio", "go-redis", "jedis", "ioredis"];
+const APPLICATIONS: [&str; 5] = ["redis-py-pipeline", "node-redis-cache", "celery", "bullmq", "sidekiq"];
+/// Longer than the applications' own deadlines, so that they can say what they were waiting for.
+const APPLICATION_DEADLINE: Duration = Duration::from_secs(90);
 
 /// The lines of each client.
 #[derive(Clone, Default)]
@@ -128,5 +133,37 @@ fn libraries_work_while_leaders_change() -> Result<(), Failure> {
         rounds.go_on().await?;
         cluster.restart(1).await?;
         rounds.judge("a kill")
+    })
+}
+
+/// Runs an application to its end, and fails with its output unless it succeeds.
+async fn run_application(program: &Path, port: u16, log: &Path) -> Result<(), Failure> {
+    let mut ward = Ward::start(program, [port.to_string()], log)?;
+    let what = format!("{} has ended", program.display());
+    let ended = wait::until(APPLICATION_DEADLINE, &what, async || ward.ended().ok_or_else(|| "it still runs".to_owned())).await;
+    let output = std::fs::read_to_string(log).map_err(Failure::of(format!("read {}", log.display())))?;
+    let status = ended.map_err(|late| late.and(&output))?;
+    Failure::unless(status.success(), || format!("{what} with {status}: {output}"))
+}
+
+#[test]
+fn applications_work_through_a_follower() -> Result<(), Failure> {
+    let Some(folder) = std::env::var_os("STRATA_CLIENTS") else {
+        say("skipped: applications_work_through_a_follower: only `make clients` installs the applications");
+        return Ok(());
+    };
+    // Celery and Sidekiq combine keys that have no hash tag.
+    let options = Options { is_one_slot: true, ..Options::three_nodes(1) };
+    play("applications_work_through_a_follower", options, async |scene| {
+        let cluster = &scene.cluster;
+        cluster.bootstrap().await?;
+        for name in APPLICATIONS {
+            let leader = cluster.until_whole().await?.busiest();
+            let follower = cluster.indexes().find(|node| *node != leader).expect("two of the three nodes follow");
+            let log = cluster.folder().join(format!("{name}.log"));
+            run_application(&Path::new(&folder).join(name), cluster.ports(follower).plain, &log).await?;
+            say(format!("{name} through node {follower}: ok"));
+        }
+        Ok(())
     })
 }
