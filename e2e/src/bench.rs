@@ -52,6 +52,7 @@ mod moves;
 pub mod old_archive;
 mod queue;
 mod replicas;
+pub mod resp;
 #[cfg(feature = "disk")]
 mod restore;
 mod routes;
@@ -59,10 +60,12 @@ mod rows;
 mod sample;
 pub mod scale_out;
 pub mod size;
+pub mod standalone;
 mod steady;
 mod tiering;
 mod traces;
 mod walks;
+pub mod wear;
 
 /// Every row's name; the last two run on the lab, and only where they are named.
 pub const ROWS: &[&str] = &[
@@ -78,6 +81,7 @@ pub const ROWS: &[&str] = &[
     families::NAME,
     collections::NAME,
     queue::NAME,
+    wear::NAME,
     "get_cold_vs_rocksdb",
     "write_amplification",
     tiering::SPACE,
@@ -140,6 +144,8 @@ pub struct Wish {
     pub quiet_minutes: u64,
     /// How many log objects an old archive has.
     pub log_objects: usize,
+    /// The cases and sizes of the row `wear`.
+    pub wear: wear::WearSettings,
     /// etcd's program.
     pub etcd: Option<PathBuf>,
 }
@@ -251,6 +257,9 @@ async fn of_data_types(ground: &mut Ground) -> Result<(), Failure> {
     }
     if ground.wish.has(queue::NAME) {
         queue::queue(ground).await?;
+    }
+    if ground.wish.has(wear::NAME) {
+        wear::wear(ground).await?;
     }
     Ok(())
 }

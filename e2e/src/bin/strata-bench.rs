@@ -3,7 +3,7 @@
 use clap::{Parser, Subcommand};
 use std::{path::PathBuf, time::Duration};
 use strata_e2e::{
-    bench::{ROWS, Wish, cold, lab, run, size},
+    bench::{ROWS, Wish, cold, lab, run, size, wear::WearSettings},
     failure::Failure,
     harness::kubernetes::lab::Lab,
 };
@@ -77,6 +77,8 @@ struct Arguments {
     /// How many log objects the old archive has.
     #[arg(long, default_value_t = 250_000)]
     log_objects: usize,
+    #[command(flatten)]
+    wear: WearSettings,
     /// Within the network of this lab, where this program starts itself.
     #[arg(long, hide = true)]
     lab: Option<String>,
@@ -118,6 +120,7 @@ impl Arguments {
             scale_mib: self.scale_mib,
             quiet_minutes: self.quiet_minutes,
             log_objects: self.log_objects,
+            wear: self.wear.clone(),
             etcd: self.etcd.clone(),
         }
     }
