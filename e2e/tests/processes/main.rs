@@ -25,6 +25,7 @@ mod libraries;
 mod listeners;
 mod load;
 mod lost_stores;
+mod payloads;
 mod queues;
 mod replicas;
 mod restore;
