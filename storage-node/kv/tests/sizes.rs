@@ -1,0 +1,10 @@
+//! Real payloads and real wear: large members, results and removals, and what commands cost after much churn. Costs are counts of rows.
+
+#[path = "sizes/removals.rs"]
+mod removals;
+#[path = "sizes/shard.rs"]
+mod shard;
+#[path = "sizes/staging.rs"]
+mod staging;
+#[path = "sizes/wear.rs"]
+mod wear;
