@@ -207,25 +207,16 @@ fn slow_writers_are_answered_when_they_are_done() -> Result<(), Failure> {
 
 /// Frames beyond a limit, and the error that names it.
 fn monstrous() -> Vec<(Vec<u8>, &'static str)> {
-    let value = vec![b'v'; 60 << 20];
-    let mut request = b"*7\r\n$4\r\nMSET\r\n".to_vec();
-    for key in ["a", "b"] {
-        request.extend(format!("$1\r\n{key}\r\n${}\r\n", value.len()).bytes());
-        request.extend(&value);
-        request.extend(b"\r\n");
-    }
-    request.extend(format!("$1\r\nc\r\n${}\r\n", value.len()).bytes());
     vec![
-        (format!("*2\r\n$4\r\nECHO\r\n${}\r\n", VALUE_BYTES_MAX + 1).into(), "invalid bulk length"),
+        (format!("*2\r\n$4\r\nECHO\r\n${}\r\n", strata_kv::limits::SKIPPED_BULK_BYTES_MAX + 1).into(), "invalid bulk length"),
         (b"*2\r\n$4\r\nECHO\r\n$9223372036854775807\r\n".into(), "invalid bulk length"),
-        (format!("*{}\r\n", (1 << 20) + 1).into(), "invalid multibulk length"),
+        (format!("*{}\r\n", 1_u64 << 31).into(), "invalid multibulk length"),
         (b"*1\r\n".repeat(100), "expected '$', got '*'"),
         (b"*1\r\n".repeat(1 << 20), "expected '$', got '*'"),
         (b"*2\r\n$4\r\nECHO\r\n*1\r\n$1\r\nx\r\n".into(), "expected '$', got '*'"),
         (vec![b'*'; LINE_BYTES_MAX], "too big mbulk count string"),
         ([&b"*1\r\n$"[..], &[b'1'; LINE_BYTES_MAX - 1]].concat(), "too big bulk count string"),
         (vec![b'a'; LINE_BYTES_MAX], "too big inline request"),
-        (request, "request exceeds 134217728 bytes"),
     ]
 }
 

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use strata_kv::{
     Layout,
     command::{self, Keys, Run, Spec, Split},
-    limits::{EFFECT_BYTES_MAX, FIELD_BYTES_MAX},
+    limits::{EFFECT_BYTES_MAX, KEY_BYTES_MAX},
     redis_commands::{DIFFERENT, MISSING},
 };
 
@@ -139,7 +139,7 @@ impl Survey {
             } else if bytes > INSPECTED_BYTES_MAX {
                 let tally = if kind == "string" { &mut self.unsupported } else { &mut self.uninspected };
                 tally.add(&format!("{kind} over {}", size(INSPECTED_BYTES_MAX)), key);
-            } else if bytes > FIELD_BYTES_MAX as u64 || !key.is_addressable() {
+            } else if bytes > KEY_BYTES_MAX as u64 || !key.is_addressable() {
                 candidates.push(key.clone());
             }
         }

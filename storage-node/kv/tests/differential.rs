@@ -448,6 +448,9 @@ fn the_command_table_is_that_of_redis() {
     let commands = |reply: &[u8]| Value::of(reply).items().expect("an array").to_vec();
     commands(&server.connect().ask(&words("COMMAND"))).iter().for_each(|command| rows(command, &mut theirs));
     commands(&Ours::new(Protocol::Resp2, 0).ask(&words("COMMAND"))).iter().for_each(|command| rows(command, &mut ours));
+    // From 7.2 on scripts may call what blocks.
+    let blocks = |(name, _, flags, ..): &&mut Row| name == "wait" || flags.iter().any(|flag| flag == b"blocking");
+    theirs.values_mut().filter(blocks).for_each(|row| row.2.retain(|flag| flag != b"noscript"));
     for (name, row) in &ours {
         if TABLE_DIFFERENCES.iter().all(|(different, _)| different != name) {
             assert_eq!(Some(row), theirs.get(name), "the row of {name}: ours first");
@@ -483,7 +486,7 @@ fn what_is_no_request_gets_the_reply_of_redis() {
         b"*1\r\n\r\n",
         b"*1\r\n$x\r\n",
         b"*1\r\n$-1\r\n",
-        b"*1\r\n$67108865\r\n",
+        b"*1\r\n$536870913\r\n",
         b"*1\r\n$04\r\nPING\r\n",
         b"GET / HTTP/1.1\r\n",
     ];

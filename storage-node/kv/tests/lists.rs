@@ -52,6 +52,11 @@ struct Shard {
 }
 
 impl Shard {
+    /// One for which every edit is deep inside its list.
+    fn never_shifting() -> Shard {
+        Shard { layout: Layout { run_members_max: 1, ..Layout::default() }, ..Shard::default() }
+    }
+
     fn ask(&mut self, line: &str) -> Reply {
         let words = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
         let call = command::parse(words).expect("a well-formed call");
@@ -226,7 +231,7 @@ proptest! {
 
 #[test]
 fn a_gap_and_an_element_in_between_do_not_make_a_list_even() {
-    let mut shard = Shard::default();
+    let mut shard = Shard::never_shifting();
     shard.ask("RPUSH list a b c d");
     shard.ask("LINSERT list BEFORE b x");
     shard.ask("LREM list 1 c");
@@ -238,7 +243,7 @@ fn a_gap_and_an_element_in_between_do_not_make_a_list_even() {
 #[test]
 fn there_is_always_room_between_two_elements_and_it_costs_little() {
     const INSERTIONS: usize = 5_000;
-    let mut shard = Shard::default();
+    let mut shard = Shard::never_shifting();
     let all: Vec<String> = (0..500).map(|number| number.to_string()).collect();
     shard.ask(&format!("RPUSH list {}", all.join(" ")));
     let mut written = 0;

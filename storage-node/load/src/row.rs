@@ -204,9 +204,9 @@ mod tests {
     #[test]
     fn what_a_node_would_refuse_is_named() {
         let long = |bytes: usize| Bytes::from(vec![b'x'; bytes]);
-        let (text, longest) = (Value::String("v".into()), long(KEY_BYTES_MAX + 1));
+        let (text, longest) = (Value::String("v".into()), long(FIELD_BYTES_MAX + 1));
         for (row, named) in [
-            (row(&longest, text), "the key of"),
+            (row(&long(KEY_BYTES_MAX + 1), text), "the key of"),
             (row(b"k", Value::String(long(STRING_BYTES_MAX + 1))), "the value of \"k\""),
             (row(b"k", Value::Hash(vec![(longest.clone(), "v".into())])), "a field of \"k\""),
             (row(b"k", Value::Hash(vec![("f".into(), long(STRING_BYTES_MAX + 1))])), "the value of a field of \"k\""),

@@ -7,13 +7,13 @@ use strata_kv::{
 };
 
 const _: () = assert!(
-    KEY_BYTES_MAX == 64 << 10 && FIELD_BYTES_MAX == 64 << 10 && STRING_BYTES_MAX == 8 << 20 && DATABASES == 16,
+    KEY_BYTES_MAX == 64 << 10 && FIELD_BYTES_MAX == 1 << 20 && STRING_BYTES_MAX == 8 << 20 && DATABASES == 16,
     "the reasons below name the limits"
 );
 
 /// The value of an [`Item::Key`](crate::Item::Key) if nodes can hold it; otherwise what they do not support, as a noun.
 pub fn supported(database: u64, key: &[u8], value: Option<Value>) -> Result<Value, &'static str> {
-    let name = |name: &[u8]| if name.len() > FIELD_BYTES_MAX { Err("field or member over 64 KiB") } else { Ok(()) };
+    let name = |name: &[u8]| if name.len() > FIELD_BYTES_MAX { Err("field or member over 1 MiB") } else { Ok(()) };
     let bytes = |bytes: usize| if bytes > STRING_BYTES_MAX { Err("string or element over 8 MiB") } else { Ok(()) };
     if database >= DATABASES as u64 {
         return Err("key in a database above 15");

@@ -334,6 +334,7 @@ impl<T> Host<T> {
         if evaluation.waits && queued.command.call.patience().is_some() {
             if !is_idle {
                 replica.hlc = evaluation.hlc;
+                result.told.extend(evaluation.told);
                 result.add_effects(hlc, evaluation.effects);
             }
             (self.on_stage)(&mut queued.command.token, "blocked");

@@ -296,7 +296,8 @@ mod tests {
         ReadLease {
             tablet,
             generation: 1,
-            slots: SlotRange::ALL,
+            facts: Facts::default(),
+            level: AtomicU32::new(FeatureLevel::NEWEST.0),
             until_ms: AtomicU64::new(UNTIL_MS),
             ahead_ms: AtomicU64::new(0),
             applied: AtomicU64::new(0),

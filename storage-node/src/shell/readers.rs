@@ -98,10 +98,11 @@ fn perform(mut read: ColdRead<Token>, around: &Around) {
     match read.perform(move || clock.monotonic_ms()) {
         ColdDone::Answered { token, reply } => drop(token.send(Outcome::Reply(reply))),
         ColdDone::Refused { token, why } => drop(token.send(Outcome::NotDone(why))),
-        ColdDone::Long(read) => match around.walks.as_ref().map(|walks| walks.try_send(read)) {
-            Some(Err(full)) => drop(full.into_inner().into_token().send(Outcome::NotDone(NotDone::Busy))),
-            Some(Ok(())) | None => {}
-        },
+        ColdDone::Long(read) => {
+            if let Some(Err(full)) = around.walks.as_ref().map(|walks| walks.try_send(read)) {
+                drop(full.into_inner().into_token().send(Outcome::NotDone(NotDone::Busy)));
+            }
+        }
         ColdDone::Frozen(mut read, wanted) => match &around.segments {
             Some(segments) => {
                 let around = around.clone();

@@ -18,7 +18,7 @@ pub struct Members {
     pub expire_ms: Option<u64>,
     /// Whether this command gave out its id: the tablet has nothing under it.
     pub(super) is_new: bool,
-    meta_key: Bytes,
+    pub(super) meta_key: Bytes,
     /// What was done to a sorted set, and its record does not say yet.
     pub(super) unsettled: Unsettled,
     /// How many rows the command has removed where later scans pass them.

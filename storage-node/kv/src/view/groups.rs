@@ -8,6 +8,7 @@
 use super::{Members, View, streams::corrupt};
 use crate::{
     ErrorReply, Failure, limits,
+    notifications::Class,
     rdb::streams,
     record::{
         ConsumerState, GROUPS_END, GroupState, Pending, consumer_key, consumer_name_key, group_key, id_of_key, pending_key,
@@ -231,7 +232,10 @@ impl View<'_> {
     pub(crate) fn see_consumer(&mut self, stream: &mut Members, group: &mut Group, name: &Bytes) -> Result<u32, Failure> {
         // Those who ask in vain all the time would fill the log.
         const SEEN_AGAIN_MILLIS: u64 = 1_000;
-        let Some(number) = self.consumer_number(stream, group, name)? else { return self.create_consumer(stream, group, name) };
+        let Some(number) = self.consumer_number(stream, group, name)? else {
+            self.notice_of(stream, ("xgroup-createconsumer", Class::Stream));
+            return self.create_consumer(stream, group, name);
+        };
         let (consumer, now_ms) = (self.consumer(stream, group, number)?, self.now_ms());
         if now_ms >= consumer.seen_ms.saturating_add(SEEN_AGAIN_MILLIS) {
             group.consumers.insert(number, ConsumerState { seen_ms: now_ms, ..consumer });

@@ -18,7 +18,11 @@ const HELPERS: &str = "local function hex(s) return (s:gsub('.', function(c) ret
     table.sort(s) return '{' .. table.concat(s, ' ') .. '}' end ";
 
 /// Where a script may end otherwise, by a part of it.
-const DIFFERENCES: &[(&str, &str)] = &[("format='abcd'", "a text has one of the two formats that there are")];
+const DIFFERENCES: &[(&str, &str)] = &[
+    ("format='abcd'", "a text has one of the two formats that there are"),
+    ("redis.call('blpop',", "from 7.2 on it answers at once"),
+    ("redis.call('wait',", "likewise"),
+];
 
 /// Calls whose replies are of every kind. `K` is a key.
 const CALLS: &[&str] = &[

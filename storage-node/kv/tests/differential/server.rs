@@ -50,7 +50,7 @@ impl Server {
             .args(["--stream-node-max-entries", "0", "--stream-node-max-bytes", "0"])
             // What is slow depends on the machine.
             .args(["--slowlog-log-slower-than", "-1"])
-            .args(["--proto-max-bulk-len", "8mb", "--databases", "16", "--loglevel", "notice", "--logfile", ""])
+            .args(["--databases", "16", "--loglevel", "notice", "--logfile", ""])
             .stdin(std::process::Stdio::null())
             .stdout(std::process::Stdio::piped())
             .spawn()

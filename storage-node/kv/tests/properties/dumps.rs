@@ -60,7 +60,6 @@ proptest! {
 
 #[test]
 fn a_value_takes_no_more_memory_than_a_command_may_write() {
-    const TOO_MUCH: &str = "ERR command would write more than 12 MiB: split it";
     // One byte, and then pieces of 264 that repeat it: as a string of 1 GB.
     let repeats = [0xe0, 0xff, 0].repeat(100_000);
     let compressed = [&[0, b'x'][..], &repeats].concat();
@@ -72,6 +71,6 @@ fn a_value_takes_no_more_memory_than_a_command_may_write() {
     packed[6..10].copy_from_slice(&(numbers.len() as u32).to_le_bytes());
     for payload in [string, packed] {
         let reply = restore(&mut Shard::default(), payload, 0);
-        assert!(matches!(&reply, Reply::Error(error) if error.text() == TOO_MUCH), "{reply:?}");
+        assert!(matches!(&reply, Reply::Error(error) if *error == strata_kv::ErrorReply::TOO_MUCH_AT_ONCE), "{reply:?}");
     }
 }

@@ -115,9 +115,12 @@ impl Shard {
 
     /// Takes one step over what is due; whether it has done anything.
     pub fn step(&mut self) -> bool {
+        // As on a node, upkeep has the usual limits.
+        let of_commands = std::mem::replace(&mut self.facts.effect_bytes_max, limits::EFFECT_BYTES_MAX);
         let step = |view: &mut View<'_>| expiry::remove_due(view, expiry::Work::of(200)).map(|_| Reply::OK);
         let (_, entries) = self.evaluate(|view| step(view).unwrap_or_else(|failure: Failure| panic!("{failure}")));
         entries.iter().for_each(|entry| self.tablet.apply(entry));
+        self.facts.effect_bytes_max = of_commands;
         self.written > 0
     }
 
