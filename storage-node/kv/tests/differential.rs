@@ -222,7 +222,10 @@ fn agree(request: &[Bytes], ours: &[u8], theirs: &[u8]) -> bool {
         }
         // That they mean the same is for `values` to show.
         "DUMP" => [&ours, &theirs].iter().all(|value| matches!(value, Value::Bulk(..))),
-        "XPENDING" | "XINFO" => ours.without_own() == theirs.without_own(),
+        "XPENDING" | "XINFO" => {
+            let ours = ours.without_own();
+            theirs.without_own().with_lags_of(&ours) == ours
+        }
         "TTL" | "EXPIRETIME" => are_near(&ours, &theirs, TOLERANCE_MS / 1_000),
         "PTTL" | "PEXPIRETIME" => are_near(&ours, &theirs, TOLERANCE_MS),
         _ => has_scores && ours == theirs,

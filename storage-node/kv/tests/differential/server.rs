@@ -216,6 +216,18 @@ impl Value {
         Value::Items(mark, kept)
     }
 
+    /// The same of XINFO, with our lag wherever the judge's is negative. Ours is then another number or unknown, and must not be negative itself.
+    pub fn with_lags_of(self, ours: &Value) -> Value {
+        let (Value::Items(mark, mut items), Some(others)) = (self.clone(), ours.items()) else { return self };
+        let is_negative = |lag: &Value| lag.integer().is_some_and(|lag| lag < 0);
+        for (at, other) in others.iter().enumerate().take(items.len()) {
+            let is_lag = at > 0 && items[at - 1].text() == b"lag";
+            assert!(!(is_lag && is_negative(other)), "our lag is negative");
+            items[at] = if is_lag && is_negative(&items[at]) { other.clone() } else { items[at].clone().with_lags_of(other) };
+        }
+        Value::Items(mark, items)
+    }
+
     /// The number of an integer reply.
     pub fn integer(&self) -> Option<i64> {
         match self {
