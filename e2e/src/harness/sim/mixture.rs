@@ -68,6 +68,8 @@ const COMMANDS: &[(&str, &[&str])] = &[
             "zpopmax",
             "zrangestore K 0 -1",
             "zremrangebyrank 0 N",
+            "zadd N a N b N c N d N e N f N g N h N i N j N k N l",
+            "zremrangebyrank 2 7",
             "zunionstore 2 K K",
             "zrange 0 -1 withscores",
             "zrank E",

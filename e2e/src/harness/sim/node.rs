@@ -11,7 +11,7 @@ use std::{
     collections::{BTreeSet, VecDeque},
     sync::Arc,
 };
-use strata_base::{ShardId, StoreId};
+use strata_base::{FeatureLevel, ShardId, StoreId};
 use strata_engine::{
     EngineError,
     identity::Identity,
@@ -24,6 +24,7 @@ use strata_node::{
     limits,
     routes::RouteTable,
 };
+use strata_node_api::Catalog;
 
 /// The length of a tick, in milliseconds.
 const TICK_MILLIS: u64 = 50;
@@ -165,6 +166,12 @@ impl Node {
             zone: String::new(),
             tier,
         };
+        // Without operators nobody orders a level.
+        if options.starts_at_newest_level && options.operator.is_none() {
+            let catalog = Catalog { version: 1, feature_level: FeatureLevel::NEWEST, ..Catalog::default() };
+            self.disk.identity.format = catalog.feature_level.0;
+            self.disk.identity.catalog = serde_json::to_value(catalog).unwrap_or_default();
+        }
         self.routes = Arc::default();
         self.disk.log.purge_beyond(options.log_bytes);
         let stores = Stores { log: self.disk.log.clone(), tablets: self.disk.tablets.clone(), identity: self.disk.identity.clone() };

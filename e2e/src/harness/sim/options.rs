@@ -309,6 +309,13 @@ impl Options {
         self.value_bytes.map_or_else(Layout::default, small)
     }
 
+    /// In a third of the runs with small values, entries so small that copies and unions of these are staged.
+    pub(super) fn stage_large_values(&mut self, seed: u64) {
+        if self.value_bytes.is_some() && seed.is_multiple_of(3) {
+            self.command_bound = Some(CommandBound { effect_bytes: 300 + (seed % 200) as usize, records: limits::RECORDS_AT_ONCE });
+        }
+    }
+
     /// In two of three runs values that mostly lie under ids. What their effects take is beyond what commands are bounded to in others.
     pub(super) fn draw_value_bytes(&mut self, draws: &mut Rng) {
         let (is_small, bytes) = (draws.u8(..3) > 0, draws.usize(..6));

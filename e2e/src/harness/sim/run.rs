@@ -101,12 +101,13 @@ impl Run {
         volumes::draw(&mut losses, &mut root.fork());
         options.reads_followers = options.leases && root.bool();
         options.draw_value_bytes(&mut root);
+        options.stage_large_values(seed);
         options.draw_cold_after(&mut root);
         options.draw_retention(&mut root);
         // Only where parts are small are simulated files large enough to be deferred.
         options.attach_first = options.part_bytes.is_some() && root.u8(..4) > 0;
         options.has_table = options.operator.is_some() && (root.bool() || planted.is_some_and(Planted::needs_table));
-        options.starts_at_newest_level = options.operator.is_some() && seed.is_multiple_of(2);
+        options.starts_at_newest_level = (options.operator.is_some() || options.store.is_none()) && seed.is_multiple_of(2);
         options.adds_archive_micros = added_archive::draw(&options, planted, &mut root);
         faults.sort_by_key(|timed| timed.at_micros);
         Run { about: format!("drawn from seed {seed}"), planted, expects: None, seed: draws, seeds: 1, options, faults, losses }
