@@ -75,6 +75,12 @@ pub const RECORDS_AT_ONCE: usize = 1_000;
 /// For how much longer than its deadline a write is waited for that is evaluated aside, in milliseconds: it looks at the clock now and then.
 pub const ASIDE_GRACE_MILLIS: u64 = 1_000;
 
+/// After long writes have held a shard for so many ticks in a row, the next one waits, so that expiry, tiering and the archive get a turn.
+pub const ASIDE_TICKS_MAX: u64 = 10;
+
+/// How many ticks it waits. The archive's promise needs two.
+pub const ASIDE_PAUSE_TICKS: u64 = 3;
+
 /// Maximum number of entries of a staged write that are proposed and not applied. Other shards' appends wait behind them.
 pub const STAGED_ENTRIES_IN_FLIGHT: usize = 4;
 

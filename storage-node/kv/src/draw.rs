@@ -69,7 +69,7 @@ impl Draws<'_, '_> {
     fn one_by_one(&mut self, wanted: u64, repeats: bool) -> Result<bool, Failure> {
         let (mut names, mut bound, mut tries) = (BTreeSet::new(), BUCKET_BOUND, 0);
         while (self.drawn.len() as u64) < wanted && !self.is_full() {
-            let found = if self.members.has_stale_rows() { self.try_rank()? } else { self.try_bucket(&mut bound)? };
+            let found = if self.members.has_many_stale_rows() { self.try_rank()? } else { self.try_bucket(&mut bound)? };
             match found.filter(|(name, _)| repeats || names.insert(name.clone())) {
                 Some(drawn) => {
                     self.take(drawn);

@@ -134,6 +134,11 @@ pub fn remove_due(view: &mut View<'_>, work: Work) -> Result<Step, Failure> {
     let tasks = find_tasks(view, &work, &mut left, &mut step)?;
     left.bytes = limits::DUE_BYTES_MAX;
     for (done, (due_ms, task)) in tasks.into_iter().skip(work.share.nth).step_by(work.share.of).enumerate() {
+        // Each task takes one row at least, however long, and all of them must fit one entry.
+        if left.bytes == 0 {
+            step.leave(due_ms, &task);
+            break;
+        }
         let savepoint = view.savepoint();
         match run_task(view, due_ms, &task, &mut left, &mut step) {
             Err(Failure::Read(ReadError::Cold)) if done > 0 => {

@@ -15,6 +15,9 @@ pub const CHANGE_LOG_BYTES_MAX: usize = 4 << 20;
 /// Maximum size of the keys that a node remembers for the caching clients of one table, in bytes: about half a million. Beyond it some are invalidated.
 pub const TRACKED_BYTES_MAX: usize = 64 << 20;
 
+/// If one batch of changes comes to more keys than this for all broadcast clients together, they are told to drop everything instead.
+pub const BROADCAST_KEYS_MAX: usize = 200_000;
+
 /// Maximum number of prefixes of one connection in broadcast mode. Each is looked up for every batch of changes.
 pub const TRACKED_PREFIXES_MAX: usize = 1_000;
 
@@ -63,7 +66,7 @@ pub const FIELD_BYTES_MAX: usize = 1 << 20;
 /// The longest string that one log entry takes, in bytes. It is the limit of strings below feature level 3, and of those in bulk loads.
 pub const STRING_BYTES_MAX: usize = 8 << 20;
 
-/// The longest string, in bytes, as in Redis. Beyond [`BULK_BYTES_MAX`] it is written in parts, and beyond [`REPLY_BYTES_MAX`] read in parts.
+/// The longest string, in bytes, as in Redis. Beyond [`BULK_BYTES_MAX`] it is written in parts of up to 9 MiB, since a larger part rewrites it whole, and beyond [`REPLY_BYTES_MAX`] read in parts.
 pub const LONG_STRING_BYTES_MAX: usize = 512 << 20;
 
 /// The most bytes of effects that one command may have in one log entry, which takes the event loop, the log and every peer as long as it is large.

@@ -130,12 +130,17 @@ impl Trackers {
                 told.entry(reader).or_default().push(key);
             }
         }
-        for (client, prefix) in
-            self.clients.iter().flat_map(|(client, tracking)| tracking.prefixes.iter().map(move |prefix| (client, prefix)))
-        {
-            for key in keys.range(prefix.clone()..).take_while(|key| key.starts_with(prefix)) {
-                told.entry(*client).or_default().push(key.clone());
-            }
+        let prefixes = self.clients.iter().flat_map(|(client, tracking)| tracking.prefixes.iter().map(move |prefix| (*client, prefix)));
+        let mut matches = prefixes.flat_map(|(client, prefix)| {
+            keys.range(prefix.clone()..).take_while(move |key| key.starts_with(prefix)).map(move |key| (client, key))
+        });
+        for (client, key) in matches.by_ref().take(limits::BROADCAST_KEYS_MAX) {
+            told.entry(client).or_default().push(key.clone());
+        }
+        let has_more = matches.next().is_some();
+        drop(matches);
+        if has_more {
+            return self.invalidate_all();
         }
         self.invalidations(told)
     }

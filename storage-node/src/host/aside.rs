@@ -37,6 +37,34 @@ pub(super) struct Aside {
     woken_by: Option<Bytes>,
 }
 
+/// Keeps long writes that follow each other from holding a shard for ever.
+#[derive(Debug, Default)]
+pub(super) struct Pause {
+    /// In how many ticks in a row the shard was held.
+    held_ticks: u64,
+    /// The queue waits until this tick.
+    until_tick: u64,
+}
+
+impl Pause {
+    /// At each tick.
+    fn count(&mut self, is_held: bool) {
+        self.held_ticks = if is_held { self.held_ticks + 1 } else { 0 };
+    }
+
+    /// A long write is next: whether it has to wait.
+    pub(super) fn begin_if_due(&mut self, tick: u64) -> bool {
+        if self.held_ticks >= limits::ASIDE_TICKS_MAX {
+            *self = Pause { held_ticks: 0, until_tick: tick + limits::ASIDE_PAUSE_TICKS };
+        }
+        self.lasts(tick)
+    }
+
+    pub(super) fn lasts(&self, tick: u64) -> bool {
+        tick < self.until_tick
+    }
+}
+
 /// A write that was evaluated aside.
 pub struct Evaluated<T> {
     pub(super) shard: ShardId,
@@ -85,6 +113,7 @@ impl<T> Host<T> {
 
     /// A write that was evaluated aside for too long is waited for no more: what comes back later finds nobody, and had no effect.
     pub(super) fn end_aside(&mut self, replica: &mut Replica<T>) {
+        replica.pause.count(replica.aside.is_some() || replica.must_drain);
         if replica.aside.take_if(|aside| aside.until_ms <= self.now.monotonic_ms).is_some() {
             self.touch(replica.shard);
         }
@@ -133,5 +162,20 @@ impl<T> Host<T> {
         let mut result = RoundResult::new();
         self.conclude(replica, &mut result, done, evaluation);
         self.end_round(replica, round, result);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_shard_that_is_held_without_a_break_pauses() {
+        let (mut pause, mut paused) = (Pause::default(), Vec::new());
+        for tick in 0..30 {
+            pause.count(tick != 5 && !pause.lasts(tick));
+            paused.extend(pause.begin_if_due(tick).then_some(tick));
+        }
+        assert_eq!(paused, [15, 16, 17, 27, 28, 29]);
     }
 }

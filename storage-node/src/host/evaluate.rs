@@ -194,7 +194,7 @@ impl<T> Host<T> {
     /// Whether a round of commands may begin now.
     fn may_evaluate(&self, replica: &Replica<T>) -> bool {
         let awaits_prefetch = replica.prefetches.is_running(Purpose::Commands) || replica.prefetches.is_journal_full();
-        self.may_step(replica) && self.wants().writes && !awaits_prefetch
+        self.may_step(replica) && self.wants().writes && !awaits_prefetch && !replica.pause.lasts(self.tick)
     }
 
     /// Whether anything may be evaluated now. What the leader does by itself does not wait for others to share its append: they may never leave it room.
@@ -363,6 +363,11 @@ impl<T> Host<T> {
             // As many long reads as there may be are under way: this one is tried again until its deadline.
             self.refuse(queued.command.token, NotDone::Busy);
             return ControlFlow::Continue(());
+        }
+        if is_long && queued.command.call.spec.is_write() && replica.pause.begin_if_due(self.tick) {
+            replica.queue_bytes += size(&queued);
+            replica.queue.push_front(queued);
+            return ControlFlow::Break(());
         }
         if is_long && replica.overlay.is_empty() && queued.command.call.spec.is_write() {
             self.evaluate_aside(replica, queued, (hlc, facts));

@@ -1,7 +1,7 @@
 //! One replica: its Raft group, its tablet, and what waits for either.
 
 use super::{
-    aside::Aside,
+    aside::{Aside, Pause},
     changes::Changes,
     cold::ColdRead,
     comparison::Compared,
@@ -263,6 +263,7 @@ pub(super) struct Replica<T> {
     pub(super) must_drain: bool,
     /// What the queue waits for, if a write is evaluated aside.
     pub(super) aside: Option<Aside>,
+    pub(super) pause: Pause,
     /// That write, once it is evaluated, if it takes several entries.
     pub(super) staged: Option<Box<Staged<T>>>,
     /// Absent keys that clients watch. Empty unless it leads.
@@ -347,6 +348,7 @@ impl<T> Replica<T> {
             is_removed: false,
             must_drain: false,
             aside: None,
+            pause: Pause::default(),
             staged: None,
             tickets: Tickets::default(),
             changes: Changes::default(),

@@ -1,5 +1,6 @@
 //! One client connection: requests in, replies out in their order.
 
+mod blocked;
 mod observers;
 mod own;
 mod record;
@@ -10,7 +11,7 @@ use super::{
     clients::Seat,
     deadline,
     node::NodeView,
-    router::{Begun, Outgoing, Router, WaitingCall},
+    router::{Begun, Outgoing, Router},
 };
 use crate::{
     host::{Grant, Leased, ReplyRoom},
@@ -26,7 +27,7 @@ use socket::{BUFFER_BYTES, READ_BYTES};
 use std::{
     io,
     ops::ControlFlow,
-    sync::{Arc, PoisonError, atomic::Ordering::Relaxed},
+    sync::{Arc, PoisonError},
     time::Duration,
 };
 use strata_base::{FeatureLevel, ShardId};
@@ -38,7 +39,7 @@ use strata_kv::{
     script,
     session::{Port, QUEUED, Session},
 };
-use tokio::{sync::oneshot::error::TryRecvError, time::Instant};
+use tokio::time::Instant;
 use tracing::{Instrument, Span};
 
 /// A reply that is known, or under way.
@@ -71,22 +72,6 @@ impl Pipeline {
 /// connection, too.
 fn is_http(name: &[u8]) -> bool {
     name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
-}
-
-/// Counts a client that waits.
-struct Blocked(Arc<NodeView>);
-
-impl Blocked {
-    fn new(node: &Arc<NodeView>) -> Blocked {
-        node.counters.blocked.fetch_add(1, Relaxed);
-        Blocked(node.clone())
-    }
-}
-
-impl Drop for Blocked {
-    fn drop(&mut self) {
-        self.0.counters.blocked.fetch_sub(1, Relaxed);
-    }
 }
 
 /// Serves a connection until the client leaves or breaks the protocol.
@@ -141,6 +126,7 @@ impl Connection {
             let is_large = input.len() > BUFFER_BYTES;
             loop {
                 let is_drained = self.serve_batch(&mut reader, &mut input, &mut output).await?;
+                self.socket.is_trusted = self.session.is_authenticated;
                 self.socket.send(&mut output).await?;
                 if is_drained || self.session.is_closing {
                     break;
@@ -322,7 +308,7 @@ impl Connection {
 
     /// The long way of a call, while nothing else of the connection is under way. None if the connection ends before there is a reply.
     async fn route(&mut self, call: Call, follower_deadline: Instant, output: &mut BytesMut) -> io::Result<Option<Reply>> {
-        if self.reads_followers()
+        if self.reads_followers(&call)
             && let Some(reply) = self.router.read_follower(&call, follower_deadline).await
         {
             return Ok(Some(reply));
@@ -364,44 +350,6 @@ impl Connection {
         tickets.issue(self.router.table_name(), &call, reply, random.u32(..))
     }
 
-    /// The reply to a call that may take as long as the client likes; none if the connection ends before there is one.
-    async fn wait(&mut self, call: Call) -> Option<Reply> {
-        let (_counted, now_ms) = (Blocked::new(&self.node), self.node.now_ms());
-        let Connection { socket, router, session, seat: Seat { closing, unblocked, is_waiting, .. }, .. } = self;
-        // What was meant for an earlier wait is not for this one.
-        while unblocked.try_recv().is_ok() {}
-        is_waiting.store(true, Relaxed);
-        let reply = if call.patience().is_none() {
-            tokio::select! {
-                biased;
-                reply = router.route(session.port, call) => Some(reply),
-                () = socket.until_gone() => None,
-                _ = closing => None,
-            }
-        } else {
-            let mut waiting = WaitingCall::new(call, now_ms);
-            loop {
-                tokio::select! {
-                    biased;
-                    reply = router.ask_in_turn(session.port, &mut waiting) => match reply {
-                        // A node that stops ends a turn first: what was taken in it reaches the client.
-                        None if !matches!(closing.try_recv(), Err(TryRecvError::Empty)) => break None,
-                        None => match unblocked.try_recv() {
-                            Ok(true) => break Some(Reply::Error(ErrorReply::UNBLOCKED)),
-                            Ok(false) => break Some(Reply::NullArray),
-                            Err(_) => {}
-                        },
-                        reply => break reply,
-                    },
-                    () = socket.until_gone() => break None,
-                }
-            }
-        };
-        is_waiting.store(false, Relaxed);
-        session.is_closing |= reply.is_none();
-        reply
-    }
-
     /// Every library of functions, or why there is none to be had.
     async fn libraries(&mut self) -> Result<Reply, Reply> {
         match self.route_in_table(Port::Plain, script::libraries_call()).await {
@@ -415,9 +363,10 @@ impl Connection {
         if call.spec.keys == Keys::LIBRARIES { Port::Plain } else { self.session.port }
     }
 
-    /// Whether followers may answer: a cluster client says so, and for plain clients a setting.
-    fn reads_followers(&self) -> bool {
+    /// Whether followers may answer: a cluster client says so, and for plain clients a setting. They never answer a transaction.
+    fn reads_followers(&self, call: &Call) -> bool {
         match self.session.port {
+            _ if call.spec.group == "transactions" => false,
             // No invalidation would follow a value that was old when it was read.
             _ if self.tracker.is_some() => false,
             Port::Cluster => self.session.is_read_only,
@@ -430,7 +379,7 @@ impl Connection {
         if pipeline.room.is_spent() || self.has_tickets_for(call) {
             return (Leased::Host, None);
         }
-        self.router.read_at_once((self.session.port, self.reads_followers()), call, |shard| pipeline.order.may_answer_at_once(shard))
+        self.router.read_at_once((self.session.port, self.reads_followers(call)), call, |shard| pipeline.order.may_answer_at_once(shard))
     }
 
     fn begin(&self, call: Call, grant: Option<Box<Grant>>, span: &Span, pipeline: &mut Pipeline) -> Result<Begun, Call> {

@@ -10,6 +10,7 @@ fn tracking_clients_are_told_of_writes_on_any_node() -> Result<(), Failure> {
     on_both("tracking_clients_are_told_of_writes_on_any_node", async |servers: &Servers| {
         a_prefix_is_broadcast(servers).await?;
         invalidations_are_redirected(servers).await?;
+        a_blocked_client_is_told(servers).await?;
         keys_that_were_read_are_invalidated(servers).await
     })
 }
@@ -60,6 +61,16 @@ async fn keys_that_were_read_are_invalidated(servers: &Servers) -> Result<(), Fa
     reader.expect("GET read:0", "value").await?;
     servers.client().await?.expect("FLUSHALL", "OK").await?;
     reader.read().await?.check("FLUSHALL", INVALIDATE_ALL)
+}
+
+async fn a_blocked_client_is_told(servers: &Servers) -> Result<(), Failure> {
+    let (mut worker, mut writer) = (tracking(servers.ports[0], "").await?, servers.client().await?);
+    worker.expect("GET settings", "nil").await?;
+    worker.send(&["BLPOP jobs 0"]).await?;
+    writer.expect("SET settings new", "OK").await?;
+    worker.read().await?.check("a write while the reader is blocked", ">[invalidate [settings]]")?;
+    writer.expect("RPUSH jobs first", "1").await?;
+    worker.read().await?.check("the job", "[jobs first]")
 }
 
 async fn a_prefix_is_broadcast(servers: &Servers) -> Result<(), Failure> {

@@ -1,6 +1,6 @@
 //! `HGETDEL key FIELDS count field [field …]`: removes fields of a hash, and returns their values. A hash without fields is gone.
 
-use super::{Keys, Run, Spec, Split, hexpire::parse_fields, httl::NO_COUNT};
+use super::{Keys, Run, Spec, Split, hexpire::parse_fields, httl::NO_COUNT, mget::Values};
 use crate::{Failure, Reply, View};
 use bytes::Bytes;
 
@@ -21,14 +21,14 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
     let key = &arguments[1];
     let mut hash = view.load_hash(key)?;
     let fields = parse_fields(&arguments[2..], NO_COUNT)?;
-    let (mut values, mut is_changed) = (Vec::with_capacity(fields.len()), false);
+    let (mut values, mut is_changed) = (Values::default(), false);
     for field in fields {
         let value = view.field(&hash, field)?;
         is_changed |= value.is_some() && view.remove_field(&mut hash, field)?;
-        values.push(value.map_or(Reply::Null, Reply::Bulk));
+        values.push(value)?;
     }
     if is_changed {
         view.put_members(key, &hash)?;
     }
-    Ok(Reply::Array(values))
+    Ok(values.reply())
 }

@@ -5,6 +5,7 @@
 use super::{
     Keys, Run, Spec, Split,
     hsetex::{Lifetime, Options},
+    mget::Values,
 };
 use crate::{
     Failure, Reply, View,
@@ -29,10 +30,10 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
     let (key, now_ms) = (&arguments[1], view.now_ms());
     let mut hash = view.load_hash(key)?;
     let options = Options::parse(&arguments[2..], now_ms, SPEC.name)?;
-    let (mut values, mut event) = (Vec::with_capacity(options.fields.len()), None);
+    let (mut values, mut event) = (Values::default(), None);
     for field in options.fields {
         let Some((value, old_ms)) = view.lasting_field(&hash, field)? else {
-            values.push(Reply::Null);
+            values.push(None)?;
             continue;
         };
         match options.lifetime {
@@ -50,11 +51,11 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
             }
             _ => {}
         }
-        values.push(Reply::Bulk(value));
+        values.push(Some(value))?;
     }
     if let Some(event) = event {
         view.put_members(key, &hash)?;
         view.notice_as(&[event]);
     }
-    Ok(Reply::Array(values))
+    Ok(values.reply())
 }

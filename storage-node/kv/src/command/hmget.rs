@@ -1,6 +1,6 @@
 //! `HMGET key field [field …]`: the values of fields of a hash, in their order; no value for one that is not set.
 
-use super::{Keys, Run, Spec, Split};
+use super::{Keys, Run, Spec, Split, mget::Values};
 use crate::{Failure, Reply, View};
 use bytes::Bytes;
 
@@ -19,9 +19,9 @@ pub static SPEC: Spec = Spec {
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     let hash = view.load_hash(&arguments[1])?;
-    let mut values = Vec::with_capacity(arguments.len() - 2);
+    let mut values = Values::default();
     for field in &arguments[2..] {
-        values.push(Reply::bulk_or_null(view.field(&hash, field)?));
+        values.push(view.field(&hash, field)?)?;
     }
-    Ok(Reply::Array(values))
+    Ok(values.reply())
 }

@@ -18,16 +18,29 @@ pub static SPEC: Spec = Spec {
 };
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
-    let mut values = Vec::with_capacity(arguments.len() - 1);
-    let mut bytes = 0;
+    let mut values = Values::default();
     for key in &arguments[1..] {
         let record = view.load(key)?;
-        let value = record.map_or(Ok(None), |record| view.read_string(key, &record))?;
-        bytes += value.as_ref().map_or(0, Bytes::len);
-        if bytes > limits::REPLY_BYTES_MAX {
-            return Err(ErrorReply::REPLY_TOO_LARGE.into());
-        }
-        values.push(Reply::bulk_or_null(value));
+        values.push(record.map_or(Ok(None), |record| view.read_string(key, &record))?)?;
     }
-    Ok(Reply::Array(values))
+    Ok(values.reply())
+}
+
+/// The values of a reply, within its limit. A short request can name one large value many times.
+#[derive(Default)]
+pub(super) struct Values {
+    values: Vec<Reply>,
+    bytes: usize,
+}
+
+impl Values {
+    pub(super) fn push(&mut self, value: Option<Bytes>) -> Result<(), ErrorReply> {
+        self.bytes += value.as_ref().map_or(0, Bytes::len);
+        self.values.push(Reply::bulk_or_null(value));
+        if self.bytes > limits::REPLY_BYTES_MAX { Err(ErrorReply::REPLY_TOO_LARGE) } else { Ok(()) }
+    }
+
+    pub(super) fn reply(self) -> Reply {
+        Reply::Array(self.values)
+    }
 }

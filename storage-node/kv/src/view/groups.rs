@@ -380,22 +380,26 @@ impl View<'_> {
     /// The lowest id that is pending, or the greatest; there is one.
     pub(crate) fn end_of_pending(&self, stream: &Members, group: &Group, is_last: bool) -> Result<StreamId, Failure> {
         let (number, low) = (group.state.number, group.state.low);
-        let mut ranges = vec![(pending_key(number, low), pending_key(number, StreamId::MAX))];
-        // The lists of the consumers have no stale rows.
-        if stream.has_stale_rows() {
-            let consumers = self.consumers(stream, group)?.into_iter().filter(|(_, state)| state.pending > 0);
-            let range =
-                |consumer| (pending_of_consumer_key(number, consumer, low), pending_of_consumer_key(number, consumer, StreamId::MAX));
-            ranges = consumers.map(|(consumer, _)| range(consumer)).collect();
-        }
-        let mut ends = Vec::new();
-        for (from, last) in ranges {
-            let to = [&last[..], &[0]].concat();
+        let end_of = |from: &[u8], last: &[u8]| {
+            let (to, mut end) = ([last, &[0]].concat(), None);
             let visit = &mut |key: &[u8], _: &[u8]| {
-                ends.extend(id_of_key(key));
+                end = id_of_key(key);
                 ControlFlow::Break(())
             };
-            if is_last { self.scan_elements_back(stream, &from, &to, visit) } else { self.scan_elements(stream, &from, &to, visit) }?;
+            if is_last { self.scan_elements_back(stream, from, &to, visit) } else { self.scan_elements(stream, from, &to, visit) }?;
+            Ok::<_, Failure>(end)
+        };
+        let end = end_of(&pending_key(number, low), &pending_key(number, StreamId::MAX))?.unwrap_or(low);
+        if !stream.has_stale_rows() || self.pending(stream, group, end)?.is_some() {
+            return Ok(end);
+        }
+        // That row is stale, and so may be a million behind it. The lists of the consumers have no stale rows.
+        let mut ends = Vec::new();
+        for (consumer, _) in self.consumers(stream, group)?.into_iter().filter(|(_, state)| state.pending > 0) {
+            ends.extend(end_of(
+                &pending_of_consumer_key(number, consumer, low),
+                &pending_of_consumer_key(number, consumer, StreamId::MAX),
+            )?);
         }
         Ok(if is_last { ends.into_iter().max() } else { ends.into_iter().min() }.unwrap_or(low))
     }

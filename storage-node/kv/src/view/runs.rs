@@ -162,7 +162,9 @@ impl View<'_> {
                     ControlFlow::Continue(())
                 })?;
                 set.state.runs -= between;
-                self.remove_range(set, &run_key(&from), &run_key(&last.begin))?;
+                if between > 0 {
+                    self.remove_range(set, &run_key(&from), &run_key(&last.begin))?;
+                }
                 changed.extend([Run { members: kept, ..first }, Run { members: last.members - removed, ..last }]);
             }
         }

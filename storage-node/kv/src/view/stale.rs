@@ -21,6 +21,11 @@ impl Members {
         self.state.stale.is_some()
     }
 
+    /// Whether they are so many that a sweep is under way.
+    pub(crate) fn has_many_stale_rows(&self) -> bool {
+        self.state.stale.as_ref().is_some_and(|stale| stale.sweep.is_some())
+    }
+
     /// A stale row was removed, or overwritten by one that counts.
     pub(super) fn forget_stale_row(&mut self) {
         self.state.stale.iter_mut().for_each(|stale| stale.rows -= 1);

@@ -99,3 +99,14 @@ fn more_than_one_entry_can_remove_is_removed_by_writing_the_rest_anew() {
     assert_eq!(words(&shard.ask("LRANGE l 0 -1")), "kept0 gone kept1000 kept2000");
     shard.settle();
 }
+
+#[test]
+fn sweeps_of_long_members_that_are_due_together_fit_their_entries() {
+    let (mut shard, long) = (Shard::new(), "x".repeat(1_000_000));
+    for key in 0..30 {
+        (1..=5).for_each(|score| drop(shard.ask(&format!("ZADD z{key} {score} {score}{long}"))));
+    }
+    (0..30).for_each(|key| assert_eq!(shard.ask(&format!("ZREMRANGEBYSCORE z{key} 1 3")), Reply::Integer(3)));
+    shard.settle();
+    assert_eq!(shard.tablet.store.len(Family::Due), 0);
+}

@@ -111,3 +111,13 @@ fn a_bitmap_of_half_a_gibibyte_costs_only_its_bits() {
     assert_eq!(shard.ask("SETBIT e 100000000 1"), Reply::Error(ErrorReply::STRING_NEEDS_LEVEL));
     shard.settle();
 }
+
+#[test]
+fn a_long_value_that_is_named_many_times_is_refused_at_the_limit_of_replies() {
+    let mut shard = Shard::new();
+    shard.ask(&format!("HSET h f {}", "x".repeat(1 << 20)));
+    for head in ["HMGET h", "HGETEX h FIELDS 300"] {
+        let reply = shard.ask(&format!("{head}{}", " f".repeat(300)));
+        assert!(reply == Reply::Error(ErrorReply::REPLY_TOO_LARGE), "{head}");
+    }
+}

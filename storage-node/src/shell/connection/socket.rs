@@ -5,7 +5,7 @@
 
 use crate::{
     limits,
-    shell::{client_stream::ClientStream, node::ClientCounters},
+    shell::{client_stream::ClientStream, deadline, node::ClientCounters},
 };
 use bytes::{Buf, BytesMut};
 use std::{
@@ -19,7 +19,7 @@ use std::{
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWrite, AsyncWriteExt},
-    time::timeout,
+    time::{timeout, timeout_at},
 };
 
 /// Bytes read from a socket at once.
@@ -32,8 +32,10 @@ pub(super) const BUFFER_BYTES: usize = 1 << 20;
 pub struct Socket {
     stream: ClientStream,
     counters: Arc<ClientCounters>,
-    /// How long the client may neither take nor send a byte while replies wait.
+    /// How long the client may take no byte while replies wait.
     patience: Duration,
+    /// Nothing is read ahead for a client that has not authenticated.
+    pub(super) is_trusted: bool,
     /// What was read ahead, in order.
     ahead: VecDeque<BytesMut>,
     ahead_bytes: usize,
@@ -44,7 +46,7 @@ pub struct Socket {
 impl Socket {
     /// A socket whose client has so much time to take replies.
     pub fn new(stream: ClientStream, counters: Arc<ClientCounters>, patience: Duration) -> Socket {
-        Socket { stream, counters, patience, ahead: VecDeque::new(), ahead_bytes: 0, has_ended: false }
+        Socket { stream, counters, patience, is_trusted: false, ahead: VecDeque::new(), ahead_bytes: 0, has_ended: false }
     }
 
     /// Adds the next bytes to `input`, and returns their number; 0 at the end. Nothing is lost if it is cancelled.
@@ -74,11 +76,13 @@ impl Socket {
     pub(super) async fn send(&mut self, output: &mut BytesMut) -> io::Result<()> {
         let (is_large, mut is_sent) = (output.len() > 2 * BUFFER_BYTES, output.is_empty());
         self.counters.output_bytes.fetch_add(output.len() as u64, Relaxed);
+        let mut taken_at = None;
         while !is_sent {
+            let (unsent, since) = (output.len(), taken_at.get_or_insert_with(|| deadline::after(Duration::ZERO)));
             let is_full = self.ahead_bytes >= limits::READ_AHEAD_BYTES_MAX;
             let patience = if is_full { self.patience.min(Duration::from_millis(limits::READ_AHEAD_FULL_MILLIS)) } else { self.patience };
-            let Ok(progress) = timeout(patience, poll_fn(|context| self.poll_progress(context, output))).await else {
-                if !self.may_read_ahead() {
+            let Ok(progress) = timeout_at(*since + patience, poll_fn(|context| self.poll_progress(context, output))).await else {
+                if self.is_trusted && !self.may_read_ahead() {
                     tracing::warn!(
                         unanswered_bytes = self.ahead_bytes,
                         "closed a connection that sends more than the node keeps before it reads a reply: use shorter pipelines"
@@ -87,6 +91,7 @@ impl Socket {
                 return Err(io::Error::new(io::ErrorKind::TimedOut, "the client does not take its replies"));
             };
             is_sent = progress?;
+            taken_at.take_if(|_| output.len() < unsent);
         }
         if is_large {
             *output = BytesMut::new();
@@ -119,7 +124,9 @@ impl Socket {
     }
 
     fn may_read_ahead(&self) -> bool {
-        self.ahead_bytes < limits::READ_AHEAD_BYTES_MAX && self.counters.read_ahead_bytes.load(Relaxed) < limits::READ_AHEAD_NODE_BYTES_MAX
+        self.is_trusted
+            && self.ahead_bytes < limits::READ_AHEAD_BYTES_MAX
+            && self.counters.read_ahead_bytes.load(Relaxed) < limits::READ_AHEAD_NODE_BYTES_MAX
     }
 
     fn poll_read_ahead(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
