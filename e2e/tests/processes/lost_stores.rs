@@ -14,6 +14,8 @@ use strata_engine::tier::{
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
+const RESTARTS_MAX: u32 = 6;
+
 /// Enough keys for every shard to get some.
 const KEYS: usize = 40;
 
@@ -35,16 +37,7 @@ fn the_life_of_a_replaced_store_is_dropped_and_its_log_is_restored() -> Result<(
         scene.cluster.until_published().await?;
         scene.cluster.until_whole().await?;
 
-        scene.cluster.restart(2).await?;
-        let mut stores: Vec<_> = scene.cluster.indexes().map(|node| scene.cluster.address(node).store).collect();
-        stores.sort_unstable();
-        wait::until(DEADLINE, "the newest document names only today's stores", async || {
-            let newest = document(scene, ground, <[String]>::last).map_err(|failure| failure.to_string())?;
-            let mut named: Vec<_> = newest.lives.iter().map(|life| life.store).collect();
-            named.sort_unstable();
-            if named == stores { Ok(()) } else { Err(format!("it names {named:?}, not {stores:?}")) }
-        })
-        .await?;
+        restart_until_the_old_life_is_dropped(scene, ground).await?;
         scene.cluster.until_archived().await?;
         super::archive::is_sound_but_for_orphans(scene).await?;
 
@@ -57,6 +50,28 @@ fn the_life_of_a_replaced_store_is_dropped_and_its_log_is_restored() -> Result<(
         }
         Ok(())
     })
+}
+
+/// A life is dropped by the first document that adds one after the nodes have stopped counting its store as heard, which takes three seconds.
+async fn restart_until_the_old_life_is_dropped(scene: &mut Scene, ground: &Ground) -> Result<(), Failure> {
+    let mut stores: Vec<_> = scene.cluster.indexes().map(|node| scene.cluster.address(node).store).collect();
+    stores.sort_unstable();
+    let mut outcome = Ok(());
+    for _ in 0..RESTARTS_MAX {
+        scene.cluster.restart(2).await?;
+        scene.cluster.until_published().await?;
+        outcome = wait::until(DEADLINE / RESTARTS_MAX, "the newest document names only today's stores", async || {
+            let newest = document(scene, ground, <[String]>::last).map_err(|failure| failure.to_string())?;
+            let mut named: Vec<_> = newest.lives.iter().map(|life| life.store).collect();
+            named.sort_unstable();
+            if named == stores { Ok(()) } else { Err(format!("it names {named:?}, not {stores:?}")) }
+        })
+        .await;
+        if outcome.is_ok() {
+            break;
+        }
+    }
+    outcome
 }
 
 fn document(scene: &Scene, ground: &Ground, pick: fn(&[String]) -> Option<&String>) -> Result<ClusterDocument, Failure> {
