@@ -34,6 +34,9 @@ pub(super) const COMMANDS: Target = Target {
         "storage-node/kv/src/command.rs",
         "storage-node/kv/src/split.rs",
         "storage-node/kv/src/command/bitfield.rs",
+        "storage-node/kv/src/command/client/tracking.rs",
+        "storage-node/kv/src/command/delex.rs",
+        "storage-node/kv/src/command/hsetex.rs",
         "storage-node/kv/src/command/scan.rs",
         "storage-node/kv/src/command/xadd.rs",
         "storage-node/kv/src/command/xread.rs",
@@ -214,9 +217,10 @@ fn pipelines() -> Vec<(&'static str, Vec<u8>)> {
         "CLUSTER SLOTS",
     ];
     let texts = ["SET {t}x ohmytext", "SET {t}y mynewtext", "LCS {t}x {t}y IDX MINMATCHLEN 2", "OBJECT ENCODING {t}x", "EXPIRE {t}x 10 NX"];
+    let options = ["HSETEX h FNX EX 9 FIELDS 1 f v", "HGETEX h PERSIST FIELDS 1 f", "DELEX k IFEQ 12", "CLIENT TRACKING ON BCAST PREFIX a"];
     let mut samples: Vec<_> = requests().into_iter().filter(|(name, _)| *name != "unknown").collect();
     samples.extend([("strings", pipeline(&strings)), ("hashes", pipeline(&hashes)), ("keys", pipeline(&keys))]);
-    samples.extend([("node", pipeline(&node)), ("texts", pipeline(&texts))]);
+    samples.extend([("node", pipeline(&node)), ("texts", pipeline(&texts)), ("options", pipeline(&options))]);
     samples
 }
 

@@ -30,7 +30,13 @@ use strata_raft_group::{Change, Configuration, HardState, Message, NoLog, Payloa
 pub(super) const RECORDS: Target = Target {
     name: "records",
     from: "a tablet's files",
-    sources: &["storage-node/kv/src/record.rs", "storage-node/kv/src/record/packed.rs", "storage-node/kv/src/record/streams.rs"],
+    sources: &[
+        "storage-node/kv/src/record.rs",
+        "storage-node/kv/src/record/marks.rs",
+        "storage-node/kv/src/record/packed.rs",
+        "storage-node/kv/src/record/stale.rs",
+        "storage-node/kv/src/record/streams.rs",
+    ],
     play: records,
     samples: record_samples,
 };
@@ -183,6 +189,9 @@ fn record_samples() -> Vec<(&'static str, Vec<u8>)> {
     let hash = |elements| Body::Collection(Collection::new(Kind::Hash, 1, elements));
     let packed = Packed::default().with(b"\x01hashhashname", Some(b"\0Ada"));
     let record = |expire_ms, body| Record { hlc, read_minute: None, expire_ms, body }.encode().to_vec();
+    let sorted_set =
+        Collection { low: 1 << 63, high: 1 << 63, ..Collection::new(Kind::SortedSet, 1, Elements::Apart(record::Payload::Under(hlc))) };
+    let stale = record::Stale { rows: 7, sweep: Some(record::Sweep { due_ms: hlc.millis(), from: "\x01hash".into() }) };
     vec![
         ("string", record(None, Body::String("hello".into()))),
         ("string_that_expires", record(Some(1_800_000_000_000), Body::String(Bytes::new()))),
@@ -193,17 +202,8 @@ fn record_samples() -> Vec<(&'static str, Vec<u8>)> {
             record(None, hash(Elements::Apart(record::Payload::Frozen(Stub { segment: 3, offset: 4_096, bytes: 900, crc32: 7 })))),
         ),
         ("small_hash_that_expires", record(Some(0), hash(Elements::Here(packed)))),
-        (
-            "sorted_set",
-            record(
-                None,
-                Body::Collection(Collection {
-                    low: 1 << 63,
-                    high: 1 << 63,
-                    ..Collection::new(Kind::SortedSet, 1, Elements::Apart(record::Payload::Under(hlc)))
-                }),
-            ),
-        ),
+        ("sorted_set", record(None, Body::Collection(sorted_set.clone()))),
+        ("swept_sorted_set", record(None, Body::Collection(Collection { stale: Some(Box::new(stale)), ..sorted_set }))),
     ]
 }
 
