@@ -78,7 +78,7 @@ fn on_both(name: &'static str, scenario: impl AsyncFn(&Servers) -> Result<(), Fa
 
 /// Repeats a command until it has this reply.
 async fn until_reply(client: &mut Connection, line: &str, wanted: &str) -> Result<(), Failure> {
-    let what = format!("{line} gives {wanted}");
+    let what = format!("{line:.80} gives {wanted:.80}");
     wait::until(DEADLINE, &what, async || client.expect(line, wanted).await.map_err(|failure| failure.to_string())).await
 }
 

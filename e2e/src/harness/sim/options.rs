@@ -81,7 +81,8 @@ pub struct Options {
     /// Whether they also keep a named table, which is replaced by loads where there is a bucket.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_table: bool,
-    /// Whether the manifest declares no feature level, so that operators raise the new cluster to the newest one. Otherwise it declares level 1.
+    /// Whether the manifest declares no feature level, so that operators raise the new cluster to the newest one. Otherwise it declares level 1. Without
+    /// operators, the nodes start at that level.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub starts_at_newest_level: bool,
     /// When the archive is added to the manifest, in microseconds, where the cluster begins without one.

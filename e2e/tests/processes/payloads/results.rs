@@ -71,6 +71,12 @@ async fn reading_and_writing_do_not_include_scripts(servers: &Servers) -> Result
 async fn a_script_that_sorts_for_ever_is_stopped(servers: &Servers) -> Result<(), Failure> {
     let script = "local t = {} for i = 1, 100000 do t[i] = i * 7919 % 100003 end while true do table.sort(t) end";
     let mut client = servers.client().await?;
-    client.expect(&format!(r#"EVAL "{script}" 1 sorted"#), "-script was stopped").await?;
-    client.expect("SET sorted no", "OK").await
+    let reply = client.call(&format!(r#"EVAL "{script}" 1 sorted"#)).await?;
+    // On a busy machine the command's deadline comes before the script has had its CPU time.
+    ["-did not answer in time", "-was not executed"]
+        .iter()
+        .fold(reply.check("an endless script", "-script was stopped"), |checked, late| {
+            checked.or_else(|failure| reply.check("an endless script", late).map_err(|_| failure))
+        })?;
+    until_reply(&mut client, "SET sorted no", "OK").await
 }

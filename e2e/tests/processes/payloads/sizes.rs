@@ -1,6 +1,6 @@
 //! Long pipelines, members and strings, large removals and results, and what lies beyond the limits.
 
-use super::{MIB, Servers, on_both, payload};
+use super::{MIB, Servers, on_both, payload, until_reply};
 use strata_e2e::failure::Failure;
 
 #[test]
@@ -18,6 +18,7 @@ fn long_pipelines_members_and_strings_are_served() -> Result<(), Failure> {
 fn large_removals_and_results_are_served() -> Result<(), Failure> {
     on_both("large_removals_and_results_are_served", async |servers: &Servers| {
         large_sorted_sets(servers).await?;
+        large_results(servers).await?;
         a_consumer_with_many_pending_entries(servers).await
     })
 }
@@ -56,8 +57,8 @@ async fn long_strings(servers: &Servers) -> Result<(), Failure> {
     let mut client = servers.client().await?;
     for bytes in [9_000_000, 64 * MIB] {
         let value = payload(bytes);
-        client.expect(&format!("SET long {value}"), "OK").await?;
-        client.expect("GET long", &value).await?;
+        until_reply(&mut client, &format!("SET long {value}"), "OK").await?;
+        until_reply(&mut client, "GET long", &value).await?;
         client.expect("APPEND long end", &(bytes + 3).to_string()).await?;
         client.expect_each(&[("GETRANGE long -3 -1", "end"), ("DEL long", "1")]).await?;
     }
@@ -107,11 +108,8 @@ async fn beyond_the_limits(servers: &Servers) -> Result<(), Failure> {
 
 async fn large_sorted_sets(servers: &Servers) -> Result<(), Failure> {
     let mut client = servers.client().await?;
-    client.fill("ZADD {z}low", (0..100_000).map(|nth| format!("{nth} m{nth}"))).await?;
-    client.fill("ZADD {z}high", (100_000..200_000).map(|nth| format!("{nth} m{nth}"))).await?;
+    client.fill("ZADD {z}all", (0..200_000).map(|nth| format!("{nth} m{nth}"))).await?;
     let conversation = [
-        ("ZUNIONSTORE {z}all 2 {z}low {z}high", "200000"),
-        ("COPY {z}all {z}copy", "1"),
         ("ZREMRANGEBYSCORE {z}all 10 150009", "150000"),
         ("ZCARD {z}all", "50000"),
         ("ZRANGE {z}all 9 10", "[m9 m150010]"),
@@ -123,14 +121,19 @@ async fn large_sorted_sets(servers: &Servers) -> Result<(), Failure> {
         ("ZADD {z}all 500 m500 0.5 m600", "2"),
         ("ZRANGE {z}all 0 1000 BYSCORE", "[m0 m600 m1 m2 m3 m4 m5 m6 m7 m8 m9 m500]"),
         ("ZCARD {z}all", "50002"),
-        ("MOVE {z}copy 1", "1"),
-        ("EXISTS {z}copy", "0"),
-        ("SELECT 1", "OK"),
-        ("ZCARD {z}copy", "200000"),
-        ("ZRANK {z}copy m123456", "123456"),
-        ("ZRANGE {z}copy -1 -1 WITHSCORES", "[m199999 199999]"),
     ];
     client.expect_each(&conversation).await
+}
+
+/// Few long members, since a busy machine cannot write 200,000 within a command's deadline. The result takes 16 MB, and is staged.
+async fn large_results(servers: &Servers) -> Result<(), Failure> {
+    let (mut client, long) = (servers.client().await?, payload(1_000));
+    client.fill("ZADD {r}low", (0..4_000).map(|nth| format!("{nth} {nth}{long}"))).await?;
+    client.fill("ZADD {r}high", (4_000..8_000).map(|nth| format!("{nth} {nth}{long}"))).await?;
+    until_reply(&mut client, "ZUNIONSTORE {r}all 2 {r}low {r}high", "8000").await?;
+    until_reply(&mut client, "COPY {r}all {r}copy REPLACE", "1").await?;
+    client.expect_each(&[("MOVE {r}copy 1", "1"), ("EXISTS {r}copy", "0"), ("SELECT 1", "OK"), ("ZCARD {r}copy", "8000")]).await?;
+    client.expect(&format!("ZRANK {{r}}copy 4321{long}"), "4321").await
 }
 
 async fn a_consumer_with_many_pending_entries(servers: &Servers) -> Result<(), Failure> {

@@ -156,8 +156,11 @@ async fn info_counts_reads_expiry_and_bytes(servers: &Servers) -> Result<(), Fai
 }
 
 async fn scripts_call_info_and_pubsub(servers: &Servers) -> Result<(), Failure> {
-    let (mut client, mut subscriber) = (servers.client().await?, servers.client().await?);
+    let (mut client, mut subscribers) = (servers.client().await?, servers.clients().await?);
     client.expect(r#"EVAL "return string.match(redis.call('INFO'), 'redis_version')" 1 key"#, "redis_version").await?;
-    subscriber.expect("SUBSCRIBE news", "[subscribe news 1]").await?;
+    // A script counts those of the node that runs it.
+    for subscriber in &mut subscribers {
+        subscriber.expect("SUBSCRIBE news", "[subscribe news 1]").await?;
+    }
     until_reply(&mut client, r#"EVAL "return redis.call('PUBSUB', 'NUMSUB', 'news', 'none')" 0"#, "[news 1 none 0]").await
 }
