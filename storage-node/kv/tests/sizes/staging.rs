@@ -66,6 +66,28 @@ fn what_cannot_be_staged_is_refused_and_leaves_nothing() {
 }
 
 #[test]
+fn a_result_of_200_000_members_is_stored_copied_and_moved() {
+    let mut shard = Shard::new();
+    shard.fill("ZADD {t}low", 100_000, |number| format!("{number} low{number}"));
+    shard.fill("ZADD {t}high", 100_000, |number| format!("{} high{number}", number + 100_000));
+    for (line, wanted) in [("ZUNIONSTORE {t}all 2 {t}low {t}high", 200_000), ("COPY {t}all {t}copy", 1), ("MOVE {t}all 1", 1)] {
+        assert_eq!(shard.ask(line), Reply::Integer(wanted), "{line}");
+    }
+    assert_eq!(shard.ask("ZRANK {t}copy high23456"), Reply::Integer(123_456));
+    assert_eq!(shard.ask("EXISTS {t}all"), Reply::Integer(0));
+}
+
+#[test]
+fn an_element_or_the_value_of_a_field_fills_up_to_one_entry() {
+    let mut shard = Shard::new();
+    let (fits, too_long) = ("v".repeat(limits::EFFECT_BYTES_MAX - 1_000), "v".repeat(limits::EFFECT_BYTES_MAX));
+    for head in ["RPUSH l", "HSET h f"] {
+        assert_eq!(shard.ask(&format!("{head} {too_long}")), Reply::Error(ErrorReply::TOO_MUCH_AT_ONCE), "{head}");
+        assert_eq!(shard.ask(&format!("{head} {fits}")), Reply::Integer(1), "{head}");
+    }
+}
+
+#[test]
 fn members_and_fields_have_up_to_a_mebibyte() {
     let (mut shard, longest) = (Shard::new(), "m".repeat(limits::FIELD_BYTES_MAX));
     for (head, tail) in [("SADD s", ""), ("ZADD z 1", ""), ("HSET h", " v")] {
