@@ -29,6 +29,7 @@ mod groups;
 mod hashes;
 mod libraries;
 mod lists;
+mod lookup;
 mod notices;
 mod renewal;
 mod runs;
@@ -601,31 +602,6 @@ impl<'a> View<'a> {
         let is_past = self.now_ms() > expire_ms;
         self.needs_tick.set(self.needs_tick.get() || is_past && self.facts.applied.millis() <= expire_ms);
         is_past
-    }
-
-    /// The meta key of a key; not hashed again where it is the one read last.
-    fn locate(&self, key: &[u8]) -> Bytes {
-        match &self.last {
-            Some((meta_key, _)) if record::user_key(meta_key) == Some(key) => meta_key.clone(),
-            _ => self.keyspace.meta_key(key),
-        }
-    }
-
-    fn load_stored(&mut self, key: &[u8]) -> Result<Option<Record>, ReadError> {
-        let meta_key = self.locate(key);
-        self.load_stored_at(&meta_key)
-    }
-
-    fn load_stored_at(&mut self, meta_key: &Bytes) -> Result<Option<Record>, ReadError> {
-        if let Some((of, record)) = &self.last
-            && of == meta_key
-        {
-            return Ok(record.clone());
-        }
-        let value = self.layered().get(Family::Meta, meta_key)?;
-        let record = value.map(|value| Record::decode(meta_key, &value)).transpose()?;
-        (self.last, self.is_last_counted) = (Some((meta_key.clone(), record.clone())), false);
-        Ok(record)
     }
 }
 
