@@ -17,7 +17,8 @@ pub fn golden_scripts(paths: &[&str], scripts: &[&File]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for path in paths {
         let Some(command) = path.strip_prefix("storage-node/kv/src/command/").and_then(|rest| rest.strip_suffix(".rs")) else { continue };
-        let stem = command.rsplit('/').next().unwrap_or(command);
+        // The files in the folder of a command are parts of it.
+        let stem = command.split('/').next().unwrap_or(command);
         // What the commands share, and COMMAND's own file.
         let called = match stem {
             "mod" | "tests" | "common" => continue,
