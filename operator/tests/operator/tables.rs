@@ -5,6 +5,7 @@ use crate::{
     jobs::{serving, yaml},
 };
 use std::sync::Arc;
+use strata_base::FeatureLevel;
 use strata_crds::{ClusterPhase, DeclaredState, ErrorClass, JobPhase, KVLoad, KVLoadStatus, TablePhase};
 use strata_engine::{objects::MemoryObjects, tier::documents::Owner};
 use strata_node_api::{Catalog, OrderKind, ShardReport, ShardRole, TableState};
@@ -126,6 +127,27 @@ fn what_is_no_whole_load_fails_and_changes_nothing() {
         assert_eq!((status(&seen).phase, problem.class, catalog(&seen), question(&seen)), (JobPhase::Failed, class, &before, None));
         assert!(problem.message.contains("loads/a"), "{}", problem.message);
     }
+}
+
+#[test]
+fn a_load_waits_until_the_cluster_has_its_feature_level() {
+    let (mut seen, bucket) = (with_table("{name: features, shards: 1}"), Arc::new(MemoryObjects::default()));
+    put_cluster(&bucket, "loads/a", 7, Owner::BUILDER, 1_000);
+    seen.loads.push(request("monday", "features"));
+    let asked = question(&seen).expect("the path is read");
+    let mut found = answer(&bucket, &asked);
+    let plan = found.plan.as_mut().and_then(|plan| plan.as_mut().ok()).expect("it can be planned");
+    plan.shards.iter_mut().for_each(|shard| shard.file_bytes = 1);
+    plan.feature_level = FeatureLevel::NEWEST;
+    seen.answers.insert(asked, Inquiry::Found(Arc::new(found)));
+    let mut at_level = |level| {
+        seen.reports.values_mut().for_each(|report| report.tables.get_or_insert_default().catalog.feature_level = level);
+        seen.cluster.spec.feature_level = Some(level.0 as i32);
+        pass(&mut seen);
+        (status(&seen).problem.map(|problem| problem.class), catalog(&seen).loading().is_some())
+    };
+    assert_eq!(at_level(FeatureLevel::FIRST), (Some(ErrorClass::WrongVersion), false));
+    assert_eq!(at_level(FeatureLevel::NEWEST), (None, true));
 }
 
 #[test]

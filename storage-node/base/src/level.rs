@@ -1,7 +1,7 @@
 //! The feature level: which formats a cluster may write, and so which builds can run it.
 
 use serde::{Deserialize, Serialize};
-use std::fmt;
+use std::{fmt, str::FromStr};
 
 /// What the nodes of a cluster may write to volumes, to the bucket and to each other. It never falls, and a build supports every level up to its newest.
 ///
@@ -55,6 +55,16 @@ impl Default for FeatureLevel {
 impl fmt::Display for FeatureLevel {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(out)
+    }
+}
+
+impl FromStr for FeatureLevel {
+    type Err = String;
+
+    /// Reads a level that this build supports.
+    fn from_str(text: &str) -> Result<FeatureLevel, String> {
+        let level = text.parse().ok().map(FeatureLevel).filter(|level| (FeatureLevel::FIRST..=FeatureLevel::NEWEST).contains(level));
+        level.ok_or_else(|| format!("this build supports the feature levels {} to {}", FeatureLevel::FIRST, FeatureLevel::NEWEST))
     }
 }
 

@@ -25,7 +25,7 @@ use std::{
     sync::atomic::{AtomicU16, Ordering},
     thread::{Builder, available_parallelism},
 };
-use strata_base::{Epoch, IncarnationId, ShardId, SlotRange, TableId};
+use strata_base::{Epoch, FeatureLevel, IncarnationId, ShardId, SlotRange, TableId};
 use strata_engine::{
     tablet::{RocksSettings, RocksTabletStore},
     tier::{
@@ -73,6 +73,9 @@ pub struct Arguments {
     /// Keep all keys in one slot of one shard, for a cluster with `spec.slots: One`.
     #[arg(long, conflicts_with = "shards")]
     one_slot: bool,
+    /// Write the formats of this feature level, which a cluster then needs for the load. From level 3 on, small hashes keep the order of their fields.
+    #[arg(long, value_name = "N", default_value_t = FeatureLevel::FIRST)]
+    feature_level: FeatureLevel,
     /// Folder for temporary files, which exists and has room for about twice the size of all rows.
     #[arg(long)]
     work_dir: PathBuf,
@@ -197,7 +200,7 @@ impl Build<'_> {
         tell(&format!("{path} holds a finished build: comparing its files with these"));
         let mut inputs = self.inputs();
         self.parts.iter().try_for_each(|part| inputs.sum(part))?;
-        if document.settings.get(LOADED) == Some(&json!(hex(inputs.digest))) {
+        if document.settings.get(LOADED) == Some(&json!(hex(inputs.digest))) && document.feature_level() == self.arguments.feature_level {
             return Ok(format!(
                 "{path} already holds an archive of the same files: nothing to do; `strata-node verify-bucket --deep` checks it\n"
             ));
@@ -274,7 +277,8 @@ impl Build<'_> {
         let due_folder = self.work.folder(&format!("due-{ordinal}"))?;
         let due = Sorter::new(&due_folder, memory_bytes, 1);
         let slots = self.slots()[usize::from(ordinal)];
-        let loaded = ShardRows { shard, slots, now_ms: self.now_ms, rows: rows.read(ordinal)?, due }.write(store)?;
+        let level = self.arguments.feature_level;
+        let loaded = ShardRows { shard, slots, level, now_ms: self.now_ms, rows: rows.read(ordinal)?, due }.write(store)?;
         fs::remove_dir_all(&due_folder)?;
         let folder = self.work.path.join(format!("checkpoint-{ordinal}"));
         let files = tablet::checkpoint(&loaded.tablet, &folder)?;
@@ -312,7 +316,7 @@ impl Build<'_> {
     }
 
     fn document(&self, cluster: String, shards: &[Uploaded], rows: &Rows) -> ClusterDocument {
-        ClusterDocument {
+        let mut document = ClusterDocument {
             cluster,
             incarnation: self.incarnation,
             number: 0,
@@ -322,7 +326,9 @@ impl Build<'_> {
             tables: vec![TableDocument::default()],
             settings: [(LOADED.to_owned(), json!(rows.digest))].into(),
             retention: None,
-        }
+        };
+        document.raise_level(self.arguments.feature_level);
+        document
     }
 
     fn summary(&self, rows: &Rows, shards: &[Uploaded]) -> String {

@@ -2,7 +2,7 @@
 
 use crate::row::{Row, Value};
 use bytes::Bytes;
-use strata_base::{Hlc, SlotRange};
+use strata_base::{FeatureLevel, Hlc, SlotRange};
 use strata_engine::tablet::{TabletChange, TabletFamily};
 use strata_kv::{AllCounts, Facts, Failure, Family, Overlay, Read, ReadError, View, Visitor, command};
 use strata_node::bridge::apply_effect;
@@ -28,6 +28,8 @@ impl Read for Nothing {
 pub struct Records {
     /// The slots of the shard.
     pub slots: SlotRange,
+    /// The formats that records may have.
+    pub level: FeatureLevel,
     /// The last HLC that was given out.
     pub hlc: Hlc,
     /// What the shard holds so far.
@@ -39,7 +41,7 @@ impl Records {
     /// and those of the data family too: they lie by database, slot and id, and ids grow from row to row.
     pub fn of(&mut self, row: &Row) -> Result<Vec<(TabletFamily, Bytes, Bytes)>, Failure> {
         let mut overlay = Overlay::default();
-        let facts = Facts { slots: self.slots, effect_bytes_max: usize::MAX / 2, ..Facts::default() };
+        let facts = Facts { slots: self.slots, level: self.level, effect_bytes_max: usize::MAX / 2, ..Facts::default() };
         let mut view = View::with_facts(&Nothing, &mut overlay, self.hlc.next(0), facts);
         view.select(row.database);
         match &row.value {
@@ -106,7 +108,9 @@ mod tests {
         let file = [&b"REDIS0012\x18\x01h"[..], &9_000_u64.to_le_bytes(), b"\x01\x01\x01f\x01v\xff", &[0; 8]].concat();
         let row = Rows::new(&file[..], Options::default()).next().expect("one row").expect("it is whole");
         let at = |now_ms| {
-            Records { slots: SlotRange::ALL, hlc: Hlc::from_millis(now_ms), counts: AllCounts::default() }.of(&row).expect("it fits")
+            Records { slots: SlotRange::ALL, level: FeatureLevel::FIRST, hlc: Hlc::from_millis(now_ms), counts: AllCounts::default() }
+                .of(&row)
+                .expect("it fits")
         };
         let due = at(5_000).into_iter().find(|(family, ..)| *family == TabletFamily::Due).expect("something is due");
         assert_eq!(split_due_key(&due.1).map(|(due_ms, _)| due_ms), Some(9_000));

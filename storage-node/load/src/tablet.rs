@@ -13,7 +13,7 @@ use std::{
     path::Path,
     sync::Arc,
 };
-use strata_base::{Hlc, ShardId, SlotRange};
+use strata_base::{FeatureLevel, Hlc, ShardId, SlotRange};
 use strata_engine::{
     tablet::{RocksTabletStore, Tablet, TabletChange, TabletFamily},
     tier::checkpoint::LocalFile,
@@ -31,6 +31,8 @@ pub struct ShardRows {
     pub shard: ShardId,
     /// Its slots.
     pub slots: SlotRange,
+    /// The formats that it may have.
+    pub level: FeatureLevel,
     /// When the build began, in milliseconds since the Unix epoch: rows that expired by then are left out.
     pub now_ms: u64,
     /// Its rows by their encoded keys, each with what [`Row::pack`] wrote.
@@ -54,8 +56,8 @@ pub struct Loaded {
 impl ShardRows {
     /// Writes the tablet.
     pub fn write(self, store: &RocksTabletStore) -> Result<Loaded, LoadError> {
-        let ShardRows { shard, slots, now_ms, rows, mut due } = self;
-        let mut records = Records { slots, hlc: Hlc::from_millis(now_ms), counts: AllCounts::default() };
+        let ShardRows { shard, slots, level, now_ms, rows, mut due } = self;
+        let mut records = Records { slots, level, hlc: Hlc::from_millis(now_ms), counts: AllCounts::default() };
         let (mut expired, mut libraries, mut applied) = (0, 0, Applied::default());
         let tablet = store.create_sorted(shard, GENERATION, |writer| {
             for record in rows {
@@ -185,8 +187,14 @@ mod tests {
         }
         let store = RocksTabletStore::new(&folder.path().join("tablets"), SETTINGS).expect("a store");
         let sorted = sorted.finish().expect("the disk has room");
-        let shard =
-            ShardRows { shard: ShardId(1), slots: SlotRange::ALL, now_ms: NOW_MS, rows: sorted.read(0).expect("rows"), due: sorter("due") };
+        let shard = ShardRows {
+            shard: ShardId(1),
+            slots: SlotRange::ALL,
+            level: FeatureLevel::FIRST,
+            now_ms: NOW_MS,
+            rows: sorted.read(0).expect("rows"),
+            due: sorter("due"),
+        };
         let loaded = shard.write(&store).expect("they are written");
 
         let written: Arc<dyn Tablet> = Arc::new(MemoryTablet::default());

@@ -40,7 +40,7 @@ pub struct Arguments {
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     memory: Option<u64>,
     /// Raise the data folder to this feature level; builds without it then refuse the folder [default: the folder's level; the newest for a new one]
-    #[arg(long, value_name = "N", value_parser = parse_level)]
+    #[arg(long, value_name = "N")]
     pub(super) feature_level: Option<FeatureLevel>,
     /// File with the password that clients must use
     #[arg(long, value_name = "FILE")]
@@ -128,11 +128,6 @@ impl Arguments {
         let patience_ms = self.patience_seconds.saturating_mul(1_000);
         Settings { patience_ms, retention_ms: self.retention, serves_unarchived: self.serve_unarchived }
     }
-}
-
-fn parse_level(text: &str) -> Result<FeatureLevel, String> {
-    let level = text.parse().ok().map(FeatureLevel).filter(|level| (FeatureLevel::FIRST..=FeatureLevel::NEWEST).contains(level));
-    level.ok_or_else(|| format!("this build supports the feature levels {} to {}", FeatureLevel::FIRST, FeatureLevel::NEWEST))
 }
 
 /// Reads a time of RFC 3339, as milliseconds since the Unix epoch.

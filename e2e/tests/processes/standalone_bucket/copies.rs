@@ -1,7 +1,8 @@
 //! `--from`: scratch copies of a cluster's archive, of a backup and of a bulk load.
 
 use super::{START_DEADLINE, Site, bucket, expect, only_read};
-use std::process::Command;
+use redis::Value;
+use std::{path::Path, process::Command};
 use strata_base::{ShardId, SlotRange, TableId, rfc3339};
 use strata_e2e::{
     failure::Failure,
@@ -129,18 +130,39 @@ async fn bad_input_is_refused(mut copy: Site, mut new: Site, ground: &Ground, th
     Failure::unless(!new.data.exists(), || "a start that was refused left a folder behind".to_owned())
 }
 
+/// Builds `loads/tonight` from one file.
+async fn build_load(ground: &Ground, folder: &Path, rows: &[u8], flags: &str) -> Result<(), Failure> {
+    std::fs::write(folder.join("rows"), rows).map_err(Failure::of("write rows"))?;
+    let line = bucket(ground, &format!("--path loads/tonight {flags} --work-dir {0} {0}/rows", folder.display()));
+    let mut build = Command::new(built("strata-load")?);
+    build.arg("build").args(line.split_whitespace());
+    let output = tokio::task::spawn_blocking(move || build.output()).await.map_err(Failure::of("wait for strata-load"))?;
+    let output = output.map_err(Failure::of("run strata-load"))?;
+    Failure::unless(output.status.success(), || String::from_utf8_lossy(&output.stderr).into_owned())
+}
+
+#[test]
+fn a_bulk_load_of_level_3_keeps_the_order_of_fields() -> Result<(), Failure> {
+    play_archived("a_bulk_load_of_level_3_keeps_the_order_of_fields", Options::one_node(1), async |scene, ground| {
+        // An RDB file without a checksum, whose hash `h` has six fields.
+        let fields = b"zebqam".iter().flat_map(|field| [1, *field, 1, b'v']);
+        let file: Vec<u8> = b"REDIS0011\x04\x01h\x06".iter().copied().chain(fields).chain([0xff, 0, 0, 0, 0, 0, 0, 0, 0]).collect();
+        build_load(ground, scene.cluster.folder(), &file, "--shards 1 --feature-level 3").await?;
+        let mut copy = Site::new(scene.cluster.folder(), "copy")?;
+        copy.start(&bucket(ground, "--from loads/tonight")).await?;
+        copy.expect(&[("HSET h c v", "1")]).await?;
+        let found = copy.client().ask(redis::cmd("HKEYS").arg("h")).await;
+        let expected = Value::Array(b"zebqamc".iter().map(|field| Value::BulkString(vec![*field])).collect());
+        Failure::unless(found == Ok(expected), || format!("HKEYS is {found:?}"))
+    })
+}
+
 #[test]
 fn a_bulk_load_is_checked_in_a_scratch_copy() -> Result<(), Failure> {
     play_archived("a_bulk_load_is_checked_in_a_scratch_copy", Options::one_node(1), async |scene, ground| {
         let (parent, flags) = (scene.cluster.folder(), bucket(ground, "--from loads/tonight"));
         let rows: String = (0..500).map(|number| format!("{{\"key\": \"row:{number}\", \"value\": \"{}\"}}\n", number * 7)).collect();
-        std::fs::write(parent.join("rows.jsonl"), rows).map_err(Failure::of("write rows"))?;
-        let line = bucket(ground, &format!("--path loads/tonight --shards 24 --work-dir {0} {0}/rows.jsonl", parent.display()));
-        let mut build = Command::new(built("strata-load")?);
-        build.arg("build").args(line.split_whitespace());
-        let output = tokio::task::spawn_blocking(move || build.output()).await.map_err(Failure::of("wait for strata-load"))?;
-        let output = output.map_err(Failure::of("run strata-load"))?;
-        Failure::unless(output.status.success(), || String::from_utf8_lossy(&output.stderr).into_owned())?;
+        build_load(ground, parent, rows.as_bytes(), "--shards 24").await?;
 
         let (mut copy, before) = (Site::new(parent, "copy")?, ground.proxy.traffic());
         copy.refuses(&bucket(ground, "--path loads/tonight"), &["holds a bulk load", "--from"]).await?;

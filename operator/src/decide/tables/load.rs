@@ -260,6 +260,13 @@ fn usable<'a>(seen: &Observation, request: &KVLoad, finding: &'a Finding, servin
             format!("table {} has slots: {slots}; build the load {with} --one-slot", serving.name),
         ));
     }
+    let (needed, current) = (found.feature_level, tables::catalog(seen).feature_level);
+    if needed > current {
+        let message = format!(
+            "{path} needs feature level {needed}, and the cluster has {current}: raise spec.featureLevel, or build with --feature-level {current}"
+        );
+        return Err(Step::Waits(ErrorClass::WrongVersion, message));
+    }
     // The clocks of its shards would jump there, and keys expire early.
     if time_of_millis(found.last_write.millis().saturating_sub(LOAD_AHEAD_MILLIS_MAX)).0 > seen.now {
         let built = time_of_millis(found.last_write.millis()).0;
