@@ -138,7 +138,10 @@ function shown.unpack(list, first, last)
   -- Lua cuts the bounds down to C's int, so a count out of range may still give many results.
   if not (count >= -UNPACKED_MAX and count <= UNPACKED_MAX) then count = UNPACKED_MAX end
   if count > FEW then charge(count / 2) end
-  return unpack(list, first, last)
+  -- Its arguments count against UNPACKED_MAX, so absent ones are not passed.
+  if last ~= nil then return unpack(list, first, last) end
+  if first ~= nil then return unpack(list, first) end
+  return unpack(list)
 end
 
 local setmetatable = setmetatable
