@@ -3,7 +3,7 @@
 //! Without a comparison it removes a key of any type. SET takes the same [`Comparison`]s.
 
 use super::{Keys, Run, Spec, Split, digest};
-use crate::{ErrorReply, Failure, Reply, View};
+use crate::{ErrorReply, Failure, Reply, View, record::Record, view::string_length};
 use bytes::Bytes;
 
 /// The row of DELEX.
@@ -41,13 +41,15 @@ impl Comparison {
         Some(Comparison { by_digest, wants_equal })
     }
 
-    /// Whether a value passes. A digest of the wrong length is refused; as in Redis, its digits are not checked.
-    pub(super) fn passes(self, value: &[u8], operand: &[u8]) -> Result<bool, ErrorReply> {
+    /// Whether the string of a key's record passes. A digest of the wrong length is refused; as in Redis, its digits are not checked.
+    pub(super) fn passes(self, key: &[u8], record: &Record, operand: &[u8], view: &View<'_>) -> Result<bool, Failure> {
         const NO_DIGEST: ErrorReply = ErrorReply::fixed("ERR must be exactly 16 hexadecimal characters");
-        if self.by_digest && operand.len() != digest::DIGITS {
-            return Err(NO_DIGEST);
-        }
-        let is_equal = if self.by_digest { operand.eq_ignore_ascii_case(digest::of(value).as_bytes()) } else { value == operand };
+        let length = string_length(record).ok_or(ErrorReply::WRONG_TYPE)?;
+        let is_equal = match self.by_digest {
+            true if operand.len() != digest::DIGITS => return Err(NO_DIGEST.into()),
+            true => operand.eq_ignore_ascii_case(digest::of(key, record, view)?.as_bytes()),
+            false => length == operand.len() && view.read_range(key, record, 0..length)? == operand,
+        };
         Ok(is_equal == self.wants_equal)
     }
 }
@@ -63,8 +65,8 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
     };
     let Some(record) = view.load(key)? else { return Ok(Reply::from_bool(false)) };
     if let Some((word, operand)) = condition {
-        let value = view.read_string(key, &record)?.ok_or(NO_STRING)?;
-        if !Comparison::parse(word).ok_or(NO_COMPARISON)?.passes(&value, operand)? {
+        string_length(&record).ok_or(NO_STRING)?;
+        if !Comparison::parse(word).ok_or(NO_COMPARISON)?.passes(key, &record, operand, view)? {
             return Ok(Reply::from_bool(false));
         }
     }

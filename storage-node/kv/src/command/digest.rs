@@ -1,9 +1,9 @@
 //! `DIGEST key`: the 64-bit XXH3 hash of a string, as 16 hexadecimal digits. SET and DELEX can compare it instead of a long value.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{Failure, Reply, View};
+use crate::{ErrorReply, Failure, Reply, View, record::Record, view::string_length};
 use bytes::Bytes;
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::Xxh3Default;
 
 /// The row of DIGEST.
 pub static SPEC: Spec = Spec {
@@ -22,10 +22,16 @@ pub static SPEC: Spec = Spec {
 pub(super) const DIGITS: usize = 16;
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
-    Ok(view.load_string(&arguments[1])?.map_or(Reply::Null, |(value, _)| Reply::Bulk(of(&value).into())))
+    let Some(record) = view.load(&arguments[1])? else { return Ok(Reply::Null) };
+    Ok(Reply::Bulk(of(&arguments[1], &record, view)?.into()))
 }
 
-/// The digest of a value, in lower case.
-pub(super) fn of(value: &[u8]) -> String {
-    format!("{:0DIGITS$x}", xxh3_64(value))
+/// The digest of the string that a key's record holds, in lower case. It is read in parts, since it may be longer than a reply.
+pub(super) fn of(key: &[u8], record: &Record, view: &View<'_>) -> Result<String, Failure> {
+    const PART_BYTES: usize = 1 << 20;
+    let (length, mut hasher) = (string_length(record).ok_or(ErrorReply::WRONG_TYPE)?, Xxh3Default::new());
+    for begin in (0..length).step_by(PART_BYTES) {
+        hasher.update(&view.read_range(key, record, begin..length.min(begin + PART_BYTES))?);
+    }
+    Ok(format!("{:0DIGITS$x}", hasher.digest()))
 }

@@ -85,10 +85,9 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         None => true,
         Some(Condition::Absent) => old.is_none(),
         Some(Condition::Present) => old.is_some(),
-        Some(Condition::Passes(comparison, operand)) => match (&old, &answer) {
-            (None, _) => !comparison.wants_equal,
-            (_, Some(Reply::Bulk(value))) => comparison.passes(value, operand)?,
-            (Some(old), _) => comparison.passes(&view.read_string(key, old)?.ok_or(ErrorReply::WRONG_TYPE)?, operand)?,
+        Some(Condition::Passes(comparison, operand)) => match &old {
+            None => !comparison.wants_equal,
+            Some(old) => comparison.passes(key, old, operand, view)?,
         },
     };
     if !is_met {
