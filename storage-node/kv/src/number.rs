@@ -47,12 +47,20 @@ pub fn format_decimal(number: f64) -> String {
 
 /// A number as sorted sets take it: also `inf` and `-inf`, in any case, but neither `nan` nor what is too large or too small for 64 bits.
 pub fn parse_float(text: &[u8]) -> Option<f64> {
-    let number: f64 = std::str::from_utf8(text).ok()?.parse().ok()?;
+    let Ok(number) = std::str::from_utf8(text).ok()?.parse::<f64>() else { return parse_hexadecimal(text) };
     let says = |digits: std::ops::RangeInclusive<u8>| {
         text.iter().take_while(|byte| !byte.eq_ignore_ascii_case(&b'e')).any(|byte| digits.contains(byte))
     };
     let is_out_of_range = number.is_infinite() && says(b'0'..=b'9') || number == 0.0 && says(b'1'..=b'9');
     (!number.is_nan() && !is_out_of_range).then_some(number)
+}
+
+/// A whole number such as `-0x1f`, which Redis reads since C's `strtod` does.
+fn parse_hexadecimal(text: &[u8]) -> Option<f64> {
+    let (sign, rest) = text.strip_prefix(b"-").map_or((1.0, text.strip_prefix(b"+").unwrap_or(text)), |rest| (-1.0, rest));
+    let [b'0', b'x' | b'X', digits @ ..] = rest else { return None };
+    let digits = std::str::from_utf8(digits).ok().filter(|digits| !digits.starts_with('+'))?;
+    Some(sign * u128::from_str_radix(digits, 16).ok()? as f64)
 }
 
 /// An integer as text, on the stack.

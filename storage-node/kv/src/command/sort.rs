@@ -202,7 +202,9 @@ fn sort(key: &[u8], options: &Options<'_>, view: &mut View<'_>) -> Result<Vec<Re
         matches!(options.order, Order::Own) && is_of(&record, Kind::Set) && (options.destination.is_some() || options.is_in_script);
     let (order, is_by_bytes) = if is_unordered { (Order::Themselves, true) } else { (options.order, options.is_by_bytes) };
     let (offset, count) = options.limit;
-    let needed = if matches!(order, Order::Own) && !options.is_descending { offset.saturating_add(count) } else { usize::MAX };
+    let is_small_set = is_of(&record, Kind::Set) && members.len() <= limits::SMALL_HASH_FIELDS_MAX;
+    let needed =
+        if matches!(order, Order::Own) && !options.is_descending && !is_small_set { offset.saturating_add(count) } else { usize::MAX };
     let (mut values, mut bytes) = (Vec::new(), 0);
     let shown: &[Pattern<'_>] = if options.shown.is_empty() { &[Pattern::Element] } else { &options.shown };
     view.scan_values(&members, &mut |value| {
@@ -215,6 +217,10 @@ fn sort(key: &[u8], options: &Options<'_>, view: &mut View<'_>) -> Result<Vec<Re
     })?;
     let mut values = match order {
         _ if bytes > limits::REPLY_BYTES_MAX => return Err(ErrorReply::REPLY_TOO_LARGE.into()),
+        Order::Own if is_small_set => {
+            let ranks = values.iter().map(|value| number::parse_integer(value)).collect();
+            super::hgetall::in_order(values, ranks)
+        }
         Order::Own => values,
         Order::Themselves => in_order(values.into_iter().map(|value| (Some(value.clone()), value)).collect(), is_by_bytes)?,
         Order::By(pattern) => {

@@ -61,6 +61,16 @@ pub enum NameCut {
 }
 
 impl NameCut {
+    /// Whether it lies behind a name.
+    fn is_behind(&self, member: &[u8]) -> bool {
+        match self {
+            NameCut::First => false,
+            NameCut::Before(name) => member < name,
+            NameCut::Behind(name) => member <= name,
+            NameCut::Last => true,
+        }
+    }
+
     /// Its place among the members that have a score.
     fn place(&self, score: f64) -> Vec<u8> {
         match self {
@@ -162,11 +172,25 @@ impl View<'_> {
         self.put_members(key, &set)
     }
 
-    /// The members whose names lie between two cuts. That means something where all have the same score, as in Redis; otherwise the cuts are made among those with the
-    /// lowest score and those with the highest.
+    /// The members whose names lie between two cuts. Names are in order only where all members have the same score. Otherwise it is the first
+    /// unbroken series of such members, as in a small set of Redis.
     pub fn span_of_names(&self, set: &Members, from: &NameCut, to: &NameCut) -> Result<Span, Failure> {
         let (lowest, highest) = (self.end_score(set, false)?, self.end_score(set, true)?);
-        Ok(Span { from: from.place(lowest.unwrap_or_default()), to: to.place(highest.unwrap_or_default()) })
+        if lowest == highest || (from, to) == (&NameCut::First, &NameCut::Last) {
+            return Ok(Span { from: from.place(lowest.unwrap_or_default()), to: to.place(highest.unwrap_or_default()) });
+        }
+        let (mut first, mut end) = (None, SCORED_END.to_vec());
+        self.scan_span(set, &Span::all(), false, &mut |member, score| {
+            if first.is_none() && !from.is_behind(member) {
+                first = Some(scored_key(order_of(score), member));
+            }
+            if first.is_some() && !to.is_behind(member) {
+                end = scored_key(order_of(score), member);
+                return ControlFlow::Break(());
+            }
+            ControlFlow::Continue(())
+        })?;
+        Ok(Span { from: first.unwrap_or_else(|| end.clone()), to: end })
     }
 
     /// The lowest score, or the highest.
