@@ -31,6 +31,9 @@ impl ErrorReply {
     /// A field is longer than [`crate::limits::FIELD_BYTES_MAX`].
     pub const FIELD_TOO_LONG: ErrorReply =
         ErrorReply::fixed("ERR field exceeds maximum allowed size (1 MiB): use a shorter field or member");
+    /// The value of a field, an element of a list or an entry of a stream does not fit a log entry.
+    pub const ELEMENT_TOO_LONG: ErrorReply =
+        ErrorReply::fixed("ERR element exceeds maximum allowed size (just under 12 MiB): store it as a string, and refer to its key");
     /// The effects of a command exceed [`crate::limits::EFFECT_BYTES_MAX`], or [`crate::limits::STAGED_BYTES_MAX`] where they can be staged.
     pub const TOO_MUCH_AT_ONCE: ErrorReply =
         ErrorReply::fixed("ERR command would write more than 12 MiB to existing values, or more than 128 MiB in all: split it");

@@ -125,7 +125,12 @@ impl View<'_> {
             self.move_out(members, packed.clone())?;
         }
         let id = self.thaw_members(members)?.expect("its elements were moved out");
-        self.write(Effect::Put { family: Family::Data, key: Prefix::new(&members.meta_key, id).key(key), value })
+        let effect = Effect::Put { family: Family::Data, key: Prefix::new(&members.meta_key, id).key(key), value };
+        // A bulk load has no log entries, and takes longer ones.
+        if effect.size() > self.facts.effect_bytes_max.max(crate::limits::EFFECT_BYTES_MAX) {
+            return Err(ErrorReply::ELEMENT_TOO_LONG.into());
+        }
+        self.write(effect)
     }
 
     fn move_out(&mut self, members: &mut Members, packed: Packed) -> Result<(), Failure> {

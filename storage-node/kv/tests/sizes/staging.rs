@@ -82,7 +82,7 @@ fn an_element_or_the_value_of_a_field_fills_up_to_one_entry() {
     let mut shard = Shard::new();
     let (fits, too_long) = ("v".repeat(limits::EFFECT_BYTES_MAX - 1_000), "v".repeat(limits::EFFECT_BYTES_MAX));
     for head in ["RPUSH l", "HSET h f"] {
-        assert_eq!(shard.ask(&format!("{head} {too_long}")), Reply::Error(ErrorReply::TOO_MUCH_AT_ONCE), "{head}");
+        assert_eq!(shard.ask(&format!("{head} {too_long}")), Reply::Error(ErrorReply::ELEMENT_TOO_LONG), "{head}");
         assert_eq!(shard.ask(&format!("{head} {fits}")), Reply::Integer(1), "{head}");
     }
 }
