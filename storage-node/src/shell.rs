@@ -3,6 +3,7 @@
 pub mod access;
 pub mod api;
 pub mod api_client;
+mod blocked_keys;
 pub mod bucket;
 pub mod client_stream;
 pub mod clients;
@@ -30,6 +31,7 @@ pub mod peer_server;
 pub mod readers;
 pub mod reply_codec;
 pub mod router;
+mod running_scripts;
 mod segments;
 pub mod server;
 pub mod shared;

@@ -24,6 +24,9 @@ pub const TRACKED_PREFIXES_MAX: usize = 1_000;
 /// The most instructions of Lua that the scripts of one request take: some seconds, as long as Redis lets one run before it answers others again.
 pub const SCRIPT_STEPS_MAX: u64 = 300_000_000;
 
+/// A `busy-reply-threshold` of this many milliseconds or more has no effect: it is the CPU time after which a script ends by itself.
+pub const BUSY_THRESHOLD_MILLIS_MAX: u64 = 3_000;
+
 /// The most instructions of Lua that a library takes to register its functions: at most half a second.
 pub const LIBRARY_STEPS_MAX: u64 = 50_000_000;
 

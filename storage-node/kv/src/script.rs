@@ -25,6 +25,7 @@ use crate::{
 };
 use bytes::Bytes;
 use calls::Calls;
+use std::sync::Arc;
 use strata_lua::{Ended, Entry, Script};
 
 mod calls;
@@ -32,11 +33,13 @@ pub(crate) mod functions;
 pub(crate) mod library;
 pub mod payload;
 mod remembered;
+pub(crate) mod running;
 mod values;
 
 pub use functions::{CALL_TO_READ, CALL_TO_WRITE, libraries_call, needs_libraries, with_libraries};
 pub use library::{Library, LibraryFunction};
 pub use remembered::Scripts;
+pub use running::RunningScript;
 pub use strata_lua::{CpuClock, STACK_BYTES, sha1_hex};
 
 /// What a script says of itself in its first line.
@@ -143,11 +146,19 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
+    /// The FCALL that it stands for, if it is a function.
+    fn fcall(&self) -> Option<Arc<[Bytes]>> {
+        let Entry::Function(name) = self.entry else { return None };
+        let head = [Bytes::from_static(b"fcall"), Bytes::copy_from_slice(name), self.keys.len().to_string().into()];
+        Some(head.iter().chain(self.keys).chain(self.arguments).cloned().collect())
+    }
+
     /// Runs it; `name` is what errors call it.
     fn evaluate(&self, view: &mut View<'_>, name: impl FnOnce() -> String) -> Result<Reply, Failure> {
         let budget = view.script_budget();
-        let script =
-            Script { code: self.code, entry: self.entry, keys: self.keys, arguments: self.arguments, budget, seed: view.random() as u32 };
+        let is_killed = view.node().filter(|_| !budget.is_brief).map(|(node, table)| node.begin_script(table, self.fcall()));
+        let Run { code, entry, keys, arguments, .. } = *self;
+        let script = Script { code, entry, keys, arguments, budget, seed: view.random() as u32, kill_switch: is_killed.as_ref() };
         let mut calls = Calls::new(view, self.keys.first().map(|key| slot::slot_of(key)), self.only_reads);
         let run = strata_lua::run(&script, &mut |arguments, asked| calls.ask(arguments, asked));
         let failure = calls.finish();
@@ -173,6 +184,9 @@ fn describe(ended: Ended, name: &str) -> ErrorReply {
             limits::SCRIPT_STEPS_MAX
         )),
         Ended::Memory => ErrorReply::fixed("ERR script was stopped: it needs more than 64 MiB of memory"),
+        Ended::Killed => {
+            ErrorReply::new(format!("ERR Script killed by user with SCRIPT KILL or FUNCTION KILL; it changed nothing. script: {name}"))
+        }
         Ended::Abandoned => ErrorReply::fixed("ERR script was stopped"),
     }
 }

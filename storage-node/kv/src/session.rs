@@ -11,6 +11,7 @@ use crate::{
     limits,
     pubsub::{self, Kind, Listeners, Publication},
     record::Keyspace,
+    script::{RunningScript, running},
     settings::Settings,
     statistics::{Refusal, Statistics},
     tracking::{Mode, Tracking},
@@ -154,7 +155,16 @@ impl Session {
         if self.port == Port::Plain && call.spec.group == "cluster" {
             return Err(ErrorReply::CLUSTER_DISABLED);
         }
-        Ok(())
+        running::refuse_while_busy(call, node).map_err(|busy| self.abort_exec(call, busy))
+    }
+
+    /// The reply to a refused call. A refused EXEC ends its transaction.
+    fn abort_exec(&mut self, call: &Call, refusal: ErrorReply) -> ErrorReply {
+        if !matches!(call.spec.run, Run::Exec) {
+            return refusal;
+        }
+        (self.transaction, self.watched) = (None, BTreeMap::new());
+        ErrorReply::new(format!("EXECABORT Transaction discarded because of: {refusal}"))
     }
 
     /// Takes over changes of the connection's user; false if another one has its name now.
@@ -214,6 +224,8 @@ impl Session {
         match (call.spec.name, call.spec.run) {
             ("multi" | "discard" | "quit" | "reset", _) | (_, Run::Exec) => Ok(Some(call)),
             (_, Run::Watch(_)) => Err(ErrorReply::fixed("ERR WATCH inside MULTI is not allowed")),
+            // With any other number of names it has several replies, which would break the reply of EXEC.
+            (name, _) if name.ends_with("unsubscribe") && call.arguments.len() == 2 => transaction.push(call).map(|()| None),
             _ if takes_time || ["save", "monitor"].contains(&call.spec.name) || LISTENING[..6].contains(&call.spec.name) => {
                 transaction.refuse();
                 Err(ErrorReply::fixed("ERR Command not allowed inside a transaction"))
@@ -407,6 +419,9 @@ pub trait Node {
     /// The script of a hash, if the node remembers it.
     fn script(&self, hash: &str) -> Option<Bytes>;
 
+    /// The long scripts of the connection's table that this node runs now. It is asked for every command.
+    fn running_scripts(&self) -> Vec<RunningScript>;
+
     /// Forgets all scripts.
     fn forget_scripts(&self);
 
@@ -440,6 +455,12 @@ pub struct NodeFacts {
     pub connected_clients: u64,
     /// Connections that wait for their keys, as after BLPOP.
     pub blocked_clients: u64,
+    /// Keys that they wait for.
+    pub blocking_keys: u64,
+    /// Those of these keys whose deletion ends a wait, as after XREADGROUP.
+    pub blocking_keys_on_nokey: u64,
+    /// Scripts that the node remembers.
+    pub cached_scripts: u64,
     /// Connections that track keys for their caches.
     pub tracking_clients: u64,
     /// Connections that are allowed at once.

@@ -14,6 +14,10 @@ pub struct Settings {
     pub latency_threshold_millis: u64,
     /// Which events of keys are published.
     pub keyspace_events: Notifications,
+    /// Other clients get `BUSY` once a script has run for this many milliseconds; never where it is 0.
+    pub busy_threshold_millis: u64,
+    /// A stream is trimmed with `~` in blocks of this many entries.
+    pub stream_block_entries: u64,
     /// What was set that has no effect: whoever sets it reads it back.
     pub without_effect: BTreeMap<&'static str, String>,
 }
@@ -26,24 +30,28 @@ impl Default for Settings {
             slow_log_entries_max: 128,
             latency_threshold_millis: 0,
             keyspace_events: Notifications::default(),
+            busy_threshold_millis: 5_000,
+            stream_block_entries: STREAM_BLOCK_ENTRIES,
             without_effect: BTreeMap::new(),
         }
     }
 }
 
-/// The names of the settings that have an effect.
-const NAMES: [&str; 4] = ["latency-monitor-threshold", "notify-keyspace-events", "slowlog-log-slower-than", "slowlog-max-len"];
+/// Redis's default of `stream-node-max-entries`.
+pub const STREAM_BLOCK_ENTRIES: u64 = 100;
 
 impl Settings {
     /// What can be set with an effect, and its value.
     pub(crate) fn list(&self) -> Vec<(&'static str, String)> {
-        let values = [
-            self.latency_threshold_millis.to_string(),
-            self.keyspace_events.to_string(),
-            self.slow_log_slower_than_micros.to_string(),
-            self.slow_log_entries_max.to_string(),
-        ];
-        NAMES.into_iter().zip(values).collect()
+        vec![
+            ("busy-reply-threshold", self.busy_threshold_millis.to_string()),
+            ("latency-monitor-threshold", self.latency_threshold_millis.to_string()),
+            ("lua-time-limit", self.busy_threshold_millis.to_string()),
+            ("notify-keyspace-events", self.keyspace_events.to_string()),
+            ("slowlog-log-slower-than", self.slow_log_slower_than_micros.to_string()),
+            ("slowlog-max-len", self.slow_log_entries_max.to_string()),
+            ("stream-node-max-entries", self.stream_block_entries.to_string()),
+        ]
     }
 
     /// Sets one of them; whether there is one of this name. The error says what is wrong with the value.
@@ -54,6 +62,8 @@ impl Settings {
             "notify-keyspace-events" => self.keyspace_events = Notifications::parse(value).ok_or_else(|| refused(name, NO_SUCH_EVENT))?,
             "slowlog-log-slower-than" => self.slow_log_slower_than_micros = parse_number(name, value, -1)?,
             "slowlog-max-len" => self.slow_log_entries_max = parse_number(name, value, 0)?.cast_unsigned(),
+            "busy-reply-threshold" | "lua-time-limit" => self.busy_threshold_millis = parse_number(name, value, 0)?.cast_unsigned(),
+            "stream-node-max-entries" => self.stream_block_entries = parse_number(name, value, 0)?.cast_unsigned(),
             _ => return Ok(false),
         }
         Ok(true)

@@ -211,6 +211,10 @@ impl Node for FixedNode {
         self.scripts.lock().expect("nobody panics with it").find(hash)
     }
 
+    fn running_scripts(&self) -> Vec<script::RunningScript> {
+        Vec::new()
+    }
+
     fn forget_scripts(&self) {
         *self.scripts.lock().expect("nobody panics with it") = Scripts::default();
     }

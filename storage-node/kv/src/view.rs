@@ -1,7 +1,7 @@
 //! The view: what one command sees, and what it does to it.
 
 use crate::{
-    Counts, Effect, ErrorReply, Failure, Family, Layered, Overlay, Read, ReadError, Reply,
+    Counts, Effect, ErrorReply, Failure, Family, Layered, Overlay, Read, ReadError,
     acl::Rights,
     command::{Call, waitarchived::LogArchived},
     expiry::Budget,
@@ -17,7 +17,7 @@ use crate::{
 use bytes::Bytes;
 use std::{cell::Cell, ops::ControlFlow, sync::Arc};
 use strata_base::{
-    FeatureLevel, Hlc, SlotRange,
+    FeatureLevel, Hlc, SlotRange, TableId,
     planted::{Mistake, planted},
 };
 
@@ -267,9 +267,9 @@ impl<'a> View<'a> {
         self.facts.staging == Staging::Elsewhere
     }
 
-    /// What the node that evaluates the command replies to a call; none where there is no node.
-    pub(crate) fn ask_node(&self, call: &Call) -> Option<Reply> {
-        self.facts.node.map(|(node, table)| node.answer(table, call))
+    /// The node that evaluates the command, and the shard's table; none where there is only a shard.
+    pub(crate) fn node(&self) -> Option<(&'static dyn LocalNode, TableId)> {
+        self.facts.node
     }
 
     /// The feature level in effect.

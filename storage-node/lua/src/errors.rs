@@ -24,6 +24,8 @@ pub enum Ended {
     Memory,
     /// The caller ended it.
     Abandoned,
+    /// Its kill switch was set.
+    Killed,
 }
 
 /// An error that Rust raises in a script.

@@ -17,7 +17,7 @@
 //! ```
 //! use strata_lua::{Budget, Entry, Script, Value, run};
 //!
-//! let script = Script { code: b"return redis.call('GET', KEYS[1]) .. '!'", entry: Entry::Script, keys: &["greeting".into()], arguments: &[], budget: Budget::of_steps(1_000_000), seed: 0 };
+//! let script = Script { code: b"return redis.call('GET', KEYS[1]) .. '!'", entry: Entry::Script, keys: &["greeting".into()], arguments: &[], budget: Budget::of_steps(1_000_000), seed: 0, kill_switch: None };
 //! let run = run(&script, &mut |call, _| {
 //!     assert_eq!(call, ["GET", "greeting"]);
 //!     Ok(Value::Bulk("hello".into()))
@@ -52,6 +52,7 @@ use bytes::Bytes;
 pub use errors::Ended;
 use sha1::Digest;
 pub use shared::STEPS_BETWEEN;
+use std::sync::{Arc, atomic::AtomicBool};
 
 /// The most memory that a script may have, in bytes, with what the state itself takes.
 pub const MEMORY_BYTES_MAX: usize = 64 << 20;
@@ -106,6 +107,8 @@ pub struct Script<'a> {
     pub budget: Budget,
     /// Where its random numbers begin.
     pub seed: u32,
+    /// Another thread ends the run by setting this.
+    pub kill_switch: Option<&'a Arc<AtomicBool>>,
 }
 
 /// Shows the CPU time of the calling thread.

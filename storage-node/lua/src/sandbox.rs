@@ -138,7 +138,9 @@ impl State {
 
     pub fn run(&mut self, script: &Script<'_>, call: &mut Caller<'_>) -> Run {
         self.begin(script.budget, script.seed);
+        self.shared.kill_switch.replace(script.kill_switch.cloned());
         let result = self.try_run(script, call).unwrap_or_else(|error| Err(errors::ended(&error, &self.shared)));
+        self.shared.kill_switch.take();
         Run { steps: self.shared.steps.get(), result }
     }
 

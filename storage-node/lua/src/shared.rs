@@ -3,6 +3,10 @@
 use crate::{Budget, CpuClock, errors::Ended, json};
 use std::{
     cell::{Cell, RefCell},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -34,6 +38,7 @@ pub(crate) struct Shared {
     next_reading: Cell<u64>,
     large_state_bytes: Cell<usize>,
     stopped: RefCell<Option<Ended>>,
+    pub kill_switch: RefCell<Option<Arc<AtomicBool>>>,
     /// Whether the script chose RESP3.
     pub is_resp3: Cell<bool>,
     pub random: Cell<u64>,
@@ -63,12 +68,16 @@ impl Shared {
         self.charge(u64::from(STEPS_BETWEEN))
     }
 
-    /// Whether the time is up, if the clock is due to be read.
+    /// Whether the run was killed or its time is up, if the clock is due to be read.
     fn is_late(&self) -> bool {
         if self.steps.get() < self.next_reading.get() {
             return false;
         }
         self.next_reading.set(self.steps.get().saturating_add(STEPS_BETWEEN_READINGS));
+        if self.kill_switch.borrow().as_ref().is_some_and(|is_killed| is_killed.load(Relaxed)) {
+            self.stop(Ended::Killed);
+            return true;
+        }
         self.deadline.get().is_some_and(|(clock, deadline)| clock() > deadline)
     }
 

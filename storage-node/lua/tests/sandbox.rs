@@ -17,6 +17,7 @@ fn run_with(code: &str, call: &mut strata_lua::Caller<'_>) -> Run {
             arguments: &["a".into()],
             budget: Budget::of_steps(STEPS_MAX),
             seed: 0,
+            kill_switch: None,
         },
         call,
     )
@@ -79,8 +80,27 @@ fn a_script_that_takes_all_memory_is_ended_and_cannot_catch_it() {
 }
 
 fn result_within(budget: Budget, code: &str) -> Result<Value, Ended> {
-    run(&Script { code: code.as_bytes(), entry: Entry::Script, keys: &[], arguments: &[], budget, seed: 0 }, &mut |_, _| Err(Abandon))
-        .result
+    run(
+        &Script { code: code.as_bytes(), entry: Entry::Script, keys: &[], arguments: &[], budget, seed: 0, kill_switch: None },
+        &mut |_, _| Err(Abandon),
+    )
+    .result
+}
+
+#[test]
+fn a_script_cannot_catch_its_kill() {
+    let is_killed = std::sync::Arc::new(std::sync::atomic::AtomicBool::new(false));
+    let code = b"while true do pcall(function() redis.call('ping') while true do end end) end";
+    let budget = Budget::of_steps(STEPS_MAX);
+    let script = Script { code, entry: Entry::Script, keys: &[], arguments: &[], budget, seed: 0, kill_switch: Some(&is_killed) };
+    let killed = run(&script, &mut |_, _| Ok(Value::Boolean(is_killed.swap(true, Ordering::Relaxed))));
+    assert_eq!(killed.result, Err(Ended::Killed));
+    assert_eq!(result_of("for i = 1, 1e4 do end return 'next'"), text("next"));
+}
+
+#[test]
+fn unpack_gives_as_many_values_as_in_redis() {
+    assert_eq!(result_of("local t = {} for i = 1, 7999 do t[i] = i end return #{unpack(t)}"), Ok(Value::Integer(7_999)));
 }
 
 #[test]
@@ -187,6 +207,7 @@ fn a_library_registers_functions_and_one_of_them_is_called() {
             arguments: &["a".into()],
             budget: Budget::of_steps(STEPS_MAX),
             seed: 0,
+            kill_switch: None,
         };
         run(&script, &mut |_, _| Ok(Value::Integer(7))).result
     };

@@ -2,6 +2,7 @@
 
 use super::{
     access::ClientAccess,
+    blocked_keys::BlockedKeys,
     clients::Clients,
     clock::SystemClock,
     driver::{HostHandle, disk_bytes},
@@ -24,7 +25,7 @@ use strata_kv::{
     acl::Users,
     command::scan::Tickets,
     pubsub::{Listeners, Publication},
-    script::Scripts,
+    script::{RunningScript, Scripts},
     session::{ClusterNode, ClusterView, LedRange, Node, NodeFacts, Session, node_id},
     settings::Settings,
     shared::CHANGED,
@@ -38,6 +39,8 @@ pub struct ClientCounters {
     pub connected: AtomicU64,
     /// Connections that wait for their keys.
     pub blocked: AtomicU64,
+    /// The keys that they wait for.
+    pub blocked_keys: BlockedKeys,
     /// Connections accepted so far.
     pub accepted: AtomicU64,
     /// Connections refused because there were too many.
@@ -150,7 +153,11 @@ impl Node for NodeInTable<'_> {
         let (cpu_user_us, cpu_system_us) = cpu_micros();
         let (disk_total_bytes, disk_free_bytes) = disk_bytes(&self.data_dir).unwrap_or_default();
         let leases = all.iter().filter_map(|route| routes.lease(route.shard)).map(|lease| lease.counts());
+        let [blocking_keys, blocking_keys_on_nokey] = self.counters.blocked_keys.totals();
         NodeFacts {
+            blocking_keys,
+            blocking_keys_on_nokey,
+            cached_scripts: self.clients.scripts().count() as u64,
             strata_version: env!("CARGO_PKG_VERSION").to_owned(),
             os: "Linux".to_owned(),
             process_id: std::process::id(),
@@ -260,6 +267,14 @@ impl Node for NodeInTable<'_> {
 
     fn script(&self, hash: &str) -> Option<Bytes> {
         self.clients.scripts().find(hash)
+    }
+
+    fn running_scripts(&self) -> Vec<RunningScript> {
+        if self.local.scripts.is_empty() {
+            return Vec::new();
+        }
+        let table = self.host.routes.borrow().table(self.table).map(|table| table.id);
+        table.map(|table| self.local.scripts.of(table, self.clock.monotonic_ms())).unwrap_or_default()
     }
 
     fn forget_scripts(&self) {

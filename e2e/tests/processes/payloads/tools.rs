@@ -42,6 +42,21 @@ fn monitor_and_info_show_what_clients_do() -> Result<(), Failure> {
     })
 }
 
+#[test]
+fn a_long_script_makes_others_busy_and_is_killed() -> Result<(), Failure> {
+    on_both("a_long_script_makes_others_busy_and_is_killed", async |servers: &Servers| {
+        let (mut writer, mut admin) = (servers.client().await?, Connection::open(servers.ports[servers.ports.len() - 1]).await?);
+        admin.expect("CONFIG SET lua-time-limit 1", "OK").await?;
+        writer.send(&["EVAL redis.call('SET',KEYS[1],1)while(1)do(tonumber)(1)end 1 half"]).await?;
+        until_reply(&mut admin, "PING", "-BUSY Redis is busy running a script. You can only call SCRIPT KILL.").await?;
+        admin.expect("SCRIPT KILL", "OK").await?;
+        let reply = writer.read().await?.to_string();
+        Failure::unless(reply.contains("killed by user"), || format!("the script ended with {reply}"))?;
+        admin.expect("GET half", "nil").await?;
+        admin.expect("SCRIPT KILL", "-NOTBUSY No scripts in execution right now.").await
+    })
+}
+
 /// A RESP3 client that has turned tracking on.
 async fn tracking(port: u16, options: &str) -> Result<Connection, Failure> {
     let mut client = Connection::open(port).await?;

@@ -131,7 +131,6 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ("aof-use-rdb-preamble", "yes"),
     ("auto-aof-rewrite-min-size", "67108864"),
     ("auto-aof-rewrite-percentage", "100"),
-    ("busy-reply-threshold", "5000"),
     ("client-query-buffer-limit", "1073741824"),
     ("dynamic-hz", "yes"),
     ("hash-max-listpack-entries", "512"),
@@ -152,7 +151,6 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ("list-compress-depth", "0"),
     ("list-max-listpack-size", "-2"),
     ("list-max-ziplist-size", "-2"),
-    ("lua-time-limit", "5000"),
     ("maxmemory-eviction-tenacity", "10"),
     ("maxmemory-samples", "5"),
     ("no-appendfsync-on-rewrite", "no"),
@@ -168,17 +166,12 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ("set-max-listpack-value", "64"),
     ("stop-writes-on-bgsave-error", "yes"),
     ("stream-node-max-bytes", "4096"),
-    ("stream-node-max-entries", "100"),
     ("tracking-table-max-keys", "1000000"),
     ("zset-max-listpack-entries", "128"),
     ("zset-max-listpack-value", "64"),
     ("zset-max-ziplist-entries", "128"),
     ("zset-max-ziplist-value", "64"),
 ];
-
-/// Two names of one setting without effect. Redis answers BUSY to other clients once a script has run for so many milliseconds, and does not end it. Here nobody gets
-/// BUSY, and every script ends at [`limits::SCRIPT_STEPS_MAX`].
-const BUSY_THRESHOLD: [&str; 2] = ["busy-reply-threshold", "lua-time-limit"];
 
 /// What holds on this node and cannot be set: name, value, and what to do instead.
 fn fixed(session: &Session, node: &dyn Node) -> Vec<(&'static str, String, &'static str)> {
@@ -224,8 +217,7 @@ fn set(arguments: &[Bytes], session: &mut Session, node: &dyn Node) -> Result<Re
         }
         if let Some((known, default)) = WITHOUT_EFFECT.iter().find(|(known, _)| *known == name) {
             check_kind(known, default, value)?;
-            let names = if BUSY_THRESHOLD.contains(known) { &BUSY_THRESHOLD[..] } else { std::slice::from_ref(known) };
-            settings.without_effect.extend(names.iter().map(|name| (*name, String::from_utf8_lossy(value).into_owned())));
+            settings.without_effect.insert(known, String::from_utf8_lossy(value).into_owned());
         } else if let Some((known, now, instead)) = fixed.iter().find(|(known, ..)| *known == name) {
             if !value.eq_ignore_ascii_case(now.as_bytes()) && !asks_for_less(known, value) {
                 let reason = if *known == "save" { "Invalid save parameters" } else { &format!("can't set immutable config: {instead}") };
@@ -257,9 +249,6 @@ fn check_kind(name: &str, default: &str, value: &[u8]) -> Result<(), ErrorReply>
     let is_switch = ["yes", "no"].contains(&default);
     if is_switch && !["yes", "no"].iter().any(|known| value.eq_ignore_ascii_case(known.as_bytes())) {
         return Err(refused(name, "argument must be 'yes' or 'no'"));
-    }
-    if BUSY_THRESHOLD.contains(&name) && number::parse_integer(value).is_some_and(|millis| millis < 0) {
-        return Err(refused(name, &format!("argument must be between 0 and {} inclusive", i64::MAX)));
     }
     let is_size = ["-bytes", "-limit", "-min-size", "-value", "backlog-size"].iter().any(|end| name.ends_with(end));
     let unit = value.iter().position(u8::is_ascii_alphabetic).filter(|_| is_size).unwrap_or(value.len());

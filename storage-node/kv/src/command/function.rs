@@ -8,7 +8,7 @@ use crate::{
     error::shown,
     glob, limits,
     script::{Library, payload},
-    session::{self, Node, Session},
+    session,
 };
 use bytes::Bytes;
 
@@ -83,10 +83,10 @@ pub static KILL: Spec = Spec {
     arity: 2,
     flags: &["noscript", "allow_busy"],
     keys: Keys::NONE,
-    run: Run::Connection(kill),
+    run: Run::Connection(|_, _, node| crate::script::running::kill(node, true)),
     group: "scripting",
     since: "7.0.0",
-    summary: "Not supported: a function that takes too long ends by itself.",
+    summary: "Ends the functions that this node runs.",
     subcommands: &[],
 };
 
@@ -153,7 +153,7 @@ const HELP_LINES: &[&str] = &[
     "STATS",
     "    Count libraries and functions.",
     "KILL",
-    "    Refused: a function that takes too long ends by itself.",
+    "    End the functions that this node runs. They change nothing.",
     "FLUSH [ASYNC|SYNC]",
     "    Remove all libraries; both words mean the same.",
     "DUMP",
@@ -199,10 +199,6 @@ fn flush(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
 
 fn remove_all(view: &mut View<'_>) -> Result<(), Failure> {
     view.libraries()?.iter().try_for_each(|library| view.remove_library(&library.name))
-}
-
-fn kill(_: &[Bytes], _: &mut Session, _: &dyn Node) -> Result<Reply, Failure> {
-    Err(ErrorReply::fixed("NOTBUSY No scripts in execution right now.").into())
 }
 
 fn list(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
@@ -295,5 +291,6 @@ fn stats(_: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     let functions: usize = libraries.iter().map(|library| library.functions.len()).sum();
     let counts = [("libraries_count", libraries.len()), ("functions_count", functions)];
     let counts = map(counts.map(|(name, count)| (name, Reply::Integer(count as i64))).to_vec());
-    Ok(map(vec![("running_script", Reply::Null), ("engines", map(vec![("LUA", counts)]))]))
+    let running = view.node().map(|(node, table)| node.running_scripts(table)).unwrap_or_default();
+    Ok(map(vec![("running_script", crate::script::running::describe(&running)), ("engines", map(vec![("LUA", counts)]))]))
 }

@@ -150,6 +150,8 @@ fn clients(subject: &Subject<'_>, text: &mut String) {
             ("maxclients", &facts.max_clients),
             ("blocked_clients", &facts.blocked_clients),
             ("tracking_clients", &facts.tracking_clients),
+            ("total_blocking_keys", &facts.blocking_keys),
+            ("total_blocking_keys_on_nokey", &facts.blocking_keys_on_nokey),
         ],
     );
 }
@@ -165,6 +167,7 @@ fn memory(subject: &Subject<'_>, text: &mut String) {
             ("used_memory_rss_human", &human(facts.used_memory_rss_bytes)),
             ("used_memory_peak", &facts.used_memory_peak_bytes),
             ("used_memory_peak_human", &human(facts.used_memory_peak_bytes)),
+            ("number_of_cached_scripts", &facts.cached_scripts),
             ("maxmemory", &0),
             ("maxmemory_human", &"0B"),
             ("maxmemory_policy", &"noeviction"),

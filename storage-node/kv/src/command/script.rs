@@ -82,10 +82,10 @@ pub static KILL: Spec = Spec {
     arity: 2,
     flags: &["noscript", "allow_busy"],
     keys: Keys::NONE,
-    run: Run::Connection(kill),
+    run: Run::Connection(|_, _, node| crate::script::running::kill(node, false)),
     group: "scripting",
     since: "2.6.0",
-    summary: "Not supported: a script that takes too long ends by itself.",
+    summary: "Ends the scripts that this node runs.",
     subcommands: &[],
 };
 
@@ -111,7 +111,7 @@ const HELP_LINES: &[&str] = &[
     "FLUSH [ASYNC|SYNC]",
     "    Forget all scripts; both words mean the same.",
     "KILL",
-    "    Refused: a script that takes too long ends by itself.",
+    "    End the scripts that this node runs. They change nothing.",
     "LOAD <script>",
     "    Remember a script without running it.",
 ];
@@ -137,10 +137,6 @@ fn flush(arguments: &[Bytes], _: &mut Session, node: &dyn Node) -> Result<Reply,
     }
     node.forget_scripts();
     Ok(Reply::OK)
-}
-
-fn kill(_: &[Bytes], _: &mut Session, _: &dyn Node) -> Result<Reply, Failure> {
-    Err(ErrorReply::fixed("NOTBUSY No scripts in execution right now.").into())
 }
 
 fn load(arguments: &[Bytes], _: &mut Session, node: &dyn Node) -> Result<Reply, Failure> {

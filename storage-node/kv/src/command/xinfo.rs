@@ -4,7 +4,6 @@ use super::{
     Keys, Run, Spec, Split,
     xgroup::no_group,
     xrange::{gather, show_id},
-    xtrim::BLOCK,
 };
 use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, error::shown, limits, number, record::StreamState, session, view::Group};
 use bytes::Bytes;
@@ -121,7 +120,7 @@ fn stream(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     };
     let StreamState { first, last, max_deleted, added, .. } = *stream.stream();
     // Redis keeps entries together in the nodes of a tree.
-    let nodes = stream.len().div_ceil(BLOCK);
+    let nodes = stream.len().div_ceil(crate::settings::STREAM_BLOCK_ENTRIES);
     let mut pairs = vec![
         ("length", integer(stream.len())),
         ("radix-tree-keys", integer(nodes)),

@@ -1,10 +1,10 @@
 //! `XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count]`: removes entries from the beginning of a stream until no more than so many are left, or none with a lower
 //! id; how many went.
 //!
-//! With `~` whole [`BLOCK`]s go, or everything, and never more than LIMIT says: an XADD that trims then has something to remove only now and then.
+//! With `~` whole blocks of `stream-node-max-entries` go, or everything, and never more than LIMIT says: an XADD that trims then has something to remove only now and then.
 
 use super::{Keys, Run, Spec, Split, xrange::parse_id};
-use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, number};
+use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, number, settings::STREAM_BLOCK_ENTRIES};
 use bytes::Bytes;
 
 /// The row of XTRIM.
@@ -19,9 +19,6 @@ pub static SPEC: Spec = Spec {
     summary: "Removes entries from the beginning of a stream.",
     subcommands: &[],
 };
-
-/// As many entries go together where `~` is given: Redis's `stream-node-max-entries`.
-pub(super) const BLOCK: u64 = 100;
 
 /// Which entries are to go.
 #[derive(Clone, Copy)]
@@ -88,15 +85,21 @@ impl Trimming {
 
     /// Removes what is to go; how many entries that were. [`View::put_members`] must follow.
     pub(super) fn apply(&self, stream: &mut Members, view: &mut View<'_>) -> Result<u64, Failure> {
+        let block = view.node().filter(|_| self.is_approximate).map(|(node, _)| node.stream_block_entries());
+        // For 0, Redis cuts blocks by their bytes alone.
+        let block = block.filter(|entries| *entries > 0).unwrap_or(STREAM_BLOCK_ENTRIES);
         // Without a limit as many as Redis removes at once.
-        let limit = Some(self.limit.unwrap_or(100 * BLOCK)).filter(|limit| self.is_approximate && *limit > 0).unwrap_or(u64::MAX);
+        let limit =
+            Some(self.limit.unwrap_or(block.saturating_mul(100))).filter(|limit| self.is_approximate && *limit > 0).unwrap_or(u64::MAX);
         let mut count = match self.threshold {
             None => 0,
             Some(Threshold::Length(length)) => stream.len().saturating_sub(length).min(limit),
             Some(Threshold::Id(id)) => view.count_before(stream, id, limit)?,
         };
         if self.is_approximate && count < stream.len() {
-            count -= count % BLOCK;
+            // Blocks are counted from the first entry that the stream ever had. A stream that fits one block is one.
+            let gone = if stream.len() > block { stream.stream().added.saturating_sub(stream.len()) % block } else { 0 };
+            count = count.saturating_sub((gone + count) % block);
         }
         if count > 0 {
             view.drop_entries(stream, count)?;

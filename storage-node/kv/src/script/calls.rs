@@ -95,7 +95,9 @@ impl<'a, 'view> Calls<'a, 'view> {
             ("ping" | "echo", Some(message)) => Ok(Reply::Bulk(message.clone())),
             ("wait", _) => call.wait_in_script(),
             ("time", _) => Ok(time::reply(self.view.now_ms())),
-            _ if name == "info" || name.starts_with("pubsub|") => self.view.ask_node(call).ok_or(NOT_ALLOWED.into()),
+            _ if name == "info" || name.starts_with("pubsub|") => {
+                self.view.node().map(|(node, table)| node.answer(table, call)).ok_or(NOT_ALLOWED.into())
+            }
             _ => Err(NOT_ALLOWED.into()),
         }
     }

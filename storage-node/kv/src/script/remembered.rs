@@ -40,6 +40,11 @@ impl Scripts {
         Some(script.clone())
     }
 
+    /// How many there are.
+    pub fn count(&self) -> usize {
+        self.by_hash.len()
+    }
+
     fn forget(&mut self, hash: &str) {
         if let Some((used, script)) = self.by_hash.remove(hash) {
             self.by_use.remove(&used);

@@ -6,9 +6,11 @@ use crate::{
     limits,
     notifications::Notifications,
     pubsub::Publication,
+    script::RunningScript,
     staging::Staging,
 };
 use bytes::Bytes;
+use std::sync::{Arc, atomic::AtomicBool};
 use strata_base::{FeatureLevel, Hlc, SlotRange, TableId};
 use strata_lua::CpuClock;
 
@@ -121,6 +123,15 @@ pub struct Lookups {
 pub trait LocalNode: std::fmt::Debug + Sync {
     /// The reply to INFO or PUBSUB, for a script in a table.
     fn answer(&self, table: TableId, call: &Call) -> Reply;
+
+    /// Lists a long script for as long as its kill switch is held, which this returns. `fcall` is as in [`RunningScript`].
+    fn begin_script(&self, table: TableId, fcall: Option<Arc<[Bytes]>>) -> Arc<AtomicBool>;
+
+    /// The long scripts of a table that run now.
+    fn running_scripts(&self, table: TableId) -> Vec<RunningScript>;
+
+    /// The setting `stream-node-max-entries`.
+    fn stream_block_entries(&self) -> u64;
 
     /// Counts the lookups of a command, for INFO.
     fn count_lookups(&self, lookups: Lookups);

@@ -6,7 +6,7 @@ use crate::shell::{
     node::NodeView,
     router::WaitingCall,
 };
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use std::{
     pin::pin,
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -14,26 +14,32 @@ use std::{
 use strata_kv::{ErrorReply, Protocol, Reply, command::Call};
 use tokio::sync::oneshot::error::TryRecvError;
 
-/// Counts a client that waits.
-struct Blocked(Arc<NodeView>);
+/// Counts a client that waits, and its keys.
+struct Blocked {
+    node: Arc<NodeView>,
+    table: Bytes,
+    call: Call,
+}
 
 impl Blocked {
-    fn new(node: &Arc<NodeView>) -> Blocked {
+    fn new(node: &Arc<NodeView>, table: &Bytes, call: &Call) -> Blocked {
+        node.counters.blocked_keys.count(table, call, 1);
         node.counters.blocked.fetch_add(1, Relaxed);
-        Blocked(node.clone())
+        Blocked { node: node.clone(), table: table.clone(), call: call.clone() }
     }
 }
 
 impl Drop for Blocked {
     fn drop(&mut self) {
-        self.0.counters.blocked.fetch_sub(1, Relaxed);
+        self.node.counters.blocked_keys.count(&self.table, &self.call, -1);
+        self.node.counters.blocked.fetch_sub(1, Relaxed);
     }
 }
 
 impl Connection {
     /// The reply to a call that may take as long as the client likes; none if the connection ends before there is one. All earlier replies are sent.
     pub(super) async fn wait(&mut self, call: Call) -> Option<Reply> {
-        let (_counted, now_ms) = (Blocked::new(&self.node), self.node.now_ms());
+        let (_counted, now_ms) = (Blocked::new(&self.node, self.router.table_name(), &call), self.node.now_ms());
         let Connection { socket, router, session, seat: Seat { closing, unblocked, is_waiting, messages, .. }, .. } = self;
         // What was meant for an earlier wait is not for this one.
         while unblocked.try_recv().is_ok() {}
