@@ -40,7 +40,7 @@ pub mod status;
 pub mod tls;
 pub mod tls_listener;
 mod token;
-pub(crate) mod tracking;
+pub mod tracking;
 pub mod turns;
 pub mod wire;
 
