@@ -88,13 +88,18 @@ fn a_checkpoint_after_a_rolling_restart_uploads_only_new_files() -> Result<(), F
         }
         scene.cluster.until_published().await?;
         write(scene, 8).await?;
-        let mut moved = 0;
-        for (shard, keeper) in keepers {
-            if scene.cluster.leader_now(shard).await?.0 == keeper {
-                scene.cluster.order(keeper, OrderKind::EvictLeaders { for_millis: 1_000 }).await.map_err(Failure::Broken)?;
-            }
-            moved += usize::from(scene.cluster.until_whole().await?.leader(shard).is_some_and(|(leader, _)| leader != keeper));
+        // One node at a time: nodes that all give their leaders away hand them back and forth.
+        for (shard, keeper) in &keepers {
+            scene.cluster.obey(*keeper, OrderKind::EvictLeaders { for_millis: 60_000 }).await?;
+            wait::until(WRITE_DEADLINE, "another node leads the shard", async || {
+                let leader = scene.cluster.view().await.leader(*shard).map(|(leader, _)| leader);
+                leader.filter(|leader| leader != keeper).ok_or_else(|| format!("its leader is {leader:?}"))
+            })
+            .await?;
+            scene.cluster.obey(*keeper, OrderKind::EvictLeaders { for_millis: 0 }).await?;
         }
+        let view = scene.cluster.until_whole().await?;
+        let moved = keepers.iter().filter(|(shard, keeper)| view.leader(**shard).is_some_and(|(leader, _)| leader != **keeper)).count();
         scene.cluster.checkpoint_all().await?;
         let new = stored_bytes()? - whole;
         say(format!("checkpoint after a rolling restart: first={whole} new={new} bytes, moved_leaders={moved}"));
