@@ -6,7 +6,9 @@
 //! - **Traces** leave by OTLP over gRPC, to the one address that is set; by default there is none, and nothing is recorded. [`spans`] samples them.
 //!   `OTEL_RESOURCE_ATTRIBUTES` adds to what is said of the process. Where the collector is away, or slow, spans are dropped, and nothing waits.
 //! - **Metrics** are rows of a table, see [`metrics`].
+//! - **Ports** listen on IPv4 and IPv6, see [`listen`].
 
+pub mod listen;
 pub mod metrics;
 pub mod spans;
 
