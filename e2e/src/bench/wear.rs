@@ -34,6 +34,9 @@ const PIPELINES_PER_ROUND: usize = 5;
 /// Both servers get the same commands in every run.
 const SEED: u64 = 1;
 
+/// The pauses after which commands that became slow are timed again. By the second, a node has looked for tombstones to compact.
+const SETTLING: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(30)];
+
 /// Maximum time until expired keys are gone.
 const EXPIRY_DEADLINE: Duration = Duration::from_secs(180);
 
@@ -71,6 +74,8 @@ impl WearSettings {
 struct Times {
     fresh_us: f64,
     worn_us: f64,
+    /// After one more write and [`SETTLING`]; only in a case that has a slow command.
+    settled_us: Option<f64>,
 }
 
 impl Times {
@@ -122,7 +127,10 @@ async fn on_both<T>(ground: &Ground, peer_port: u16, measure: impl AsyncFn(u16) 
 /// Prints a line, and returns whether it is marked: Redis stays flat, and Strata does not.
 fn tell_times(case: &str, size: u32, command: &str, ours: Times, peer: Times) -> bool {
     let is_marked = ours.ratio() > FLAT_RATIO_MAX && peer.ratio() <= FLAT_RATIO_MAX;
-    let show = |times: Times| format!("fresh={:.1}us worn={:.1}us ratio={:.2}", times.fresh_us, times.worn_us, times.ratio());
+    let show = |times: Times| {
+        let settled = times.settled_us.map(|settled_us| format!(" settled={:.2}", settled_us / times.fresh_us)).unwrap_or_default();
+        format!("fresh={:.1}us worn={:.1}us ratio={:.2}{settled}", times.fresh_us, times.worn_us, times.ratio())
+    };
     let mark = if is_marked { " SLOWER" } else { "" };
     tell(&format!("bench {NAME} {case} size={size} ours: {} peer: {} ({command}){mark}", show(ours), show(peer)));
     is_marked
@@ -136,7 +144,19 @@ async fn measure(ground: &Ground, case: &Case, size: u32, port: u16) -> Result<V
     let fresh = driver.time_case(case, ground.wish.rounds).await?;
     driver.wear(case, &ground.wish.wear).await?;
     let worn = driver.time_case(case, ground.wish.rounds).await?;
-    Ok(fresh.into_iter().zip(worn).map(|(fresh_us, worn_us)| Times { fresh_us, worn_us }).collect())
+    let mut times: Vec<Times> =
+        fresh.into_iter().zip(worn).map(|(fresh_us, worn_us)| Times { fresh_us, worn_us, settled_us: None }).collect();
+    for pause in SETTLING {
+        if times.iter().all(|times| times.settled_us.unwrap_or(times.worn_us) <= times.fresh_us * FLAT_RATIO_MAX) {
+            break;
+        }
+        // RocksDB flushes a memtable in which scans met many tombstones only when it is written to.
+        driver.run("SET {k}settling 1; DEL {k}settling").await?;
+        wait::pause(pause).await;
+        let settled = driver.time_case(case, ground.wish.rounds).await?;
+        times.iter_mut().zip(settled).for_each(|(times, settled_us)| times.settled_us = Some(settled_us));
+    }
+    Ok(times)
 }
 
 /// A client that fills in the templates of `cases` and sends them.

@@ -76,7 +76,7 @@ async fn pipeline(port: u16, template: &str, rounds: usize) -> Result<Times, Fai
     let mut driver = Driver::open(port, PIPELINED_WRITES).await?;
     let fresh_us = driver.time("SET k%a value", false, PIPELINED_WRITES, rounds).await?;
     let worn_us = driver.time(template, false, PIPELINED_WRITES, rounds).await?;
-    Ok(Times { fresh_us, worn_us })
+    Ok(Times { fresh_us, worn_us, settled_us: None })
 }
 
 async fn rank_beside_keys(port: u16, keys: u32, rounds: usize) -> Result<Times, Failure> {
@@ -93,7 +93,7 @@ async fn rank_beside_keys(port: u16, keys: u32, rounds: usize) -> Result<Times, 
         other.read().await?.check("KEYS", "[]")?;
     }
     times.sort_by(f64::total_cmp);
-    Ok(Times { fresh_us, worn_us: times[times.len() / 2] })
+    Ok(Times { fresh_us, worn_us: times[times.len() / 2], settled_us: None })
 }
 
 /// The time of a removal, and the longest waits of another client from its start until some seconds after its reply.

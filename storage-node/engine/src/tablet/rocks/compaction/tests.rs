@@ -114,6 +114,30 @@ fn the_space_of_deleted_keys_comes_back_without_further_writes() {
 }
 
 #[test]
+fn scattered_tombstones_that_a_scan_has_passed_are_gone_after_the_next_write() {
+    for family in [TabletFamily::Meta, TabletFamily::Data] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let store = RocksTabletStore::new(folder.path(), SETTINGS).expect("a store");
+        let tablet = store.create(SHARD, 1).expect("a tablet");
+        let write = |changes: Vec<TabletChange>| tablet.write(changes).expect("it takes changes");
+        let skipped_by_scan = || {
+            set_perf_stats(PerfStatsLevel::EnableCount);
+            let mut context = PerfContext::default();
+            context.reset();
+            tablet.scan(family, &[], &[0xff; 9], &mut |_, _| std::ops::ControlFlow::Continue(())).expect("it scans");
+            context.metric(PerfMetric::InternalDeleteSkippedCount)
+        };
+        write((0..30_000).map(|number| TabletChange::Put(family, key(number), Bytes::new())).collect());
+        write((300..30_000).map(|number| TabletChange::Delete(family, key(number))).collect());
+        assert_eq!(skipped_by_scan(), 29_700);
+        write(vec![TabletChange::Put(family, key(0), Bytes::new())]);
+        only_tablet(&store).db.wait_for_compact(&WaitForCompactOptions::default()).expect("the flush ends");
+        compact_tombstones(&store);
+        assert_eq!(skipped_by_scan(), 0, "{family:?}");
+    }
+}
+
+#[test]
 fn a_few_deletions_rewrite_nothing() {
     let folder = tempfile::tempdir().expect("a folder");
     let store = RocksTabletStore::new(folder.path(), SETTINGS).expect("a store");
