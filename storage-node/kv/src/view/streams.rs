@@ -145,14 +145,26 @@ impl View<'_> {
         Ok(self.ids_at_end(stream, 1, true)?.pop().unwrap_or_default())
     }
 
-    /// How many entries have lower ids than this one, up to a limit.
+    /// How many entries have lower ids than this one, up to a limit. Many are counted from the end of the stream that the id is nearer to.
     pub(crate) fn count_before(&self, stream: &Members, id: StreamId, limit: u64) -> Result<u64, Failure> {
-        let Some(last) = id.previous() else { return Ok(0) };
-        if stream.state.stream.last <= last {
+        let (StreamState { first, last, .. }, Some(before)) = (stream.state.stream, id.previous()) else { return Ok(0) };
+        if last <= before {
             return Ok(stream.len().min(limit));
         }
+        let few = self.count_entries(stream, (StreamId::ZERO, before), limit.min(limits::RECLAIMED_BY_KEY_MAX))?;
+        if few < limits::RECLAIMED_BY_KEY_MAX {
+            Ok(few)
+        } else if limit >= stream.len() / 2 && id.distance(last) < id.distance(first) {
+            Ok((stream.len() - self.count_entries(stream, (id, StreamId::MAX), u64::MAX)?).min(limit))
+        } else {
+            self.count_entries(stream, (StreamId::ZERO, before), limit)
+        }
+    }
+
+    /// How many entries there are from one id to another, both included, up to a limit.
+    fn count_entries(&self, stream: &Members, ids: (StreamId, StreamId), limit: u64) -> Result<u64, Failure> {
         let mut count = 0;
-        self.scan_stored_entries(stream, (StreamId::ZERO, last), false, &mut |_, _| {
+        self.scan_stored_entries(stream, ids, false, &mut |_, _| {
             count += 1;
             if count < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
