@@ -221,6 +221,7 @@ spec:
                     - ReplicaStopped
                     - WrongVersion
                     - ObjectRejected
+                    - NameConflict
                     - InvalidSchedule
                     - InvalidTable
                     - Superseded

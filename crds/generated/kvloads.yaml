@@ -190,6 +190,7 @@ spec:
                     - ReplicaStopped
                     - WrongVersion
                     - ObjectRejected
+                    - NameConflict
                     - InvalidSchedule
                     - InvalidTable
                     - Superseded

@@ -267,6 +267,7 @@ spec:
                     - ReplicaStopped
                     - WrongVersion
                     - ObjectRejected
+                    - NameConflict
                     - InvalidSchedule
                     - InvalidTable
                     - Superseded

@@ -310,6 +310,7 @@ spec:
                     - ReplicaStopped
                     - WrongVersion
                     - ObjectRejected
+                    - NameConflict
                     - InvalidSchedule
                     - InvalidTable
                     - Superseded

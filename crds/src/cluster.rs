@@ -67,6 +67,7 @@ use std::collections::BTreeMap;
     validation = Rule::new("self.metadata.name.size() <= 26").message(
         "metadata.name is too long: names of pods are made of it; choose one of at most 26 characters"
     ),
+    validation = is_service_name(),
     validation = keeps_volumes(),
     validation = may_add_archive(),
     validation = keeps_archive()
@@ -150,8 +151,8 @@ pub struct KVClusterSpec {
     /// Volume of each storage node.
     pub storage: Storage,
     /// CPU and memory of each storage node. A node sizes its caches according to its memory limit, or to its memory request if there is no
-    /// limit. If neither is set, the node assumes that it may use a quarter of the machine's memory. A change restarts the nodes one by
-    /// one.
+    /// limit. If neither is set, the node assumes that it may use a quarter of the machine's memory. Without any request or limit, the pods of
+    /// a new cluster request 100m CPU and 512Mi of memory. A change restarts the nodes one by one.
     #[serde(default)]
     pub resources: Resources,
     /// Limits that each storage node enforces. A change restarts the nodes one by one.
@@ -216,6 +217,13 @@ pub struct KVClusterSpec {
     /// Whether deleting the KVCluster also deletes its volumes. The archive in the bucket is always kept.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
+}
+
+/// Only for new clusters: one that exists under such a name must still take changes and a status.
+fn is_service_name() -> Rule {
+    Rule::new("oldSelf.hasValue() || self.metadata.name.matches('^[a-z][-a-z0-9]*$')")
+        .optional_old_self(true)
+        .message("metadata.name becomes the name of a Service: begin it with a letter, and use only lowercase letters, digits and '-'")
 }
 
 /// Kubernetes does not shrink volumes. Compared with what the claims request, and not with the size before, so that a size that no volume got can be taken back.

@@ -87,6 +87,8 @@ pub enum ErrorClass {
     /// The Kubernetes API server rejected an object of the cluster, or a change of one; the message quotes its error. Correct the field,
     /// the quota or the policy that the error names.
     ObjectRejected,
+    /// An object that is not the cluster's has a name that the cluster needs. Delete that object, or use another name for the KVCluster.
+    NameConflict,
     /// A schedule of backups is malformed, never fires, or would keep too many. Correct `spec.schedule` or `spec.keepFor`.
     InvalidSchedule,
     /// A table would have too many shards, or a load does not fit its table. The message says what to change.
@@ -99,7 +101,7 @@ pub enum ErrorClass {
 
 impl ErrorClass {
     /// The whole list.
-    pub const ALL: [ErrorClass; 42] = [
+    pub const ALL: [ErrorClass; 43] = [
         ErrorClass::AccessDenied,
         ErrorClass::NoSuchBucket,
         ErrorClass::NotFound,
@@ -138,6 +140,7 @@ impl ErrorClass {
         ErrorClass::ReplicaStopped,
         ErrorClass::WrongVersion,
         ErrorClass::ObjectRejected,
+        ErrorClass::NameConflict,
         ErrorClass::InvalidSchedule,
         ErrorClass::InvalidTable,
         ErrorClass::Superseded,

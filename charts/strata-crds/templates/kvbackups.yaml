@@ -223,6 +223,7 @@ spec:
                     - ReplicaStopped
                     - WrongVersion
                     - ObjectRejected
+                    - NameConflict
                     - InvalidSchedule
                     - InvalidTable
                     - Superseded

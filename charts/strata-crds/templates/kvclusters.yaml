@@ -2721,7 +2721,7 @@ spec:
                 default:
                   limits: {}
                   requests: {}
-                description: CPU and memory of each storage node. A node sizes its caches according to its memory limit, or to its memory request if there is no limit. If neither is set, the node assumes that it may use a quarter of the machine's memory. A change restarts the nodes one by one.
+                description: CPU and memory of each storage node. A node sizes its caches according to its memory limit, or to its memory request if there is no limit. If neither is set, the node assumes that it may use a quarter of the machine's memory. Without any request or limit, the pods of a new cluster request 100m CPU and 512Mi of memory. A change restarts the nodes one by one.
                 properties:
                   limits:
                     default: {}
@@ -3325,6 +3325,7 @@ spec:
                       - ReplicaStopped
                       - WrongVersion
                       - ObjectRejected
+                      - NameConflict
                       - InvalidSchedule
                       - InvalidTable
                       - Superseded
@@ -3507,6 +3508,7 @@ spec:
                               - ReplicaStopped
                               - WrongVersion
                               - ObjectRejected
+                              - NameConflict
                               - InvalidSchedule
                               - InvalidTable
                               - Superseded
@@ -3683,6 +3685,9 @@ spec:
         x-kubernetes-validations:
         - message: 'metadata.name is too long: names of pods are made of it; choose one of at most 26 characters'
           rule: self.metadata.name.size() <= 26
+        - message: 'metadata.name becomes the name of a Service: begin it with a letter, and use only lowercase letters, digits and ''-'''
+          optionalOldSelf: true
+          rule: oldSelf.hasValue() || self.metadata.name.matches('^[a-z][-a-z0-9]*$')
         - fieldPath: .spec.storage.size
           message: 'spec.storage.size is below the size that the volumes have, which cannot shrink: set at least status.volumeSize'
           rule: self.spec.storage.size == oldSelf.spec.storage.size || !has(self.status) || !has(self.status.volumeSize) || !isQuantity(self.spec.storage.size) || !isQuantity(self.status.volumeSize) || quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0
