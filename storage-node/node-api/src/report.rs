@@ -83,6 +83,9 @@ pub struct ArchiveReport {
     pub is_published: bool,
     /// Whether this process may upload: its life stands in a cluster document that reads back.
     pub is_registered: bool,
+    /// Whether this process has yet to show that it can read from the bucket and write to it. Older nodes never say so.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unchecked: bool,
     /// On the leader of the first shard, while it takes the path: the living owner it watches, or why the path was refused.
     pub claim: ClaimState,
     /// Whether writes are refused because the local log reached its bound.

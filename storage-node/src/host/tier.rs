@@ -546,6 +546,7 @@ impl<T> Host<T> {
         let report = ArchiveReport {
             is_published: self.stores.identity.is_published,
             is_registered: open.is_registered,
+            is_unchecked: !open.archive.has_checked_access(),
             claim: open.publication.claim_state(),
             refuses_writes: open.refuses_writes,
             objects: status.objects,

@@ -213,6 +213,7 @@ fn report() -> Report {
     let archive = ArchiveReport {
         is_published: true,
         is_registered: true,
+        is_unchecked: false,
         claim: ClaimState::Watching { cluster: "6f1c9a54".to_owned() },
         refuses_writes: false,
         objects: 3,

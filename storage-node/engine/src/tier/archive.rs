@@ -14,7 +14,7 @@
 //! - Nothing of a shard is uploaded before its log was compared with where the archive ends ([`ArchiveEvent::Compared`]): a volume that was rolled
 //!   back would add a second history. Where one is found, the archive halts for good.
 //! - What waits is uploaded after the flush interval or at 4 MiB. What an earlier leader left has waited already, and is uploaded at once.
-//! - Nothing new, no PUT. The leader of shard 0 writes BEAT every 30 s ([`ArchiveEvent::LeadsBeat`]).
+//! - Nothing new, no PUT. The leader of shard 0 writes BEAT every 30 s ([`ArchiveEvent::LeadsBeat`]), and every process once at its start.
 //! - Memory is bounded: what does not fit into the buffer is counted, and read from the log again when there is room
 //!   ([`ArchiveEffect::ReadLog`]).
 //! - [`ShardStatus::recovery_latest_ms`] is the last HLC below the first write that is not archived, less 500 ms. An entry's HLC is that of
@@ -481,6 +481,11 @@ impl Archive {
     /// Whether the store behind this process's endpoint is known to hold the archive. Nothing may be written to it or removed from it otherwise.
     pub fn may_write(&self) -> bool {
         self.registered && !self.is_halted && self.guard.may_write()
+    }
+
+    /// Whether this process has read from its store and written to it.
+    pub fn has_checked_access(&self) -> bool {
+        self.guard.has_written()
     }
 
     /// Whether this process has found itself in a cluster document of its store.

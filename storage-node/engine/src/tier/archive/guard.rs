@@ -52,6 +52,11 @@ impl Guard {
         self.read_ms.is_some_and(|read_ms| now_ms.saturating_sub(read_ms) < 2 * BEAT_PERIOD_MS)
     }
 
+    /// Whether a beat of this process was stored.
+    pub(super) fn has_written(&self) -> bool {
+        self.beat_ms.is_some()
+    }
+
     pub(super) fn has_lost_path(&self) -> bool {
         matches!(self.owner, Standing::Foreign | Standing::Missing)
     }
@@ -64,7 +69,9 @@ impl Guard {
             requests.push((Ask::Owner, Request::get(settings.layout.key(Name::Owner))));
         }
         requests.extend(self.registration.request(now_ms, settings).map(|request| (Ask::Registration, request)));
-        if self.leads_beat && self.may_write() && !self.beating && is_over(self.beat_ms, now_ms) && self.beat_backoff.is_due(now_ms) {
+        // Every process writes one, so that an idle node finds out that its identity may only read.
+        let is_due = !self.has_written() || (self.leads_beat && is_over(self.beat_ms, now_ms));
+        if is_due && self.may_write() && !self.beating && self.beat_backoff.is_due(now_ms) {
             self.beating = true;
             self.beats += 1;
             let beat = Beat { incarnation: settings.incarnation, life: settings.life, count: self.beats };

@@ -1,6 +1,6 @@
 use super::*;
 use crate::{
-    objects::{FaultyObjects, MemoryObjects, PerMille, Range, Request},
+    objects::{FaultyObjects, MemoryObjects, PerMille, Range, Request, SimulatedObjects},
     tier::{
         documents::Document,
         log_object::{self, LogPlace},
@@ -233,10 +233,29 @@ fn the_leader_of_shard_0_writes_a_beat_every_thirty_seconds_and_nothing_else() {
     let mut bench = Bench::healthy();
     bench.give(ArchiveEvent::LeadsBeat(true));
     bench.run(100_000);
-    assert_eq!(bench.puts(), 4);
+    assert_eq!(bench.puts(), 3, "the first was written at the start");
     bench.give(ArchiveEvent::LeadsBeat(false));
     bench.run(100_000);
-    assert_eq!(bench.puts(), 4);
+    assert_eq!(bench.puts(), 3);
+}
+
+#[test]
+fn an_idle_process_finds_out_at_its_start_that_it_may_only_read() {
+    for may_write in [true, false] {
+        let (mut archive, bucket) = (Archive::new(settings()), original());
+        let mut events = vec![ArchiveEvent::Registered];
+        while let Some(event) = events.pop() {
+            for effect in archive.step(0, event) {
+                let ArchiveEffect::Call(Call { id, request, .. }) = effect else { continue };
+                let is_denied = !may_write && matches!(request, Request::Put { .. });
+                let answered =
+                    if is_denied { Err(ObjectError::new(ErrorClass::AccessDenied, "read only")) } else { bucket.answer(0, request).result };
+                events.push(ArchiveEvent::Answered { id, answered });
+            }
+        }
+        assert_eq!(archive.has_checked_access(), may_write);
+        assert_eq!(archive.status(0).problem.map(|problem| problem.error.class), (!may_write).then_some(ErrorClass::AccessDenied));
+    }
 }
 
 #[test]
