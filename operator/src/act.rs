@@ -4,14 +4,11 @@ use crate::{
     access,
     certificates::{self, Entries},
     context::Context,
-    decide::reject,
-    decision::{Act, CertificateStep, Decision},
+    decision::{Act, CertificateStep},
     error::Error,
-    limits::TOKEN_SECONDS,
     names::{FIELD_MANAGER, Names},
-    observation::Observation,
-    observe::Seen,
     resources,
+    seen::Seen,
     state::OperatorState,
     status::{Told, news},
 };
@@ -19,13 +16,11 @@ use k8s_openapi::{
     ByteString, NamespaceResourceScope,
     api::{
         apps::v1::StatefulSet,
-        authentication::v1::{TokenRequest, TokenRequestSpec},
         coordination::v1::Lease,
-        core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service, ServiceAccount},
+        core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service},
         networking::v1::NetworkPolicy,
     },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
-    jiff::Timestamp,
 };
 use kube::{
     Api, Resource, ResourceExt,
@@ -38,17 +33,16 @@ use std::fmt::Debug;
 use strata_crds::{ErrorClass, KVBackup, KVCluster, KVClusterStatus, Size};
 use strata_node_api::Answer;
 
-/// Does all acts in their order, and then writes the status; says what failed first. What the API server rejects is said in the status, and keeps nothing else
-/// from being done. Persisting that fails ends the pass at once, since the status says what was persisted; any other failure ends it after the last act. An order
-/// that is refused or lost fails nothing: orders of one plan do not depend on each other, and the next plan is made from what became of them.
-pub async fn act(context: &Context, seen: &Seen, decision: &mut Decision) -> Result<Option<Error>, Error> {
-    let Decision { acts, status, .. } = decision;
+/// Does all acts in their order. What the API server rejects keeps nothing else from being done. Persisting that fails ends the pass at once, since the
+/// status says what was persisted. An order that is refused or lost fails nothing: orders of one plan do not depend on each other, and the next plan is
+/// made from what became of them.
+pub async fn act(context: &Context, seen: &Seen, acts: &[Act]) -> Result<Outcome, Error> {
     let mut outcome = Outcome::default();
-    for act in acts.iter() {
+    for act in acts {
         match act {
             Act::Certificates(step) => outcome.note("the cluster's certificates", change_certificates(context, seen, *step).await),
             Act::ClientAccess => outcome.note("the Secrets of the client ports", write_access(context, seen).await),
-            Act::Apply(object) => outcome.note(&subject(object), apply(context, object).await),
+            Act::Apply(object) => outcome.note(&subject(object), apply(context, seen, object).await),
             Act::Remove { kind, name } => outcome.note(&format!("{kind} {name}"), remove(context, seen, kind, name).await),
             Act::Grow { claim, size } => outcome.note(&format!("PersistentVolumeClaim {claim}"), grow(context, claim, size).await),
             Act::Release { claim } => outcome.note(&format!("PersistentVolumeClaim {claim}"), release(context, seen, claim).await),
@@ -61,29 +55,16 @@ pub async fn act(context: &Context, seen: &Seen, decision: &mut Decision) -> Res
             Act::Restart { pod } => outcome.note(&format!("Pod {pod}"), restart(context, seen, pod).await),
         }
     }
-    outcome.tell(seen, status);
-    write_status(context, &seen.observation.cluster, status).await?;
-    Ok(outcome.failed)
-}
-
-/// Says in the status what the API server does not let the operator read. Without it there is no decision, so everything else stays as it was said.
-pub async fn tell_unread(context: &Context, cluster: &KVCluster, error: &Error) {
-    let Some(words) = error.rejection() else { return };
-    let seen = Observation::of(cluster.clone(), Timestamp::now());
-    let mut status = cluster.status.clone().unwrap_or_default();
-    reject(&seen, &mut status, &[words.to_owned()]);
-    if let Err(error) = write_status(context, cluster, &status).await {
-        tracing::warn!(%error, "cannot update status");
-    }
+    Ok(outcome)
 }
 
 /// What became of the acts.
 #[derive(Default)]
-struct Outcome {
+pub struct Outcome {
     /// What the API server rejected: the object, and its words.
-    rejected: Vec<String>,
+    pub rejected: Vec<String>,
     /// The first failure of another kind.
-    failed: Option<Error>,
+    pub failed: Option<Error>,
 }
 
 impl Outcome {
@@ -94,18 +75,6 @@ impl Outcome {
         }
         tracing::warn!(%error, subject, "cannot apply change");
         self.failed = self.failed.take().or(Some(error));
-    }
-
-    /// Adds to the status what was rejected. It is tried again at every pass, and logged once.
-    fn tell(&self, seen: &Seen, status: &mut KVClusterStatus) {
-        reject(&seen.observation, status, &self.rejected);
-        let said = |status: &KVClusterStatus| {
-            status.problems.iter().find(|problem| problem.class == ErrorClass::ObjectRejected).map(|problem| problem.message.clone())
-        };
-        let (before, now) = (seen.observation.cluster.status.as_ref().and_then(said), said(status));
-        if let Some(message) = now.filter(|now| before.as_ref() != Some(now)) {
-            tracing::warn!(message, "rejected by the API server");
-        }
     }
 }
 
@@ -133,7 +102,11 @@ where
     let api: Api<K> = Api::namespaced(context.client.clone(), &context.settings.namespace);
     let mut written = after.clone();
     written.meta_mut().managed_fields = None;
-    api.replace_status(&after.name_any(), &PostParams::default(), &written).await?;
+    match api.replace_status(&after.name_any(), &PostParams::default(), &written).await {
+        // It has changed since it was read, and that change brings another pass.
+        Err(kube::Error::Api(status)) if status.is_conflict() => return Ok(()),
+        written => drop(written?),
+    }
     let Some(news) = news(before.conditions(), after.conditions()) else { return Ok(()) };
     let (kind, name) = (K::kind(&()), after.name_any());
     tracing::info!(%kind, name, condition = news.type_, status = news.status, reason = news.reason, message = news.message, "condition changed");
@@ -146,7 +119,7 @@ where
 }
 
 /// Writes the status where it is news, under the resourceVersion that the decision was made from: somebody else's newer status is never overwritten.
-async fn write_status(context: &Context, seen: &KVCluster, status: &KVClusterStatus) -> Result<(), Error> {
+pub async fn write_status(context: &Context, seen: &KVCluster, status: &KVClusterStatus) -> Result<(), Error> {
     if seen.status.as_ref() == Some(status) {
         return Ok(());
     }
@@ -158,13 +131,18 @@ async fn write_status(context: &Context, seen: &KVCluster, status: &KVClusterSta
     Ok(())
 }
 
-async fn apply(context: &Context, object: &DynamicObject) -> Result<(), Error> {
+/// Applies by force only over the object that was seen to be ours, and over no successor of its name. Without force, the API server refuses to change
+/// the fields of an object that somebody else has created since.
+async fn apply(context: &Context, seen: &Seen, object: &DynamicObject) -> Result<(), Error> {
     let types = object.types.clone().unwrap_or_default();
     let (group, version) = types.api_version.split_once('/').unwrap_or(("", &types.api_version));
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, &types.kind));
     let api: Api<DynamicObject> = Api::namespaced_with(context.client.clone(), &context.settings.namespace, &resource);
     let name = object.name_any();
-    api.patch(&name, &PatchParams::apply(FIELD_MANAGER).force(), &Patch::Apply(object)).await?;
+    let mut object = object.clone();
+    object.metadata.uid = seen.uids.get(&(types.kind.clone(), name.clone())).cloned();
+    let options = PatchParams { force: object.metadata.uid.is_some(), ..PatchParams::apply(FIELD_MANAGER) };
+    api.patch(&name, &options, &Patch::Apply(object)).await?;
     tracing::info!(kind = types.kind, name, "applied");
     Ok(())
 }
@@ -337,14 +315,6 @@ pub async fn delete_backup(context: &Context, backup: &KVBackup) -> Result<(), E
     api.delete(&backup.name_any(), &DeleteParams::default().preconditions(as_read)).await?;
     tracing::info!(name = backup.name_any(), "deleted a backup that is older than spec.keepFor");
     Ok(())
-}
-
-/// Requests a short-lived token of a ServiceAccount for one audience.
-pub async fn request_token(context: &Context, account: &str, audience: &str) -> kube::Result<String> {
-    let api: Api<ServiceAccount> = Api::namespaced(context.client.clone(), &context.settings.namespace);
-    let spec = TokenRequestSpec { audiences: vec![audience.to_owned()], expiration_seconds: Some(TOKEN_SECONDS), bound_object_ref: None };
-    let issued = api.create_token_request(account, &PostParams::default(), &TokenRequest { spec, ..TokenRequest::default() }).await?;
-    Ok(issued.status.map(|status| status.token).unwrap_or_default())
 }
 
 /// Creates the lease of the leading operator; the election decides what is in it.

@@ -7,22 +7,13 @@
 //! - The operator's ambient credentials are used only for the buckets that its installation grants to the namespace.
 
 use crate::{
-    act,
     bucket::{self, ACCESS_KEY, Access, SECRET_KEY},
     certificates::Entries,
-    context::Context,
-    error::Error,
-    limits::TOKEN_REUSE_SECONDS_MAX,
-    observe::secret_and_version,
     origin::Trouble,
 };
-use k8s_openapi::jiff::Timestamp;
-use std::{
-    collections::BTreeMap,
-    str::FromStr,
-    sync::{Arc, Mutex, PoisonError},
-};
-use strata_crds::{EncryptionKind, ErrorClass, KVObjectStoreSpec, Reference};
+use kube::ResourceExt;
+use std::{collections::BTreeMap, str::FromStr};
+use strata_crds::{EncryptionKind, ErrorClass, KVObjectStore, KVObjectStoreSpec, Reference};
 use strata_engine::{
     objects::{Credentials, Encryption, S3Options, Source, WebIdentity},
     tier::Place,
@@ -64,29 +55,6 @@ pub struct Found {
 }
 
 /// How to ask a bucket, or why it cannot be asked.
-pub async fn read(context: &Context, spec: &KVObjectStoreSpec) -> Result<Result<Access, Trouble>, Error> {
-    let mut found = Found::default();
-    for Reference { name } in spec.credentials_secret_ref.iter().chain(&spec.ca_secret_ref) {
-        found.secrets.extend(secret_and_version(context, name).await?.map(|secret| (name.clone(), secret)));
-    }
-    if let Some(identity) = &spec.web_identity {
-        let account = &identity.service_account_name;
-        found.role = Some(match context.tokens.get(context, account, identity.audience()).await {
-            Ok(token) => Ok(WebIdentity { role_arn: identity.role_arn.clone(), token, sts_endpoint: identity.sts_endpoint.clone() }),
-            Err(kube::Error::Api(status)) if status.code == 404 => {
-                Err((ErrorClass::ReferenceMissing, format!("the ServiceAccount {account} does not exist: create it")))
-            }
-            Err(kube::Error::Api(status)) if status.code == 403 => {
-                let message = format!("the operator may not use the ServiceAccount {account}: add it to s3.serviceAccounts of its chart");
-                Err((ErrorClass::AccessDenied, message))
-            }
-            Err(error) => return Err(error.into()),
-        });
-    }
-    Ok(decide(spec, &found, &context.settings.namespace, &context.settings.ambient_buckets))
-}
-
-/// The same, from what was read.
 pub fn decide(spec: &KVObjectStoreSpec, found: &Found, namespace: &str, grants: &[Grant]) -> Result<Access, Trouble> {
     let entry = |Reference { name }: &Reference, key: &str| {
         let missing = |what: String| (ErrorClass::SecretMissing, format!("the Secret {name} {what}"));
@@ -126,29 +94,11 @@ pub fn decide(spec: &KVObjectStoreSpec, found: &Found, namespace: &str, grants: 
     Ok(Access { place, region: spec.region.clone(), credentials, options, granted, version })
 }
 
-/// Tokens that are recent or in use, by ServiceAccount and audience.
-#[derive(Default)]
-pub struct Tokens(tokio::sync::Mutex<BTreeMap<(String, String), Token>>);
-
-#[derive(Default)]
-struct Token {
-    /// Renewed in place, since an inquiry may outlast a token.
-    text: Arc<Mutex<String>>,
-    requested: Timestamp,
-}
-
-impl Tokens {
-    async fn get(&self, context: &Context, account: &str, audience: &str) -> kube::Result<Source> {
-        let mut tokens = self.0.lock().await;
-        let now = Timestamp::now();
-        let is_recent = |token: &Token| (0..TOKEN_REUSE_SECONDS_MAX).contains(&now.duration_since(token.requested).as_secs());
-        tokens.retain(|_, token| is_recent(token) || Arc::strong_count(&token.text) > 1);
-        let token = tokens.entry((account.to_owned(), audience.to_owned())).or_default();
-        if !is_recent(token) {
-            let text = act::request_token(context, account, audience).await?;
-            *token.text.lock().unwrap_or_else(PoisonError::into_inner) = text;
-            token.requested = now;
-        }
-        Ok(Source::Memory(token.text.clone()))
-    }
+/// The last spec that passed a probe, if the store was changed since; and why the change does not pass, once it was probed.
+pub fn unverified_change(store: &KVObjectStore) -> (Option<KVObjectStoreSpec>, Option<Trouble>) {
+    let status = store.status.clone().unwrap_or_default();
+    let verified = status.verified_spec.and_then(|text| serde_json::from_str(&text).ok()).filter(|spec| *spec != store.spec);
+    let problem = status.problem.filter(|_| verified.is_some() && Some(status.observed_generation) == store.metadata.generation);
+    let held = format!("nodes keep the previous settings of the KVObjectStore {}", store.name_any());
+    (verified, problem.map(|problem| (problem.class, format!("{held}: {}", problem.message))))
 }

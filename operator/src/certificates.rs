@@ -22,10 +22,10 @@
 //! has exchanged the files, about a minute, nodes cannot make new ones.
 
 use crate::{
+    limits::AUTHORITY_DAYS_LEFT_MIN,
     names::{ANNOTATION_ROTATE, Names},
-    observation::{AuthorityFact, NodeCertificateFact, SecretsFact},
 };
-use k8s_openapi::jiff::{Timestamp, tz::TimeZone};
+use k8s_openapi::jiff::{SignedDuration, Timestamp, tz::TimeZone};
 use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, date_time_ymd};
 use rustls::{
     RootCertStore,
@@ -58,6 +58,45 @@ const YEARS: i32 = 10;
 
 /// Entries of a Secret.
 pub type Entries = BTreeMap<String, String>;
+
+/// What the cluster's Secrets say. One that is missing or cannot be used is none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SecretsFact {
+    /// The certificate authority.
+    pub authority: Option<AuthorityFact>,
+    /// The nodes' certificate, and whom they trust.
+    pub nodes: Option<NodeCertificateFact>,
+}
+
+/// A certificate authority.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AuthorityFact {
+    /// The fingerprint of its certificate, as nodes report those that they trust.
+    pub fingerprint: String,
+    /// Until when it is valid.
+    pub expires: Timestamp,
+    /// The value of the annotation that asked for it.
+    pub rotation: Option<String>,
+}
+
+impl AuthorityFact {
+    /// Whether it is to be replaced: an annotation asks for that, or it would expire.
+    pub fn is_due(&self, wanted: Option<&String>, now: Timestamp) -> bool {
+        let is_wanted = wanted.is_some() && wanted != self.rotation.as_ref();
+        is_wanted || self.expires.duration_since(now) < SignedDuration::from_hours(24 * AUTHORITY_DAYS_LEFT_MIN)
+    }
+}
+
+/// What the nodes mount.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeCertificateFact {
+    /// The fingerprint of their certificate, as they report it.
+    pub fingerprint: String,
+    /// Whether the authority issued it, and it is valid.
+    pub is_of_authority: bool,
+    /// The fingerprints of the authorities that they are to trust.
+    pub trusted: Vec<String>,
+}
 
 /// What both Secrets say. One that cannot be used counts as missing: it is made anew.
 pub fn facts(authority: Option<&Entries>, nodes: Option<&Entries>, now: Timestamp) -> SecretsFact {

@@ -1,12 +1,12 @@
 //! What every pass is given, and how it ends: in time, counted, and tried again later where it failed.
 
 use crate::{
-    bucket::Inquiries, bucket_access::Tokens, error::Error, limits, metrics::Metrics, names::fingerprint, observation::Defaults,
-    settings::Settings,
+    bucket::Inquiries, error::Error, limits, metrics::Metrics, names::fingerprint, observation::Defaults, reader::Sources,
+    settings::Settings, tokens::Tokens,
 };
 use kube::{Resource, ResourceExt, runtime::controller::Action};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -17,6 +17,8 @@ use tracing::Instrument;
 pub struct Context {
     /// The way to Kubernetes.
     pub client: kube::Client,
+    /// Where objects are read from.
+    pub sources: Sources,
     /// What the operator was told at its start, with `namespace` set to the one that these passes are about.
     pub settings: Settings,
     /// This process: the pod's name and the lease's transitions, so that a restarted process is another one.
@@ -31,6 +33,8 @@ pub struct Context {
     pub metrics: Arc<Metrics>,
     /// What buckets are being asked.
     pub inquiries: Inquiries,
+    /// The clusters whose last pass did more than routine. Their next one reads live from its start, so that it asks the nodes only once.
+    pub unsettled: Mutex<BTreeSet<String>>,
     /// Failures in a row, by kind and name, for the back-off.
     pub failures: Mutex<BTreeMap<String, u32>>,
 }
@@ -74,6 +78,11 @@ fn delay(name: &str, attempts: u32) -> Duration {
 }
 
 impl Context {
+    /// The names of [`Context::unsettled`].
+    pub fn unsettled(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.unsettled.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn failures(&self) -> MutexGuard<'_, BTreeMap<String, u32>> {
         self.failures.lock().unwrap_or_else(PoisonError::into_inner)
     }

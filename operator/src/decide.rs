@@ -1,6 +1,7 @@
 //! From what is known to what is done: pure, and all of the operator's judgement. Same observation, same decision.
 //!
 //! ```text
+//! a name is somebody else's                       say so, and change no object
 //! a copy is missing                               no pod may be evicted (every pass)
 //! certificates are missing, or to be replaced     one step towards it (every pass)
 //! objects differ from what is declared            apply them (every pass)
@@ -22,10 +23,14 @@ mod add_archive;
 mod archive;
 mod begin;
 mod certificates;
+mod conflicts;
+mod epoch;
 mod health;
+mod objects;
 mod orders;
 mod restore;
 mod retention;
+mod routine;
 mod scale;
 mod sizes;
 mod source;
@@ -37,35 +42,37 @@ mod work;
 
 pub(crate) use retention::{needs_its_source, record_backup};
 
+pub use conflicts::unclaimed;
+pub use routine::{is_news, is_routine, needs_live_objects};
 pub use sizes::LIMITS_FIT;
 pub use status::reject;
 pub use strata_founding::gaps;
 
 use crate::{
     decision::{Act, Decision},
-    limits::EPOCHS_FORGOTTEN_MAX,
+    life::Life,
     names::Names,
     observation::{Observation, PodFact},
     places,
-    resources::{self, Kept},
     state::OperatorState,
-    view::{self, Life},
+    view,
 };
-use kube::core::DynamicObject;
-use std::{collections::BTreeSet, time::Duration};
+use epoch::{NotYet, hold_epoch};
+use std::time::Duration;
 use strata_base::{
     Epoch,
     planted::{Mistake, planted},
 };
-use strata_crds::{ClusterPhase, ErrorClass};
+use strata_crds::{ClusterPhase, ErrorClass, KVClusterStatus};
+use strata_node_api::ArchiveReport;
 use strata_planner::{
-    View, check, evictions, plan,
-    rollout::{self, PodView, Rollout, Unmet},
+    View, check, plan,
+    rollout::{self, Rollout, Unmet},
 };
 
 /// While something is under way.
 const SOON: Duration = Duration::from_secs(1);
-/// While all is well and nothing is archived: reports go stale otherwise, and `status` with them.
+/// While all is well: reports go stale otherwise, and `status` with them.
 const LATER: Duration = Duration::from_secs(5);
 
 /// What to do about a cluster.
@@ -73,14 +80,17 @@ pub fn decide(seen: &Observation) -> Decision {
     let seen = &*versions::without_old_nodes(seen);
     // First, since pods mount them.
     let (step, waiting) = certificates::next(seen);
-    let objects = objects(seen);
-    let is_template_changing = is_template_changing(seen, &objects);
+    let objects = objects::acts(seen);
+    let is_template_changing = objects::is_template_changing(seen, &objects);
     let mut acts = step.map(Act::Certificates).into_iter().chain(access::acts(seen)).chain(objects).chain(stuck(seen)).collect();
     let held = access::hold_back(seen, &mut acts);
-    let mut decision = Decision { acts, status: status::begin(seen), look_again: SOON };
+    conflicts::hold_back(seen, &mut acts);
+    let status = KVClusterStatus { adding_archive: add_archive::phase(seen), ..status::begin(seen) };
+    let mut decision = Decision { acts, status, look_again: SOON };
     decision.status.waiting.extend(waiting.into_iter().chain(held));
     versions::tell(seen, &mut decision.status);
     match &seen.state {
+        _ if conflicts::stop_all(seen) => decision.look_again = LATER,
         Err(error) => {
             let name = Names::of(&seen.cluster).operator_state();
             let message = format!(
@@ -113,6 +123,7 @@ pub fn decide(seen: &Observation) -> Decision {
     if only_persists {
         status::keep_findings(seen, &mut decision.status);
     }
+    conflicts::tell(seen, &mut decision.status);
     status::conclude(seen, &mut decision.status);
     decision
 }
@@ -121,88 +132,6 @@ pub fn decide(seen: &Observation) -> Decision {
 fn is_confirmed(seen: &Observation, state: &OperatorState) -> bool {
     let said = seen.cluster.status.as_ref().and_then(|status| status.incarnation.clone());
     said == Some(state.incarnation.to_string())
-}
-
-/// What is missing or differs from what is declared, and what is there and no longer wanted.
-fn objects(seen: &Observation) -> Vec<Act> {
-    let mut acts = Vec::new();
-    let budget = resources::disruption_budget(&seen.cluster, seen.state().map_or(0, |state| unavailable_max(seen, state)));
-    let (growing, (wanted, kept)) = (volumes::grow(seen), wanted(seen));
-    let unwanted = unwanted(seen, &wanted);
-    for object in [budget].into_iter().chain(wanted) {
-        let kind = object.types.as_ref().map(|types| types.kind.clone()).unwrap_or_default();
-        let name = object.metadata.name.clone().unwrap_or_default();
-        let set = seen.sets.get(&name).filter(|_| kind == "StatefulSet");
-        if seen.access.is_incomplete && ["StatefulSet", "ConfigMap"].contains(&kind.as_str()) {
-            // A new node would not start.
-        } else if set.is_some_and(|set| set.is_going) {
-            // It is applied once it is gone.
-        } else if set.is_some() && growing.is_empty() && kept.claim_sizes.contains_key(&name) {
-            acts.push(Act::Remove { kind, name });
-        } else if !seen.has_applied(&object) || set.is_some_and(|set| set.nodes != kept.nodes.get(&name).copied()) {
-            acts.push(Act::Apply(Box::new(object)));
-        }
-    }
-    acts.extend(unwanted);
-    acts.extend(growing);
-    acts
-}
-
-/// The objects that a cluster shall have now, and what its StatefulSets keep although something else is declared.
-fn wanted(seen: &Observation) -> (Vec<DynamicObject>, Kept) {
-    let kept = Kept { claim_sizes: volumes::kept_sizes(seen), nodes: places::sizes(seen) };
-    // Nodes keep the settings of the bucket that worked, until new ones do.
-    let store = seen.cluster.spec.archive.as_ref().and_then(|archive| seen.stores.get(&archive.object_store_ref.name));
-    let store = store.and_then(|store| store.verified.as_ref().or(store.spec.as_ref()));
-    (resources::objects(&seen.cluster, store, &seen.defaults, &kept), kept)
-}
-
-/// What the operator made, and is not declared any more. Copies that people made of it have other names.
-fn unwanted(seen: &Observation, wanted: &[DynamicObject]) -> Vec<Act> {
-    let names = Names::of(&seen.cluster);
-    let is_wanted = |name: &String| wanted.iter().any(|object| object.metadata.name.as_ref() == Some(name));
-    let is_mounted = |name: &String| seen.pods.values().any(|pod| pod.configuration.as_ref() == Some(name));
-    let is_unwanted = |(kind, name): &&(String, String)| match kind.as_str() {
-        "NetworkPolicy" => *name == names.cluster && !seen.cluster.spec.network_policy.enabled,
-        "Service" => names.is_node_service(name) && !is_wanted(name),
-        "ConfigMap" => names.is_configuration(name) && !is_wanted(name) && are_sets_current(seen, wanted) && !is_mounted(name),
-        _ => false,
-    };
-    seen.applied.keys().filter(is_unwanted).cloned().map(|(kind, name)| Act::Remove { kind, name }).collect()
-}
-
-/// Whether every StatefulSet makes pods as they are declared. Only then does a pod that is not outdated have the declared template.
-fn are_sets_current(seen: &Observation, wanted: &[DynamicObject]) -> bool {
-    let mut sets = wanted.iter().filter(|object| object.types.as_ref().is_some_and(|types| types.kind == "StatefulSet")).peekable();
-    sets.peek().is_some() && sets.all(|set| seen.has_applied(set)) && !seen.sets.values().any(|set| set.is_unobserved || set.is_going)
-}
-
-/// Whether this pass changes a StatefulSet, or its controller has not seen an earlier change yet.
-fn is_template_changing(seen: &Observation, acts: &[Act]) -> bool {
-    let is_set = |object: &DynamicObject| object.types.as_ref().is_some_and(|types| types.kind == "StatefulSet");
-    acts.iter().any(|act| matches!(act, Act::Apply(object) if is_set(object))) || seen.sets.values().any(|set| set.is_unobserved)
-}
-
-/// How many pods others may take away. Before a cluster serves nobody knows what its volumes hold.
-fn unavailable_max(seen: &Observation, state: &OperatorState) -> u32 {
-    let Some(planned) = view::from_persisted(&state.plan, state.incarnation) else { return 0 };
-    let view = view::view(seen, &Life::of(state), Epoch(0), planned);
-    evictions::unavailable_max(&view, &pods(seen), &view::policy(&seen.cluster))
-}
-
-/// The pods, for the planner.
-fn pods(seen: &Observation) -> Vec<PodView> {
-    let stores = seen.stores();
-    // Those that leave with their volumes may take long to end, where their machine is away.
-    let places: BTreeSet<String> = places::places(seen).into_iter().map(|place| place.pod).collect();
-    let pod = |(name, fact): (&String, &PodFact)| PodView {
-        name: name.clone(),
-        store: stores.get(name).copied(),
-        is_outdated: fact.is_outdated,
-        is_crashed: fact.is_crashed,
-        is_ready: fact.is_ready,
-    };
-    seen.pods.iter().filter(|(name, _)| places.contains(*name)).map(pod).collect()
 }
 
 /// The pods that run nothing and would not for ever: Kubernetes left them without their volumes, or what they are made from is not what is declared
@@ -215,16 +144,6 @@ fn stuck(seen: &Observation) -> impl Iterator<Item = Act> {
     seen.pods.iter().filter(move |(_, fact)| is_stuck(fact)).map(|(pod, _)| Act::Restart { pod: pod.clone() })
 }
 
-/// Takes an epoch above all that anybody knows, and persists the state with it.
-fn hold_epoch(seen: &Observation, state: OperatorState, decision: &mut Decision) {
-    let has_begun = seen.cluster.status.as_ref().is_some_and(|status| status.incarnation.is_some());
-    let is_forgotten = seen.state().map_or(has_begun, |state| state.epoch < seen.highest_epoch());
-    let raised = if is_forgotten { EPOCHS_FORGOTTEN_MAX } else { u64::from(!planted(Mistake::EpochShared)) };
-    let (epoch, epoch_holder) = (seen.highest_epoch() + raised, seen.identity.clone());
-    decision.acts.push(Act::Persist(Box::new(OperatorState { epoch, epoch_holder, ..state })));
-    decision.look_again = Duration::ZERO;
-}
-
 /// A cluster that has begun, under an epoch of ours.
 fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) {
     let (life, epoch) = (&Life::of(state), Epoch(state.epoch));
@@ -234,8 +153,8 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) {
     };
     let parts = match archive::parts(seen, life, &state.plan) {
         Ok(parts) => parts,
-        Err(archive::NotYet::Persist(plan)) => return hold_epoch(seen, OperatorState { plan: *plan, ..state.clone() }, decision),
-        Err(archive::NotYet::Wrong(message)) => {
+        Err(NotYet::Persist(plan)) => return hold_epoch(seen, OperatorState { plan: *plan, ..state.clone() }, decision),
+        Err(NotYet::Wrong(message)) => {
             return status::problem(seen, &mut decision.status, ErrorClass::Internal, message, false);
         }
     };
@@ -272,14 +191,14 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) {
     roll_out(seen, life, &view, is_still, decision);
     if is_still {
         let is_well = decision.status.phase == ClusterPhase::Running && decision.status.waiting.is_empty() && !seen.access.is_outdated;
-        let is_archived = seen.cluster.spec.archive.is_some();
-        decision.look_again = if is_well && !is_archived && decision.status.update.is_none() { LATER } else { SOON };
+        let awaits_archive = seen.cluster.spec.archive.is_some() && (decision.status.recovery.is_none() || routine::awaits_backup(seen));
+        decision.look_again = if is_well && !awaits_archive && decision.status.update.is_none() { LATER } else { SOON };
     }
 }
 
 /// How far a rollout is, and, with nothing to mend or move, its next pod behind the gate.
 fn roll_out(seen: &Observation, life: &Life, view: &View, is_still: bool, decision: &mut Decision) {
-    let pods = pods(seen);
+    let pods = objects::pods(seen);
     let mut next = rollout::next(view, &pods, &view::policy(&seen.cluster));
     if let Rollout::Evict { pod, .. } | Rollout::Restart { pod } = &next
         && let Some(harm) = harm_of_rollout(seen, &seen.pods[pod])
@@ -321,16 +240,27 @@ fn harm_of_rollout(seen: &Observation, next: &PodFact) -> Option<Unmet> {
     if let Some(pod) = new.iter().find(|pod| next.is_ready && seen.pods.get(*pod).is_some_and(|fact| !fact.is_ready)) {
         return Some(Unmet::OtherPodUnready { pod: pod.clone() });
     }
+    harm_to_archive(seen, &old, new)
+}
+
+/// A new pod that may be worse at archiving than the old ones. Where those fail too, the new settings may be the cure.
+fn harm_to_archive(seen: &Observation, old: &[String], new: Vec<String>) -> Option<Unmet> {
     let archive = |pod: &String| seen.reports.get(pod)?.archive.as_ref();
-    let pod = new.into_iter().find(|pod| archive(pod).is_some_and(|archive| archive.problem.is_some()))?;
     // A node that is not registered asks the bucket nothing, and so has no problem even while the bucket is away.
-    let mut old = old.iter().filter_map(archive);
-    old.any(|old| old.problem.is_none() && old.is_registered && !old.refuses_writes).then_some(Unmet::CannotArchive { pod })
+    let works = |old: &ArchiveReport| old.problem.is_none() && old.is_registered && !old.refuses_writes;
+    let old: Vec<bool> = old.iter().filter_map(archive).map(works).collect();
+    if let Some(pod) = new.iter().find(|pod| archive(pod).is_some_and(|archive| archive.problem.is_some())) {
+        return old.contains(&true).then(|| Unmet::CannotArchive { pod: pod.clone() });
+    }
+    // A new pod is registered by the leader of the first shard, which may be an old pod that fails.
+    let pod = new.into_iter().find(|pod| archive(pod).is_some_and(|archive| archive.is_unchecked))?;
+    (old.contains(&true) && !old.contains(&false)).then_some(Unmet::ArchiveUnchecked { pod })
 }
 
 /// What to ask a bucket before there can be a decision; none where nothing is missing.
 pub fn question(seen: &Observation) -> Option<crate::bucket::Question> {
     match &seen.state {
+        _ if conflicts::stop_all(seen) => None,
         Err(_) => None,
         Ok(Some(state)) if !begin::is_over(seen, state) => archive::question(seen, state).or_else(|| tables::question(seen)),
         Ok(_) => begin::question(seen),

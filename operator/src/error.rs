@@ -26,6 +26,11 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether an object was written by somebody else since it was read.
+    pub fn is_conflict(&self) -> bool {
+        matches!(self, Error::Kubernetes(error) if matches!(&**error, kube::Error::Api(status) if status.is_conflict()))
+    }
+
     /// What the API server says against a request, where it has judged it. One that is busy, or not there, has not; and where somebody else was quicker, the
     /// next pass sees it.
     pub fn rejection(&self) -> Option<&str> {

@@ -9,7 +9,10 @@
 //! Rules that it keeps:
 //!
 //! - [`decide`] is pure, and so are the builders in [`resources`]. Same observation, same decision, same objects.
-//! - Nothing is remembered outside Kubernetes and the nodes: every pass begins from what it reads live.
+//! - [`observe`], [`decide`] and [`act`] do not import each other. [`controllers`] hand the result of each to the next.
+//! - No decision depends on what an earlier pass remembers. Routine follows from watch caches ([`cache`]); what begins or destroys something follows
+//!   from live reads.
+//! - An object that is not the cluster's own is never changed, mounted or deleted ([`ownership`]).
 //! - What orders follow from (incarnation, epoch, plan) is persisted under a resourceVersion precondition first ([`state`]), and the pass ends there.
 //! - What the API server rejects is said in the status, in its words, and keeps nothing else from being done.
 //! - No plan is acted on that `planner::check` objects to.
@@ -25,6 +28,7 @@ pub mod access;
 pub mod act;
 pub mod bucket;
 pub mod bucket_access;
+pub mod cache;
 pub mod certificates;
 pub mod context;
 pub mod controllers;
@@ -32,6 +36,7 @@ pub mod decide;
 pub mod decision;
 pub mod error;
 pub mod lease;
+pub mod life;
 pub mod limits;
 pub mod metrics;
 pub mod names;
@@ -39,12 +44,16 @@ pub mod node_client;
 pub mod observation;
 pub mod observe;
 pub mod origin;
+pub mod ownership;
 pub mod places;
 pub mod probes;
+pub mod reader;
 pub mod resources;
+pub mod seen;
 pub mod settings;
 mod sizing;
 pub mod state;
 pub mod status;
 pub mod tables;
+pub mod tokens;
 pub mod view;

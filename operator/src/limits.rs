@@ -15,8 +15,33 @@ pub const BACKUP_GRACE_MILLIS: u64 = 15 * 60_000;
 /// How many backups one pass orders to be recorded, and how many to be released; the others wait for later passes.
 pub const BACKUP_ORDERS_MAX: usize = 16;
 
-/// Clusters that are looked at side by side. The controller's own default has no bound.
-pub const RECONCILES_MAX: u16 = 4;
+/// Objects of a kind that are looked at side by side. A pass over a cluster with a silent node waits for [`NODE_DEADLINE`], and the loss of one machine
+/// silences a node of many clusters.
+pub const RECONCILES_MAX: u16 = 64;
+
+/// Changes that may wait for a controller to schedule their passes. A watch pauses while the queue is full.
+pub const TRIGGERS_MAX: usize = 256;
+
+/// Objects in one page of the list with which a watch begins. A page is in memory as text and as objects at once.
+pub const WATCH_PAGE_OBJECTS: u32 = 100;
+
+/// The least time between two starts of the watch of a kind.
+pub const WATCH_RETRY: Duration = Duration::from_secs(10);
+
+/// Maximum age of the copy of a Secret that somebody else writes, in seconds: so long a rotation may wait.
+pub const SECRET_AGE_SECONDS_MAX: i64 = 10;
+
+/// Maximum age of the copy of a Secret that the operator writes, in seconds: so long a deleted one may go unnoticed. Every cluster has three or four.
+pub const OWN_SECRET_AGE_SECONDS_MAX: i64 = 30;
+
+/// How old `status.recovery.latest` may get, in seconds, before the status is written for it alone, while all writes are archived.
+pub const RECOVERY_IDLE_SECONDS_MAX: i64 = 15;
+
+/// The same while some are not.
+pub const RECOVERY_BUSY_SECONDS_MAX: i64 = 5;
+
+/// How often nodes trim the archive within one `spec.archive.retention` (`OrderKind::TrimArchive`).
+pub const TRIMS: u64 = 8;
 
 /// How long a node may take to answer; a slower one counts as silent in this pass.
 pub const NODE_DEADLINE: Duration = Duration::from_secs(3);

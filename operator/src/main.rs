@@ -1,34 +1,24 @@
 //! `strata-operator`: reads its settings, waits for its turn, and looks after the KVClusters of its namespaces.
 
 use clap::Parser;
-use futures_util::{StreamExt, TryFuture, future::select_all};
-use k8s_openapi::{
-    NamespaceResourceScope,
-    api::{apps::v1::StatefulSet, coordination::v1::Lease, core::v1::Pod},
-};
-use kube::{
-    Api, Client, Resource,
-    api::ListParams,
-    runtime::{Controller, controller, reflector::ObjectRef, watcher},
-};
-use serde::de::DeserializeOwned;
-use std::{collections::BTreeMap, fmt::Debug, net::Ipv4Addr, process::ExitCode, sync::Arc, sync::Mutex};
+use futures_util::future::select_all;
+use k8s_openapi::api::coordination::v1::Lease;
+use kube::{Api, Client, api::ListParams};
+use std::{process::ExitCode, sync::Arc, sync::Mutex};
 use strata_crds::{KVBackup, KVCluster, KVLoad, KVObjectStore, KVRestore, KVScheduledBackup};
 use strata_operator::{
     bucket::Inquiries,
-    bucket_access::Tokens,
-    context::{Context, back_off},
-    controllers::{backup, cluster, load, object_store, restore, scheduled_backup},
-    error::Error,
-    lease,
-    limits::{LEASE_BEAT, RECONCILES_MAX},
-    metrics::{Exported, Metrics},
-    names::LABEL_CLUSTER,
+    context::Context,
+    controllers, lease,
+    limits::LEASE_BEAT,
+    metrics::Metrics,
     observation::Defaults,
     probes::{self, Readiness},
+    reader::Sources,
     settings::Settings,
+    tokens::Tokens,
 };
-use strata_telemetry::{self as telemetry, LogFormat, Telemetry, Traces};
+use strata_telemetry::{self as telemetry, LogFormat, Telemetry, Traces, listen};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 
 const _: () = assert!(
@@ -66,7 +56,7 @@ async fn run_told(settings: Settings) -> Result<(), String> {
 /// Runs until asked to end, or until it must: the error says why.
 async fn run(settings: Settings) -> Result<(), String> {
     let readiness = Arc::new(watch::Sender::new(Some("starting".to_owned())));
-    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, settings.status_port)).await;
+    let listener = listen::bind(listen::everywhere(settings.status_port)).and_then(TcpListener::from_std);
     let listener = listener.map_err(|error| format!("cannot listen on the status port {}: {error}", settings.status_port))?;
     let mut tasks = JoinSet::new();
     let metrics = Arc::new(Metrics::new(k8s_openapi::jiff::Timestamp::now()));
@@ -105,11 +95,13 @@ async fn look_after(settings: Settings, readiness: Arc<watch::Sender<Readiness>>
             tokens: Tokens::default(),
             metrics: metrics.clone(),
             inquiries: Inquiries::default(),
-            failures: Mutex::new(BTreeMap::new()),
+            unsettled: Mutex::default(),
+            failures: Mutex::default(),
+            sources: Sources::new(client.clone(), managed.namespace.clone()),
             client: client.clone(),
             settings: managed.clone(),
         });
-        control_all(client.clone(), managed.clone(), context).await;
+        controllers::run(context).await;
     };
     let controllers = select_all(managed.iter().map(|managed| Box::pin(manage(managed))));
     tokio::select! {
@@ -154,52 +146,4 @@ where
         }
         Err(error) => Some(format!("{kind} cannot be listed: {error}")),
     }
-}
-
-/// One controller for each kind. Jobs and stores come to themselves again by time; clusters are told of their pods too.
-async fn control_all(client: Client, settings: Settings, context: Arc<Context>) {
-    tokio::join!(
-        control_one(&client, &settings, object_store::reconcile, context.clone()),
-        control_one(&client, &settings, backup::reconcile, context.clone()),
-        control_one(&client, &settings, load::reconcile, context.clone()),
-        control_one(&client, &settings, restore::reconcile, context.clone()),
-        control_one(&client, &settings, scheduled_backup::reconcile, context.clone()),
-        control(client.clone(), settings.clone(), context.clone()),
-    );
-}
-
-async fn control_one<K, Pass, Ended>(client: &Client, settings: &Settings, pass: Pass, context: Arc<Context>)
-where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Exported + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
-    Pass: FnMut(Arc<K>, Arc<Context>) -> Ended,
-    Ended: TryFuture<Ok = controller::Action, Error = Error> + Send + 'static,
-{
-    let objects: Api<K> = Api::namespaced(client.clone(), &settings.namespace);
-    context
-        .metrics
-        .follow(Controller::new(objects, watcher::Config::default()))
-        .with_config(controller::Config::default().concurrency(RECONCILES_MAX))
-        .run(pass, back_off, context)
-        .for_each(|_| std::future::ready(()))
-        .await;
-}
-
-async fn control(client: Client, settings: Settings, context: Arc<Context>) {
-    let clusters: Api<KVCluster> = Api::namespaced(client.clone(), &settings.namespace);
-    let sets: Api<StatefulSet> = Api::namespaced(client.clone(), &settings.namespace);
-    let pods: Api<Pod> = Api::namespaced(client, &settings.namespace);
-    let namespace = settings.namespace;
-    let owner = move |pod: Pod| {
-        let name = pod.metadata.labels.as_ref().and_then(|labels| labels.get(LABEL_CLUSTER)).cloned();
-        name.map(|name| ObjectRef::<KVCluster>::new(&name).within(&namespace))
-    };
-    context
-        .metrics
-        .follow(Controller::new(clusters, watcher::Config::default()))
-        .with_config(controller::Config::default().concurrency(RECONCILES_MAX))
-        .owns(sets, watcher::Config::default())
-        .watches(pods, watcher::Config::default().labels(LABEL_CLUSTER), owner)
-        .run(cluster::reconcile, back_off, context)
-        .for_each(|_| std::future::ready(()))
-        .await;
 }

@@ -2,10 +2,7 @@
 
 use crate::{observation::Observation, status::Told};
 use k8s_openapi::jiff::Timestamp;
-use kube::{
-    Resource, ResourceExt,
-    runtime::{Controller, reflector::Store},
-};
+use kube::{Resource, ResourceExt, runtime::reflector::Store};
 use serde::de::DeserializeOwned;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -68,13 +65,14 @@ struct Notes {
     /// Whether the controllers of each namespace have started.
     namespaces: BTreeMap<String, bool>,
     /// By namespace and cluster.
-    pods: BTreeMap<(String, String), Pods>,
+    clusters: BTreeMap<(String, String), LastPass>,
 }
 
 #[derive(Clone)]
-struct Pods {
+struct LastPass {
     seen: Timestamp,
     readiness: Vec<(String, bool)>,
+    archived: Option<Timestamp>,
 }
 
 #[derive(Default)]
@@ -96,21 +94,18 @@ impl Metrics {
     }
 
     /// Exports the objects that a controller watches.
-    pub fn follow<K: Exported>(&self, controller: Controller<K>) -> Controller<K> {
-        self.read_from(controller.store());
-        controller
-    }
-
-    fn read_from<K: Exported>(&self, cache: Store<K>) {
+    pub fn read_from<K: Exported>(&self, cache: Store<K>) {
         self.state().caches.push(Box::new(move || cache.state().iter().map(|object| Object::of(&**object)).collect()));
     }
 
-    /// Which pods of a cluster Kubernetes counts as ready.
-    pub fn note_pods(&self, seen: &Observation) {
+    /// Which pods of a cluster Kubernetes counts as ready, and how far its archive is, which the written status follows only now and then.
+    pub fn note_cluster(&self, seen: &Observation, status: &KVClusterStatus) {
         let readiness = seen.pods.iter().map(|(pod, fact)| (pod.clone(), fact.is_ready)).collect();
-        let pods = &mut self.state().notes.pods;
-        pods.retain(|_, pods| seen.now.duration_since(pods.seen).as_secs() <= PODS_SECONDS_MAX);
-        pods.insert((seen.cluster.namespace().unwrap_or_default(), seen.cluster.name_any()), Pods { seen: seen.now, readiness });
+        let archived = status.recovery.as_ref().and_then(|recovery| Some(recovery.latest.as_ref()?.0));
+        let clusters = &mut self.state().notes.clusters;
+        clusters.retain(|_, last| seen.now.duration_since(last.seen).as_secs() <= PODS_SECONDS_MAX);
+        let last = LastPass { seen: seen.now, readiness, archived };
+        clusters.insert((seen.cluster.namespace().unwrap_or_default(), seen.cluster.name_any()), last);
     }
 
     /// Whether the controllers of a namespace run, or wait for its resources.
@@ -149,6 +144,10 @@ pub struct Scrape {
 impl Scrape {
     fn clusters(&self) -> impl Iterator<Item = (&String, &String, &KVClusterStatus)> {
         self.objects.iter().filter_map(|object| Some((&object.namespace, &object.name, object.cluster.as_ref()?)))
+    }
+
+    fn last_pass(&self, namespace: &str, cluster: &str) -> Option<&LastPass> {
+        self.notes.clusters.get(&(namespace.to_owned(), cluster.to_owned()))
     }
 
     fn each_cluster(&self, out: &mut Series<'_>, value: impl Fn(&KVClusterStatus) -> Option<i64>) {
@@ -200,7 +199,7 @@ pub const METRICS: &[Metric<Scrape>] = &[
     ),
     Metric::gauge("strata_cluster_pod_ready", POD, "1 if Kubernetes counts the pod as ready.", |all, out| {
         for (namespace, cluster, _) in all.clusters() {
-            for (pod, is_ready) in all.notes.pods.get(&(namespace.clone(), cluster.clone())).iter().flat_map(|pods| &pods.readiness) {
+            for (pod, is_ready) in all.last_pass(namespace, cluster).iter().flat_map(|last| &last.readiness) {
                 out.add(&[namespace, cluster, pod], u8::from(*is_ready));
             }
         }
@@ -215,7 +214,11 @@ pub const METRICS: &[Metric<Scrape>] = &[
         all.each_cluster(out, |status| Some(status.shards.as_ref()?.under_replicated.into()));
     }),
     Metric::gauge("strata_archive_lag_seconds", CLUSTER, "Age of the latest state that can be restored from the bucket.", |all, out| {
-        all.each_cluster(out, |status| Some(all.now.duration_since(status.recovery.as_ref()?.latest.as_ref()?.0).as_secs().max(0)));
+        for (namespace, cluster, status) in all.clusters() {
+            let Some(written) = status.recovery.as_ref().and_then(|recovery| recovery.latest.as_ref()) else { continue };
+            let latest = all.last_pass(namespace, cluster).and_then(|last| last.archived).unwrap_or(written.0);
+            out.add(&[namespace, cluster], all.now.duration_since(latest).as_secs().max(0));
+        }
     }),
     Metric::gauge("strata_archive_at_risk_bytes", CLUSTER, "Bytes of log that are not archived yet.", |all, out| {
         all.each_cluster(out, |status| Some(status.recovery.as_ref()?.bytes_at_risk));

@@ -17,6 +17,9 @@ pub const PORT_STATUS: u16 = 9121;
 /// The label that every object of a cluster carries, with the cluster's name.
 pub const LABEL_CLUSTER: &str = "strata.dev/cluster";
 
+/// The label that names the tool which made an object.
+pub const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
+
 /// On a KVBackup: the KVScheduledBackup that created it, and will delete it.
 pub const LABEL_SCHEDULE: &str = "strata.dev/schedule";
 /// The label of a node's failure domain.
@@ -144,7 +147,7 @@ impl Names {
         let mut labels = self.selector();
         labels.insert("app.kubernetes.io/name".to_owned(), "strata".to_owned());
         labels.insert("app.kubernetes.io/instance".to_owned(), self.cluster.clone());
-        labels.insert("app.kubernetes.io/managed-by".to_owned(), FIELD_MANAGER.to_owned());
+        labels.insert(LABEL_MANAGED_BY.to_owned(), FIELD_MANAGER.to_owned());
         labels
     }
 }
@@ -168,6 +171,12 @@ pub fn pods(cluster: &KVCluster) -> Vec<(String, String)> {
         (0..nodes).map(move |ordinal| (format!("{set}-{ordinal}"), zone.clone())).collect::<Vec<_>>()
     };
     zones(cluster).into_iter().flat_map(of_zone).collect()
+}
+
+/// Whether a name is that of a pod of the cluster, declared or beyond `spec.nodes`.
+pub fn is_pod(cluster: &KVCluster, name: &str) -> bool {
+    let Some((set, ordinal)) = name.rsplit_once('-') else { return false };
+    ordinal.parse::<u32>().is_ok() && zones(cluster).iter().any(|(zone, _)| Names::of(cluster).stateful_set(zone) == set)
 }
 
 /// A short digest of a text, the same in every version of this program: it decides whether pods are restarted.

@@ -3,17 +3,17 @@
 use crate::{
     access::AccessFact,
     bucket::{Inquiry, Question},
-    limits::AUTHORITY_DAYS_LEFT_MIN,
     names::ANNOTATION_FINGERPRINT,
-    places::places,
     state::OperatorState,
 };
-use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use k8s_openapi::jiff::Timestamp;
 use kube::core::DynamicObject;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::StoreId;
 use strata_crds::{ErrorClass, KVBackup, KVCluster, KVLoad, KVObjectStoreSpec, KVRestore, Size};
 use strata_node_api::Report;
+
+pub use crate::certificates::{AuthorityFact, NodeCertificateFact, SecretsFact};
 
 /// What the operator was installed with.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct Defaults {
 pub struct Observation {
     /// The time of the pass.
     pub now: Timestamp,
-    /// The cluster, read live and not from a cache.
+    /// The cluster.
     pub cluster: KVCluster,
     /// This operator process.
     pub identity: String,
@@ -39,6 +39,8 @@ pub struct Observation {
     pub defaults: Defaults,
     /// The fingerprints of the objects that exist, by kind and name.
     pub applied: BTreeMap<(String, String), String>,
+    /// Objects that have a name which the cluster needs, and belong to somebody else: kind and name.
+    pub foreign: BTreeSet<(String, String)>,
     /// The `loadBalancerSourceRanges` of the Services that have any, by name.
     pub source_ranges: BTreeMap<String, Vec<String>>,
     /// The StatefulSets that exist, by name.
@@ -65,11 +67,11 @@ pub struct Observation {
     pub stores: BTreeMap<String, StoreFact>,
     /// The KVRestore that the cluster refers to.
     pub restore: Option<RestoreFact>,
-    /// The KVBackups of the namespace, where the cluster has an archive.
+    /// The KVBackups of the cluster and of its path, where it has an archive.
     pub backups: Vec<KVBackup>,
-    /// Its KVRestores, likewise.
+    /// The KVRestores from that path, likewise.
     pub restores: Vec<KVRestore>,
-    /// Its KVLoads, where the cluster has tables.
+    /// Its KVLoads, where it has tables.
     pub loads: Vec<KVLoad>,
     /// The SHA-256 of the password of each table that has one, in hexadecimal digits, or why it cannot be read.
     pub table_passwords: BTreeMap<String, Result<String, String>>,
@@ -99,45 +101,6 @@ pub struct RestoreFact {
     pub backup: Option<KVBackup>,
 }
 
-/// What the cluster's Secrets say. One that is missing or cannot be used is none.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SecretsFact {
-    /// The certificate authority.
-    pub authority: Option<AuthorityFact>,
-    /// The nodes' certificate, and whom they trust.
-    pub nodes: Option<NodeCertificateFact>,
-}
-
-/// A certificate authority.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AuthorityFact {
-    /// The fingerprint of its certificate, as nodes report those that they trust.
-    pub fingerprint: String,
-    /// Until when it is valid.
-    pub expires: Timestamp,
-    /// The value of the annotation that asked for it.
-    pub rotation: Option<String>,
-}
-
-impl AuthorityFact {
-    /// Whether it is to be replaced: an annotation asks for that, or it would expire.
-    pub fn is_due(&self, wanted: Option<&String>, now: Timestamp) -> bool {
-        let is_wanted = wanted.is_some() && wanted != self.rotation.as_ref();
-        is_wanted || self.expires.duration_since(now) < SignedDuration::from_hours(24 * AUTHORITY_DAYS_LEFT_MIN)
-    }
-}
-
-/// What the nodes mount.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NodeCertificateFact {
-    /// The fingerprint of their certificate, as they report it.
-    pub fingerprint: String,
-    /// Whether the authority issued it, and it is valid.
-    pub is_of_authority: bool,
-    /// The fingerprints of the authorities that they are to trust.
-    pub trusted: Vec<String>,
-}
-
 /// A StatefulSet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SetFact {
@@ -149,6 +112,8 @@ pub struct SetFact {
     pub is_unobserved: bool,
     /// Whether it was deleted and is there for a moment still.
     pub is_going: bool,
+    /// Whether its template gives the node neither requests nor limits.
+    pub lacks_resources: bool,
 }
 
 /// A volume claim.
@@ -194,6 +159,8 @@ pub struct PodFact {
     /// Whether it was placed on a machine although a volume claim of its own has no volume. A scheduler that still knows the claim of the same name that is gone does so, and
     /// nobody mends it: the claim waits for a pod to be placed, and the pod is.
     pub lacks_volume: bool,
+    /// Whether its node has neither requests nor limits.
+    pub lacks_resources: bool,
 }
 
 impl Observation {
@@ -213,11 +180,6 @@ impl Observation {
         self.pods.get(pod).is_some_and(|fact| fact.is_outdated)
     }
 
-    /// The pods that may have read a Secret. One that has not run yet mounts what there is when it starts.
-    pub fn started_pods(&self) -> impl Iterator<Item = String> {
-        places(self).into_iter().map(|place| place.pod).filter(|pod| self.pods.get(pod).is_none_or(|fact| !fact.is_idle))
-    }
-
     /// Whether an object exists just as it is wanted.
     pub fn has_applied(&self, object: &DynamicObject) -> bool {
         let kind = object.types.as_ref().map(|types| types.kind.clone()).unwrap_or_default();
@@ -235,6 +197,7 @@ impl Observation {
             lease_transitions: 0,
             defaults: Defaults { node_image: String::new(), operator_namespace: None },
             applied: BTreeMap::new(),
+            foreign: BTreeSet::new(),
             source_ranges: BTreeMap::new(),
             sets: BTreeMap::new(),
             claims: BTreeMap::new(),

@@ -47,6 +47,11 @@ pub fn claim_of(pod: &str) -> String {
     format!("data-{pod}")
 }
 
+/// The pod of a volume claim.
+pub fn pod_of(claim: &str) -> Option<&str> {
+    claim.strip_prefix("data-")
+}
+
 /// The stores that shards count on, as every replica that reports knows its members. None where not every shard has a leader that reports: another member may
 /// have been added meanwhile. A member that left is named until the others have heard that the change ended; before, an election may need its vote.
 pub struct Needed(Option<BTreeSet<StoreId>>);
@@ -89,6 +94,11 @@ pub fn places(seen: &Observation) -> Vec<Place> {
         (0..declared.max(claimed(seen, &needed, &place(0).pod))).map(place).collect::<Vec<_>>()
     };
     names::zones(&seen.cluster).into_iter().flat_map(of_zone).collect()
+}
+
+/// The pods that may have read a Secret. One that has not run yet mounts what there is when it starts.
+pub fn started_pods(seen: &Observation) -> impl Iterator<Item = String> {
+    places(seen).into_iter().map(|place| place.pod).filter(|pod| seen.pods.get(pod).is_none_or(|fact| !fact.is_idle))
 }
 
 /// How many pods each StatefulSet is to have, by its name.

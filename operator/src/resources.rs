@@ -23,13 +23,15 @@ use strata_crds::{KVCluster, KVObjectStoreSpec, Size};
 
 pub use config_map::configuration;
 
-/// What StatefulSets, by their names, keep for the sake of their volumes although something else is declared.
+/// What StatefulSets, by their names, keep for the sake of their volumes and pods although something else is declared.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Kept {
     /// The size in the template of volume claims.
     pub claim_sizes: BTreeMap<String, Size>,
     /// The number of pods.
     pub nodes: BTreeMap<String, i32>,
+    /// Whether nodes run without requests and limits. Giving them the default requests would restart them, unasked.
+    pub lacks_resources: bool,
 }
 
 /// The budget for evictions: the one object that follows from how the nodes are.

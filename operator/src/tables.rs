@@ -1,8 +1,8 @@
 //! What nodes and manifests say of tables. The operator keeps nothing of them: the catalog lives in the cluster.
 
 use crate::{
+    life::{self, Life},
     observation::Observation,
-    view::{self, Life},
 };
 use kube::ResourceExt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +13,7 @@ use strata_node_api::{Catalog, Report, ShardReport, Table, TableState, TablesRep
 
 /// What the nodes of the present incarnation know of tables, by pod.
 pub fn reports(seen: &Observation) -> impl Iterator<Item = (&String, &TablesReport)> {
-    let ours: Vec<_> = seen.state().map(|state| view::ours(seen, &Life::of(state)).collect()).unwrap_or_default();
+    let ours: Vec<_> = seen.state().map(|state| life::ours(seen, &Life::of(state)).collect()).unwrap_or_default();
     ours.into_iter().filter_map(|(pod, report): (_, &Report)| Some((pod, report.tables.as_ref()?)))
 }
 

@@ -1,10 +1,11 @@
 //! The boundary: reports of nodes become the planner's facts.
 
 use crate::{
+    life::{Life, ours},
     observation::Observation,
     places::{Place, claim_of, places},
     resources,
-    state::{OperatorState, PersistedPlan},
+    state::PersistedPlan,
     tables,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,22 +20,6 @@ use strata_planner::{
 
 /// The least time after which the replicas of a silent node are made anew: a node that restarts is silent, too.
 const REPAIR_AFTER_MILLIS_MIN: u64 = 60_000;
-
-/// What belongs to the life that a cluster is in.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Life {
-    /// The cluster's UUID.
-    pub cluster: String,
-    /// The incarnation.
-    pub incarnation: IncarnationId,
-}
-
-impl Life {
-    /// The life that the operator's state is about.
-    pub fn of(state: &OperatorState) -> Life {
-        Life { cluster: state.cluster.clone(), incarnation: state.incarnation }
-    }
-}
 
 /// What is wanted of plans for this cluster.
 pub fn policy(cluster: &KVCluster) -> Policy {
@@ -66,12 +51,6 @@ pub fn view(seen: &Observation, life: &Life, epoch: Epoch, mut planned: Vec<Plan
     let is_archive_within_bound = !seen.reports.iter().any(|(pod, report)| is_full(report) && !seen.is_outdated(pod));
     let allows_evictions = !seen.has_applied(&resources::disruption_budget(&seen.cluster, 0));
     View { epoch, nodes, shards, planned, awaits_restore: false, is_created: false, allows_evictions, is_archive_within_bound }
-}
-
-/// The nodes that belong to this life and report, by pod.
-pub fn ours<'a>(seen: &'a Observation, life: &Life) -> impl Iterator<Item = (&'a String, &'a Report)> {
-    let life = ReportedState::Member { cluster: life.cluster.clone(), incarnation: life.incarnation };
-    seen.reports.iter().filter(move |(_, report)| report.state == life)
 }
 
 fn is_ours(report: &Report, life: &Life) -> bool {

@@ -104,6 +104,11 @@ pub enum Unmet {
     ArchiveBehind,
     /// A Secret that a new pod mounts is missing or rejected.
     SecretMissing,
+    /// A pod that is up to date has not yet read from the bucket and written to it.
+    ArchiveUnchecked {
+        /// That pod.
+        pod: String,
+    },
     /// A pod that is up to date cannot archive, and one that is not can.
     CannotArchive {
         /// The former.
@@ -236,6 +241,7 @@ impl fmt::Display for Unmet {
             Unmet::UnderReplicated { shards, first } => {
                 write!(out, "{shards} other shards are under-replicated, such as {first}")
             }
+            Unmet::ArchiveUnchecked { pod } => write!(out, "pod {pod} is checking its access to the bucket"),
             Unmet::CannotArchive { pod } => write!(out, "pod {pod} cannot archive with the new settings"),
             Unmet::SecretMissing => {
                 write!(out, "a Secret of spec.auth or spec.tls is missing or rejected: correct the one that status.problems names")

@@ -14,14 +14,16 @@ use crate::{
     decide::record_backup,
     decision::Act,
     error::Error,
+    life::{self, Life},
     observation::Observation,
     observe, origin,
+    reader::Reader,
+    seen::Seen,
     status::{self, Change},
     tables,
-    view::{self, Life},
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kube::{Api, ResourceExt, runtime::controller::Action};
+use kube::{ResourceExt, runtime::controller::Action};
 use std::{sync::Arc, time::Duration};
 use strata_base::{Epoch, ShardId};
 use strata_crds::{BackupCheckpoint, ErrorClass, JobPhase, KVBackup, KVBackupStatus, time_of_millis};
@@ -37,15 +39,16 @@ pub async fn reconcile(object: Arc<KVBackup>, context: Arc<Context>) -> Result<A
 }
 
 async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
-    let api: Api<KVBackup> = Api::namespaced(context.client.clone(), &context.settings.namespace);
-    let Some(backup) = api.get_opt(name).await?.filter(|backup| backup.metadata.deletion_timestamp.is_none()) else {
+    let Some(backup) = context.sources.cached().get_living::<KVBackup>(name).await? else {
         return Ok(Action::await_change());
     };
     if backup.status.as_ref().is_some_and(|status| status.phase.is_terminal()) {
         return Ok(Action::await_change());
     }
-    let seen = observe::observe(context, &backup.spec.cluster_ref.name).await?;
-    let decision = decide(Timestamp::now(), &backup, seen.as_ref().map(|seen| &seen.observation));
+    let (mut seen, mut decision) = look(context, context.sources.cached(), &backup).await?;
+    if decision.status.phase.is_terminal() || backup.status.as_ref().is_none_or(|old| old.incarnation != decision.status.incarnation) {
+        (seen, decision) = look(context, context.sources.live(), &backup).await?;
+    }
     for act in &decision.orders {
         if let (Some(seen), Act::Order { pod, order, reason }) = (&seen, act) {
             let given = act::give(seen, pod, order, reason).await;
@@ -54,6 +57,12 @@ async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
     }
     act::replace_status(context, &backup, &KVBackup { status: Some(decision.status), ..backup.clone() }).await?;
     Ok(Action::requeue(SOON))
+}
+
+async fn look(context: &Context, reader: Reader<'_>, backup: &KVBackup) -> Result<(Option<Seen>, Decision), Error> {
+    let seen = observe::observe(context, reader, &backup.spec.cluster_ref.name).await?;
+    let decision = decide(Timestamp::now(), backup, seen.as_ref().map(|seen| &seen.observation));
+    Ok((seen, decision))
 }
 
 /// What to order, and what to say.
@@ -154,7 +163,7 @@ fn go_on(now: Timestamp, seen: &Observation, status: &mut KVBackupStatus, orders
     let started = u64::try_from(started.0.as_millisecond()).unwrap_or_default();
     let life = Life { cluster: document.cluster.clone(), incarnation: document.incarnation };
     let epoch = Epoch(state.epoch);
-    if !view::ours(seen, &life).flat_map(|(_, report)| &report.shards).any(|held| held.role == ShardRole::Leader && tables::is_first(held))
+    if !life::ours(seen, &life).flat_map(|(_, report)| &report.shards).any(|held| held.role == ShardRole::Leader && tables::is_first(held))
     {
         // Others may not have heard of the newest table.
         return Err(Held::Works("waiting for a leader of the first shard".to_owned()));
@@ -175,7 +184,7 @@ fn go_on(now: Timestamp, seen: &Observation, status: &mut KVBackupStatus, orders
     if latest.is_some_and(|latest| latest.0 >= time_of_millis(moment).0) {
         return Ok(moment);
     }
-    let failing = view::ours(seen, &life).find_map(|(_, report)| report.archive.as_ref()?.problem.clone());
+    let failing = life::ours(seen, &life).find_map(|(_, report)| report.archive.as_ref()?.problem.clone());
     Err(failing.map_or_else(|| Held::Works("the log up to the last checkpoint is being uploaded".to_owned()), waits))
 }
 
@@ -195,7 +204,7 @@ fn checkpoints(
 ) -> Option<ObjectProblem> {
     let mut trouble = None;
     for shard in shards {
-        let replicas: Vec<_> = view::ours(seen, life)
+        let replicas: Vec<_> = life::ours(seen, life)
             .flat_map(|(pod, report)| report.shards.iter().filter(|held| held.shard == *shard).map(move |held| (pod, report, held)))
             .collect();
         if let Some(kept) = status.checkpoints.iter_mut().find(|kept| kept.shard == shard.to_string()) {

@@ -1,4 +1,6 @@
 //! KVCluster: the whole pass. Observe, decide, act, report.
+//!
+//! A pass reads the watch caches first. If more than routine follows from them, it reads everything live and decides again.
 
 use crate::{
     act,
@@ -6,38 +8,106 @@ use crate::{
     decide,
     decision::Decision,
     error::Error,
-    observe::{self, Seen},
+    observation::Observation,
+    observe,
+    seen::Seen,
     status,
 };
+use k8s_openapi::jiff::Timestamp;
 use kube::{
     ResourceExt,
     runtime::{controller::Action, events::EventType},
 };
 use std::sync::Arc;
-use strata_crds::{Condition, KVCluster};
+use strata_crds::{Condition, ErrorClass, KVCluster, KVClusterStatus};
 use strata_telemetry::{child_span, spans};
 use tracing::Instrument;
 
 /// One pass over one cluster.
 pub async fn reconcile(cluster: Arc<KVCluster>, context: Arc<Context>) -> Result<Action, Error> {
+    let (name, context) = (cluster.name_any(), &*context);
     let pass = async {
-        let span = spans::current();
-        let observed = observe::observe(&context, &cluster.name_any()).instrument(child_span!(&span, "observe")).await;
-        if let Err(error) = &observed {
-            act::tell_unread(&context, &cluster, error).await;
+        let is_settled = !context.unsettled().remove(&name) && !decide::needs_live_objects(&cluster);
+        if is_settled && let Ok(Some((seen, decision))) = decide_cached(context, &name).await {
+            match carry_out(context, &seen, decision).await {
+                // The cache did not have the last status yet.
+                Err(error) if error.is_conflict() => {}
+                ended => return ended,
+            }
         }
-        let Some(seen) = observed? else {
-            return Ok(Action::await_change());
-        };
-        context.metrics.note_pods(&seen.observation);
-        let mut decision = child_span!(&span, "decide").in_scope(|| decide::decide(&seen.observation));
-        let acting = child_span!(&span, "act", acts = decision.acts.len());
-        let failed = act::act(&context, &seen, &mut decision).instrument(acting).await?;
-        // Only what was written is told: the next pass would see, and tell, the same change again.
-        report(&context, &seen, &decision).instrument(child_span!(&span, "report")).await?;
-        failed.map_or_else(|| Ok(Action::requeue(decision.look_again)), Err)
+        let decided = decide_live(context, &name).await;
+        if let Err(error) = &decided {
+            tell_unread(context, &cluster, error).await;
+        }
+        let Some((seen, decision)) = decided? else { return Ok(Action::await_change()) };
+        if !decide::is_routine(&seen.observation, &decision) {
+            context.unsettled().insert(name.clone());
+        }
+        carry_out(context, &seen, decision).await
     };
-    within_deadline(&*cluster, &context, pass).await
+    within_deadline(&*cluster, context, pass).await
+}
+
+/// The decision from the watch caches, if it is routine.
+async fn decide_cached(context: &Context, name: &str) -> Result<Option<(Seen, Decision)>, Error> {
+    let span = spans::current();
+    let observed = observe::observe(context, context.sources.cached(), name).instrument(child_span!(&span, "observe")).await?;
+    let Some(seen) = observed.filter(|seen| decide::question(&seen.observation).is_none()) else { return Ok(None) };
+    let decision = child_span!(&span, "decide").in_scope(|| decide::decide(&seen.observation));
+    Ok(decide::is_routine(&seen.observation, &decision).then_some((seen, decision)))
+}
+
+/// The decision from what the API server and the buckets say now; none for a cluster that is gone.
+async fn decide_live(context: &Context, name: &str) -> Result<Option<(Seen, Decision)>, Error> {
+    let (span, reader) = (spans::current(), context.sources.live());
+    let observing = async {
+        let Some(mut seen) = observe::observe(context, reader, name).await? else { return Ok(None) };
+        let unclaimed = decide::unclaimed(&seen.observation);
+        observe::owners(reader, &mut seen, unclaimed).await?;
+        observe::ask(context, &mut seen, decide::question).await?;
+        Ok::<_, Error>(Some(seen))
+    };
+    let Some(seen) = observing.instrument(child_span!(&span, "observe")).await? else { return Ok(None) };
+    let decision = child_span!(&span, "decide").in_scope(|| decide::decide(&seen.observation));
+    Ok(Some((seen, decision)))
+}
+
+/// Does the acts, writes the status, and tells of its changes. A failed act fails the pass, but only after all that.
+async fn carry_out(context: &Context, seen: &Seen, mut decision: Decision) -> Result<Action, Error> {
+    let span = spans::current();
+    context.metrics.note_cluster(&seen.observation, &decision.status);
+    let outcome = act::act(context, seen, &decision.acts).instrument(child_span!(&span, "act", acts = decision.acts.len())).await?;
+    tell_rejected(&seen.observation, &mut decision.status, &outcome.rejected);
+    if decide::is_news(&seen.observation, &decision.status) {
+        act::write_status(context, &seen.observation.cluster, &decision.status).await?;
+    }
+    // Only what was written is told: the next pass would see, and tell, the same change again.
+    report(context, seen, &decision).instrument(child_span!(&span, "report")).await?;
+    outcome.failed.map_or_else(|| Ok(Action::requeue(decision.look_again)), Err)
+}
+
+/// Adds to the status what the API server rejected. It is tried again at every pass, and logged once.
+fn tell_rejected(seen: &Observation, status: &mut KVClusterStatus, rejected: &[String]) {
+    decide::reject(seen, status, rejected);
+    let said = |status: &KVClusterStatus| {
+        status.problems.iter().find(|problem| problem.class == ErrorClass::ObjectRejected).map(|problem| problem.message.clone())
+    };
+    let (before, now) = (seen.cluster.status.as_ref().and_then(said), said(status));
+    if let Some(message) = now.filter(|now| before.as_ref() != Some(now)) {
+        tracing::warn!(message, "rejected by the API server");
+    }
+}
+
+/// Says in the status what the API server does not let the operator read. Without it there is no decision, so everything else stays as it was said.
+async fn tell_unread(context: &Context, cluster: &KVCluster, error: &Error) {
+    let Some(words) = error.rejection() else { return };
+    context.unsettled().insert(cluster.name_any());
+    let seen = Observation::of(cluster.clone(), Timestamp::now());
+    let mut status = cluster.status.clone().unwrap_or_default();
+    decide::reject(&seen, &mut status, &[words.to_owned()]);
+    if let Err(error) = act::write_status(context, cluster, &status).await {
+        tracing::warn!(%error, "cannot update status");
+    }
 }
 
 /// The changes that are worth an event: those of `Ready`, of `ClientAccessReady`, which follows rotations, and of `LimitsFit`.

@@ -4,12 +4,12 @@ use crate::{
     act,
     context::{Context, within_deadline},
     error::Error,
-    observe,
+    reader::Reader,
     status::{self, Change},
     tables,
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kube::{Api, ResourceExt, runtime::controller::Action};
+use kube::{ResourceExt, runtime::controller::Action};
 use std::{sync::Arc, time::Duration};
 use strata_crds::{DeclaredState, ErrorClass, JobPhase, KVCluster, KVLoad, KVLoadStatus, TablePhase};
 
@@ -25,15 +25,20 @@ pub async fn reconcile(object: Arc<KVLoad>, context: Arc<Context>) -> Result<Act
 }
 
 async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
-    let loads: Vec<KVLoad> = observe::all(context).await?;
-    let Some(load) = loads.iter().find(|load| load.name_any() == name) else {
-        return Ok(Action::await_change());
-    };
-    let clusters: Api<KVCluster> = Api::namespaced(context.client.clone(), &context.settings.namespace);
-    let cluster = clusters.get_opt(&load.spec.cluster_ref.name).await?;
-    let status = decide(Timestamp::now(), load, &loads, cluster.as_ref());
-    act::replace_status(context, load, &KVLoad { status: Some(status), ..load.clone() }).await?;
+    let mut decided = look(context.sources.cached(), name).await?;
+    if decided.as_ref().is_some_and(|(_, status)| status.phase.is_terminal()) {
+        decided = look(context.sources.live(), name).await?;
+    }
+    let Some((load, status)) = decided else { return Ok(Action::await_change()) };
+    act::replace_status(context, &load, &KVLoad { status: Some(status), ..load.clone() }).await?;
     Ok(Action::requeue(SOON))
+}
+
+async fn look(reader: Reader<'_>, name: &str) -> Result<Option<(KVLoad, KVLoadStatus)>, Error> {
+    let loads = reader.list::<KVLoad>(|_| true).await?;
+    let Some(load) = loads.iter().find(|load| load.name_any() == name) else { return Ok(None) };
+    let cluster = reader.get::<KVCluster>(&load.spec.cluster_ref.name).await?;
+    Ok(Some((load.clone(), decide(Timestamp::now(), load, &loads, cluster.as_ref()))))
 }
 
 /// What to say of a load. `all` are the KVLoads of its namespace.

@@ -8,17 +8,17 @@
 use crate::{
     act,
     bucket::{self, class_of},
-    bucket_access,
+    bucket_access::unverified_change,
     context::{Context, within_deadline},
     error::Error,
     limits::{PROBE_PERIOD, PROBE_PERIOD_FAILING},
-    origin::Trouble,
+    observe,
     status::{self, Change},
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kube::{Api, ResourceExt, runtime::controller::Action};
+use kube::{ResourceExt, runtime::controller::Action};
 use std::{sync::Arc, time::Duration};
-use strata_crds::{ErrorClass, KVObjectStore, KVObjectStoreSpec, KVObjectStoreStatus, Problem};
+use strata_crds::{ErrorClass, KVObjectStore, KVObjectStoreStatus, Problem};
 use strata_engine::objects::{ErrorClass as Class, ObjectError, Objects, Request, Response};
 
 /// One pass over one KVObjectStore.
@@ -27,11 +27,11 @@ pub async fn reconcile(object: Arc<KVObjectStore>, context: Arc<Context>) -> Res
 }
 
 async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
-    let api: Api<KVObjectStore> = Api::namespaced(context.client.clone(), &context.settings.namespace);
-    let Some(store) = api.get_opt(name).await?.filter(|store| store.metadata.deletion_timestamp.is_none()) else {
+    let reader = context.sources.cached();
+    let Some(store) = reader.get_living::<KVObjectStore>(name).await? else {
         return Ok(Action::await_change());
     };
-    let access = bucket_access::read(context, &store.spec).await?;
+    let access = observe::stores::access(context, reader, &store.spec).await?;
     let now = Timestamp::now();
     if let Some(wait) = not_due(now, &store, access.as_ref().ok().map(|access| access.version.as_str())) {
         return Ok(Action::requeue(wait));
@@ -63,15 +63,6 @@ pub fn not_due(now: Timestamp, store: &KVObjectStore, version: Option<&str>) -> 
     let period = if status.problem.is_some() { PROBE_PERIOD_FAILING } else { PROBE_PERIOD };
     let age = Duration::try_from(now.duration_since(status.probed_at.as_ref()?.0)).ok()?;
     period.checked_sub(age).filter(|left| is_same && !left.is_zero())
-}
-
-/// The last spec that passed a probe, if the store was changed since; and why the change does not pass, once it was probed.
-pub fn unverified_change(store: &KVObjectStore) -> (Option<KVObjectStoreSpec>, Option<Trouble>) {
-    let status = store.status.clone().unwrap_or_default();
-    let verified = status.verified_spec.and_then(|text| serde_json::from_str(&text).ok()).filter(|spec| *spec != store.spec);
-    let problem = status.problem.filter(|_| verified.is_some() && Some(status.observed_generation) == store.metadata.generation);
-    let held = format!("nodes keep the previous settings of the KVObjectStore {}", store.name_any());
-    (verified, problem.map(|problem| (problem.class, format!("{held}: {}", problem.message))))
 }
 
 /// The condition of a bucket that keeps old versions.

@@ -13,10 +13,11 @@ use crate::{
     observation::{RestoreFact, StoreFact},
     observe,
     origin::{self, Source},
+    reader::Reader,
     status::{self, Change},
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kube::{Api, ResourceExt, api::ListParams, runtime::controller::Action};
+use kube::{ResourceExt, runtime::controller::Action};
 use std::{sync::Arc, time::Duration};
 use strata_crds::{
     ClusterPhase, ErrorClass, JobPhase, KVCluster, KVClusterStatus, KVRestore, KVRestoreStatus, RestoreMode, RestorePlan, SourceDependency,
@@ -36,34 +37,38 @@ pub async fn reconcile(object: Arc<KVRestore>, context: Arc<Context>) -> Result<
 }
 
 async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
-    let fact = observe::restore_fact(context, name).await?;
-    let Some(restore) = fact.found.clone().filter(|restore| restore.metadata.deletion_timestamp.is_none()) else {
-        return Ok(Action::await_change());
-    };
-    let now = Timestamp::now();
-    if !needs_its_source(&restore, now) {
-        return Ok(Action::await_change());
+    // The status says how long the source is kept, so the phase and the end of that need are decided from live objects.
+    let milestones = |status: &KVRestoreStatus| (status.phase, status.source_unused_since.is_some());
+    let mut decided = look(context, context.sources.cached(), name).await?;
+    if decided.as_ref().is_some_and(|(restore, next)| restore.status.as_ref().map(milestones) != Some(milestones(next))) {
+        decided = look(context, context.sources.live(), name).await?;
     }
-    let clusters: Api<KVCluster> = Api::namespaced(context.client.clone(), &context.settings.namespace);
+    let Some((restore, next)) = decided else { return Ok(Action::await_change()) };
+    let pause = if next.source_unused_since.is_some() { AFTERWARDS } else { SOON };
+    act::replace_status(context, &restore, &KVRestore { status: Some(next), ..restore.clone() }).await?;
+    Ok(Action::requeue(pause))
+}
+
+/// A restore and its next status; none where it is gone, or nothing changes any more.
+async fn look(context: &Context, reader: Reader<'_>, name: &str) -> Result<Option<(KVRestore, KVRestoreStatus)>, Error> {
+    let (fact, now) = (observe::restore_fact(reader, name).await?, Timestamp::now());
+    let is_open = |restore: &KVRestore| restore.metadata.deletion_timestamp.is_none() && needs_its_source(restore, now);
+    let Some(restore) = fact.found.clone().filter(is_open) else { return Ok(None) };
     let refers = |cluster: &KVCluster| cluster.spec.bootstrap.restore_ref.as_ref().is_some_and(|reference| reference.name == name);
-    let cluster = clusters.list(&ListParams::default()).await?.items.into_iter().find(refers);
+    let cluster = reader.list(refers).await?.into_iter().next();
     if let Some(ended) = restore.status.as_ref().filter(|status| status.phase.is_terminal()) {
         let next = watch_source(now, ended, cluster.as_ref());
-        let pause = if next.source_unused_since.is_some() { AFTERWARDS } else { SOON };
-        act::replace_status(context, &restore, &KVRestore { status: Some(next), ..restore.clone() }).await?;
-        return Ok(Action::requeue(pause));
+        return Ok(Some((restore, next)));
     }
     let mut answer = None;
     let mut store = StoreFact::default();
     if let (Ok(source), true) = (origin::source(&fact), is_unplanned(&restore)) {
-        let (fact, access) = observe::store(context, &source.question.store).await?;
+        let (fact, access) = observe::stores::store(context, reader, &source.question.store).await?;
         let asker = restore.uid().unwrap_or_default();
         answer = access.map(|access| context.inquiries.ask(now, &asker, &source.question, &access));
         store = fact;
     }
-    let next = decide(now, &fact, &store, answer.as_ref(), cluster.as_ref());
-    act::replace_status(context, &restore, &KVRestore { status: Some(next), ..restore.clone() }).await?;
-    Ok(Action::requeue(SOON))
+    Ok(Some((restore, decide(now, &fact, &store, answer.as_ref(), cluster.as_ref()))))
 }
 
 /// The status of a restore that has ended: whether its cluster still needs the source, and how much it has fetched since.

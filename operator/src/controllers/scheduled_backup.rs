@@ -13,13 +13,13 @@ use crate::{
     error::Error,
     limits::{SCHEDULE_PASS, SCHEDULED_BACKUPS_MAX},
     names::LABEL_SCHEDULE,
-    observe,
+    reader::Reader,
     status::{self, Change},
 };
 use chrono::{DateTime, Utc};
 use croner::parser::{CronParser, Seconds, Year};
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kube::{Api, ResourceExt, runtime::controller::Action};
+use kube::{ResourceExt, runtime::controller::Action};
 use std::{sync::Arc, time::Duration};
 use strata_crds::{
     BackupSummary, ErrorClass, JobPhase, KVBackup, KVBackupSpec, KVRestore, KVScheduledBackup, KVScheduledBackupSpec,
@@ -32,12 +32,17 @@ pub async fn reconcile(object: Arc<KVScheduledBackup>, context: Arc<Context>) ->
 }
 
 async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
-    let api: Api<KVScheduledBackup> = Api::namespaced(context.client.clone(), &context.settings.namespace);
-    let Some(schedule) = api.get_opt(name).await?.filter(|schedule| schedule.metadata.deletion_timestamp.is_none()) else {
-        return Ok(Action::await_change());
+    let now = Timestamp::now();
+    let has_work = |(schedule, backups, restores): &Objects| {
+        let decision = decide(now, schedule, backups, restores);
+        decision.create.is_some() || !decision.delete.is_empty()
     };
-    let (backups, restores) = (observe::all(context).await?, observe::all(context).await?);
-    let Decision { create, delete, status } = decide(Timestamp::now(), &schedule, &backups, &restores);
+    let mut objects = read(context.sources.cached(), name).await?;
+    if objects.as_ref().is_some_and(has_work) {
+        objects = read(context.sources.live(), name).await?;
+    }
+    let Some((schedule, backups, restores)) = objects else { return Ok(Action::await_change()) };
+    let Decision { create, delete, status } = decide(now, &schedule, &backups, &restores);
     for backup in delete {
         act::delete_backup(context, backup).await?;
     }
@@ -46,6 +51,15 @@ async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
     }
     act::replace_status(context, &schedule, &KVScheduledBackup { status: Some(status), ..schedule.clone() }).await?;
     Ok(Action::requeue(SCHEDULE_PASS))
+}
+
+/// A schedule, its backups, and the restores that may need them.
+type Objects = (KVScheduledBackup, Vec<KVBackup>, Vec<KVRestore>);
+
+async fn read(reader: Reader<'_>, name: &str) -> Result<Option<Objects>, Error> {
+    let Some(schedule) = reader.get_living::<KVScheduledBackup>(name).await? else { return Ok(None) };
+    let backups = reader.list_by_label(LABEL_SCHEDULE, name, |_| true).await?;
+    Ok(Some((schedule, backups, reader.list(|restore: &KVRestore| restore.spec.target.backup.is_some()).await?)))
 }
 
 /// What to do, and what to say afterwards.

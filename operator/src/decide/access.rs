@@ -1,6 +1,6 @@
 //! What is done and said about the certificates and users of the client ports. [`crate::access`] has the picture.
 
-use super::status;
+use super::{objects, status};
 use crate::{
     access,
     decision::Act,
@@ -67,7 +67,7 @@ fn is_narrowed(seen: &Observation, service: &str) -> bool {
     let mut before = seen.clone();
     before.cluster.spec.service.load_balancer_source_ranges = present.cloned();
     let is_it = |object: &&DynamicObject| object.name_any() == service && object.data["spec"].get("type").is_some();
-    super::wanted(&before).0.iter().find(is_it).is_some_and(|object| seen.has_applied(object))
+    objects::wanted(&before).0.iter().find(is_it).is_some_and(|object| seen.has_applied(object))
 }
 
 /// Whether a Service leads to a single pod that has all protection. Clients are redirected to it as soon as its node leads a shard.

@@ -9,15 +9,16 @@
 //!
 //! The first document says that every shard had data before, so no restore takes a shard without a checkpoint for an empty one.
 
-use super::{Decision, archive::NotYet, orders, status};
+use super::{epoch::NotYet, objects, orders, status};
 use crate::{
     bucket::Finding,
+    decision::Decision,
+    life::{self, Life},
     observation::Observation,
     origin,
     places::places,
     state::PersistedPlan,
-    tables,
-    view::{self, Life},
+    tables, view,
 };
 use std::collections::BTreeSet;
 use strata_base::{
@@ -61,7 +62,7 @@ fn said(seen: &Observation) -> Option<AddingArchive> {
 }
 
 fn has_opened(seen: &Observation, life: &Life) -> bool {
-    view::ours(seen, life).any(|(_, report)| report.archive.is_some())
+    life::ours(seen, life).any(|(_, report)| report.archive.is_some())
 }
 
 /// Whether orders may follow from a persisted document. The API server takes either the status or a removal of `spec.archive`, never both.
@@ -85,14 +86,14 @@ pub(super) fn plan(seen: &Observation, life: &Life, plan: &PersistedPlan, found:
         return None;
     }
     let document = String::from_utf8_lossy(&document(seen, life)?.encode()).into_owned();
-    let is_published = view::ours(seen, life).any(|(_, report)| report.archive.as_ref().is_some_and(|archive| archive.is_published));
+    let is_published = life::ours(seen, life).any(|(_, report)| report.archive.as_ref().is_some_and(|archive| archive.is_published));
     let gone = found.owner.as_ref().and_then(|owner| origin::gone(seen, owner));
     Some(PersistedPlan { document: Some(document), continues: is_ours || is_published, adding: true, gone, ..plan.clone() })
 }
 
 /// Whether a node may still run without the bucket. It would let tables change that the first document does not have.
 fn is_rolling_out(seen: &Observation) -> bool {
-    seen.pods.values().any(|pod| pod.is_outdated) || !super::are_sets_current(seen, &super::wanted(seen).0)
+    seen.pods.values().any(|pod| pod.is_outdated) || !objects::are_sets_current(seen, &objects::wanted(seen).0)
 }
 
 /// The first document, with the tables and the feature level of now; none until the first shard's leader and every slot are reported.
@@ -121,7 +122,7 @@ fn document(seen: &Observation, life: &Life) -> Option<ClusterDocument> {
 
 /// The time of the shards, by the median of their nodes. Restores name times of the shards, which may be hours off the operator's clock.
 fn cluster_time_ms(seen: &Observation, life: &Life) -> u64 {
-    let mut times: Vec<u64> = view::ours(seen, life).filter_map(|(_, report)| report.time_millis).collect();
+    let mut times: Vec<u64> = life::ours(seen, life).filter_map(|(_, report)| report.time_millis).collect();
     times.sort_unstable();
     times.get(times.len() / 2).copied().unwrap_or_else(|| u64::try_from(seen.now.as_millisecond()).unwrap_or_default())
 }
@@ -136,7 +137,7 @@ fn table_document(table: &Table, now_ms: u64) -> TableDocument {
 }
 
 fn leaders<'a>(seen: &'a Observation, life: &Life) -> impl Iterator<Item = &'a ShardReport> {
-    view::ours(seen, life).flat_map(|(_, report)| &report.shards).filter(|held| held.role == ShardRole::Leader)
+    life::ours(seen, life).flat_map(|(_, report)| &report.shards).filter(|held| held.role == ShardRole::Leader)
 }
 
 /// Says why the first document is not persisted yet. `found` is what the bucket holds at the path.
@@ -163,7 +164,7 @@ pub(super) fn first_checkpoints(
     decision: &mut Decision,
 ) -> Option<u64> {
     let (mut done, mut earliest_ms) = (BTreeSet::new(), 0);
-    for (pod, report) in view::ours(seen, life) {
+    for (pod, report) in life::ours(seen, life) {
         for led in report.shards.iter().filter(|held| held.role == ShardRole::Leader && shards.contains(&held.shard)) {
             let is_promised = led.archive.as_ref().is_some_and(|archive| archive.recovery_latest_millis > 0);
             match &led.checkpoint {

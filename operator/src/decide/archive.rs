@@ -1,15 +1,16 @@
 //! The archive of a cluster that has begun: its first document, the claim of its path, and what the bucket would bring back.
 
-use super::{Act, Decision, add_archive, orders, status};
+use super::{add_archive, epoch::NotYet, orders, status};
 use crate::{
     bucket::{Finding, Inquiry, Question},
+    decision::{Act, Decision},
+    life::{self, Life},
     observation::Observation,
     origin,
     state::{OperatorState, PersistedPlan},
     tables,
-    view::{self, Life},
 };
-use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::SignedDuration};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::collections::BTreeSet;
 use strata_base::{Epoch, ShardId};
 use strata_crds::{AddingArchive, ErrorClass, RecoveryStatus, time_of_millis};
@@ -22,14 +23,6 @@ pub(super) struct Parts {
     pub document: ClusterDocument,
     /// The plan that holds its bytes.
     pub plan: PersistedPlan,
-}
-
-/// Why nothing can follow yet from the persisted plan.
-pub(super) enum NotYet {
-    /// This must be persisted first.
-    Persist(Box<PersistedPlan>),
-    /// It is not what the operator wrote.
-    Wrong(String),
 }
 
 /// What to ask the bucket: its first document where a cluster was adopted, and its owner where the claim was refused.
@@ -92,7 +85,7 @@ fn finding<'a>(seen: &'a Observation, life: &Life) -> Option<&'a Finding> {
 /// was begun at a path that is another's has begun by mistake. A cluster that was adopted with its volumes, or got its archive later, waits for no bucket.
 pub(super) fn is_open(seen: &Observation, life: &Life, parts: Option<&Parts>) -> bool {
     let waits = parts.is_some_and(|parts| parts.document.parent.is_some() || !(parts.plan.continues || parts.plan.adding));
-    !waits || view::ours(seen, life).any(|(_, report)| report.archive.as_ref().is_some_and(|archive| archive.is_published))
+    !waits || life::ours(seen, life).any(|(_, report)| report.archive.as_ref().is_some_and(|archive| archive.is_published))
 }
 
 /// Tells nodes of the archive, and says how it is.
@@ -110,7 +103,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, epoch: Epoch, parts: Option
         };
     };
     decision.acts.extend(claims(seen, life, epoch, parts));
-    for (pod, report) in view::ours(seen, life) {
+    for (pod, report) in life::ours(seen, life) {
         say(seen, pod, report, decision);
     }
     if let Some(message) = failing_checkpoint(seen, life) {
@@ -168,7 +161,7 @@ fn claims(seen: &Observation, life: &Life, epoch: Epoch, parts: &Parts) -> Vec<A
         let kind = OrderKind::OpenArchive { claim: claim.clone() };
         orders::order(life, epoch, pod.clone(), report.store, kind, "open the archive".to_owned())
     };
-    view::ours(seen, life).map(order).collect()
+    life::ours(seen, life).map(order).collect()
 }
 
 /// What a node says of the archive becomes problems and what is waited for.
@@ -203,7 +196,7 @@ const CHECKPOINT_FAILING_MILLIS: u64 = 60_000;
 
 /// Why a checkpoint keeps failing on a node whose log reaches the bucket.
 fn failing_checkpoint(seen: &Observation, life: &Life) -> Option<String> {
-    let archiving = view::ours(seen, life).filter(|(_, report)| report.archive.as_ref().is_some_and(|archive| archive.problem.is_none()));
+    let archiving = life::ours(seen, life).filter(|(_, report)| report.archive.as_ref().is_some_and(|archive| archive.problem.is_none()));
     archiving.flat_map(|(_, report)| &report.shards).find_map(|shard| {
         let problem = shard.checkpointing.as_ref()?.problem.as_ref().filter(|problem| problem.millis >= CHECKPOINT_FAILING_MILLIS)?;
         Some(format!("the checkpoint of shard {} keeps failing: {}", shard.shard, problem.message))
@@ -217,7 +210,7 @@ const RESTORE_VOLUMES: &str = "To restore the latest state, delete the KVCluster
 /// The leader's word for each shard, where there is one: that of the highest term.
 fn leaders<'a>(seen: &'a Observation, life: &Life, shards: &BTreeSet<ShardId>) -> Vec<&'a ShardArchive> {
     let led = |shard: &ShardId| {
-        let replicas = view::ours(seen, life).flat_map(|(_, report)| &report.shards).filter(|replica| replica.shard == *shard);
+        let replicas = life::ours(seen, life).flat_map(|(_, report)| &report.shards).filter(|replica| replica.shard == *shard);
         let leader = replicas.filter(|replica| replica.role == ShardRole::Leader).max_by_key(|replica| replica.term);
         leader.and_then(|leader| leader.archive.as_ref())
     };
@@ -225,7 +218,6 @@ fn leaders<'a>(seen: &'a Observation, life: &Life, shards: &BTreeSet<ShardId>) -
 }
 
 /// What the bucket alone brings back. Never better than the truth: where a shard has no leader that reports, the last known moment stays.
-/// It is written anew when it moved by half a second: every write of a status calls for a pass, which must not call for the next write.
 fn recovery(
     seen: &Observation,
     life: &Life,
@@ -235,11 +227,11 @@ fn recovery(
 ) -> Option<RecoveryStatus> {
     let leaders = leaders(seen, life, shards);
     let is_complete = leaders.len() == shards.len();
-    let mut now = old.clone().unwrap_or_default();
+    let mut now = old.unwrap_or_default();
     if parts.document.parent.is_none() && parts.document.added_at().is_none() && !parts.plan.members.is_empty() {
         now.earliest = now.earliest.or_else(|| seen.cluster.metadata.creation_timestamp.clone());
     }
-    let floor_ms = view::ours(seen, life).filter_map(|(_, report)| Some(report.archive.as_ref()?.floor_millis)).max().unwrap_or(0);
+    let floor_ms = life::ours(seen, life).filter_map(|(_, report)| Some(report.archive.as_ref()?.floor_millis)).max().unwrap_or(0);
     if floor_ms > 0 {
         let floor = time_of_millis(floor_ms.max(parts.document.added_at().unwrap_or_default().millis()));
         now.earliest = Some(now.earliest.take().filter(|earliest| earliest.0 >= floor.0).unwrap_or(floor));
@@ -255,15 +247,5 @@ fn recovery(
         |leader: &&ShardArchive| leader.gaps.iter().map(|(from, to)| format!("entries {from} to {to} of a shard")).collect::<Vec<_>>();
     now.gaps = parts.plan.gaps.iter().cloned().chain(leaders.iter().flat_map(gap)).collect();
     now.latest.as_ref().filter(|latest| !parts.plan.adding || now.earliest.as_ref().is_none_or(|earliest| earliest.0 <= latest.0))?;
-    let old = old.filter(|old| old.latest.is_some());
-    Some(old.filter(|old| is_much_the_same(old, &now)).unwrap_or(now))
-}
-
-fn is_much_the_same(old: &RecoveryStatus, now: &RecoveryStatus) -> bool {
-    let step = match (&old.latest, &now.latest) {
-        (Some(old), Some(now)) => now.0.duration_since(old.0),
-        _ => return false,
-    };
-    let moved = (old.bytes_at_risk - now.bytes_at_risk).abs();
-    step < SignedDuration::from_millis(500) && moved <= old.bytes_at_risk / 8 && old.gaps == now.gaps && old.earliest == now.earliest
+    Some(now)
 }

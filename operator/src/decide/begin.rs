@@ -1,8 +1,9 @@
 //! How a cluster begins, and what is persisted before the first order.
 
-use super::{Decision, add_archive, hold_epoch, status};
+use super::{add_archive, epoch::hold_epoch, status};
 use crate::{
     bucket::{PlannedRestore, Question},
+    decision::{Act, Decision},
     limits::{OUTLINED_STATE_BYTES_MAX, SILENT_SECONDS_MAX},
     names::fingerprint,
     observation::Observation,
@@ -204,7 +205,7 @@ fn restore(seen: &Observation, decision: &mut Decision, chosen: &Chosen) {
         decision.status.phase = ClusterPhase::Refused;
         // There is no rollout before the cluster has begun, and these pods hold no data.
         let outdated = seen.pods.iter().filter(|(_, fact)| fact.is_outdated);
-        decision.acts.extend(outdated.map(|(pod, _)| super::Act::Restart { pod: pod.clone() }));
+        decision.acts.extend(outdated.map(|(pod, _)| Act::Restart { pod: pod.clone() }));
         return status::problem(seen, &mut decision.status, ErrorClass::WrongVersion, message, false);
     }
     let incarnation = new_incarnation(seen);

@@ -1,7 +1,7 @@
 //! What is next for the certificates of a cluster: one step for each pass, from what both Secrets and the nodes say. [`crate::certificates`] has the
 //! picture.
 
-use crate::{certificates::wanted_rotation, decision::CertificateStep, observation::Observation};
+use crate::{certificates::wanted_rotation, decision::CertificateStep, observation::Observation, places::started_pods};
 use strata_node_api::Trust;
 
 /// What to do, and what is waited for.
@@ -9,7 +9,7 @@ pub(super) fn next(seen: &Observation) -> (Option<CertificateStep>, Option<Strin
     let Some(authority) = &seen.secrets.authority else { return (Some(CertificateStep::NewAuthority), None) };
     let Some(nodes) = &seen.secrets.nodes else { return (Some(CertificateStep::Issue), None) };
     let step = |step, awaited: &str, is_done: &dyn Fn(&Trust) -> bool| {
-        let pods = seen.started_pods();
+        let pods = started_pods(seen);
         let late: Vec<String> = pods.filter(|pod| !seen.reports.get(pod).is_some_and(|report| is_done(&report.trust))).collect();
         let waits = || format!("the certificate authority is being replaced: waiting until {} {awaited}", late.join(", "));
         if late.is_empty() { (Some(step), None) } else { (None, Some(waits())) }

@@ -8,11 +8,11 @@
 //! ```
 
 use crate::{
+    life::{self, Life},
     limits::{BEHIND_MILLIS_MAX, LEADERLESS_MILLIS_MAX, SILENT_SECONDS_MAX},
     observation::{Observation, PodFact},
     places::places,
     tables,
-    view::{self, Life},
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{ShardId, StoreId};
@@ -34,7 +34,7 @@ pub(super) struct Health {
 /// What the nodes say of the shards that any of them holds.
 pub(super) fn of(seen: &Observation, life: &Life, policy: &Policy) -> Health {
     let mut shards: BTreeMap<ShardId, Vec<(StoreId, &ShardReport)>> = BTreeMap::new();
-    for (_, report) in view::ours(seen, life) {
+    for (_, report) in life::ours(seen, life) {
         report.shards.iter().for_each(|replica| shards.entry(replica.shard).or_default().push((report.store, replica)));
     }
     let gone = not_running(seen);

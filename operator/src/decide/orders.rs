@@ -1,11 +1,11 @@
 //! Steps of a plan become orders to nodes.
 
-use super::Act;
 use crate::{
+    decision::Act,
+    life::Life,
     names::{Names, PORT_CLUSTER, PORT_PEER, PORT_PLAIN},
     observation::Observation,
     places::{Place, places},
-    view::Life,
 };
 use strata_base::{Epoch, StoreId};
 use strata_engine::tier::documents::ClusterDocument;

@@ -1,11 +1,12 @@
 //! A restore under way: every node fetches what it will hold, and only then shards are created.
 
-use super::{Decision, archive::Parts, orders, status};
+use super::{archive::Parts, orders, status};
 use crate::{
+    decision::Decision,
+    life::{self, Life},
     limits::{RESTORE_RETRY_FIRST, RESTORE_RETRY_LAST},
     observation::Observation,
     state::OperatorState,
-    view::{self, Life},
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::SignedDuration};
 use std::collections::BTreeSet;
@@ -35,7 +36,7 @@ pub(super) fn go_on(
     let parent = &parent.clone().read_in(&own_bucket);
     status.phase = ClusterPhase::Restoring;
     let stores: BTreeSet<StoreId> = planned.iter().flat_map(|shard| &shard.members).map(|(_, store)| *store).collect();
-    let reports: Vec<(&String, &Report)> = view::ours(seen, life).filter(|(_, report)| stores.contains(&report.store)).collect();
+    let reports: Vec<(&String, &Report)> = life::ours(seen, life).filter(|(_, report)| stores.contains(&report.store)).collect();
     let failure = seen.cluster.status.iter().flat_map(|status| &status.problems).find(|problem| is_failure(problem.class)).cloned();
     let mut done = 0;
     let mut attempted = false;

@@ -2,13 +2,14 @@
 //!
 //! A backup holds the floor back until the bucket records it. From then on nodes keep what it needs, until they are told to release it.
 
-use super::{Act, orders};
+use super::orders;
 use crate::{
+    decision::Act,
+    life::{self, Life},
     limits::{BACKUP_GRACE_MILLIS, BACKUP_ORDERS_MAX},
     names::ANNOTATION_RELEASE_BACKUPS,
     observation::Observation,
-    origin, view,
-    view::Life,
+    origin,
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kube::ResourceExt;
@@ -39,7 +40,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, epoch: Epoch) -> Vec<Act> {
 
 /// The leader of the first shard, once the path is its cluster's.
 fn path_holder<'a>(seen: &'a Observation, life: &'a Life) -> Option<(&'a String, StoreId, &'a ArchiveReport)> {
-    view::ours(seen, life).find_map(|(pod, report)| {
+    life::ours(seen, life).find_map(|(pod, report)| {
         let archive = report.archive.as_ref().filter(|archive| archive.claim == ClaimState::Taken)?;
         Some((pod, report.store, archive))
     })

@@ -1,10 +1,11 @@
 //! Pods that leave the cluster, and volumes that nobody needs any more.
 
-use super::Act;
 use crate::{
+    decision::Act,
+    life::Life,
     observation::{ClaimFact, Observation},
     places::{self, Needed, Place},
-    view::{self, Life},
+    view,
 };
 use strata_base::StoreId;
 use strata_crds::KVClusterStatus;

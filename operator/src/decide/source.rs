@@ -2,10 +2,10 @@
 
 use super::status;
 use crate::{
+    life::{self, Life},
     observation::Observation,
     state::OperatorState,
     tables,
-    view::{self, Life},
 };
 use std::collections::BTreeSet;
 use strata_crds::{ClusterPhase, ErrorClass, KVClusterStatus, SourceDependency};
@@ -14,7 +14,7 @@ use strata_node_api::{ObjectProblem, ShardReport, ShardRole, SourceNeed};
 /// Sets `status.dependsOnSource`, and names files that cannot be fetched.
 pub(super) fn tell(seen: &Observation, state: &OperatorState, status: &mut KVClusterStatus) {
     let life = Life::of(state);
-    let replicas = || view::ours(seen, &life).flat_map(|(pod, report)| report.shards.iter().map(move |replica| (pod, replica)));
+    let replicas = || life::ours(seen, &life).flat_map(|(pod, report)| report.shards.iter().map(move |replica| (pod, replica)));
     let (mut absent, mut total) = (0u64, 0u64);
     for (pod, replica) in replicas() {
         let Some(SourceNeed::Files { absent_bytes, total_bytes, problem }) = &replica.needs_source else { continue };
@@ -35,7 +35,7 @@ pub(super) fn tell(seen: &Observation, state: &OperatorState, status: &mut KVClu
             .filter(|replica| replica.role == ShardRole::Leader && tables::is_in_use(catalog, replica.table))
     };
     let needs = |need: SourceNeed| leaders().any(|leader| leader.needs_source.as_ref() == Some(&need));
-    let reporting: BTreeSet<_> = view::ours(seen, &life).map(|(_, report)| report.store).collect();
+    let reporting: BTreeSet<_> = life::ours(seen, &life).map(|(_, report)| report.store).collect();
     let led: BTreeSet<_> = leaders().map(|leader| leader.shard).collect();
     let is_known = status.shards.as_ref().is_some_and(|shards| usize::try_from(shards.total) == Ok(led.len()))
         && leaders().flat_map(|leader| &leader.members).all(|member| reporting.contains(&member.store));

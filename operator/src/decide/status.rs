@@ -1,12 +1,12 @@
 //! What is said about a cluster.
 
-use super::{add_archive, health, volumes};
+use super::{health, volumes};
 use crate::{
+    life::Life,
     names::{LABEL_CLUSTER, Names},
     observation::Observation,
     places::{Place, places},
-    tables,
-    view::{self, Life},
+    tables, view,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use strata_base::TableId;
@@ -36,7 +36,6 @@ pub(super) fn begin(seen: &Observation) -> KVClusterStatus {
         observed_generation: seen.cluster.metadata.generation.unwrap_or_default(),
         phase: old.phase,
         volume_size: volumes::size(seen),
-        adding_archive: add_archive::phase(seen),
         tiering: tiering(seen),
         members: members(seen, &old),
         nodes: i32::try_from(seen.pods.len()).unwrap_or(i32::MAX),

@@ -16,13 +16,14 @@ mod report;
 
 pub(super) use load::question;
 
-use super::{Decision, begin, orders, status};
+use super::{begin, orders, status};
 use crate::{
+    decision::Decision,
+    life::{self, Life},
     limits::SHARDS_MAX,
     observation::Observation,
     places::places,
-    tables,
-    view::{self, Life},
+    tables, view,
 };
 use std::collections::BTreeMap;
 use strata_base::{ShardId, SlotRange, StoreId, TableId};
@@ -53,7 +54,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
         decision.status.waiting.extend(tables::active(seen).next().map(|_| "tables get their users after the restore".to_owned()));
         return;
     }
-    let first = view::ours(seen, life).flat_map(|(_, report)| &report.shards).find(|held| tables::is_first(held));
+    let first = life::ours(seen, life).flat_map(|(_, report)| &report.shards).find(|held| tables::is_first(held));
     // Without a word from the first shard an empty catalog may only be one that nobody reports.
     let Some(first) = first.filter(|_| decision.status.phase == ClusterPhase::Running) else { return };
     let catalog = tables::catalog(seen);
@@ -218,7 +219,7 @@ impl<'a> Pass<'a> {
     /// The pod and the store that lead a shard, and what they say of it.
     fn leader(&self, shard: ShardId) -> Option<(&'a String, StoreId, &'a ShardReport)> {
         let held =
-            view::ours(self.seen, self.life).flat_map(|(pod, report)| report.shards.iter().map(move |held| (pod, report.store, held)));
+            life::ours(self.seen, self.life).flat_map(|(pod, report)| report.shards.iter().map(move |held| (pod, report.store, held)));
         held.filter(|(_, _, held)| held.shard == shard && held.role == ShardRole::Leader).max_by_key(|(_, _, held)| held.term)
     }
 

@@ -1,7 +1,8 @@
 //! Builds of different versions in one cluster: when the feature level rises, and what happens to a node that is too old.
 
-use super::{Decision, are_sets_current, status};
+use super::{objects, status};
 use crate::{
+    decision::Decision,
     observation::{Observation, PodFact},
     places::places,
     tables,
@@ -50,7 +51,7 @@ pub(super) fn next_level(seen: &Observation, decision: &mut Decision) -> Feature
         return current;
     }
     // Pods are not outdated until their StatefulSet is changed, and the change may be a rollback.
-    let is_rolling = seen.pods.values().any(|pod| pod.is_outdated) || !are_sets_current(seen, &super::wanted(seen).0);
+    let is_rolling = seen.pods.values().any(|pod| pod.is_outdated) || !objects::are_sets_current(seen, &objects::wanted(seen).0);
     let why = match supported.filter(|_| !is_rolling) {
         _ if wanted < current => format!("the cluster is at level {current}, which cannot be lowered: set it to {current}"),
         _ if wanted > FeatureLevel::NEWEST => {

@@ -10,8 +10,11 @@
 //! Kubernetes never changes the claim template of a StatefulSet, and rejects every other change that comes along with one of it. That is why the
 //! template keeps its size until the claims have the new one, and why a size that the volumes cannot get does no harm and can be taken back.
 
-use super::{Act, scale};
-use crate::observation::{ClaimFact, Observation};
+use super::scale;
+use crate::{
+    decision::Act,
+    observation::{ClaimFact, Observation},
+};
 use std::collections::BTreeMap;
 use strata_crds::{KVClusterStatus, Size};
 

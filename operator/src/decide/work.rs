@@ -1,9 +1,9 @@
 //! Which replicas are being copied, from where to where and why, and how far they are.
 
 use crate::{
+    life::{self, Life},
     limits::WORK_SHOWN_MAX,
     observation::Observation,
-    view::{self, Life},
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::SignedDuration};
 use std::{collections::BTreeMap, fmt::Display};
@@ -72,7 +72,7 @@ impl Pods {
 
 /// How far the leader is with sending a replica its files; none before it begins, and once all are there.
 fn copied(seen: &Observation, life: &Life, shard: ShardId, peer: PeerId) -> Option<Copied> {
-    let held = view::ours(seen, life).flat_map(|(_, report)| &report.shards);
+    let held = life::ours(seen, life).flat_map(|(_, report)| &report.shards);
     let leader = held.filter(|held| held.shard == shard && held.role == ShardRole::Leader).max_by_key(|held| held.term)?;
     leader.progress.iter().find(|progress| progress.peer == peer)?.copied
 }

@@ -174,7 +174,7 @@ fn container(given: Given<'_>, zone: &str) -> Container {
         startup_probe: Some(probe("/healthz", 1, 300)),
         liveness_probe: Some(probe("/healthz", 5, 6)),
         readiness_probe: Some(probe("/readyz", 2, 2)),
-        resources: resources(cluster),
+        resources: resources(cluster).or_else(|| (!given.kept.lacks_resources).then(default_requests)),
         security_context: Some(container_security()),
         volume_mounts: Some(mounts),
         ..Container::default()
@@ -201,6 +201,12 @@ fn resources(cluster: &KVCluster) -> Option<ResourceRequirements> {
     };
     let (requests, limits) = (amounts(&cluster.spec.resources.requests), amounts(&cluster.spec.resources.limits));
     (requests.is_some() || limits.is_some()).then_some(ResourceRequirements { requests, limits, claims: None })
+}
+
+/// For a spec without `resources`. A pod that requests nothing is the first that a machine short of memory evicts.
+fn default_requests() -> ResourceRequirements {
+    let requests = [("cpu", "100m"), ("memory", "512Mi")].map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned())));
+    ResourceRequirements { requests: Some(requests.into()), limits: None, claims: None }
 }
 
 fn volumes(given: Given<'_>) -> Vec<Volume> {

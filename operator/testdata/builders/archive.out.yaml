@@ -182,7 +182,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: 936d858d4915fd1c
+    strata.dev/fingerprint: f7cc9b7a473ab92a
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -269,6 +269,10 @@ spec:
             port: status
           periodSeconds: 2
           timeoutSeconds: 2
+        resources:
+          requests:
+            cpu: 100m
+            memory: 512Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:

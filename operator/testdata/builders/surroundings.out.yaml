@@ -289,7 +289,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: 5c9895c566ca47a9
+    strata.dev/fingerprint: 03625f116fd386cf
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -398,6 +398,10 @@ spec:
             port: status
           periodSeconds: 2
           timeoutSeconds: 2
+        resources:
+          requests:
+            cpu: 100m
+            memory: 512Mi
         securityContext:
           allowPrivilegeEscalation: false
         startupProbe:

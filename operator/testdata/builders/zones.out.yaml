@@ -209,7 +209,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: 1bea7f1d442aeeef
+    strata.dev/fingerprint: 20092134ec04e687
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -307,6 +307,10 @@ spec:
             port: status
           periodSeconds: 2
           timeoutSeconds: 2
+        resources:
+          requests:
+            cpu: 100m
+            memory: 512Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
@@ -377,7 +381,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: 270c4c11697314b7
+    strata.dev/fingerprint: 336555c5863fad19
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -475,6 +479,10 @@ spec:
             port: status
           periodSeconds: 2
           timeoutSeconds: 2
+        resources:
+          requests:
+            cpu: 100m
+            memory: 512Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
@@ -545,7 +553,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: 7ea73764ca85b9f2
+    strata.dev/fingerprint: b4ea46cb45c0601c
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -643,6 +651,10 @@ spec:
             port: status
           periodSeconds: 2
           timeoutSeconds: 2
+        resources:
+          requests:
+            cpu: 100m
+            memory: 512Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:

@@ -127,6 +127,7 @@ impl World {
             lease_transitions: 1,
             defaults: Defaults { node_image: "strata".to_owned(), operator_namespace: None },
             applied: BTreeMap::new(),
+            foreign: BTreeSet::new(),
             source_ranges: BTreeMap::new(),
             sets: BTreeMap::new(),
             claims: BTreeMap::new(),
@@ -490,6 +491,7 @@ fn archiving(words: &[&str]) -> ArchiveReport {
     ArchiveReport {
         is_published: claim == ClaimState::Taken,
         is_registered: true,
+        is_unchecked: false,
         claim,
         refuses_writes: false,
         objects: 0,

@@ -12,6 +12,7 @@ use strata_engine::objects::{self, MemoryObjects, ObjectError};
 use strata_node_api::{ArchiveReport, CheckpointReport, ClaimState, ObjectProblem, OrderKind, RecordedBackup, ShardOrigin, ShardRole};
 use strata_operator::{
     bucket::Inquiry,
+    bucket_access::unverified_change,
     controllers::{backup, object_store, restore},
     decide::decide,
     decision::Act,
@@ -67,12 +68,12 @@ fn a_change_of_a_store_that_fails_holds_back_nothing_else() {
     object.status = Some(object_store::decide(at(2_000), &object, Err((ErrorClass::Dns, String::new())), None));
     let mut seen = serving();
     let fact = seen.stores.entry("s3".to_owned()).or_default();
-    (fact.spec, fact.verified) = (Some(object.spec.clone()), object_store::unverified_change(&object).0);
+    (fact.spec, fact.verified) = (Some(object.spec.clone()), unverified_change(&object).0);
     seen.cluster.spec.auth = Some(yaml("passwordSecretRef: {name: secret}"));
     let acts = format!("{:?}", strata_operator::decide::decide(&seen).acts);
     assert!(acts.contains("password_file") && !acts.contains("mistyped"), "{acts}");
     object.spec = store().spec;
-    assert_eq!(object_store::unverified_change(&object), (None, None), "undoing it needs no answer of the bucket");
+    assert_eq!(unverified_change(&object), (None, None), "undoing it needs no answer of the bucket");
 }
 
 #[test]
@@ -195,6 +196,7 @@ fn a_backup_waits_with_the_class_of_the_store_and_goes_on() {
     let failing = ArchiveReport {
         is_published: true,
         is_registered: true,
+        is_unchecked: false,
         claim: ClaimState::Taken,
         refuses_writes: false,
         objects: 0,

@@ -14,9 +14,10 @@ use strata_operator::{
     controllers::load,
     decide::{decide, question},
     decision::Act,
+    life::Life,
     observation::Observation,
     tables::catalog,
-    view::{self, Life},
+    view,
 };
 
 /// One pass; nodes take over the catalog that it orders, and have the shards of its tables at once.

@@ -230,6 +230,18 @@ fn a_rollout_stops_at_a_pod_that_cannot_archive_and_can_be_reverted_with_a_full_
     assert_eq!(touched(&decide(&seen)), [POD]);
 }
 
+#[test]
+fn a_rollout_waits_until_an_idle_new_pod_has_checked_its_access_unless_an_old_pod_fails() {
+    let script = "archive\npod orders-a-0 holds a1\npod orders-b-0 holds b1\npod orders-c-0 holds c1\npod orders-a-0 archives published\npod orders-b-0 archives published\npod orders-c-0 archives published";
+    let (mut seen, told) = (declaring(None, |seen| outdate(seen, |pod| pod != POD)), seen_after(&format!("{script}\n> look")));
+    seen.reports.iter_mut().for_each(|(pod, report)| report.archive = told.reports[pod].archive.clone());
+    assert!(!touched(&decide(&seen)).is_empty());
+    node(&mut seen).archive.iter_mut().for_each(|archive| archive.is_unchecked = true);
+    assert_eq!(decide(&seen).status.update.expect("pods are outdated").blocked_by, ["pod orders-c-0 is checking its access to the bucket"]);
+    seen.reports.get_mut("orders-a-0").and_then(|report| report.archive.as_mut()).expect("it archives").is_registered = false;
+    assert!(!touched(&decide(&seen)).is_empty());
+}
+
 /// The acts on ConfigMaps, which are then done.
 fn configure(seen: &mut Observation) -> Vec<String> {
     let mut done = Vec::new();

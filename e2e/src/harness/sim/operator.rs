@@ -32,7 +32,7 @@ use strata_base::StoreId;
 use strata_crds::{ClusterPhase, ErrorClass, KVCluster, KVClusterStatus, Size};
 use strata_node_api::{Order, OrderKind, Report, Trust};
 use strata_operator::{
-    decide::{decide, question},
+    decide::{decide, is_news, question},
     decision::Act,
     limits::{NODE_DEADLINE, RETRY_FIRST, RETRY_LAST},
     observation::{ClaimFact, Defaults, Observation, PodFact, SecretsFact, StoreFact},
@@ -343,7 +343,7 @@ impl Simulation {
         };
         let is_running = decision.status.phase == ClusterPhase::Running && decision.status.waiting.is_empty();
         let is_at_rest = is_running && decision.status.update.is_none() && decision.acts.iter().all(is_quiet);
-        let is_news = seen.cluster.status.as_ref() != Some(&decision.status);
+        let is_news = is_news(&seen, &decision.status);
         for act in decision.acts.iter().filter(|act| !is_quiet(act)) {
             self.trace.note((process, format!("{act:?}").len()));
             self.tell_act(process, act);
@@ -384,6 +384,7 @@ impl Simulation {
             lease_transitions: at.transitions,
             defaults: Defaults { node_image: "strata".to_owned(), operator_namespace: None },
             applied: pass.applied.clone(),
+            foreign: Default::default(),
             source_ranges: BTreeMap::new(),
             sets: BTreeMap::new(),
             claims: pods(&pass.cluster)

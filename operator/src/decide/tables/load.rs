@@ -8,9 +8,10 @@ use super::Pass;
 use crate::{
     bucket::{self, Ask, Finding, Inquiry, Moment, PlannedRestore, Question},
     decide::restore,
+    life,
     limits::LOAD_AHEAD_MILLIS_MAX,
     observation::Observation,
-    origin, status, tables, view,
+    origin, status, tables,
 };
 use kube::ResourceExt;
 use strata_base::SlotRange;
@@ -123,7 +124,7 @@ impl Pass<'_> {
 
     /// Both tables lie on the volumes until the switch, and a full volume would stop the writes of all tables.
     fn check_disks(&self, table: &Table, found: &PlannedRestore) -> Result<(), Step> {
-        for (pod, report) in view::ours(self.seen, self.life).filter(|(_, report)| report.disk.total_bytes > 0) {
+        for (pod, report) in life::ours(self.seen, self.life).filter(|(_, report)| report.disk.total_bytes > 0) {
             let here =
                 table.shards.iter().zip(&found.shards).filter(|(shard, _)| shard.members.iter().any(|member| member.store == report.store));
             let needed: u64 = here.map(|(_, from)| from.file_bytes).sum();

@@ -1,0 +1,82 @@
+//! Which of a cluster's objects exist, and which of its names others have taken.
+
+use crate::cache::Kind;
+use crate::{
+    error::Error,
+    names::{ANNOTATION_FINGERPRINT, Names},
+    ownership,
+    reader::Reader,
+    seen::Seen,
+};
+use k8s_openapi::api::{
+    apps::v1::StatefulSet,
+    core::v1::{ConfigMap, PersistentVolumeClaim, Service, ServiceAccount},
+    networking::v1::NetworkPolicy,
+    policy::v1::PodDisruptionBudget,
+};
+use kube::{Resource, ResourceExt, api::ApiResource};
+use std::collections::BTreeMap;
+
+/// The objects that exist, by kind and name.
+#[derive(Default)]
+pub(super) struct Applied {
+    /// What those were made from that the operator applied.
+    pub fingerprints: BTreeMap<(String, String), String>,
+    pub uids: BTreeMap<(String, String), String>,
+    pub source_ranges: BTreeMap<String, Vec<String>>,
+}
+
+impl Applied {
+    /// Adds the kinds that a decision knows only by their fingerprints.
+    pub(super) async fn read(&mut self, reader: Reader<'_>, names: &Names) -> Result<(), Error> {
+        let services: Vec<Service> = list(reader, names).await?;
+        self.note(&services);
+        let ranges = |service: Service| Some((service.name_any(), service.spec?.load_balancer_source_ranges?));
+        self.source_ranges = services.into_iter().filter_map(ranges).collect();
+        self.note(&list::<ConfigMap>(reader, names).await?);
+        self.note(&list::<ServiceAccount>(reader, names).await?);
+        self.note(&list::<PodDisruptionBudget>(reader, names).await?);
+        self.note(&list::<NetworkPolicy>(reader, names).await?);
+        Ok(())
+    }
+
+    pub(super) fn note<K: Resource<DynamicType = ()>>(&mut self, objects: &[K]) {
+        for object in objects {
+            let key = (K::kind(&()).into_owned(), object.name_any());
+            self.fingerprints
+                .extend(object.annotations().get(ANNOTATION_FINGERPRINT).map(|fingerprint| (key.clone(), fingerprint.clone())));
+            self.uids.extend(object.uid().map(|uid| (key, uid)));
+        }
+    }
+}
+
+/// The objects of a kind that the operator made for a cluster.
+pub(super) async fn list<K: Kind>(reader: Reader<'_>, names: &Names) -> Result<Vec<K>, Error> {
+    reader.list_labelled(names, |object: &K| ownership::is_ours(names, object.meta())).await
+}
+
+/// Finds out whose objects have these kinds and names, if any exist.
+pub async fn owners(reader: Reader<'_>, seen: &mut Seen, wanted: Vec<(String, String)>) -> Result<(), Error> {
+    let names = Names::of(&seen.observation.cluster);
+    let claim = ApiResource::erase::<PersistentVolumeClaim>(&());
+    let resources = [
+        ApiResource::erase::<ConfigMap>(&()),
+        ApiResource::erase::<NetworkPolicy>(&()),
+        ApiResource::erase::<PodDisruptionBudget>(&()),
+        ApiResource::erase::<Service>(&()),
+        ApiResource::erase::<ServiceAccount>(&()),
+        ApiResource::erase::<StatefulSet>(&()),
+        claim.clone(),
+    ];
+    for (kind, name) in wanted {
+        let resource = resources.iter().find(|resource| resource.kind == kind).expect("a cluster is made of these kinds");
+        let Some(found) = reader.metadata(resource, &name).await? else { continue };
+        let is_ours = if *resource == claim { ownership::is_labelled(&names, &found) } else { ownership::is_ours(&names, &found) };
+        if is_ours {
+            seen.uids.extend(found.uid.map(|uid| ((kind, name), uid)));
+        } else {
+            seen.observation.foreign.insert((kind, name));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,230 @@
+//! From StatefulSets, pods and volume claims to the facts that decisions need.
+
+use crate::{
+    names::{self, LABEL_ZONE},
+    observation::{ClaimFact, PodFact, SetFact},
+};
+use k8s_openapi::api::{
+    apps::v1::StatefulSet,
+    core::v1::{ContainerState, ContainerStatus, PersistentVolumeClaim, Pod, PodSpec},
+};
+use kube::ResourceExt;
+use strata_crds::Size;
+
+pub(super) fn set_fact(set: &StatefulSet) -> SetFact {
+    let templates = set.spec.iter().flat_map(|spec| spec.volume_claim_templates.iter().flatten());
+    SetFact {
+        claim_size: templates.filter_map(requested).next(),
+        nodes: set.spec.as_ref().and_then(|spec| spec.replicas),
+        is_unobserved: !is_observed(set),
+        is_going: set.metadata.deletion_timestamp.is_some(),
+        lacks_resources: set.spec.as_ref().and_then(|spec| spec.template.spec.as_ref()).is_some_and(lacks_resources),
+    }
+}
+
+/// Whether the node's container has neither requests nor limits.
+fn lacks_resources(pod: &PodSpec) -> bool {
+    let node = pod.containers.iter().find(|container| container.name == names::CONTAINER_NODE);
+    node.is_some_and(|node| node.resources.as_ref().is_none_or(|resources| resources.requests.is_none() && resources.limits.is_none()))
+}
+
+fn is_observed(set: &StatefulSet) -> bool {
+    set.status.as_ref().is_some_and(|status| status.observed_generation >= set.metadata.generation)
+}
+
+fn requested(claim: &PersistentVolumeClaim) -> Option<Size> {
+    let requests = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?;
+    requests.get("storage").map(|size| Size(size.0.clone()))
+}
+
+pub(super) fn claim_fact(claim: &PersistentVolumeClaim) -> ClaimFact {
+    let status = claim.status.clone().unwrap_or_default();
+    // Those of an expansion; all have a message but the one that merely says that it goes on.
+    let says = status.conditions.unwrap_or_default().into_iter().filter(|condition| condition.status == "True");
+    ClaimFact {
+        requested: requested(claim).unwrap_or(Size(String::new())),
+        capacity: status.capacity.and_then(|capacity| Some(Size(capacity.get("storage")?.0.clone()))),
+        has_volume: claim.spec.as_ref().is_some_and(|spec| spec.volume_name.is_some()),
+        is_going: claim.metadata.deletion_timestamp.is_some(),
+        condition: says.filter_map(|condition| condition.message.filter(|message| !message.is_empty())).next(),
+    }
+}
+
+pub(super) fn address(pod: &Pod) -> Option<String> {
+    pod.status.as_ref()?.pod_ip.clone().filter(|address| !address.is_empty())
+}
+
+pub(super) fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeClaim]) -> PodFact {
+    let zone = pod.labels().get(LABEL_ZONE);
+    let set = sets.iter().find(|set| set.labels().get(LABEL_ZONE) == zone);
+    // Before the set's controller has seen the newest template, nothing can be said of its pods.
+    let wanted = set.filter(|set| is_observed(set)).and_then(|set| set.status.as_ref()?.update_revision.clone());
+    let statuses = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
+    // A container that ran once comes back by itself, from the image that it had.
+    let has_run = |status: &ContainerStatus| {
+        let is_past = |state: &ContainerState| state.running.is_some() || state.terminated.is_some();
+        status.restart_count > 0 || status.state.as_ref().is_some_and(is_past) || status.last_state.as_ref().is_some_and(is_past)
+    };
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    let is_ready = conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True");
+    let phase = pod.status.as_ref().and_then(|status| status.phase.clone());
+    let mut fact = PodFact {
+        waits: unschedulable(pod).or(phase.filter(|phase| phase != "Running")),
+        is_idle: pod.metadata.deletion_timestamp.is_none() && !statuses.clone().any(has_run),
+        machine: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_default(),
+        is_outdated: wanted.is_some_and(|wanted| pod.labels().get("controller-revision-hash") != Some(&wanted)),
+        configuration: configuration(pod),
+        protection: pod.annotations().get(names::ANNOTATION_PROTECTION).iter().flat_map(|all| all.split(',')).map(str::to_owned).collect(),
+        lacks_volume: lacks_volume(pod, claims),
+        lacks_resources: pod.spec.as_ref().is_some_and(lacks_resources),
+        is_ready,
+        held_back: held_back(pod),
+        ..PodFact::default()
+    };
+    for status in statuses {
+        let waiting = status.state.as_ref().and_then(|state| state.waiting.as_ref());
+        let reason = waiting.and_then(|waiting| waiting.reason.clone());
+        fact.is_crashed |= reason.as_deref() == Some("CrashLoopBackOff");
+        fact.waits = reason.or(fact.waits);
+        fact.last_error = last_error(status).or(fact.last_error);
+        let running = status.state.as_ref().and_then(|state| state.running.as_ref()).filter(|_| status.restart_count == 0);
+        fact.started = running.and_then(|running| Some(running.started_at.as_ref()?.0));
+    }
+    fact.waits = waiting_sidecar(pod).or(fact.waits);
+    fact
+}
+
+fn configuration(pod: &Pod) -> Option<String> {
+    let volume = pod.spec.as_ref()?.volumes.as_ref()?.iter().find(|volume| volume.name == names::VOLUME_CONFIGURATION)?;
+    Some(volume.config_map.as_ref()?.name.clone())
+}
+
+/// The sidecars or readiness gates that keep a pod out of its Service while its node is ready.
+fn held_back(pod: &Pod) -> Option<String> {
+    let status = pod.status.as_ref()?;
+    let is_node_ready = status.container_statuses.iter().flatten().any(|status| status.name == names::CONTAINER_NODE && status.ready);
+    let ready = status.conditions.iter().flatten().find(|condition| condition.type_ == "Ready")?;
+    let is_held = matches!(ready.reason.as_deref(), Some("ContainersNotReady" | "ReadinessGatesNotReady"));
+    ready.message.clone().filter(|_| is_node_ready && is_held)
+}
+
+/// A sidecar that cannot start. The node's container says only `PodInitializing` then.
+fn waiting_sidecar(pod: &Pod) -> Option<String> {
+    pod.status.as_ref()?.init_container_statuses.iter().flatten().find_map(|status| {
+        let reason = status.state.as_ref()?.waiting.as_ref()?.reason.as_ref().filter(|reason| *reason != "PodInitializing")?;
+        Some(format!("{reason} of the container {}", status.name))
+    })
+}
+
+/// The error at the end of the log of a node that has exited. Kubernetes keeps at most 2 KiB of that log.
+fn last_error(status: &ContainerStatus) -> Option<String> {
+    let state = status.state.as_ref().filter(|state| state.running.is_none())?;
+    let ended = state.terminated.as_ref().or_else(|| status.last_state.as_ref()?.terminated.as_ref())?;
+    ended.message.as_ref()?.lines().rev().find_map(|line| line.strip_prefix("strata-node: ")).map(str::to_owned)
+}
+
+/// Why no machine takes the pod, in the scheduler's words.
+fn unschedulable(pod: &Pod) -> Option<String> {
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    let found = conditions.find(|condition| condition.type_ == "PodScheduled" && condition.status == "False")?;
+    Some(format!("{}: {}", found.reason.clone()?, found.message.clone()?))
+}
+
+/// Whether the pod was placed, and stays, while one of the claims that it names is bound to no volume.
+fn lacks_volume(pod: &Pod, claims: &[PersistentVolumeClaim]) -> bool {
+    let Some(spec) = &pod.spec else { return false };
+    let is_placed = spec.node_name.is_some() && pod.metadata.deletion_timestamp.is_none();
+    let mut named = spec.volumes.iter().flatten().filter_map(|volume| Some(&volume.persistent_volume_claim.as_ref()?.claim_name));
+    let has_none = |claim: &PersistentVolumeClaim| claim.spec.as_ref().is_none_or(|spec| spec.volume_name.is_none());
+    is_placed && named.any(|name| claims.iter().any(|claim| claim.name_any() == *name && has_none(claim)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    fn pod(node: Value, deleted: Value) -> Pod {
+        let volume = json!({"name": "data", "persistentVolumeClaim": {"claimName": "data-orders-a-0"}});
+        let metadata = json!({"name": "orders-a-0", "deletionTimestamp": deleted});
+        serde_json::from_value(json!({"metadata": metadata, "spec": {"containers": [], "nodeName": node, "volumes": [volume]}}))
+            .expect("a pod")
+    }
+
+    fn claim(name: &str, volume: Value) -> PersistentVolumeClaim {
+        serde_json::from_value(json!({"metadata": {"name": name}, "spec": {"volumeName": volume}})).expect("a claim")
+    }
+
+    #[test]
+    fn a_pod_that_was_placed_before_its_claim_had_a_volume_lacks_it() {
+        let (here, nowhere, never, now) = (json!("node-1"), Value::Null, Value::Null, json!("2026-01-01T00:00:00Z"));
+        let unbound = claim("data-orders-a-0", Value::Null);
+        assert!(lacks_volume(&pod(here.clone(), never.clone()), &[claim("data-orders-b-0", json!("disk-2")), unbound.clone()]));
+        let cases = [
+            (pod(nowhere, never.clone()), unbound.clone(), "it waits to be placed"),
+            (pod(here.clone(), now), unbound, "it goes already"),
+            (pod(here.clone(), never.clone()), claim("data-orders-a-0", json!("disk-1")), "it has one"),
+            (pod(here, never), claim("data-orders-b-0", Value::Null), "the claim is another one's"),
+        ];
+        for (pod, claim, why) in cases {
+            assert!(!lacks_volume(&pod, &[claim]), "{why}");
+        }
+    }
+
+    #[test]
+    fn a_pod_is_held_back_only_while_its_node_is_ready() {
+        for (is_node_ready, reason, expected) in
+            [(true, "ContainersNotReady", Some("why")), (false, "ContainersNotReady", None), (true, "NodeNotReady", None)]
+        {
+            let node = json!({"name": "strata-node", "image": "", "imageID": "", "ready": is_node_ready, "restartCount": 0});
+            let injected = json!({"name": "proxy", "image": "", "imageID": "", "ready": true, "restartCount": 0});
+            let ready = json!({"type": "Ready", "status": "False", "reason": reason, "message": "why"});
+            let pod =
+                serde_json::from_value(json!({"status": {"containerStatuses": [node, injected], "conditions": [ready]}})).expect("a pod");
+            assert_eq!(held_back(&pod).as_deref(), expected, "{is_node_ready} {reason}");
+        }
+    }
+
+    #[test]
+    fn a_pod_is_idle_until_a_container_ran() {
+        let pod = |status: Value, deleted: Value| -> Pod {
+            serde_json::from_value(json!({"metadata": {"name": "orders-a-0", "deletionTimestamp": deleted}, "status": status}))
+                .expect("a pod")
+        };
+        let container = |state: Value| json!({"phase": "Pending", "containerStatuses": [{"name": "strata-node", "image": "", "imageID": "", "ready": false, "restartCount": 0, "state": state}]});
+        let missing = container(json!({"waiting": {"reason": "ErrImagePull"}}));
+        let homeless = json!({"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3 nodes are available"}]});
+        let cases = [
+            (missing.clone(), Value::Null, true, Some("ErrImagePull")),
+            (homeless, Value::Null, true, Some("Unschedulable: 0/3 nodes are available")),
+            (container(json!({"running": {}})), Value::Null, false, Some("Pending")),
+            (container(json!({"terminated": {"exitCode": 137}})), Value::Null, false, Some("Pending")),
+            (missing, json!("2026-01-01T00:00:00Z"), false, Some("ErrImagePull")),
+        ];
+        for (status, deleted, is_idle, waits) in cases {
+            let fact = fact(&pod(status, deleted), &[], &[]);
+            assert_eq!((fact.is_idle, fact.waits.as_deref()), (is_idle, waits));
+        }
+    }
+
+    #[test]
+    fn sizes_are_read_of_claims_and_of_templates() {
+        let requests = json!({"resources": {"requests": {"storage": "2Gi"}}, "volumeName": "disk-1"});
+        let condition = json!({"type": "Resizing", "status": "True", "message": "the driver is busy"});
+        let status = json!({"capacity": {"storage": "1Gi"}, "conditions": [condition]});
+        let claim: PersistentVolumeClaim =
+            serde_json::from_value(json!({"metadata": {}, "spec": requests, "status": status})).expect("a claim");
+        let size = |text: &str| Size(text.to_owned());
+        let wanted = ClaimFact {
+            requested: size("2Gi"),
+            capacity: Some(size("1Gi")),
+            has_volume: true,
+            is_going: false,
+            condition: Some("the driver is busy".to_owned()),
+        };
+        assert_eq!(claim_fact(&claim), wanted);
+        let spec = json!({"selector": {}, "serviceName": "", "template": {}, "volumeClaimTemplates": [claim]});
+        let set: StatefulSet = serde_json::from_value(json!({"metadata": {}, "spec": spec})).expect("a StatefulSet");
+        assert_eq!(set_fact(&set), SetFact { claim_size: Some(size("2Gi")), is_unobserved: true, ..SetFact::default() });
+    }
+}

@@ -1,0 +1,85 @@
+//! Names that the cluster needs and others have taken; and the requests of pods whose spec declares none.
+
+use crate::{decide::seen_after, jobs::serving};
+use kube::ResourceExt;
+use strata_crds::{ClusterPhase, ErrorClass};
+use strata_operator::{
+    decide::{decide, question, unclaimed},
+    decision::Act,
+    observation::Observation,
+};
+
+fn key(kind: &str, name: &str) -> (String, String) {
+    (kind.to_owned(), name.to_owned())
+}
+
+/// The kinds and names that a decision applies.
+fn applied(seen: &Observation) -> Vec<(String, String)> {
+    let objects = decide(seen).acts.into_iter().filter_map(|act| if let Act::Apply(object) = act { Some(object) } else { None });
+    objects.map(|object| (object.types.clone().expect("it has a kind").kind, object.name_any())).collect()
+}
+
+#[test]
+fn every_name_is_looked_up_before_it_is_applied_and_none_afterwards() {
+    let new = seen_after("archive");
+    let (looked_up, applied) = (unclaimed(&new), applied(&new));
+    assert!(applied.len() >= 8 && applied.iter().all(|key| looked_up.contains(key)), "{applied:?} {looked_up:?}");
+    assert!(looked_up.contains(&key("PersistentVolumeClaim", "data-orders-b-0")));
+    assert_eq!(unclaimed(&serving()), []);
+}
+
+#[test]
+fn a_new_cluster_does_nothing_while_any_of_its_names_is_taken() {
+    let new = seen_after("archive");
+    let by_name = [key("Secret", "orders-authority"), key("Secret", "orders-certificates"), key("ConfigMap", "orders-operator-state")];
+    for taken in unclaimed(&new).into_iter().chain(by_name) {
+        let seen = Observation { foreign: [taken.clone()].into(), ..new.clone() };
+        let decision = decide(&seen);
+        assert_eq!((&decision.acts[..], question(&seen)), (&[][..], None), "{taken:?}");
+        let ready = &decision.status.conditions[0];
+        assert_eq!((&ready.status[..], &ready.reason[..]), ("False", "NameConflict"));
+        assert!(ready.message.contains(&format!("{} {}", taken.0, taken.1)), "{}", ready.message);
+    }
+}
+
+#[test]
+fn a_running_cluster_is_looked_after_and_does_not_grow_onto_a_foreign_claim() {
+    let mut seen = serving();
+    seen.cluster.spec.nodes = 4;
+    let claim = key("PersistentVolumeClaim", "data-orders-a-1");
+    assert!(applied(&seen).contains(&key("StatefulSet", "orders-a")) && unclaimed(&seen).contains(&claim));
+    seen.foreign.insert(claim);
+    let decision = decide(&seen);
+    assert!(applied(&seen).iter().all(|(kind, _)| kind == "PodDisruptionBudget"), "{:?}", applied(&seen));
+    assert!(decision.acts.iter().any(|act| matches!(act, Act::Order { .. })));
+    assert_eq!(decision.status.problems[0].class, ErrorClass::NameConflict);
+    assert!(decision.status.problems[0].message.ends_with("label it strata.dev/cluster=orders"));
+    assert_ne!(decision.status.phase, ClusterPhase::Refused);
+}
+
+#[test]
+fn a_secret_of_somebody_else_is_not_replaced_by_new_certificates() {
+    let mut seen = serving();
+    seen.secrets.authority = None;
+    let issues = |seen: &Observation| decide(seen).acts.iter().any(|act| matches!(act, Act::Certificates(_)));
+    assert!(issues(&seen));
+    seen.foreign.insert(key("Secret", "orders-authority"));
+    assert!(!issues(&seen));
+}
+
+#[test]
+fn new_pods_get_default_requests_and_those_that_run_without_are_not_restarted_for_them() {
+    let requests = |seen: &Observation| {
+        let is_set = |act: Act| if let Act::Apply(object) = act { object.data["spec"].get("template").cloned() } else { None };
+        let template = decide(seen).acts.into_iter().find_map(is_set).expect("a StatefulSet is applied");
+        template["spec"]["containers"][0]["resources"]["requests"]["memory"].clone()
+    };
+    assert_eq!(requests(&seen_after("")), "512Mi");
+    let mut old = serving();
+    old.applied.clear();
+    old.sets.values_mut().for_each(|set| set.lacks_resources = true);
+    assert!(requests(&old).is_null());
+    old.sets.clear();
+    old.pods.values_mut().for_each(|pod| pod.lacks_resources = true);
+    assert!(requests(&old).is_null(), "the StatefulSets are created anew after volumes have grown");
+}
