@@ -41,7 +41,8 @@ pub const ABSENCES: &[Absence] = &[
     Absence {
         words: &["PostParams", "PatchParams", "Patch", "DeleteParams", "EvictParams", "Recorder", "finalizer"],
         within: "operator/src/",
-        except: &["operator/src/act.rs", "operator/src/act/"],
+        // A token is requested like a write, and stores nothing.
+        except: &["operator/src/act.rs", "operator/src/act/", "operator/src/tokens.rs"],
         instead: "an action carried out by act.rs, the only writer to Kubernetes",
     },
 ];

@@ -6,6 +6,7 @@
 //! | module | rules |
 //! | --- | --- |
 //! | [`dependency`] | which room may depend on which, and on which crates |
+//! | [`layer`] | which module of a crate may import which |
 //! | [`absence`] | what only one module may name |
 //! | [`size`] | lines of functions, files and inline tests, with a ratchet for old offenders |
 //! | [`manner`] | how tests wait, and how lints are suppressed |
@@ -33,6 +34,7 @@ pub mod book;
 pub mod company;
 pub mod dependency;
 mod finding;
+pub mod layer;
 pub mod link;
 pub mod manner;
 pub mod place;

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use cargo_metadata::MetadataCommand;
 use strata_tidy::dependency::Graph;
 use strata_tidy::repository::{File, Repository, root};
-use strata_tidy::{Finding, absence, book, company, dependency, link, manner, place, reference, size};
+use strata_tidy::{Finding, absence, book, company, dependency, layer, link, manner, place, reference, size};
 
 static REPOSITORY: LazyLock<Repository> = LazyLock::new(Repository::load);
 static GRAPH: LazyLock<Graph> = LazyLock::new(|| {
@@ -53,6 +53,11 @@ fn dependencies_come_through_the_workspace() {
 #[test]
 fn only_one_module_names_each_engine() {
     check(REPOSITORY.rust().flat_map(|file| absence::absences(file, absence::ABSENCES)));
+}
+
+#[test]
+fn imports_of_the_operator_run_one_way() {
+    check(REPOSITORY.rust().flat_map(|file| layer::upward_imports(file, &layer::OPERATOR)));
 }
 
 #[test]

@@ -1,0 +1,106 @@
+//! Imports within a crate run one way: a module names only modules of lower layers.
+
+use crate::Finding;
+use crate::repository::File;
+use crate::rust::{blank_words, line_of, words};
+
+/// The modules of a crate, from the bottom up. Modules of one layer do not import each other.
+#[derive(Debug)]
+pub struct Layers {
+    /// The crate's folder of sources, with its closing slash.
+    pub sources: &'static str,
+    /// Every top-level module, in exactly one layer.
+    pub layers: &'static [&'static [&'static str]],
+}
+
+/// The operator: plain data and pure functions, then what reads, then its three steps, which know nothing of each other.
+pub const OPERATOR: Layers = Layers {
+    sources: "operator/src/",
+    layers: &[
+        &["error", "limits", "names", "sizing", "status"],
+        &["bucket", "cache", "certificates", "ownership", "state", "tokens"],
+        &["access", "decision", "node_client", "reader"],
+        &["observation"],
+        &["life", "metrics", "origin", "seen"],
+        &["bucket_access", "probes", "tables"],
+        &["places", "resources", "settings"],
+        &["context", "view"],
+        &["observe", "decide", "act"],
+        &["controllers", "lease"],
+    ],
+};
+
+impl Layers {
+    fn layer_of(&self, module: &str) -> Option<usize> {
+        self.layers.iter().position(|layer| layer.contains(&module))
+    }
+}
+
+/// Places where a file names a module of its own layer or of a higher one.
+pub fn upward_imports(file: &File, rule: &Layers) -> Vec<Finding> {
+    let Some(path) = file.path.strip_prefix(rule.sources).filter(|path| !["lib.rs", "main.rs"].contains(path)) else { return Vec::new() };
+    let own = path.split(['/', '.']).next().unwrap_or_default();
+    let Some(own_layer) = rule.layer_of(own) else {
+        return vec![Finding::new(&file.path, 1, format!("the module `{own}` without a layer"), "a row for it in e2e/tidy/src/layer.rs")];
+    };
+    let code = blank_words(&file.text);
+    // In a file at the top, `super` outside of its inline tests is the crate.
+    let tests = code.find("#[cfg(test)]").unwrap_or(code.len());
+    let parents = words(&code, "super").filter(|at| !path.contains('/') && *at < tests);
+    let mut findings = Vec::new();
+    for at in words(&code, "crate").chain(parents) {
+        let Some(tree) = code[at + "crate".len()..].strip_prefix("::") else { continue };
+        for module in first_segments(tree).into_iter().filter(|module| *module != own && rule.layer_of(module) >= Some(own_layer)) {
+            let instead = "an argument, or move what both need to a lower layer (e2e/tidy/src/layer.rs)";
+            findings.push(Finding::new(&file.path, line_of(&code, at), format!("an import of `{module}` in `{own}`"), instead));
+        }
+    }
+    findings
+}
+
+/// The first word of each path of the `use` tree that a text begins with.
+fn first_segments(tree: &str) -> Vec<&str> {
+    fn word(text: &str) -> &str {
+        text.trim_start().split(|letter: char| !letter.is_alphanumeric() && letter != '_').next().unwrap_or_default()
+    }
+    if !tree.starts_with('{') {
+        return vec![word(tree)];
+    }
+    let (mut depth, mut segments) = (0, Vec::new());
+    for (at, letter) in tree.char_indices() {
+        depth += i32::from(letter == '{') - i32::from(letter == '}');
+        match (depth, letter) {
+            (0, _) => break,
+            (1, '{' | ',') => segments.push(word(&tree[at + 1..])),
+            _ => {}
+        }
+    }
+    segments
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn banned(path: &str, text: &str) -> Vec<String> {
+        upward_imports(&File::new(path, text), &OPERATOR).into_iter().map(|finding| finding.banned).collect()
+    }
+
+    #[test]
+    fn good_a_step_imports_data_and_itself_and_only_speaks_of_other_steps() {
+        let text = "//! See [`crate::act`].\nuse crate::{decide::restore, view::{self, observe}};\nuse super::act;\npub(crate) fn f() {}\n";
+        assert_eq!(banned("operator/src/decide/begin.rs", text), [""; 0]);
+        assert_eq!(banned("operator/src/controllers.rs", "use crate::{act, decide, observe};"), [""; 0]);
+    }
+
+    #[test]
+    fn bad_a_step_imports_another_or_a_controller() {
+        assert_eq!(
+            banned("operator/src/act.rs", "use crate::{\n    names::{A, B},\n    decide::reject,\n};"),
+            ["an import of `decide` in `act`"]
+        );
+        assert_eq!(banned("operator/src/observe/stores.rs", "crate::controllers::f();"), ["an import of `controllers` in `observe`"]);
+        assert_eq!(banned("operator/src/bucket_access.rs", "use super::act;"), ["an import of `act` in `bucket_access`"]);
+        assert_eq!(banned("operator/src/novel.rs", ""), ["the module `novel` without a layer"]);
+    }
+}
