@@ -1,6 +1,6 @@
 //! Rows on a real Kubernetes. This program brings up a lab and starts itself again within its network, as the scenarios over Kubernetes do.
 
-use super::{Wish, old_archive, scale_out, tell};
+use super::{Wish, many_clusters, old_archive, scale_out, tell};
 use crate::{
     failure::Failure,
     harness::kubernetes::lab::{Lab, Lifetime},
@@ -21,5 +21,8 @@ pub(super) async fn raise(wish: &Wish, row: &str) -> Result<(), Failure> {
 
 /// Inside: measures the row that is named.
 pub async fn measure(wish: &Wish, lab: &Lab) -> Result<(), Failure> {
+    if wish.has(many_clusters::NAME) {
+        return many_clusters::measure(lab).await;
+    }
     if wish.has(scale_out::NAME) { scale_out::measure(wish, lab).await } else { old_archive::measure(wish, lab).await }
 }

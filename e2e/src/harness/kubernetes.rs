@@ -23,3 +23,4 @@ pub mod lab;
 pub mod manifest;
 pub mod moves;
 pub mod prometheus;
+pub mod requests;

@@ -14,6 +14,7 @@ mod faults;
 mod install;
 mod load;
 mod monitoring;
+mod neighbours;
 mod operator;
 mod plugin;
 mod refused;
@@ -46,6 +47,8 @@ const STORIES: &[&str] = &[
     "what_makes_no_sense_is_refused_in_a_sentence",
     "documented_examples_are_valid",
     "tenants_share_an_operator_and_no_identity",
+    "objects_of_others_are_named_and_left_alone",
+    "an_idle_cluster_leaves_the_api_server_alone",
     "both_ports_serve_what_the_other_wrote",
     "the_leader_pod_is_killed_under_load",
     "a_machine_is_frozen_and_thawed",
@@ -80,6 +83,8 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
         "what_makes_no_sense_is_refused_in_a_sentence" => refused::what_makes_no_sense_is_refused_in_a_sentence(world).await,
         "documented_examples_are_valid" => examples::documented_examples_are_valid(world).await,
         "tenants_share_an_operator_and_no_identity" => tenants::tenants_share_an_operator_and_no_identity(world).await,
+        "objects_of_others_are_named_and_left_alone" => neighbours::objects_of_others_are_named_and_left_alone(world).await,
+        "an_idle_cluster_leaves_the_api_server_alone" => neighbours::an_idle_cluster_leaves_the_api_server_alone(world).await,
         "both_ports_serve_what_the_other_wrote" => serving::both_ports_serve_what_the_other_wrote(world).await,
         "the_leader_pod_is_killed_under_load" => faults::the_leader_pod_is_killed_under_load(world).await,
         "every_panel_has_data_and_traces_arrive" => monitoring::every_panel_has_data_and_traces_arrive(world).await,
