@@ -9,11 +9,12 @@
 //! A set of users never changes; a change makes another one. [`Users`] is written as the lines of ACL LIST, and [`Users::parse`] reads them back: the same users. A
 //! password is known by its SHA-256 only.
 //!
-//! Rules may name commands of Redis that Strata does not have, so that the rules of a Redis server can be taken over.
+//! Rules may name commands and categories of Redis and Valkey that Strata does not have, so that the rules of such a server can be taken over.
 
 mod access;
 pub(crate) mod categories;
 mod file;
+mod newer;
 mod rights;
 mod selector;
 

@@ -3,12 +3,11 @@
 
 use super::{
     mounted::{Mounted, PasswordFile, Source},
-    tls::certificates,
+    tls::{certificates, private_key},
 };
 use crate::config::{ClientTls, Config};
 use rustls::{
     RootCertStore, ServerConfig,
-    pki_types::{PrivateKeyDer, pem::PemObject},
     server::{NoServerSessionStorage, WebPkiClientVerifier},
 };
 use sha2::{Digest, Sha256};
@@ -119,7 +118,7 @@ impl Source for ClientTls {
 
     fn make(&self, files: &[Vec<u8>]) -> Result<Loaded<ServerConfig>, String> {
         let [key, chain, authorities @ ..] = files else { return Err(unusable(&self.key, "it was not read")) };
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| unusable(&self.key, "it holds no unencrypted private key in PEM"))?;
+        let key = private_key(key).map_err(|error| unusable(&self.key, error))?;
         let chain = certificates(chain).map_err(|error| unusable(&self.certificate, error))?;
         let verifier = match self.client_ca.as_ref().zip(authorities.first()) {
             None => WebPkiClientVerifier::no_client_auth(),

@@ -11,6 +11,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError, RwLock},
     time::Duration,
 };
+use strata_base::file_password;
 
 /// What is made of files.
 pub trait Source: Send + Sync + 'static {
@@ -121,11 +122,17 @@ impl Source for PasswordFile {
 
     fn make(&self, files: &[Vec<u8>]) -> Result<Option<Vec<u8>>, String> {
         let Some((path, text)) = self.0.as_ref().zip(files.first()) else { return Ok(None) };
-        let end = text.iter().rposition(|byte| !matches!(byte, b'\n' | b'\r'));
-        match end {
-            Some(end) => Ok(Some(text[..=end].to_vec())),
-            None => Err(format!("auth.password_file {} is empty: write a password into it, or leave the key out", path.display())),
+        let password = file_password(text).map_err(|error| format!("cannot use auth.password_file {}: {error}", path.display()))?;
+        if password.is_empty() {
+            return Err(format!("auth.password_file {} is empty: write a password into it, or leave the key out", path.display()));
         }
+        if std::str::from_utf8(&password).is_err() || password.contains(&b'\n') || password.trim_ascii() != password {
+            tracing::warn!(
+                file = %path.display(),
+                "the password has several lines, begins or ends with a space, or is not UTF-8: clients must send exactly these bytes"
+            );
+        }
+        Ok(Some(password))
     }
 }
 
@@ -152,6 +159,16 @@ mod tests {
         write("third");
         password.reload();
         assert_eq!(password.current().as_deref(), Some(b"third".as_slice()));
+    }
+
+    #[test]
+    fn a_password_is_the_same_however_an_editor_saved_it() {
+        let made = |file: &[u8]| PasswordFile(Some("password".into())).make(&[file.to_vec()]);
+        for file in [&b"\xef\xbb\xbfopen\r\n"[..], b"\xff\xfeo\0p\0e\0n\0\r\0\n\0", b"open\n\n"] {
+            assert_eq!(made(file), Ok(Some(b"open".to_vec())));
+        }
+        assert!(made(b"\xef\xbb\xbf\r\n").is_err_and(|error| error.contains("is empty")));
+        assert!(made(b"o\0p\0e\0n\0").is_err_and(|error| error.contains("UTF-16")));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use rustls::{
 };
 use sha2::{Digest, Sha256};
 use std::{io, path::Path, sync::Arc};
+use strata_base::file_bytes;
 use strata_node_api::Trust;
 
 /// The protocol that nodes speak with each other, as TLS names it.
@@ -63,7 +64,7 @@ impl Source for Tls {
         let [ca, certificate, key] = files else { return Err(error_of(CA, &self.ca, &"three files are needed")) };
         let authorities = certificates(ca).map_err(|error| error_of(CA, &self.ca, &error))?;
         let chain = certificates(certificate).map_err(|error| error_of(CERTIFICATE, &self.certificate, &error))?;
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| error_of(KEY, &self.key, &error))?;
+        let key = private_key(key).map_err(|error| error_of(KEY, &self.key, &error))?;
         let mut roots = RootCertStore::empty();
         for authority in &authorities {
             roots.add(authority.clone()).map_err(|error| error_of(CA, &self.ca, &error))?;
@@ -97,8 +98,14 @@ const CA: &str = "the authority tls.ca";
 const CERTIFICATE: &str = "the certificate tls.certificate";
 const KEY: &str = "the key tls.key";
 
-pub(super) fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, rustls::pki_types::pem::Error> {
-    CertificateDer::pem_slice_iter(pem).collect()
+pub(super) fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
+    let pem = file_bytes(pem).map_err(|error| error.to_string())?;
+    CertificateDer::pem_slice_iter(&pem).collect::<Result<_, _>>().map_err(|error| error.to_string())
+}
+
+pub(super) fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
+    let pem = file_bytes(pem).map_err(|error| error.to_string())?;
+    PrivateKeyDer::from_pem_slice(&pem).map_err(|_| "it holds no unencrypted private key in PEM".to_owned())
 }
 
 fn fingerprint(certificate: &CertificateDer<'_>) -> String {

@@ -20,14 +20,14 @@ impl Source {
         Source::Memory(Arc::new(Mutex::new(text.into())))
     }
 
-    /// The current text, without surrounding white space. The error names the file.
+    /// The current text, without a byte-order mark and surrounding white space. The error names the file.
     pub fn read(&self) -> Result<String, String> {
-        match self {
-            Source::Memory(text) => Ok(text.lock().unwrap_or_else(PoisonError::into_inner).trim().to_owned()),
-            Source::File(path) => {
-                std::fs::read_to_string(path).map(|text| text.trim().to_owned()).map_err(|error| format!("cannot read {self:?}: {error}"))
-            }
-        }
+        let bytes = match self {
+            Source::Memory(text) => text.lock().unwrap_or_else(PoisonError::into_inner).clone().into_bytes(),
+            Source::File(path) => std::fs::read(path).map_err(|error| format!("cannot read {self:?}: {error}"))?,
+        };
+        let text = strata_base::file_text(&bytes).map_err(|error| format!("cannot read {self:?}: {error}"))?;
+        Ok(text.trim().to_owned())
     }
 }
 
@@ -102,4 +102,23 @@ pub enum Encryption {
     S3,
     /// SSE-KMS, with this key or with the store's default key.
     Kms(Option<String>),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_is_the_same_however_an_editor_saved_it() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let read = |bytes: &[u8]| {
+            std::fs::write(folder.path().join("key"), bytes).expect("a file");
+            Source::File(folder.path().join("key")).read()
+        };
+        for file in [&b"id"[..], b"id\r\n", b"\xef\xbb\xbfid\r\n", b"\xff\xfei\0d\0\r\0\n\0", b"\xfe\xff\0i\0d"] {
+            assert_eq!(read(file).as_deref(), Ok("id"), "{file:?}");
+        }
+        assert_eq!(Source::given("\u{feff}id\n").read().as_deref(), Ok("id"));
+        assert!(read(b"i\0d\0").is_err_and(|error| error.contains("/key: it looks like UTF-16")));
+    }
 }

@@ -4,6 +4,7 @@ use super::{DEFAULT_USER, Names, User, Users, hash, joined};
 use crate::limits::USER_RULES_MAX;
 use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
+use strata_base::file_bytes;
 
 /// The users of a file. Each is complete: nothing is inherited from a user of the same name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -13,7 +14,9 @@ impl UserFile {
     /// Reads lines of the form `user NAME RULE…`. The error names a position and quotes nothing, since any word may be a misplaced password.
     pub fn parse(text: &[u8]) -> Result<UserFile, String> {
         let mut users = BTreeMap::new();
-        for (line, number) in text.split(|byte| *byte == b'\n').zip(1..) {
+        let text = file_bytes(text).map_err(|error| error.to_string())?;
+        let line_end = if text.contains(&b'\n') { b'\n' } else { b'\r' };
+        for (line, number) in text.split(|byte| *byte == line_end).zip(1..) {
             let words: Vec<_> = line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty()).map(Bytes::copy_from_slice).collect();
             let (name, rules) = match words.as_slice() {
                 [] => continue,
@@ -102,6 +105,28 @@ mod tests {
         assert!(is_allowed(&mut session, "ECHO word"));
         declare("");
         assert!(!is_allowed(&mut session, "ACL WHOAMI") && session.is_closing);
+    }
+
+    #[test]
+    fn users_are_the_same_however_an_editor_saved_them() {
+        let text = "# the shop\nuser ada on >pä ~* +@all\nuser bob off\n";
+        let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        let wide = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for file in [marked.into_bytes(), wide, text.replace('\n', "\r").into_bytes()] {
+            assert_eq!(UserFile::parse(&file), Ok(UserFile::parse(text.as_bytes()).expect("it is valid")));
+        }
+    }
+
+    #[test]
+    fn rules_of_newer_servers_are_taken_unless_they_would_allow_more_here() {
+        let parse = |rules: &str| UserFile::parse(format!("user ada on {rules}").as_bytes());
+        assert_eq!(parse("alldbs +get (~a alldbs +set)"), Ok(parse("+get (~a +set)").expect("it is valid")));
+        assert_eq!(parse("db=0,1,2,3,4,5,6,7,8,9,10,11,12,13,14,15 +get"), parse("+get"));
+        assert!(parse("+@all -@search -json.set -xnack -commandlog|reset -cluster|slot-stats").is_ok());
+        for rules in ["db=0,1", "resetdbs", "(db=3 +get)"] {
+            assert!(parse(rules).is_err_and(|error| error.contains("some databases")), "{rules}");
+        }
+        assert!(["-flushal", "-@dangerus", "-client|kil"].iter().all(|rule| parse(rule).is_err()), "a typo forbids nothing");
     }
 
     #[test]

@@ -1,9 +1,11 @@
 //! One set of rules about commands, keys and channels; a call must be allowed by all three.
 
-use super::{Denial, Names, SYNTAX, access, categories};
+use super::{Denial, Names, SYNTAX, access, categories, newer};
 use crate::{
     command::{self, Call, Spec},
-    glob, redis_commands,
+    glob,
+    record::DATABASES,
+    redis_commands,
     rows::{number_of, rows},
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +17,7 @@ const AFTER_ALL_KEYS: &str = "Adding a pattern after the * pattern (or the 'allk
                               'resetkeys' to start with an empty list of patterns";
 const AFTER_ALL_CHANNELS: &str = "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. \
                                   Try 'resetchannels' to start with an empty list of channels";
+const SOME_DATABASES: &str = "A user cannot be restricted to some databases. Write 'alldbs', and restrict it by key patterns or to a table";
 
 /// Keys that may be read, written, or both.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,6 +130,10 @@ impl Selector {
             (b"resetchannels", _) => self.channels = Scope::Some(Vec::new()),
             (b"allcommands" | b"+@all", _) => self.allow_others(true),
             (b"nocommands" | b"-@all", _) => self.allow_others(false),
+            // Valkey 9.1 writes one of these three for every user.
+            (b"alldbs", _) => {}
+            (b"resetdbs", _) => return Err(SOME_DATABASES),
+            ([b'd', b'b', b'=', list @ ..], _) => check_databases(list)?,
             (_, [b'~', pattern @ ..]) => self.allow_keys(access::Access { reads: true, writes: true }, pattern)?,
             (_, [b'%', ..]) if self.keys == Scope::All => return Err(AFTER_ALL_KEYS),
             (_, [b'%', rest @ ..]) => {
@@ -168,13 +175,13 @@ impl Selector {
             for (commands, level) in self.commands.iter_mut().zip(LEVELS) {
                 match categories::members(category.as_bytes(), level) {
                     Some(members) => members.into_iter().for_each(|spec| commands.set(spec, allows)),
-                    None if names == Names::Known => return Err(UNKNOWN),
+                    None if names == Names::Known && !newer::is_category(category) => return Err(UNKNOWN),
                     None => {}
                 }
             }
         } else if let Some(spec) = command::find(name.as_bytes()) {
             self.commands.iter_mut().for_each(|commands| commands.set(spec, allows));
-        } else if !(allows && self.allow_first_argument(name)?) && names == Names::Known && !redis_commands::is_missing(name) {
+        } else if !(allows && self.allow_first_argument(name)?) && names == Names::Known && !is_of_another_server(name) {
             return Err(UNKNOWN);
         }
         // An earlier rule about the same, or about a part of it, says nothing any more.
@@ -287,6 +294,16 @@ fn parse_access(text: &[u8]) -> Option<(access::Access, &[u8])> {
         _ => return None,
     };
     Some((access::Access { reads: allows.0, writes: allows.1 }, &text[letters + 1..]))
+}
+
+fn is_of_another_server(command: &str) -> bool {
+    redis_commands::is_missing(command) || newer::is_command(command)
+}
+
+/// Accepts the list of Valkey's rule `db=` only if it restricts nothing.
+fn check_databases(list: &[u8]) -> Result<(), &'static str> {
+    let is_listed = |database: u8| list.split(|byte| *byte == b',').any(|listed| listed == database.to_string().as_bytes());
+    if (0..DATABASES).all(is_listed) { Ok(()) } else { Err(SOME_DATABASES) }
 }
 
 /// Rules are cut at spaces, so no pattern has one.

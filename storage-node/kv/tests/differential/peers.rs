@@ -14,7 +14,7 @@ use crate::{
 };
 use bytes::Bytes;
 use std::{collections::BTreeMap, path::Path};
-use strata_kv::Protocol;
+use strata_kv::{Protocol, acl::UserFile};
 
 const REQUESTS: usize = 10_000;
 
@@ -216,10 +216,29 @@ fn compare_table(server: &Server, is_wanted: impl Fn(&str) -> bool) {
     assert!(ours.is_empty(), "categories or key specifications differ: {:?}", ours.keys());
 }
 
+/// A file with the server's own lines is read, whichever of its commands and categories they name.
+fn read_users_of(server: &Server) {
+    let (mut judge, mut commands) = (server.connect(), BTreeMap::new());
+    let texts = |reply: Bytes| {
+        let items = Value::of(&reply).items().expect("an array").to_vec();
+        items.iter().map(|item| String::from_utf8_lossy(item.text()).into_owned()).collect::<Vec<_>>()
+    };
+    described(&Value::of(&judge.ask(&words("COMMAND"))), &mut commands);
+    let categories = texts(judge.ask(&words("ACL CAT"))).into_iter().map(|name| format!("@{name}"));
+    for (nth, name) in commands.into_keys().chain(categories).enumerate() {
+        let rules = format!("ACL SETUSER u{nth} on >secret %R~a* &b* +@all -{name} (~c* +{name} +select|0)");
+        assert_eq!(judge.ask(&words(&rules)), "+OK\r\n", "{rules}");
+    }
+    let mut refused = texts(judge.ask(&words("ACL LIST")));
+    refused.retain(|line| UserFile::parse(line.as_bytes()).is_err());
+    assert!(refused.is_empty(), "{refused:#?}");
+}
+
 #[test]
 fn categories_and_key_specifications_are_those_of_redis_7_2() {
     let Some(server) = start("STRATA_REDIS_7") else { return };
     compare_table(&server, |_| true);
+    read_users_of(&server);
 }
 
 #[test]
@@ -228,6 +247,7 @@ fn newer_commands_are_those_of_redis_8() {
     compare_table(&server, |name| name.starts_with('h') || ["delex", "digest", "msetex", "xackdel", "xdelex"].contains(&name));
     compare(&server, &[COMMON, ONLY_REDIS].concat(), true);
     restore_from(&server);
+    read_users_of(&server);
 }
 
 #[test]
@@ -236,4 +256,5 @@ fn newer_commands_are_those_of_valkey() {
     compare_table(&server, |name| name == "delifeq");
     compare(&server, &[COMMON, ONLY_VALKEY].concat(), false);
     restore_from(&server);
+    read_users_of(&server);
 }
