@@ -61,6 +61,12 @@ pub const FORMATS: &[Format] = &[
         fixtures: &["storage-node/testdata/format/v2/disk"],
         target: None,
     },
+    Format {
+        name: "a whole disk of record format 1, which is recognised and refused",
+        place: Disk,
+        fixtures: &["storage-node/testdata/format/v1/disk"],
+        target: None,
+    },
     format("messages of Raft", Wire, &["storage-node/raft-group/testdata/format/v1/messages.txt"], "raft_messages"),
     format("messages between nodes", Wire, &["storage-node/testdata/format/v1/envelopes.txt"], "envelopes"),
     format("forwarded commands", Wire, &["storage-node/testdata/format/v1/forward_requests.txt"], "forward_requests"),

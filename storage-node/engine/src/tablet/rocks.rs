@@ -21,6 +21,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex, PoisonError,
+        atomic::AtomicU64,
         mpsc::{SyncSender, sync_channel},
     },
     thread::Builder,
@@ -30,6 +31,7 @@ use strata_base::ShardId;
 mod attached;
 mod blob_garbage;
 mod compaction;
+mod first_format;
 mod open_tablets;
 mod options;
 mod sorted;
@@ -117,7 +119,7 @@ impl RocksTabletStore {
         options.set_max_open_files(files);
         options.set_memtable_prefix_bloom_ratio(memtable_filter_ratio(self.settings, shares));
         let families = TabletFamily::ALL.map(|family| ColumnFamilyDescriptor::new(family.name(), options_of(family, &options)));
-        let db = DB::open_cf_descriptors(&options, path, families).map_err(EngineError::failed("cannot open a tablet"))?;
+        let db = DB::open_cf_descriptors(&options, path, families).map_err(first_format::or_failed(path, "cannot open a tablet"))?;
         attachment.iter().try_for_each(|attachment| attached::want_newest_keys(attachment, &db))?;
         size_pools()?;
         let mut write_options = WriteOptions::default();
@@ -185,7 +187,7 @@ impl TabletStore for RocksTabletStore {
     fn peek(&self, checkpoint: &Path, family: TabletFamily, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let names = TabletFamily::ALL.map(TabletFamily::name);
         let opened = DB::open_cf_for_read_only(&self.options, checkpoint, names, false);
-        let db = opened.map_err(EngineError::failed("cannot open a checkpoint"))?;
+        let db = opened.map_err(first_format::or_failed(checkpoint, "cannot open a checkpoint"))?;
         let handle = db.cf_handle(family.name()).expect("all families were opened");
         Ok(db.get_cf(handle, key).map_err(EngineError::failed("cannot read a checkpoint"))?.map(Bytes::from))
     }
@@ -258,6 +260,8 @@ struct RocksTablet {
     attachment: Option<Attachment>,
     /// Table files that still have a large whole filter; `None` until they were looked for.
     whole_filter_files: Mutex<Option<Vec<String>>>,
+    /// The tombstones in its memtables, when they were last counted.
+    memtable_tombstones: AtomicU64,
     /// None while it is not known.
     collects_blob_garbage: Mutex<Option<bool>>,
 }
@@ -285,6 +289,7 @@ impl RocksTablet {
             is_temporary,
             attachment,
             whole_filter_files,
+            memtable_tombstones: AtomicU64::new(0),
             collects_blob_garbage: Mutex::new(Some(false)),
         }
     }
