@@ -12,7 +12,10 @@ use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
 };
+use strata_base::file_text;
+use strata_kv::settings::KEEPALIVE_SECONDS;
 use strata_node_api::sizing::LOG_BYTES_MIN;
+use strata_telemetry::listen::everywhere;
 
 /// Why a configuration was refused.
 #[derive(Debug, thiserror::Error)]
@@ -76,19 +79,20 @@ pub struct Config {
     pub traces_one_in: Option<std::num::NonZeroU32>,
 }
 
-/// Addresses that the node listens on, as `address:port`. With port 0 the system chooses a free port, and the log says which.
+/// Addresses that the node listens on, as `address:port`. `[::]` means every address of IPv4 and IPv6, or of IPv4 alone on a machine without IPv6.
+/// `0.0.0.0` means every address of IPv4. With port 0 the system chooses a free port, and the log says which.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Listen {
-    /// Port for Redis clients that do not use Redis Cluster. Default: `0.0.0.0:6379`.
+    /// Port for Redis clients that do not use Redis Cluster. Default: `[::]:6379`.
     pub plain: SocketAddr,
-    /// Port for Redis Cluster clients. Default: `0.0.0.0:6380`.
+    /// Port for Redis Cluster clients. Default: `[::]:6380`.
     pub cluster: SocketAddr,
-    /// Port for other nodes: Raft messages and forwarded commands, with mutual TLS. Default: `0.0.0.0:6390`.
+    /// Port for other nodes: Raft messages and forwarded commands, with mutual TLS. Default: `[::]:6390`.
     pub peer: SocketAddr,
-    /// Port for the operator: reports and orders, with mutual TLS. Default: `0.0.0.0:6391`.
+    /// Port for the operator: reports and orders, with mutual TLS. Default: `[::]:6391`.
     pub api: SocketAddr,
-    /// Port for `/healthz`, `/readyz` and `/metrics`: HTTP, read-only. Default: `0.0.0.0:9121`.
+    /// Port for `/healthz`, `/readyz` and `/metrics`: HTTP, read-only. Default: `[::]:9121`.
     pub status: SocketAddr,
 }
 
@@ -108,7 +112,7 @@ pub struct Tls {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Auth {
-    /// File with the password of the user `default`; a trailing newline is ignored. The node reloads it when it changes, and connected clients stay
+    /// File with the password of the user `default`; a byte-order mark and trailing line ends are ignored. The node reloads it when it changes, and connected clients stay
     /// authenticated. Default: none, clients need no password.
     pub password_file: Option<PathBuf>,
     /// File with users in the format of Redis's ACL file, reloaded when it changes. The user `default` is disabled unless it is listed there or has
@@ -141,6 +145,12 @@ pub struct Limits {
     /// Time that a client has to receive a large reply, or a megabyte of small ones, in milliseconds. After that its connection is closed. Default:
     /// 60000.
     pub client_write_millis: u64,
+    /// Time after which the connection of a silent client is closed, in seconds, as Redis's `timeout`. Subscribers, monitors and blocked clients stay
+    /// connected. 0 means never. Default: 0.
+    pub client_idle_seconds: u32,
+    /// Time after which TCP keepalive probes a quiet client connection, in seconds, as Redis's `tcp-keepalive`. A client that has vanished is noticed
+    /// after twice this time. 0 turns the probes off. Default: 300.
+    pub client_keepalive_seconds: u32,
     /// Memory that the node may use, page cache included, in bytes; at least 128 MiB. The sizes below follow from it unless they are set. Default: the
     /// cgroup's memory limit, else a quarter of the machine's memory.
     pub memory_bytes: Option<u64>,
@@ -183,8 +193,8 @@ fn default_zone() -> String {
 
 impl Default for Listen {
     fn default() -> Listen {
-        let any = |port: u16| SocketAddr::from(([0, 0, 0, 0], port));
-        Listen { plain: any(6379), cluster: any(6380), peer: any(6390), api: any(6391), status: any(9121) }
+        let [plain, cluster, peer, api, status] = [6379, 6380, 6390, 6391, 9121].map(everywhere);
+        Listen { plain, cluster, peer, api, status }
     }
 }
 
@@ -193,6 +203,8 @@ impl Default for Limits {
         Limits {
             connections: 10_000,
             client_write_millis: 60_000,
+            client_idle_seconds: 0,
+            client_keepalive_seconds: KEEPALIVE_SECONDS,
             memory_bytes: None,
             block_cache_bytes: None,
             write_buffer_bytes: None,
@@ -215,8 +227,10 @@ const PREFIX: &str = "STRATA_";
 impl Config {
     /// Reads the file, then the overrides among `variables` (the process's environment).
     pub fn load(path: &Path, variables: impl Iterator<Item = (String, String)>) -> Result<Config, ConfigError> {
-        let text = std::fs::read_to_string(path).map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
-        Config::parse(&text, &path.display().to_string(), variables)
+        let file = std::fs::read(path).map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
+        let origin = path.display().to_string();
+        let text = file_text(&file).map_err(|error| ConfigError::Invalid { origin: origin.clone(), message: error.to_string() })?;
+        Config::parse(&text, &origin, variables)
     }
 
     /// Reads the text of a file named `origin`, then the overrides among `variables`.
@@ -311,6 +325,8 @@ const OVERRIDES: &[(&str, &str)] = &[
     ("CLIENT_TLS_OPTIONAL", "client_tls.optional"),
     ("LIMITS_CONNECTIONS", "limits.connections"),
     ("LIMITS_CLIENT_WRITE_MILLIS", "limits.client_write_millis"),
+    ("LIMITS_CLIENT_IDLE_SECONDS", "limits.client_idle_seconds"),
+    ("LIMITS_CLIENT_KEEPALIVE_SECONDS", "limits.client_keepalive_seconds"),
     ("LIMITS_MEMORY_BYTES", "limits.memory_bytes"),
     ("LIMITS_BLOCK_CACHE_BYTES", "limits.block_cache_bytes"),
     ("LIMITS_WRITE_BUFFER_BYTES", "limits.write_buffer_bytes"),
@@ -398,8 +414,16 @@ mod tests {
     #[test]
     fn what_is_not_said_has_a_default() {
         let config = parse(MINIMAL, &[]).expect("a minimal file suffices");
-        assert_eq!(config.listen.cluster.port(), 6380);
+        assert_eq!(config.listen.cluster.to_string(), "[::]:6380");
         assert_eq!(config.raft.tick_millis, 50);
+    }
+
+    #[test]
+    fn a_file_of_windows_powershell_is_read() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (path, text) = (folder.path().join("node.toml"), format!("\u{feff}{}", MINIMAL.replace('\n', "\r\n")));
+        std::fs::write(&path, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).expect("a file is written");
+        assert_eq!(Config::load(&path, std::iter::empty()).expect("it is valid").data_dir, Path::new("/data"));
     }
 
     #[test]

@@ -31,10 +31,12 @@ use crate::{
     },
     sizing::Sizes,
 };
+use futures_util::FutureExt;
 use std::{
     error::Error,
     fs::File,
     io,
+    net::SocketAddr,
     path::Path,
     pin::pin,
     sync::{Arc, Mutex},
@@ -46,7 +48,7 @@ use strata_engine::{
     tablet::{RocksSettings, RocksTabletStore},
     tier::{Place, archive::WhenFull, layout::Layout, limits::PART_BYTES},
 };
-use strata_kv::{session::Port, statistics::Statistics};
+use strata_kv::{session::Port, settings::Settings, statistics::Statistics};
 use strata_telemetry::{self as telemetry, LogFormat, Telemetry, Traces};
 use tokio::{
     net::TcpListener,
@@ -82,6 +84,11 @@ pub(crate) fn start(format: LogFormat, traces: Option<Traces>, node: impl Future
     outcome
 }
 
+/// Listens on an address; on `[::]` for both IPv4 and IPv6.
+pub(crate) fn listen_on(address: SocketAddr) -> io::Result<TcpListener> {
+    TcpListener::from_std(telemetry::listen::bind(address)?)
+}
+
 /// The sockets of a node of a cluster.
 struct Listeners {
     plain: TcpListener,
@@ -92,18 +99,17 @@ struct Listeners {
 }
 
 impl Listeners {
-    async fn bind(config: &Config) -> Result<Listeners, Failure> {
+    fn bind(config: &Config) -> Result<Listeners, Failure> {
         let listen = &config.listen;
-        let bind = async |key: &str, address| {
-            let bound = TcpListener::bind(address).await;
-            bound.map_err(|error| Failure::from(format!("cannot listen on {address} (listen.{key}): {error}")))
+        let bind = |key: &str, address| {
+            listen_on(address).map_err(|error| Failure::from(format!("cannot listen on {address} (listen.{key}): {error}")))
         };
         let listeners = Listeners {
-            plain: bind("plain", listen.plain).await?,
-            cluster: bind("cluster", listen.cluster).await?,
-            peer: bind("peer", listen.peer).await?,
-            api: bind("api", listen.api).await?,
-            status: bind("status", listen.status).await?,
+            plain: bind("plain", listen.plain)?,
+            cluster: bind("cluster", listen.cluster)?,
+            peer: bind("peer", listen.peer)?,
+            api: bind("api", listen.api)?,
+            status: bind("status", listen.status)?,
         };
         tracing::info!(
             plain = %listeners.plain.local_addr()?,
@@ -121,11 +127,11 @@ async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
     let certificates = Arc::new(Certificates::load(config.tls.clone())?);
     let sizes = choose_sizes(&config)?;
     // If the port is taken, the disk may be, too, and that is the better message.
-    let early = TcpListener::bind(config.listen.status).await.ok();
+    let early = listen_on(config.listen.status).ok();
     let mut opening = early.map(|listener| status::answer_while_opening(&listener)).transpose()?.unwrap_or_default();
     let disk = open_disk(&config)?;
     opening.shutdown().await;
-    let listeners = Listeners::bind(&config).await?;
+    let listeners = Listeners::bind(&config)?;
     opening = status::answer_while_opening(&listeners.status)?;
     let mut node = Node::start(&config, sizes, disk, Some(certificates.clone()))?;
     opening.shutdown().await;
@@ -225,7 +231,11 @@ impl Node {
             counters: self.counters.clone(),
             clients: self.clients.clone(),
             shared: Shared::open(&config.data_dir, self.access.users()),
-            settings: Mutex::default(),
+            settings: Mutex::new(Settings {
+                idle_timeout_seconds: config.limits.client_idle_seconds,
+                keepalive_seconds: config.limits.client_keepalive_seconds,
+                ..Settings::default()
+            }),
             statistics: Statistics::default(),
             local: self.local,
             scan_tickets: Mutex::new((Default::default(), fastrand::Rng::with_seed(seed(self.host.clock)))),
@@ -248,6 +258,7 @@ impl Node {
             look_regularly(reload).await;
             Ok(())
         });
+        self.tasks.spawn(server::close_idle(node.clone()).map(Ok));
         let router = Router::new(self.host.clone(), self.peers.clone());
         let (shared, asking) = (node.clone(), router.clone());
         self.tasks.spawn(async move {
@@ -348,6 +359,9 @@ pub(crate) fn open_disk(config: &Config) -> Result<Disk, Failure> {
         .map_err(|error| format!("cannot write to the data folder {folder}: {error}; run the node as the user that owns the folder"))?;
     lock.try_lock().map_err(|_| format!("another process uses the data folder {folder}: stop it, or choose another folder"))?;
     if let Some(identity) = Identity::load(data_dir)? {
+        // Before the log is opened, which writes to it.
+        RocksTabletStore::check_format(&data_dir.join(TABLETS_FOLDER))
+            .map_err(|error| format!("the data folder {folder} was not changed: {error}"))?;
         let refusal = identity.membership.as_ref().and_then(|membership| config.refuse_disk_of(&membership.cluster));
         return refusal.map_or(Ok(Disk { identity, is_scratch: false, clock, lock }), |refusal| Err(refusal.into()));
     }

@@ -37,7 +37,7 @@ async fn serve(arguments: &Arguments, config: Config) -> Result<(), Failure> {
     introduce(arguments, &config);
     let sizes = run::choose_sizes(&config)?;
     // Before anything is written: a second node by mistake finds the port taken, and leaves no folder behind.
-    let (plain, cluster) = (listen("--port", config.listen.plain).await?, listen("--cluster-port", config.listen.cluster).await?);
+    let (plain, cluster) = (listen("--port", config.listen.plain)?, listen("--cluster-port", config.listen.cluster)?);
     let (plain_at, cluster_at) = (plain.local_addr()?, cluster.local_addr()?);
     let Opened { disk, incarnation, founding, has_moved, level } = folder::open(arguments, &config, &sizes).await?;
     let identity = disk.identity.clone();
@@ -139,7 +139,7 @@ fn describe_copy(copy: &Founding) {
     }
 }
 
-async fn listen(flag: &str, address: SocketAddr) -> Result<TcpListener, Failure> {
+fn listen(flag: &str, address: SocketAddr) -> Result<TcpListener, Failure> {
     let refused = |error: io::Error| match error.kind() {
         io::ErrorKind::AddrInUse => {
             format!("cannot listen on {address}: {error}; stop the server that uses it, or choose another port with {flag}")
@@ -148,5 +148,5 @@ async fn listen(flag: &str, address: SocketAddr) -> Result<TcpListener, Failure>
         io::ErrorKind::PermissionDenied => format!("cannot listen on {address}: {error}; choose a port above 1023 with {flag}"),
         _ => format!("cannot listen on {address}: {error}"),
     };
-    Ok(TcpListener::bind(address).await.map_err(refused)?)
+    Ok(run::listen_on(address).map_err(refused)?)
 }

@@ -85,7 +85,7 @@ impl Authority {
 
     /// Signs a certificate for whoever is called `name` and is reached on the loopback. It serves for both ends of a connection.
     pub fn sign(&self, name: &str) -> Result<Identity, Failure> {
-        self.sign_for(name, vec!["127.0.0.1".to_owned(), "localhost".to_owned()])
+        self.sign_for(name, ["127.0.0.1", "::1", "localhost"].map(str::to_owned).into())
     }
 
     /// Likewise, for whoever is reached by these names.

@@ -15,7 +15,13 @@ use rustls::{
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
 use serde::de::DeserializeOwned;
-use std::{fmt::Display, path::Path, sync::Arc, time::Duration};
+use std::{
+    fmt::Display,
+    net::{IpAddr, Ipv4Addr, SocketAddr},
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
 use strata_node_api::{Answer, BODY_BYTES_MAX, ORDERS_PATH, Order, REPORT_PATH, Report};
 
 /// How long a call may take, connecting included.
@@ -28,6 +34,7 @@ pub type CallError = String;
 #[derive(Clone)]
 pub struct NodeClient {
     http: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    loopback: IpAddr,
 }
 
 impl NodeClient {
@@ -47,7 +54,13 @@ impl NodeClient {
     fn over(config: ClientConfig) -> NodeClient {
         let connector = HttpsConnectorBuilder::new().with_tls_config(config).https_only().enable_http1().build();
         let http = Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).retry_canceled_requests(false).build(connector);
-        NodeClient { http }
+        NodeClient { http, loopback: Ipv4Addr::LOCALHOST.into() }
+    }
+
+    /// The same client, for nodes on another address of the loopback.
+    #[must_use]
+    pub fn on(self, loopback: IpAddr) -> NodeClient {
+        NodeClient { loopback, ..self }
     }
 
     /// What the node at a port of the loopback says of itself.
@@ -62,7 +75,7 @@ impl NodeClient {
     }
 
     async fn call<T: DeserializeOwned>(&self, method: Method, port: u16, path: &str, body: Bytes) -> Result<T, CallError> {
-        let url = format!("https://127.0.0.1:{port}{path}");
+        let url = format!("https://{}{path}", SocketAddr::new(self.loopback, port));
         let request = Request::builder().method(method).uri(&url).header("content-type", "application/json");
         let request = request.body(Full::new(body)).map_err(because("form the request"))?;
         let exchange = async {

@@ -10,6 +10,7 @@ use super::{
 use crate::failure::Failure;
 use rustix::process::Signal;
 use std::{
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
     process::ExitStatus,
 };
@@ -68,6 +69,15 @@ pub struct Settings {
     pub disk_reserve_bytes: u64,
     /// The file with the password of clients; none where all are let in.
     pub password_file: Option<PathBuf>,
+    /// The address of the loopback that all its ports listen on.
+    pub loopback: IpAddr,
+}
+
+impl Settings {
+    /// Where a port of the node is.
+    pub fn address(&self, port: u16) -> SocketAddr {
+        SocketAddr::new(self.loopback, port)
+    }
 }
 
 impl Default for Settings {
@@ -86,6 +96,7 @@ impl Default for Settings {
             direct_io: false,
             disk_reserve_bytes: 16 << 20,
             password_file: None,
+            loopback: Ipv4Addr::LOCALHOST.into(),
         }
     }
 }
@@ -170,16 +181,16 @@ impl NodeProcess {
         let traces = traces.unwrap_or_default();
         let text = format!(
             "data_dir = {data:?}\ncluster = {cluster:?}\nzone = {zone:?}\n{traces}\n\
-             [listen]\nplain = \"127.0.0.1:{}\"\ncluster = \"127.0.0.1:{}\"\npeer = \"127.0.0.1:{}\"\n\
-             api = \"127.0.0.1:{}\"\nstatus = \"127.0.0.1:{}\"\n\n\
+             [listen]\nplain = \"{}\"\ncluster = \"{}\"\npeer = \"{}\"\n\
+             api = \"{}\"\nstatus = \"{}\"\n\n\
              [tls]\nca = {authority:?}\ncertificate = {:?}\nkey = {:?}\n\n\
              [limits]\nconnections = {}\nclient_write_millis = {}\nlog_bytes = {}\nblock_cache_bytes = {}\nwrite_buffer_bytes = {}\ndirect_io = {}\ndisk_reserve_bytes = {}\n\n\
              [raft]\ntick_millis = {}\nleases = {}\nstaleness_millis = {}\n",
-            ports.plain,
-            ports.cluster,
-            ports.peer,
-            ports.api,
-            ports.status,
+            settings.address(ports.plain),
+            settings.address(ports.cluster),
+            settings.address(ports.peer),
+            settings.address(ports.api),
+            settings.address(ports.status),
             identity.certificate,
             identity.key,
             settings.connections,

@@ -115,6 +115,7 @@ impl ProcessCluster {
         let directory = tempfile::Builder::new().prefix("cluster-").tempdir_in(&folder).map_err(Failure::of("make a folder"))?;
         let authority = Arc::new(Authority::create(directory.path())?);
         let client = NodeClient::new(authority.certificate(), &authority.sign("operator")?).map_err(Failure::of("make a client"))?;
+        let client = client.on(options.settings.loopback);
         let mut ports = Ports::reserve(seed)?;
         let cluster = format!("00000000-0000-4000-8000-{:012x}", seed & 0xffff_ffff_ffff);
         let (mut nodes, mut mounted) = (Vec::with_capacity(options.nodes), Vec::with_capacity(options.nodes));
@@ -177,7 +178,7 @@ impl ProcessCluster {
     /// Where clients reach these nodes.
     pub fn endpoints_of(&self, nodes: &[usize]) -> Endpoints {
         let ports = || nodes.iter().map(|node| self.ports(*node));
-        let address = |port: u16| format!("127.0.0.1:{port}");
+        let address = |port: u16| self.options.settings.address(port).to_string();
         Endpoints {
             plain: ports().map(|ports| address(ports.plain)).collect(),
             cluster: ports().map(|ports| address(ports.cluster)).collect(),
@@ -216,7 +217,8 @@ impl ProcessCluster {
 
     /// Trusts what node `index` trusts from now on, and shows `identity` to all nodes.
     pub fn call_as(&mut self, index: usize, identity: &Identity) -> Result<(), Failure> {
-        self.client = NodeClient::new(&self.mounted[index].trusted(), identity).map_err(Failure::of("make a client"))?;
+        let client = NodeClient::new(&self.mounted[index].trusted(), identity).map_err(Failure::of("make a client"))?;
+        self.client = client.on(self.options.settings.loopback);
         Ok(())
     }
 
@@ -226,8 +228,8 @@ impl ProcessCluster {
         NodeAddress {
             store: self.stores[index],
             zone: zone(index),
-            peer: format!("127.0.0.1:{}", ports.peer),
-            client_host: "127.0.0.1".to_owned(),
+            peer: self.options.settings.address(ports.peer).to_string(),
+            client_host: self.options.settings.loopback.to_string(),
             plain_port: ports.plain,
             cluster_port: ports.cluster,
         }
@@ -284,7 +286,7 @@ impl ProcessCluster {
     /// Whether Kubernetes would send clients to the node; otherwise why not.
     pub async fn readiness(&self, index: usize) -> Result<(), String> {
         let read = async {
-            let mut stream = TcpStream::connect(("127.0.0.1", self.ports(index).status)).await?;
+            let mut stream = TcpStream::connect(self.options.settings.address(self.ports(index).status)).await?;
             stream.write_all(b"GET /readyz HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n").await?;
             let mut answer = String::new();
             stream.read_to_string(&mut answer).await.map(|_| answer)

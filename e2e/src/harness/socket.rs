@@ -1,7 +1,11 @@
 //! A bare connection to a port: for clients that no library would be, and with a deadline on every step.
 
 use crate::failure::Failure;
-use std::{io, net::Ipv4Addr, time::Duration};
+use std::{
+    io,
+    net::{Ipv4Addr, SocketAddr},
+    time::Duration,
+};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -23,7 +27,12 @@ pub struct Socket {
 impl Socket {
     /// Connects, and says nothing.
     pub async fn connect(port: u16) -> Result<Socket, Failure> {
-        let connected = timeout(PATIENCE, TcpStream::connect((Ipv4Addr::LOCALHOST, port))).await;
+        Socket::connect_to((Ipv4Addr::LOCALHOST, port).into()).await
+    }
+
+    /// Likewise, to another address of this machine.
+    pub async fn connect_to(address: SocketAddr) -> Result<Socket, Failure> {
+        let (connected, port) = (timeout(PATIENCE, TcpStream::connect(address)).await, address.port());
         let connected = connected.map_err(|_| Failure::broken(format!("port {port} accepts nobody")))?;
         let stream = connected.map_err(Failure::of(format!("connect to port {port}")))?;
         stream.set_nodelay(true).map_err(Failure::of("send without delay"))?;

@@ -32,6 +32,7 @@ mod restore;
 mod scripts;
 mod serving;
 mod siege;
+mod sockets;
 mod staged_writes;
 mod standalone;
 mod standalone_bucket;

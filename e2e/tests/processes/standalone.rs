@@ -2,6 +2,7 @@
 
 use redis::{Value, cmd};
 use std::{
+    collections::BTreeMap,
     net::TcpListener,
     path::{Path, PathBuf},
     process::Stdio,
@@ -11,7 +12,7 @@ use std::{
 use strata_base::FeatureLevel;
 use strata_e2e::{
     failure::Failure,
-    harness::{child::Ward, node_process::node_binary, ports::Ports, process::Options, wait},
+    harness::{certificates::Authority, child::Ward, node_process::node_binary, ports::Ports, process::Options, wait},
     scene::play,
     workload::client::{Door, Endpoints, RedisClient},
 };
@@ -181,6 +182,65 @@ fn standalone_nodes_and_clusters_keep_to_their_own_folders() -> Result<(), Failu
         let refusal = refusal_of(&["--config".to_owned(), other.display().to_string()]).await?;
         expect(&["belongs to a standalone node", "standalone --data"], &refusal)
     })
+}
+
+/// The bytes of every file below a folder, and nothing for each folder.
+fn files_below(folder: &Path) -> std::io::Result<BTreeMap<PathBuf, Vec<u8>>> {
+    let mut files = BTreeMap::from([(folder.to_owned(), Vec::new())]);
+    for entry in std::fs::read_dir(folder)? {
+        let path = entry?.path();
+        files.extend(if path.is_dir() { files_below(&path)? } else { [(path.clone(), std::fs::read(&path)?)].into() });
+    }
+    Ok(files)
+}
+
+#[test]
+fn data_of_record_format_1_is_refused_untouched() -> Result<(), Failure> {
+    play("data_of_record_format_1_is_refused_untouched", Options::one_node(1), async |scene| {
+        scene.cluster.kill(0);
+        scene.cluster.replace_disk(0, &Path::new(env!("CARGO_MANIFEST_DIR")).join("../storage-node/testdata/format/v1/disk"))?;
+        let (data, mut ports) = (scene.cluster.disk(0), Ports::reserve(scene.seed)?);
+        let before = files_below(&data).map_err(Failure::of("read the folder"))?;
+        for line in
+            [with(vec!["--config".to_owned()], &[scene.cluster.config(0).display()]), arguments(&data, [ports.take(), ports.take()])]
+        {
+            expect(&["record format 1", "was not changed", "strata-follow copy"], &refusal_of(&line).await?)?;
+        }
+        Failure::unless(files_below(&data).is_ok_and(|after| after == before), || "the refusal has changed the folder".to_owned())
+    })
+}
+
+#[tokio::test]
+async fn files_from_windows_let_the_same_clients_in() -> Result<(), Failure> {
+    let folder = tempfile::tempdir().map_err(Failure::of("make a folder"))?;
+    let authority = Authority::create(folder.path())?;
+    let (identity, path) = (authority.sign("node")?, |name: &str| folder.path().join(name));
+    let read = |path: &Path| std::fs::read_to_string(path).map_err(Failure::of("read a certificate"));
+    let texts = [
+        ("password-file", "sesame\n".to_owned()),
+        ("users-file", "user ada on >lovelace ~* &* alldbs +@all\n".to_owned()),
+        ("tls-certificate", read(&identity.certificate)?),
+        ("tls-key", read(&identity.key)?),
+    ];
+    let mut ports = Ports::reserve(u64::from(std::process::id()))?;
+    for is_utf16 in [false, true] {
+        let (port, mut flags) = (ports.take(), Vec::new());
+        for (flag, text) in &texts {
+            let text = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+            let bytes = if is_utf16 { text.encode_utf16().flat_map(u16::to_le_bytes).collect() } else { text.into_bytes() };
+            std::fs::write(path(flag), bytes).map_err(Failure::of("write a file"))?;
+            flags.extend([format!("--{flag}"), path(flag).display().to_string()]);
+        }
+        let _ward = Ward::start(&node_binary()?, with(arguments(&path("data"), [port, ports.take()]), &flags), &path("log"))?;
+        let trusted = redis::TlsCertificates { client_tls: None, root_cert: Some(read(authority.certificate())?.into_bytes()) };
+        for login in [":sesame", "ada:lovelace"] {
+            let client = redis::Client::build_with_tls(format!("rediss://{login}@127.0.0.1:{port}/"), trusted.clone());
+            let client = client.map_err(Failure::of("make a client"))?;
+            let connect = async || client.get_multiplexed_async_connection().await.map(drop).map_err(|error| error.to_string());
+            wait::until(START_DEADLINE, "the client is let in", connect).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Starts a node and kills it; returns the level by which builds refuse its folder, and the level in effect.

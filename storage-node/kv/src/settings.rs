@@ -18,6 +18,10 @@ pub struct Settings {
     pub busy_threshold_millis: u64,
     /// A stream is trimmed with `~` in blocks of this many entries.
     pub stream_block_entries: u64,
+    /// The connection of a client that is silent for this many seconds is closed; never where it is 0.
+    pub idle_timeout_seconds: u32,
+    /// New connections are probed by TCP keepalive after this many quiet seconds; never where it is 0.
+    pub keepalive_seconds: u32,
     /// What was set that has no effect: whoever sets it reads it back.
     pub without_effect: BTreeMap<&'static str, String>,
 }
@@ -32,6 +36,8 @@ impl Default for Settings {
             keyspace_events: Notifications::default(),
             busy_threshold_millis: 5_000,
             stream_block_entries: STREAM_BLOCK_ENTRIES,
+            idle_timeout_seconds: 0,
+            keepalive_seconds: KEEPALIVE_SECONDS,
             without_effect: BTreeMap::new(),
         }
     }
@@ -39,6 +45,9 @@ impl Default for Settings {
 
 /// Redis's default of `stream-node-max-entries`.
 pub const STREAM_BLOCK_ENTRIES: u64 = 100;
+
+/// Redis's default of `tcp-keepalive`.
+pub const KEEPALIVE_SECONDS: u32 = 300;
 
 impl Settings {
     /// What can be set with an effect, and its value.
@@ -51,6 +60,8 @@ impl Settings {
             ("slowlog-log-slower-than", self.slow_log_slower_than_micros.to_string()),
             ("slowlog-max-len", self.slow_log_entries_max.to_string()),
             ("stream-node-max-entries", self.stream_block_entries.to_string()),
+            ("tcp-keepalive", self.keepalive_seconds.to_string()),
+            ("timeout", self.idle_timeout_seconds.to_string()),
         ]
     }
 
@@ -64,6 +75,8 @@ impl Settings {
             "slowlog-max-len" => self.slow_log_entries_max = parse_number(name, value, 0)?.cast_unsigned(),
             "busy-reply-threshold" | "lua-time-limit" => self.busy_threshold_millis = parse_number(name, value, 0)?.cast_unsigned(),
             "stream-node-max-entries" => self.stream_block_entries = parse_number(name, value, 0)?.cast_unsigned(),
+            "tcp-keepalive" => self.keepalive_seconds = parse_seconds(name, value)?,
+            "timeout" => self.idle_timeout_seconds = parse_seconds(name, value)?,
             _ => return Ok(false),
         }
         Ok(true)
@@ -81,4 +94,9 @@ fn parse_number(name: &str, value: &[u8], least: i64) -> Result<i64, ErrorReply>
         return Err(refused(name, &format!("argument must be between {least} and {} inclusive", i64::MAX)));
     }
     Ok(number)
+}
+
+fn parse_seconds(name: &str, value: &[u8]) -> Result<u32, ErrorReply> {
+    let seconds = i32::try_from(parse_number(name, value, i64::MIN)?).ok().and_then(|seconds| u32::try_from(seconds).ok());
+    seconds.ok_or_else(|| refused(name, &format!("argument must be between 0 and {} inclusive", i32::MAX)))
 }

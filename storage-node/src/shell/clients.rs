@@ -15,7 +15,7 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering::Relaxed},
     },
 };
 use strata_kv::{
@@ -37,10 +37,35 @@ struct Door {
     unblocking: mpsc::Sender<bool>,
     /// Whether it waits for its keys.
     is_waiting: Arc<AtomicBool>,
+    idle: Idle,
     /// The connection goes on as long as it is here.
     _goes_on: oneshot::Sender<()>,
     /// What it remembered when it last waited for its client.
     session: Session,
+}
+
+/// How many seconds a connection has waited for its client. Seconds are counted from outside, so that a command reads no clock for it.
+#[derive(Clone, Default)]
+pub struct Idle(Arc<AtomicU32>);
+
+impl Idle {
+    const EXEMPT: u32 = u32::MAX;
+
+    /// The connection begins to wait for its next request. As in Redis, one that listens is never idle.
+    pub fn begin(&self, session: &Session) {
+        let listens = !session.subscriptions.is_empty() || session.is_monitor;
+        self.0.store(if listens { Idle::EXEMPT } else { 0 }, Relaxed);
+    }
+
+    /// The connection has work, which may be a command that blocks.
+    pub fn end(&self) {
+        self.0.store(Idle::EXEMPT, Relaxed);
+    }
+
+    /// Counts a second. Returns how many whole seconds the connection has surely been idle.
+    fn tick(&self) -> u32 {
+        self.0.fetch_update(Relaxed, Relaxed, |seconds| seconds.checked_add(1)).unwrap_or(0)
+    }
 }
 
 /// Every connection.
@@ -78,12 +103,13 @@ impl Clients {
         let (goes_on, closing) = oneshot::channel();
         let (id, bytes) = (session.id, Arc::<AtomicUsize>::default());
         let (unblocking, unblocked) = mpsc::channel(1);
-        let is_waiting = Arc::<AtomicBool>::default();
+        let (is_waiting, idle) = (Arc::<AtomicBool>::default(), Idle::default());
         let door = Door {
             messages,
             bytes: bytes.clone(),
             unblocking,
             is_waiting: is_waiting.clone(),
+            idle: idle.clone(),
             _goes_on: goes_on,
             session: session.clone(),
         };
@@ -94,6 +120,7 @@ impl Clients {
             closing,
             unblocked,
             is_waiting,
+            idle,
             messages: Messages { arriving, bytes },
             shown_ms: session.active_ms,
             is_monitor: false,
@@ -118,6 +145,11 @@ impl Clients {
     /// Ends the connections whose sessions are as a question says.
     pub fn close_where(&self, is_to_end: impl Fn(&Session) -> bool) {
         self.doors().retain(|_, door| !is_to_end(&door.session));
+    }
+
+    /// Is called once a second. Ends the connections that have been idle for `timeout_seconds`, unless that is 0.
+    pub fn close_idle(&self, timeout_seconds: u32) {
+        self.doors().retain(|_, door| door.idle.tick() < timeout_seconds || timeout_seconds == 0);
     }
 
     /// Shows who listens to what in a table.
@@ -224,6 +256,8 @@ pub struct Seat {
     pub unblocked: mpsc::Receiver<bool>,
     /// Whether it waits for its keys.
     pub is_waiting: Arc<AtomicBool>,
+    /// How long it has waited for its client.
+    pub idle: Idle,
     /// What it hears.
     pub messages: Messages,
     shown_ms: u64,

@@ -110,7 +110,8 @@ impl Connection {
             }
             let is_between_requests = input.is_empty();
             self.seat.show(&self.session);
-            let Seat { closing, messages, .. } = &mut self.seat;
+            let Seat { closing, messages, idle, .. } = &mut self.seat;
+            idle.begin(&self.session);
             let read = tokio::select! {
                 read = self.socket.read(&mut input) => read?,
                 _ = closing, if is_between_requests => 0,
@@ -122,6 +123,7 @@ impl Connection {
             if read == 0 {
                 break;
             }
+            self.seat.idle.end();
             self.session.active_ms = self.node.now_ms();
             let is_large = input.len() > BUFFER_BYTES;
             loop {

@@ -8,21 +8,23 @@ use super::{
     router::Router,
 };
 use crate::pipeline::OwnWrites;
+use socket2::{SockRef, TcpKeepalive};
 use std::{
     collections::BTreeSet,
     future::pending,
     io,
     net::SocketAddr,
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::{Arc, PoisonError, atomic::Ordering::Relaxed},
     time::Duration,
 };
 use strata_kv::session::{Port, Session};
+use strata_telemetry::listen;
 use tokio::{
     io::AsyncWriteExt,
     net::{TcpListener, TcpStream},
     sync::watch,
     task::JoinSet,
-    time::timeout,
+    time::{MissedTickBehavior, interval, timeout},
 };
 
 /// What a client hears when there are too many; Redis's words.
@@ -45,7 +47,7 @@ pub async fn serve(listener: TcpListener, port: Port, router: Router, node: Arc<
             accepted = accept(&listener) => accepted,
         };
         let Some((stream, address)) = accepted else { continue };
-        let counters = node.counters.clone();
+        let (address, counters) = (listen::canonical(address), node.counters.clone());
         if counters.connected.fetch_add(1, Relaxed) >= node.sizes.connections {
             counters.connected.fetch_sub(1, Relaxed);
             counters.refused.fetch_add(1, Relaxed);
@@ -55,9 +57,12 @@ pub async fn serve(listener: TcpListener, port: Port, router: Router, node: Arc<
         let id = counters.accepted.fetch_add(1, Relaxed) + 1;
         // Replies are whole when they are written; waiting for more to send only delays them.
         let _ = stream.set_nodelay(true);
+        if let Err(error) = keep_alive(&stream, node.settings.lock().unwrap_or_else(PoisonError::into_inner).keepalive_seconds) {
+            tracing::debug!(%address, %error, "cannot turn on TCP keepalive");
+        }
         let mut session = Session::new(id, port, &node.in_table(router.table_name()));
         session.address = address.to_string();
-        session.local_address = stream.local_addr().map(|address| address.to_string()).unwrap_or_default();
+        session.local_address = stream.local_addr().map(|address| listen::canonical(address).to_string()).unwrap_or_default();
         open.insert(id);
         let seat = node.clients.enter(&session);
         let connection = serve_one(stream, session, seat, router.clone(), node.clone());
@@ -74,6 +79,31 @@ pub async fn serve(listener: TcpListener, port: Port, router: Router, node: Arc<
         node.clients.close(id);
     }
     while connections.join_next().await.is_some() {}
+}
+
+/// Probes as Redis does: after `seconds` of quiet, and then three times within as long again.
+fn keep_alive(stream: &TcpStream, seconds: u32) -> io::Result<()> {
+    /// The longest time that Linux accepts.
+    const SECONDS_MAX: u32 = 32_767;
+    const PROBES: u32 = 3;
+    if seconds == 0 {
+        return Ok(());
+    }
+    let quiet = Duration::from_secs(seconds.min(SECONDS_MAX).into());
+    let probes = TcpKeepalive::new().with_time(quiet).with_interval((quiet / PROBES).max(Duration::from_secs(1))).with_retries(PROBES);
+    SockRef::from(stream).set_tcp_keepalive(&probes)
+}
+
+/// Closes the connections that have been idle for longer than the setting `timeout`, for as long as the process lives.
+pub async fn close_idle(node: Arc<NodeView>) {
+    let mut seconds = interval(Duration::from_secs(1));
+    // After a pause of the process, clients have had no chance to be heard.
+    seconds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        seconds.tick().await;
+        let timeout_seconds = node.settings.lock().unwrap_or_else(PoisonError::into_inner).idle_timeout_seconds;
+        node.clients.close_idle(timeout_seconds);
+    }
 }
 
 /// Serves a connection from its handshake to its end.

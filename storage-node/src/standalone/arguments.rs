@@ -13,6 +13,7 @@ use std::{
 };
 use strata_base::FeatureLevel;
 use strata_founding::{Moment, Role, Settings, Wish, limits::RETENTION_MILLIS_MIN};
+use strata_kv::settings::KEEPALIVE_SECONDS;
 use strata_node_api::ArchivePlace;
 
 /// The heading of the flags about buckets in `--help`.
@@ -33,9 +34,15 @@ pub struct Arguments {
     /// Port for Redis Cluster clients [default: --port plus 1]
     #[arg(long, value_name = "PORT")]
     cluster_port: Option<u16>,
-    /// Address to listen on; with 0.0.0.0 other machines can connect, so set a password
+    /// Address to listen on; with 0.0.0.0 (IPv4) or :: (IPv4 and IPv6) other machines can connect, so set a password
     #[arg(long, value_name = "ADDRESS", default_value_t = IpAddr::V4(Ipv4Addr::LOCALHOST))]
     bind: IpAddr,
+    /// Close the connection of a client that is silent for so long, unless it subscribes or is blocked; 0 for never
+    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
+    timeout: u32,
+    /// Probe a quiet client connection by TCP keepalive after so long; 0 for never
+    #[arg(long, value_name = "SECONDS", default_value_t = KEEPALIVE_SECONDS)]
+    tcp_keepalive: u32,
     /// Memory that the node may use, page cache included, such as 8GiB [default: the container's limit, else a quarter of the machine's]
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     memory: Option<u64>,
@@ -94,6 +101,7 @@ impl Arguments {
         let tls = |(certificate, key)| ClientTls { certificate, key, client_ca: self.tls_client_ca.clone(), optional: false };
         config.client_tls = self.tls_certificate.clone().zip(self.tls_key.clone()).map(tls);
         config.limits.memory_bytes = self.memory;
+        (config.limits.client_idle_seconds, config.limits.client_keepalive_seconds) = (self.timeout, self.tcp_keepalive);
         config.archive = self.archive()?;
         Ok(config)
     }

@@ -115,7 +115,6 @@ const FIXED: &[(&str, &str, &str)] = &[
     ("maxmemory-policy", "noeviction", "keys are never evicted"),
     ("replica-read-only", "yes", "writes go through the leader of a shard"),
     ("save", "", DURABLE),
-    ("timeout", "0", "idle connections stay open"),
 ];
 
 const DURABLE: &str = "every write is on disk before its reply";
