@@ -1,5 +1,7 @@
 //! `strata-follow` between real Redis servers and real nodes.
 
+mod plain;
+mod resume;
 pub mod servers;
 
 use rustix::process::Signal;
@@ -308,14 +310,14 @@ fn what_cannot_be_followed_ends_with_a_remedy() -> Result<(), Failure> {
         redis.client.run("CONFIG SET requirepass sesame; AUTH sesame").await?;
         moving.run("sync", 1, &["refuses the login", "--from-password-file"]).await?;
         let file = moving.folder.join("password");
-        std::fs::write(&file, "sesame\n").map_err(Failure::of("write a password"))?;
+        std::fs::write(&file, "\u{feff}sesame\r\n").map_err(Failure::of("write a password"))?;
         let killed = moving.until_ready(&format!("sync --from-password-file {}", file.display())).await?;
         killed.ward.signal(Signal::KILL)?;
         redis.client.run("ACL SETUSER default nopass").await?;
         // Unless the source has pinged since, the target has its offset: then this fails only after writes were refused.
         moving.run("cut-over --timeout-seconds 1 --patience-seconds 1", 1, &["check that `sync` runs"]).await?;
         redis.client.run("SET still written").await?;
-        moving.run("sync", 1, &["incomplete copy of another run"]).await?;
+        moving.run("copy", 1, &["incomplete copy of another run"]).await?;
 
         target.run("FLUSHALL").await?;
         let sync = moving.until_ready("sync").await?;

@@ -1,13 +1,15 @@
-//! `strata-follow compare`: values and expire times of all keys, in both directions, and libraries.
+//! `strata-follow compare`: values and expire times of all keys, in both directions, and libraries. It never uses DUMP, so it sees what a DUMP or an RDB file has changed.
 //!
 //! While `sync` runs the target is a little behind, so keys that differ are read again for a while. One that is never equal while it changes on the source is reported as
 //! not compared.
+
+mod digest;
 
 use crate::{
     Error, Result,
     clock::{Timer, pause},
     endpoint::BothArguments,
-    key::{Content, Key},
+    key::Key,
     limits::{NAMED_KEYS_MAX, PAGE_KEYS, PROGRESS, RETRY},
     output::{Tally, log, say},
     server::Server,
@@ -15,9 +17,8 @@ use crate::{
     target::Target,
 };
 use clap::Args;
+use digest::Digest;
 use std::{collections::BTreeMap, time::Duration};
-use strata_kv::rdb::{self, Value, streams};
-use xxhash_rust::xxh3::xxh3_128;
 
 /// How far expire times may differ where a server has no PEXPIRETIME, in milliseconds.
 const INEXACT_MILLIS: u64 = 1_000;
@@ -33,14 +34,6 @@ pub struct Arguments {
     /// Do not count keys that cannot be copied as differences.
     #[arg(long)]
     skip_unsupported: bool,
-}
-
-/// A [`Content`] without what two true copies may differ in.
-#[derive(Clone, PartialEq)]
-enum Digest {
-    Absent,
-    Present(u128, Option<u64>),
-    Unsupported(String),
 }
 
 /// A key that was never equal on both sides.
@@ -116,8 +109,13 @@ fn scan_both(source: &mut Source, target: &mut Server) -> Result<(usize, BTreeMa
 fn look_again(source: &mut Source, target: &mut Server, suspects: &mut BTreeMap<Key, Suspect>) -> Result<()> {
     let is_exact = target.has_expire_time && source.primaries.iter().all(|primary| primary.has_expire_time);
     for keys in suspects.keys().cloned().collect::<Vec<_>>().chunks(PAGE_KEYS) {
-        let theirs = source.by_owner(keys, Server::read)?.into_iter().map(|content| content.map_or(Digest::Absent, digest));
-        for ((key, theirs), ours) in keys.iter().zip(theirs).zip(read_target(target, keys)?) {
+        let both = source.by_owner(keys, |primary, keys| digest::of_both(primary, target, keys))?;
+        // The source has no keys at all in the databases of these.
+        let unasked = keys.iter().zip(&both).filter(|(key, both)| both.is_none() && key.is_addressable());
+        let mut alone = digest::of_one(target, &unasked.map(|(key, _)| key.clone()).collect::<Vec<_>>())?.into_iter();
+        for (key, both) in keys.iter().zip(both) {
+            let mut of_target = || key.is_addressable().then(|| alone.next()).flatten().unwrap_or(Digest::Absent);
+            let (theirs, ours) = both.unwrap_or_else(|| (Digest::Absent, of_target()));
             let before = suspects.remove(key).unwrap_or_default();
             let earlier = before.source.as_ref().unwrap_or(&theirs);
             if let Some(found) = difference(earlier, &ours, is_exact).and(difference(&theirs, &ours, is_exact)) {
@@ -132,18 +130,14 @@ fn look_again(source: &mut Source, target: &mut Server, suspects: &mut BTreeMap<
 /// The keys of a primary that the target does not hold alike.
 pub(crate) fn differing(primary: &mut Server, target: &mut Server, keys: &[Key]) -> Result<Vec<Key>> {
     let is_exact = primary.has_expire_time && target.has_expire_time;
-    let both = primary.read(keys)?.into_iter().map(digest).zip(read_target(target, keys)?);
-    Ok(keys
-        .iter()
-        .zip(both)
-        .filter(|(_, (theirs, ours))| difference(theirs, ours, is_exact).is_some())
-        .map(|(key, _)| key.clone())
-        .collect())
+    let both = keys.iter().zip(digest::of_both(primary, target, keys)?);
+    Ok(both.filter(|(_, (theirs, ours))| difference(theirs, ours, is_exact).is_some()).map(|(key, _)| key.clone()).collect())
 }
 
-fn read_target(target: &mut Server, keys: &[Key]) -> Result<Vec<Digest>> {
-    let mut read = target.read(&keys.iter().filter(|key| key.is_addressable()).cloned().collect::<Vec<_>>())?.into_iter();
-    Ok(keys.iter().map(|key| key.is_addressable().then(|| read.next()).flatten().map_or(Digest::Absent, digest)).collect())
+/// Why each key cannot be copied by plain reads, if it cannot.
+pub(crate) fn unsupported(server: &mut Server, keys: &[Key]) -> Result<Vec<Option<String>>> {
+    let reason = |digest| if let Digest::Unsupported(reason) = digest { Some(reason) } else { None };
+    Ok(digest::of_one(server, keys)?.into_iter().map(reason).collect())
 }
 
 fn difference<'a>(source: &'a Digest, target: &'a Digest, is_exact: bool) -> Option<&'a str> {
@@ -155,49 +149,5 @@ fn difference<'a>(source: &'a Digest, target: &'a Digest, is_exact: bool) -> Opt
         (Digest::Present(one, _), Digest::Present(other, _)) if one != other => Some("value"),
         (Digest::Present(_, Some(one)), Digest::Present(_, Some(other))) if !is_exact && one.abs_diff(*other) <= INEXACT_MILLIS => None,
         _ => Some("expire time"),
-    }
-}
-
-fn digest(content: Content) -> Digest {
-    match content {
-        Content::Absent => Digest::Absent,
-        Content::Unsupported(reason) => Digest::Unsupported(reason),
-        Content::Present(mut value, expire_ms) => {
-            normalize(&mut value);
-            Digest::Present(xxh3_128(&rdb::dump(&value)), expire_ms)
-        }
-    }
-}
-
-fn normalize(value: &mut Value) {
-    match value {
-        // Bytes 8 to 15 of a HyperLogLog cache its count.
-        Value::String(bytes) if bytes.starts_with(b"HYLL") && bytes.len() >= 16 => {
-            *bytes = [&bytes[..8], &[0; 8], &bytes[16..]].concat().into()
-        }
-        Value::String(_) | Value::List(_) => {}
-        Value::Set(members) => members.sort(),
-        Value::Hash(fields) => fields.sort_by(|one, other| one.name.cmp(&other.name)),
-        Value::SortedSet(members) => {
-            members.sort_by(|(one, _), (other, _)| one.cmp(other));
-            // Turns -0 into 0, as some encodings of Redis do.
-            members.iter_mut().for_each(|(_, score)| *score += 0.0);
-        }
-        Value::Stream(stream) => {
-            // Servers before Redis 7.0 do not keep these.
-            (stream.added, stream.max_deleted) = Default::default();
-            stream.groups.sort_by(|one, other| one.name.cmp(&other.name));
-            stream.groups.iter_mut().for_each(normalize_group);
-        }
-    }
-}
-
-/// Keeps the position of a group and the owner of each pending entry. Redis does not replicate every change of its counters, times and idle consumers.
-fn normalize_group(group: &mut streams::Group) {
-    let consumers = std::mem::take(&mut group.consumers);
-    group.read = None;
-    for (place, delivery) in group.pending.values_mut().enumerate() {
-        group.consumers.push(streams::Consumer { name: consumers[delivery.consumer].name.clone(), ..Default::default() });
-        *delivery = streams::Delivery { consumer: place, ..Default::default() };
     }
 }

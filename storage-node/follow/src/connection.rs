@@ -7,12 +7,13 @@ use crate::{
     stream::Stream,
     wire::{self, Reply, Request},
 };
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use std::{
     io::{self, BufReader, ErrorKind, Write},
     net::{Shutdown, TcpStream, ToSocketAddrs},
     thread,
 };
+use strata_base::file_password;
 
 /// A pipeline of at most this many bytes fits into the socket's buffer.
 const UNBLOCKED_BYTES_MAX: usize = 8 << 10;
@@ -36,12 +37,15 @@ impl Connection {
         output.set_write_timeout(Some(SILENCE_MAX))?;
         let output = Stream::new(output, endpoint.tls.as_ref(), endpoint.host())?;
         let mut connection = Connection { input: BufReader::with_capacity(READ_BYTES, output.clone()), output, database: 0 };
-        let greeting = match &endpoint.password {
-            Some(password) => Request::new("AUTH").all(endpoint.user.clone().map(Into::into)).text(password),
-            None => Request::new("PING"),
-        };
+        let login = |password: &Bytes| Request::new("AUTH").all(endpoint.user.clone().map(Into::into)).bytes(password);
         // Only the code is kept: an error may repeat the arguments.
-        let reply = connection.call(&greeting)?;
+        let mut reply = connection.call(&endpoint.password.as_ref().map_or_else(|| Request::new("PING"), login))?;
+        // A variable from a Secret has the byte-order mark and line end of its file. A Redis may have taken them as part of its password; Strata never does.
+        if let (Some("WRONGPASS"), Some(given)) = (reply.code(), &endpoint.password)
+            && let Some(text) = file_password(given).ok().filter(|text| text != given)
+        {
+            reply = connection.call(&login(&text.into()))?;
+        }
         if matches!(&reply, Reply::Error(error) if error.contains("requires TLS")) {
             return Err(io::Error::other("it requires TLS, which rediss:// asks for"));
         }

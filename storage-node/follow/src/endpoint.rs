@@ -1,13 +1,16 @@
 //! Where the servers are, and how to log in. Passwords come from files or the environment, never from arguments.
 
 use crate::{Error, Result, tls};
+use bytes::Bytes;
 use clap::Args;
 use std::{
+    ffi::OsString,
     fmt,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
 };
+use strata_base::file_password;
 
 #[derive(Args)]
 pub struct SourceArguments {
@@ -78,7 +81,7 @@ pub struct Endpoint {
     /// `host:port`.
     pub address: String,
     pub user: Option<String>,
-    pub password: Option<String>,
+    pub password: Option<Bytes>,
     pub tls: Option<Arc<rustls::ClientConfig>>,
     /// How long temporary failures are retried.
     pub patience: Duration,
@@ -110,12 +113,13 @@ impl Endpoint {
             return refused("must have the form redis://[USER@]HOST[:PORT], without a database: all databases are moved");
         }
         let address = if host.contains(':') && !host.ends_with(']') { host.to_owned() } else { format!("{host}:6379") };
-        let read = |path: &Path| match std::fs::read_to_string(path) {
-            Ok(text) => Ok(text.trim_end_matches(['\r', '\n']).to_owned()),
-            Err(error) => Err(Error::Failed(format!("cannot read {}: {error}; check {}-password-file", path.display(), side.option))),
+        let read = |path: &Path| {
+            let file = std::fs::read(path).map_err(|error| error.to_string());
+            let password = file.and_then(|file| file_password(&file).map_err(|error| error.to_string()));
+            password.map_err(|why| Error::Failed(format!("cannot read {}: {why}; check {}-password-file", path.display(), side.option)))
         };
-        let password = password_file.map(read).transpose()?.or_else(|| std::env::var(side.variable).ok());
-        let password = password.filter(|password| !password.is_empty());
+        let password = password_file.map(read).transpose()?.or_else(|| std::env::var_os(side.variable).map(OsString::into_encoded_bytes));
+        let password = password.filter(|password| !password.is_empty()).map(Bytes::from);
         Ok(Endpoint { side, address, user, password, tls, patience: Duration::from_secs(patience_seconds) })
     }
 

@@ -12,10 +12,10 @@
 //! | [`sync`] | copies as a replica does, and follows until the cut-over |
 //! | [`compare`] | compares every key of both sides |
 //! | [`cut_over`] | stops writes on the source, and ends `sync` once the target has all of them |
-//! | [`copy`] | copies by SCAN and DUMP, for sources without PSYNC and for the way back |
+//! | [`copy`] | copies by SCAN, with DUMP or plain reads, for sources without PSYNC and for the way back |
 //!
 //! - No command of the source is sent twice. Where its effect is not certain, its keys are copied again.
-//! - The target must be empty at the start. The program never empties it to make room.
+//! - The target must be empty at the start, unless `sync` resumes an earlier run. The program never empties it to make room.
 //! - What does not fit is counted and named, and blocks the cut-over unless it is accepted.
 //!
 //! ```
@@ -24,7 +24,7 @@
 //! assert_eq!(wire::decode(&mut &b"*1\r\n:7\r\n"[..]).ok(), Some(Reply::Array(vec![Reply::Integer(7)])));
 //! ```
 //!
-//! Not done here, and why: a killed `sync` does not resume, since it cannot know which of its last commands were applied. Decision 0035 has the alternatives.
+//! Not done here, and why: a `sync` that is killed within its snapshot does not resume, since a source cannot send the same snapshot again. Decision 0035 has the alternatives.
 
 mod clock;
 pub mod compare;
@@ -38,8 +38,10 @@ mod limits;
 mod link;
 mod marker;
 pub mod output;
+mod plain;
 mod replay;
 pub mod report;
+mod rescan;
 mod restore;
 mod server;
 mod source;

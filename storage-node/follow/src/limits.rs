@@ -11,6 +11,21 @@ pub const BATCH_BYTES_MAX: u64 = 4 << 20;
 /// The most keys that are read in one pipeline. Their values are in memory together.
 pub const PAGE_KEYS: usize = 256;
 
+/// Maximum number of elements that plain commands read in one pipeline. Collections with large elements get smaller pages.
+pub const PAGE_ELEMENTS: u64 = 1_024;
+
+/// Maximum number of elements in the first page of a collection, while their size is unknown.
+pub const FIRST_PAGE_ELEMENTS: u64 = 64;
+
+/// Maximum number of failures of the target after which a large key is begun again. More are an error.
+pub const RESTARTS_MAX: u32 = 10;
+
+/// Maximum size of the names that `sync` saves for a later run, in bytes. A run with more cannot be resumed.
+pub const SAVED_BYTES_MAX: usize = strata_kv::limits::STRING_BYTES_MAX;
+
+/// Maximum number of keys that a resumed run remembers having copied, at about 30 bytes each. Beyond it, the longest unused are forgotten.
+pub const TRUSTED_KEYS_MAX: usize = 4_000_000;
+
 /// A collection of more bytes is written in pieces of this size: one command is one log entry of the target.
 pub const PIECE_BYTES: usize = 1 << 20;
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! PSYNC ? -1 ─► +FULLRESYNC id offset ─► $length snapshot | $EOF:mark snapshot mark ─► commands…
-//! PSYNC id offset ─► +CONTINUE ─► commands…                                  after a broken connection
+//! PSYNC id offset ─► +CONTINUE ─► commands…                                  after a broken connection, or a killed run
 //! ```
 
 use crate::{
@@ -27,7 +27,7 @@ const PREPARATION_MAX: Duration = Duration::from_secs(6 * 3_600);
 pub struct Link {
     endpoint: Endpoint,
     connection: Connection,
-    replication_id: String,
+    pub replication_id: String,
     /// The offset up to which commands were received; at first that of the snapshot.
     pub offset: u64,
     snapshot: Snapshot,
@@ -90,6 +90,19 @@ fn next_line(connection: &mut Connection) -> io::Result<String> {
     Err(ErrorKind::TimedOut.into())
 }
 
+/// A connection on which the stream goes on behind `offset`. The outer error may pass, the inner one is final.
+fn continued(endpoint: &Endpoint, replication_id: &str, offset: u64) -> io::Result<Result<Connection>> {
+    let mut connection = psync(endpoint, &Request::new("PSYNC").text(replication_id).text(offset + 1))?;
+    match next_line(&mut connection)? {
+        // With another id the history may lack writes that the target already has from keys that were copied again.
+        answer if answer.strip_prefix("+CONTINUE ") == Some(replication_id) => Ok(Ok(connection)),
+        answer if answer.starts_with('+') => {
+            Ok(Err(endpoint.fails("cannot continue its stream: it restarted, failed over, or needs a larger repl-backlog-size")))
+        }
+        answer => Err(io::Error::other(answer)),
+    }
+}
+
 fn no_snapshot(endpoint: &Endpoint, why: impl std::fmt::Display) -> crate::Error {
     endpoint.fails(format!("sends no snapshot ({why}): allow PSYNC and REPLCONF, or stop the writers and use `strata-follow copy`"))
 }
@@ -108,6 +121,12 @@ impl Link {
         let snapshot = marked.or_else(|| head.strip_prefix('$')?.parse().ok().map(Snapshot::Counted));
         let snapshot = snapshot.ok_or_else(|| no_snapshot(&endpoint, &head))?;
         Ok(Link { endpoint, connection, replication_id, offset, snapshot })
+    }
+
+    /// Asks for the commands that follow an offset.
+    pub fn open_at(endpoint: Endpoint, replication_id: &str, offset: u64) -> Result<Link> {
+        let connection = continued(&endpoint, replication_id, offset).map_err(|error| explain(&endpoint, &error))??;
+        Ok(Link { endpoint, connection, replication_id: replication_id.to_owned(), offset, snapshot: Snapshot::Counted(0) })
     }
 
     /// How many bytes will lie between the snapshot and the first command.
@@ -158,20 +177,13 @@ impl Link {
     }
 
     fn resume(&mut self, spool: &Spool) -> Result<()> {
-        let (timer, request) = (Timer::start(), Request::new("PSYNC").text(&self.replication_id).text(self.offset + 1));
+        let timer = Timer::start();
         while !spool.is_closed() {
-            let error = match psync(&self.endpoint, &request).and_then(|mut connection| Ok((next_line(&mut connection)?, connection))) {
-                // With another id the history may lack writes that the target already has from keys that were copied again.
-                Ok((answer, connection)) if answer.strip_prefix("+CONTINUE ") == Some(&self.replication_id) => {
-                    self.connection = connection;
+            let error = match continued(&self.endpoint, &self.replication_id, self.offset) {
+                Ok(connection) => {
+                    self.connection = connection?;
                     break;
                 }
-                Ok((answer, _)) if answer.starts_with('+') => {
-                    return Err(self
-                        .endpoint
-                        .fails("cannot continue its stream: it restarted, failed over, or needs a larger repl-backlog-size"));
-                }
-                Ok((answer, _)) => io::Error::other(answer),
                 Err(error) => error,
             };
             if timer.elapsed() >= self.endpoint.patience {

@@ -12,13 +12,13 @@ use strata_follow::{compare, copy, cut_over, output, report, sync};
 enum Command {
     /// Says what the source uses that Strata lacks, how much data it has, and what that would cost. Changes nothing.
     Report(report::Arguments),
-    /// Copies the source into an empty target as a replica does, and follows its writes until the cut-over.
+    /// Copies the source into an empty target as a replica does, and follows its writes until the cut-over. Resumes a run that was killed.
     Sync(sync::Arguments),
     /// Compares every key of both sides. Changes nothing, and may run while `sync` does.
     Compare(compare::Arguments),
     /// Makes the source refuse writes, waits until the target has all of them, and ends `sync`.
     CutOver(cut_over::Arguments),
-    /// Copies a source that takes no writes into an empty target by SCAN and DUMP: from Kvrocks, or from Strata back to Redis.
+    /// Copies a source that takes no writes into an empty target without replication: from Kvrocks, from an older Strata, or from Strata back to Redis.
     Copy(copy::Arguments),
 }
 

@@ -8,8 +8,11 @@
 //! | `setting:RUN_ID` | what undoes the refusal of writes on that primary |
 //! | `stop` | set by `cut-over` when the source takes no more writes |
 //! | `stopped:RUN_ID` | nothing more is written for that primary |
+//! | `asked` | set by a run that wants to resume; an owner that is alive removes it |
+//!
+//! `sync` adds fields by which it can be resumed.
 
-use crate::{Result, key::Key, server::Server};
+use crate::{Result, clock::pause, key::Key, limits::IN_FLIGHT_MAX, server::Server, wire::Reply};
 use bytes::Bytes;
 
 pub static KEY: Key = Key { database: 0, name: Bytes::from_static(b"strata-follow:incomplete") };
@@ -40,9 +43,31 @@ impl Claim {
     /// Takes a target that is empty.
     pub fn take(target: &mut Server) -> Result<Claim> {
         require_empty(target)?;
-        let claim = Claim(format!("{}-{}", target.now_ms()?, std::process::id()));
+        let claim = Claim::new(target)?;
         claim.renew(target)?;
         Ok(claim)
+    }
+
+    /// Takes a target from a run that shows no sign of life. By then its last writes have left the queues of the target.
+    pub fn take_over(target: &mut Server, owner: &str) -> Result<Claim> {
+        let claim = Claim::new(target)?;
+        target.ask(KEY.request("HSET").words("asked").text(&claim.0))?;
+        pause(IN_FLIGHT_MAX);
+        match target.ask(KEY.request("HMGET").words("owner asked"))?.items() {
+            [now, asked] if now.text() == owner && asked.text() == claim.0 => {}
+            [Reply::Null, _] => {
+                target.ask(KEY.request("HDEL").words("asked"))?;
+                return Err(target.endpoint.fails("was cut over or emptied just now: start again only if it is empty"));
+            }
+            _ => return Err(target.endpoint.fails("is being written to by another `sync`: leave that running, or end it first")),
+        }
+        target.ask(KEY.request("HSET").words("owner").text(&claim.0))?;
+        claim.is_asked_to_stop(target)?;
+        Ok(claim)
+    }
+
+    fn new(target: &mut Server) -> Result<Claim> {
+        Ok(Claim(format!("{}-{}", target.now_ms()?, std::process::id())))
     }
 
     /// Writes the marker where there is none.
@@ -51,22 +76,34 @@ impl Claim {
         self.is_asked_to_stop(target).map(drop)
     }
 
-    /// An error if the claim is lost.
+    /// An error if the claim is lost. Shows a run that wants to resume that this one is alive.
     pub fn is_asked_to_stop(&self, target: &mut Server) -> Result<bool> {
-        match target.ask(KEY.request("HMGET").words("owner stop"))?.items() {
-            [owner, stop] if owner.text() == self.0 => Ok(stop.bytes().is_some()),
+        match target.ask(KEY.request("HMGET").words("owner stop asked"))?.items() {
+            [owner, stop, asked] if owner.text() == self.0 => {
+                if asked.bytes().is_some() {
+                    target.ask(KEY.request("HDEL").words("asked"))?;
+                }
+                Ok(stop.bytes().is_some())
+            }
             _ => Err(target.endpoint.fails("was emptied, or taken by another run")),
         }
     }
 }
 
-fn fields(primary: &Server) -> [Bytes; 3] {
-    ["offset", "left-out", "stopped"].map(|name| format!("{name}:{}", primary.fact("run_id")).into())
+/// The name of a field that exists for each primary.
+pub fn field(name: &str, primary: &Server) -> Bytes {
+    format!("{name}:{}", primary.fact("run_id")).into()
 }
 
-pub fn publish(target: &mut Server, primary: &Server, position: Position) -> Result<()> {
+fn fields(primary: &Server) -> [Bytes; 3] {
+    ["offset", "left-out", "stopped"].map(|name| field(name, primary))
+}
+
+/// Writes a position, and with it more fields of that primary.
+pub fn publish(target: &mut Server, primary: &Server, position: Position, more: &[(&str, Bytes)]) -> Result<()> {
     let pairs = fields(primary).into_iter().zip([position.offset, position.left_out, position.is_stopped.into()]);
-    target.ask(pairs.fold(KEY.request("HSET"), |request, (field, value)| request.bytes(&field).text(value))).map(drop)
+    let request = pairs.fold(KEY.request("HSET"), |request, (field, value)| request.bytes(&field).text(value));
+    target.ask(request.all(more.iter().flat_map(|(name, value)| [field(name, primary), value.clone()]))).map(drop)
 }
 
 /// `None` until the snapshot of the primary is copied.

@@ -6,6 +6,7 @@
 //! | stale | the target may have anything; it is copied after this batch | is dropped |
 //! | ahead | it was copied at a later offset | is dropped up to that offset |
 //! | left out | the target cannot hold it | makes it stale: it may fit now |
+//! | untrusted | the run was resumed, and has not copied it yet | is sent if it replaces the key, and otherwise dropped |
 //!
 //! A command that is dropped or fails makes all keys stale that it writes, unless all of them are ahead.
 //!
@@ -13,6 +14,7 @@
 //! source. So the earliest expire time of each key is remembered, and a command that ran after it counts as failed.
 
 mod action;
+mod trusted;
 
 use crate::{
     Error, Result,
@@ -25,6 +27,7 @@ use action::{Action, Expiry, action_of};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_kv::{rdb::Value, slot::slot_of};
+use trusted::Trusted;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const NEVER: u64 = u64::MAX;
@@ -51,7 +54,10 @@ pub struct Batch {
 
 #[derive(Default)]
 pub struct Replay {
-    database: u64,
+    /// The database that the stream has selected.
+    pub database: u64,
+    /// `None` unless the run was resumed: then all keys are trusted.
+    trusted: Option<Trusted>,
     stale: BTreeSet<Key>,
     /// The offset at which each key was copied.
     ahead: BTreeMap<Key, u64>,
@@ -62,6 +68,8 @@ pub struct Replay {
     is_in_transaction: bool,
     /// With the reason.
     pub left_out: BTreeMap<Key, String>,
+    /// Rises whenever `left_out` may have changed.
+    pub left_out_version: u64,
     /// How many keys became stale, by command or error code.
     pub copies: BTreeMap<String, u64>,
     /// Commands and transactions that Strata takes only with `spec.slots: One`.
@@ -69,6 +77,11 @@ pub struct Replay {
 }
 
 impl Replay {
+    /// Goes on where a killed run has last saved its state. That run may have applied any of the commands that follow.
+    pub fn resumed(database: u64, left_out: BTreeMap<Key, String>) -> Replay {
+        Replay { database, left_out, trusted: Some(Trusted::default()), ..Replay::default() }
+    }
+
     /// Takes the command of the stream that ends at `offset`.
     pub fn take(&mut self, arguments: Vec<Bytes>, offset: u64, batch: &mut Batch) -> Result<()> {
         let request = Request { database: self.database, arguments };
@@ -85,10 +98,12 @@ impl Replay {
                     if write.request.arguments[0] != "DEL" {
                         self.count_slots(&write.keys);
                     }
-                    if write.keys.iter().all(|key| self.is_current(key, offset)) {
+                    if !write.keys.iter().all(|key| self.is_current(key, offset)) {
+                        self.copy_again(write.written(), offset, "dependent");
+                    } else if self.is_trusted(&write) {
                         batch.writes.push(write);
                     } else {
-                        self.copy_again(write.written(), offset, "dependent");
+                        self.copy_again(write.written(), offset, "resumed");
                     }
                 }
             }
@@ -100,6 +115,7 @@ impl Replay {
                 // The flush also removes what was copied from after it.
                 self.stale.extend(self.ahead.keys().filter(|key| is_flushed(key)).cloned());
                 self.left_out.retain(|key, _| !is_flushed(key));
+                self.left_out_version += 1;
                 let is_on_target = request.database < strata_kv::record::DATABASES.into();
                 batch.flush = if is_all { Some(request.on(0)) } else { is_on_target.then_some(request) };
             }
@@ -121,6 +137,12 @@ impl Replay {
 
     fn is_ahead(&self, key: &Key, offset: u64) -> bool {
         self.ahead.get(key).is_some_and(|copied_at| offset <= *copied_at)
+    }
+
+    /// Whether a write has its effect whatever a killed run has done.
+    fn is_trusted(&mut self, write: &Write) -> bool {
+        let Some(trusted) = &mut self.trusted else { return true };
+        matches!(write.expiry, Expiry::Replace(_)) || write.keys.iter().all(|key| trusted.confirm(key))
     }
 
     fn is_current(&self, key: &Key, offset: u64) -> bool {
@@ -180,7 +202,9 @@ impl Replay {
     /// The target now has what the source held under a key: at `offset`, or without one in the snapshot.
     pub fn copied(&mut self, key: Key, content: Content, offset: Option<u64>) {
         let mut deadlines = LASTING;
-        self.left_out.remove(&key);
+        let was_left_out = self.left_out.remove(&key).is_some();
+        self.left_out_version += u64::from(was_left_out != matches!(content, Content::Unsupported(_)));
+        self.trusted.iter_mut().for_each(|trusted| trusted.insert(&key));
         match content {
             Content::Absent => {}
             Content::Unsupported(reason) => drop(self.left_out.insert(key.clone(), reason)),

@@ -5,8 +5,9 @@
 use crate::{
     Result,
     clock::Timer,
+    compare,
     endpoint::SourceArguments,
-    key::{Content, Key},
+    key::Key,
     limits::PROGRESS,
     output::{Tally, log, say, size},
     server::Server,
@@ -27,7 +28,7 @@ const TYPES: &[&str] = &["string", "list", "set", "zset", "hash", "stream"];
 /// What replicas call, and not the application.
 const REPLICATION: &[&str] = &["psync", "sync", "replconf"];
 
-/// A larger value is not read, in bytes: DUMP would block the source for too long.
+/// A larger value is not read, in bytes: that would keep the source busy for too long.
 const INSPECTED_BYTES_MAX: u64 = 64 << 20;
 
 /// Copies of the data: a primary and its replica in Redis, three replicas in Strata.
@@ -132,7 +133,7 @@ impl Survey {
                 self.cold_bytes += bytes;
             }
             if memory.error().is_some() {
-                // Kvrocks tells no sizes, has types of its own, and cannot dump all of Redis's.
+                // Kvrocks tells no sizes, and has types of its own.
                 candidates.push(key.clone());
             } else if !TYPES.contains(&&*kind) {
                 self.unsupported.add(&format!("type {kind}"), key);
@@ -143,10 +144,8 @@ impl Survey {
                 candidates.push(key.clone());
             }
         }
-        for (key, content) in candidates.iter().zip(primary.read(&candidates)?) {
-            if let Content::Unsupported(reason) = content {
-                self.unsupported.add(&reason, key);
-            }
+        for (key, reason) in candidates.iter().zip(compare::unsupported(primary, &candidates)?) {
+            reason.into_iter().for_each(|reason| self.unsupported.add(&reason, key));
         }
         Ok(())
     }

@@ -12,30 +12,40 @@ use strata_kv::{
     rdb::{self, Stream, Value},
 };
 
-pub fn requests(key: &Key, content: &Content) -> Vec<Request> {
+pub fn requests(key: &Key, content: &Content, is_for_strata: bool) -> Vec<Request> {
     let Content::Present(value, expire_ms) = content else {
         return key.is_addressable().then(|| key.request("DEL")).into_iter().collect();
     };
     let payload = rdb::dump(value);
     let is_large = elements(value) > 0 && payload.len() + weight(value) > PIECE_BYTES;
+    // Redis and Valkey have different payloads for fields that expire, and the same commands.
+    let has_expiring_fields = matches!(value, Value::Hash(fields) if fields.iter().any(|field| field.expire_ms.is_some()));
+    if is_large || (has_expiring_fields && !is_for_strata) {
+        return fill(key, value, *expire_ms, (true, true));
+    }
+    vec![key.request("RESTORE").text(expire_ms.unwrap_or(0)).all([payload.into()]).words("REPLACE ABSTTL")]
+}
+
+/// Writes a value, or a part of a collection, by ordinary commands. A key's parts may be repeated only from its first one.
+pub fn fill(key: &Key, value: &Value, expire_ms: Option<u64>, (is_first, is_last): (bool, bool)) -> Vec<Request> {
     let filling = match value {
-        Value::List(elements) if is_large => pieces(&key.request("RPUSH"), elements.iter().map(|element| [element.clone()])),
-        Value::Set(members) if is_large => pieces(&key.request("SADD"), members.iter().map(|member| [member.clone()])),
-        Value::SortedSet(members) if is_large => {
+        Value::String(string) => vec![key.request("SET").bytes(string)],
+        Value::List(elements) => pieces(&key.request("RPUSH"), elements.iter().map(|element| [element.clone()])),
+        Value::Set(members) => pieces(&key.request("SADD"), members.iter().map(|member| [member.clone()])),
+        Value::SortedSet(members) => {
             pieces(&key.request("ZADD"), members.iter().map(|(member, score)| [format!("{score:e}").into(), member.clone()]))
         }
-        Value::Hash(fields) if is_large => {
+        Value::Hash(fields) => {
             let mut requests = pieces(&key.request("HSET"), fields.iter().map(|field| [field.name.clone(), field.value.clone()]));
             let expire = |field: &rdb::Field| Some(key.request("HPEXPIREAT").text(field.expire_ms?).words("FIELDS 1").bytes(&field.name));
             requests.extend(fields.iter().filter_map(expire));
             requests
         }
-        Value::Stream(stream) if is_large => stream_requests(key, stream),
-        _ => return vec![key.request("RESTORE").text(expire_ms.unwrap_or(0)).all([payload.into()]).words("REPLACE ABSTTL")],
+        Value::Stream(stream) => stream_requests(key, stream, (is_first, is_last)),
     };
     // The expire time comes last: a key that expired half way would be created again without one.
-    let expire = expire_ms.map(|expire_ms| key.request("PEXPIREAT").text(expire_ms));
-    [key.request("DEL")].into_iter().chain(filling).chain(expire).collect()
+    let expire = expire_ms.filter(|_| is_last).map(|expire_ms| key.request("PEXPIREAT").text(expire_ms));
+    is_first.then(|| key.request("DEL")).into_iter().chain(filling).chain(expire).collect()
 }
 
 fn elements(value: &Value) -> usize {
@@ -69,7 +79,7 @@ fn pieces<const WORDS: usize>(head: &Request, elements: impl Iterator<Item = [By
 }
 
 /// Only an entry that exists can be made pending. So one that is pending and was removed gets a placeholder, which is removed at the end.
-fn stream_requests(key: &Key, stream: &Stream) -> Vec<Request> {
+fn stream_requests(key: &Key, stream: &Stream, (is_first, is_last): (bool, bool)) -> Vec<Request> {
     let pending = stream.groups.iter().flat_map(|group| group.pending.keys());
     let mut entries: BTreeMap<StreamId, Option<&Vec<Bytes>>> = pending.map(|id| (*id, None)).collect();
     entries.extend(stream.entries.iter().map(|(id, fields)| (*id, Some(fields))));
@@ -77,23 +87,30 @@ fn stream_requests(key: &Key, stream: &Stream) -> Vec<Request> {
     let mut requests: Vec<Request> =
         entries.iter().map(|(id, fields)| key.request("XADD").text(id).all(fields.unwrap_or(&placeholder).clone())).collect();
     for group in &stream.groups {
-        let read = group.read.map_or(-1, u64::cast_signed);
-        requests.push(key.request("XGROUP CREATE").bytes(&group.name).text(group.last).words("ENTRIESREAD").text(read));
-        let create = key.request("XGROUP CREATECONSUMER").bytes(&group.name);
-        requests.extend(group.consumers.iter().map(|consumer| create.clone().bytes(&consumer.name)));
+        if is_first {
+            requests.push(key.request("XGROUP CREATE").bytes(&group.name).text(group.last));
+            let create = key.request("XGROUP CREATECONSUMER").bytes(&group.name);
+            requests.extend(group.consumers.iter().map(|consumer| create.clone().bytes(&consumer.name)));
+        }
         for (id, delivery) in &group.pending {
             let claim = key.request("XCLAIM").bytes(&group.name).bytes(&group.consumers[delivery.consumer].name).text(0).text(id);
             requests.push(claim.words("FORCE JUSTID TIME").text(delivery.delivered_ms).words("RETRYCOUNT").text(delivery.deliveries));
         }
     }
     // Placeholders before the first entry are trimmed: XDEL would count them as deleted by name.
-    let deleted = entries.iter().skip_while(|(_, fields)| fields.is_none()).filter(|(_, fields)| fields.is_none());
+    let leading = entries.values().take_while(|fields| is_first && fields.is_none()).count();
+    let deleted = entries.iter().skip(leading).filter(|(_, fields)| fields.is_none());
     requests.extend(deleted.map(|(id, _)| key.request("XDEL").text(id)));
-    let leading = entries.values().take_while(|fields| fields.is_none()).count();
     let lengths = (0..leading).step_by(PIECE_BYTES / ELEMENT_BYTES).rev();
     requests.extend(lengths.map(|left| key.request("XTRIM").words("MAXLEN").text(stream.entries.len() + left)));
-    requests.push(
-        key.request("XSETID").text(stream.last).words("ENTRIESADDED").text(stream.added).words("MAXDELETEDID").text(stream.max_deleted),
-    );
+    if is_last {
+        let counters = key.request("XSETID").text(stream.last).words("ENTRIESADDED").text(stream.added);
+        requests.push(counters.words("MAXDELETEDID").text(stream.max_deleted));
+        // Only now: a group cannot have read more entries than were added.
+        for group in &stream.groups {
+            let read = group.read.map_or(-1, u64::cast_signed);
+            requests.push(key.request("XGROUP SETID").bytes(&group.name).text(group.last).words("ENTRIESREAD").text(read));
+        }
+    }
     requests
 }

@@ -8,6 +8,7 @@ use crate::{
     key::{Content, Key},
     limits::{PAGE_KEYS, RETRY},
     marker,
+    rescan::Rescan,
     wire::{Reply, Request},
 };
 use bytes::Bytes;
@@ -29,6 +30,8 @@ pub struct Server {
     pub has_expire_time: bool,
     /// `INFO server` of the first connection.
     facts: Info,
+    /// The answers of [`Server::has_command`].
+    commands: BTreeMap<&'static str, bool>,
     connection: Option<Connection>,
 }
 
@@ -36,7 +39,8 @@ impl Server {
     /// Connects without retries: at the start, a failure is most likely a wrong address.
     pub fn connect(endpoint: Endpoint) -> Result<Server> {
         let connection = Connection::open(&endpoint).map_err(|error| explain(&endpoint, &error))?;
-        let mut server = Server { endpoint, has_expire_time: false, facts: Info::new(), connection: Some(connection) };
+        let mut server =
+            Server { endpoint, has_expire_time: false, facts: Info::new(), commands: BTreeMap::new(), connection: Some(connection) };
         server.facts = server.info("server")?;
         let described = server.try_ask(Request::new("COMMAND INFO pexpiretime"))?;
         server.has_expire_time = matches!(described.items(), [Reply::Array(_)]);
@@ -52,6 +56,24 @@ impl Server {
 
     pub fn is_strata(&self) -> bool {
         self.facts.contains_key("strata_version")
+    }
+
+    fn is_kvrocks(&self) -> bool {
+        self.facts.contains_key("kvrocks_version")
+    }
+
+    /// Whether it has a command that needs arguments. It is called without any, since a server may hide COMMAND.
+    pub fn has_command(&mut self, name: &'static str) -> Result<bool> {
+        if !self.commands.contains_key(name) {
+            let is_unknown = self.try_ask(Request::new(name))?.error().is_some_and(|error| error.contains("unknown command"));
+            self.commands.insert(name, !is_unknown);
+        }
+        Ok(self.commands[name])
+    }
+
+    /// Whether DUMP returns values as they are. That of Kvrocks writes `01234` as the number 1234.
+    pub fn has_faithful_dump(&mut self) -> Result<bool> {
+        Ok(!self.is_kvrocks() && self.has_command("DUMP")?)
     }
 
     pub fn is_cluster(&self) -> bool {
@@ -136,7 +158,8 @@ impl Server {
         }
     }
 
-    fn understood<T>(&self, command: &str, read: Option<T>) -> Result<T> {
+    /// What was read from the reply to a command, or the error that it could not be.
+    pub fn understood<T>(&self, command: &str, read: Option<T>) -> Result<T> {
         read.ok_or_else(|| {
             self.endpoint.fails(format!("does not answer {command} as Redis does: enable the command, or upgrade the server"))
         })
@@ -169,7 +192,10 @@ impl Server {
     pub fn databases(&mut self) -> Result<BTreeSet<u64>> {
         // A node of Strata lists only what its own shards have.
         if self.is_strata() && !self.is_cluster() {
-            return Ok((0..DATABASES.into()).collect());
+            // Builds of record format 1 have one database.
+            let selected = self.ask_all(&[Request::new("SELECT 1"), Request::new("SELECT 0")])?;
+            let has_one = selected[0].error().is_some_and(|error| error.contains("out of range"));
+            return Ok((0..if has_one { 1 } else { DATABASES.into() }).collect());
         }
         Ok(self.info("keyspace")?.keys().filter_map(|name| name.strip_prefix("db")?.parse().ok()).chain([0]).collect())
     }
@@ -177,23 +203,27 @@ impl Server {
     /// Visits all keys but the marker, in pages that are not empty. A key may come twice.
     pub fn scan(&mut self, mut visit: impl FnMut(&mut Server, &[Key]) -> Result<()>) -> Result<()> {
         for database in self.databases()? {
-            let mut cursor = Bytes::from("0");
+            let (mut cursor, mut rescan) = (Bytes::from("0"), Rescan::default());
             loop {
                 let page = self.ask(Request::new("SCAN").on(database).bytes(&cursor).words("COUNT").text(PAGE_KEYS))?;
                 let [Reply::Bytes(next), Reply::Array(names)] = page.items() else { return self.understood("SCAN", None) };
                 let keys = names.iter().filter_map(Reply::bytes).map(|name| Key { database, name });
                 let keys: Vec<Key> = keys.filter(|key| *key != marker::KEY).collect();
+                let keys = if self.is_kvrocks() { rescan.unvisited(keys) } else { keys };
                 keys.chunks(PAGE_KEYS).try_for_each(|keys| visit(self, keys))?;
                 if next == "0" {
                     break;
                 }
                 cursor = next.clone();
             }
+            if rescan.is_behind {
+                return Err(self.endpoint.fails("has forgotten the cursor of a SCAN: run CONFIG SET redis-cursor-compatible no there"));
+            }
         }
         Ok(())
     }
 
-    /// What these keys hold.
+    /// What these keys hold, by DUMP.
     pub fn read(&mut self, keys: &[Key]) -> Result<Vec<Content>> {
         let requests: Vec<Request> = keys.iter().flat_map(|key| self.reads_of(key)).collect();
         let Some(each) = requests.len().checked_div(keys.len()) else { return Ok(Vec::new()) };
@@ -217,20 +247,31 @@ impl Server {
     }
 
     fn reads_of(&self, key: &Key) -> Vec<Request> {
+        self.with_expiry(key.request("DUMP"), key)
+    }
+
+    /// A request, followed by those that tell when the key expires.
+    pub fn with_expiry(&self, request: Request, key: &Key) -> Vec<Request> {
         if self.has_expire_time {
-            vec![key.request("DUMP"), key.request("PEXPIRETIME")]
+            vec![request, key.request("PEXPIRETIME")]
         } else {
-            vec![key.request("DUMP"), key.request("PTTL"), Request::new("TIME").on(key.database)]
+            vec![request, key.request("PTTL"), Request::new("TIME").on(key.database)]
         }
+    }
+
+    /// The expire time in the replies to those, in milliseconds since the Unix epoch.
+    pub fn expire_time_of(&self, replies: &[Reply]) -> Result<Option<u64>> {
+        let [expiry @ Reply::Integer(_), time @ ..] = replies else { return self.understood("PTTL", None) };
+        let since_ms = self.understood("TIME", time.first().map_or(Some(0), millis_of))?;
+        Ok(expiry.number().map(|millis| since_ms.saturating_add(millis)))
     }
 
     fn content_of(&self, key: &Key, replies: &[Reply]) -> Result<Content> {
         Ok(match replies {
             [Reply::Null, ..] | [_, Reply::Integer(-2), ..] => Content::Absent,
             [Reply::Error(error), ..] if !error.contains("unknown command") => Content::Unsupported(format!("DUMP fails with {error}")),
-            [Reply::Bytes(payload), expiry @ Reply::Integer(_), time @ ..] => {
-                let since_ms = self.understood("TIME", time.first().map_or(Some(0), millis_of))?;
-                let expire_ms = expiry.number().map(|millis| since_ms.saturating_add(millis));
+            [Reply::Bytes(payload), expiry @ ..] => {
+                let expire_ms = self.expire_time_of(expiry)?;
                 strata_rdb::read_payload(payload).map_or_else(Content::Unsupported, |value| Content::of(key, value, expire_ms))
             }
             _ => return self.understood("DUMP", None),
@@ -239,7 +280,7 @@ impl Server {
 
     /// Its libraries; none if it is too old to have any.
     pub fn libraries(&mut self) -> Result<Libraries> {
-        let field = |library: &Reply, name: &str| library.items().chunks_exact(2).find(|pair| pair[0].text() == name)?[1].bytes();
+        let field = |library: &Reply, name: &str| library.field(name)?.bytes();
         let listed = self.try_ask(Request::new("FUNCTION LIST WITHCODE"))?;
         let all = listed.items().iter().map(|library| field(library, "library_name").zip(field(library, "library_code")));
         self.understood("FUNCTION LIST", all.collect())

@@ -40,7 +40,7 @@ impl Source {
     }
 
     /// Asks each primary about its keys, and returns the answers in the order of `keys`: `None` for a key whose database is empty or missing.
-    pub fn by_owner<T>(&mut self, keys: &[Key], ask: impl Fn(&mut Server, &[Key]) -> Result<Vec<T>>) -> Result<Vec<Option<T>>> {
+    pub fn by_owner<T>(&mut self, keys: &[Key], mut ask: impl FnMut(&mut Server, &[Key]) -> Result<Vec<T>>) -> Result<Vec<Option<T>>> {
         let owner = |key: &Key| self.owners.range(..=u64::from(slot_of(&key.name))).next_back().map_or(0, |(_, owner)| *owner);
         let mut answers: Vec<Option<T>> = keys.iter().map(|_| None).collect();
         for (index, primary) in self.primaries.iter_mut().enumerate() {

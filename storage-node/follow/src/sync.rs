@@ -1,6 +1,7 @@
 //! `strata-follow sync`: two threads for each primary, one that receives and one that applies. The first failure ends all of them.
 
 mod follower;
+mod resume;
 
 use crate::{
     Error, Result,
@@ -16,6 +17,7 @@ use crate::{
 };
 use clap::Args;
 use follower::Follower;
+use resume::Saved;
 use std::{
     io::{BufReader, Read},
     path::PathBuf,
@@ -46,6 +48,8 @@ struct Run {
     target: Endpoint,
     /// One for each primary.
     spools: Vec<Spool>,
+    /// The owner of the run that this one resumes.
+    earlier_owner: Option<String>,
     /// Taken when the first snapshot turns out to be readable: until then the target is unchanged.
     claim: OnceLock<Result<Claim>>,
     /// Those that were copied.
@@ -55,21 +59,30 @@ struct Run {
     failure: OnceLock<Error>,
 }
 
-/// Copies and follows until `cut-over` ends it.
+/// Copies, or resumes an earlier run, and follows until `cut-over` ends it.
 pub fn run(arguments: &Arguments) -> Result<()> {
     let (source, target) = (arguments.servers.source()?, arguments.servers.target()?);
-    let primaries = Source::connect(&source)?.primaries;
-    marker::require_empty(&mut Target::connect(target.clone())?.server)?;
+    let mut primaries = Source::connect(&source)?.primaries;
+    let mut server = Target::connect(target.clone())?.server;
+    let (earlier_owner, libraries, saved) = match resume::find(&mut server, &mut primaries)? {
+        Some(earlier) => (Some(earlier.owner), earlier.libraries, earlier.saved),
+        None => marker::require_empty(&mut server).map(|()| Default::default())?,
+    };
+    drop(server);
     let spools = primaries.iter().map(|_| Spool::new(&arguments.work_dir, u64::from(arguments.spool_gib) << 30)).collect::<Result<_>>()?;
-    let run =
-        Run { source, target, spools, claim: OnceLock::new(), libraries: Mutex::default(), ready: 0.into(), failure: OnceLock::new() };
+    let (claim, failure, libraries) = (OnceLock::new(), OnceLock::new(), Mutex::new(libraries));
+    let run = Run { source, target, spools, earlier_owner, claim, libraries, ready: 0.into(), failure };
     thread::scope(|scope| {
+        let mut saved = saved.into_iter();
         for (primary, spool) in primaries.into_iter().zip(&run.spools) {
-            run.spawn(scope, "follower", || run.follow(primary, spool));
+            let saved = saved.next();
+            run.spawn(scope, "follower", || run.follow(primary, spool, saved));
         }
     });
     match run.failure.into_inner() {
-        Some(error) if matches!(run.claim.get(), Some(Ok(_))) => Err(error.incomplete()),
+        Some(error) if matches!(run.claim.get(), Some(Ok(_))) => {
+            Err(Error::Failed(format!("{error}; the target is incomplete: run `sync` again to resume, or after FLUSHALL on the target")))
+        }
         Some(error) => Err(error),
         None => {
             say("stopped following at the request of cut-over");
@@ -94,25 +107,38 @@ impl Run {
         self.guard(|| spawned.map(drop).map_err(|error| Error::Failed(format!("cannot start a thread: {error}"))));
     }
 
-    fn follow(&self, mut primary: Server, spool: &Spool) -> Result<()> {
+    fn follow(&self, mut primary: Server, spool: &Spool, saved: Option<Saved>) -> Result<()> {
         // A replica is refused before it makes a snapshot.
         primary.offset()?;
         let (slots, endpoint) = (own_slots(&mut primary)?, primary.endpoint.clone());
-        log(format!("{endpoint}: waiting for a snapshot"));
-        let link = Link::open(endpoint.clone())?;
-        let (offset, mut mark, applied) = (link.offset, vec![0; link.mark_bytes()], AtomicU64::new(0));
+        let link = match &saved {
+            Some(saved) => {
+                log(format!("{endpoint}: resuming at offset {}, once the earlier run has proved to be dead", saved.offset));
+                Link::open_at(endpoint.clone(), &saved.replication_id, saved.offset)?
+            }
+            None => {
+                log(format!("{endpoint}: waiting for a snapshot"));
+                Link::open(endpoint.clone())?
+            }
+        };
+        let (start, mut mark) = ((link.replication_id.clone(), link.offset), vec![0; link.mark_bytes()]);
+        let applied = AtomicU64::new(saved.as_ref().map_or(0, |saved| saved.offset));
         thread::scope(|scope| {
             self.spawn(scope, "link", || link.run(spool, &applied));
             self.guard(|| {
                 let mut input = BufReader::with_capacity(READ_BYTES, spool);
                 let mut snapshot = Reader::new(&mut input);
-                snapshot.version().map_err(|error| unreadable(&endpoint, error))?;
+                if saved.is_none() {
+                    snapshot.version().map_err(|error| unreadable(&endpoint, error))?;
+                }
                 let mut target = Target::connect(self.target.clone())?;
-                let claim = self.claim.get_or_init(|| Claim::take(&mut target.server)).as_ref().map_err(Error::clone)?;
+                let claim = self.claim(&mut target.server)?;
                 self.copy_libraries(&mut target)?;
-                let mut follower =
-                    Follower { run: self, claim, spool, primary, slots, target, replay: Default::default(), offset, commands: 0 };
-                follower.copy(&mut snapshot)?;
+                let mut follower = Follower::new((self, claim, spool), (primary, slots), target, start);
+                match saved {
+                    Some(saved) => follower.resume(saved)?,
+                    None => follower.copy(&mut snapshot)?,
+                }
                 input.read_exact(&mut mark).map_err(|error| unreadable(&endpoint, error))?;
                 follower.follow(&mut input, &applied)
             });
@@ -121,10 +147,19 @@ impl Run {
         Ok(())
     }
 
+    fn claim(&self, target: &mut Server) -> Result<&Claim> {
+        let take = || match &self.earlier_owner {
+            Some(owner) => Claim::take_over(target, owner),
+            None => Claim::take(target),
+        };
+        self.claim.get_or_init(take).as_ref().map_err(Error::clone)
+    }
+
     /// Each primary has libraries of its own, and the target has one set. So they are read from all primaries, and not from snapshot or stream.
     fn copy_libraries(&self, target: &mut Target) -> Result<()> {
         let mut copied = self.libraries.lock().expect("a panic ends the run");
         let now = Source::connect(&self.source)?.libraries()?;
+        resume::save_libraries(&mut target.server, copied.keys().chain(now.keys()))?;
         target.put_libraries(&copied, &now)?;
         *copied = now;
         Ok(())

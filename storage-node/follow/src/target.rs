@@ -53,7 +53,8 @@ impl Target {
     pub fn put(&mut self, items: &mut [(Key, Content)]) -> Result<()> {
         let (mut open, mut failing_since): (Vec<_>, _) = (items.iter_mut().collect(), None);
         while !open.is_empty() {
-            let each: Vec<Vec<Request>> = open.iter().map(|(key, content)| restore::requests(key, content)).collect();
+            let each: Vec<Vec<Request>> =
+                open.iter().map(|(key, content)| restore::requests(key, content, self.server.is_strata())).collect();
             let counts: Vec<usize> = each.iter().map(Vec::len).collect();
             let replies = self.write(&each.into_iter().flatten().collect::<Vec<_>>())?;
             let mut rest = &replies[..];
@@ -67,8 +68,7 @@ impl Target {
                     if !matches!(item.1, Content::Present(..)) {
                         return Err(self.server.endpoint.fails(format!("refuses to delete {} ({error})", item.0)));
                     }
-                    // What follows a comma may repeat the arguments.
-                    item.1 = Content::Unsupported(format!("the target answers {}", error.split(',').next().unwrap_or(error)));
+                    item.1 = refusal(error);
                 }
                 open.push(item);
             }
@@ -100,6 +100,12 @@ impl Target {
         }
         now.values().try_for_each(|code| self.insist(&Request::new("FUNCTION LOAD REPLACE").bytes(code)))
     }
+}
+
+/// What becomes of a value that the target refuses.
+pub fn refusal(error: &str) -> Content {
+    // What follows a comma may repeat the arguments.
+    Content::Unsupported(format!("the target answers {}", error.split(',').next().unwrap_or(error)))
 }
 
 /// The first requests, as many as the queue of one shard takes easily.

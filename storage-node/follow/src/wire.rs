@@ -72,6 +72,11 @@ impl Reply {
         if let Reply::Array(items) = self { items } else { &[] }
     }
 
+    /// The value of a name in an array of names and values.
+    pub(crate) fn field(&self, name: &str) -> Option<&Reply> {
+        self.items().as_chunks().0.iter().find(|[known, _]| known.text() == name).map(|[_, value]| value)
+    }
+
     pub(crate) fn bytes(&self) -> Option<Bytes> {
         if let Reply::Bytes(bytes) = self { Some(bytes.clone()) } else { None }
     }

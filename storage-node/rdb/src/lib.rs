@@ -27,7 +27,7 @@ use bytes::Bytes;
 use input::Input;
 use std::io::Read;
 use strata_kv::rdb::{self, CHECKSUM, Field, Source, Value, kind};
-pub use support::{shown, supported};
+pub use support::{TOO_LONG, shown, supported};
 
 /// The newest version of Redis's format that is read: that of Redis 8.8. Its arrays are an unknown type.
 const VERSION_MAX: u16 = 14;

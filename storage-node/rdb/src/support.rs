@@ -11,10 +11,13 @@ const _: () = assert!(
     "the reasons below name the limits"
 );
 
+/// The reason for which [`supported`] refuses a long string.
+pub const TOO_LONG: &str = "string or element over 8 MiB";
+
 /// The value of an [`Item::Key`](crate::Item::Key) if nodes can hold it; otherwise what they do not support, as a noun.
 pub fn supported(database: u64, key: &[u8], value: Option<Value>) -> Result<Value, &'static str> {
     let name = |name: &[u8]| if name.len() > FIELD_BYTES_MAX { Err("field or member over 1 MiB") } else { Ok(()) };
-    let bytes = |bytes: usize| if bytes > STRING_BYTES_MAX { Err("string or element over 8 MiB") } else { Ok(()) };
+    let bytes = |bytes: usize| if bytes > STRING_BYTES_MAX { Err(TOO_LONG) } else { Ok(()) };
     if database >= DATABASES as u64 {
         return Err("key in a database above 15");
     }

@@ -116,10 +116,21 @@ pub struct Redis {
 
 impl Redis {
     pub async fn start(parent: &Path, port: u16, options: &str) -> Result<Redis, Failure> {
+        Redis::start_other(Path::new("redis-server"), parent, port, options).await
+    }
+
+    pub async fn start_kvrocks(program: &Path, parent: &Path, port: u16) -> Result<Redis, Failure> {
+        let text = format!("--port {port} --bind 127.0.0.1 --dir {} --log-dir stdout", parent.join("kvrocks").display());
+        let ward = Ward::start(program, text.split(' '), &parent.join("kvrocks.log"))?;
+        Ok(Redis { port, client: Client::connect(port).await?, _ward: ward })
+    }
+
+    /// Another build of Redis or Valkey.
+    pub async fn start_other(program: &Path, parent: &Path, port: u16, options: &str) -> Result<Redis, Failure> {
         let folder = parent.join(format!("redis-{port}"));
         std::fs::create_dir_all(&folder).map_err(Failure::of("make a folder for redis-server"))?;
         let text = format!("--port {port} --bind 127.0.0.1 --dir {} --repl-diskless-sync-delay 0 {options}", folder.display());
-        let ward = Ward::start(Path::new("redis-server"), text.split_whitespace().chain(["--save", ""]), &folder.join("log"))?;
+        let ward = Ward::start(program, text.split_whitespace().chain(["--save", ""]), &folder.join("log"))?;
         Ok(Redis { port, client: Client::connect(port).await?, _ward: ward })
     }
 

@@ -84,3 +84,12 @@ fn writes_that_need_one_slot_are_counted() {
     check(&mut replay, "MULTI; INCR a; INCR b; EXEC; RENAME a b; RENAME a {a}b; MSET a 1 b 2", Some(sent), "");
     assert_eq!(replay.cross_slot, 2);
 }
+
+#[test]
+fn a_resumed_run_changes_only_keys_that_it_has_copied_itself() {
+    let mut replay = Replay::resumed(0, [(key("large"), "too large".to_owned())].into());
+    check(&mut replay, "INCR a; SET b 1; DEL c; PERSIST d; SET large 1", Some("SET b 1; DEL c"), "a, d, large");
+    replay.copied(key("a"), Content::Absent, Some(1));
+    check(&mut replay, "INCRBY a 1; INCRBY a 2; SUNIONSTORE e a b", Some("INCRBY a 2"), "e");
+    check(&mut Replay::resumed(3, BTreeMap::new()), "INCR a", Some(""), "a in database 3");
+}

@@ -1,6 +1,10 @@
 //! Applies the snapshot and the stream of one primary to the target.
 
-use super::{Run, unreadable};
+use super::{
+    Run,
+    resume::{self, Saved},
+    unreadable,
+};
 use crate::{
     Result,
     clock::{Timer, pause},
@@ -24,17 +28,22 @@ use std::{
 use strata_rdb::{Item, Reader};
 
 pub struct Follower<'a> {
-    pub run: &'a Run,
-    pub claim: &'a Claim,
-    pub spool: &'a Spool,
-    pub primary: Server,
+    run: &'a Run,
+    claim: &'a Claim,
+    spool: &'a Spool,
+    primary: Server,
     /// The slots of the primary before its snapshot.
-    pub slots: String,
-    pub target: Target,
-    pub replay: Replay,
+    slots: String,
+    target: Target,
+    replay: Replay,
+    replication_id: String,
     /// Where the last command ends that was read. Between batches the target has every write up to here.
-    pub offset: u64,
-    pub commands: u64,
+    offset: u64,
+    /// A killed run may have been writing the commands up to this offset. A frozen node may apply those writes much later.
+    doubted_until: u64,
+    commands: u64,
+    /// The position in the marker, with the version of the left-out keys and the number of doubted keys that were saved with it.
+    published: Option<(Position, (u64, usize))>,
 }
 
 /// Measures how long the target takes to reach an offset that the primary had.
@@ -47,7 +56,27 @@ struct Lag {
     is_ready: bool,
 }
 
-impl Follower<'_> {
+impl<'a> Follower<'a> {
+    /// A follower whose stream begins at a replication id and an offset.
+    pub fn new(
+        (run, claim, spool): (&'a Run, &'a Claim, &'a Spool),
+        (primary, slots): (Server, String),
+        target: Target,
+        (replication_id, offset): (String, u64),
+    ) -> Follower<'a> {
+        let (replay, doubted_until, commands, published) = Default::default();
+        Follower { run, claim, spool, primary, slots, target, replay, replication_id, offset, doubted_until, commands, published }
+    }
+
+    /// Takes the state of an earlier run, in the place of a snapshot.
+    pub fn resume(&mut self, saved: Saved) -> Result<()> {
+        (self.replay, self.target.doubted) = (Replay::resumed(saved.database, saved.left_out), saved.doubted);
+        let now = self.primary.offset()?;
+        self.doubted_until = now.min(self.offset + BATCH_BYTES_MAX);
+        self.log(format!("resumed, {} behind", size(now.saturating_sub(self.offset))));
+        Ok(())
+    }
+
     fn log(&self, line: impl std::fmt::Display) {
         log(format!("{}: {line}", self.primary.endpoint));
     }
@@ -92,7 +121,7 @@ impl Follower<'_> {
     pub fn follow(&mut self, input: &mut BufReader<&Spool>, applied: &AtomicU64) -> Result<()> {
         let offset = self.primary.offset()?;
         let mut lag = Lag { offset, since: Timer::start(), reached_after: None, latest: Duration::ZERO, is_ready: false };
-        let (mut progress, mut published) = (Timer::start(), None);
+        let mut progress = Timer::start();
         self.name_left_out();
         let mut named = self.replay.left_out.len();
         while !self.claim.is_asked_to_stop(&mut self.target.server)? {
@@ -100,13 +129,11 @@ impl Follower<'_> {
             if self.spool.bytes_waiting() < BATCH_BYTES_MAX && input.buffer().is_empty() {
                 pause(POLL);
             }
+            let is_doubted = self.offset < self.doubted_until;
             let batch = self.read_batch(input)?;
-            self.apply(batch)?;
+            self.apply(batch, is_doubted)?;
             applied.store(self.offset, Ordering::Relaxed);
-            let position = self.position();
-            if published.replace(position) != Some(position) {
-                marker::publish(&mut self.target.server, &self.primary, position)?;
-            }
+            self.publish()?;
             self.measure(&mut lag)?;
             if progress.every(PROGRESS) {
                 self.log(format!(
@@ -121,6 +148,20 @@ impl Follower<'_> {
             }
         }
         self.finish()
+    }
+
+    /// Writes the position into the marker if it has changed, together with what a later run needs to go on from there.
+    fn publish(&mut self) -> Result<()> {
+        let (position, keys) = (self.position(), (self.replay.left_out_version, self.target.doubted.len()));
+        let before = self.published.replace((position, keys));
+        if before == self.published {
+            return Ok(());
+        }
+        let mut fields = vec![resume::stream_field(&self.replication_id, self.replay.database, &self.slots)];
+        if before.is_none_or(|(_, saved)| saved != keys) {
+            fields.push(resume::keys_field(&self.replay.left_out, &self.target.doubted));
+        }
+        marker::publish(&mut self.target.server, &self.primary, position, &fields)
     }
 
     /// Reads the commands that have arrived, up to the limits of a batch.
@@ -140,14 +181,14 @@ impl Follower<'_> {
         Ok(batch)
     }
 
-    fn apply(&mut self, batch: Batch) -> Result<()> {
+    fn apply(&mut self, batch: Batch, is_doubted: bool) -> Result<()> {
         self.resolve(&batch.foreign)?;
         if !batch.writes.is_empty() {
             let replies = self.target.write(&batch.writes.iter().map(|write| write.request.clone()).collect::<Vec<_>>())?;
             let now_ms = self.target.server.now_ms()?;
             for (write, reply) in batch.writes.iter().zip(&replies) {
                 // What a late write has changed may be moved or copied to other keys.
-                if reply.is_unknown() || write.keys.iter().any(|key| self.target.doubted.contains(key)) {
+                if is_doubted || reply.is_unknown() || write.keys.iter().any(|key| self.target.doubted.contains(key)) {
                     self.target.doubted.extend(write.written().iter().cloned());
                 }
                 self.replay.settle(write, reply, now_ms);
@@ -160,10 +201,11 @@ impl Follower<'_> {
             self.target.insist(flush)?;
             self.claim.renew(&mut self.target.server)?;
         }
-        if batch.changes_libraries {
+        // A flush has removed their names from the marker.
+        if batch.changes_libraries || batch.flush.is_some() {
             self.run.copy_libraries(&mut self.target)?;
         }
-        self.copy_stale()
+        self.copy_stale(is_doubted)
     }
 
     /// Asks the primary for the keys of commands that Strata does not know.
@@ -184,10 +226,11 @@ impl Follower<'_> {
         Ok(())
     }
 
-    fn copy_stale(&mut self) -> Result<()> {
+    fn copy_stale(&mut self, is_doubted: bool) -> Result<()> {
         for keys in self.replay.take_stale(self.offset).chunks(PAGE_KEYS) {
             let (contents, offsets): (Vec<Content>, Vec<u64>) = self.primary.read_at_offsets(keys)?.into_iter().unzip();
             self.put(keys.iter().cloned().zip(contents).collect(), &offsets)?;
+            self.target.doubted.extend(keys.iter().filter(|_| is_doubted).cloned());
         }
         Ok(())
     }
@@ -235,10 +278,10 @@ impl Follower<'_> {
             let differing = compare::differing(&mut self.primary, &mut self.target.server, keys)?;
             self.replay.invalidate(&differing, "late");
         }
-        self.copy_stale()?;
+        self.copy_stale(false)?;
         self.check()?;
         let position = Position { is_stopped: true, ..self.position() };
-        marker::publish(&mut self.target.server, &self.primary, position)?;
+        marker::publish(&mut self.target.server, &self.primary, position, &[])?;
         self.log(format!("stopped: {}", self.counts()));
         self.name_left_out();
         Ok(())
