@@ -106,8 +106,15 @@ clients: ## redis-py, go-redis, Jedis and ioredis while leaders change, then Cel
 	STRATA_CLIENTS="$(STRATA_CACHE)/clients" cargo test --locked --workspace --test processes libraries
 
 .PHONY: peers
-peers: ## Newer commands, ACL categories and key specifications against Redis 7.2, Redis 8.8 and Valkey 9.1; needs micromamba
+peers: ## Newer commands, ACL rules and migrations against Redis 7.2, Redis 8.8, Valkey 9.1 and Kvrocks; needs micromamba
+	@e2e/suite --deps
 	@e2e/peers/run
+
+.PHONY: first-format
+first-format: ## Copy data of record format 1 into today's node: `make first-format OLD_NODE=FILE`, with strata-node of commit 9cd2970
+	@e2e/suite --deps
+	cargo build --locked --workspace --bins
+	@e2e/first-format/run "$(OLD_NODE)" "$(CARGO_TARGET_DIR)/debug"
 
 .PHONY: stores
 stores: ## The archive's scenarios against MinIO and SeaweedFS; needs micromamba. `make stores STORES=minio ONLY=restore::`
@@ -130,9 +137,9 @@ demo-down: ## End what `make demo` left running, and leave nothing of it
 bench: ## Ratios to etcd and redis-server, in turn on one disk; `BENCH="--help"` lists rows and settings
 	@e2e/suite --deps
 	e2e/lab/lab build kube
-	$(RELEASE) strata-node
+	$(RELEASE) strata-node --bin strata-load
 	cargo build --locked --workspace --bins
-	@ulimit -n "$$(ulimit -Hn)"; STRATA_NODE_BIN="$${STRATA_NODE_BIN:-$(CARGO_TARGET_DIR)/release/strata-node}" exec "$(CARGO_TARGET_DIR)/debug/strata-bench" --etcd "$$(e2e/lab/lab bin)/etcd" $(BENCH)
+	@ulimit -n "$$(ulimit -Hn)"; STRATA_LOAD_BIN="$${STRATA_LOAD_BIN:-$(CARGO_TARGET_DIR)/release/strata-load}" STRATA_NODE_BIN="$${STRATA_NODE_BIN:-$(CARGO_TARGET_DIR)/release/strata-node}" exec "$(CARGO_TARGET_DIR)/debug/strata-bench" --etcd "$$(e2e/lab/lab bin)/etcd" $(BENCH)
 
 bench-size: ## 100 million rows under a memory limit, beside Kvrocks; takes hours and needs root; `BENCH="--help"` lists rows and sizes
 	@e2e/suite --deps
