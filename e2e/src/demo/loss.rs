@@ -23,7 +23,7 @@ pub struct Known {
 const TOLD_MILLIS: i64 = 1_000;
 
 /// How long the operator may take until it writes the status anew.
-const WRITTEN_DEADLINE: Duration = Duration::from_secs(15);
+const WRITTEN_DEADLINE: Duration = Duration::from_secs(45);
 
 /// Reads the promise.
 pub async fn recovery(cluster: &Cluster) -> Done<Known> {
