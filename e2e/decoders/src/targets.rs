@@ -65,6 +65,7 @@ pub static TARGETS: &[Target] = &[
     api::ORDERS,
     api::REPORTS,
     api::ANSWERS,
+    load::CSV_ROWS,
     load::JSON_ROWS,
     load::RDB_FILES,
     follow::SERVER_REPLIES,

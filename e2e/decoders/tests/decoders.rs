@@ -196,6 +196,7 @@ const NO_TARGET: &[(&str, &str)] = &[
     ("storage-node/kv/src/command/client.rs", "arguments of commands, likewise"),
     ("storage-node/kv/src/command/expire.rs", "arguments of commands, likewise"),
     ("storage-node/lua/src/json.rs", "texts that scripts decode, likewise"),
+    ("storage-node/load/src/parquet/metadata.rs", "a part of Parquet's footer: the loader's tests flip each bit of a file"),
 ];
 
 /// Code of a source without its tests and comments.

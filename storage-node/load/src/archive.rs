@@ -173,7 +173,7 @@ impl Archive {
     }
 
     /// Asks until there is an answer, or a failure that does not pass.
-    async fn ask(&self, request: Request) -> Result<Response, ObjectError> {
+    pub async fn ask(&self, request: Request) -> Result<Response, ObjectError> {
         let mut pause = tokio::time::interval(PAUSE);
         let mut fails_since = None;
         loop {

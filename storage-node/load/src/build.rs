@@ -5,12 +5,17 @@
 use crate::{
     LoadError,
     archive::{Archive, Found},
-    folder::{self, Part},
-    input::Inputs,
-    parquet, rdb,
+    bucket::{self, Bucket},
+    csv::CsvOptions,
+    folder,
+    input::{Input, Inputs},
+    rdb,
     row::Value,
+    sample::Samples,
     sort::{Sorted, Sorter},
+    table::TableOptions,
     tablet::{self, ShardRows},
+    work_folder::WorkFolder,
 };
 use clap::Args;
 use serde_json::json;
@@ -18,9 +23,9 @@ use sha2::{Digest as _, Sha256};
 use std::{
     collections::BTreeMap,
     fmt::Write as _,
-    fs::{self, File, TryLockError},
+    fs,
     io::Write,
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::ExitCode,
     sync::atomic::{AtomicU16, Ordering},
     thread::{Builder, available_parallelism},
@@ -64,7 +69,8 @@ const ROCKS: RocksSettings = RocksSettings { block_cache_bytes: 8 << 20, write_b
 pub struct Arguments {
     #[command(flatten)]
     bucket: BucketArguments,
-    /// Files of rows, or folders of them: Parquet, JSON lines, or RDB files of Redis or Valkey; "-" reads standard input. Where a key comes more than once, the last row counts.
+    /// Files of rows, or folders of them: Parquet, JSON lines, CSV, or RDB files of Redis or Valkey, plain or compressed with gzip or zstd.
+    /// s3://BUCKET/KEY is an object or a folder at --endpoint, and "-" is standard input. Where a key comes more than once, the last row counts.
     #[arg(required = true)]
     files: Vec<PathBuf>,
     /// Number of shards, at most 512. The cluster that is restored from the archive has as many, whatever its spec.shards says.
@@ -76,7 +82,7 @@ pub struct Arguments {
     /// Write the formats of this feature level, which a cluster then needs for the load. From level 3 on, small hashes keep the order of their fields.
     #[arg(long, value_name = "N", default_value_t = FeatureLevel::FIRST)]
     feature_level: FeatureLevel,
-    /// Folder for temporary files, which exists and has room for about twice the size of all rows.
+    /// Folder for temporary files, with room for about twice the size of all rows. The build makes a folder of its own in it.
     #[arg(long)]
     work_dir: PathBuf,
     /// Memory in which rows are sorted, in MiB.
@@ -91,8 +97,13 @@ pub struct Arguments {
     /// How long to retry temporary failures of the store, in seconds.
     #[arg(long, default_value_t = 120)]
     patience_seconds: u64,
+    /// Number of keys that the summary shows with their values; 0 keeps all data out of it.
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(..=1_000))]
+    show_keys: u16,
     #[command(flatten)]
-    columns: parquet::Columns,
+    table: TableOptions,
+    #[command(flatten)]
+    csv: CsvOptions,
 }
 
 /// Builds, and says by the exit code whether the archive is complete.
@@ -120,7 +131,7 @@ fn tell(line: &str) {
 /// A build under way.
 struct Build<'a> {
     arguments: &'a Arguments,
-    parts: Vec<Part>,
+    files: Vec<Input>,
     archive: Archive,
     runtime: tokio::runtime::Runtime,
     incarnation: IncarnationId,
@@ -133,7 +144,7 @@ struct Rows {
     sorted: Sorted,
     count: u64,
     digest: String,
-    skipped: BTreeMap<&'static str, u64>,
+    left_out: BTreeMap<String, u64>,
 }
 
 /// A shard in the bucket.
@@ -143,10 +154,10 @@ struct Uploaded {
     bytes: u64,
     expired: u64,
     libraries: u64,
+    samples: Samples,
 }
 
 fn build(arguments: &Arguments, settings: &config::Archive) -> Result<String, LoadError> {
-    let parts = folder::parts(&arguments.files)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let clock = SystemClock::start();
     let mut draws = fastrand::Rng::with_seed(seed(clock));
@@ -155,8 +166,17 @@ fn build(arguments: &Arguments, settings: &config::Archive) -> Result<String, Lo
     let layout = Layout::new(settings.path.as_str()).map_err(|error| LoadError::Refused(error.to_string()))?;
     let patience_millis = arguments.patience_seconds.saturating_mul(1_000);
     let archive = Archive { place: stores.place(), stores, layout, clock, patience_millis };
-    let work = WorkFolder::new(&arguments.work_dir)?;
-    let build = Build { arguments, parts, archive, runtime, incarnation, work, now_ms: clock.now().wall_ms };
+    let list = |path: &PathBuf| {
+        let name = path.display().to_string();
+        let parts = match bucket::address(&name)? {
+            Some((bucket, key)) => Bucket::new(&archive, bucket, runtime.handle()).parts(key)?,
+            None => folder::parts(path)?,
+        };
+        Ok(Input { name, parts })
+    };
+    let files = arguments.files.iter().map(list).collect::<Result<_, LoadError>>()?;
+    let work = WorkFolder::new(&arguments.work_dir, draws.u64(..), &mut tell)?;
+    let build = Build { arguments, files, archive, runtime, incarnation, work, now_ms: clock.now().wall_ms };
     if let Found::Finished(document) = build.runtime.block_on(build.archive.claim(&cluster, incarnation))? {
         return build.compare(&document);
     }
@@ -164,8 +184,9 @@ fn build(arguments: &Arguments, settings: &config::Archive) -> Result<String, Lo
     let shards = build.write(&rows.sorted)?;
     if shards.iter().all(|shard| shard.keys == 0) {
         let rows = rows.count;
+        let expired = shards.iter().find_map(|shard| shard.samples.expired()).map_or(String::new(), |key| format!(", such as {key}"));
         return Err(LoadError::Refused(format!(
-            "the archive would have no keys, from {rows} rows: check the files and their expire times"
+            "the archive would have no keys, from {rows} rows: check the files and their expire times{expired}"
         )));
     }
     let document = build.document(cluster, &shards, &rows);
@@ -177,16 +198,22 @@ fn build(arguments: &Arguments, settings: &config::Archive) -> Result<String, Lo
 }
 
 impl Build<'_> {
-    fn inputs(&self) -> Inputs {
-        let Arguments { shards, one_slot, database, skip_unsupported, .. } = *self.arguments;
-        let digest = Sha256::new_with_prefix(format!("{shards} {one_slot} {database:?} {skip_unsupported}\n"));
-        Inputs {
-            rdb: rdb::Options { database, skips_unsupported: skip_unsupported },
-            columns: self.arguments.columns.clone(),
-            now_ms: self.now_ms,
-            digest: digest.chain_update(format!("{:?}", self.arguments.columns)),
-            skipped: BTreeMap::new(),
+    fn inputs(&self) -> Result<Inputs<'_>, LoadError> {
+        let Arguments { shards, one_slot, database, skip_unsupported, ref table, ref csv, .. } = *self.arguments;
+        let mut digest = Sha256::new_with_prefix(format!("{shards} {one_slot} {database:?} {skip_unsupported}\n{:?}", table.columns));
+        // Without these flags the digest is that of releases which lack them, so that their archives are recognised.
+        if table.time_unit.is_some() || *csv != CsvOptions::default() {
+            digest.update(format!("{:?} {csv:?}", table.time_unit));
         }
+        Ok(Inputs {
+            rdb: rdb::Options { database, skips_unsupported: skip_unsupported },
+            table,
+            csv,
+            now_ms: self.now_ms,
+            spool: self.work.folder("input")?.join("copy.parquet"),
+            digest,
+            left_out: BTreeMap::new(),
+        })
     }
 
     /// The slots of each shard.
@@ -198,8 +225,8 @@ impl Build<'_> {
     fn compare(&self, document: &ClusterDocument) -> Result<String, LoadError> {
         let path = self.archive.layout.path();
         tell(&format!("{path} holds a finished build: comparing its files with these"));
-        let mut inputs = self.inputs();
-        self.parts.iter().try_for_each(|part| inputs.sum(part))?;
+        let mut inputs = self.inputs()?;
+        self.files.iter().try_for_each(|input| inputs.sum(input))?;
         if document.settings.get(LOADED) == Some(&json!(hex(inputs.digest))) && document.feature_level() == self.arguments.feature_level {
             return Ok(format!(
                 "{path} already holds an archive of the same files: nothing to do; `strata-node verify-bucket --deep` checks it\n"
@@ -216,9 +243,9 @@ impl Build<'_> {
         let shard_of = |slot: u16| slots.partition_point(|range| range.last() < slot) as u16;
         let folder = self.work.folder("rows")?;
         let mut sorter = Sorter::new(&folder, (self.arguments.memory_mib as usize) << 20, self.arguments.shards);
-        let (mut inputs, mut count, mut told_ms, mut packed) = (self.inputs(), 0_u64, 0, Vec::new());
-        for part in &self.parts {
-            inputs.read(part, &mut |row| {
+        let (mut inputs, mut count, mut told_ms, mut packed) = (self.inputs()?, 0_u64, 0, Vec::new());
+        for input in &self.files {
+            inputs.read(input, &mut |row| {
                 packed.clear();
                 row.pack(&mut packed);
                 let meta_key = match row.value {
@@ -236,7 +263,7 @@ impl Build<'_> {
             })?;
         }
         tell(&format!("{count} rows read: writing {} shards", self.arguments.shards));
-        Ok(Rows { sorted: sorter.finish()?, count, digest: hex(inputs.digest), skipped: inputs.skipped })
+        Ok(Rows { sorted: sorter.finish()?, count, digest: hex(inputs.digest), left_out: inputs.left_out })
     }
 
     /// Writes and uploads all shards, several at once.
@@ -278,9 +305,10 @@ impl Build<'_> {
         let due = Sorter::new(&due_folder, memory_bytes, 1);
         let slots = self.slots()[usize::from(ordinal)];
         let level = self.arguments.feature_level;
-        let loaded = ShardRows { shard, slots, level, now_ms: self.now_ms, rows: rows.read(ordinal)?, due }.write(store)?;
+        let samples = Samples::new(self.arguments.show_keys.into(), self.now_ms);
+        let loaded = ShardRows { shard, slots, level, now_ms: self.now_ms, rows: rows.read(ordinal)?, due, samples }.write(store)?;
         fs::remove_dir_all(&due_folder)?;
-        let folder = self.work.path.join(format!("checkpoint-{ordinal}"));
+        let folder = self.work.folder("checkpoints")?.join(ordinal.to_string());
         let files = tablet::checkpoint(&loaded.tablet, &folder)?;
         let Archive { place, layout, .. } = self.archive.clone();
         let at = Cut { fork_epoch: 0, index: loaded.applied.index, term: loaded.applied.term, hlc: loaded.applied.hlc };
@@ -312,7 +340,8 @@ impl Build<'_> {
             // Not empty: without its checkpoint a restore fails.
             start: at,
         };
-        Ok(Uploaded { document, keys: loaded.applied.counts.total().keys, bytes, expired: loaded.expired, libraries: loaded.libraries })
+        let keys = loaded.applied.counts.total().keys;
+        Ok(Uploaded { document, keys, bytes, expired: loaded.expired, libraries: loaded.libraries, samples: loaded.samples })
     }
 
     fn document(&self, cluster: String, shards: &[Uploaded], rows: &Rows) -> ClusterDocument {
@@ -335,14 +364,15 @@ impl Build<'_> {
         let sum = |of: fn(&Uploaded) -> u64| shards.iter().map(of).sum::<u64>();
         let (keys, bytes, expired) = (sum(|shard| shard.keys), sum(|shard| shard.bytes), sum(|shard| shard.expired));
         let mut text = format!("{}: {keys} keys in {} shards, {bytes} bytes\n", self.archive.layout.path(), shards.len());
-        let skipped = rows.skipped.iter().map(|(what, count)| (*count, format!("not supported: {what}")));
+        let skipped = rows.left_out.iter().map(|(what, count)| (*count, what.clone()));
         let replaced = rows.count - keys - expired - sum(|shard| shard.libraries);
-        let others = [(expired, "expired".to_owned()), (replaced, "replaced by later rows".to_owned())];
+        let example = shards.iter().find_map(|shard| shard.samples.expired()).map_or(String::new(), |key| format!(", such as {key}"));
+        let others = [(expired, format!("expired{example}")), (replaced, "replaced by later rows".to_owned())];
         for (count, why) in others.into_iter().chain(skipped).filter(|(count, _)| *count > 0) {
             // Writing into a text does not fail.
             let _ = writeln!(text, "left out: {count} {why}");
         }
-        text
+        text + &Samples::text(shards.iter().map(|shard| &shard.samples), self.arguments.show_keys.into())
     }
 }
 
@@ -351,48 +381,4 @@ const LOADED: &str = "loadedFrom";
 
 fn hex(digest: Sha256) -> String {
     digest.finalize().iter().fold(String::new(), |text, byte| text + &format!("{byte:02x}"))
-}
-
-/// A folder that only one build uses, and that goes with it.
-struct WorkFolder {
-    path: PathBuf,
-    /// Unlocked when it is closed.
-    _lock: File,
-}
-
-impl WorkFolder {
-    fn new(parent: &Path) -> Result<WorkFolder, LoadError> {
-        fs::create_dir_all(parent)?;
-        let lock = File::options().create(true).write(true).truncate(false).open(parent.join("strata-load.lock"))?;
-        match lock.try_lock() {
-            Ok(()) => {}
-            Err(TryLockError::WouldBlock) => {
-                return Err(LoadError::Refused(format!(
-                    "another build uses {}: give each a folder of its own with --work-dir",
-                    parent.display()
-                )));
-            }
-            Err(TryLockError::Error(error)) => return Err(error.into()),
-        }
-        let path = parent.join("strata-load");
-        if path.exists() {
-            // Of a build that was ended.
-            fs::remove_dir_all(&path)?;
-        }
-        fs::create_dir(&path)?;
-        Ok(WorkFolder { path, _lock: lock })
-    }
-
-    fn folder(&self, name: &str) -> Result<PathBuf, LoadError> {
-        let path = self.path.join(name);
-        fs::create_dir_all(&path)?;
-        Ok(path)
-    }
-}
-
-impl Drop for WorkFolder {
-    fn drop(&mut self) {
-        // What cannot be removed now is removed by the next build.
-        let _ = fs::remove_dir_all(&self.path);
-    }
 }

@@ -1,39 +1,56 @@
 //! Folders of part files, as Spark, Hive and pyarrow write them.
 
-use crate::{LoadError, parquet::Partition};
-use std::{
-    fs, io,
-    path::{Path, PathBuf},
+use crate::{
+    LoadError,
+    columns::Partition,
+    part::{Location, Part},
 };
+use std::{fs, io, path::Path};
 
 /// How a null is written in the name of a partition's folder.
 const NULL: &str = "__HIVE_DEFAULT_PARTITION__";
 
-/// A file of rows.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Part {
-    pub path: PathBuf,
-    /// Of the folders between the one that was named and the file.
-    pub partitions: Vec<Partition>,
+/// The folders of a table in which a log says which files count; the others hold deleted or uncommitted rows.
+pub const TABLE_LOGS: [&str; 3] = ["_delta_log", ".hoodie", "_spark_metadata"];
+
+/// The folder of Iceberg's log, and how the names of its files end.
+pub const ICEBERG_LOG: (&str, &str) = ("metadata", ".metadata.json");
+
+/// Why such a table is refused.
+pub const IS_TABLE: &str = "it is a Delta, Hudi, Iceberg or streaming table, not all of whose files count: export it as plain Parquet";
+
+/// What a name in a folder stands for.
+pub enum Entry {
+    /// A marker or a checksum.
+    Hidden,
+    /// A file of rows or a folder of them, which may be a partition.
+    Rows(Option<Partition>),
 }
 
-/// The files that paths stand for, those of a folder in the order of their names. Names that begin with `_` or `.` are markers and checksums.
-pub fn parts(paths: &[PathBuf]) -> Result<Vec<Part>, LoadError> {
+/// What a name stands for. Names that begin with `_` or `.` are markers and checksums. The error is about the folder that has the name.
+pub fn entry(name: &str, is_folder: bool) -> Result<Entry, &'static str> {
+    let partition = partition(name).filter(|_| is_folder);
+    match name {
+        "_temporary" => Err("it contains _temporary, so its job is running or has failed: let the job finish"),
+        name if name.starts_with(['_', '.']) && partition.is_none() => Ok(Entry::Hidden),
+        _ => Ok(Entry::Rows(partition)),
+    }
+}
+
+/// The files that a path stands for, those of a folder in the order of their names.
+pub fn parts(path: &Path) -> Result<Vec<Part>, LoadError> {
     let mut parts = Vec::new();
-    for path in paths {
-        let before = parts.len();
-        path.canonicalize().iter().flat_map(|path| path.ancestors().skip(1)).try_for_each(refuse_table)?;
-        add(path, Vec::new(), &mut parts)?;
-        if parts.len() == before {
-            return Err(refused(path, "the folder has no files of rows: name the folder that the job wrote"));
-        }
+    path.canonicalize().iter().flat_map(|path| path.ancestors().skip(1)).try_for_each(refuse_table)?;
+    add(path, Vec::new(), &mut parts)?;
+    if parts.is_empty() {
+        return Err(refused(path, "the folder has no files of rows: name the folder that the job wrote"));
     }
     Ok(parts)
 }
 
 fn add(path: &Path, partitions: Vec<Partition>, parts: &mut Vec<Part>) -> Result<(), LoadError> {
     if !path.is_dir() {
-        parts.push(Part { path: path.to_owned(), partitions });
+        parts.push(Part { location: Location::File(path.to_owned()), partitions });
         return Ok(());
     }
     refuse_table(path)?;
@@ -42,28 +59,17 @@ fn add(path: &Path, partitions: Vec<Partition>, parts: &mut Vec<Part>) -> Result
     names.sort();
     for name in names {
         let child = path.join(&name);
-        let name = name.to_string_lossy();
-        let partition = partition(&name).filter(|_| child.is_dir());
-        match &*name {
-            "_temporary" => return Err(refused(path, "it contains _temporary, so its job is running or has failed: let the job finish")),
-            name if name.starts_with(['_', '.']) && partition.is_none() => {}
-            _ => add(&child, partitions.iter().cloned().chain(partition).collect(), parts)?,
+        if let Entry::Rows(partition) = entry(&name.to_string_lossy(), child.is_dir()).map_err(|why| refused(path, why))? {
+            add(&child, partitions.iter().cloned().chain(partition).collect(), parts)?;
         }
     }
     Ok(())
 }
 
-/// In these formats a log says which files count; the others hold deleted or uncommitted rows.
 fn refuse_table(folder: &Path) -> Result<(), LoadError> {
-    let mut metadata = fs::read_dir(folder.join("metadata")).into_iter().flatten().flatten();
-    let is_iceberg = metadata.any(|entry| entry.file_name().to_string_lossy().ends_with(".metadata.json"));
-    if is_iceberg || ["_delta_log", ".hoodie", "_spark_metadata"].iter().any(|marker| folder.join(marker).exists()) {
-        return Err(refused(
-            folder,
-            "it is a Delta, Hudi, Iceberg or streaming table, not all of whose files count: export it as plain Parquet",
-        ));
-    }
-    Ok(())
+    let mut metadata = fs::read_dir(folder.join(ICEBERG_LOG.0)).into_iter().flatten().flatten();
+    let is_iceberg = metadata.any(|entry| entry.file_name().to_string_lossy().ends_with(ICEBERG_LOG.1));
+    if is_iceberg || TABLE_LOGS.iter().any(|log| folder.join(log).exists()) { Err(refused(folder, IS_TABLE)) } else { Ok(()) }
 }
 
 fn partition(folder: &str) -> Option<Partition> {
@@ -99,17 +105,17 @@ mod tests {
             fs::create_dir_all(file.parent().expect("it is in the folder")).and_then(|()| fs::write(&file, "")).expect("a file");
         }
         let line = |part: Part| {
-            let name = part.path.file_name().expect("it is a file").display().to_string();
+            let name = part.to_string().rsplit('/').next().expect("it has a name").to_owned();
             part.partitions.iter().fold(name, |line, Partition { column, value }| format!("{line} {column}={value:?}"))
         };
-        Ok(parts(&[folder.path().to_owned()]).map_err(|error| error.to_string())?.into_iter().map(line).collect())
+        Ok(parts(folder.path()).map_err(|error| error.to_string())?.into_iter().map(line).collect())
     }
 
     #[test]
     fn a_part_of_a_table_is_refused_like_the_whole() {
         let table = tempfile::tempdir().expect("a folder");
         ["data", "metadata/v1.metadata.json"].iter().for_each(|name| fs::create_dir_all(table.path().join(name)).expect("a folder"));
-        assert!(parts(&[table.path().join("data")]).expect_err("it is refused").to_string().contains("Iceberg"));
+        assert!(parts(&table.path().join("data")).expect_err("it is refused").to_string().contains("Iceberg"));
     }
 
     #[test]

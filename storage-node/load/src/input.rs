@@ -1,113 +1,210 @@
-//! Files of rows: what is in them, and which were read.
+//! Hands each file to the reader of its format, and notes what was read.
 
 use crate::{
     LoadError,
-    folder::Part,
-    json::Lines,
-    parquet,
-    rdb::{self, Rows},
+    csv::{self, CsvOptions},
+    encoding,
+    format::{self, Compression, Format, HEAD_BYTES},
+    json, parquet,
+    part::Part,
+    peek::{head, peek},
+    rdb,
     row::{InputError, Row},
+    table::{Table, TableOptions},
 };
 use sha2::{Digest as _, Sha256};
 use std::{
     collections::BTreeMap,
-    fs::File,
-    io::{self, BufRead, BufReader, Read},
-    path::Path,
+    fs::{self, File},
+    io::{self, BufRead, BufReader, Read, Write as _},
+    path::{Path, PathBuf},
 };
 
 /// What is read of a file at once, in bytes.
 const READ_BYTES: usize = 1 << 20;
 
-/// What stands for standard input.
-const STANDARD_INPUT: &str = "-";
+/// What takes the rows.
+pub type Take<'a> = dyn FnMut(Row) -> Result<(), LoadError> + 'a;
 
-/// What gzip's files begin with.
-const GZIP: &[u8] = &[0x1f, 0x8b];
+/// A file or a folder that the command line names.
+pub struct Input {
+    pub name: String,
+    pub parts: Vec<Part>,
+}
 
 /// How files are read, and what was seen in all of them.
-pub struct Inputs {
+pub struct Inputs<'a> {
     /// How RDB files are read.
     pub rdb: rdb::Options,
-    /// How Parquet files are read.
-    pub columns: parquet::Columns,
+    /// How all other files are read.
+    pub table: &'a TableOptions,
+    /// How text is read.
+    pub csv: &'a CsvOptions,
     /// When the build began, in milliseconds since the Unix epoch.
     pub now_ms: u64,
-    /// Of the bytes of all files.
+    /// Where a Parquet stream is kept while it is read: its schema is at its end.
+    pub spool: PathBuf,
+    /// Of the bytes of all files, as they are stored.
     pub digest: Sha256,
-    /// What was passed over in RDB files.
-    pub skipped: BTreeMap<&'static str, u64>,
+    /// How much of what was passed over.
+    pub left_out: BTreeMap<String, u64>,
 }
 
-impl Inputs {
-    /// Hands all rows of a file to `take`, in their order.
-    pub fn read(&mut self, part: &Part, take: &mut dyn FnMut(Row) -> Result<(), LoadError>) -> Result<(), LoadError> {
-        let path = &part.path;
-        let name = path.display().to_string();
-        let mut input = BufReader::with_capacity(READ_BYTES, Summed::open(part, &mut self.digest)?);
-        let failed = |message: String| LoadError::File { file: name.clone(), message };
-        let begin = input.fill_buf().map_err(|error| failed(format!("cannot read: {error}")))?;
-        if begin.starts_with(GZIP) {
-            return Err(failed(format!(
-                "it is compressed: decompress it on the way, as in `gunzip --stdout {name} | strata-load build … -`"
-            )));
+impl Inputs<'_> {
+    /// Hands all rows of an input to `take`, in their order.
+    pub fn read(&mut self, input: &Input, take: &mut Take<'_>) -> Result<(), LoadError> {
+        let mut seen = json::Seen::default();
+        for part in &input.parts {
+            let mut digest = std::mem::take(&mut self.digest);
+            let mut stored = Summed::open(part, &mut digest)?;
+            self.read_part(part, &mut stored, &mut seen, take)?;
+            io::copy(&mut stored, &mut io::sink()).map_err(|error| cannot_read(part, &error))?;
+            drop(stored);
+            self.digest = digest;
         }
-        if begin.starts_with(parquet::MAGIC) {
-            if !path.is_file() {
-                return Err(failed("Parquet cannot be read from a pipe, since its schema is at the end: name the file".to_owned()));
+        seen.finish(&self.table.columns).map_err(|message| LoadError::File { file: input.name.clone(), message })
+    }
+
+    /// Reads an input for its digest alone.
+    pub fn sum(&mut self, input: &Input) -> Result<(), LoadError> {
+        input.parts.iter().try_for_each(|part| {
+            io::copy(&mut Summed::open(part, &mut self.digest)?, &mut io::sink()).map(drop).map_err(|error| cannot_read(part, &error))
+        })
+    }
+
+    fn read_part(&mut self, part: &Part, stored: &mut dyn Read, seen: &mut json::Seen, take: &mut Take<'_>) -> Result<(), LoadError> {
+        let (input, compression) = decompressed(stored).map_err(|error| cannot_read(part, &error))?;
+        let input = peek(input, HEAD_BYTES).map_err(|error| cannot_read(part, &error))?;
+        let table = Table { options: self.table, partitions: &part.partitions, now_ms: self.now_ms };
+        match format::format(head(&input)).map_err(|message| failed(part, message))? {
+            Format::Parquet => match part.regular_file().filter(|_| compression.is_none()) {
+                Some(path) => read_parquet(part, path, table, take),
+                None => {
+                    spool(part, input, &self.spool)?;
+                    read_parquet(part, &self.spool, table, take)?;
+                    Ok(fs::remove_file(&self.spool)?)
+                }
+            },
+            Format::Rdb if self.table.columns != Default::default() => Err(failed(
+                part,
+                "it is an RDB file, which has no columns: leave out --key-prefix and the flags that name columns".to_owned(),
+            )),
+            Format::Rdb => {
+                let mut rows = rdb::Rows::new(input, self.rdb);
+                take_all(part, &mut rows, take)?;
+                rows.skipped().iter().for_each(|(what, count)| self.leave_out(&format!("not supported: {what}"), *count));
+                Ok(())
             }
-            let file = io::copy(&mut input, &mut io::sink()).and_then(|_| File::open(path)).map_err(|error| cannot_read(path, &error))?;
-            let mut rows = parquet::Rows::open(file, &part.partitions, &self.columns, self.now_ms).map_err(failed)?;
-            return rows.try_for_each(|row| take(row.map_err(failed)?));
+            Format::Text => {
+                let text = encoding::decoded(input, self.csv.encoding).and_then(|text| peek(text, HEAD_BYTES));
+                let text = text.map_err(|error| cannot_read(part, &error))?;
+                if format::is_json(&part.to_string(), head(&text)) {
+                    return take_all(part, json::Rows::new(text, table, seen), take);
+                }
+                self.read_csv(part, text, table, take)
+            }
         }
-        if self.columns != parquet::Columns::default() {
-            return Err(failed("it is not a Parquet file: leave out --key-prefix and the flags that name columns".to_owned()));
-        }
-        let mistake = |error: InputError| LoadError::Input { file: name.clone(), error };
-        if strata_rdb::is_rdb(begin) {
-            let mut rows = Rows::new(input, self.rdb);
-            rows.by_ref().try_for_each(|row| take(row.map_err(mistake)?))?;
-            rows.skipped().iter().for_each(|(what, count)| *self.skipped.entry(what).or_default() += count);
+    }
+
+    fn read_csv(&mut self, part: &Part, text: impl BufRead, table: Table<'_>, take: &mut Take<'_>) -> Result<(), LoadError> {
+        let Some(mut rows) = csv::Rows::open(text, table, self.csv).map_err(|error| mistake(part, error))? else { return Ok(()) };
+        take_all(part, &mut rows, take)?;
+        let csv::LeftOut { title_lines, headers, has_index } = rows.left_out();
+        self.leave_out("lines above the header", title_lines);
+        self.leave_out("rows that repeat the header", headers);
+        self.leave_out("first columns without a name", has_index.into());
+        Ok(())
+    }
+
+    fn leave_out(&mut self, what: &str, count: u64) {
+        *self.left_out.entry(what.to_owned()).or_default() += count;
+    }
+}
+
+/// Both decoders go on after the end of a member or a frame, and fail where the last one is cut short.
+fn decompressed<'a>(stored: &'a mut dyn Read) -> io::Result<(Box<dyn BufRead + 'a>, Option<Compression>)> {
+    let stored = peek(BufReader::with_capacity(READ_BYTES, stored), HEAD_BYTES)?;
+    let compression = format::compression(head(&stored));
+    let decoder: Box<dyn Read + 'a> = match compression {
+        None => return Ok((Box::new(stored), None)),
+        Some(Compression::Gzip) => Box::new(flate2::bufread::MultiGzDecoder::new(stored)),
+        Some(Compression::Zstd) => Box::new(zstd::Decoder::with_buffer(stored)?),
+    };
+    Ok((Box::new(BufReader::with_capacity(READ_BYTES, Decompressing(decoder))), compression))
+}
+
+/// Gives a remedy to the errors of a decoder.
+struct Decompressing<R>(R);
+
+impl<R: Read> Read for Decompressing<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer).map_err(|error| match error.get_ref().is_some_and(|inner| inner.is::<Unreadable>()) {
+            true => error,
+            false => io::Error::other(format!("it cannot be decompressed ({error}): copy it again, or compress it with default settings")),
+        })
+    }
+}
+
+/// An error of the stored bytes, which passes through a decoder unchanged.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+struct Unreadable(io::Error);
+
+fn spool(part: &Part, mut input: impl BufRead, path: &Path) -> Result<(), LoadError> {
+    let mut file = File::create(path)?;
+    loop {
+        let bytes = input.fill_buf().map_err(|error| cannot_read(part, &error))?;
+        let length = bytes.len();
+        if length == 0 {
             return Ok(());
         }
-        Lines::new(input, self.now_ms).try_for_each(|row| take(row.map_err(mistake)?))
-    }
-
-    /// Reads a file for its digest alone.
-    pub fn sum(&mut self, part: &Part) -> Result<(), LoadError> {
-        let mut input = Summed::open(part, &mut self.digest)?;
-        io::copy(&mut input, &mut io::sink()).map(drop).map_err(|error| cannot_read(&part.path, &error))
+        file.write_all(bytes)?;
+        input.consume(length);
     }
 }
 
-fn open(path: &Path) -> Result<Box<dyn Read>, LoadError> {
-    if path == Path::new(STANDARD_INPUT) {
-        return Ok(Box::new(io::stdin().lock()));
-    }
-    Ok(Box::new(File::open(path).map_err(|error| cannot_read(path, &error))?))
+fn read_parquet(part: &Part, path: &Path, table: Table<'_>, take: &mut Take<'_>) -> Result<(), LoadError> {
+    let file = File::open(path).map_err(|error| cannot_read(part, &error))?;
+    let mut rows = parquet::Rows::open(file, table).map_err(|message| failed(part, message))?;
+    rows.try_for_each(|row| take(row.map_err(|message| failed(part, message))?))
 }
 
-fn cannot_read(path: &Path, error: &io::Error) -> LoadError {
-    LoadError::File { file: path.display().to_string(), message: format!("cannot read: {error}") }
+fn take_all(part: &Part, mut rows: impl Iterator<Item = Result<Row, InputError>>, take: &mut Take<'_>) -> Result<(), LoadError> {
+    rows.try_for_each(|row| take(row.map_err(|error| mistake(part, error))?))
+}
+
+fn mistake(part: &Part, error: InputError) -> LoadError {
+    LoadError::Input { file: part.to_string(), error }
+}
+
+fn failed(part: &Part, message: String) -> LoadError {
+    LoadError::File { file: part.to_string(), message }
+}
+
+fn cannot_read(part: &Part, error: &io::Error) -> LoadError {
+    failed(part, format!("cannot read: {error}"))
 }
 
 /// Adds what is read to a digest.
 struct Summed<'a> {
-    input: Box<dyn Read>,
+    input: Box<dyn Read + 'a>,
     digest: &'a mut Sha256,
 }
 
 impl<'a> Summed<'a> {
-    fn open(part: &Part, digest: &'a mut Sha256) -> Result<Summed<'a>, LoadError> {
+    fn open(part: &'a Part, digest: &'a mut Sha256) -> Result<Summed<'a>, LoadError> {
         part.partitions.iter().for_each(|partition| digest.update(format!("{partition:?}")));
-        Ok(Summed { input: open(&part.path)?, digest })
+        Ok(Summed { input: part.open().map_err(|error| cannot_read(part, &error))?, digest })
     }
 }
 
 impl Read for Summed<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = self.input.read(buffer)?;
+        let length = self.input.read(buffer).map_err(|error| io::Error::new(error.kind(), Unreadable(error)))?;
         self.digest.update(&buffer[..length]);
         Ok(length)
     }
 }
+
+#[cfg(test)]
+mod tests;

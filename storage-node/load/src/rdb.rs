@@ -9,6 +9,9 @@ use std::{collections::BTreeMap, io::Read};
 use strata_kv::rdb;
 use strata_rdb::{Item, Reader};
 
+/// The length of the hexadecimal mark that ends a diskless transfer. `redis-cli --rdb` cuts it off a file, but cannot cut it off a pipe.
+const END_MARK_BYTES: usize = 40;
+
 /// How to read a file.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
@@ -44,11 +47,11 @@ impl<R: Read> Rows<R> {
                 return Ok(Some(row));
             }
         }
-        match self.reader.rest().read(&mut [0]) {
-            Ok(0) => Ok(None),
-            Ok(_) => Err("bytes follow the checksum: the file is damaged; copy it again".to_owned()),
-            Err(error) => Err(format!("cannot read: {error}")),
-        }
+        let mut rest = Vec::new();
+        self.reader.rest().take(END_MARK_BYTES as u64 + 3).read_to_end(&mut rest).map_err(|error| format!("cannot read: {error}"))?;
+        let mark = rest.strip_suffix(b"\r\n").or(rest.strip_suffix(b"\n")).unwrap_or(&rest);
+        let is_sound = rest.is_empty() || (mark.len() == END_MARK_BYTES && mark.iter().all(u8::is_ascii_hexdigit));
+        if is_sound { Ok(None) } else { Err("bytes follow the checksum: the file is damaged; copy it again".to_owned()) }
     }
 
     /// The row of an item; none where it does not count.

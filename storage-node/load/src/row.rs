@@ -48,6 +48,8 @@ pub struct InputError {
 pub enum Place {
     /// A line, from 1.
     Line(u64),
+    /// A row of a file whose lines say nothing, from 1.
+    Row(u64),
     /// An offset in bytes.
     Byte(u64),
 }
@@ -56,6 +58,7 @@ impl fmt::Display for Place {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Place::Line(line) => write!(out, "line {line}"),
+            Place::Row(row) => write!(out, "row {row}"),
             Place::Byte(offset) => write!(out, "byte {offset}"),
         }
     }

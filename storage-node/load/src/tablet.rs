@@ -4,6 +4,7 @@ use crate::{
     LoadError,
     records::Records,
     row::{Row, Value, shown},
+    sample::Samples,
     sort::{Merged, Sorter},
 };
 use bytes::Bytes;
@@ -39,6 +40,8 @@ pub struct ShardRows {
     pub rows: Merged,
     /// Sorts what is due, by time.
     pub due: Sorter,
+    /// Takes some of the rows, for the summary.
+    pub samples: Samples,
 }
 
 /// A tablet with all rows of its shard.
@@ -51,12 +54,14 @@ pub struct Loaded {
     pub expired: u64,
     /// Libraries of functions.
     pub libraries: u64,
+    /// Some of the rows.
+    pub samples: Samples,
 }
 
 impl ShardRows {
     /// Writes the tablet.
     pub fn write(self, store: &RocksTabletStore) -> Result<Loaded, LoadError> {
-        let ShardRows { shard, slots, level, now_ms, rows, mut due } = self;
+        let ShardRows { shard, slots, level, now_ms, rows, mut due, mut samples } = self;
         let mut records = Records { slots, level, hlc: Hlc::from_millis(now_ms), counts: AllCounts::default() };
         let (mut expired, mut libraries, mut applied) = (0, 0, Applied::default());
         let tablet = store.create_sorted(shard, GENERATION, |writer| {
@@ -64,12 +69,16 @@ impl ShardRows {
                 let row = row_of(record?)?;
                 if row.expire_ms.is_some_and(|expire_ms| expire_ms <= now_ms) {
                     expired += 1;
+                    samples.offer_expired(&row);
                     continue;
                 }
                 let written =
                     records.of(&row).map_err(|error| LoadError::Broken(format!("{} cannot be written: {error:?}", shown(&row.key))))?;
                 // All fields of a hash may have expired.
                 expired += u64::from(written.is_empty());
+                if !written.is_empty() {
+                    samples.offer(&row);
+                }
                 libraries += u64::from(matches!(row.value, Value::Library(_)));
                 for (family, key, value) in written {
                     if family == TabletFamily::Due {
@@ -86,7 +95,7 @@ impl ShardRows {
             applied = Applied { index: Start::ORIGIN + 1, term: Start::ORIGIN, hlc: records.hlc, counts: records.counts };
             Ok::<_, LoadError>(vec![TabletChange::Put(TabletFamily::System, Bytes::from_static(APPLIED_KEY), applied.encode())])
         })?;
-        Ok(Loaded { tablet, applied, expired, libraries })
+        Ok(Loaded { tablet, applied, expired, libraries, samples })
     }
 }
 
@@ -194,6 +203,7 @@ mod tests {
             now_ms: NOW_MS,
             rows: sorted.read(0).expect("rows"),
             due: sorter("due"),
+            samples: Samples::new(0, NOW_MS),
         };
         let loaded = shard.write(&store).expect("they are written");
 

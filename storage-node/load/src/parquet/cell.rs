@@ -1,5 +1,6 @@
 //! Typed cells as the bytes that Redis stores, and as expire times. Errors continue a sentence that begins with the column.
 
+use crate::{columns::Role, expiry::Unit, table::Cell};
 use bytes::Bytes;
 use parquet::{
     basic::{ConvertedType, LogicalType, Repetition, TimeUnit},
@@ -15,39 +16,44 @@ const DAY_NANOS: i128 = 86_400 * SECOND_NANOS;
 /// The years 1 to 9999, in days since the Unix epoch.
 const DAYS: RangeInclusive<i128> = -719_162..=2_932_896;
 
-/// A hundred years. A longer time to live is in another unit than seconds, as a duration of pandas is.
-const TTL_SECONDS_MAX: f64 = 100.0 * 365.25 * 86_400.0;
-
-/// The end of the year 9999. A later expire time is in another unit than seconds.
-const UNIX_SECONDS_MAX: f64 = 253_402_300_800.0;
-
 /// A column that is not nested.
 #[derive(Clone, Debug)]
 pub(super) struct Column {
-    pub(super) name: Bytes,
     /// Cells do not tell all of it: a timestamp in nanoseconds arrives as a plain integer.
     logical: Option<LogicalType>,
+    /// The unit of a duration, which is a plain integer even in the schema.
+    duration: Option<Unit>,
 }
 
 impl Column {
-    /// A column of a file's schema.
-    pub(super) fn of(field: &Type) -> Result<Column, String> {
-        let (info, name) = (field.get_basic_info(), field.name());
+    /// A column of a file's schema; `is_time` if it is used as a time to live or an expire time.
+    pub(super) fn of(field: &Type, duration: Option<Unit>, is_time: bool) -> Result<Column, &'static str> {
+        let info = field.get_basic_info();
         if field.is_group() || info.repetition() == Repetition::REPEATED || info.converted_type() == ConvertedType::INTERVAL {
-            return Err(format!(
-                "column {name:?} is a list, map, struct or interval: convert it to a string such as JSON, or choose others with --field-columns"
-            ));
+            return Err(match is_time {
+                true => "is a list, map, struct or interval: convert it to seconds, as with epoch() of DuckDB",
+                false => "is a list, map, struct or interval: convert it to a string such as JSON, or choose others with --field-columns",
+            });
         }
-        Ok(Column { logical: info.logical_type_ref().cloned(), ..Column::plain(name) })
+        Ok(Column { logical: info.logical_type_ref().cloned(), duration })
     }
 
-    /// A column whose cells mean what they say.
-    pub(super) fn plain(name: &str) -> Column {
-        Column { name: Bytes::copy_from_slice(name.as_bytes()), logical: None }
+    /// A cell as its role needs it.
+    pub(super) fn cell(&self, cell: &Field, role: Role) -> Result<Cell, &'static str> {
+        let timestamp = self.unix_nanos(cell).filter(|_| matches!(role, Role::Ttl | Role::ExpiresAt));
+        Ok(match (cell, timestamp, self.duration) {
+            (Field::Null, ..) => Cell::Null,
+            (_, Some(nanos), _) => Cell::Timestamp(nanos),
+            (Field::Long(count), _, Some(unit)) if !matches!(self.logical, Some(LogicalType::Time(_))) => {
+                Cell::Duration(i128::from(*count) * unit.nanos())
+            }
+            (Field::Float16(_) | Field::Float(_) | Field::Double(_), ..) => Cell::Float(self.text(cell)?),
+            _ => Cell::Text(self.text(cell)?),
+        })
     }
 
     /// What is stored for a cell that is not null.
-    pub(super) fn text(&self, cell: &Field) -> Result<Bytes, &'static str> {
+    fn text(&self, cell: &Field) -> Result<Bytes, &'static str> {
         if let Some(nanos) = self.unix_nanos(cell) {
             let is_local = matches!(&self.logical, Some(LogicalType::Timestamp(kind)) if !kind.is_adjusted_to_u_t_c);
             let zone = if is_local { "" } else { "Z" };
@@ -69,25 +75,6 @@ impl Column {
             _ => cell.to_string(),
         };
         Ok(text.into())
-    }
-
-    /// A cell as a time to live, in milliseconds.
-    pub(super) fn ttl_ms(&self, cell: &Field) -> Result<u64, &'static str> {
-        self.seconds_as_ms(cell, TTL_SECONDS_MAX).ok_or("is not between 0 seconds and 100 years: write a number of seconds, or null")
-    }
-
-    /// A cell as an expire time, in milliseconds since the Unix epoch. A timestamp without a time zone counts as UTC.
-    pub(super) fn unix_ms(&self, cell: &Field) -> Result<u64, &'static str> {
-        let unix_ms = match self.unix_nanos(cell) {
-            Some(nanos) => u64::try_from(nanos / MILLI_NANOS).ok(),
-            None => self.seconds_as_ms(cell, UNIX_SECONDS_MAX),
-        };
-        unix_ms.ok_or("is not a time between 1970 and 9999: write a timestamp, seconds since 1970, or null")
-    }
-
-    fn seconds_as_ms(&self, cell: &Field, seconds_max: f64) -> Option<u64> {
-        let seconds: f64 = std::str::from_utf8(&self.text(cell).ok()?).ok()?.parse().ok()?;
-        (0.0..=seconds_max).contains(&seconds).then(|| (seconds * 1_000.0).round() as u64)
     }
 
     fn unix_nanos(&self, cell: &Field) -> Option<i128> {

@@ -1,13 +1,8 @@
 //! The files are written by pyarrow and pandas: `testdata/parquet/write.py`.
 
 use super::*;
-use clap::Parser;
-
-#[derive(Parser)]
-struct Flags {
-    #[command(flatten)]
-    columns: Columns,
-}
+use crate::table::testing::{Flags, line};
+use bytes::Bytes;
 
 fn file(name: &str) -> Vec<u8> {
     std::fs::read(format!("{}/testdata/parquet/{name}.parquet", env!("CARGO_MANIFEST_DIR"))).expect("the file is in the repository")
@@ -15,18 +10,7 @@ fn file(name: &str) -> Vec<u8> {
 
 /// Each row as `key value @expire_ms`, of a build that began at millisecond 1.
 fn load(file: Vec<u8>, flags: &str) -> Result<Vec<String>, String> {
-    let Flags { columns } = Flags::parse_from(["build"].into_iter().chain(flags.split_whitespace()));
-    let line = |row: Row| {
-        let mut words = vec![row.key.escape_ascii().to_string()];
-        if let Value::Hash(fields) = &row.value {
-            words.extend(fields.iter().map(|(field, value)| format!("{}={}", field.escape_ascii(), value.escape_ascii())));
-        } else if let Value::String(value) = &row.value {
-            words.push(format!("'{}'", value.escape_ascii()));
-        }
-        words.extend(row.expire_ms.map(|expire_ms| format!("@{expire_ms}")));
-        words.join(" ")
-    };
-    Rows::open(Bytes::from(file), &[], &columns, 1)?.map(|row| row.map(line)).collect()
+    Rows::open(Bytes::from(file), Flags::of(flags).table())?.map(|row| row.map(line)).collect()
 }
 
 #[track_caller]
@@ -59,18 +43,38 @@ fn flags_choose_the_columns() {
 }
 
 #[test]
+fn a_duration_has_the_unit_that_its_writer_noted() {
+    for (name, column) in [("durations", "s"), ("durations", "ms"), ("durations", "us"), ("durations", "ns"), ("spark-intervals", "ttl")] {
+        check(name, &format!("--value-column key --ttl-column {column}"), &["a 'a' @1800001", "b 'b'"]);
+    }
+    check("durations", "--value-column key --ttl-column float", &["a 'a' @1800001", "b 'b'"]);
+    check("mistakes", "--value-column key --expires-at-column millis --time-unit ms", &["a 'a' @1893456000000"]);
+}
+
+#[test]
+fn a_named_range_index_of_pandas_is_a_column() {
+    check("range-index", "--key-column id", &["30 name=a", "20 name=b", "10 name=c"]);
+    check("range-index", "--key-column name", &["a id=30", "b id=20", "c id=10"]);
+    check("range-index", "--key-column id --value-column id", &["30 '30'", "20 '20'", "10 '10'"]);
+}
+
+#[test]
 fn a_mistake_is_named_with_its_remedy() {
     for (name, flags, named) in [
         ("none", "--key-column id", "there is no column \"id\": choose one of key, value, ttl_seconds with --key-column"),
         ("none", "--field-columns value,age", "there is no column \"age\""),
-        ("none", "--ttl-column value", "row 1: column \"value\" is not between 0 seconds and 100 years"),
+        ("none", "--ttl-column value", "row 1: column \"value\" is \"first\", which is not a time to live"),
         ("pandas", "--key-column name", "row 2: column \"name\" is null"),
         ("pandas", "--key-column ttl", "has floating-point keys"),
         // All its columns are null, and the index of pandas is no field.
         ("pandas", "--key-column id", "row 2: \"8\" has no members"),
         ("mistakes", "", "column \"tags\" is a list"),
         ("mistakes", "--value-column key", "set only one of them"),
-        ("mistakes", "--value-column key --expires-at-column millis", "is not a time between 1970 and 9999"),
+        ("mistakes", "--value-column key --expires-at-column millis", "after the year 9999, so it is not in seconds"),
+        ("durations", "--value-column key --expires-at-column ms", "is a duration, not an expire time"),
+        ("pandas", "--key-column id --ttl-column until", "is a timestamp, not a time to live"),
+        ("spark-intervals", "--value-column key --ttl-column months", "is an interval of months"),
+        ("range-index-part", "--key-column id", "call reset_index()"),
         ("brotli", "", "brotli"),
     ] {
         let error = load(file(name), flags).expect_err("it has a mistake");

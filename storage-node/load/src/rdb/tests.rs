@@ -133,6 +133,16 @@ fn every_damage_of_a_file_is_noticed() {
 }
 
 #[test]
+fn only_the_end_mark_of_a_piped_transfer_may_follow_the_checksum() {
+    let (whole, mark) = (file("redis-7.0.rdb"), "0123456789abcdef0123456789abcdef01234567");
+    let with = |end: &str| rows(&[&whole[..], end.as_bytes()].concat(), Options::default());
+    assert_eq!(with(mark), with(""));
+    for end in [&mark[1..], &format!("{mark}0"), &format!("{mark}\r\nREDIS"), &mark.replace('a', "x")] {
+        assert!(with(end).1.is_some_and(|error| error.message.contains("bytes follow the checksum")), "{end}");
+    }
+}
+
+#[test]
 fn a_file_that_is_no_row_of_ours_says_why() {
     for (file, named) in [
         (b"REDIS0080".to_vec(), "version 80"),

@@ -1,6 +1,7 @@
 """Writes the files of this folder. Run it here, with pyarrow and pandas installed."""
 
 import datetime as dt
+import json
 import uuid
 from decimal import Decimal
 
@@ -45,3 +46,20 @@ pq.write_table(pa.table(mistakes), "mistakes.parquet")
 users = pa.table({"key": ["ada", "grace"], "city": ["São Paulo", None], "seen": [dt.datetime(2026, 3, 1)] * 2})
 pq.write_to_dataset(users, "users", ["city"], basename_template="part-{i}.parquet", use_deprecated_int96_timestamps=True)
 open("users/_SUCCESS", "w").close()
+
+# Parquet has no durations: only the writer's own metadata tells them from integers. The float is NaN, not null.
+half_hour = [dt.timedelta(minutes=30), None]
+durations = {unit: pa.array(half_hour, pa.duration(unit)) for unit in ["s", "ms", "us", "ns"]}
+pq.write_table(pa.table({"key": ["a", "b"], **durations, "float": [1800.0, float("nan")]}), "durations.parquet")
+
+intervals = pa.table({"key": ["a", "b"], "ttl": [1_800_000_000, None], "months": pa.array([1, None], pa.int32())})
+types = {"key": "string", "ttl": "interval day to second", "months": "interval year to month"}
+schema = {"type": "struct", "fields": [{"name": name, "type": kind, "nullable": True, "metadata": {}} for name, kind in types.items()]}
+with pq.ParquetWriter("spark-intervals.parquet", intervals.schema, store_schema=False) as writer:
+    writer.write_table(intervals)
+    writer.add_key_value_metadata({"org.apache.spark.sql.parquet.row.metadata": json.dumps(schema)})
+
+# pandas stores evenly spaced ids as their range, and not as a column.
+indexed = pa.Table.from_pandas(pd.DataFrame({"name": ["a", "b", "c"]}, index=pd.RangeIndex(30, 0, -10, name="id")))
+pq.write_table(indexed, "range-index.parquet", row_group_size=2)
+pq.write_table(indexed.slice(1), "range-index-part.parquet")

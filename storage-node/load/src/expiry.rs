@@ -1,0 +1,255 @@
+//! Cells as times to live and as expire times. Errors continue a sentence that begins with the column.
+//!
+//! A number does not say its unit. It counts as seconds if that is plausible, and is refused otherwise: the unit is never guessed.
+
+use crate::{row::shown, table::Cell};
+use clap::ValueEnum;
+use jiff::{Span, SpanRelativeTo, civil, fmt::temporal::Pieces};
+
+const MILLI_NANOS: i128 = 1_000_000;
+const SECOND_NANOS: i128 = 1_000 * MILLI_NANOS;
+const YEAR_MILLIS: f64 = 366.0 * 86_400_000.0;
+
+/// Maximum time to live of a number without `--time-unit`. A week in milliseconds reads as 19 years, and a time since 1970 as more than 50.
+const UNMARKED_TTL_MILLIS_MAX: f64 = 10.0 * YEAR_MILLIS;
+
+/// The end of the year 9999, in milliseconds since the Unix epoch.
+const UNIX_MILLIS_MAX: f64 = 253_402_300_800_000.0;
+
+/// How pandas, R, Spark and databases write a missing value as text, in any case.
+const NULLS: [&str; 8] = ["", "nan", "nat", "null", "none", "na", "<na>", "\\n"];
+
+/// The words with which the name of a column says that it is not in seconds, after the value of `--time-unit` that they stand for.
+const UNIT_WORDS: [(&str, &[&str]); 6] = [
+    ("ms", &["ms", "msec", "millis", "milliseconds", "pttl"]),
+    ("us", &["us", "usec", "micros", "microseconds"]),
+    ("ns", &["ns", "nsec", "nanos", "nanoseconds"]),
+    ("min", &["min", "mins", "minutes"]),
+    ("h", &["h", "hours"]),
+    ("d", &["d", "days"]),
+];
+
+/// The unit of a number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Unit {
+    /// Seconds.
+    #[value(name = "s")]
+    Seconds,
+    /// Milliseconds.
+    #[value(name = "ms")]
+    Milliseconds,
+    /// Microseconds.
+    #[value(name = "us")]
+    Microseconds,
+    /// Nanoseconds.
+    #[value(name = "ns")]
+    Nanoseconds,
+    /// Minutes.
+    #[value(name = "min")]
+    Minutes,
+    /// Hours.
+    #[value(name = "h")]
+    Hours,
+    /// Days.
+    #[value(name = "d")]
+    Days,
+}
+
+impl Unit {
+    /// The length of the unit, in nanoseconds.
+    pub(crate) fn nanos(self) -> i128 {
+        match self {
+            Unit::Seconds => SECOND_NANOS,
+            Unit::Milliseconds => MILLI_NANOS,
+            Unit::Microseconds => 1_000,
+            Unit::Nanoseconds => 1,
+            Unit::Minutes => 60 * SECOND_NANOS,
+            Unit::Hours => 3_600 * SECOND_NANOS,
+            Unit::Days => 86_400 * SECOND_NANOS,
+        }
+    }
+}
+
+/// What a cell says about time.
+enum Time {
+    Never,
+    Number(f64),
+    /// In nanoseconds.
+    Duration(i128),
+    /// In nanoseconds since the Unix epoch.
+    Timestamp(i128),
+    Unreadable,
+}
+
+/// A time to live in milliseconds; none for a key that does not expire.
+pub(crate) fn ttl_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, String> {
+    let millis = match time(cell) {
+        Time::Never => return Ok(None),
+        Time::Number(number) if unit.is_none() && number.is_finite() && number * 1_000.0 > UNMARKED_TTL_MILLIS_MAX => {
+            return Err(format!(
+                "is {number}, which is more than 10 years in seconds: give its unit with --time-unit s, ms, us or ns, or use \
+                 --expires-at-column for a time since 1970"
+            ));
+        }
+        Time::Number(number) => millis(number, unit),
+        Time::Duration(nanos) => millis(nanos as f64, Some(Unit::Nanoseconds)),
+        Time::Timestamp(_) => return Err("is a timestamp, not a time to live: name it with --expires-at-column".to_owned()),
+        Time::Unreadable => f64::NAN,
+    };
+    within(millis).ok_or_else(|| format!("{}is not a time to live: write seconds from 0 on, a duration such as PT30M, or null", is(cell)))
+}
+
+/// Refuses a number without `--time-unit` in a column with a name like `ttl_ms`, `ttlMillis` or `TTL (days)`.
+pub(crate) fn refuse_named_unit(column: &[u8], cell: &Cell) -> Result<(), String> {
+    let name = &column[..column.iter().rposition(u8::is_ascii_alphabetic).map_or(0, |last| last + 1)];
+    let ends_word = |pair: &[u8]| !pair[0].is_ascii_alphabetic() || (pair[0].is_ascii_lowercase() && pair[1].is_ascii_uppercase());
+    let word = &name[name.windows(2).rposition(ends_word).map_or(0, |at| at + 1)..];
+    match UNIT_WORDS.iter().find(|(_, words)| words.iter().any(|known| word.eq_ignore_ascii_case(known.as_bytes()))) {
+        Some((unit, _)) if matches!(time(cell), Time::Number(_)) => {
+            Err(format!("has a name that suggests another unit than seconds: give --time-unit {unit}, or --time-unit s"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// An expire time in milliseconds since the Unix epoch; none for a key that does not expire.
+pub(crate) fn unix_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, String> {
+    let millis = match time(cell) {
+        Time::Never => return Ok(None),
+        Time::Number(number) if unit.is_none() && number.is_finite() && number * 1_000.0 > UNIX_MILLIS_MAX => {
+            let units = [(Unit::Milliseconds, "ms"), (Unit::Microseconds, "us")];
+            let likely = units.iter().find(|(unit, _)| millis(number, Some(*unit)) <= UNIX_MILLIS_MAX).map_or("ns", |(_, name)| name);
+            return Err(format!(
+                "is {number}, which is after the year 9999, so it is not in seconds: give its unit, as in --time-unit {likely}"
+            ));
+        }
+        Time::Number(number) => millis(number, unit),
+        // Databases write `infinity` as the largest timestamp, so these have no upper limit.
+        Time::Timestamp(nanos) if nanos >= 0 => return Ok(Some((nanos / MILLI_NANOS) as u64)),
+        Time::Duration(_) => return Err("is a duration, not an expire time: name it with --ttl-column".to_owned()),
+        Time::Timestamp(_) | Time::Unreadable => f64::NAN,
+    };
+    let remedy = "write a timestamp such as 2030-01-31T12:00:00Z, seconds since 1970, or null";
+    within(millis).ok_or_else(|| format!("{}is not a time between 1970 and 9999: {remedy}", is(cell)))
+}
+
+fn millis(number: f64, unit: Option<Unit>) -> f64 {
+    number * (unit.unwrap_or(Unit::Seconds).nanos() as f64 / MILLI_NANOS as f64)
+}
+
+fn within(millis: f64) -> Option<Option<u64>> {
+    (0.0..=UNIX_MILLIS_MAX).contains(&millis).then(|| Some(millis.round() as u64))
+}
+
+/// The words that quote a cell in an error.
+fn is(cell: &Cell) -> String {
+    match cell {
+        Cell::Text(text) | Cell::Float(text) => format!("is {}, which ", shown(text)),
+        Cell::Null | Cell::Timestamp(_) | Cell::Duration(_) => String::new(),
+    }
+}
+
+fn time(cell: &Cell) -> Time {
+    match cell {
+        Cell::Null => Time::Never,
+        Cell::Timestamp(nanos) => Time::Timestamp(*nanos),
+        Cell::Duration(nanos) => Time::Duration(*nanos),
+        Cell::Text(text) | Cell::Float(text) => str::from_utf8(text).ok().and_then(|text| time_of(text.trim())).unwrap_or(Time::Unreadable),
+    }
+}
+
+fn time_of(text: &str) -> Option<Time> {
+    if NULLS.iter().any(|null| text.eq_ignore_ascii_case(null)) {
+        return Some(Time::Never);
+    }
+    text.parse().ok().map(Time::Number).or_else(|| timestamp(text).map(Time::Timestamp)).or_else(|| duration(text).map(Time::Duration))
+}
+
+/// ISO 8601, also with a space for the `T`. Without an offset it is UTC.
+fn timestamp(text: &str) -> Option<i128> {
+    let pieces = Pieces::parse(text.strip_suffix(" UTC").unwrap_or(text)).ok()?;
+    let offset_seconds = match (pieces.to_numeric_offset(), pieces.time_zone_annotation()) {
+        (Some(offset), _) => offset.seconds(),
+        (None, None) => 0,
+        (None, Some(_)) => return None,
+    };
+    let local = pieces.date().to_datetime(pieces.time().unwrap_or(civil::Time::midnight()));
+    Some(local.duration_since(civil::datetime(1970, 1, 1, 0, 0, 0, 0)).as_nanos() - i128::from(offset_seconds) * SECOND_NANOS)
+}
+
+/// `PT30M`, `00:30:00` or `2 days 00:30:00`, or Spark's `INTERVAL '2 00:30:00' DAY TO SECOND`. Months and years have no fixed length.
+fn duration(text: &str) -> Option<i128> {
+    let of_spark = text.strip_prefix("INTERVAL '").and_then(|rest| rest.strip_suffix("' DAY TO SECOND"));
+    let text = of_spark.map_or_else(|| text.to_owned(), |days_and_time| days_and_time.replacen(' ', " days ", 1));
+    Some(text.parse::<Span>().ok()?.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.as_nanos())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn text(text: &'static str) -> Cell {
+        Cell::Text(text.into())
+    }
+
+    #[test]
+    fn each_way_to_write_half_an_hour_is_the_same() {
+        for written in ["1800", "1800.0", " 1.8e3", "PT1800S", "P0DT0H30M0S", "00:30:00", "0:30:00", "0 days 00:30:00", "30 min"] {
+            assert_eq!(ttl_ms(&text(written), None), Ok(Some(1_800_000)), "{written}");
+        }
+        for (written, unit) in [("1800000", Unit::Milliseconds), ("1800000000", Unit::Microseconds), ("1800000000000", Unit::Nanoseconds)] {
+            assert_eq!(ttl_ms(&text(written), Some(unit)), Ok(Some(1_800_000)), "{written}");
+        }
+        assert_eq!(ttl_ms(&text("INTERVAL '1 12:00:00' DAY TO SECOND"), None), Ok(Some(129_600_000)));
+        assert_eq!(ttl_ms(&text("1 day 12:00:00"), Some(Unit::Nanoseconds)), Ok(Some(129_600_000)), "it has its own unit");
+        assert_eq!(ttl_ms(&text("1800000000"), Some(Unit::Seconds)), Ok(Some(1_800_000_000_000)), "57 years were asked for");
+    }
+
+    #[test]
+    fn each_way_to_write_a_time_is_the_same() {
+        let forms = ["1893456000", "2030-01-01", "2030-01-01 00:00:00", "2030-01-01T00:00:00.000Z", "2030-01-01 00:00:00 UTC"];
+        for written in forms.into_iter().chain(["2030-01-01 02:00:00+02", "2030-01-01T05:30:00+0530", "2029-12-31T19:00:00-05:00"]) {
+            assert_eq!(unix_ms(&text(written), None), Ok(Some(1_893_456_000_000)), "{written}");
+        }
+        assert_eq!(unix_ms(&text("1893456000123000000"), Some(Unit::Nanoseconds)), Ok(Some(1_893_456_000_123)));
+        assert_eq!(unix_ms(&text("9999-12-31 23:59:59"), None), Ok(Some(253_402_300_799_000)));
+    }
+
+    #[test]
+    fn a_missing_time_is_no_expiry() {
+        for written in ["", "NaN", "NaT", "NULL", "NA", "\\N"] {
+            assert_eq!((ttl_ms(&text(written), None), unix_ms(&text(written), None)), (Ok(None), Ok(None)), "{written}");
+        }
+    }
+
+    #[test]
+    fn a_name_that_suggests_another_unit_needs_the_flag() {
+        for (name, flag) in [("ttl_ms", "ms"), ("ttlMillis", "ms"), ("PTTL", "ms"), ("TTL (days)", "d"), ("keep-minutes", "min")] {
+            let error = refuse_named_unit(name.as_bytes(), &text("60")).expect_err(name);
+            assert!(error.contains(&format!("--time-unit {flag},")), "{error}");
+            assert_eq!(refuse_named_unit(name.as_bytes(), &text("PT1H")), Ok(()));
+        }
+        for name in ["ttl_seconds", "ttl", "items", "status", "", "7"] {
+            assert_eq!(refuse_named_unit(name.as_bytes(), &text("60")), Ok(()), "{name}");
+        }
+    }
+
+    #[test]
+    fn what_would_have_to_be_guessed_is_refused() {
+        let ttls = [("604800000", "--time-unit"), ("1893456000", "--expires-at-column"), ("2030-01-01", "--expires-at-column")];
+        for (written, named) in ttls.into_iter().chain(["-1", "inf", "3,600", "1 month", "soon"].map(|written| (written, written))) {
+            assert!(ttl_ms(&text(written), None).is_err_and(|error| error.contains(named)), "{written}");
+        }
+        for (written, named) in [
+            ("1893456000000", "--time-unit ms"),
+            ("1893456000000000", "--time-unit us"),
+            ("1893456000000000000", "--time-unit ns"),
+            ("01/02/2030", "such as 2030-01-31"),
+            ("1969-12-31", "between 1970"),
+            ("2030-01-01T00:00[Europe/Paris]", "between 1970"),
+            ("PT1H", "--ttl-column"),
+        ] {
+            assert!(unix_ms(&text(written), None).is_err_and(|error| error.contains(named)), "{written}");
+        }
+    }
+}
