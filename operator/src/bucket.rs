@@ -13,7 +13,7 @@
 //!
 //! Not done here, and why: nothing is written. Only nodes write below a cluster's path.
 
-use crate::limits::{BUCKET_BEAT, FINDING_SECONDS_MAX, INQUIRIES_MAX, INQUIRY_IDLE_SECONDS_MAX};
+use crate::limits::{BUCKET_BEAT, FINDING_SECONDS_MAX, FINDINGS_MAX, INQUIRIES_MAX, INQUIRY_IDLE_SECONDS_MAX};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use k8s_openapi::jiff::Timestamp;
@@ -186,7 +186,8 @@ impl Inquiries {
             known.asked = now;
             return known.progress.borrow().clone();
         }
-        if inquiries.len() < INQUIRIES_MAX {
+        let reading = inquiries.values().filter(|inquiry| matches!(*inquiry.progress.borrow(), Inquiry::Reading(_))).count();
+        if reading < INQUIRIES_MAX && inquiries.len() < FINDINGS_MAX {
             let (sender, progress) = watch::channel(Inquiry::Reading(None));
             let task = tasks.spawn(answer(question.clone(), access.clone(), sender));
             inquiries.insert(asked, Open { progress, task, asked: now });
@@ -422,6 +423,14 @@ mod tests {
         let ask = |asker| inquiries.ask(Timestamp::now(), asker, &question(), &access());
         assert!(matches!(ask("first-uid"), Inquiry::Found(_)), "its own answer holds for a while");
         assert_eq!(ask("second-uid"), Inquiry::Reading(None), "the path may hold a whole life by now");
+    }
+
+    #[tokio::test]
+    async fn answers_that_are_kept_do_not_hold_up_other_clusters() {
+        let inquiries = Inquiries::default();
+        (0..INQUIRIES_MAX).for_each(|number| told_nothing(&inquiries, &number.to_string()));
+        inquiries.ask(Timestamp::now(), "next", &question(), &access());
+        assert_eq!(inquiries.open.lock().expect("nobody panicked").0.len(), INQUIRIES_MAX + 1);
     }
 
     #[tokio::test]

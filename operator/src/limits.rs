@@ -109,6 +109,9 @@ pub const TOKEN_REUSE_SECONDS_MAX: i64 = 20;
 /// Buckets that are read side by side, for all clusters and restores; more wait their turn.
 pub const INQUIRIES_MAX: usize = 8;
 
+/// Maximum number of answers of buckets that are kept or awaited. Most are a few bytes, and the plan of a large restore is under a mebibyte.
+pub const FINDINGS_MAX: usize = 64;
+
 /// How old, in seconds, what was read from a bucket may be to decide on it.
 pub const FINDING_SECONDS_MAX: i64 = 15;
 
