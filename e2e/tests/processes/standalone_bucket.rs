@@ -2,6 +2,7 @@
 
 mod archived;
 mod copies;
+mod inputs;
 
 use redis::Value;
 use std::{
