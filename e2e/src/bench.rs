@@ -47,6 +47,9 @@ mod generator;
 pub mod lab;
 #[cfg(feature = "disk")]
 mod load;
+#[cfg(feature = "disk")]
+mod load_growth;
+mod many_clusters;
 mod meter;
 mod moves;
 pub mod old_archive;
@@ -67,7 +70,7 @@ mod traces;
 mod walks;
 pub mod wear;
 
-/// Every row's name; the last two run on the lab, and only where they are named.
+/// Every row's name; the last three run on the lab, and only where they are named.
 pub const ROWS: &[&str] = &[
     "idle_16_shards",
     "get_3x_vs_redis",
@@ -91,10 +94,12 @@ pub const ROWS: &[&str] = &[
     "restore",
     "first_read",
     "bulk_load_vs_set",
+    "bulk_load_growth",
     "leader_move",
     "follower_reads_vs_leader",
     traces::NAME,
     "copy_5g",
+    many_clusters::NAME,
     scale_out::NAME,
     old_archive::NAME,
 ];
@@ -134,6 +139,8 @@ pub struct Wish {
     pub outage: Duration,
     /// Rows that are loaded in bulk.
     pub load_rows: u32,
+    /// Rows of the smaller CSV file that is built; the other has ten times as many.
+    pub csv_rows: u32,
     /// What the shard holds that is copied, in MiB.
     pub copy_mib: u64,
     /// How much each node may copy a second, in MiB; the default of nodes without it.
@@ -182,7 +189,8 @@ pub async fn run(wish: Wish) -> Result<(), Failure> {
     if let Some(unknown) = wish.rows.iter().find(|row| !ROWS.contains(&row.as_str())) {
         return Err(Failure::Lacking(format!("there is no row `{unknown}`: there are {}", ROWS.join(", "))));
     }
-    let on_lab: Vec<&String> = wish.rows.iter().filter(|row| [scale_out::NAME, old_archive::NAME].contains(&row.as_str())).collect();
+    let on_lab: Vec<&String> =
+        wish.rows.iter().filter(|row| [many_clusters::NAME, scale_out::NAME, old_archive::NAME].contains(&row.as_str())).collect();
     for row in &on_lab {
         lab::raise(&wish, row).await?;
     }
@@ -280,6 +288,9 @@ async fn of_disks_and_buckets(ground: &mut Ground) -> Result<(), Failure> {
     }
     if ground.wish.has(load::NAME) {
         load::load(ground).await?;
+    }
+    if ground.wish.has(load_growth::NAME) {
+        load_growth::growth(ground).await?;
     }
     Ok(())
 }

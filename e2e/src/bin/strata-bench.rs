@@ -10,7 +10,7 @@ use strata_e2e::{
 
 /// What we cost beside etcd and redis-server: ratios, measured in turn in one run on one disk.
 #[derive(Debug, Parser)]
-#[command(after_help = format!("Rows: {}. The last two run on the lab for up to an hour, and only where they are named.", ROWS.join(", ")))]
+#[command(after_help = format!("Rows: {}. The last three run on the lab for up to an hour, and only where they are named.", ROWS.join(", ")))]
 #[command(args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
 struct Arguments {
     #[command(subcommand)]
@@ -62,6 +62,9 @@ struct Arguments {
     /// Rows that are loaded in bulk.
     #[arg(long, default_value_t = 4_000_000)]
     load_rows: u32,
+    /// Rows of the smaller CSV file that is built; the other has ten times as many.
+    #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u32).range(1..))]
+    csv_rows: u32,
     /// What the shard holds that gets another replica, in MiB.
     #[arg(long, default_value_t = 5_120)]
     copy_mib: u64,
@@ -115,6 +118,7 @@ impl Arguments {
             tiering_mib: self.tiering_mib,
             outage: Duration::from_secs(self.outage_seconds),
             load_rows: self.load_rows,
+            csv_rows: self.csv_rows,
             copy_mib: self.copy_mib,
             copy_mib_per_second: self.copy_mib_per_second,
             scale_mib: self.scale_mib,
