@@ -34,8 +34,8 @@ const PIPELINES_PER_ROUND: usize = 5;
 /// Both servers get the same commands in every run.
 const SEED: u64 = 1;
 
-/// The pauses after which commands that became slow are timed again. By the second, a node has looked for tombstones to compact.
-const SETTLING: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(30)];
+/// The pauses after which commands that became slow are timed again. By the first a node has flushed its tombstones, and by the second compacted them.
+const SETTLING: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(30)];
 
 /// Maximum time until expired keys are gone.
 const EXPIRY_DEADLINE: Duration = Duration::from_secs(180);
@@ -74,7 +74,7 @@ impl WearSettings {
 struct Times {
     fresh_us: f64,
     worn_us: f64,
-    /// After one more write and [`SETTLING`]; only in a case that has a slow command.
+    /// After [`SETTLING`]; only in a case that has a slow command.
     settled_us: Option<f64>,
 }
 
@@ -150,8 +150,6 @@ async fn measure(ground: &Ground, case: &Case, size: u32, port: u16) -> Result<V
         if times.iter().all(|times| times.settled_us.unwrap_or(times.worn_us) <= times.fresh_us * FLAT_RATIO_MAX) {
             break;
         }
-        // RocksDB flushes a memtable in which scans met many tombstones only when it is written to.
-        driver.run("SET {k}settling 1; DEL {k}settling").await?;
         wait::pause(pause).await;
         let settled = driver.time_case(case, ground.wish.rounds).await?;
         times.iter_mut().zip(settled).for_each(|(times, settled_us)| times.settled_us = Some(settled_us));

@@ -21,6 +21,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex, PoisonError,
+        atomic::AtomicU64,
         mpsc::{SyncSender, sync_channel},
     },
     thread::Builder,
@@ -258,6 +259,8 @@ struct RocksTablet {
     attachment: Option<Attachment>,
     /// Table files that still have a large whole filter; `None` until they were looked for.
     whole_filter_files: Mutex<Option<Vec<String>>>,
+    /// The tombstones in its memtables, when they were last counted.
+    memtable_tombstones: AtomicU64,
     /// None while it is not known.
     collects_blob_garbage: Mutex<Option<bool>>,
 }
@@ -285,6 +288,7 @@ impl RocksTablet {
             is_temporary,
             attachment,
             whole_filter_files,
+            memtable_tombstones: AtomicU64::new(0),
             collects_blob_garbage: Mutex::new(Some(false)),
         }
     }

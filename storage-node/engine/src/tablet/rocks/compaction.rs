@@ -1,6 +1,7 @@
 //! Compactions that RocksDB would not start by itself.
 //!
 //! - **Tombstones.** RocksDB compacts when a level outgrows its target. After mass deletion or expiry no level may do so, and the space stays taken.
+//! - **Tombstones in a memtable.** Scans pass each of them, and RocksDB flushes for that only at the next write to their family, which may be minutes away.
 //! - **Files with a whole Bloom filter.** Older releases, and their bulk loads, wrote one filter for each file, of up to several megabytes. A lookup
 //!   that misses it in the block cache reads all of it. Such files are rewritten with partitioned filters, one at a time.
 
@@ -9,18 +10,21 @@ use crate::{
     EngineError,
     tablet::{Tablet, TabletFamily},
 };
-use rocksdb::{CompactionOptions, ErrorKind, LiveFile};
+use rocksdb::{CompactionOptions, ErrorKind, LiveFile, properties::NUM_DELETES_ACTIVE_MEM_TABLE};
 use std::{
     fs::File,
     io,
     os::unix::fs::FileExt,
     path::Path,
-    sync::{Arc, PoisonError},
+    sync::{Arc, PoisonError, atomic::Ordering},
 };
 
 /// A family is compacted when more than one of this many entries is a tombstone. The rewrite then costs about ten entries for each deletion, as much
 /// as leveled compaction pays for any write.
 const ENTRIES_PER_TOMBSTONE: u64 = 10;
+
+/// From this many tombstones on, a memtable is flushed when deletions pause. A scan passes them in about five milliseconds.
+const FLUSHED_TOMBSTONES_MIN: u64 = 10_000;
 
 /// A whole filter up to this size costs little more to read than a partition, so its file is left alone.
 const WHOLE_FILTER_BYTES_MAX: u64 = 32 << 10;
@@ -30,6 +34,11 @@ impl RocksTabletStore {
     pub fn compact_tombstones(&self) -> Result<(), EngineError> {
         // One tablet that fails does not keep the others from their turn.
         self.compactable().map(|tablet| tablet.compact_tombstones()).fold(Ok(()), Result::and)
+    }
+
+    /// Flushes and compacts every tablet whose memtables have many tombstones, and no more than at the last call. Waits for the disk.
+    pub fn flush_tombstones(&self) -> Result<(), EngineError> {
+        self.compactable().map(|tablet| tablet.flush_tombstones()).fold(Ok(()), Result::and)
     }
 
     /// Rewrites one file that has a large whole filter. Returns how many such files its tablet had, or 0 if no tablet has any. Waits for the disk.
@@ -47,6 +56,18 @@ impl RocksTabletStore {
 impl RocksTablet {
     fn live_files(&self) -> Result<Vec<LiveFile>, EngineError> {
         self.db.live_files().map_err(EngineError::failed("cannot list the files of a tablet"))
+    }
+
+    fn flush_tombstones(&self) -> Result<(), EngineError> {
+        let of =
+            |family| self.db.property_int_value_cf(self.family(family), NUM_DELETES_ACTIVE_MEM_TABLE).ok().flatten().unwrap_or_default();
+        let tombstones = TabletFamily::CONTENT.into_iter().map(of).sum();
+        // While deletions go on, flushing for them would only make many small files.
+        if self.memtable_tombstones.swap(tombstones, Ordering::Relaxed) != tombstones || tombstones < FLUSHED_TOMBSTONES_MIN {
+            return Ok(());
+        }
+        self.flush()?;
+        self.compact_tombstones()
     }
 
     fn compact_tombstones(&self) -> Result<(), EngineError> {

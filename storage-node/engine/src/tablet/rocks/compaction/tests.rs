@@ -114,8 +114,8 @@ fn the_space_of_deleted_keys_comes_back_without_further_writes() {
 }
 
 #[test]
-fn scattered_tombstones_that_a_scan_has_passed_are_gone_after_the_next_write() {
-    for family in [TabletFamily::Meta, TabletFamily::Data] {
+fn scattered_tombstones_are_gone_after_a_scan_and_a_write_or_after_a_pause() {
+    for (family, is_written) in [(TabletFamily::Meta, true), (TabletFamily::Data, true), (TabletFamily::Meta, false)] {
         let folder = tempfile::tempdir().expect("a folder");
         let store = RocksTabletStore::new(folder.path(), SETTINGS).expect("a store");
         let tablet = store.create(SHARD, 1).expect("a tablet");
@@ -129,10 +129,17 @@ fn scattered_tombstones_that_a_scan_has_passed_are_gone_after_the_next_write() {
         };
         write((0..30_000).map(|number| TabletChange::Put(family, key(number), Bytes::new())).collect());
         write((300..30_000).map(|number| TabletChange::Delete(family, key(number))).collect());
-        assert_eq!(skipped_by_scan(), 29_700);
-        write(vec![TabletChange::Put(family, key(0), Bytes::new())]);
-        only_tablet(&store).db.wait_for_compact(&WaitForCompactOptions::default()).expect("the flush ends");
-        compact_tombstones(&store);
+        store.flush_tombstones().expect("it counts them");
+        assert_eq!(skipped_by_scan(), 29_700, "deletions may still go on");
+        if is_written {
+            write(vec![TabletChange::Put(family, key(0), Bytes::new())]);
+            write(vec![TabletChange::Put(family, key(1), Bytes::new())]);
+            only_tablet(&store).db.wait_for_compact(&WaitForCompactOptions::default()).expect("the flush ends");
+            compact_tombstones(&store);
+        } else {
+            store.flush_tombstones().expect("it flushes");
+            only_tablet(&store).db.wait_for_compact(&WaitForCompactOptions::default()).expect("compactions end");
+        }
         assert_eq!(skipped_by_scan(), 0, "{family:?}");
     }
 }
