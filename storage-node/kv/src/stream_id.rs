@@ -39,11 +39,6 @@ impl StreamId {
         if let Some(previous) = self.0.checked_sub(1) { Some(StreamId(previous)) } else { None }
     }
 
-    /// How many ids lie between two.
-    pub(crate) fn distance(self, other: StreamId) -> u128 {
-        self.0.abs_diff(other.0)
-    }
-
     /// Its encoding.
     pub const fn to_be_bytes(self) -> [u8; StreamId::BYTES] {
         self.0.to_be_bytes()

@@ -145,30 +145,38 @@ impl View<'_> {
         Ok(self.ids_at_end(stream, 1, true)?.pop().unwrap_or_default())
     }
 
-    /// How many entries have lower ids than this one, up to a limit. Many are counted from the end of the stream that the id is nearer to.
+    /// How many entries have lower ids than this one, up to a limit. The entries before it and those from it on are counted in turn, until one side ends.
     pub(crate) fn count_before(&self, stream: &Members, id: StreamId, limit: u64) -> Result<u64, Failure> {
-        let (StreamState { first, last, .. }, Some(before)) = (stream.state.stream, id.previous()) else { return Ok(0) };
-        if last <= before {
+        let Some(last) = id.previous() else { return Ok(0) };
+        if stream.state.stream.last <= last {
             return Ok(stream.len().min(limit));
         }
-        let few = self.count_entries(stream, (StreamId::ZERO, before), limit.min(limits::RECLAIMED_BY_KEY_MAX))?;
-        if few < limits::RECLAIMED_BY_KEY_MAX {
-            Ok(few)
-        } else if limit >= stream.len() / 2 && id.distance(last) < id.distance(first) {
-            Ok((stream.len() - self.count_entries(stream, (id, StreamId::MAX), u64::MAX)?).min(limit))
-        } else {
-            self.count_entries(stream, (StreamId::ZERO, before), limit)
+        let (mut before, mut after, mut before_from, mut after_from) = (0, 0, StreamId::ZERO, id);
+        loop {
+            let step = limits::RECLAIMED_BY_KEY_MAX.min(limit - before);
+            match self.count_entries(stream, (before_from, last), step, &mut before)? {
+                Some(next) if before < limit => before_from = next,
+                _ => return Ok(before),
+            }
+            match self.count_entries(stream, (after_from, StreamId::MAX), step, &mut after)? {
+                Some(next) => after_from = next,
+                None => return Ok((stream.len() - after).min(limit)),
+            }
         }
     }
 
-    /// How many entries there are from one id to another, both included, up to a limit.
-    fn count_entries(&self, stream: &Members, ids: (StreamId, StreamId), limit: u64) -> Result<u64, Failure> {
-        let mut count = 0;
-        self.scan_stored_entries(stream, ids, false, &mut |_, _| {
-            count += 1;
-            if count < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    /// Adds up to `step` entries from one id to another to a count. Returns the id of the next one, if there are more.
+    fn count_entries(&self, stream: &Members, ids: (StreamId, StreamId), step: u64, count: &mut u64) -> Result<Option<StreamId>, Failure> {
+        let (end, mut next) = (*count + step, None);
+        self.scan_stored_entries(stream, ids, false, &mut |key, _| {
+            if *count == end {
+                next = id_of_key(key);
+                return ControlFlow::Break(());
+            }
+            *count += 1;
+            ControlFlow::Continue(())
         })?;
-        Ok(count)
+        Ok(next)
     }
 
     /// Deletes entries by their ids; how many there were. [`View::put_members`] must follow.
