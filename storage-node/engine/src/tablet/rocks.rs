@@ -21,7 +21,6 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex, PoisonError,
-        atomic::AtomicU64,
         mpsc::{SyncSender, sync_channel},
     },
     thread::Builder,
@@ -260,8 +259,8 @@ struct RocksTablet {
     attachment: Option<Attachment>,
     /// Table files that still have a large whole filter; `None` until they were looked for.
     whole_filter_files: Mutex<Option<Vec<String>>>,
-    /// The tombstones in its memtables, when they were last counted.
-    memtable_tombstones: AtomicU64,
+    /// The tombstones in the memtable of each family, when they were last counted.
+    memtable_tombstones: Mutex<[u64; TabletFamily::CONTENT.len()]>,
     /// None while it is not known.
     collects_blob_garbage: Mutex<Option<bool>>,
 }
@@ -289,7 +288,7 @@ impl RocksTablet {
             is_temporary,
             attachment,
             whole_filter_files,
-            memtable_tombstones: AtomicU64::new(0),
+            memtable_tombstones: Mutex::default(),
             collects_blob_garbage: Mutex::new(Some(false)),
         }
     }

@@ -16,7 +16,7 @@ use std::{
     io,
     os::unix::fs::FileExt,
     path::Path,
-    sync::{Arc, PoisonError, atomic::Ordering},
+    sync::{Arc, PoisonError},
 };
 
 /// A family is compacted when more than one of this many entries is a tombstone. The rewrite then costs about ten entries for each deletion, as much
@@ -36,7 +36,7 @@ impl RocksTabletStore {
         self.compactable().map(|tablet| tablet.compact_tombstones()).fold(Ok(()), Result::and)
     }
 
-    /// Flushes and compacts every tablet whose memtables have many tombstones, and no more than at the last call. Waits for the disk.
+    /// Flushes and compacts every tablet with a memtable that has many tombstones, and no more than at the last call. Waits for the disk.
     pub fn flush_tombstones(&self) -> Result<(), EngineError> {
         self.compactable().map(|tablet| tablet.flush_tombstones()).fold(Ok(()), Result::and)
     }
@@ -61,9 +61,10 @@ impl RocksTablet {
     fn flush_tombstones(&self) -> Result<(), EngineError> {
         let of =
             |family| self.db.property_int_value_cf(self.family(family), NUM_DELETES_ACTIVE_MEM_TABLE).ok().flatten().unwrap_or_default();
-        let tombstones = TabletFamily::CONTENT.into_iter().map(of).sum();
-        // While deletions go on, flushing for them would only make many small files.
-        if self.memtable_tombstones.swap(tombstones, Ordering::Relaxed) != tombstones || tombstones < FLUSHED_TOMBSTONES_MIN {
+        let tombstones = TabletFamily::CONTENT.map(of);
+        let before = std::mem::replace(&mut *self.memtable_tombstones.lock().unwrap_or_else(PoisonError::into_inner), tombstones);
+        // While a family's deletions go on, flushing for them would only make many small files.
+        if !tombstones.into_iter().zip(before).any(|(now, before)| now == before && now >= FLUSHED_TOMBSTONES_MIN) {
             return Ok(());
         }
         self.flush()?;
