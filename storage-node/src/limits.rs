@@ -280,6 +280,10 @@ pub const TRANSFER_TICKS: u64 = 20;
 /// A node whose clock is this far from its quorum's median may not lead, in milliseconds.
 pub const CLOCK_SKEW_MILLIS_MAX: i64 = 500;
 
+/// Maximum pause between two orders to release a backup, in milliseconds; after a longer one its grace begins again. An operator repeats the order
+/// every few seconds.
+pub const RELEASE_PAUSE_MILLIS_MAX: u64 = 120_000;
+
 /// The longest eviction of leaders that an order may ask for, in milliseconds: a dead operator must not keep a node idle.
 pub const EVICTION_MILLIS_MAX: u64 = 600_000;
 

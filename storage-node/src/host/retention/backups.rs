@@ -15,10 +15,23 @@ pub(super) struct BackupOrders {
 }
 
 struct Release {
-    /// When it was first ordered, in monotonic milliseconds.
+    /// Since when it has been ordered without a pause, in monotonic milliseconds.
     since_ms: u64,
+    /// When it was last ordered, likewise.
+    last_ms: u64,
     /// Whether it was ordered again after its grace period.
     is_due: bool,
+}
+
+impl Release {
+    /// Notes the order once more. An order that was not repeated was withdrawn, and must not shorten the grace of a later one.
+    fn repeat(&mut self, now_ms: u64, grace_ms: u64) {
+        if now_ms.saturating_sub(self.last_ms) > crate::limits::RELEASE_PAUSE_MILLIS_MAX {
+            self.since_ms = now_ms;
+        }
+        self.last_ms = now_ms;
+        self.is_due |= now_ms.saturating_sub(self.since_ms) >= grace_ms;
+    }
 }
 
 impl BackupOrders {
@@ -81,8 +94,8 @@ impl<T> Host<T> {
             if !is_recorded(document, (backup.time_millis, &backup.name)) {
                 return Answer::Done;
             }
-            let release = orders.releases.entry((backup.time_millis, backup.name)).or_insert(Release { since_ms: now_ms, is_due: false });
-            release.is_due |= now_ms.saturating_sub(release.since_ms) >= grace_ms;
+            let first = Release { since_ms: now_ms, last_ms: now_ms, is_due: false };
+            orders.releases.entry((backup.time_millis, backup.name)).or_insert(first).repeat(now_ms, grace_ms);
             Answer::Accepted
         })
     }
@@ -95,5 +108,21 @@ impl<T> Host<T> {
             Some(Retaining { backups, published: Some(document), .. }) => obey(backups, document),
             _ => refused(RefusalClass::NotReady, "the cluster document has not been read back from the bucket yet: try again"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_release_is_due_only_after_orders_throughout_its_grace() {
+        const MINUTE: u64 = 60_000;
+        let mut release = Release { since_ms: 0, last_ms: 0, is_due: false };
+        for minute in 1_000..=1_015 {
+            assert!(!release.is_due, "before minute {minute}");
+            release.repeat(minute * MINUTE, 15 * MINUTE);
+        }
+        assert!(release.is_due);
     }
 }
