@@ -1,9 +1,9 @@
 //! Watch caches: copies of the objects of one namespace, which the API server keeps up to date without being asked.
 //!
 //! A cache is used only while its watch runs. After any error its kind is read live until it has been listed again, so a Role without the verb `watch`
-//! costs requests, and never makes the operator act on old objects.
+//! only costs requests. A connection that hangs without an error leaves a cache out of date for up to [`WATCH_SECONDS`].
 
-use crate::limits::{WATCH_PAGE_OBJECTS, WATCH_RETRY};
+use crate::limits::{WATCH_PAGE_OBJECTS, WATCH_RETRY, WATCH_SECONDS};
 use futures_util::StreamExt;
 use k8s_openapi::NamespaceResourceScope;
 use kube::{
@@ -66,7 +66,7 @@ pub struct Watch<K: Kind> {
 impl<K: Kind> Watch<K> {
     /// Of all objects of a namespace.
     pub fn new(api: Api<K>) -> Watch<K> {
-        let config = watcher::Config::default().page_size(WATCH_PAGE_OBJECTS);
+        let config = watcher::Config::default().page_size(WATCH_PAGE_OBJECTS).timeout(WATCH_SECONDS);
         Watch { api, config, writer: reflector::store().1, triggers: Vec::new() }
     }
 

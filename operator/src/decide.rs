@@ -207,7 +207,8 @@ fn roll_out(seen: &Observation, life: &Life, view: &View, is_still: bool, decisi
     }
     decision.status.update = status::of_rollout(&pods, &next, is_still);
     match next {
-        _ if !is_still => {}
+        // While a name is taken, the StatefulSets may have a template that was taken back since.
+        _ if !is_still || !seen.foreign.is_empty() => {}
         Rollout::Done | Rollout::Blocked { .. } => {}
         Rollout::Evict { pod, store } => {
             let timeout = seen.cluster.spec.update.leader_drain_timeout.millis().unwrap_or(60_000);

@@ -25,6 +25,9 @@ pub const TRIGGERS_MAX: usize = 256;
 /// Objects in one page of the list with which a watch begins. A page is in memory as text and as objects at once.
 pub const WATCH_PAGE_OBJECTS: u32 = 100;
 
+/// After how many seconds a watch connects anew, which is one request for each of 14 kinds.
+pub const WATCH_SECONDS: u32 = 120;
+
 /// The least time between two starts of the watch of a kind.
 pub const WATCH_RETRY: Duration = Duration::from_secs(10);
 

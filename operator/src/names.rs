@@ -40,6 +40,8 @@ pub const TOPOLOGY_ZONE: &str = "topology.kubernetes.io/zone";
 pub const CONTAINER_NODE: &str = "strata-node";
 /// The volume of a pod with its node's configuration.
 pub const VOLUME_CONFIGURATION: &str = "configuration";
+/// What a node requests whose spec has no `resources`. A pod that requests nothing is the first that a machine short of memory evicts.
+pub const DEFAULT_REQUESTS: [(&str, &str); 2] = [("cpu", "100m"), ("memory", "512Mi")];
 /// Whom server-side apply knows as the owner of the fields.
 pub const FIELD_MANAGER: &str = "strata-operator";
 

@@ -159,8 +159,8 @@ pub struct PodFact {
     /// Whether it was placed on a machine although a volume claim of its own has no volume. A scheduler that still knows the claim of the same name that is gone does so, and
     /// nobody mends it: the claim waits for a pod to be placed, and the pod is.
     pub lacks_volume: bool,
-    /// Whether its node has neither requests nor limits.
-    pub lacks_resources: bool,
+    /// Whether its node requests anything else than [`crate::names::DEFAULT_REQUESTS`].
+    pub lacks_default_requests: bool,
 }
 
 impl Observation {

@@ -48,7 +48,7 @@ pub fn tls_authorities(cluster: &KVCluster, pem: &str) -> DynamicObject {
 /// bucket of its archive: while that is not known, what depends on it is left as it is. `kept` is what StatefulSets keep although something else is declared.
 pub fn objects(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>, defaults: &Defaults, kept: &Kept) -> Vec<DynamicObject> {
     let is_known = cluster.spec.archive.is_none() || store.is_some();
-    let mut all = vec![dynamic(account::account(cluster))];
+    let mut all = Vec::from_iter(account::account(cluster, store).map(dynamic));
     all.extend(is_known.then(|| dynamic(config_map::config_map(cluster, store))));
     all.extend([dynamic(services::headless(cluster)), dynamic(services::clients(cluster))]);
     all.extend(services::per_node(cluster, kept).into_iter().map(dynamic));

@@ -1,7 +1,8 @@
 //! Names that the cluster needs, and that objects of somebody else have.
 //!
-//! While there is one, no object of the cluster is created or changed: its pods would mount, or be reached through, what is not theirs. Nodes that run
-//! are still looked after, and keep their budget for evictions and their certificates.
+//! While there is one, the objects that follow from the spec stay as they are: pods would mount, or be reached through, what is not theirs. So no pod
+//! is rolled out or removed, and no volume grows. Nodes that run are still repaired and balanced, and keep their budget for evictions and their
+//! certificates.
 
 use super::{objects, status};
 use crate::{decision::Act, names::Names, observation::Observation, places};
@@ -51,11 +52,15 @@ pub(super) fn hold_back(seen: &Observation, acts: &mut Vec<Act>) {
     let names = Names::of(&seen.cluster);
     let are_free = |secrets: [String; 2]| secrets.into_iter().all(|name| !is_foreign(seen, "Secret", name));
     let is_harmless = |act: &Act| match act {
-        Act::Apply(object) => key(object).0 == "PodDisruptionBudget" && !seen.foreign.contains(&key(object)),
-        Act::Remove { .. } => false,
+        Act::Apply(object) => {
+            // Clients must get a new authority before nodes change to it.
+            let key = key(object);
+            (key.0 == "PodDisruptionBudget" || key == ("ConfigMap".to_owned(), names.tls_ca())) && !seen.foreign.contains(&key)
+        }
+        Act::Remove { .. } | Act::Grow { .. } => false,
         Act::Certificates(_) => are_free([names.authority(), names.certificates()]),
         Act::ClientAccess => are_free([names.access(), names.tls_authority()]) && !is_foreign(seen, "ConfigMap", names.tls_ca()),
-        Act::Grow { .. } | Act::Release { .. } | Act::Discard { .. } | Act::Persist(_) | Act::Order { .. } | Act::Restart { .. } => true,
+        Act::Release { .. } | Act::Discard { .. } | Act::Persist(_) | Act::Order { .. } | Act::Restart { .. } => true,
     };
     acts.retain(|act| !stop_all(seen) && is_harmless(act));
 }
@@ -69,7 +74,7 @@ pub(super) fn tell(seen: &Observation, status: &mut KVClusterStatus) {
     let mut shown: Vec<String> = seen.foreign.iter().take(SHOWN_MAX).map(|(kind, name)| format!("{kind} {name}")).collect();
     shown.extend((seen.foreign.len() > SHOWN_MAX).then(|| format!("{} more", seen.foreign.len() - SHOWN_MAX)));
     let mut message = format!(
-        "objects that are not this cluster's have names that it needs: {}; nothing is created or changed until you delete them, \
+        "objects that are not this cluster's have names that it needs: {}; its pods, volumes and Services wait until you delete them, \
          or use another name for the KVCluster",
         shown.join(", ")
     );

@@ -44,7 +44,7 @@ pub(super) fn acts(seen: &Observation) -> Vec<Act> {
 /// The objects that a cluster shall have now, and what its StatefulSets keep although something else is declared.
 pub(super) fn wanted(seen: &Observation) -> (Vec<DynamicObject>, Kept) {
     // StatefulSets are gone for a moment when their volumes have grown.
-    let by_pods = seen.sets.is_empty() && seen.pods.values().any(|pod| pod.lacks_resources);
+    let by_pods = seen.sets.is_empty() && seen.pods.values().any(|pod| pod.lacks_default_requests);
     let lacks_resources = by_pods || seen.sets.values().any(|set| set.lacks_resources);
     let kept = Kept { claim_sizes: volumes::kept_sizes(seen), nodes: places::sizes(seen), lacks_resources };
     // Nodes keep the settings of the bucket that worked, until new ones do.

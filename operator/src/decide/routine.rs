@@ -26,7 +26,7 @@ pub fn is_routine(seen: &Observation, decision: &Decision) -> bool {
 fn is_repeated(seen: &Observation, act: &Act) -> bool {
     let Act::Order { pod, order, .. } = act else { return false };
     match &order.order {
-        // A release takes effect only when it is repeated after its grace, which no watch lags by.
+        // A release takes effect only when it is repeated throughout its grace, which no watch lags by.
         OrderKind::Directory { .. } | OrderKind::OpenArchive { .. } | OrderKind::ReleaseBackup { .. } => true,
         // A node removes nothing until a whole step can go.
         OrderKind::TrimArchive { before_millis, retention_millis, .. } => {

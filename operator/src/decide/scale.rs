@@ -29,11 +29,11 @@ pub(super) fn release(seen: &Observation, life: &Life) -> Vec<Act> {
         let is_silent = |store: &StoreId| view::silent_millis(seen, life, *store) >= repair_after;
         let is_missing = !seen.reports.contains_key(&pod) && stores.get(&pod).is_some_and(is_silent);
         match (is_declared, is_claim_going) {
-            (false, false) => acts.push(Act::Release { claim }),
+            (false, false) if seen.foreign.is_empty() => acts.push(Act::Release { claim }),
             (true, true) if is_missing => acts.push(Act::Discard { pod }),
             (true, true) => acts.push(Act::Restart { pod }),
             (true, false) if is_missing => acts.extend([Act::Release { claim }, Act::Discard { pod }]),
-            (true, false) | (false, true) => {}
+            (true, false) | (false, _) => {}
         }
     }
     acts

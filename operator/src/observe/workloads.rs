@@ -28,6 +28,13 @@ fn lacks_resources(pod: &PodSpec) -> bool {
     node.is_some_and(|node| node.resources.as_ref().is_none_or(|resources| resources.requests.is_none() && resources.limits.is_none()))
 }
 
+/// A LimitRange gives requests to a pod whose template has none, so only the amounts tell.
+fn has_default_requests(pod: &PodSpec) -> bool {
+    let node = pod.containers.iter().find(|container| container.name == names::CONTAINER_NODE);
+    let requested = |name: &str| Some(node?.resources.as_ref()?.requests.as_ref()?.get(name)?.0.as_str());
+    names::DEFAULT_REQUESTS.iter().all(|(name, amount)| requested(name) == Some(amount))
+}
+
 fn is_observed(set: &StatefulSet) -> bool {
     set.status.as_ref().is_some_and(|status| status.observed_generation >= set.metadata.generation)
 }
@@ -76,7 +83,7 @@ pub(super) fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeCl
         configuration: configuration(pod),
         protection: pod.annotations().get(names::ANNOTATION_PROTECTION).iter().flat_map(|all| all.split(',')).map(str::to_owned).collect(),
         lacks_volume: lacks_volume(pod, claims),
-        lacks_resources: pod.spec.as_ref().is_some_and(lacks_resources),
+        lacks_default_requests: !pod.spec.as_ref().is_some_and(has_default_requests),
         is_ready,
         held_back: held_back(pod),
         ..PodFact::default()

@@ -7,8 +7,8 @@ use super::{
 };
 use crate::access;
 use crate::names::{
-    ANNOTATION_PROTECTION, CONTAINER_NODE, LABEL_ZONE, Names, PORT_API, PORT_CLUSTER, PORT_PEER, PORT_PLAIN, PORT_STATUS, TOPOLOGY_ZONE,
-    VOLUME_CONFIGURATION, zones,
+    ANNOTATION_PROTECTION, CONTAINER_NODE, DEFAULT_REQUESTS, LABEL_ZONE, Names, PORT_API, PORT_CLUSTER, PORT_PEER, PORT_PLAIN, PORT_STATUS,
+    TOPOLOGY_ZONE, VOLUME_CONFIGURATION, zones,
 };
 use crate::observation::Defaults;
 use k8s_openapi::{
@@ -203,9 +203,8 @@ fn resources(cluster: &KVCluster) -> Option<ResourceRequirements> {
     (requests.is_some() || limits.is_some()).then_some(ResourceRequirements { requests, limits, claims: None })
 }
 
-/// For a spec without `resources`. A pod that requests nothing is the first that a machine short of memory evicts.
 fn default_requests() -> ResourceRequirements {
-    let requests = [("cpu", "100m"), ("memory", "512Mi")].map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned())));
+    let requests = DEFAULT_REQUESTS.map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned())));
     ResourceRequirements { requests: Some(requests.into()), limits: None, claims: None }
 }
 

@@ -58,6 +58,25 @@ fn a_running_cluster_is_looked_after_and_does_not_grow_onto_a_foreign_claim() {
 }
 
 #[test]
+fn a_conflict_holds_back_volumes_but_not_a_new_authority_for_clients() {
+    let mut seen = serving();
+    seen.cluster.spec.storage.size.0 = "2Gi".to_owned();
+    seen.access.authorities = Some("a certificate".to_owned());
+    let grows = |seen: &Observation| decide(seen).acts.iter().any(|act| matches!(act, Act::Grow { .. }));
+    assert!(grows(&seen));
+    seen.foreign.insert(key("NetworkPolicy", "orders"));
+    assert!(!grows(&seen) && applied(&seen).contains(&key("ConfigMap", "orders-tls-ca")));
+}
+
+#[test]
+fn a_service_account_that_the_spec_names_is_the_users() {
+    let (mut seen, account) = (seen_after(""), key("ServiceAccount", "orders-nodes"));
+    assert!(unclaimed(&seen).contains(&account));
+    seen.cluster.spec.pod_template.service_account_name = Some("orders-nodes".to_owned());
+    assert!(!unclaimed(&seen).contains(&account) && !applied(&seen).contains(&account));
+}
+
+#[test]
 fn a_secret_of_somebody_else_is_not_replaced_by_new_certificates() {
     let mut seen = serving();
     seen.secrets.authority = None;
@@ -80,6 +99,6 @@ fn new_pods_get_default_requests_and_those_that_run_without_are_not_restarted_fo
     old.sets.values_mut().for_each(|set| set.lacks_resources = true);
     assert!(requests(&old).is_null());
     old.sets.clear();
-    old.pods.values_mut().for_each(|pod| pod.lacks_resources = true);
+    old.pods.values_mut().for_each(|pod| pod.lacks_default_requests = true);
     assert!(requests(&old).is_null(), "the StatefulSets are created anew after volumes have grown");
 }

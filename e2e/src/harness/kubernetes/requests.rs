@@ -3,7 +3,8 @@
 use super::kube::{Kube, NAMESPACE};
 use crate::failure::Failure;
 
-/// The API server counts requests by the FlowSchema that they match. This one matches all of the operator's, its Lease and watches included.
+/// The API server counts requests by the FlowSchema that they match. This one matches the operator's, its Lease included. Watches are left out:
+/// all connect anew in the same second, every two minutes, so a short count would have none or twice their share.
 fn flow_schema() -> String {
     format!(
         "apiVersion: flowcontrol.apiserver.k8s.io/v1
@@ -14,7 +15,7 @@ spec:
   priorityLevelConfiguration: {{name: workload-low}}
   rules:
   - subjects: [{{kind: ServiceAccount, serviceAccount: {{namespace: {NAMESPACE}, name: strata}}}}]
-    resourceRules: [{{apiGroups: ['*'], resources: ['*'], verbs: ['*'], namespaces: ['*'], clusterScope: true}}]
+    resourceRules: [{{apiGroups: ['*'], resources: ['*'], verbs: [get, list, create, update, patch, delete], namespaces: ['*'], clusterScope: true}}]
     nonResourceRules: [{{nonResourceURLs: ['*'], verbs: ['*']}}]
 "
     )
