@@ -84,6 +84,11 @@ impl RocksTablet {
                 let suggested = self.db.suggest_compact_range_cf(self.family(family), None::<&[u8]>, None::<&[u8]>);
                 suggested.map_err(EngineError::failed("cannot compact a tablet"))?;
             }
+            // A file that overlaps no other is moved to the bottom as it is, tombstones included.
+            let is_worn = |file: &&&LiveFile| file.level == BOTTOM_LEVEL && file.num_deletions * ENTRIES_PER_TOMBSTONE > file.num_entries;
+            if let Some(file) = files.iter().find(is_worn) {
+                self.compact_files(family, &[file], BOTTOM_LEVEL)?;
+            }
         }
         self.switch_blob_garbage_collection()
     }
