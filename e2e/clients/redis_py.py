@@ -14,7 +14,8 @@ import redis
 from redis.cluster import ClusterNode, RedisCluster
 
 DEADLINE_SECONDS = 60
-BREAKS = (redis.exceptions.RedisError, OSError)
+# The second is raised while two nodes name different leaders, for a moment after an election.
+BREAKS = (redis.exceptions.RedisError, redis.exceptions.RedisClusterException, OSError)
 
 
 def endpoint(text):

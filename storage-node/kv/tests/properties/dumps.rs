@@ -6,15 +6,19 @@ use proptest::prelude::*;
 use strata_base::Hlc;
 use strata_kv::{Reply, command, rdb};
 
-/// Payloads that Redis wrote, without version and checksum.
-fn payloads() -> Vec<Vec<u8>> {
+/// Payloads that Redis and Valkey wrote, without their checksums: the value, and the version that says what its type means.
+fn payloads() -> Vec<(Vec<u8>, u16)> {
     let fixture = strata_golden::fixture(include_str!("../../testdata/rdb/payloads.txt"));
     let payload = |encoding| strata_golden::unhex(encoding);
-    fixture.map(|(encoding, _)| payload(encoding)).map(|payload| payload[..payload.len() - 10].to_vec()).collect()
+    let split = |payload: Vec<u8>| {
+        let (value, end) = payload.split_at(payload.len() - 10);
+        (value.to_vec(), u16::from_le_bytes([end[0], end[1]]))
+    };
+    fixture.map(|(encoding, _)| payload(encoding)).map(split).collect()
 }
 
-fn restore(shard: &mut Shard, mut payload: Vec<u8>, random: u64) -> Reply {
-    payload.extend_from_slice(&9_u16.to_le_bytes());
+fn restore(shard: &mut Shard, mut payload: Vec<u8>, version: u16, random: u64) -> Reply {
+    payload.extend_from_slice(&version.to_le_bytes());
     payload.extend_from_slice(&rdb::CHECKSUM.checksum(&payload).to_le_bytes());
     let request = ["RESTORE".into(), "key".into(), "0".into(), Bytes::from(payload), "REPLACE".into()];
     let call = command::parse(request.to_vec()).expect("well formed");
@@ -41,7 +45,7 @@ proptest! {
     #[test]
     fn a_damaged_payload_does_no_harm(seed: u64, changes in 0..6_usize) {
         let (mut shard, mut random, payloads) = (Shard::default(), Random(seed), payloads());
-        let mut payload = payloads[random.below(payloads.len())].clone();
+        let (mut payload, version) = payloads[random.below(payloads.len())].clone();
         for _ in 0..changes {
             let at = random.below(payload.len());
             match random.below(4) {
@@ -51,7 +55,7 @@ proptest! {
                 _ => payload.insert(at, random.next() as u8),
             }
         }
-        let reply = restore(&mut shard, payload, random.next());
+        let reply = restore(&mut shard, payload, version, random.next());
         prop_assert!(changes > 0 || reply == Reply::OK);
         read(&mut shard);
         check_whole(&shard.tablet);
@@ -70,7 +74,7 @@ fn a_value_takes_no_more_memory_than_a_command_may_write() {
     let mut packed = [&[16][..], &length(numbers.len() as u32), &numbers].concat();
     packed[6..10].copy_from_slice(&(numbers.len() as u32).to_le_bytes());
     for payload in [string, packed] {
-        let reply = restore(&mut Shard::default(), payload, 0);
+        let reply = restore(&mut Shard::default(), payload, 9, 0);
         assert!(matches!(&reply, Reply::Error(error) if *error == strata_kv::ErrorReply::TOO_MUCH_AT_ONCE), "{reply:?}");
     }
 }
