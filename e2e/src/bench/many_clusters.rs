@@ -116,7 +116,14 @@ async fn edit(kube: &Kube, cluster: &str) -> Result<Duration, Failure> {
 /// The most memory that the operator's process has had resident, in MiB, and how often its container was restarted.
 async fn peak_memory(kube: &Kube) -> Result<(u64, i32), Failure> {
     let pod = install::operators(kube).await?.pop().ok_or_else(|| Failure::broken("there is no operator"))?;
-    let status = kube.exec(&pod.name_any(), &["cat", "/proc/1/status"]).await?.output;
+    // The image has no shell. Its process is visible from here, and the one with this pod in its control group is ours.
+    let processes = std::fs::read_dir("/proc").map_err(Failure::of("list processes"))?;
+    let uid = pod.uid().unwrap_or_default();
+    let of_pod = processes
+        .filter_map(|process| Some(process.ok()?.path()))
+        .filter(|path| std::fs::read_to_string(path.join("cgroup")).is_ok_and(|groups| groups.contains(&uid)));
+    let mut statuses = of_pod.filter_map(|path| std::fs::read_to_string(path.join("status")).ok());
+    let status = statuses.find(|status| status.starts_with("Name:\tstrata-operator\n")).unwrap_or_default();
     let peak_kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse::<u64>().ok());
     let restarts = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten()).map(|status| status.restart_count).sum();
     Ok((peak_kib.ok_or_else(|| Failure::broken(format!("no VmHWM in {status:?}")))? >> 10, restarts))
