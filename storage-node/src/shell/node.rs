@@ -55,6 +55,8 @@ pub struct ClientCounters {
     pub commands: AtomicU64,
     /// Error replies so far.
     pub errors: AtomicU64,
+    /// What four of the counters above stood at when CONFIG RESETSTAT was last called. Metrics and client ids need them to keep rising, so INFO subtracts this.
+    pub at_reset: [AtomicU64; 4],
     /// Bytes that clients have sent so far.
     pub input_bytes: AtomicU64,
     /// Bytes that were sent to them so far.
@@ -63,6 +65,23 @@ pub struct ClientCounters {
     pub read_ahead_bytes: AtomicUsize,
     /// How long commands took.
     pub latencies: Latencies,
+}
+
+impl ClientCounters {
+    fn totals(&self) -> [u64; 4] {
+        [&self.accepted, &self.refused, &self.commands, &self.errors].map(|counter| counter.load(Relaxed))
+    }
+
+    /// Accepted and refused connections, commands and error replies since the last reset.
+    fn since_reset(&self) -> [u64; 4] {
+        let totals = self.totals();
+        std::array::from_fn(|at| totals[at].saturating_sub(self.at_reset[at].load(Relaxed)))
+    }
+
+    fn reset(&self) {
+        self.at_reset.iter().zip(self.totals()).for_each(|(at_reset, total)| at_reset.store(total, Relaxed));
+        [&self.input_bytes, &self.output_bytes].into_iter().for_each(|counter| counter.store(0, Relaxed));
+    }
 }
 
 /// What a node tells its connections.
@@ -150,6 +169,7 @@ impl Node for NodeInTable<'_> {
         let routes = self.host.routes.borrow().clone();
         let all = routes.announced(self.table);
         let (resident, peak) = memory_bytes();
+        let [total_connections_received, rejected_connections, total_commands_processed, total_error_replies] = self.counters.since_reset();
         let (cpu_user_us, cpu_system_us) = cpu_micros();
         let (disk_total_bytes, disk_free_bytes) = disk_bytes(&self.data_dir).unwrap_or_default();
         let leases = all.iter().filter_map(|route| routes.lease(route.shard)).map(|lease| lease.counts());
@@ -174,10 +194,10 @@ impl Node for NodeInTable<'_> {
             used_memory_bytes: resident,
             used_memory_rss_bytes: resident,
             used_memory_peak_bytes: peak,
-            total_connections_received: self.counters.accepted.load(Relaxed),
-            rejected_connections: self.counters.refused.load(Relaxed),
-            total_commands_processed: self.counters.commands.load(Relaxed),
-            total_error_replies: self.counters.errors.load(Relaxed),
+            total_connections_received,
+            rejected_connections,
+            total_commands_processed,
+            total_error_replies,
             shards_led: all.iter().filter(|route| route.leader == Some(self.host.store)).count() as u64,
             shards_held: all.iter().filter(|route| route.stores.contains(&self.host.store)).count() as u64,
             disk_total_bytes,
@@ -299,8 +319,9 @@ impl Node for NodeInTable<'_> {
 
     /// Those that are also metrics go on counting.
     fn reset_statistics(&self) {
-        let (Local { hits, misses, expired, .. }, ClientCounters { input_bytes, output_bytes, .. }) = (self.local, &*self.counters);
-        [hits, misses, expired, input_bytes, output_bytes].into_iter().for_each(|counter| counter.store(0, Relaxed));
+        let Local { hits, misses, expired, .. } = self.local;
+        [hits, misses, expired].into_iter().for_each(|counter| counter.store(0, Relaxed));
+        self.counters.reset();
     }
 
     fn replicas_holding_writes(&self) -> u64 {

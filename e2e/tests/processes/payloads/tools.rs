@@ -38,6 +38,7 @@ fn monitor_and_info_show_what_clients_do() -> Result<(), Failure> {
     on_both("monitor_and_info_show_what_clients_do", async |servers: &Servers| {
         monitor_shows_commands_without_passwords(servers).await?;
         info_counts_reads_expiry_and_bytes(servers).await?;
+        resetstat_begins_the_counts_of_info_again(servers).await?;
         scripts_call_info_and_pubsub(servers).await
     })
 }
@@ -168,6 +169,17 @@ async fn info_counts_reads_expiry_and_bytes(servers: &Servers) -> Result<(), Fai
         if expired >= 2 { Ok(()) } else { Err(format!("it counts {expired}")) }
     })
     .await
+}
+
+async fn resetstat_begins_the_counts_of_info_again(servers: &Servers) -> Result<(), Failure> {
+    let (mut client, own) = (servers.client().await?, &servers.ports[..1]);
+    for _ in 0..200 {
+        client.call("NO-SUCH-COMMAND").await?;
+    }
+    client.expect("CONFIG RESETSTAT", "OK").await?;
+    client.call("NO-SUCH-COMMAND").await?;
+    let (errors, commands) = (counted(own, "total_error_replies").await?, counted(own, "total_commands_processed").await?);
+    Failure::unless(errors == 1 && (1..200).contains(&commands), || format!("{errors} errors in {commands} commands"))
 }
 
 async fn scripts_call_info_and_pubsub(servers: &Servers) -> Result<(), Failure> {
