@@ -123,6 +123,11 @@ impl Columns {
         self.value_column.is_some() || !self.field_columns.is_empty()
     }
 
+    /// Whether this column is the key, or a flag names it.
+    pub(crate) fn names(&self, column: &str) -> bool {
+        self.key() == column || self.value_column.as_deref() == Some(column) || self.nullable().any(|(_, name)| name == column)
+    }
+
     /// The columns that flags name as fields and expire time, each with its flag.
     pub(crate) fn nullable(&self) -> impl Iterator<Item = (&'static str, &str)> {
         let fields = self.field_columns.iter().map(|name| ("--field-columns", name.as_str()));

@@ -10,7 +10,7 @@ const MILLI_NANOS: i128 = 1_000_000;
 const SECOND_NANOS: i128 = 1_000 * MILLI_NANOS;
 const YEAR_MILLIS: f64 = 366.0 * 86_400_000.0;
 
-/// Maximum time to live of a number without `--time-unit`. A week in milliseconds reads as 19 years, and a time since 1970 as more than 50.
+/// Maximum time to live of a number whose unit neither a flag nor its column's name gives. A week in milliseconds reads as 19 years, and a time since 1970 as more than 50.
 const UNMARKED_TTL_MILLIS_MAX: f64 = 10.0 * YEAR_MILLIS;
 
 /// The end of the year 9999, in milliseconds since the Unix epoch.
@@ -19,8 +19,9 @@ const UNIX_MILLIS_MAX: f64 = 253_402_300_800_000.0;
 /// How pandas, R, Spark and databases write a missing value as text, in any case.
 const NULLS: [&str; 8] = ["", "nan", "nat", "null", "none", "na", "<na>", "\\n"];
 
-/// The words with which the name of a column says that it is not in seconds, after the value of `--time-unit` that they stand for.
-const UNIT_WORDS: [(&str, &[&str]); 6] = [
+/// The words with which the name of a column says its unit, after the value of `--time-unit` that they stand for.
+const UNIT_WORDS: [(&str, &[&str]); 7] = [
+    ("s", &["s", "sec", "secs", "seconds"]),
     ("ms", &["ms", "msec", "millis", "milliseconds", "pttl"]),
     ("us", &["us", "usec", "micros", "microseconds"]),
     ("ns", &["ns", "nsec", "nanos", "nanoseconds"]),
@@ -99,16 +100,18 @@ pub(crate) fn ttl_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, Str
     within(millis).ok_or_else(|| format!("{}is not a time to live: write seconds from 0 on, a duration such as PT30M, or null", is(cell)))
 }
 
-/// Refuses a number without `--time-unit` in a column with a name like `ttl_ms`, `ttlMillis` or `TTL (days)`.
-pub(crate) fn refuse_named_unit(column: &[u8], cell: &Cell) -> Result<(), String> {
+/// The unit of a time to live without `--time-unit`: seconds in a column named like `ttl_seconds`. A number in one like `ttl_ms`, `ttlMillis` or
+/// `TTL (days)` is refused.
+pub(crate) fn named_unit(column: &[u8], cell: &Cell) -> Result<Option<Unit>, String> {
     let name = &column[..column.iter().rposition(u8::is_ascii_alphabetic).map_or(0, |last| last + 1)];
     let ends_word = |pair: &[u8]| !pair[0].is_ascii_alphabetic() || (pair[0].is_ascii_lowercase() && pair[1].is_ascii_uppercase());
     let word = &name[name.windows(2).rposition(ends_word).map_or(0, |at| at + 1)..];
     match UNIT_WORDS.iter().find(|(_, words)| words.iter().any(|known| word.eq_ignore_ascii_case(known.as_bytes()))) {
+        Some(("s", _)) => Ok(Some(Unit::Seconds)),
         Some((unit, _)) if matches!(time(cell), Time::Number(_)) => {
             Err(format!("has a name that suggests another unit than seconds: give --time-unit {unit}, or --time-unit s"))
         }
-        _ => Ok(()),
+        _ => Ok(None),
     }
 }
 
@@ -225,12 +228,15 @@ mod tests {
     #[test]
     fn a_name_that_suggests_another_unit_needs_the_flag() {
         for (name, flag) in [("ttl_ms", "ms"), ("ttlMillis", "ms"), ("PTTL", "ms"), ("TTL (days)", "d"), ("keep-minutes", "min")] {
-            let error = refuse_named_unit(name.as_bytes(), &text("60")).expect_err(name);
+            let error = named_unit(name.as_bytes(), &text("60")).expect_err(name);
             assert!(error.contains(&format!("--time-unit {flag},")), "{error}");
-            assert_eq!(refuse_named_unit(name.as_bytes(), &text("PT1H")), Ok(()));
+            assert_eq!(named_unit(name.as_bytes(), &text("PT1H")), Ok(None));
         }
-        for name in ["ttl_seconds", "ttl", "items", "status", "", "7"] {
-            assert_eq!(refuse_named_unit(name.as_bytes(), &text("60")), Ok(()), "{name}");
+        for name in ["ttl", "items", "status", "", "7"] {
+            assert_eq!(named_unit(name.as_bytes(), &text("60")), Ok(None), "{name}");
+        }
+        for name in ["ttl_seconds", "TTL (s)", "keepSecs"] {
+            assert_eq!(named_unit(name.as_bytes(), &text("60")), Ok(Some(Unit::Seconds)), "{name}");
         }
     }
 

@@ -58,7 +58,7 @@ impl<'a> Rows<'a> {
         let partitions = table.partitions_beside(&all);
         all.extend(partitions.iter().map(|(name, _)| name));
 
-        let index = metadata::range_index(metadata).filter(|(name, _)| !all.contains(&name.as_str()));
+        let index = metadata::range_index(metadata).filter(|(name, _)| !all.contains(&name.as_str()) && table.options.columns.names(name));
         // A file that holds a part of a data frame has the range of the whole.
         let (index, lost) =
             if index.as_ref().is_some_and(|(_, range)| range.has_rows(metadata.num_rows())) { (index, None) } else { (None, index) };

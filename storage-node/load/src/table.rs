@@ -64,9 +64,6 @@ impl<'a> Table<'a> {
     }
 
     fn put(&self, row: &mut Row, column: &Used, cell: Cell) -> Result<(), String> {
-        if column.role == Role::Ttl && self.options.time_unit.is_none() {
-            expiry::refuse_named_unit(&column.name, &cell)?;
-        }
         match (column.role, cell) {
             (Role::Key | Role::Value, Cell::Null) => return Err("is null: filter such rows out".to_owned()),
             (_, Cell::Null) => {}
@@ -80,7 +77,10 @@ impl<'a> Table<'a> {
                 }
             }
             (Role::Key | Role::Value | Role::Field, Cell::Timestamp(_) | Cell::Duration(_)) => unreachable!("readers give these as text"),
-            (Role::Ttl, cell) => row.expire_ms = expiry::ttl_ms(&cell, self.options.time_unit)?.map(|ttl_ms| self.now_ms + ttl_ms),
+            (Role::Ttl, cell) => {
+                let unit = self.options.time_unit.map_or_else(|| expiry::named_unit(&column.name, &cell), |unit| Ok(Some(unit)))?;
+                row.expire_ms = expiry::ttl_ms(&cell, unit)?.map(|ttl_ms| self.now_ms + ttl_ms);
+            }
             (Role::ExpiresAt, cell) => match (row.expire_ms, expiry::unix_ms(&cell, self.options.time_unit)?) {
                 (Some(_), Some(_)) => return Err("is set beside \"ttl_seconds\": set only one of them in a row".to_owned()),
                 (by_ttl, by_time) => row.expire_ms = by_ttl.or(by_time),

@@ -24,6 +24,7 @@ fn explicit_values_are_strings_hashes_and_sorted_sets() {
         (r#"{"key": "a", "value": ""}"#, "a ''"),
         (r#"{"value": "\u00e9\n}\\", "key": "a\"b"}"#, "a\"b 'é\n}\\'"),
         (r#"{"key": "a", "value": "b", "ttl_seconds": 60}"#, "a 'b' @60001"),
+        (r#"{"key": "a", "value": "b", "ttl_seconds": 630720000}"#, "a 'b' @630720000001"),
         (r#"{"key": "a", "value": "b", "expires_at": 1800000000, "ttl_seconds": null}"#, "a 'b' @1800000000000"),
         (r#"{"key_base64": "YQ==", "value_base64": "/w=="}"#, "a '\\xff'"),
         (r#"{"key": "a", "hash": {"g": "w", "f": "u", "f": "v"}}"#, "a f=v g=w"),

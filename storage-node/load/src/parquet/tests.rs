@@ -52,9 +52,9 @@ fn a_duration_has_the_unit_that_its_writer_noted() {
 }
 
 #[test]
-fn a_named_range_index_of_pandas_is_a_column() {
+fn a_named_range_index_of_pandas_is_a_column_if_a_flag_names_it() {
     check("range-index", "--key-column id", &["30 name=a", "20 name=b", "10 name=c"]);
-    check("range-index", "--key-column name", &["a id=30", "b id=20", "c id=10"]);
+    check("range-index", "--key-column name --field-columns id", &["a id=30", "b id=20", "c id=10"]);
     check("range-index", "--key-column id --value-column id", &["30 '30'", "20 '20'", "10 '10'"]);
 }
 
@@ -74,6 +74,7 @@ fn a_mistake_is_named_with_its_remedy() {
         ("durations", "--value-column key --expires-at-column ms", "is a duration, not an expire time"),
         ("pandas", "--key-column id --ttl-column until", "is a timestamp, not a time to live"),
         ("spark-intervals", "--value-column key --ttl-column months", "is an interval of months"),
+        ("range-index", "--key-column name", "there is no column with values"),
         ("range-index-part", "--key-column id", "call reset_index()"),
         ("brotli", "", "brotli"),
     ] {
