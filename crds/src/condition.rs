@@ -96,6 +96,8 @@ pub enum ErrorClass {
     /// A newer KVLoad of the same table, or a restore of the cluster, has taken the place of this load.
     Superseded,
     /// Any other problem. The message describes it.
+    // After a rollback a status may hold a newer class. One such object would fail the list of its whole kind.
+    #[serde(other)]
     Internal,
 }
 
@@ -213,5 +215,10 @@ mod tests {
             assert_eq!(ErrorClass::named(&class.name()), Some(class));
             assert_eq!(serde_json::to_value(class).expect("a class is JSON"), class.name());
         }
+    }
+
+    #[test]
+    fn a_class_of_a_newer_version_reads_as_internal() {
+        assert_eq!(serde_json::from_value::<ErrorClass>("OfTomorrow".into()).ok(), Some(ErrorClass::Internal));
     }
 }
