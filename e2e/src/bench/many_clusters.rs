@@ -59,7 +59,7 @@ pub async fn measure(lab: &Lab) -> Result<(), Failure> {
         biased;
         failure = kubelet::run(&kube, &nodes) => failure,
         failure = nodes.serve() => failure,
-        measured = play(&kube) => measured,
+        measured = play(lab, &kube) => measured,
     }
 }
 
@@ -67,7 +67,8 @@ fn name(number: usize) -> String {
     format!("cluster{number}")
 }
 
-async fn play(kube: &Kube) -> Result<(), Failure> {
+async fn play(lab: &Lab, kube: &Kube) -> Result<(), Failure> {
+    tell(&format!("  {NAME}: without clusters, the operator has {} MiB", peak_memory(lab, kube).await?.0));
     let start = Instant::now();
     let manifests: Vec<String> = (0..CLUSTERS).map(|number| manifest(&name(number), &archived("    retention: 168h\n"))).collect();
     for batch in manifests.chunks(BATCH) {
@@ -84,7 +85,7 @@ async fn play(kube: &Kube) -> Result<(), Failure> {
         seconds.push(edit(kube, &name(number)).await?.as_secs_f64());
     }
     seconds.sort_by(f64::total_cmp);
-    let (peak_mib, restarts) = peak_memory(kube).await?;
+    let (peak_mib, restarts) = peak_memory(lab, kube).await?;
     let (median, longest) = (seconds[EDITS / 2], seconds[EDITS - 1]);
     tell(&format!(
         "bench {NAME} clusters={CLUSTERS} peak_mib={peak_mib} restarts={restarts} idle_requests_per_second={rate:.1} edit_median={median:.2}s edit_max={longest:.2}s"
@@ -114,16 +115,11 @@ async fn edit(kube: &Kube, cluster: &str) -> Result<Duration, Failure> {
 }
 
 /// The most memory that the operator's process has had resident, in MiB, and how often its container was restarted.
-async fn peak_memory(kube: &Kube) -> Result<(u64, i32), Failure> {
+async fn peak_memory(lab: &Lab, kube: &Kube) -> Result<(u64, i32), Failure> {
     let pod = install::operators(kube).await?.pop().ok_or_else(|| Failure::broken("there is no operator"))?;
-    // The image has no shell. Its process is visible from here, and the one with this pod in its control group is ours.
-    let processes = std::fs::read_dir("/proc").map_err(Failure::of("list processes"))?;
-    let uid = pod.uid().unwrap_or_default();
-    let of_pod = processes
-        .filter_map(|process| Some(process.ok()?.path()))
-        .filter(|path| std::fs::read_to_string(path.join("cgroup")).is_ok_and(|groups| groups.contains(&uid)));
-    let mut statuses = of_pod.filter_map(|path| std::fs::read_to_string(path.join("status")).ok());
-    let status = statuses.find(|status| status.starts_with("Name:\tstrata-operator\n")).unwrap_or_default();
+    let pid = lab.pids(&pod.name_any()).await?.pop().ok_or_else(|| Failure::broken("the operator's pod has no process"))?;
+    let status =
+        std::fs::read_to_string(format!("/proc/{pid}/status")).map_err(Failure::of("read the status of the operator's process"))?;
     let peak_kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse::<u64>().ok());
     let restarts = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten()).map(|status| status.restart_count).sum();
     Ok((peak_kib.ok_or_else(|| Failure::broken(format!("no VmHWM in {status:?}")))? >> 10, restarts))

@@ -80,7 +80,7 @@ const ZSET_READS: &[&str] = &[
     "ZRANGE k %m %m",
     "ZRANGE k -inf +inf BYSCORE LIMIT 0 10",
     "ZRANK k m%e",
-    "ZCOUNT k 1000 500000000",
+    "ZCOUNT k %o 500000000",
     "ZSCAN k 0 COUNT 10",
     "ZRANDMEMBER k",
 ];

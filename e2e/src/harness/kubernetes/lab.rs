@@ -105,6 +105,11 @@ impl Lab {
         lab(&["s3", &self.name, "stop"], VERB_DEADLINE).await.map(drop)
     }
 
+    /// The processes of a pod's containers, as this machine numbers them.
+    pub async fn pids(&self, pod: &str) -> Result<Vec<u32>, Failure> {
+        self.verb("pids", &[pod]).await?.lines().map(|pid| pid.parse().map_err(Failure::of("read a process id"))).collect()
+    }
+
     /// SIGKILL from outside for the processes of pods or components, all at once.
     pub async fn kill(&self, targets: &[&str]) -> Result<(), Failure> {
         self.verb("kill", targets).await.map(drop)
