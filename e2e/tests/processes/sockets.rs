@@ -1,4 +1,4 @@
-//! The node's sockets: IPv6, TCP keepalive, and clients that stay silent.
+//! Sockets of node and operator: IPv6, TCP keepalive, and clients that stay silent.
 
 use redis::{Value, cmd};
 use std::{
@@ -8,7 +8,7 @@ use std::{
 };
 use strata_e2e::{
     failure::Failure,
-    harness::{process::Options, socket::Socket, wait},
+    harness::{child::Ward, kubernetes::command::Call, node_process::built, process::Options, socket::Socket, wait},
     say::say,
     scene::play,
     workload::client::{Door, RedisClient},
@@ -69,6 +69,37 @@ fn three_nodes_on_ipv6_serve_replicate_and_redirect() -> Result<(), Failure> {
         let written = Value::Array(["1", "2"].map(|value| Value::BulkString(value.into())).into());
         Failure::unless(read == written, || format!("the followers have {read:?}"))
     })
+}
+
+#[tokio::test]
+async fn the_operator_answers_probes_where_there_is_no_ipv4() -> Result<(), Failure> {
+    let only_ipv6 = "ip link set lo up && ip address delete 127.0.0.1/8 dev lo && ip -6 route get ::1";
+    if Call::new("unshare", &["--net", "sh", "-c", only_ipv6], SOON).run().await.is_err() {
+        say("skipped: the_operator_answers_probes_where_there_is_no_ipv4: it needs root, and a kernel with IPv6");
+        return Ok(());
+    }
+    let folder = tempfile::tempdir().map_err(Failure::of("make a folder"))?;
+    let kubeconfig = folder.path().join("kubeconfig");
+    let server =
+        "{current-context: a, contexts: [{name: a, context: {cluster: a}}], clusters: [{name: a, cluster: {server: 'http://[::1]:1'}}]}";
+    std::fs::write(&kubeconfig, server).map_err(Failure::of("write a kubeconfig"))?;
+    let (script, program) = (format!(r#"{only_ipv6} && exec "$0" --namespace shop --identity one"#), built("strata-operator")?);
+    let arguments = ["--net", "sh", "-c", &script, &program.to_string_lossy()].map(str::to_owned);
+    let operator =
+        Ward::start_in_group("unshare".as_ref(), arguments, &folder.path().join("log"), None, [("KUBECONFIG", kubeconfig.into())])?;
+    let (inside, own) = (format!("/proc/{}/ns/net", operator.id()), std::fs::read_link("/proc/self/ns/net").ok());
+    for (path, expected) in [("healthz", "ok"), ("readyz", "KVCluster cannot be listed"), ("metrics", "# TYPE strata_")] {
+        wait::until(SOON, &format!("/{path} says {expected}"), async || {
+            if std::fs::read_link(&inside).ok() == own {
+                return Err("it has no network of its own yet".to_owned());
+            }
+            let curl = [&format!("--net={inside}"), "curl", "--silent", "--noproxy", "*", &format!("http://[::1]:8080/{path}")];
+            let body = Call::new("nsenter", &curl, SOON).run().await.map_err(|failure| failure.to_string())?;
+            if body.contains(expected) { Ok(()) } else { Err(body) }
+        })
+        .await?;
+    }
+    Ok(())
 }
 
 /// For each established connection to a port, the seconds until its next keepalive probe, as the kernel lists them.
