@@ -35,6 +35,11 @@ release: ## Images for amd64 and arm64, charts, manifests, the kubectl plugin, c
 	@e2e/suite --deps
 	@e2e/release
 
+.PHONY: installed
+installed: ## Install outside the checkout as the guide says, and use it: the files of `make release` in `OUT`, and `cargo install`; `ONLY=packages` or `ONLY=source`
+	@e2e/suite --deps
+	@e2e/installed $(ONLY)
+
 upgrade: ## Upgrade from an older build and roll back, under load: `make upgrade FROM=REF`, or `STRATA_OLD_BIN=FOLDER` for prebuilt programs
 	@e2e/suite --deps
 	@e2e/upgrade $(FROM)
