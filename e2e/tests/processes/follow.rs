@@ -322,7 +322,7 @@ fn what_cannot_be_followed_ends_with_a_remedy() -> Result<(), Failure> {
         target.run("FLUSHALL").await?;
         let sync = moving.until_ready("sync").await?;
         target.run("FLUSHALL").await?;
-        sync.ends(1, &["was emptied"]).await?;
+        sync.ends(1, &["or emptied"]).await?;
 
         target.run("FLUSHALL").await?;
         let sync = moving.until_ready("sync").await?;

@@ -9,13 +9,18 @@ pub enum Error {
     /// The target holds a copy that cannot be completed.
     #[error("{0}; the target is incomplete: empty it with FLUSHALL and start again")]
     Incomplete(String),
+    /// The target is no longer this run's, and may be in use.
+    #[error("{0} was cut over, taken by another run, or emptied: only if it was emptied, start again")]
+    Replaced(String),
 }
 
 impl Error {
     /// The same failure, after the target was written to.
     pub(crate) fn incomplete(self) -> Error {
-        let (Error::Failed(message) | Error::Incomplete(message)) = self;
-        Error::Incomplete(message)
+        match self {
+            Error::Failed(message) => Error::Incomplete(message),
+            Error::Incomplete(_) | Error::Replaced(_) => self,
+        }
     }
 }
 

@@ -12,7 +12,7 @@
 //!
 //! `sync` adds fields by which it can be resumed.
 
-use crate::{Result, clock::pause, key::Key, limits::IN_FLIGHT_MAX, server::Server, wire::Reply};
+use crate::{Error, Result, clock::pause, key::Key, limits::IN_FLIGHT_MAX, server::Server, wire::Reply};
 use bytes::Bytes;
 
 pub static KEY: Key = Key { database: 0, name: Bytes::from_static(b"strata-follow:incomplete") };
@@ -85,7 +85,7 @@ impl Claim {
                 }
                 Ok(stop.bytes().is_some())
             }
-            _ => Err(target.endpoint.fails("was emptied, or taken by another run")),
+            _ => Err(Error::Replaced(target.endpoint.to_string())),
         }
     }
 }

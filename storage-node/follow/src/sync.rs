@@ -80,7 +80,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
         }
     });
     match run.failure.into_inner() {
-        Some(error) if matches!(run.claim.get(), Some(Ok(_))) => {
+        Some(error) if matches!(run.claim.get(), Some(Ok(_))) && !matches!(error, Error::Replaced(_)) => {
             Err(Error::Failed(format!("{error}; the target is incomplete: run `sync` again to resume, or after FLUSHALL on the target")))
         }
         Some(error) => Err(error),

@@ -66,6 +66,22 @@ async fn hold_counter(port: u16) -> Result<(), Failure> {
 }
 
 #[test]
+fn a_sync_that_wakes_after_it_was_replaced_writes_nothing() -> Result<(), Failure> {
+    play_move("a_sync_that_wakes_after_it_was_replaced_writes_nothing", Options::one_node(1), async |_, mut redis, moving, _| {
+        redis.client.run("SET counter 0").await?;
+        let stalled = moving.until_ready("sync").await?;
+        stalled.ward.signal(Signal::STOP)?;
+        let sync = moving.until_ready("sync").await?;
+        redis.client.repeat(5, "INCR counter").await?;
+        moving.cut_over().await?;
+        sync.ends(0, &["resumed, "]).await?;
+        stalled.ward.signal(Signal::CONT)?;
+        stalled.ends(1, &["only if it was emptied"]).await?;
+        hold_the_same(&[moving.from], moving.to).await
+    })
+}
+
+#[test]
 fn a_sync_that_must_not_resume_says_why_and_changes_nothing() -> Result<(), Failure> {
     play_move("a_sync_that_must_not_resume_says_why_and_changes_nothing", Options::one_node(1), async |_, mut redis, moving, _| {
         redis.client.run("SET kept 1; CONFIG SET repl-backlog-size 16kb").await?;

@@ -130,7 +130,11 @@ impl<'a> Follower<'a> {
                 pause(POLL);
             }
             let is_doubted = self.offset < self.doubted_until;
-            let batch = self.read_batch(input)?;
+            let (before, batch) = (self.offset, self.read_batch(input)?);
+            // This process may have stood still while another took over. That one doubts only commands that the source had by then.
+            if self.offset != before {
+                self.claim.is_asked_to_stop(&mut self.target.server)?;
+            }
             self.apply(batch, is_doubted)?;
             applied.store(self.offset, Ordering::Relaxed);
             self.publish()?;
@@ -296,6 +300,9 @@ impl<'a> Follower<'a> {
         let copies: Vec<String> = self.replay.copies.iter().map(|(reason, count)| format!("{reason} {count}")).collect();
         if !copies.is_empty() {
             text += &format!("; copied again: {}", copies.join(", "));
+        }
+        if !self.target.doubted.is_empty() {
+            text += &format!("; {} keys in doubt, which the cut-over compares", self.target.doubted.len());
         }
         if self.replay.cross_slot > 0 {
             text += &format!("; {} writes need spec.slots: One", self.replay.cross_slot);
