@@ -132,8 +132,10 @@ impl Bucket {
     /// Whether a folder above a key is a table. Credentials may be limited to the input, so a folder that may not be listed counts as none.
     fn is_in_table(&self, key: &str) -> Result<bool, ObjectError> {
         for folder in key.match_indices('/').map(|(at, _)| &key[..=at]).chain([""]) {
-            for log in TABLE_LOGS.into_iter().chain([ICEBERG_LOG.0]) {
-                match self.page(&format!("{folder}{log}/"), None) {
+            // Iceberg's `v1.metadata.json` sorts behind all manifests, which may fill the first page.
+            let logs = TABLE_LOGS.into_iter().chain([ICEBERG_LOG.0]).map(|log| format!("{log}/")).chain([format!("{}/v", ICEBERG_LOG.0)]);
+            for log in logs {
+                match self.page(&format!("{folder}{log}"), None) {
                     Ok((objects, _)) if objects.iter().any(|object| is_of_log(object.key.get(folder.len()..).unwrap_or_default())) => {
                         return Ok(true);
                     }

@@ -145,6 +145,7 @@ struct Rows {
     count: u64,
     digest: String,
     left_out: BTreeMap<String, u64>,
+    doubts: crate::csv::Doubts,
 }
 
 /// A shard in the bucket.
@@ -213,6 +214,7 @@ impl Build<'_> {
             spool: self.work.folder("input")?.join("copy.parquet"),
             digest,
             left_out: BTreeMap::new(),
+            doubts: Default::default(),
         })
     }
 
@@ -263,7 +265,7 @@ impl Build<'_> {
             })?;
         }
         tell(&format!("{count} rows read: writing {} shards", self.arguments.shards));
-        Ok(Rows { sorted: sorter.finish()?, count, digest: hex(inputs.digest), left_out: inputs.left_out })
+        Ok(Rows { sorted: sorter.finish()?, count, digest: hex(inputs.digest), left_out: inputs.left_out, doubts: inputs.doubts })
     }
 
     /// Writes and uploads all shards, several at once.
@@ -372,7 +374,7 @@ impl Build<'_> {
             // Writing into a text does not fail.
             let _ = writeln!(text, "left out: {count} {why}");
         }
-        text + &Samples::text(shards.iter().map(|shard| &shard.samples), self.arguments.show_keys.into())
+        text + &rows.doubts.to_string() + &Samples::text(shards.iter().map(|shard| &shard.samples), self.arguments.show_keys.into())
     }
 }
 

@@ -4,18 +4,21 @@
 //! - An empty field is null, but `""` is an empty string, unless the writer quotes even the header. A string's value is never null.
 //! - A row with more or fewer fields than the header is an error.
 
+mod doubts;
 mod layout;
 mod records;
 
 use crate::{
-    columns::{Matching, Names, Role, Used},
-    encoding::{Encoding, MARK},
+    columns::{Matching, Names, Role, Used, is_alike},
+    encoding::Encoding,
     peek::{Peeked, head, peek},
     row::{InputError, Place, Row, shown},
     table::{Cell, Table},
 };
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
+pub use doubts::Doubts;
+use doubts::is_rounded_integer;
 use records::Records;
 use std::{collections::BTreeSet, io::BufRead, str::FromStr};
 
@@ -95,9 +98,11 @@ pub struct Rows<'a, R> {
     /// Whether `""` is how this file writes null.
     quotes_all: bool,
     takes_any_bytes: bool,
-    /// Whether `3.600` may be 3600: files with semicolons come from countries with a decimal comma.
+    /// Whether `3.600` may be 3600: countries with a decimal comma use other separators.
     may_group_by_points: bool,
+    quotes: Quotes,
     left_out: LeftOut,
+    doubts: Doubts,
 }
 
 impl<'a, R: BufRead> Rows<'a, R> {
@@ -115,8 +120,10 @@ impl<'a, R: BufRead> Rows<'a, R> {
             used: Vec::new(),
             quotes_all: false,
             takes_any_bytes: options.encoding == Some(Encoding::Bytes),
-            may_group_by_points: layout.separator.byte == b';' && table.options.time_unit.is_none(),
+            may_group_by_points: layout.separator.byte != b',' && table.options.time_unit.is_none(),
+            quotes: options.quotes,
             left_out: LeftOut { title_lines: layout.title_lines, ..LeftOut::default() },
+            doubts: Doubts::default(),
         };
         let header = if rows.names.is_empty() { rows.read_header() } else { Ok(()) };
         let chosen = header.and_then(|()| rows.choose_columns(options));
@@ -127,6 +134,11 @@ impl<'a, R: BufRead> Rows<'a, R> {
     /// What was passed over so far.
     pub fn left_out(&self) -> LeftOut {
         self.left_out
+    }
+
+    /// What was doubtful so far.
+    pub fn doubts(&self) -> Doubts {
+        self.doubts
     }
 
     fn read_header(&mut self) -> Result<(), String> {
@@ -155,6 +167,11 @@ impl<'a, R: BufRead> Rows<'a, R> {
         if let Some(name) = all.iter().find(|name| used.contains(*name) && !seen.insert(**name)) {
             return Err(format!("two columns are named {name:?}: rename one, or give --column-names with --skip-lines"));
         }
+        for wanted in self.used.iter().map(|used| String::from_utf8_lossy(&used.name)).filter(|wanted| !all.contains(&&**wanted)) {
+            if let [one, other, ..] = all.iter().filter(|name| is_alike(name, &wanted)).collect::<Vec<_>>()[..] {
+                return Err(format!("{wanted:?} may be the column {one:?} or {other:?}: give its exact name with a flag"));
+            }
+        }
         self.left_out.has_index = !columns.chooses_values() && self.names.first().is_some_and(String::is_empty);
         self.partitions = cells;
         Ok(())
@@ -165,25 +182,40 @@ impl<'a, R: BufRead> Rows<'a, R> {
             if self.records.fields().all(|field| field.trim_ascii().is_empty()) {
                 continue;
             }
-            if self.is_header() {
+            if self.is_header()? {
                 self.left_out.headers += 1;
                 continue;
             }
             self.check_width()?;
             let row = self.table.row(&self.used, |column| self.cell(column))?;
             row.check()?;
+            self.note_doubts();
             return Ok(Some(row));
         }
         Ok(None)
     }
 
-    fn is_header(&self) -> bool {
-        let is_name = |(field, name): (&[u8], &String)| match field.strip_prefix(MARK) {
-            // The mark hides a quote from the parser.
-            Some([b'"', field @ .., b'"'] | field) => field.trim_ascii() == name.as_bytes(),
-            None => field.trim_ascii() == name.as_bytes(),
+    /// An error if it has the names in another order: the rows that follow it would be read wrongly.
+    fn is_header(&self) -> Result<bool, String> {
+        let is_name = |field: &[u8], name: &String| field.trim_ascii().eq_ignore_ascii_case(name.as_bytes());
+        let fields = || self.records.fields().take(self.names.len());
+        if fields().len() < self.names.len() || !self.names.iter().all(|name| fields().any(|field| is_name(field, name))) {
+            return Ok(false);
+        }
+        if fields().zip(&self.names).all(|(field, name)| is_name(field, name)) {
+            return Ok(true);
+        }
+        Err("it is a header with the columns in another order: name the files that were joined one by one".to_owned())
+    }
+
+    fn note_doubts(&mut self) {
+        let key = self.used.first().filter(|key| key.position < self.names.len()).map(|key| self.records.field(key.position).0);
+        self.doubts.rounded_keys += u64::from(key.is_some_and(is_rounded_integer));
+        let is_escaped = |position: usize| match self.records.field(position) {
+            (field, true) => field.windows(2).any(|pair| pair == br"\\"),
+            (_, false) => false,
         };
-        self.records.fields().len() >= self.names.len() && self.records.fields().zip(&self.names).all(is_name)
+        self.doubts.escaped_rows += u64::from(self.quotes == Quotes::Double && (0..self.names.len()).any(is_escaped));
     }
 
     fn check_width(&self) -> Result<(), String> {

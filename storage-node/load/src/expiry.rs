@@ -21,13 +21,13 @@ const NULLS: [&str; 8] = ["", "nan", "nat", "null", "none", "na", "<na>", "\\n"]
 
 /// The words with which the name of a column says its unit, after the value of `--time-unit` that they stand for.
 const UNIT_WORDS: [(&str, &[&str]); 7] = [
-    ("s", &["s", "sec", "secs", "seconds"]),
+    ("s", &["s", "sec", "secs", "second", "seconds"]),
     ("ms", &["ms", "msec", "millis", "milliseconds", "pttl"]),
     ("us", &["us", "usec", "micros", "microseconds"]),
     ("ns", &["ns", "nsec", "nanos", "nanoseconds"]),
-    ("min", &["min", "mins", "minutes"]),
-    ("h", &["h", "hours"]),
-    ("d", &["d", "days"]),
+    ("min", &["min", "mins", "minute", "minutes"]),
+    ("h", &["h", "hr", "hrs", "hour", "hours"]),
+    ("d", &["d", "day", "days"]),
 ];
 
 /// The unit of a number.
@@ -103,12 +103,17 @@ pub(crate) fn ttl_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, Str
 /// The unit of a time to live without `--time-unit`: seconds in a column named like `ttl_seconds`. A number in one like `ttl_ms`, `ttlMillis` or
 /// `TTL (days)` is refused.
 pub(crate) fn named_unit(column: &[u8], cell: &Cell) -> Result<Option<Unit>, String> {
-    let name = &column[..column.iter().rposition(u8::is_ascii_alphabetic).map_or(0, |last| last + 1)];
-    let ends_word = |pair: &[u8]| !pair[0].is_ascii_alphabetic() || (pair[0].is_ascii_lowercase() && pair[1].is_ascii_uppercase());
-    let word = &name[name.windows(2).rposition(ends_word).map_or(0, |at| at + 1)..];
-    match UNIT_WORDS.iter().find(|(_, words)| words.iter().any(|known| word.eq_ignore_ascii_case(known.as_bytes()))) {
+    let is_same_word = |one: &u8, next: &u8| {
+        one.is_ascii_alphabetic() && next.is_ascii_alphabetic() && (one.is_ascii_uppercase() || next.is_ascii_lowercase())
+    };
+    let words = column.chunk_by(is_same_word).filter(|word| word[0].is_ascii_alphabetic()).rev();
+    // A short word is a unit only at the end: `min_ttl` is not in minutes.
+    let mut words = words.enumerate().filter(|(nth, word)| *nth == 0 || word.len() > 3);
+    match words
+        .find_map(|(_, word)| UNIT_WORDS.iter().find(|(_, known)| known.iter().any(|known| word.eq_ignore_ascii_case(known.as_bytes()))))
+    {
         Some(("s", _)) => Ok(Some(Unit::Seconds)),
-        Some((unit, _)) if matches!(time(cell), Time::Number(_)) => {
+        Some((unit, _)) if is_number(cell) => {
             Err(format!("has a name that suggests another unit than seconds: give --time-unit {unit}, or --time-unit s"))
         }
         _ => Ok(None),
@@ -123,7 +128,8 @@ pub(crate) fn unix_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, St
             let units = [(Unit::Milliseconds, "ms"), (Unit::Microseconds, "us")];
             let likely = units.iter().find(|(unit, _)| millis(number, Some(*unit)) <= UNIX_MILLIS_MAX).map_or("ns", |(_, name)| name);
             return Err(format!(
-                "is {number}, which is after the year 9999, so it is not in seconds: give its unit, as in --time-unit {likely}"
+                "is {number}, which is after the year 9999, so it is not in seconds: give its unit, as in --time-unit {likely}, which \
+                 then holds for times to live too"
             ));
         }
         Time::Number(number) => millis(number, unit),
@@ -134,6 +140,11 @@ pub(crate) fn unix_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, St
     };
     let remedy = "write a timestamp such as 2030-01-31T12:00:00Z, seconds since 1970, or null";
     within(millis).ok_or_else(|| format!("{}is not a time between 1970 and 9999: {remedy}", is(cell)))
+}
+
+/// Whether a cell needs a unit.
+pub(crate) fn is_number(cell: &Cell) -> bool {
+    matches!(time(cell), Time::Number(_))
 }
 
 fn millis(number: f64, unit: Option<Unit>) -> f64 {
@@ -227,12 +238,20 @@ mod tests {
 
     #[test]
     fn a_name_that_suggests_another_unit_needs_the_flag() {
-        for (name, flag) in [("ttl_ms", "ms"), ("ttlMillis", "ms"), ("PTTL", "ms"), ("TTL (days)", "d"), ("keep-minutes", "min")] {
+        for (name, flag) in [
+            ("ttl_ms", "ms"),
+            ("ttlMillis", "ms"),
+            ("PTTL", "ms"),
+            ("TTL (days)", "d"),
+            ("keep-minutes", "min"),
+            ("ttl_hrs", "h"),
+            ("days_to_live", "d"),
+        ] {
             let error = named_unit(name.as_bytes(), &text("60")).expect_err(name);
             assert!(error.contains(&format!("--time-unit {flag},")), "{error}");
             assert_eq!(named_unit(name.as_bytes(), &text("PT1H")), Ok(None));
         }
-        for name in ["ttl", "items", "status", "", "7"] {
+        for name in ["ttl", "min_ttl", "items", "status", "", "7"] {
             assert_eq!(named_unit(name.as_bytes(), &text("60")), Ok(None), "{name}");
         }
         for name in ["ttl_seconds", "TTL (s)", "keepSecs"] {

@@ -48,6 +48,8 @@ pub struct Inputs<'a> {
     pub digest: Sha256,
     /// How much of what was passed over.
     pub left_out: BTreeMap<String, u64>,
+    /// What was loaded, but may be a mistake.
+    pub doubts: csv::Doubts,
 }
 
 impl Inputs<'_> {
@@ -113,6 +115,8 @@ impl Inputs<'_> {
         self.leave_out("lines above the header", title_lines);
         self.leave_out("rows that repeat the header", headers);
         self.leave_out("first columns without a name", has_index.into());
+        self.doubts.rounded_keys += rows.doubts().rounded_keys;
+        self.doubts.escaped_rows += rows.doubts().escaped_rows;
         Ok(())
     }
 

@@ -111,7 +111,11 @@ fn row(mut members: Vec<Member<'_>>, table: Table<'_>, seen: &mut Seen) -> Resul
     let whole = if columns.chooses_values() { None } else { take_whole_value(&mut members, columns)? };
 
     let mut all: Vec<&str> = members.iter().map(|(name, _)| &**name).collect();
-    let partitions = table.partitions_beside(&all);
+    let mut partitions = table.partitions_beside(&all);
+    let has_only_value = all.contains(&"value") && all.iter().all(|name| ["key", "value", "ttl_seconds", "expires_at"].contains(name));
+    if whole.is_some() || has_only_value {
+        partitions.retain(|(name, _)| columns.names(name));
+    }
     all.extend(partitions.iter().map(|(name, _)| name));
     seen.add_names(columns, &all);
     let names = Names { all: &all, matching: Matching::Sparse };

@@ -8,6 +8,9 @@ use crate::{
 use bytes::Bytes;
 use clap::Args;
 
+const SHARED_UNIT: &str = "is named as seconds, but --time-unit gives it and \"expires_at\" another unit: write \"expires_at\" in seconds or as a \
+                           timestamp, or choose one of the two with --ttl-column or --expires-at-column";
+
 /// The flags that all tables are read by.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 #[command(next_help_heading = "Columns of Parquet, JSON and CSV")]
@@ -56,8 +59,13 @@ impl<'a> Table<'a> {
     /// A row, which is not yet [checked](Row::check). An error of `cell` continues a sentence that begins with the column.
     pub(crate) fn row(&self, used: &[Used], mut cell: impl FnMut(&Used) -> Result<Cell, String>) -> Result<Row, String> {
         let mut row = Row { database: 0, key: Bytes::new(), value: Value::Hash(Vec::new()), expire_ms: None };
+        let has_other_unit = self.options.time_unit.is_some_and(|unit| unit != Unit::Seconds);
+        let is_unit_shared = has_other_unit && used.iter().any(|column| column.role == Role::ExpiresAt);
         for column in used {
-            let taken = cell(column).and_then(|cell| self.put(&mut row, column, cell));
+            let taken = cell(column).and_then(|cell| match column.role {
+                Role::Ttl if is_unit_shared && expiry::is_number(&cell) => Err(SHARED_UNIT.to_owned()),
+                _ => self.put(&mut row, column, cell),
+            });
             taken.map_err(|mistake| format!("column {:?} {mistake}", String::from_utf8_lossy(&column.name)))?;
         }
         Ok(row)

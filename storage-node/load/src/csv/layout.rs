@@ -101,9 +101,10 @@ impl Search<'_> {
 
     /// The ways to split a line into several fields.
     fn splits(&self, line: Line<'_>) -> Vec<(Separator, Vec<String>)> {
+        let unquoted = || line.text.split(|byte| *byte == b'"').step_by(2);
         let split = |byte: u8| {
             let may_have_space = self.options.separator.is_none() && self.options.column_names.is_empty() && !b"\t ".contains(&byte);
-            let has_space = may_have_space && line.text.windows(2).any(|pair| pair == [byte, b' ']);
+            let has_space = may_have_space && unquoted().any(|text| text.windows(2).any(|pair| pair == [byte, b' ']));
             let plain = self.separator.unwrap_or(Separator { byte, has_space: false });
             let mut separators = has_space.then_some(Separator { byte, has_space }).into_iter().chain([plain]);
             separators.find_map(|separator| Some((separator, self.fields(line, separator)?)))

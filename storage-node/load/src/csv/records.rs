@@ -1,6 +1,7 @@
 //! The records of a CSV file. `csv_core` splits them, and accepts any quoting; a quote that is left open would swallow rows, so it is refused here.
 
 use super::{Quotes, Separator};
+use crate::encoding::MARK;
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
 use std::{io::BufRead, ops::Range};
 
@@ -134,7 +135,17 @@ impl<R: BufRead> Records<R> {
         if is_quoted && !ends_with_closing_quote(&written[1..], self.quotes) {
             return Err(format!("field {} begins with a quote that does not close at its end: {QUOTE_REMEDY}", self.fields.len() + 1));
         }
-        self.fields.push((begin..end, is_quoted));
+        // Files that were joined have a byte-order mark where each began. It hides a quote from the parser.
+        self.fields.push(match self.text[begin..end].strip_prefix(MARK).filter(|_| self.fields.is_empty() && !is_quoted) {
+            Some([b'"', inner @ .., b'"']) if self.quotes != Quotes::None && !inner.contains(&b'"') => {
+                (end - 1 - inner.len()..end - 1, true)
+            }
+            Some([b'"', ..]) if self.quotes != Quotes::None => {
+                return Err("a byte-order mark stands before a quote: name the files that were joined one by one".to_owned());
+            }
+            Some(rest) => (end - rest.len()..end, false),
+            None => (begin..end, is_quoted),
+        });
         Ok(is_last)
     }
 }

@@ -81,6 +81,20 @@ fn flags_say_what_the_file_does_not() {
 }
 
 #[test]
+fn marks_of_joined_files_and_spaces_in_quoted_names_change_nothing() {
+    check("a,x\n\u{feff}b,y\n\u{feff}\"c\",z\n", "--column-names key,value", &["a 'x'", "b 'y'", "c 'z'"]);
+    check("key,\"name, full\"\na,Ada\nb, Bea\n", "", &["a name, full=Ada", "b name, full= Bea"]);
+}
+
+#[test]
+fn rounded_keys_and_escaped_backslashes_are_counted() {
+    let (flags, text) = (Flags::of(""), "key,value\n7.0,a\n1.23457E+15,a\n7,a\nv1.0,\"C:\\\\dir,x\"\n8,\\\\host\n");
+    let mut rows = Rows::open(text.as_bytes(), flags.table(), &flags.csv).expect("it has a header").expect("it has rows");
+    assert_eq!(rows.by_ref().flatten().count(), 5);
+    assert_eq!(rows.doubts(), Doubts { rounded_keys: 2, escaped_rows: 1 });
+}
+
+#[test]
 fn what_is_ambiguous_or_broken_is_named_with_its_line_and_remedy() {
     for (text, flags, named) in [
         ("a,x\nb,y\n", "", "line 1: there is no column \"key\": choose one of a, x with --key-column"),
@@ -101,6 +115,10 @@ fn what_is_ambiguous_or_broken_is_named_with_its_line_and_remedy() {
         ("key,value\n,x\n", "", "line 2: column \"key\" is empty"),
         ("key,value,TTL\na,x,5\n", "", "\"TTL\" looks like an expire time"),
         ("key;value;ttl_seconds\na;x;3.600\n", "", "may separate thousands"),
+        ("key\tvalue\tttl_seconds\na\tx\t86.400\n", "", "may separate thousands"),
+        ("key,value,ttl_seconds,expires_at\na,x,86400,\n", "--time-unit ms", "is named as seconds"),
+        ("_id,ID,name\n1,2,a\n", "--key-column id", "may be the column \"_id\" or \"ID\""),
+        ("key,value\na,1\nb,2\nc,3\nd,4\nvalue,key\n5,e\n", "", "line 6: it is a header with the columns in another order"),
         ("key;value;ttl_seconds\na;x;3600,5\n", "", "is not a time to live"),
         ("key,value,expires_at\na,x,01/02/2030\n", "", "is \"01/02/2030\""),
     ] {

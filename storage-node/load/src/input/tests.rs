@@ -20,6 +20,7 @@ fn load(files: &[(&str, &[u8])], flags: &str) -> Result<Vec<String>, String> {
         spool: parent.path().join("spool"),
         digest: Sha256::new(),
         left_out: BTreeMap::new(),
+        doubts: Default::default(),
     };
     let input = Input { name: "rows".to_owned(), parts: folder::parts(&folder).expect("it has files") };
     let (mut reading, mut summing, mut rows) = (inputs(), inputs(), Vec::new());

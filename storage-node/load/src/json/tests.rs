@@ -71,6 +71,8 @@ fn partitions_are_columns_but_leave_explicit_values_alone() {
     ] {
         assert_eq!(load_below(text, flags, &city), Ok(vec![expected.to_owned()]));
     }
+    let until = [Partition { column: "expires_at".into(), value: Some("2031-01-01".into()) }];
+    assert_eq!(load_below(r#"{"key": "a", "value": "b", "ttl_seconds": 1}"#, "", &until), Ok(vec!["a 'b' @1001".to_owned()]));
 }
 
 #[test]
