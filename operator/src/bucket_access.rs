@@ -60,7 +60,11 @@ pub fn decide(spec: &KVObjectStoreSpec, found: &Found, namespace: &str, grants: 
         let missing = |what: String| (ErrorClass::SecretMissing, format!("the Secret {name} {what}"));
         let (entries, _) =
             found.secrets.get(name).ok_or_else(|| missing("does not exist: create it, or correct the reference".to_owned()))?;
-        entries.get(key).filter(|text| !text.trim().is_empty()).map(Source::given).ok_or_else(|| missing(format!("lacks {key}: add it")))
+        entries
+            .get(key)
+            .filter(|text| !text.trim().is_empty())
+            .map(Source::given)
+            .ok_or_else(|| missing(format!("lacks {key}: add it, as UTF-8")))
     };
     let place = bucket::place(spec);
     let granted: Vec<Place> = grants.iter().filter(|grant| grant.namespace == namespace).map(|grant| grant.place.clone()).collect();

@@ -147,7 +147,7 @@ impl Reader<'_> {
         if let Some((_, known)) = lock(&self.sources.secrets).get(name).filter(|(read, _)| !self.is_live && is_younger(read, seconds_max)) {
             return Ok(known.clone());
         }
-        let text = |(key, bytes): (String, ByteString)| (key, String::from_utf8(bytes.0).unwrap_or_default());
+        let text = |(key, bytes): (String, ByteString)| (key, strata_base::file_text(&bytes.0).unwrap_or_default());
         let found = self.sources.api().get_opt(name).await?.map(|Secret { metadata, data, .. }| SecretText {
             metadata: ObjectMeta { annotations: None, managed_fields: None, ..metadata },
             entries: data.into_iter().flatten().map(text).collect(),
