@@ -43,9 +43,6 @@ pub const RECOVERY_IDLE_SECONDS_MAX: i64 = 15;
 /// The same while some are not.
 pub const RECOVERY_BUSY_SECONDS_MAX: i64 = 5;
 
-/// How often nodes trim the archive within one `spec.archive.retention` (`OrderKind::TrimArchive`).
-pub const TRIMS: u64 = 8;
-
 /// How long a node may take to answer; a slower one counts as silent in this pass.
 pub const NODE_DEADLINE: Duration = Duration::from_secs(3);
 

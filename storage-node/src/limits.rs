@@ -381,9 +381,6 @@ pub const GATHER_READ_BYTES_MAX: usize = 4 << 20;
 /// Maximum gap between two values of one read, in bytes: about what a store sends in the time that another request takes.
 pub const GATHER_GAP_BYTES_MAX: usize = 1 << 20;
 
-/// How often the archive is trimmed within its retention.
-pub const TRIMS: u64 = 8;
-
 /// Maximum size of the entries that a replica applies before it is flushed, in bytes, however large the log budget is. They are replayed after a
 /// crash: this is about 1.5 million small rows, or five seconds.
 pub const UNFLUSHED_BYTES_MAX: u64 = 96 << 20;

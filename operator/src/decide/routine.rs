@@ -2,7 +2,7 @@
 
 use crate::{
     decision::{Act, Decision},
-    limits::{RECOVERY_BUSY_SECONDS_MAX, RECOVERY_IDLE_SECONDS_MAX, TRIMS},
+    limits::{RECOVERY_BUSY_SECONDS_MAX, RECOVERY_IDLE_SECONDS_MAX},
     observation::Observation,
 };
 use k8s_openapi::jiff::SignedDuration;
@@ -31,7 +31,7 @@ fn is_repeated(seen: &Observation, act: &Act) -> bool {
         // A node removes nothing until a whole step can go.
         OrderKind::TrimArchive { before_millis, retention_millis, .. } => {
             let archive = seen.reports.get(pod).and_then(|report| report.archive.as_ref());
-            archive.is_some_and(|archive| *before_millis <= archive.floor_millis.saturating_add(retention_millis / TRIMS))
+            archive.is_some_and(|archive| *before_millis <= archive.floor_millis.saturating_add(retention_millis / OrderKind::TRIMS))
         }
         _ => false,
     }

@@ -144,6 +144,11 @@ pub enum OrderKind {
     },
 }
 
+impl OrderKind {
+    /// How often nodes act on [`OrderKind::TrimArchive`] within one retention.
+    pub const TRIMS: u64 = 8;
+}
+
 /// Who claims an archive path, and what for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

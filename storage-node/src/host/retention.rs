@@ -10,7 +10,6 @@
 mod backups;
 
 use super::{Host, order::refused, tier::Machine};
-use crate::limits;
 use backups::BackupOrders;
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::ShardId;
@@ -21,7 +20,7 @@ use strata_engine::{
         retention::{Horizon, RetentionEvent, Review, Subject, Sweep},
     },
 };
-use strata_node_api::{Answer, RefusalClass};
+use strata_node_api::{Answer, OrderKind, RefusalClass};
 
 /// How far a node is with what is not needed any more.
 #[derive(Default)]
@@ -97,7 +96,7 @@ impl<T> Host<T> {
             retaining.found = None;
             retaining.work.take_if(|(_, work)| matches!(work, Work::Review(_)));
         }
-        (retaining.wanted_ms, retaining.pinned, retaining.step_ms) = (before_ms, keep, retention_ms / limits::TRIMS);
+        (retaining.wanted_ms, retaining.pinned, retaining.step_ms) = (before_ms, keep, retention_ms / OrderKind::TRIMS);
         Answer::Done
     }
 
