@@ -114,7 +114,9 @@ fn sweeps_of_long_members_that_are_due_together_fit_their_entries() {
 #[test]
 fn a_trim_by_id_counts_little_more_than_its_smaller_side() {
     let mut full = Shard::new();
-    (1..=30_000).for_each(|id| drop(full.ask(&format!("XADD s {id} f v"))));
+    (1..30_000).for_each(|id| drop(full.ask(&format!("XADD s {id} f v"))));
+    // By their ids, all other entries are near the beginning.
+    full.ask("XADD s 1800000000000 f v");
     full.ask("XDEL s 2 29990");
     for (id, removed, rows_max) in [(29_980, 29_978, 10_100), (10, 8, 50), (12_000, 11_998, 35_000), (18_000, 17_998, 41_000)] {
         let mut shard = full.clone();
