@@ -50,6 +50,12 @@ struct Suspect {
 pub fn run(arguments: &Arguments) -> Result<()> {
     let mut source = Source::connect(&arguments.servers.source()?)?;
     let mut target = Target::connect(arguments.servers.target()?)?.server;
+    // Two users of one Strata may have different tables.
+    let is_target =
+        |primary: &Server| !primary.is_strata() && !primary.fact("run_id").is_empty() && primary.fact("run_id") == target.fact("run_id");
+    if source.primaries.iter().any(is_target) {
+        return Err(target.endpoint.fails("is the source itself: correct --from or --to"));
+    }
     let (count, mut suspects) = scan_both(&mut source, &mut target)?;
     look_again(&mut source, &mut target, &mut suspects)?;
     let timer = Timer::start();

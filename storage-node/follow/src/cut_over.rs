@@ -63,6 +63,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     if !is_resumed {
         // What fails here would also fail while writes stand still.
         cut_over.catch_up()?;
+        cut_over.require_living_sync()?;
     }
     let timer = Timer::start();
     let left_out = cut_over.switch(is_resumed).map_err(|error| cut_over.give_up(error))?;
@@ -79,6 +80,20 @@ impl CutOver<'_> {
         }
         let fences = self.primaries.iter_mut().map(|primary| setting(primary, FENCE)).collect::<Result<Vec<_>>>()?;
         Ok(fences.iter().all(|fence| *fence == Some(FENCED)))
+    }
+
+    /// The target of an idle source has caught up even if `sync` is dead. One that was told to stop has ended, and one that cannot be resumed never answers.
+    fn require_living_sync(&mut self) -> Result<()> {
+        let can_resume =
+            self.target.ask(marker::KEY.request("HEXISTS").all([marker::field("stream", &self.primaries[0])]))?.number() == Some(1);
+        let timeout = Duration::from_secs(self.arguments.timeout_seconds);
+        if !can_resume || marker::has(&mut self.target, "stop")? || marker::is_owner_alive(&mut self.target, timeout)? {
+            return Ok(());
+        }
+        let seconds = timeout.as_secs();
+        Err(Error::Failed(format!(
+            "`sync` gives no sign of life within {seconds} s: start it again, so that it resumes; no write was refused"
+        )))
     }
 
     /// Lets the source take writes again, unless clients may be writing to the target by now.

@@ -8,12 +8,20 @@
 //! | `setting:RUN_ID` | what undoes the refusal of writes on that primary |
 //! | `stop` | set by `cut-over` when the source takes no more writes |
 //! | `stopped:RUN_ID` | nothing more is written for that primary |
-//! | `asked` | set by a run that wants to resume; an owner that is alive removes it |
+//! | `asked` | set by a run that wants to resume, and by `cut-over`; an owner that is alive removes it |
 //!
 //! `sync` adds fields by which it can be resumed.
 
-use crate::{Error, Result, clock::pause, key::Key, limits::IN_FLIGHT_MAX, server::Server, wire::Reply};
+use crate::{
+    Error, Result,
+    clock::{Timer, pause},
+    key::Key,
+    limits::{IN_FLIGHT_MAX, POLL},
+    server::Server,
+    wire::Reply,
+};
 use bytes::Bytes;
+use std::time::Duration;
 
 pub static KEY: Key = Key { database: 0, name: Bytes::from_static(b"strata-follow:incomplete") };
 
@@ -126,6 +134,19 @@ pub fn remember_setting(target: &mut Server, primary: &Server, current: u64) -> 
     let field = format!("setting:{}", primary.fact("run_id"));
     target.ask(KEY.request("HSETNX").text(&field).text(current))?;
     Ok(target.ask(KEY.request("HGET").text(&field))?.number().unwrap_or(current))
+}
+
+/// Whether the owner answers within a time.
+pub fn is_owner_alive(target: &mut Server, timeout: Duration) -> Result<bool> {
+    target.ask(KEY.request("HSET").words("asked cut-over"))?;
+    let timer = Timer::start();
+    while has(target, "asked")? {
+        if timer.elapsed() >= timeout {
+            return Ok(false);
+        }
+        pause(POLL);
+    }
+    Ok(true)
 }
 
 pub fn ask_to_stop(target: &mut Server) -> Result<()> {

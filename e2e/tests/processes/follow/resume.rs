@@ -85,10 +85,12 @@ fn a_sync_that_wakes_after_it_was_replaced_writes_nothing() -> Result<(), Failur
 fn a_sync_that_must_not_resume_says_why_and_changes_nothing() -> Result<(), Failure> {
     play_move("a_sync_that_must_not_resume_says_why_and_changes_nothing", Options::one_node(1), async |_, mut redis, moving, _| {
         redis.client.run("SET kept 1; CONFIG SET repl-backlog-size 16kb").await?;
+        Move { to: moving.from, ..moving.clone() }.run("compare", 1, &["is the source itself"]).await?;
         let mut sync = moving.until_ready("sync").await?;
         moving.run("sync", 1, &["another `sync`"]).await?;
         Failure::unless(sync.ward.ended().is_none(), || format!("the first run has ended: {}", sync.output()))?;
         kill(sync)?;
+        moving.run("cut-over --timeout-seconds 1", 1, &["no sign of life", "no write was refused"]).await?;
 
         redis.client.repeat(2_000, &format!("SET late {}", "#".repeat(200))).await?;
         moving.run("sync", 1, &["cannot be resumed", "too short", "repl-backlog-size", "FLUSHALL"]).await?;
