@@ -182,6 +182,11 @@ fn build(arguments: &Arguments, settings: &config::Archive) -> Result<String, Lo
         return build.compare(&document);
     }
     let rows = build.read()?;
+    if rows.count == 0 {
+        return Err(LoadError::Refused(
+            "the archive would have no keys, since the input has no rows: check the job that wrote it".to_owned(),
+        ));
+    }
     let shards = build.write(&rows.sorted)?;
     if shards.iter().all(|shard| shard.keys == 0) {
         let rows = rows.count;

@@ -172,6 +172,8 @@ impl<'a, R: BufRead> Rows<'a, R> {
                 return Err(format!("{wanted:?} may be the column {one:?} or {other:?}: give its exact name with a flag"));
             }
         }
+        // A field has the spelling of the header, not that of the flag.
+        self.used.iter_mut().for_each(|used| used.name = Bytes::copy_from_slice(all[used.position].as_bytes()));
         self.left_out.has_index = !columns.chooses_values() && self.names.first().is_some_and(String::is_empty);
         self.partitions = cells;
         Ok(())

@@ -69,6 +69,7 @@ fn flags_say_what_the_file_does_not() {
         "--key-column id --key-prefix u: --expires-at-column until",
         &["u:7 Name=Ada @1893456000000"],
     );
+    check("key,Name,age\na,Ada,36\n", "--field-columns name,AGE", &["a Name=Ada age=36"]);
     check("a\tx,y,z\n", "--column-names key,value", &["a 'x,y,z'"]);
     check("Old,New\na,x\n", "--column-names key,value --skip-lines 1", &["a 'x'"]);
     check("Details,Values\nkey,value\nkey,x\n", "--skip-lines 1", &["key 'x'"]);
