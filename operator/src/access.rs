@@ -184,9 +184,10 @@ impl Pass<'_> {
         let texts = from.map(|key| secret.and_then(|(entries, _)| entries.get(key)).map_or("", String::as_str));
         let checked = match secret {
             None => Err((ErrorClass::SecretMissing, format!("does not exist: create it with {}", from.join(" and ")))),
-            Some(_) if texts.contains(&"") => {
-                Err((ErrorClass::SecretMissing, format!("has nothing in {}: fill it in, as UTF-8", from.join(" or "))))
-            }
+            Some(_) if texts.contains(&"") => Err((
+                ErrorClass::SecretMissing,
+                format!("has nothing in {}, or text in another encoding: fill it in, as UTF-8", from.join(" or ")),
+            )),
             Some((_, version)) => check(texts).map(|()| version).map_err(|reason| (class, format!("is rejected: {reason}"))),
         };
         match checked {

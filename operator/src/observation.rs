@@ -41,6 +41,8 @@ pub struct Observation {
     pub applied: BTreeMap<(String, String), String>,
     /// Objects that have a name which the cluster needs, and belong to somebody else: kind and name.
     pub foreign: BTreeSet<(String, String)>,
+    /// Services of the cluster that select none of its pods, as after another Service of their name was applied over them.
+    pub astray_services: Vec<String>,
     /// The `loadBalancerSourceRanges` of the Services that have any, by name.
     pub source_ranges: BTreeMap<String, Vec<String>>,
     /// The StatefulSets that exist, by name.
@@ -198,6 +200,7 @@ impl Observation {
             defaults: Defaults { node_image: String::new(), operator_namespace: None },
             applied: BTreeMap::new(),
             foreign: BTreeSet::new(),
+            astray_services: Vec::new(),
             source_ranges: BTreeMap::new(),
             sets: BTreeMap::new(),
             claims: BTreeMap::new(),

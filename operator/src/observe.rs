@@ -53,7 +53,7 @@ pub async fn observe(context: &Context, reader: Reader<'_>, name: &str) -> Resul
     let mut applied = Applied::default();
     let addresses = read_workloads(reader, &mut seen, &mut applied).await?;
     applied.read(reader, &names).await?;
-    (seen.applied, seen.source_ranges) = (applied.fingerprints, applied.source_ranges);
+    (seen.applied, seen.source_ranges, seen.astray_services) = (applied.fingerprints, applied.source_ranges, applied.astray_services);
     (seen.reports, seen.unreached) = reports(client.as_ref(), &addresses).await;
     seen.now = Timestamp::now();
     seen.secrets = certificates::facts(of(&authority).as_ref(), of(&certificates).as_ref(), seen.now);
@@ -89,6 +89,7 @@ async fn read_workloads(reader: Reader<'_>, seen: &mut Observation, applied: &mu
     applied.note(&sets);
     applied.note(&pods);
     applied.note(&claims);
+    applied.pod_labels = pods.iter().map(|pod| pod.labels().clone()).collect();
     seen.sets = sets.iter().map(|set| (set.name_any(), workloads::set_fact(set))).collect();
     seen.claims = claims.iter().map(|claim| (claim.name_any(), workloads::claim_fact(claim))).collect();
     seen.pods = pods.iter().map(|pod| (pod.name_any(), workloads::fact(pod, &sets, &claims))).collect();

@@ -28,7 +28,7 @@ use std::{
 pub struct SecretText {
     /// Its labels, owners and version.
     pub metadata: ObjectMeta,
-    /// An entry that is not UTF-8 is empty.
+    /// An entry that is not [text](strata_base::file_text) is empty.
     pub entries: Entries,
 }
 

@@ -67,6 +67,14 @@ pub async fn objects_of_others_are_named_and_left_alone(world: &mut World) -> Re
     cluster.until(DEADLINE, "names the Service", |status| names_conflict(status, "it needs: Service billing;")).await?;
     world.kube.delete(&["service/billing"]).await?;
     cluster.until_ready().await?;
+
+    // This is what `kubectl apply` of the application's Service makes of ours.
+    world.kube.patch("service", "billing", r#"{"spec": {"selector": {"app": "billing"}}}"#).await?;
+    let is_named =
+        |status: &KVClusterStatus| status.problems.iter().any(|problem| problem.message.contains("Service billing selects none"));
+    cluster.until(DEADLINE, "names the Service", |status| is_named(status).then_some(()).ok_or(format!("{:?}", status.problems))).await?;
+    world.kube.delete(&["service/billing"]).await?;
+    cluster.until(DEADLINE, "has its Service again", |status| (!is_named(status)).then_some(()).ok_or("it is named".to_owned())).await?;
     world.remove(&cluster).await
 }
 

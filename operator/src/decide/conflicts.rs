@@ -69,6 +69,13 @@ pub(super) fn hold_back(seen: &Observation, acts: &mut Vec<Act>) {
 pub(super) fn tell(seen: &Observation, status: &mut KVClusterStatus) {
     status.problems.retain(|problem| problem.class != ErrorClass::NameConflict);
     if seen.foreign.is_empty() {
+        if let Some(service) = seen.astray_services.first() {
+            let message = format!(
+                "the Service {service} selects none of the cluster's pods, perhaps because another Service was applied under its name: give that \
+                 one another name, and delete the Service {service}, which is then created again"
+            );
+            status::problem(seen, status, ErrorClass::NameConflict, message, true);
+        }
         return;
     }
     let mut shown: Vec<String> = seen.foreign.iter().take(SHOWN_MAX).map(|(kind, name)| format!("{kind} {name}")).collect();

@@ -24,6 +24,9 @@ pub(super) struct Applied {
     pub fingerprints: BTreeMap<(String, String), String>,
     pub uids: BTreeMap<(String, String), String>,
     pub source_ranges: BTreeMap<String, Vec<String>>,
+    /// The labels of each pod. They must be known before [`Applied::read`].
+    pub pod_labels: Vec<BTreeMap<String, String>>,
+    pub astray_services: Vec<String>,
 }
 
 impl Applied {
@@ -31,6 +34,14 @@ impl Applied {
     pub(super) async fn read(&mut self, reader: Reader<'_>, names: &Names) -> Result<(), Error> {
         let services: Vec<Service> = list(reader, names).await?;
         self.note(&services);
+        let is_astray = |service: &&Service| {
+            let selector = service.spec.as_ref().and_then(|spec| spec.selector.as_ref());
+            let is_selected =
+                |labels: &BTreeMap<String, String>| selector.into_iter().flatten().all(|(key, value)| labels.get(key) == Some(value));
+            // That of a node selects nothing while its pod is gone.
+            !names.is_node_service(&service.name_any()) && !self.pod_labels.is_empty() && !self.pod_labels.iter().any(is_selected)
+        };
+        self.astray_services = services.iter().filter(is_astray).map(ResourceExt::name_any).collect();
         let ranges = |service: Service| Some((service.name_any(), service.spec?.load_balancer_source_ranges?));
         self.source_ranges = services.into_iter().filter_map(ranges).collect();
         self.note(&list::<ConfigMap>(reader, names).await?);

@@ -128,6 +128,7 @@ impl World {
             defaults: Defaults { node_image: "strata".to_owned(), operator_namespace: None },
             applied: BTreeMap::new(),
             foreign: BTreeSet::new(),
+            astray_services: Vec::new(),
             source_ranges: BTreeMap::new(),
             sets: BTreeMap::new(),
             claims: BTreeMap::new(),

@@ -385,6 +385,7 @@ impl Simulation {
             defaults: Defaults { node_image: "strata".to_owned(), operator_namespace: None },
             applied: pass.applied.clone(),
             foreign: Default::default(),
+            astray_services: Vec::new(),
             source_ranges: BTreeMap::new(),
             sets: BTreeMap::new(),
             claims: pods(&pass.cluster)
