@@ -41,6 +41,7 @@ mod bulk;
 #[cfg(feature = "disk")]
 pub mod cold;
 mod collections;
+mod conda;
 mod etcd;
 mod families;
 mod generator;
@@ -58,6 +59,7 @@ mod replicas;
 pub mod resp;
 #[cfg(feature = "disk")]
 mod restore;
+pub mod rivals;
 mod routes;
 mod rows;
 mod sample;
@@ -82,6 +84,7 @@ pub const ROWS: &[&str] = &[
     "scan_1x_vs_redis",
     "set_1x_beside_keys",
     families::NAME,
+    rivals::NAME,
     collections::NAME,
     queue::NAME,
     wear::NAME,
@@ -153,6 +156,8 @@ pub struct Wish {
     pub log_objects: usize,
     /// The cases and sizes of the row `wear`.
     pub wear: wear::WearSettings,
+    /// The servers of the row `rivals`.
+    pub rivals: rivals::RivalsSettings,
     /// etcd's program.
     pub etcd: Option<PathBuf>,
 }
@@ -259,6 +264,9 @@ pub async fn run(wish: Wish) -> Result<(), Failure> {
 async fn of_data_types(ground: &mut Ground) -> Result<(), Failure> {
     if ground.wish.has(families::NAME) {
         families::families(ground).await?;
+    }
+    if ground.wish.has(rivals::NAME) {
+        rivals::rivals(ground).await?;
     }
     if ground.wish.has(collections::NAME) {
         collections::collections(ground).await?;

@@ -16,10 +16,10 @@ use crate::{
 pub(super) const NAME: &str = "families";
 
 /// Keys of a family. Each collection has a hundred elements: too many to lie in its record, and all fit the caches.
-const KEYS: u32 = 1_000;
+pub(super) const KEYS: u32 = 1_000;
 
 /// The name, what fills it, a read and a write; as [`Work::Commands`] takes them.
-const FAMILIES: [[&str; 4]; 11] = [
+pub(super) const FAMILIES: [[&str; 4]; 11] = [
     ["string", "SET K V", "GET K", "SET K V"],
     ["hash", "HSET K N V", "HGET K N", "HSET K N V"],
     ["list", "RPUSH K V", "LRANGE K 0 9", "LMOVE K K LEFT RIGHT"],

@@ -36,7 +36,7 @@ pub enum Work {
     Set,
     /// GET of a random key that was set before.
     Get,
-    /// Commands that `;` separates, and that count as one. In them `K` is a random key, `N` one of [`ELEMENTS`] numbers, `R` any number, and `V` a value.
+    /// Commands that `;` separates, and that count as one. In them `K` is a random key, each `O` another one, `N` one of [`ELEMENTS`] numbers, `R` any number, and `V` a value.
     Commands(&'static str),
 }
 
@@ -139,7 +139,7 @@ pub async fn fill_elements(routes: &Routes, command: &str, value_bytes: usize) -
     let ((node, keys), noise, mut random) = (routes.node(0), noise(1), fastrand::Rng::with_seed(1));
     let mut wire = Wire::connect(node).await.map_err(Failure::of(format!("connect to {node}")))?;
     for element in 0..ELEMENTS {
-        keys.iter().for_each(|key| wire.put_commands(command, (*key, element), value(&noise, value_bytes, &mut random)));
+        keys.iter().for_each(|key| wire.put_commands(command, (*key, element), value(&noise, value_bytes, &mut random), || *key));
         let refused = wire.exchange(keys.len()).await.map_err(Failure::of(format!("fill {node}")))?;
         Failure::unless(refused == 0, || format!("{node} refused {command}"))?;
     }
@@ -211,7 +211,10 @@ async fn serve(shared: &Shared, wire: &mut Wire, keys: &[u32], random: &mut fast
             match work {
                 Work::Set => wire.put_set(key, value(&shared.noise, value_bytes, random)),
                 Work::Get => wire.put_get(key),
-                Work::Commands(text) => wire.put_commands(text, (key, random.u32(..)), value(&shared.noise, value_bytes, random)),
+                Work::Commands(text) => {
+                    let (number, value) = (random.u32(..), value(&shared.noise, value_bytes, random));
+                    wire.put_commands(text, (key, number), value, || keys[random.usize(..keys.len())]);
+                }
             }
         }
         let sent = Instant::now();
@@ -263,12 +266,13 @@ impl Wire {
         self.output.extend_from_slice(format!("*2\r\n$3\r\nGET\r\n${KEY_BYTES}\r\n{}\r\n", key_name(key)).as_bytes());
     }
 
-    fn put_commands(&mut self, text: &str, (key, number): (u32, u32), value: &[u8]) {
+    fn put_commands(&mut self, text: &str, (key, number): (u32, u32), value: &[u8], mut other_key: impl FnMut() -> u32) {
         for line in text.split(';') {
             let mut command = redis::Cmd::new();
             for word in line.split_whitespace() {
                 match word {
                     "K" => command.arg(key_name(key)),
+                    "O" => command.arg(key_name(other_key())),
                     "N" => command.arg(number % ELEMENTS),
                     "R" => command.arg(number),
                     "V" => command.arg(value),

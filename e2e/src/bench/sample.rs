@@ -20,12 +20,20 @@ pub enum Measure {
     Rate,
     /// Operations for a second of CPU time of all servers of the side.
     PerCore,
+    /// The time that 99% of the requests did not exceed, in milliseconds.
+    P99,
 }
 
 impl Measure {
+    /// The median of some samples.
+    pub fn median(self, samples: &[Sample]) -> f64 {
+        median(samples.iter().map(|sample| self.of(sample)).collect())
+    }
+
     fn of(self, sample: &Sample) -> f64 {
         match self {
             Measure::Rate => sample.rate(),
+            Measure::P99 => sample.tally.latencies.quantile_ms(0.99),
             Measure::PerCore => sample.tally.operations as f64 / sample.server_cpu_seconds.max(0.01),
         }
     }
@@ -35,6 +43,11 @@ impl Sample {
     /// Operations in a second.
     pub fn rate(&self) -> f64 {
         self.tally.rate()
+    }
+
+    /// Whether more than one request in a hundred was refused, or none answered.
+    pub fn is_spoiled(&self) -> bool {
+        self.tally.refused * 100 >= self.tally.operations
     }
 }
 
@@ -109,11 +122,12 @@ impl Rounds {
 
 /// The medians of both sides.
 pub fn medians(pairs: &[(f64, f64)]) -> (f64, f64) {
-    let median = |mut values: Vec<f64>| {
-        values.sort_by(f64::total_cmp);
-        values[values.len() / 2]
-    };
     (median(pairs.iter().map(|(ours, _)| *ours).collect()), median(pairs.iter().map(|(_, peer)| *peer).collect()))
+}
+
+fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
 }
 
 /// The line of a row.

@@ -144,7 +144,7 @@ impl Arguments {
     }
 
     fn folder(&self) -> PathBuf {
-        self.folder.clone().unwrap_or_else(|| cache().join("bench-size"))
+        self.folder.clone().unwrap_or_else(|| super::conda::cache().join("bench-size"))
     }
 
     fn interval(&self) -> Duration {
@@ -206,10 +206,4 @@ async fn measure(arguments: &Arguments, row: Row, programs: &[Program]) -> Resul
         Row::Cluster => cluster::measure(arguments).await,
         Row::Expiry => expiry::measure(arguments).await,
     }
-}
-
-/// Strata's cache, where the Makefile has it.
-fn cache() -> PathBuf {
-    let default = || PathBuf::from(std::env::var_os("HOME").unwrap_or_default()).join(".cache/strata");
-    std::env::var_os("STRATA_CACHE").map_or_else(default, PathBuf::from)
 }

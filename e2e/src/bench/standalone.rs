@@ -13,7 +13,7 @@ const START_DEADLINE: Duration = Duration::from_secs(90);
 pub struct StandaloneNode {
     /// The port for plain clients.
     pub port: u16,
-    _ward: Ward,
+    ward: Ward,
     _ports: Ports,
 }
 
@@ -36,6 +36,11 @@ impl StandaloneNode {
         })
         .await?;
         Failure::unless(ended.is_none(), || format!("the standalone node ended with {ended:?}: {}", said()))?;
-        Ok(StandaloneNode { port, _ward: ward, _ports: ports })
+        Ok(StandaloneNode { port, ward, _ports: ports })
+    }
+
+    /// Its process.
+    pub fn process(&self) -> u32 {
+        self.ward.id()
     }
 }

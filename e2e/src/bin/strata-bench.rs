@@ -3,7 +3,7 @@
 use clap::{Parser, Subcommand};
 use std::{path::PathBuf, time::Duration};
 use strata_e2e::{
-    bench::{ROWS, Wish, cold, lab, run, size, wear::WearSettings},
+    bench::{ROWS, Wish, cold, lab, rivals::RivalsSettings, run, size, wear::WearSettings},
     failure::Failure,
     harness::kubernetes::lab::Lab,
 };
@@ -82,6 +82,8 @@ struct Arguments {
     log_objects: usize,
     #[command(flatten)]
     wear: WearSettings,
+    #[command(flatten)]
+    rivals: RivalsSettings,
     /// Within the network of this lab, where this program starts itself.
     #[arg(long, hide = true)]
     lab: Option<String>,
@@ -125,6 +127,7 @@ impl Arguments {
             quiet_minutes: self.quiet_minutes,
             log_objects: self.log_objects,
             wear: self.wear.clone(),
+            rivals: self.rivals.clone(),
             etcd: self.etcd.clone(),
         }
     }

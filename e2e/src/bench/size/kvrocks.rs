@@ -1,52 +1,21 @@
 //! Kvrocks: where its program comes from, and its settings.
 
 use super::{
-    Arguments, cache,
+    Arguments,
     server::{Kind, Program},
 };
-use crate::{bench::tell, failure::Failure};
-use std::{path::PathBuf, time::Duration};
-use tokio::process::Command;
-
-/// The version that is installed if there is none.
-const VERSION: &str = "2.14.0";
-
-const INSTALL_DEADLINE: Duration = Duration::from_secs(900);
+use crate::{
+    bench::conda::{KVROCKS, on_path},
+    failure::Failure,
+};
 
 /// The program that the arguments name, or the one on `PATH`, or the one in the cache, which is installed if need be.
 pub async fn find(arguments: &Arguments) -> Result<Program, Failure> {
     let path = match arguments.kvrocks.clone().or_else(|| on_path("kvrocks")) {
         Some(path) => path,
-        None => install().await?,
+        None => KVROCKS.program("pass --kvrocks FILE or --server strata").await?,
     };
     Program::new(Kind::Kvrocks, path, arguments.kvrocks_settings.clone())
-}
-
-async fn install() -> Result<PathBuf, Failure> {
-    let prefix = cache().join(format!("kvrocks-{VERSION}"));
-    let program = prefix.join("bin/kvrocks");
-    if program.is_file() {
-        return Ok(program);
-    }
-    let lacking = |why: &str| {
-        Failure::Lacking(format!(
-            "there is no Kvrocks, and {why}. Install Kvrocks {VERSION} (conda-forge has it) and pass --kvrocks FILE, or pass --server strata"
-        ))
-    };
-    let micromamba = on_path("micromamba").ok_or_else(|| lacking("no micromamba to install it"))?;
-    tell(&format!("installing Kvrocks {VERSION} into {}", prefix.display()));
-    let mut command = Command::new(micromamba);
-    command.args(["create", "--yes", "--quiet", "--channel", "conda-forge", "--prefix"]).arg(&prefix).arg(format!("kvrocks={VERSION}"));
-    match tokio::time::timeout(INSTALL_DEADLINE, command.kill_on_drop(true).status()).await {
-        Ok(Ok(status)) if status.success() => Ok(program),
-        Ok(Ok(status)) => Err(lacking(&format!("micromamba ended with {status}"))),
-        Ok(Err(error)) => Err(lacking(&format!("micromamba does not start: {error}"))),
-        Err(_) => Err(lacking(&format!("micromamba did not finish within {} s", INSTALL_DEADLINE.as_secs()))),
-    }
-}
-
-fn on_path(name: &str) -> Option<PathBuf> {
-    std::env::split_paths(&std::env::var_os("PATH")?).map(|folder| folder.join(name)).find(|path| path.is_file())
 }
 
 /// Parses the value of `--kvrocks-setting`.
