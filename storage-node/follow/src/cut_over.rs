@@ -86,7 +86,7 @@ impl CutOver<'_> {
     fn require_living_sync(&mut self) -> Result<()> {
         let can_resume =
             self.target.ask(marker::KEY.request("HEXISTS").all([marker::field("stream", &self.primaries[0])]))?.number() == Some(1);
-        let timeout = Duration::from_secs(self.arguments.timeout_seconds);
+        let timeout = Duration::from_secs(self.arguments.timeout_seconds.max(1));
         if !can_resume || marker::has(&mut self.target, "stop")? || marker::is_owner_alive(&mut self.target, timeout)? {
             return Ok(());
         }
