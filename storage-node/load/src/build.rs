@@ -145,7 +145,7 @@ struct Rows {
     count: u64,
     digest: String,
     left_out: BTreeMap<String, u64>,
-    doubts: crate::csv::Doubts,
+    doubts: crate::doubts::Doubts,
 }
 
 /// A shard in the bucket.

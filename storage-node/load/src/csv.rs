@@ -4,12 +4,12 @@
 //! - An empty field is null, but `""` is an empty string, unless the writer quotes even the header. A string's value is never null.
 //! - A row with more or fewer fields than the header is an error.
 
-mod doubts;
 mod layout;
 mod records;
 
 use crate::{
     columns::{Matching, Names, Role, Used, is_alike},
+    doubts::{Doubts, is_rounded_integer},
     encoding::Encoding,
     peek::{Peeked, head, peek},
     row::{InputError, Place, Row, shown},
@@ -17,8 +17,6 @@ use crate::{
 };
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
-pub use doubts::Doubts;
-use doubts::is_rounded_integer;
 use records::Records;
 use std::{collections::BTreeSet, io::BufRead, str::FromStr};
 

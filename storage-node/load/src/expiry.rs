@@ -11,7 +11,7 @@ const SECOND_NANOS: i128 = 1_000 * MILLI_NANOS;
 const YEAR_MILLIS: f64 = 366.0 * 86_400_000.0;
 
 /// Maximum time to live of a number whose unit neither a flag nor its column's name gives. A week in milliseconds reads as 19 years, and a time since 1970 as more than 50.
-const UNMARKED_TTL_MILLIS_MAX: f64 = 10.0 * YEAR_MILLIS;
+pub(crate) const UNMARKED_TTL_MILLIS_MAX: f64 = 10.0 * YEAR_MILLIS;
 
 /// The end of the year 9999, in milliseconds since the Unix epoch.
 const UNIX_MILLIS_MAX: f64 = 253_402_300_800_000.0;

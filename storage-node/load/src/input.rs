@@ -3,7 +3,9 @@
 use crate::{
     LoadError,
     csv::{self, CsvOptions},
+    doubts::Doubts,
     encoding,
+    expiry::UNMARKED_TTL_MILLIS_MAX,
     format::{self, Compression, Format, HEAD_BYTES},
     json, parquet,
     part::Part,
@@ -49,7 +51,7 @@ pub struct Inputs<'a> {
     /// How much of what was passed over.
     pub left_out: BTreeMap<String, u64>,
     /// What was loaded, but may be a mistake.
-    pub doubts: csv::Doubts,
+    pub doubts: Doubts,
 }
 
 impl Inputs<'_> {
@@ -77,8 +79,27 @@ impl Inputs<'_> {
     fn read_part(&mut self, part: &Part, stored: &mut dyn Read, seen: &mut json::Seen, take: &mut Take<'_>) -> Result<(), LoadError> {
         let (input, compression) = decompressed(stored).map_err(|error| cannot_read(part, &error))?;
         let input = peek(input, HEAD_BYTES).map_err(|error| cannot_read(part, &error))?;
+        let format = format::format(head(&input)).map_err(|message| failed(part, message))?;
+        let may_lack_unit = !matches!(format, Format::Rdb) && self.table.time_unit.is_none();
+        let (far_ms, mut lasting_keys) = (self.now_ms + UNMARKED_TTL_MILLIS_MAX as u64, 0);
+        self.read_rows(part, input, (format, compression), seen, &mut |row| {
+            lasting_keys += u64::from(may_lack_unit && row.expire_ms > Some(far_ms));
+            take(row)
+        })?;
+        self.doubts.lasting_keys += lasting_keys;
+        Ok(())
+    }
+
+    fn read_rows(
+        &mut self,
+        part: &Part,
+        input: impl BufRead,
+        (format, compression): (Format, Option<Compression>),
+        seen: &mut json::Seen,
+        take: &mut Take<'_>,
+    ) -> Result<(), LoadError> {
         let table = Table { options: self.table, partitions: &part.partitions, now_ms: self.now_ms };
-        match format::format(head(&input)).map_err(|message| failed(part, message))? {
+        match format {
             Format::Parquet => match part.regular_file().filter(|_| compression.is_none()) {
                 Some(path) => read_parquet(part, path, table, take),
                 None => {

@@ -36,6 +36,7 @@ mod bucket;
 pub mod build;
 pub mod columns;
 pub mod csv;
+pub mod doubts;
 pub mod encoding;
 #[cfg(feature = "disk")]
 mod error;

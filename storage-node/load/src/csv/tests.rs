@@ -92,7 +92,7 @@ fn rounded_keys_and_escaped_backslashes_are_counted() {
     let (flags, text) = (Flags::of(""), "key,value\n7.0,a\n1.23457E+15,a\n7,a\nv1.0,\"C:\\\\dir,x\"\n8,\\\\host\n");
     let mut rows = Rows::open(text.as_bytes(), flags.table(), &flags.csv).expect("it has a header").expect("it has rows");
     assert_eq!(rows.by_ref().flatten().count(), 5);
-    assert_eq!(rows.doubts(), Doubts { rounded_keys: 2, escaped_rows: 1 });
+    assert_eq!(rows.doubts(), Doubts { rounded_keys: 2, escaped_rows: 1, lasting_keys: 0 });
 }
 
 #[test]

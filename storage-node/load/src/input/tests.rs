@@ -4,8 +4,12 @@ use crate::{
     table::testing::{Flags, line},
 };
 
-/// The rows of a folder with these files. Reading them must give the digest that summing them gives.
 fn load(files: &[(&str, &[u8])], flags: &str) -> Result<Vec<String>, String> {
+    load_with_doubts(files, flags).map(|(rows, _)| rows)
+}
+
+/// The rows of a folder with these files. Reading them must give the digest that summing them gives.
+fn load_with_doubts(files: &[(&str, &[u8])], flags: &str) -> Result<(Vec<String>, Doubts), String> {
     let (parent, flags) = (tempfile::tempdir().expect("a folder"), Flags::of(flags));
     let folder = parent.path().join("rows");
     for (name, bytes) in files {
@@ -30,7 +34,7 @@ fn load(files: &[(&str, &[u8])], flags: &str) -> Result<Vec<String>, String> {
     };
     reading.read(&input, &mut take).and_then(|()| summing.sum(&input)).map_err(|error| error.to_string())?;
     assert_eq!(reading.digest.finalize(), summing.digest.finalize());
-    Ok(rows)
+    Ok((rows, reading.doubts))
 }
 
 fn gzip(bytes: &[u8]) -> Vec<u8> {
@@ -87,4 +91,11 @@ fn a_folder_of_spark_is_one_table() {
     assert_eq!(load(&[("city=Rome/part-0.csv", b"1,Ada\n")], "--column-names key,name"), Ok(vec!["1 name=Ada city=Rome".into()]));
     let mixed: [(&str, &[u8]); 2] = [("0", br#"{"key":1,"value":2,"unit":"m"}"#), ("1", br#"{"key":2,"value":2}"#)];
     assert!(load(&mixed, "").is_err_and(|error| error.contains("--field-columns")), "the second row may be a hash, too");
+}
+
+#[test]
+fn keys_that_expire_in_decades_are_counted_unless_the_unit_is_given() {
+    let files = [("rows.csv", &b"key,value,ttl_seconds\na,x,2592000000\nb,y,2592000\nc,z,\n"[..])];
+    let lasting = |flags| load_with_doubts(&files, flags).map(|(_, doubts)| doubts.lasting_keys);
+    assert_eq!((lasting(""), lasting("--time-unit s")), (Ok(1), Ok(0)));
 }

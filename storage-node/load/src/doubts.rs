@@ -1,4 +1,4 @@
-//! What a CSV file may have wrong without being malformed. It is counted for the summary of a build.
+//! What a table may have wrong without being malformed. It is counted for the summary of a build.
 
 use std::fmt;
 
@@ -9,6 +9,8 @@ pub struct Doubts {
     pub rounded_keys: u64,
     /// Rows with two backslashes inside quotes, which Spark writes for one.
     pub escaped_rows: u64,
+    /// Keys that expire in decades, as if their time to live had been in milliseconds.
+    pub lasting_keys: u64,
 }
 
 /// The lines of a summary.
@@ -17,13 +19,14 @@ impl fmt::Display for Doubts {
         let doubts = [
             (self.rounded_keys, "keys look like 7.0 or 1.23457E+15: if they are ids, export them as text"),
             (self.escaped_rows, "rows have two backslashes inside quotes: for a file of Spark, give --quotes backslash"),
+            (self.lasting_keys, "keys expire in more than 10 years: if their times are not in seconds, give --time-unit"),
         ];
         doubts.into_iter().filter(|(count, _)| *count > 0).try_for_each(|(count, what)| writeln!(out, "check: {count} {what}"))
     }
 }
 
 /// Whether a field is an integer as it comes out of floating point: `7.0` of pandas, or `1.23457E+15` of Excel.
-pub(super) fn is_rounded_integer(field: &[u8]) -> bool {
+pub(crate) fn is_rounded_integer(field: &[u8]) -> bool {
     let is_digits = |digits: &[u8]| !digits.is_empty() && digits.iter().all(u8::is_ascii_digit);
     match field {
         [whole @ .., b'.', b'0'] => is_digits(whole),
