@@ -92,7 +92,7 @@ impl CutOver<'_> {
         }
         let seconds = timeout.as_secs();
         Err(Error::Failed(format!(
-            "`sync` gives no sign of life within {seconds} s: start it again, so that it resumes; no write was refused"
+            "no sign of life within {seconds} s: check that `sync` runs, or start it again so that it resumes; no write was refused"
         )))
     }
 
