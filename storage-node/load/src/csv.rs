@@ -195,17 +195,18 @@ impl<'a, R: BufRead> Rows<'a, R> {
         Ok(None)
     }
 
-    /// An error if it has the names in another order: the rows that follow it would be read wrongly.
+    /// An error if it has the names in another order or case: it may be a row, or a header that changes what the next rows mean.
     fn is_header(&self) -> Result<bool, String> {
-        let is_name = |field: &[u8], name: &String| field.trim_ascii().eq_ignore_ascii_case(name.as_bytes());
-        let fields = || self.records.fields().take(self.names.len());
-        if fields().len() < self.names.len() || !self.names.iter().all(|name| fields().any(|field| is_name(field, name))) {
-            return Ok(false);
-        }
-        if fields().zip(&self.names).all(|(field, name)| is_name(field, name)) {
+        let fields = || self.records.fields().take(self.names.len()).map(<[u8]>::trim_ascii);
+        if fields().eq(self.names.iter().map(String::as_bytes)) {
             return Ok(true);
         }
-        Err("it is a header with the columns in another order: name the files that were joined one by one".to_owned())
+        if self.names.len() > 1 && self.names.iter().all(|name| fields().any(|field| field.eq_ignore_ascii_case(name.as_bytes()))) {
+            return Err("it is a header with the columns in another order or spelling: name the files that were joined one by one; \
+                        if it is a row, give other --column-names with --skip-lines"
+                .to_owned());
+        }
+        Ok(false)
     }
 
     fn note_doubts(&mut self) {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use clap::Args;
 
 const SHARED_UNIT: &str = "is named as seconds, but --time-unit gives it and \"expires_at\" another unit: write \"expires_at\" in seconds or as a \
-                           timestamp, or choose one of the two with --ttl-column or --expires-at-column";
+                           timestamp and drop that flag, or choose one of the two with --ttl-column or --expires-at-column";
 
 /// The flags that all tables are read by.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]

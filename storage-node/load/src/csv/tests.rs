@@ -88,6 +88,13 @@ fn marks_of_joined_files_and_spaces_in_quoted_names_change_nothing() {
 }
 
 #[test]
+fn a_row_that_resembles_the_header_is_not_dropped() {
+    check("key\na\nKEY\n", "--value-column key", &["a 'a'", "KEY 'KEY'"]);
+    let error = load(&b"key,value\na,1\nb,2\nc,3\nd,4\nKEY,VALUE\n"[..], "").expect_err("it may be a row or a header").to_string();
+    assert!(error.starts_with("line 6: ") && error.contains("spelling"), "{error}");
+}
+
+#[test]
 fn rounded_keys_and_escaped_backslashes_are_counted() {
     let (flags, text) = (Flags::of(""), "key,value\n7.0,a\n1.23457E+15,a\n7,a\nv1.0,\"C:\\\\dir,x\"\n8,\\\\host\n");
     let mut rows = Rows::open(text.as_bytes(), flags.table(), &flags.csv).expect("it has a header").expect("it has rows");
