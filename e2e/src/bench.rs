@@ -265,7 +265,8 @@ async fn of_data_types(ground: &mut Ground) -> Result<(), Failure> {
     if ground.wish.has(families::NAME) {
         families::families(ground).await?;
     }
-    if ground.wish.has(rivals::NAME) {
+    // It installs servers and takes long, so it runs only where it is named.
+    if ground.wish.rows.iter().any(|row| row == rivals::NAME) {
         rivals::rivals(ground).await?;
     }
     if ground.wish.has(collections::NAME) {

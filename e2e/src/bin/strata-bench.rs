@@ -10,7 +10,7 @@ use strata_e2e::{
 
 /// What we cost beside etcd and redis-server: ratios, measured in turn in one run on one disk.
 #[derive(Debug, Parser)]
-#[command(after_help = format!("Rows: {}. The last three run on the lab for up to an hour, and only where they are named.", ROWS.join(", ")))]
+#[command(after_help = format!("Rows: {}. The last three run on the lab for up to an hour. They and `rivals` run only where they are named.", ROWS.join(", ")))]
 #[command(args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
 struct Arguments {
     #[command(subcommand)]
