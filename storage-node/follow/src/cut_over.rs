@@ -82,7 +82,7 @@ impl CutOver<'_> {
         Ok(fences.iter().all(|fence| *fence == Some(FENCED)))
     }
 
-    /// The target of an idle source has caught up even if `sync` is dead. One that was told to stop has ended, and one that cannot be resumed never answers.
+    /// The target of an idle source has caught up even if `sync` is dead. Two kinds are not asked: one that was told to stop, and one of a release without resume, which does not answer.
     fn require_living_sync(&mut self) -> Result<()> {
         let can_resume =
             self.target.ask(marker::KEY.request("HEXISTS").all([marker::field("stream", &self.primaries[0])]))?.number() == Some(1);
