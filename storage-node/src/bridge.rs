@@ -9,7 +9,7 @@ use strata_base::{
 use strata_engine::{
     EngineError,
     log::{LogStore, StoredEntry},
-    tablet::{Tablet, TabletChange, TabletFamily, TabletRead},
+    tablet::{Reach, Tablet, TabletChange, TabletFamily, TabletRead},
 };
 use strata_kv::{AllCounts, Effect, Family, Read, ReadError, Visitor};
 use strata_raft_group::{EntryKind, LogEntry, LogRead, LogReadError};
@@ -90,6 +90,13 @@ impl Read for ViewReader<'_> {
     fn scan_back(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> Result<(), ReadError> {
         self.0.scan_back(to_tablet_family(family), from, to, visit).map_err(to_read_error)
     }
+}
+
+/// Evaluates over one moment of a tablet. `read` may be called twice, and its last result counts.
+pub fn read_atomically<R>(tablet: &dyn Tablet, reach: Reach, mut read: impl FnMut(&dyn Read) -> R) -> R {
+    let mut result = None;
+    tablet.read_atomically(reach, &mut |reader| result = Some(read(&ViewReader(Box::new(reader)))));
+    result.expect("a tablet calls its reader")
 }
 
 fn to_read(read: Result<Option<Bytes>, EngineError>) -> Result<Option<Bytes>, ReadError> {

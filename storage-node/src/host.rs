@@ -33,10 +33,10 @@ use strata_engine::{
     EngineError,
     identity::Identity,
     log::{LogBatch, LogStore, ReplicaBatch},
-    tablet::TabletStore,
+    tablet::{CachedTablet, RecordCache, Tablet, TabletStore},
     tier::layout::LifeId,
 };
-use strata_kv::{Layout, notifications::Notifications};
+use strata_kv::{Layout, notifications::Notifications, record::Prefix};
 use strata_node_api::{DiskReport, NodeAddress};
 
 mod admission;
@@ -122,6 +122,8 @@ pub struct HostSettings {
     pub tick_millis: u64,
     /// What the log may hold on disk, in bytes.
     pub log_bytes: u64,
+    /// The budget of the record cache, in bytes.
+    pub record_cache_bytes: u64,
     /// Maximum number of log entries that are kept only for the archive. The log's index holds each of them in memory.
     pub unarchived_entries_max: u64,
     /// Below this much free disk, writes that grow data are refused, in bytes.
@@ -173,6 +175,7 @@ pub struct Stores {
 pub struct Host<T> {
     settings: HostSettings,
     stores: Stores,
+    record_cache: Arc<RecordCache>,
     /// Told when a command enters a stage, for traces. Nothing that the host does depends on it.
     pub on_stage: fn(&mut T, &'static str),
     nodes: Vec<NodeAddress>,
@@ -249,6 +252,7 @@ impl<T> Host<T> {
         let life = draws.u64(..);
         let mut host = Host {
             life,
+            record_cache: Arc::new(RecordCache::new(settings.record_cache_bytes, settings.seed)),
             settings,
             stores,
             on_stage: |_, _| {},
@@ -480,6 +484,11 @@ impl<T> Host<T> {
     fn append(&mut self, batch: ReplicaBatch, sync: bool) {
         self.batch.sync |= sync;
         self.batch.replicas.push(batch);
+    }
+
+    /// Puts a tablet behind the record cache, as it becomes a replica's. From then on only that replica writes to it.
+    fn cached(&self, tablet: Arc<dyn Tablet>) -> Arc<dyn Tablet> {
+        Arc::new(CachedTablet::new(tablet, self.record_cache.clone(), Prefix::BYTES))
     }
 
     fn log_reader(&self, shard: ShardId) -> LogReader {

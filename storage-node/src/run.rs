@@ -400,6 +400,7 @@ fn start_host(
         seed: seed(clock),
         tick_millis: config.raft.tick_millis,
         log_bytes,
+        record_cache_bytes: sizes.record_cache_bytes,
         unarchived_entries_max: sizes.memory_bytes / limits::MEMORY_BYTES_PER_UNARCHIVED_ENTRY,
         disk_reserve_bytes: config.limits.disk_reserve_bytes,
         leases: config.raft.leases,

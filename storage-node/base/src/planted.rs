@@ -63,6 +63,12 @@ mistakes! {
     PrefetchJournalIgnored = "prefetch-journal-ignored",
     /// Writes that are applied after a prefetch has ended do not reach its records.
     ReadSetNotUpdated = "read-set-not-updated",
+    /// A row that is deleted stays in the record cache.
+    CacheEntryStale = "cache-entry-stale",
+    /// The record cache keeps the rows of a deleted range.
+    CacheMissesRangeDelete = "cache-misses-range-delete",
+    /// The tablet of a snapshot finds the cached rows of the tablet that it replaces.
+    CacheKeptAcrossSnapshot = "cache-kept-across-snapshot",
     /// A command that changed nothing is answered at once, though what it saw is not committed.
     IdleAtOnce = "idle-at-once",
     /// Commands that are answered by the index of their entry, whoever proposed what lies there.

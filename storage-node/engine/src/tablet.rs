@@ -15,6 +15,7 @@ use std::{
 use strata_base::ShardId;
 
 mod attachment;
+mod cached;
 mod digest;
 mod manifest;
 mod memory;
@@ -23,6 +24,7 @@ mod read_set;
 mod rocks;
 
 pub use attachment::{Attachment, Supply};
+pub use cached::{CachedTablet, RecordCache};
 pub use digest::TabletDigest;
 pub use manifest::FileChecksums;
 pub use memory::{MemoryTablet, MemoryTabletStore};
@@ -130,6 +132,15 @@ pub enum Access {
     Random,
 }
 
+/// How far a read may go for a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    /// It fails with [`EngineError::NotInMemory`] where it would wait for the disk.
+    Memory,
+    /// It waits for the disk.
+    Disk,
+}
+
 /// Reads a moment, once.
 pub type MomentReader = Box<dyn FnOnce(&dyn TabletRead) + Send>;
 
@@ -159,6 +170,11 @@ pub trait Tablet: Send + Sync {
 
     /// What memory holds of this moment: both of the above.
     fn snapshot_in_memory(&self) -> Box<dyn TabletRead + '_>;
+
+    /// Lets `read` see one moment, which may cost less than a snapshot. If a write gets in the way, a read fails and `read` is called a second time.
+    fn read_atomically(&self, reach: Reach, read: &mut dyn FnMut(&dyn TabletRead)) {
+        read(&*if reach == Reach::Memory { self.snapshot_in_memory() } else { self.snapshot() });
+    }
 
     /// Keeps this moment for somebody who reads it later. Waits for no disk.
     fn moment(self: Arc<Self>, access: Access) -> Result<Box<dyn TabletMoment>, EngineError>;

@@ -6,7 +6,7 @@
 //! | memtables | 12% | 8 MiB to 4 GiB |
 //! | Raft log, on disk | 25% | 16 MiB to 2 GiB, and at most an eighth of the volume |
 //!
-//! The other half of the memory is left to the page cache, the connections and the log's index.
+//! The node adds a record cache of up to a third of the block cache. The rest is left to the page cache, the connections and the log's index.
 //!
 //! The operator writes the results into the configuration of pods, so a change of these numbers restarts every cluster that does not state its own.
 

@@ -11,25 +11,12 @@ pub(super) struct Brief<'a> {
     /// Records that were asked for, and how many are allowed.
     records: Cell<usize>,
     records_max: usize,
-    /// Likewise gets and scans.
-    calls: Cell<usize>,
-    calls_max: usize,
 }
 
 impl<'a> Brief<'a> {
     /// A reader of at most so many records; a scan counts as one more.
     pub(super) fn new(reader: &'a dyn Read, records_max: usize) -> Brief<'a> {
-        Brief { reader, records: Cell::new(0), records_max, calls: Cell::new(0), calls_max: usize::MAX }
-    }
-
-    /// Likewise, for one get or one scan. Each is of one moment by itself; who needs a second one needs a snapshot for both.
-    pub(super) fn of_one_call(reader: &'a dyn Read, records: usize) -> Brief<'a> {
-        Brief { calls_max: 1, ..Brief::new(reader, records) }
-    }
-
-    /// Whether more gets and scans were asked for than are allowed.
-    pub(super) fn lacked_calls(&self) -> bool {
-        self.calls.get() > self.calls_max
+        Brief { reader, records: Cell::new(0), records_max }
     }
 
     /// Whether more records were asked for than are allowed: reading them all takes long, wherever they are.
@@ -37,14 +24,9 @@ impl<'a> Brief<'a> {
         self.records.get() > self.records_max
     }
 
-    fn take_call(&self) -> Result<(), ReadError> {
-        self.calls.set(self.calls.get() + 1);
-        if self.lacked_calls() { Err(ReadError::Cold) } else { self.take_record() }
-    }
-
     /// A scan, whose records count.
     fn count(&self, visit: &mut Visitor<'_>, scan: impl FnOnce(&mut Visitor<'_>) -> Result<(), ReadError>) -> Result<(), ReadError> {
-        self.take_call()?;
+        self.take_record()?;
         let mut seen = Ok(());
         scan(&mut |key, value| {
             seen = self.take_record();
@@ -67,7 +49,7 @@ impl<'a> Brief<'a> {
 
 impl Read for Brief<'_> {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
-        self.take_call()?;
+        self.take_record()?;
         let value = self.reader.get(family, key)?;
         self.count_bytes(value.as_ref().map_or(0, Bytes::len));
         Ok(value)
@@ -105,13 +87,12 @@ mod tests {
     }
 
     #[test]
-    fn what_needs_more_records_or_calls_is_cut() {
-        for (brief, lacks_calls) in [(Brief::new(&Endless, 1), false), (Brief::of_one_call(&Endless, 9), true)] {
-            assert!(matches!(brief.get(Family::Meta, b"key"), Ok(Some(_))));
-            assert!(!brief.lacked_calls());
-            assert!(matches!(brief.get(Family::Meta, b"key"), Err(ReadError::Cold)));
-            assert_eq!(brief.lacked_calls(), lacks_calls);
-        }
+    fn what_needs_more_records_is_cut() {
+        let brief = Brief::new(&Endless, 1);
+        assert!(matches!(brief.get(Family::Meta, b"key"), Ok(Some(_))));
+        assert!(!brief.lacked_records());
+        assert!(matches!(brief.get(Family::Meta, b"key"), Err(ReadError::Cold)));
+        assert!(brief.lacked_records());
     }
 
     #[test]

@@ -14,7 +14,10 @@ use super::{
     replica::{Queued, Reading, Replica},
     uses::Uses,
 };
-use crate::{bridge::ViewReader, limits};
+use crate::{
+    bridge::{ViewReader, read_atomically},
+    limits,
+};
 use bytes::Bytes;
 use std::{
     cell::Cell,
@@ -22,7 +25,7 @@ use std::{
     sync::{Arc, mpsc::sync_channel},
 };
 use strata_base::{Hlc, ShardId};
-use strata_engine::tablet::{Access, Tablet, TabletMoment};
+use strata_engine::tablet::{Access, Reach, Tablet, TabletMoment};
 use strata_kv::{
     Evaluation, Facts, Failure, Family, Overlay, Read, ReadError, Reply, View, Visitor,
     command::{Call, Run, waitarchived::LogArchived},
@@ -176,13 +179,15 @@ impl<T> ColdRead<T> {
         };
         let (fetched, is_kept, by) = (frames.clone(), moment.is_some(), uses.clone());
         let in_time = move |reader: &dyn Read, call: &Call| {
-            let reader = InTime { reader, clock, deadline_ms, left: Cell::new(0) };
+            let reader = InTime { reader, clock: &clock, deadline_ms, left: Cell::new(0) };
             let brief = Brief::new(&reader, if length == Length::Unknown { limits::READER_RECORDS_MAX } else { usize::MAX });
             let found = read(&WithFrames { tablet: &brief, frames: &fetched }, call, (hlc, facts), by.as_ref());
             found.map_err(|error| if brief.lacked_records() { ReadError::Long } else { error })
         };
         let found = match moment {
             Some(kept) => read_moment(kept, command.call.clone(), in_time),
+            None if length == Length::Short => read_atomically(&*tablet, Reach::Disk, |reader| in_time(reader, &command.call)),
+            // A long read would probably meet a write, and begin again.
             None => in_time(&ViewReader(tablet.snapshot()), &command.call),
         };
         match found {

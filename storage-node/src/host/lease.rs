@@ -23,7 +23,7 @@ use super::{
     replica::Replica,
     uses::Uses,
 };
-use crate::{bridge::ViewReader, descriptor::Applied, limits};
+use crate::{bridge::read_atomically, descriptor::Applied, limits};
 use std::sync::{
     Arc, Mutex, PoisonError,
     atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering, fence},
@@ -32,7 +32,7 @@ use strata_base::{
     FeatureLevel, Hlc, ShardId,
     planted::{Mistake, planted},
 };
-use strata_engine::tablet::Tablet;
+use strata_engine::tablet::{Reach, Tablet};
 use strata_kv::{
     AllCounts, Facts, ReadError, Reply, changes,
     command::{Call, Run},
@@ -127,17 +127,12 @@ impl ReadLease {
         *self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A snapshot costs more than a single get or scan, and most commands need no more. Also whether it visits too many records.
+    /// Evaluates over one moment of what memory holds. Also whether it visits too many records.
     fn read_memory(&self, call: &Call, hlc: Hlc, facts: Facts) -> (Result<Option<Reply>, ReadError>, bool) {
-        let now = ViewReader(self.tablet.in_memory());
-        let brief = Brief::of_one_call(&now, self.records_at_once);
-        let found = read(&brief, call, (hlc, facts), self.uses.as_ref());
-        if !brief.lacked_calls() {
-            return (found, brief.lacked_records());
-        }
-        let at_once = ViewReader(self.tablet.snapshot_in_memory());
-        let brief = Brief::new(&at_once, self.records_at_once);
-        (read(&brief, call, (hlc, facts), self.uses.as_ref()), brief.lacked_records())
+        read_atomically(&*self.tablet, Reach::Memory, |reader| {
+            let brief = Brief::new(reader, self.records_at_once);
+            (read(&brief, call, (hlc, facts), self.uses.as_ref()), brief.lacked_records())
+        })
     }
 
     fn end(&self) {

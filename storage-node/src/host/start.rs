@@ -84,7 +84,7 @@ impl<T> Host<T> {
         let mut replica = self.begin_replica(shard, start);
         replica.is_recorded = true;
         replica.generation = generation;
-        replica.tablet = Some(tablet);
+        replica.tablet = Some(self.cached(tablet));
         replica.flushed = applied.index;
         replica.applied = applied;
         replica.last_write = applied.index;
@@ -159,6 +159,7 @@ pub(super) mod tests {
             node: None,
             layout: strata_kv::Layout::default(),
             records_at_once: crate::limits::RECORDS_AT_ONCE,
+            record_cache_bytes: 0,
             write_records_at_once: crate::limits::WRITE_RECORDS_AT_ONCE,
             script_clock: None,
             zone: "default".to_owned(),

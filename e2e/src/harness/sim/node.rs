@@ -151,6 +151,7 @@ impl Node {
             seed,
             tick_millis: TICK_MILLIS,
             log_bytes: options.log_bytes,
+            record_cache_bytes: options.record_cache_bytes.unwrap_or(0),
             unarchived_entries_max: u64::MAX,
             disk_reserve_bytes: DISK_RESERVE_BYTES,
             leases: options.leases,

@@ -85,6 +85,9 @@ pub struct Options {
     /// operators, the nodes start at that level.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub starts_at_newest_level: bool,
+    /// The budget of each node's record cache, in bytes. Without one, every read meets the faults of its tablet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub record_cache_bytes: Option<u64>,
     /// When the archive is added to the manifest, in microseconds, where the cluster begins without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adds_archive_micros: Option<u64>,
@@ -286,6 +289,7 @@ impl Options {
             operator: None,
             has_table: false,
             starts_at_newest_level: false,
+            record_cache_bytes: None,
             adds_archive_micros: None,
         };
         options.part_bytes = draw_part_bytes(draws).filter(|_| has_bucket);

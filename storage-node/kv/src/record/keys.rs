@@ -147,7 +147,8 @@ pub fn place(meta_key: &[u8]) -> Option<(u16, u32)> {
 pub struct Prefix([u8; Prefix::BYTES]);
 
 impl Prefix {
-    const BYTES: usize = SLOT_BYTES + 8;
+    /// Its length.
+    pub const BYTES: usize = SLOT_BYTES + 8;
 
     /// That of the payload under an id, given the key's meta key.
     pub fn new(meta_key: &[u8], id: Hlc) -> Prefix {
