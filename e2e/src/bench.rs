@@ -54,6 +54,7 @@ mod many_clusters;
 mod meter;
 mod moves;
 pub mod old_archive;
+mod plain_port;
 mod queue;
 mod replicas;
 pub mod resp;
@@ -72,7 +73,7 @@ mod traces;
 mod walks;
 pub mod wear;
 
-/// Every row's name; the last three run on the lab, and only where they are named.
+/// Every row's name; the last four run on the lab, and only where they are named.
 pub const ROWS: &[&str] = &[
     "idle_16_shards",
     "get_3x_vs_redis",
@@ -85,6 +86,8 @@ pub const ROWS: &[&str] = &[
     "set_1x_beside_keys",
     families::NAME,
     rivals::NAME,
+    rivals::latency::NAME,
+    rivals::skewed::NAME,
     collections::NAME,
     queue::NAME,
     wear::NAME,
@@ -102,6 +105,7 @@ pub const ROWS: &[&str] = &[
     "follower_reads_vs_leader",
     traces::NAME,
     "copy_5g",
+    plain_port::NAME,
     many_clusters::NAME,
     scale_out::NAME,
     old_archive::NAME,
@@ -156,7 +160,7 @@ pub struct Wish {
     pub log_objects: usize,
     /// The cases and sizes of the row `wear`.
     pub wear: wear::WearSettings,
-    /// The servers of the row `rivals`.
+    /// The servers and loads of the rows beside Kvrocks and Valkey.
     pub rivals: rivals::RivalsSettings,
     /// etcd's program.
     pub etcd: Option<PathBuf>,
@@ -168,8 +172,18 @@ impl Wish {
     }
 
     fn has(&self, row: &str) -> bool {
-        self.rows.is_empty() || self.rows.iter().any(|wished| wished == row)
+        self.rows.is_empty() || self.names(row)
     }
+
+    fn names(&self, row: &str) -> bool {
+        self.rows.iter().any(|wished| wished == row)
+    }
+}
+
+/// Parses a flag's number of seconds, which may have a fraction.
+pub fn parse_seconds(text: &str) -> Result<Duration, String> {
+    let time = text.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    time.ok_or_else(|| "write a number of seconds, such as 3 or 0.5".to_owned())
 }
 
 /// What all rows stand on.
@@ -194,8 +208,7 @@ pub async fn run(wish: Wish) -> Result<(), Failure> {
     if let Some(unknown) = wish.rows.iter().find(|row| !ROWS.contains(&row.as_str())) {
         return Err(Failure::Lacking(format!("there is no row `{unknown}`: there are {}", ROWS.join(", "))));
     }
-    let on_lab: Vec<&String> =
-        wish.rows.iter().filter(|row| [many_clusters::NAME, scale_out::NAME, old_archive::NAME].contains(&row.as_str())).collect();
+    let on_lab: Vec<&String> = wish.rows.iter().filter(|row| lab::ROWS.contains(&row.as_str())).collect();
     for row in &on_lab {
         lab::raise(&wish, row).await?;
     }
@@ -265,10 +278,7 @@ async fn of_data_types(ground: &mut Ground) -> Result<(), Failure> {
     if ground.wish.has(families::NAME) {
         families::families(ground).await?;
     }
-    // It installs servers and takes long, so it runs only where it is named.
-    if ground.wish.rows.iter().any(|row| row == rivals::NAME) {
-        rivals::rivals(ground).await?;
-    }
+    rivals::rows(ground).await?;
     if ground.wish.has(collections::NAME) {
         collections::collections(ground).await?;
     }

@@ -90,7 +90,7 @@ async fn ask_reader(tablets: &Path, (warm, length): (Duration, Duration)) -> Res
     let program = std::env::current_exe().map_err(Failure::of("find this program"))?;
     let mut command = Command::new(program);
     command.arg("--read-tablets").arg(tablets);
-    command.args(["--seconds", &length.as_secs().to_string(), "--warm-seconds", &warm.as_secs().to_string()]);
+    command.args(["--seconds", &length.as_secs_f64().to_string(), "--warm-seconds", &warm.as_secs_f64().to_string()]);
     let output = tokio::task::spawn_blocking(move || command.output()).await.map_err(Failure::of("wait for the reader"))?;
     let output = output.map_err(Failure::of("run the reader"))?;
     let said = String::from_utf8_lossy(&output.stdout).into_owned();

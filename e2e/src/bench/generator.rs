@@ -4,6 +4,9 @@
 //! flight: it writes them together and waits for all their replies. A refusal, such as MOVED, is counted and makes it look where its
 //! keys are now.
 
+pub mod open_loop;
+mod zipf;
+
 use super::{
     meter::Latencies,
     routes::{KEY_BYTES, Routes, key_name},
@@ -12,13 +15,16 @@ use crate::{failure::Failure, harness::wait};
 use std::{
     cell::{Cell, RefCell},
     rc::Rc,
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
     time::{Duration, Instant},
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
+    sync::RwLock,
     task::LocalSet,
 };
+use zipf::Zipf;
 
 /// Where values are cut from: random bytes, so that nobody's compression makes them smaller.
 const NOISE_BYTES: usize = 1 << 20;
@@ -29,6 +35,12 @@ const REFUSED_PAUSE: Duration = Duration::from_millis(10);
 /// How long replies may take before the run counts as broken.
 const REPLY_DEADLINE: Duration = Duration::from_secs(10);
 
+/// Maximum time that a server may refuse one batch of a fill, as it may while its compactions are behind.
+const FILL_DEADLINE: Duration = Duration::from_secs(120);
+
+/// Number of commands in each pipeline of a fill.
+const FILL_BATCH: usize = 512;
+
 /// What is asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
@@ -36,12 +48,14 @@ pub enum Work {
     Set,
     /// GET of a random key that was set before.
     Get,
+    /// 95% GETs and 5% SETs of keys that follow a Zipf distribution, as in workload B of YCSB. Every node must serve all keys.
+    Skewed,
     /// Commands that `;` separates, and that count as one. In them `K` is a random key, each `O` another one, `N` one of [`ELEMENTS`] numbers, `R` any number, and `V` a value.
     Commands(&'static str),
 }
 
 /// How many different elements [`Work::Commands`] names.
-const ELEMENTS: u32 = 100;
+pub const ELEMENTS: u32 = 100;
 
 /// A load.
 #[derive(Clone, Copy, Debug)]
@@ -118,12 +132,11 @@ impl Ledger {
 
 /// Sets every key once.
 pub async fn fill(routes: &Routes, value_bytes: usize, seed: u64) -> Result<(), Failure> {
-    const BATCH: usize = 512;
     let mut random = fastrand::Rng::with_seed(seed);
     let noise = noise(seed);
     for (node, keys) in routes.nodes() {
         let mut connection = Wire::connect(node).await.map_err(Failure::of(format!("connect to {node}")))?;
-        for keys in keys.chunks(BATCH) {
+        for keys in keys.chunks(FILL_BATCH) {
             keys.iter().for_each(|key| connection.put_set(*key, value(&noise, value_bytes, &mut random)));
             let refused = connection.exchange(keys.len()).await.map_err(Failure::of(format!("fill {node}")))?;
             if refused > 0 {
@@ -134,14 +147,50 @@ pub async fn fill(routes: &Routes, value_bytes: usize, seed: u64) -> Result<(), 
     Ok(())
 }
 
-/// Sends one command, written as for [`Work::Commands`], for every element of every key of the first node.
-pub async fn fill_elements(routes: &Routes, command: &str, value_bytes: usize) -> Result<(), Failure> {
+/// Sets these keys in their order. A batch that is refused is sent again.
+pub async fn fill_in_order(node: &str, keys: &[u32], value_bytes: usize) -> Result<(), Failure> {
+    let (noise, mut random) = (noise(1), fastrand::Rng::with_seed(1));
+    let mut wire = Wire::connect(node).await.map_err(Failure::of(format!("connect to {node}")))?;
+    for keys in keys.chunks(FILL_BATCH) {
+        let taken = wait::until(FILL_DEADLINE, "a batch of SETs is taken", async || {
+            keys.iter().for_each(|key| wire.put_set(*key, value(&noise, value_bytes, &mut random)));
+            match wire.exchange(keys.len()).await {
+                Ok(refused @ 1..) => Err(format!("{node} refused {refused}")),
+                outcome => Ok(outcome),
+            }
+        });
+        taken.await?.map_err(Failure::of(format!("fill {node}")))?;
+    }
+    Ok(())
+}
+
+/// The command that fills the keys of a load.
+#[derive(Clone, Copy, Debug)]
+pub struct Filling {
+    /// One command, written as for [`Work::Commands`].
+    pub command: &'static str,
+    /// Number of times that it is sent for each key; `N` counts them.
+    pub elements: u32,
+    /// The length of a value, in bytes.
+    pub value_bytes: usize,
+    /// Whether each batch is a transaction, for a server that would otherwise fsync for each command of a pipeline.
+    pub in_transactions: bool,
+}
+
+/// Fills every key of the first node.
+pub async fn fill_elements(routes: &Routes, filling: Filling) -> Result<(), Failure> {
+    let Filling { command, elements, value_bytes, in_transactions } = filling;
     let ((node, keys), noise, mut random) = (routes.node(0), noise(1), fastrand::Rng::with_seed(1));
     let mut wire = Wire::connect(node).await.map_err(Failure::of(format!("connect to {node}")))?;
-    for element in 0..ELEMENTS {
-        keys.iter().for_each(|key| wire.put_commands(command, (*key, element), value(&noise, value_bytes, &mut random), || *key));
-        let refused = wire.exchange(keys.len()).await.map_err(Failure::of(format!("fill {node}")))?;
-        Failure::unless(refused == 0, || format!("{node} refused {command}"))?;
+    let (before, after, more_replies) = if in_transactions { ("*1\r\n$5\r\nMULTI\r\n", "*1\r\n$4\r\nEXEC\r\n", 2) } else { ("", "", 0) };
+    for element in 0..elements {
+        for keys in keys.chunks(FILL_BATCH) {
+            wire.output.extend_from_slice(before.as_bytes());
+            keys.iter().for_each(|key| wire.put_commands(command, (*key, element), value(&noise, value_bytes, &mut random), || *key));
+            wire.output.extend_from_slice(after.as_bytes());
+            let refused = wire.exchange(keys.len() + more_replies).await.map_err(Failure::of(format!("fill {node}")))?;
+            Failure::unless(refused == 0, || format!("{node} refused {command}"))?;
+        }
     }
     Ok(())
 }
@@ -154,27 +203,81 @@ pub async fn run(
     begins: impl FnOnce(),
     ends: impl FnOnce(),
 ) -> Result<Tally, Failure> {
-    let shared = Rc::new(Shared { load, routes: RefCell::new(Rc::new(routes)), ledger: Ledger::default(), noise: noise(1) });
+    drive(load, routes, async |shared| Ok(shared.ledger.measure(warm, length, begins, ends).await)).await
+}
+
+/// Like [`run`], but no request is in flight at either edge, so the server works on exactly the requests that are counted.
+/// Otherwise a thousand requests in flight would blur a measurement that has only some thousands.
+pub async fn run_drained(
+    load: Load,
+    routes: Routes,
+    (warm, length): (Duration, Duration),
+    begins: impl FnOnce(),
+    ends: impl FnOnce(),
+) -> Result<Tally, Failure> {
+    drive(load, routes, async |shared| {
+        wait::pause(warm).await;
+        let drained = within_deadline(shared.in_flight.write()).await?;
+        shared.ledger.tally.take();
+        begins();
+        let start = Instant::now();
+        drop(drained);
+        wait::pause(length).await;
+        shared.ledger.is_over.set(true);
+        let _drained = within_deadline(shared.in_flight.write()).await?;
+        ends();
+        Ok(Tally { seconds: start.elapsed().as_secs_f64(), ..shared.ledger.tally.take() })
+    })
+    .await
+}
+
+/// Runs the connections of a load until `measure` ends it.
+async fn drive(load: Load, routes: Routes, measure: impl AsyncFnOnce(&Shared) -> Result<Tally, Failure>) -> Result<Tally, Failure> {
+    let shared = Rc::new(Shared {
+        load,
+        seed: if matches!(load.work, Work::Get | Work::Set) { 0 } else { next_seed() },
+        zipf: (load.work == Work::Skewed).then(|| Zipf::over(routes.node(0).1)),
+        routes: RefCell::new(Rc::new(routes)),
+        ledger: Ledger::default(),
+        noise: noise(1),
+        in_flight: RwLock::new(()),
+    });
     let tasks = LocalSet::new();
     for index in 0..load.connections {
         let shared = shared.clone();
         tasks.spawn_local(async move { connection(index, &shared).await });
     }
-    let tally = tasks.run_until(shared.ledger.measure(warm, length, begins, ends)).await;
-    let ended = tokio::time::timeout(REPLY_DEADLINE, tasks).await;
-    ended.map_err(|_| Failure::broken("a connection of the load got no reply for ten seconds"))?;
+    let tally = tasks.run_until(measure(&shared)).await?;
+    within_deadline(tasks).await?;
     Ok(tally)
+}
+
+async fn within_deadline<T>(replies: impl Future<Output = T>) -> Result<T, Failure> {
+    let outcome = tokio::time::timeout(REPLY_DEADLINE, replies).await;
+    outcome.map_err(|_| Failure::broken("a connection of the load got no reply for ten seconds"))
+}
+
+/// A seed that no earlier load of this run had. With the same seed, a round would add members that the round before has added, and so
+/// write nothing.
+fn next_seed() -> u64 {
+    static LOADS: AtomicU64 = AtomicU64::new(1);
+    LOADS.fetch_add(1, Relaxed) << 32
 }
 
 struct Shared {
     load: Load,
+    /// Each connection adds its number.
+    seed: u64,
+    zipf: Option<Zipf>,
+    /// A connection shares this lock while it waits for replies, so taking it exclusively drains them all.
+    in_flight: RwLock<()>,
     routes: RefCell<Rc<Routes>>,
     ledger: Ledger,
     noise: Vec<u8>,
 }
 
 async fn connection(index: usize, shared: &Shared) {
-    let mut random = fastrand::Rng::with_seed(index as u64);
+    let mut random = fastrand::Rng::with_seed(shared.seed + index as u64);
     while !shared.ledger.is_over() {
         let routes = shared.routes.borrow().clone();
         let (node, keys) = routes.node(index);
@@ -206,11 +309,16 @@ async fn serve(shared: &Shared, wire: &mut Wire, keys: &[u32], random: &mut fast
     let Load { work, depth, value_bytes, .. } = shared.load;
     let replies_each = if let Work::Commands(text) = work { text.split(';').count() } else { 1 };
     while !shared.ledger.is_over() {
+        let _in_flight = shared.in_flight.read().await;
         for _ in 0..depth {
-            let key = keys[random.usize(..keys.len())];
+            let key = match &shared.zipf {
+                Some(zipf) => zipf.key(random),
+                None => keys[random.usize(..keys.len())],
+            };
             match work {
-                Work::Set => wire.put_set(key, value(&shared.noise, value_bytes, random)),
                 Work::Get => wire.put_get(key),
+                Work::Skewed if random.u8(..100) < 95 => wire.put_get(key),
+                Work::Set | Work::Skewed => wire.put_set(key, value(&shared.noise, value_bytes, random)),
                 Work::Commands(text) => {
                     let (number, value) = (random.u32(..), value(&shared.noise, value_bytes, random));
                     wire.put_commands(text, (key, number), value, || keys[random.usize(..keys.len())]);

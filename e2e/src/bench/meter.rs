@@ -9,9 +9,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Clock ticks in a second, as Linux shows them to every program whatever its own rhythm is.
-const TICKS: f64 = 100.0;
-
 /// How long servers may compact what was written: some gigabytes at most.
 const QUIET_DEADLINE: Duration = Duration::from_secs(600);
 
@@ -66,25 +63,33 @@ impl Latencies {
 
 /// CPU time of processes so far, in seconds: user and system, all their threads.
 pub fn cpu_seconds(processes: &[u32]) -> f64 {
-    let ticks: u64 = processes.iter().map(|id| cpu_ticks(*id).unwrap_or(0)).sum();
-    ticks as f64 / TICKS
+    processes.iter().filter_map(|process| cpu_time(*process)).sum::<Duration>().as_secs_f64()
 }
 
-fn cpu_ticks(process: u32) -> Option<u64> {
-    let text = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-    // The second field is the program's name in parentheses, and may hold anything. User and system time are fields 14 and 15.
-    let mut fields = text.rsplit_once(')')?.1.split_whitespace().skip(11);
-    Some(fields.next()?.parse::<u64>().ok()? + fields.next()?.parse::<u64>().ok()?)
+/// Reads the CPU clock of a process. In `/proc`, `stat` counts in steps of 10 ms, and `schedstat` forgets threads that have ended.
+#[expect(unsafe_code, reason = "rustix cannot name the CPU clock of another process")]
+fn cpu_time(process: u32) -> Option<Duration> {
+    let (process, mut clock, mut time) = (process.try_into().ok()?, 0, libc::timespec { tv_sec: 0, tv_nsec: 0 });
+    // SAFETY: each call writes only to the local variable that it is given.
+    let is_read = unsafe { libc::clock_getcpuclockid(process, &mut clock) == 0 && libc::clock_gettime(clock, &mut time) == 0 };
+    is_read.then(|| Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
 }
 
 /// Waits until servers that were filled have compacted what was written.
 pub async fn until_quiet(processes: &[u32]) -> Result<(), Failure> {
+    until_quiet_for(processes, Duration::from_secs(2)).await
+}
+
+/// Waits until every process has been nearly idle for `window`.
+pub async fn until_quiet_for(processes: &[u32], window: Duration) -> Result<(), Failure> {
+    // The limit is for each process, since many idle nodes together exceed it.
     const QUIET_CORES: f64 = 0.1;
+    let read = || processes.iter().map(|process| cpu_seconds(&[*process]));
     wait::until(QUIET_DEADLINE, "the servers have compacted what was written", async || {
-        let before = cpu_seconds(processes);
-        wait::pause(Duration::from_secs(2)).await;
-        let cores = (cpu_seconds(processes) - before) / 2.0;
-        if cores < QUIET_CORES { Ok(()) } else { Err(format!("they use {cores:.2} cores")) }
+        let before: Vec<f64> = read().collect();
+        wait::pause(window).await;
+        let cores = read().zip(before).map(|(after, before)| after - before).fold(0.0, f64::max) / window.as_secs_f64();
+        if cores < QUIET_CORES { Ok(()) } else { Err(format!("one uses {cores:.2} cores")) }
     })
     .await
 }
@@ -97,6 +102,8 @@ pub fn resident_bytes(process: u32) -> Option<u64> {
 }
 
 /// Counts calls of fsync and fdatasync of processes from outside, by the kernel's tracepoints: the same for us and for every peer.
+/// The default counts nothing.
+#[derive(Default)]
 pub struct SyncCounter {
     perf: Option<Child>,
 }
@@ -191,6 +198,13 @@ mod tests {
             let seen = latencies.quantile_ms(share);
             assert!((seen / expected - 1.0).abs() < 0.05, "{seen} is far from {expected}");
         }
+    }
+
+    #[test]
+    fn only_a_process_that_exists_has_cpu_time() {
+        assert!(cpu_seconds(&[std::process::id()]) > 0.0);
+        // Linux has no process ids above 2^22.
+        assert_eq!(cpu_time(1 << 23), None);
     }
 
     #[test]

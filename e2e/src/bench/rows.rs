@@ -55,6 +55,14 @@ impl Side {
         let tally = generator::run(load, routes, ground.times(), begins, ends).await?;
         Ok(meters.into_inner().sample(tally))
     }
+
+    /// Measures by [`generator::run_drained`] and counts no fsyncs, so that a fraction of a second is enough.
+    pub(super) async fn measure_drained(&self, times: (Duration, Duration), load: Load, routes: Routes) -> Result<Sample, Failure> {
+        let meters = RefCell::new(Meters::on(self.processes.clone()));
+        let (begins, ends) = (|| meters.borrow_mut().begin_without_syncs(), || meters.borrow_mut().end());
+        let tally = generator::run_drained(load, routes, times, begins, ends).await?;
+        Ok(meters.into_inner().sample(tally))
+    }
 }
 
 pub(super) async fn redis(ground: &mut Ground, keeping: Keeping) -> Result<RedisServer, Failure> {

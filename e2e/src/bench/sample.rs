@@ -58,7 +58,11 @@ impl fmt::Display for Sample {
         let longest = tally.latencies.longest_ms();
         write!(out, "{:.0}/s p50={p50:.2}ms p99={p99:.2}ms longest={longest:.2}ms ", tally.rate())?;
         let cores = |seconds: &f64| seconds / tally.seconds;
-        write!(out, "server={:.2} cores client={:.2} cores fsyncs=", cores(server_cpu_seconds), cores(client_cpu_seconds))?;
+        // Servers in pods are not metered.
+        if *server_cpu_seconds > 0.0 {
+            write!(out, "server={:.2} cores ", cores(server_cpu_seconds))?;
+        }
+        write!(out, "client={:.2} cores fsyncs=", cores(client_cpu_seconds))?;
         match syncs {
             Some(syncs) => write!(out, "{:.0}/s", *syncs as f64 / tally.seconds)?,
             None => write!(out, "not counted (no perf)")?,
@@ -82,7 +86,15 @@ impl Meters {
 
     /// The measured part begins.
     pub fn begin(&mut self) {
-        let syncs = meter::SyncCounter::start(&self.servers);
+        self.begin_with(meter::SyncCounter::start(&self.servers));
+    }
+
+    /// The same without `perf`, whose start takes CPU time from the servers and whose tracepoints slow their system calls.
+    pub fn begin_without_syncs(&mut self) {
+        self.begin_with(meter::SyncCounter::default());
+    }
+
+    fn begin_with(&mut self, syncs: meter::SyncCounter) {
         self.at_begin = Some((meter::cpu_seconds(&self.servers), meter::cpu_seconds(&[std::process::id()]), syncs));
     }
 
@@ -125,7 +137,8 @@ pub fn medians(pairs: &[(f64, f64)]) -> (f64, f64) {
     (median(pairs.iter().map(|(ours, _)| *ours).collect()), median(pairs.iter().map(|(_, peer)| *peer).collect()))
 }
 
-fn median(mut values: Vec<f64>) -> f64 {
+/// The median of at least one value.
+pub fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     values[values.len() / 2]
 }
@@ -160,7 +173,7 @@ pub fn tell_ground(ground: &Ground) -> Result<(), Failure> {
     tell_machine(ground.folder())?;
     let wish = &ground.wish;
     tell(&format!(
-        "settings: {} shards, values of {} bytes, {} keys read, {} keys written; {} rounds of {:.0} s after {:.0} s warm, in turn",
+        "settings: {} shards, values of {} bytes, {} keys read, {} keys written; {} rounds of {:.2} s after {:.2} s warm, in turn",
         wish.shards,
         wish.value_bytes,
         wish.read_keys,

@@ -30,7 +30,7 @@ mod kvrocks;
 mod loaded;
 mod memory_group;
 mod pipeline;
-mod server;
+pub(super) mod server;
 mod summary;
 
 /// A row of the benchmark.

@@ -20,6 +20,11 @@ pub struct StandaloneNode {
 impl StandaloneNode {
     /// Starts a node with its data and its log in `folder`, and waits until it serves. `flags` are separated by spaces.
     pub async fn start(folder: &Path, flags: &str) -> Result<StandaloneNode, Failure> {
+        StandaloneNode::start_program(&node_binary()?, folder, flags).await
+    }
+
+    /// The same with another build of `strata-node`.
+    pub async fn start_program(program: &Path, folder: &Path, flags: &str) -> Result<StandaloneNode, Failure> {
         let mut ports = Ports::reserve(u64::from(std::process::id()))?;
         let (port, cluster_port) = (ports.take(), ports.take());
         let (data, log) = (folder.join("data"), folder.join("node.log"));
@@ -28,7 +33,7 @@ impl StandaloneNode {
         // With these, the AWS SDK looks for credentials nowhere else.
         let keys = [("AWS_ACCESS_KEY_ID", "none"), ("AWS_SECRET_ACCESS_KEY", "none"), ("AWS_EC2_METADATA_DISABLED", "true")];
         let environment = keys.map(|(name, value)| (name, OsString::from(value)));
-        let mut ward = Ward::start_in_group(&node_binary()?, line.split_whitespace(), &log, None, environment)?;
+        let mut ward = Ward::start_in_group(program, line.split_whitespace(), &log, None, environment)?;
         let said = || std::fs::read_to_string(&log).unwrap_or_default();
         let ended = wait::until(START_DEADLINE, "the standalone node serves", async || match ward.ended() {
             None if !said().contains("ready to accept connections") => Err(said()),

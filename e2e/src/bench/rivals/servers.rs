@@ -1,10 +1,12 @@
-//! The servers that the row compares, each on an empty folder.
+//! The servers that the rows compare, each on an empty folder.
 
 use crate::{
     bench::{
         Ground,
         conda::{KVROCKS, VALKEY},
+        families::{Dialect, FUNCTION, load_library},
         found_product,
+        generator::{ELEMENTS, Filling, fill_elements},
         resp::Connection,
         routes::Routes,
         rows::Side,
@@ -15,7 +17,9 @@ use crate::{
     workload::client::Endpoints,
 };
 use clap::ValueEnum;
+use futures_util::future::try_join_all;
 use std::{any::Any, fmt, path::Path, sync::Arc, time::Duration};
+use tempfile::TempDir;
 
 const START_DEADLINE: Duration = Duration::from_secs(60);
 
@@ -24,6 +28,8 @@ const START_DEADLINE: Duration = Duration::from_secs(60);
 pub(super) enum Kind {
     /// A standalone node.
     Standalone,
+    /// A standalone node of the build that --baseline names.
+    Baseline,
     /// Three replicas, through the port for plain clients.
     PlainPort,
     /// Three replicas, through the cluster port of each key's leader.
@@ -37,8 +43,17 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) fn is_ours(self) -> bool {
-        matches!(self, Kind::Standalone | Kind::PlainPort | Kind::ClusterPort)
+    /// Whether the figures of this server are divided by those of `other`.
+    pub(super) fn is_compared_with(self, other: Kind) -> bool {
+        (!self.is_peer() && other.is_peer()) || (self, other) == (Kind::Standalone, Kind::Baseline)
+    }
+
+    pub(super) fn is_kvrocks(self) -> bool {
+        matches!(self, Kind::Kvrocks | Kind::KvrocksFsync)
+    }
+
+    fn is_peer(self) -> bool {
+        self.is_kvrocks() || self == Kind::Valkey
     }
 }
 
@@ -53,15 +68,45 @@ pub(super) struct Server {
     pub(super) kind: Kind,
     pub(super) side: Side,
     _running: Box<dyn Any>,
-    _folder: tempfile::TempDir,
+    _folder: TempDir,
 }
 
 impl Server {
-    pub(super) async fn start(kind: Kind, ground: &Ground) -> Result<Server, Failure> {
+    /// A server that the caller has started on `folder`, and that ends when `running` is dropped.
+    pub(super) fn new(kind: Kind, side: Side, running: Box<dyn Any>, folder: TempDir) -> Server {
+        Server { kind, side, _running: running, _folder: folder }
+    }
+
+    /// Starts a server of each kind, and fills so many keys of a family on all of them at once.
+    pub(super) async fn start_filled(
+        ground: &Ground,
+        kinds: &[Kind],
+        family: [&'static str; 4],
+        keys: u32,
+    ) -> Result<Vec<Server>, Failure> {
+        let mut servers = Vec::new();
+        for kind in kinds {
+            servers.push(Server::start(*kind, ground).await?);
+        }
+        try_join_all(servers.iter().map(|server| server.fill(family, keys, ground.wish.value_bytes))).await?;
+        Ok(servers)
+    }
+
+    async fn fill(&self, [name, command, ..]: [&'static str; 4], keys: u32, value_bytes: usize) -> Result<(), Failure> {
+        let elements = if matches!(command, "SET K V" | "INCR K") { 1 } else { ELEMENTS };
+        let filling = Filling { command, elements, value_bytes, in_transactions: self.kind == Kind::KvrocksFsync };
+        fill_elements(&Routes::plain(self.side.endpoints.clone(), keys), filling).await?;
+        if name == FUNCTION {
+            load_library(&self.side, if self.kind.is_kvrocks() { Dialect::Kvrocks } else { Dialect::Redis }).await?;
+        }
+        Ok(())
+    }
+
+    async fn start(kind: Kind, ground: &Ground) -> Result<Server, Failure> {
         let folder = tempfile::tempdir_in(ground.folder()).map_err(Failure::of("make a folder"))?;
         let (side, running): (Side, Box<dyn Any>) = match kind {
-            Kind::Standalone => {
-                let node = StandaloneNode::start(folder.path(), "").await?;
+            Kind::Standalone | Kind::Baseline => {
+                let node = StandaloneNode::start_program(&ground.wish.rivals.node_program(kind)?, folder.path(), "").await?;
                 (single(node.port, node.process()), Box::new(node))
             }
             Kind::PlainPort | Kind::ClusterPort => {
@@ -70,7 +115,7 @@ impl Server {
             }
             Kind::Kvrocks | Kind::KvrocksFsync | Kind::Valkey => start_peer(kind, folder.path()).await?,
         };
-        Ok(Server { kind, side, _running: running, _folder: folder })
+        Ok(Server::new(kind, side, running, folder))
     }
 
     /// Whom keys 0 to `count` are asked of.
@@ -102,6 +147,7 @@ async fn start_peer(kind: Kind, folder: &Path) -> Result<(Side, Box<dyn Any>), F
     Ok((single(port, ward.id()), Box::new((ward, ports))))
 }
 
-fn single(port: u16, process: u32) -> Side {
+/// A side of one process on loopback.
+pub(super) fn single(port: u16, process: u32) -> Side {
     Side { endpoints: Arc::new(Endpoints { plain: vec![format!("127.0.0.1:{port}")], cluster: Vec::new() }), processes: vec![process] }
 }
