@@ -35,6 +35,7 @@
 mod arguments;
 mod bits;
 mod builtins;
+mod calls;
 mod convert;
 mod cost;
 mod errors;
@@ -211,5 +212,6 @@ pub fn is_name(name: &[u8]) -> bool {
 
 /// The SHA-1 of a script in hexadecimal digits, which is its name.
 pub fn sha1_hex(text: &[u8]) -> String {
-    sha1::Sha1::digest(text).iter().map(|byte| format!("{byte:02x}")).collect()
+    let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
+    sha1::Sha1::digest(text).iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 0xf)]).collect()
 }

@@ -1,4 +1,4 @@
-//! The library `redis`, but for `call`, `pcall` and `acl_check_cmd`, which each run gets anew.
+//! The library `redis`, but for `call`, `pcall` and `acl_check_cmd`, which are in `calls.rs`.
 
 use crate::{
     Function, MALFORMED_NAME,
@@ -10,7 +10,7 @@ use crate::{
 };
 use bytes::Bytes;
 use mlua::{Function as LuaFunction, Lua, MultiValue, Result, Table, Value};
-use std::rc::Rc;
+use std::{cell::RefCell, rc::Rc};
 
 /// What we say we are: see `kv::session::REDIS_VERSION`.
 const VERSION: &str = "7.2.0";
@@ -115,9 +115,23 @@ pub(crate) fn refuse_write(lua: &Lua, _: MultiValue) -> Result<()> {
     Err(mistake(lua, "Attempt to modify a readonly table"))
 }
 
-/// The error for a function that registers another one.
-pub(crate) fn refuse_registration(_: &Lua, _: MultiValue) -> Result<()> {
-    Err(reply("ERR redis.register_function can only be called on FUNCTION LOAD command"))
+/// The functions that a library has registered, each with its callback.
+pub(crate) type Registered = Vec<(Function, LuaFunction)>;
+
+/// `redis.register_function`. It adds to `registered`, which is `None` unless the top level of a library runs.
+pub(crate) fn register_function(lua: &Lua, registered: Rc<RefCell<Option<Registered>>>) -> Result<LuaFunction> {
+    lua.create_function(move |lua, values: MultiValue| {
+        let Some(registered) = &mut *registered.borrow_mut() else {
+            return Err(reply("ERR redis.register_function can only be called on FUNCTION LOAD command"));
+        };
+        let (function, callback) = registration(&values)?;
+        cost::charge(lua, registered.len() as u64 + cost::scanned(function.name.len()))?;
+        if registered.iter().any(|(other, _)| other.name == function.name) {
+            return Err(reply("ERR Function already exists in the library"));
+        }
+        registered.push((function, callback));
+        Ok(())
+    })
 }
 
 /// The globals of a library while it is loaded: the part of `redis` that registers functions and logs.
@@ -139,7 +153,7 @@ pub(crate) fn globals_while_loading(lua: &Lua, redis: &Table) -> Result<Table> {
 const FUNCTION_FLAGS: [&[u8]; 5] = [b"no-writes", b"allow-oom", b"allow-stale", b"no-cluster", b"allow-cross-slot-keys"];
 
 /// What `redis.register_function` is told: a name and a function, or a table with both and more.
-pub(crate) fn registration(values: &MultiValue) -> Result<(Function, LuaFunction)> {
+fn registration(values: &MultiValue) -> Result<(Function, LuaFunction)> {
     let refuse = |text: &str| Err(reply(format!("ERR {text}")));
     let (name, callback, description, flags) = match values.iter().collect::<Vec<_>>()[..] {
         [Value::Table(named)] => return named_registration(named),

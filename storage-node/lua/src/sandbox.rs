@@ -1,18 +1,20 @@
 //! The Lua state of a thread, and how a script is run in it.
 
 use crate::{
-    Abandon, Asked, Budget, Caller, Ended, Entry, Function, MEMORY_BYTES_MAX, Run, STACK_BYTES, Script, Value,
-    arguments::{to_number, to_text},
+    Budget, Caller, Ended, Entry, Function, MEMORY_BYTES_MAX, Run, STACK_BYTES, Script, Value,
+    arguments::to_number,
     bits, builtins,
+    calls::{self, Bridge},
     convert::{self, Names},
-    cost::{self, VALUE_STEPS},
-    errors::{self, PRELUDE, plain, reply},
-    json, msgpack, number, packing, patterns, random, redis,
+    cost,
+    errors::{self, PRELUDE, plain},
+    json, msgpack, packing, patterns, random,
+    redis::{self, Registered},
     shared::{STEPS_BETWEEN, Shared},
 };
 use bytes::Bytes;
 use mlua::{
-    Function as LuaFunction, HookTriggers, Lua, LuaOptions, MultiValue, Result, StdLib, Table, Value as LuaValue, VmState,
+    Function as LuaFunction, HookTriggers, Lua, LuaOptions, LuaString, MultiValue, Result, StdLib, Table, Value as LuaValue, VmState,
     chunk::ChunkMode, debug::Debug,
 };
 use std::{
@@ -28,6 +30,9 @@ const BRIEF_BYTES_MAX: usize = 1 << 20;
 /// The most scripts that a state remembers compiled, and the longest of them in bytes.
 const CHUNKS_MAX: usize = 256;
 const CHUNK_BYTES_MAX: usize = 64 << 10;
+/// Keys or arguments of up to this many bytes are copied into Lua without the memory limit, each counted with [`TEXT_OVERHEAD_BYTES`].
+const SMALL_TEXTS_BYTES_MAX: usize = 64 << 10;
+const TEXT_OVERHEAD_BYTES: usize = 64;
 
 std::thread_local!(static STATE: Cell<Option<State>> = const { Cell::new(None) });
 
@@ -56,14 +61,20 @@ pub(crate) struct State {
     /// The library `redis`, likewise.
     redis: Table,
     /// The tables in front of them, which are empty unless a script got around them.
-    fronts: Table,
+    fronts: Vec<Table>,
     /// Calls a function, and describes an error before its frames are gone.
     call: LuaFunction,
     /// `redis` with `register_function`, which a library sees while it registers, and the table in front of it.
     registrar: Table,
     registrar_front: Table,
-    /// Takes the place of `register_function` afterwards, for a library that kept the table.
-    refuse_registration: LuaFunction,
+    redis_front: Table,
+    registered: Rc<RefCell<Option<Registered>>>,
+    bridge: Rc<Bridge>,
+    /// `redis.call` and its siblings, by their names.
+    calls: Vec<(LuaString, LuaFunction)>,
+    /// The names `KEYS` and `ARGV`.
+    input_names: [LuaString; 2],
+    redis_name: LuaString,
     names: Names,
     scripts: Chunks,
     libraries: Chunks,
@@ -106,18 +117,25 @@ impl State {
         };
         lua.set_global_hook(HookTriggers::new().every_nth_instruction(STEPS_BETWEEN), count)?;
         let names = Names::new(&lua)?;
-        let (registrar, registrar_front) = (host.raw_get("registrar")?, host.raw_get("registrar_front")?);
-        let refuse_registration = lua.create_function(redis::refuse_registration)?;
+        let (registrar, registered, bridge): (Table, _, _) = (host.raw_get("registrar")?, Rc::default(), Rc::default());
+        registrar.raw_set("register_function", redis::register_function(&lua, Rc::clone(&registered))?)?;
+        let calls = calls::functions(&lua, &bridge, &shared)?;
+        calls.iter().try_for_each(|(name, function)| redis.raw_set(name, function))?;
         Ok(State {
+            fronts: fronts.sequence_values().collect::<Result<_>>()?,
+            registrar_front: host.raw_get("registrar_front")?,
+            redis_front: shown.raw_get("redis")?,
+            input_names: [lua.create_string("KEYS")?, lua.create_string("ARGV")?],
+            redis_name: lua.create_string("redis")?,
             lua,
             shared,
             shown,
             redis,
-            fronts,
             call,
             registrar,
-            registrar_front,
-            refuse_registration,
+            registered,
+            bridge,
+            calls,
             names,
             scripts: Chunks::new(),
             libraries: Chunks::new(),
@@ -126,8 +144,16 @@ impl State {
 
     /// Whether the next script finds it as the last one did.
     fn is_clean(&self) -> bool {
-        let is_empty = |front: Result<Table>| front.is_ok_and(|front| front.is_empty());
-        self.lua.used_memory() < KEPT_BYTES_MAX && self.fronts.sequence_values().all(is_empty)
+        self.lua.used_memory() < KEPT_BYTES_MAX && self.fronts.iter().all(Table::is_empty)
+    }
+
+    /// Lifts the memory limit for work that allocates little and runs no script. Under a limit, the bindings make a protected call for each
+    /// string, table and assignment. The memory still counts against the limit afterwards.
+    fn unlimited<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<T> {
+        let limit = self.lua.set_memory_limit(0)?;
+        let result = work();
+        self.lua.set_memory_limit(limit)?;
+        result
     }
 
     fn begin(&self, budget: Budget, seed: u32) {
@@ -183,8 +209,8 @@ impl State {
         let (keys, arguments) = (keys?, arguments?);
         let (function, with) = match script.entry {
             Entry::Script => {
-                self.shown.raw_set("KEYS", keys)?;
-                self.shown.raw_set("ARGV", arguments)?;
+                let mut inputs = self.input_names.iter().zip([keys, arguments]);
+                self.unlimited(|| inputs.try_for_each(|(name, table)| self.shown.raw_set(name, table)))?;
                 (self.compile(script.code, false), None)
             }
             Entry::Function(name) => {
@@ -200,23 +226,15 @@ impl State {
             Ok(function) => function,
             Err(ended) => return Ok(Err(ended)),
         };
-        let (shared, call) = (&*self.shared, RefCell::new(call));
-        let ask = |values: &MultiValue, asked| ask(values, asked, shared, &mut **call.borrow_mut());
-        let for_reply = || Asked::Reply { is_resp3: shared.is_resp3.get() };
-        let or_raise = |lua: &Lua, values: MultiValue, asked| match ask(&values, asked)? {
-            Err(text) => Err(reply(text)),
-            Ok(Value::Error(text)) => Err(reply(String::from_utf8_lossy(&text))),
-            Ok(value) => convert::to_lua(lua, value, shared.is_resp3.get()),
+        let answer = |_: &Lua, ()| {
+            self.bridge.answer(call);
+            Ok(())
         };
         self.lua.scope(|scope| {
-            self.redis.raw_set("call", scope.create_function(|lua, values| or_raise(lua, values, for_reply()))?)?;
-            self.redis.raw_set("acl_check_cmd", scope.create_function(|lua, values| or_raise(lua, values, Asked::Permission))?)?;
-            let as_value = |lua: &Lua, values: MultiValue| match ask(&values, for_reply())? {
-                Err(text) => lua.create_table_from([("err", text)]).map(LuaValue::Table),
-                Ok(value) => convert::to_lua(lua, value, shared.is_resp3.get()),
-            };
-            self.redis.raw_set("pcall", scope.create_function(as_value)?)?;
-            self.finish(&function, with)
+            self.bridge.caller.replace(Some(self.unlimited(|| scope.create_function_mut(answer))?));
+            let result = self.finish(&function, with);
+            self.bridge.caller.take();
+            result
         })
     }
 
@@ -234,48 +252,32 @@ impl State {
     }
 
     fn texts(&self, texts: &[Bytes]) -> Result<Table> {
-        let table = self.lua.create_table_with_capacity(texts.len(), 0)?;
-        for (index, text) in texts.iter().enumerate() {
-            table.raw_set(index + 1, self.lua.create_string(text)?)?;
-        }
-        Ok(table)
+        let create = || self.lua.create_sequence_from(texts.iter().map(LuaString::wrap));
+        let bytes: usize = texts.iter().map(|text| TEXT_OVERHEAD_BYTES + text.len()).sum();
+        if bytes <= SMALL_TEXTS_BYTES_MAX { self.unlimited(create) } else { create() }
     }
 
     /// Runs a library, and gives the functions that it registers, each with what it is called by.
-    fn register(&mut self, code: &[u8], is_new: bool) -> Result<std::result::Result<Vec<(Function, LuaFunction)>, Ended>> {
-        for name in ["KEYS", "ARGV"] {
-            self.shown.raw_set(name, LuaValue::Nil)?;
-        }
-        for name in ["call", "pcall", "acl_check_cmd"] {
-            self.redis.raw_set(name, LuaValue::Nil)?;
-        }
+    fn register(&mut self, code: &[u8], is_new: bool) -> Result<std::result::Result<Registered, Ended>> {
         let library = match self.compile(code, true) {
             Ok(library) => library,
             Err(ended) => return Ok(Err(ended)),
         };
-        let registered = RefCell::new(Vec::new());
-        let lua = self.lua.clone();
-        let redis_front: Table = self.shown.raw_get("redis")?;
-        self.shown.raw_set("redis", &self.registrar_front)?;
-        let ended = lua.scope(|scope| {
-            let register = scope.create_function(|_, values: MultiValue| {
-                let function = crate::redis::registration(&values)?;
-                let mut registered = registered.borrow_mut();
-                cost::charge(&lua, registered.len() as u64 + cost::scanned(function.0.name.len()))?;
-                if registered.iter().any(|(other, _): &(Function, LuaFunction)| other.name == function.0.name) {
-                    return Err(reply("ERR Function already exists in the library"));
-                }
-                registered.push(function);
-                Ok(())
-            })?;
-            self.registrar.raw_set("register_function", register)?;
-            let globals = if is_new { redis::globals_while_loading(&lua, &self.registrar)? } else { lua.globals() };
-            library.set_environment(globals)?;
-            self.finish(&library, None)
-        });
-        self.shown.raw_set("redis", redis_front)?;
-        self.registrar.raw_set("register_function", &self.refuse_registration)?;
-        Ok(ended?.map(|_| registered.into_inner()))
+        library.set_environment(if is_new { redis::globals_while_loading(&self.lua, &self.registrar)? } else { self.lua.globals() })?;
+        self.unlimited(|| {
+            self.input_names.iter().try_for_each(|name| self.shown.raw_set(name, LuaValue::Nil))?;
+            self.calls.iter().try_for_each(|(name, _)| self.redis.raw_set(name, LuaValue::Nil))?;
+            self.shown.raw_set(&self.redis_name, &self.registrar_front)
+        })?;
+        self.registered.replace(Some(Vec::new()));
+        let ended = self.finish(&library, None);
+        let registered = self.registered.take().unwrap_or_default();
+        // Later scripts need these, even if the library has taken all memory.
+        self.unlimited(|| {
+            self.calls.iter().try_for_each(|(name, function)| self.redis.raw_set(name, function))?;
+            self.shown.raw_set(&self.redis_name, &self.redis_front)
+        })?;
+        Ok(ended?.map(|_| registered))
     }
 }
 
@@ -306,29 +308,6 @@ const HOST: &[(&str, HostFunction)] = &[
 
 fn first(mut values: MultiValue) -> LuaValue {
     values.pop_front().unwrap_or(LuaValue::Nil)
-}
-
-/// Asks the caller what a script asks; the inner error is what Redis refuses before it looks for a command.
-fn ask(values: &MultiValue, asked: Asked, shared: &Shared, call: &mut Caller<'_>) -> Result<std::result::Result<Value, &'static str>> {
-    let text = |value: &LuaValue| match value {
-        LuaValue::Integer(number) => Some(Bytes::from(number::format(*number as f64, 17))),
-        LuaValue::Number(number) => Some(Bytes::from(number::format(*number, 17))),
-        other => to_text(other).map(Bytes::from),
-    };
-    if values.is_empty() {
-        return Ok(Err("ERR Please specify at least one argument for this redis lib call"));
-    }
-    let text_bytes = |value: &LuaValue| if let LuaValue::String(text) = value { text.as_bytes().len() } else { 0 };
-    let bytes = values.iter().map(text_bytes).sum();
-    errors::check_room(bytes)?;
-    errors::go_on_if(shared.charge(VALUE_STEPS * values.len() as u64 + cost::copied(bytes)))?;
-    let Some(arguments) = values.iter().map(text).collect() else {
-        return Ok(Err("ERR Lua redis lib command arguments must be strings or integers"));
-    };
-    call(arguments, asked).map(Ok).map_err(|Abandon| {
-        shared.stop(Ended::Abandoned);
-        plain("the script was ended")
-    })
 }
 
 /// `os`, with a clock only. It goes by instructions, a hundred million to the second: a script must do the same however fast its machine is.

@@ -113,6 +113,44 @@ fn a_script_of_few_and_slow_instructions_is_ended_by_the_clock() {
 }
 
 #[test]
+fn a_brief_run_reads_the_clock_only_once_it_goes_on() {
+    static SECONDS: AtomicU64 = AtomicU64::new(0);
+    let racing = || Duration::from_secs(SECONDS.fetch_add(1, Ordering::Relaxed));
+    let budget = Budget { steps: STEPS_MAX, clock: Some(racing), is_brief: true };
+    (0..100).for_each(|_| assert_eq!(result_within(budget, "return 'short'"), text("short")));
+    assert_eq!(SECONDS.load(Ordering::Relaxed), 0);
+    assert_eq!(result_within(budget, "for i = 1, 1500 do end"), Err(Ended::Steps));
+}
+
+#[test]
+fn arguments_count_against_the_memory_of_a_run() {
+    let budget = Budget { steps: STEPS_MAX, clock: None, is_brief: true };
+    for arguments in [vec![vec![0; 10 << 20].into()], vec!["".into(); 1 << 20]] {
+        let script = Script { code: b"", entry: Entry::Script, keys: &[], arguments: &arguments, budget, seed: 0, kill_switch: None };
+        assert_eq!(run(&script, &mut |_, _| Err(Abandon)).result, Err(Ended::Memory));
+    }
+}
+
+#[test]
+fn a_library_that_fails_reaches_no_caller_and_leaves_redis_as_it_was() {
+    let budget = Budget { steps: STEPS_MAX, clock: None, is_brief: true };
+    for code in [
+        "redis.call('ping')",
+        "redis.pcall('ping')",
+        "return KEYS",
+        "local t while true do t = { t } end",
+        "local register = redis.register_function register('f', function() register('g', function() end) end)",
+    ] {
+        let script =
+            Script { code: code.as_bytes(), entry: Entry::Function(b"f"), keys: &[], arguments: &[], budget, seed: 0, kill_switch: None };
+        let result = run(&script, &mut |_, _| panic!("{code} has called a command")).result;
+        assert!(matches!(result, Err(Ended::Raised { .. } | Ended::Memory)), "{code}: {result:?}");
+        assert_eq!(result_of("return redis.call('ping').ok .. redis.pcall('ping').ok .. type(redis.register_function)"), text("OKOKnil"));
+    }
+    assert_eq!(result_of("return coroutine.wrap(function() return redis.call('ping').ok end)()"), text("OK"));
+}
+
+#[test]
 fn a_brief_run_gets_little_memory() {
     let (budget, code) = (Budget::of_steps(STEPS_MAX), "return #('x'):rep(1e7)");
     assert_eq!(result_within(Budget { is_brief: true, ..budget }, code), Err(Ended::Memory));
