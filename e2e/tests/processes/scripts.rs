@@ -60,6 +60,37 @@ fn scripts_run_where_their_keys_are() -> Result<(), Failure> {
 }
 
 #[test]
+fn a_cached_library_is_never_stale() -> Result<(), Failure> {
+    let library = |result: usize| format!("#!lua name=l\nredis.register_function('f', function() return {result} end)");
+    play("a_cached_library_is_never_stale", Options::three_nodes(2), async |scene| {
+        scene.cluster.bootstrap().await?;
+        let mut clients = Vec::new();
+        for node in scene.cluster.indexes() {
+            clients.push(Socket::connect(scene.cluster.ports(node).plain).await?);
+        }
+        for loader in 0..clients.len() {
+            ask(&mut clients[loader], &["FUNCTION", "LOAD", "REPLACE", &library(loader)], "$1 l ").await?;
+            for client in &mut clients {
+                ask(client, &["FCALL", "f", "1", "a"], &format!(":{loader} ")).await?;
+            }
+        }
+        // Within one pipeline, each call sees the changes before it and none behind it.
+        let mut pipeline = redis::pipe();
+        for result in [7, 8] {
+            pipeline.cmd("FUNCTION").arg(&["LOAD", "REPLACE"]).arg(library(result));
+            pipeline.cmd("FCALL").arg(&["f", "1", "a"]).cmd("FCALL").arg(&["f", "1", "b"]);
+        }
+        pipeline.cmd("FUNCTION").arg(&["DELETE", "l"]).cmd("FCALL").arg(&["f", "1", "a"]);
+        for client in &mut clients {
+            client.say(&pipeline.get_packed_pipeline()).await?;
+            client.hear("$1 l :7 :7 $1 l :8 :8 +OK ".replace(' ', "\r\n").as_bytes()).await?;
+            client.hear(b"-ERR Function not found\r\n").await?;
+        }
+        Ok(())
+    })
+}
+
+#[test]
 fn users_hold_in_the_whole_cluster() -> Result<(), Failure> {
     play("users_hold_in_the_whole_cluster", Options::three_nodes(2), async |scene| {
         scene.cluster.bootstrap().await?;

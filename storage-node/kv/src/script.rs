@@ -31,14 +31,16 @@ use strata_lua::{Ended, Entry, Script};
 mod calls;
 pub(crate) mod functions;
 pub(crate) mod library;
+mod library_cache;
 pub mod payload;
 mod remembered;
 pub(crate) mod running;
 mod values;
 
-pub use functions::{CALL_TO_READ, CALL_TO_WRITE, libraries_call, needs_libraries, with_libraries};
+pub use functions::{CALL_TO_READ, CALL_TO_WRITE, libraries_call, needs_libraries, with_libraries, with_library};
 pub use library::{Library, LibraryFunction};
-pub use remembered::Scripts;
+pub use library_cache::{CachedLibrary, Checked, FIND_LIBRARY, LibraryCache, LibraryCheck};
+pub use remembered::{RecentScripts, Scripts};
 pub use running::RunningScript;
 pub use strata_lua::{CpuClock, STACK_BYTES, sha1_hex};
 
@@ -95,15 +97,20 @@ pub fn resolve(call: Call, node: &dyn Node) -> Call {
         "script|load" => remember(script(2), node),
         "evalsha" | "evalsha_ro" => {
             let hash = String::from_utf8_lossy(&call.arguments[1]).to_ascii_lowercase();
-            let with_script = if call.spec.name == "evalsha" { "eval" } else { "eval_ro" };
-            if let (Some(script), Some(spec)) = (node.script(&hash), command::lookup(with_script.as_bytes())) {
-                let mut arguments = call.arguments;
-                (arguments[0], arguments[1]) = (Bytes::from_static(spec.name.as_bytes()), script);
-                return Call { spec, arguments, ..call };
+            if let Some(script) = node.script(&hash) {
+                return with_text(call, script);
             }
         }
         _ => {}
     }
+    call
+}
+
+/// The EVAL or EVAL_RO that an EVALSHA or EVALSHA_RO stands for.
+fn with_text(mut call: Call, script: Bytes) -> Call {
+    let name = if call.spec.name == "evalsha" { "eval" } else { "eval_ro" };
+    call.spec = command::lookup(name.as_bytes()).expect("both are commands");
+    (call.arguments[0], call.arguments[1]) = (Bytes::from_static(name.as_bytes()), script);
     call
 }
 

@@ -1,12 +1,14 @@
 //! FCALL: a function of a library, as one call for the shard of its keys.
 //!
 //! ```text
-//! connection   FCALL name ─► libraries_call ─► the shard of slot 0 ─► with_libraries ─► the code, the name, keys ─► the shard of the keys
+//! connection   FCALL name ─► LibraryCheck ─► the shard of slot 0 ─► with_library ─► the code, the name, keys ─► the shard of the keys
 //! ```
+//!
+//! A transaction reads all libraries at one moment instead, by [`libraries_call`].
 //!
 //! Each call runs the library anew. So what its functions share outlives no call, other than in Redis, where it stays until the server restarts.
 
-use super::{Entry, MAY_WRITE, Run};
+use super::{Entry, Library, MAY_WRITE, Run};
 use crate::{
     ErrorReply, Failure, Reply, View,
     command::{self, Call, Further, Keys, Spec, Split},
@@ -34,7 +36,7 @@ pub static CALL_TO_READ: Spec = row("fcall|read", &["readonly"]);
 /// A call of any other function, with its code.
 pub static CALL_TO_WRITE: Spec = row("fcall|write", &["write", "denyoom"]);
 
-/// Whether a call runs a function, so that [`with_libraries`] must follow.
+/// Whether a call runs a function, so that [`with_library`] or [`with_libraries`] must follow.
 pub fn needs_libraries(call: &Call) -> bool {
     matches!(call.spec.name, "fcall" | "fcall_ro")
 }
@@ -72,11 +74,21 @@ pub fn with_libraries(call: Call, libraries: &Reply) -> Call {
         return call;
     }
     let Some((code, name, only_reads)) = find(libraries, &call.arguments[1]) else { return call };
+    with_code(call, code, name, only_reads)
+}
+
+/// The same for an FCALL or FCALL_RO, given the library of its function.
+pub fn with_library(call: Call, library: &Library) -> Call {
+    let Some(function) = library.function(&call.arguments[1]) else { return call };
+    with_code(call, library.code.clone(), function.name.clone(), function.flags.iter().any(|flag| flag == "no-writes"))
+}
+
+fn with_code(call: Call, code: Bytes, name: Bytes, only_reads: bool) -> Call {
     // Without code the shard says that the function may write.
     let code = if call.spec.name == "fcall_ro" && !only_reads { Bytes::new() } else { code };
     let spec = if only_reads || code.is_empty() { &CALL_TO_READ } else { &CALL_TO_WRITE };
     let head = [Bytes::from_static(spec.name.as_bytes()), code, name];
-    Call { spec, arguments: head.into_iter().chain(call.arguments[2..].iter().cloned()).collect(), ..call }
+    Call { spec, arguments: head.into_iter().chain(call.arguments.into_iter().skip(2)).collect(), ..call }
 }
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {

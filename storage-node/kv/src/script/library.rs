@@ -64,7 +64,7 @@ impl Library {
     }
 
     /// The function of a name, in any case.
-    pub(crate) fn function(&self, name: &[u8]) -> Option<&LibraryFunction> {
+    pub fn function(&self, name: &[u8]) -> Option<&LibraryFunction> {
         self.functions.iter().find(|function| function.name.eq_ignore_ascii_case(name))
     }
 

@@ -27,6 +27,11 @@ impl View<'_> {
         failed.map_or(Ok(libraries), |error| Err(error.into()))
     }
 
+    /// The record of one library, as [`Library::encode`] wrote it.
+    pub(crate) fn library_record(&self, name: &[u8]) -> Result<Option<Bytes>, Failure> {
+        Ok(self.layered().get(Family::Meta, &library_key(name))?)
+    }
+
     /// Keeps a library, in place of the one that had its name.
     pub(crate) fn put_library(&mut self, library: &Library) -> Result<(), Failure> {
         self.write(Effect::Put { family: Family::Meta, key: library_key(&library.name), value: library.encode() })
