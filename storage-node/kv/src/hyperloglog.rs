@@ -12,6 +12,7 @@
 //! gets the same bytes. The estimate is that of Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (2017).
 
 use crate::ErrorReply;
+use std::borrow::Cow;
 
 /// Registers, and the bits of a hash that choose one.
 const REGISTERS: usize = 1 << REGISTER_BITS;
@@ -24,19 +25,41 @@ const DENSE_BYTES: usize = REGISTERS * 6 / 8;
 const SPARSE_BYTES_MAX: usize = 3_000;
 const MAGIC: &[u8] = b"HYLL";
 const STALE: u8 = 0x80;
+/// The sparse encoding is passed over this many bytes at a time: one vector register.
+const BLOCK_BYTES: usize = 16;
+/// The number of steps in which Redis joins runs after a change.
+const JOIN_STEPS: usize = 5;
 
-/// A HyperLogLog.
+/// A HyperLogLog. It works on the encoded registers, and borrows them until one changes.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Sketch {
+pub struct Sketch<'a> {
     /// The count that was last estimated, as the header has it.
     counted: [u8; 8],
-    registers: Registers,
+    is_dense: bool,
+    /// If sparse, the runs cover exactly all registers, and each has its shortest encoding.
+    registers: Cow<'a, [u8]>,
 }
 
-#[derive(Clone, Debug, PartialEq)]
-enum Registers {
-    Sparse(Vec<Run>),
-    Dense(Vec<u8>),
+/// The highest value of each register among several HyperLogLogs, to count them together.
+#[derive(Debug)]
+pub struct Union(Vec<u8>);
+
+impl Default for Union {
+    fn default() -> Union {
+        Union(vec![0; REGISTERS])
+    }
+}
+
+impl Union {
+    /// Includes a HyperLogLog.
+    pub fn add(&mut self, sketch: &Sketch<'_>) {
+        self.0.iter_mut().zip(sketch.values()).for_each(|(highest, value)| *highest = value.max(*highest));
+    }
+
+    /// About how many different elements were added to any of them.
+    pub fn count(&self) -> u64 {
+        estimate(histogram_of(self.0.as_chunks().0.iter().copied()))
+    }
 }
 
 /// Registers of one value that follow each other.
@@ -77,43 +100,31 @@ impl Run {
     }
 }
 
-impl Default for Sketch {
-    fn default() -> Sketch {
-        Sketch { counted: [0; 8], registers: Registers::Sparse(vec![Run { value: 0, length: REGISTERS }]) }
+impl Default for Sketch<'_> {
+    fn default() -> Self {
+        Sketch { counted: [0; 8], is_dense: false, registers: encode_runs([Run { value: 0, length: REGISTERS }]).into() }
     }
 }
 
-impl Sketch {
+impl<'a> Sketch<'a> {
     /// Reads a string; refused where it is no HyperLogLog.
-    pub fn decode(bytes: &[u8]) -> Result<Sketch, ErrorReply> {
+    pub fn decode(bytes: &'a [u8]) -> Result<Sketch<'a>, ErrorReply> {
         const INVALID: ErrorReply = ErrorReply::fixed("WRONGTYPE Key is not a valid HyperLogLog string value.");
         const CORRUPTED: ErrorReply = ErrorReply::fixed("INVALIDOBJ Corrupted HLL object detected");
         let (header, registers) = bytes.split_first_chunk::<HEADER_BYTES>().ok_or(INVALID)?;
         let [.., a, b, c, d, e, f, g, h] = *header;
         let registers = match header[4] {
             _ if !header.starts_with(MAGIC) => return Err(INVALID),
-            0 if registers.len() == DENSE_BYTES => Registers::Dense(registers.to_vec()),
-            1 => Registers::Sparse(decode_runs(registers).ok_or(CORRUPTED)?),
+            0 if registers.len() == DENSE_BYTES => Cow::Borrowed(registers),
+            1 => check_runs(registers).ok_or(CORRUPTED)?,
             _ => return Err(INVALID),
         };
-        Ok(Sketch { counted: [a, b, c, d, e, f, g, h], registers })
+        Ok(Sketch { counted: [a, b, c, d, e, f, g, h], is_dense: header[4] == 0, registers })
     }
 
     /// The string.
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = MAGIC.to_vec();
-        out.extend([u8::from(!self.is_dense()), 0, 0, 0]);
-        out.extend(self.counted);
-        match &self.registers {
-            Registers::Sparse(runs) => runs.iter().for_each(|run| run.encode(&mut out)),
-            Registers::Dense(packed) => out.extend(packed),
-        }
-        out
-    }
-
-    /// Whether registers have a fixed place each.
-    pub fn is_dense(&self) -> bool {
-        matches!(self.registers, Registers::Dense(_))
+        [MAGIC, &[u8::from(!self.is_dense), 0, 0, 0], &self.counted, &self.registers].concat()
     }
 
     /// Adds an element; whether the registers changed.
@@ -125,8 +136,8 @@ impl Sketch {
     }
 
     /// Takes over every register of another one that is higher.
-    pub fn merge(&mut self, other: &Sketch) {
-        if other.is_dense() {
+    pub fn merge(&mut self, other: &Sketch<'_>) {
+        if other.is_dense {
             self.spread();
         }
         for (index, value) in other.values().into_iter().enumerate().filter(|(_, value)| *value > 0) {
@@ -146,87 +157,157 @@ impl Sketch {
 
     /// How many registers have each value.
     fn histogram(&self) -> [usize; 64] {
-        let mut counts = [0; 64];
-        match &self.registers {
-            Registers::Sparse(runs) => runs.iter().for_each(|run| counts[usize::from(run.value)] += run.length),
-            Registers::Dense(packed) => (0..REGISTERS).for_each(|index| counts[usize::from(read_packed(packed, index))] += 1),
+        if self.is_dense {
+            return histogram_of(unpack(&self.registers));
         }
+        let mut counts = [0; 64];
+        runs_of(&self.registers).for_each(|run| counts[usize::from(run.value)] += run.length);
         counts
     }
 
     fn values(&self) -> Vec<u8> {
-        match &self.registers {
-            Registers::Sparse(runs) => runs.iter().flat_map(|run| std::iter::repeat_n(run.value, run.length)).collect(),
-            Registers::Dense(packed) => (0..REGISTERS).map(|index| read_packed(packed, index)).collect(),
+        let mut values = Vec::with_capacity(REGISTERS);
+        if self.is_dense {
+            unpack(&self.registers).for_each(|group| values.extend(group));
+        } else {
+            runs_of(&self.registers).for_each(|run| values.resize(values.len() + run.length, run.value));
         }
+        values
     }
 
     /// Changes to the dense encoding.
     fn spread(&mut self) {
-        if let Registers::Sparse(_) = self.registers {
+        if !self.is_dense {
             let mut packed = vec![0; DENSE_BYTES];
             self.values().into_iter().enumerate().for_each(|(index, value)| write_packed(&mut packed, index, value));
-            self.registers = Registers::Dense(packed);
+            (self.is_dense, self.registers) = (true, packed.into());
         }
     }
 
     /// Raises a register to a value, if it is lower.
     fn raise(&mut self, index: usize, value: u8) -> bool {
-        if let Registers::Sparse(runs) = &mut self.registers {
-            match raise_in_runs(runs, index, value) {
+        if !self.is_dense {
+            match raise_in_runs(&mut self.registers, index, value) {
                 Some(is_raised) => return is_raised,
                 None => self.spread(),
             }
         }
-        let Registers::Dense(packed) = &mut self.registers else { return false };
-        let is_raised = read_packed(packed, index) < value;
+        let is_raised = read_packed(&self.registers, index) < value;
         if is_raised {
-            write_packed(packed, index, value);
+            write_packed(self.registers.to_mut(), index, value);
         }
         is_raised
     }
 }
 
-fn decode_runs(mut bytes: &[u8]) -> Option<Vec<Run>> {
-    let (mut runs, mut registers) = (Vec::new(), 0);
-    while !bytes.is_empty() {
+fn runs_of(mut bytes: &[u8]) -> impl Iterator<Item = Run> {
+    std::iter::from_fn(move || {
         let (run, rest) = Run::decode(bytes)?;
-        registers += run.length;
-        runs.push(run);
         bytes = rest;
-    }
-    (registers == REGISTERS).then_some(runs)
+        Some(run)
+    })
 }
 
-/// Raises a register, if it is lower; none where the sparse encoding has no room for that.
-fn raise_in_runs(runs: &mut Vec<Run>, index: usize, value: u8) -> Option<bool> {
+fn encode_runs(runs: impl IntoIterator<Item = Run>) -> Vec<u8> {
+    let mut out = Vec::with_capacity(BLOCK_BYTES);
+    runs.into_iter().for_each(|run| run.encode(&mut out));
+    out
+}
+
+/// The runs that begin within the next [`BLOCK_BYTES`].
+struct Block {
+    bytes: usize,
+    registers: usize,
+    /// Whether no run takes two bytes where one would do.
+    is_shortest: bool,
+}
+
+impl Block {
+    /// Measures the first block of some runs; none where its last run is cut off.
+    fn measure(bytes: &[u8]) -> Option<Block> {
+        // A long string has few runs of two bytes. Without them, and without an early exit, both loops become vector instructions.
+        if let Some(block) = bytes.first_chunk::<BLOCK_BYTES>()
+            && !block.iter().fold(false, |has_long, byte| has_long | (byte >> 6 == 1))
+        {
+            let registers: u16 = block.iter().map(|byte| u16::from(byte & if *byte < 0x80 { 0x3f } else { 3 }) + 1).sum();
+            return Some(Block { bytes: BLOCK_BYTES, registers: registers.into(), is_shortest: true });
+        }
+        let mut block = Block { bytes: 0, registers: 0, is_shortest: true };
+        while block.bytes < bytes.len().min(BLOCK_BYTES) {
+            let (run, rest) = Run::decode(&bytes[block.bytes..])?;
+            let end = bytes.len() - rest.len();
+            block.is_shortest &= block.bytes + run.size() == end;
+            (block.bytes, block.registers) = (end, block.registers + run.length);
+        }
+        Some(block)
+    }
+}
+
+/// The runs in their shortest encoding; none unless they cover exactly all registers.
+fn check_runs(bytes: &[u8]) -> Option<Cow<'_, [u8]>> {
+    let (mut rest, mut registers, mut is_shortest) = (bytes, 0, true);
+    while !rest.is_empty() {
+        let block = Block::measure(rest)?;
+        (rest, registers, is_shortest) = (&rest[block.bytes..], registers + block.registers, is_shortest && block.is_shortest);
+    }
+    (registers == REGISTERS).then(|| if is_shortest { bytes.into() } else { encode_runs(runs_of(bytes)).into() })
+}
+
+/// The run of a register.
+struct Located {
+    run: Run,
+    /// Its first byte.
+    at: usize,
+    /// Its first register.
+    first: usize,
+    previous: Option<Run>,
+}
+
+fn locate(bytes: &[u8], index: usize) -> Located {
+    // The search goes on one block early, to pass the previous run.
+    let ((mut at, mut first), mut ahead) = ((0, 0), (0, 0));
+    while let Some(block) = Block::measure(&bytes[ahead.0..]).filter(|block| ahead.1 + block.registers <= index) {
+        (at, first) = ahead;
+        ahead = (at + block.bytes, first + block.registers);
+    }
+    let mut previous = None;
+    for run in runs_of(&bytes[at..]) {
+        if index < first + run.length {
+            return Located { run, at, first, previous };
+        }
+        (at, first, previous) = (at + run.size(), first + run.length, Some(run));
+    }
+    unreachable!("the runs cover all registers")
+}
+
+/// Raises a register, if it is lower; none where the sparse encoding has no room for that. Only the runs that may be joined are encoded again.
+fn raise_in_runs(bytes: &mut Cow<'_, [u8]>, index: usize, value: u8) -> Option<bool> {
     if value > Run::VALUE_MAX {
         return None;
     }
-    let (mut at, mut first) = (0, 0);
-    while first + runs[at].length <= index {
-        first += runs[at].length;
-        at += 1;
-    }
-    let old = runs[at];
+    let Located { run: old, at, first, previous } = locate(bytes, index);
     if old.value >= value {
         return Some(false);
     }
     let parts = [(old.value, index - first), (value, 1), (old.value, first + old.length - index - 1)];
     let parts = parts.into_iter().filter(|(_, length)| *length > 0).map(|(value, length)| Run { value, length });
     let added: usize = parts.clone().map(Run::size).sum();
-    if added > old.size() && HEADER_BYTES + runs.iter().map(|run| run.size()).sum::<usize>() + added - old.size() > SPARSE_BYTES_MAX {
+    if added > old.size() && HEADER_BYTES + bytes.len() + added - old.size() > SPARSE_BYTES_MAX {
         return None;
     }
-    runs.splice(at..=at, parts);
-    join_runs(runs, at.saturating_sub(1));
+    let (begin, mut end) = (at - previous.map_or(0, Run::size), at + old.size());
+    let following = runs_of(&bytes[end..]).take(JOIN_STEPS).inspect(|run| end += run.size());
+    let mut runs = Vec::with_capacity(4 + JOIN_STEPS);
+    runs.extend(previous.into_iter().chain(parts).chain(following));
+    join_runs(&mut runs);
+    *bytes = [&bytes[..begin], &encode_runs(runs), &bytes[end..]].concat().into();
     Some(true)
 }
 
 /// Joins runs of the same value, in as many steps as Redis takes.
-fn join_runs(runs: &mut Vec<Run>, mut at: usize) {
-    const STEPS: usize = 5;
-    for _ in 0..STEPS {
+fn join_runs(runs: &mut Vec<Run>) {
+    let mut at = 0;
+    for _ in 0..JOIN_STEPS {
         let [one, next, ..] = &runs[at.min(runs.len())..] else { return };
         let length = one.length + next.length;
         if one.value > 0 && one.value == next.value && length <= Run::LENGTH_MAX {
@@ -236,6 +317,23 @@ fn join_runs(runs: &mut Vec<Run>, mut at: usize) {
             at += 1;
         }
     }
+}
+
+/// The values of dense registers, eight from every six bytes.
+fn unpack(packed: &[u8]) -> impl Iterator<Item = [u8; 8]> {
+    packed.as_chunks().0.iter().map(|&[a, b, c, d, e, f]| {
+        let bits = u64::from_le_bytes([a, b, c, d, e, f, 0, 0]);
+        std::array::from_fn(|index| (bits >> (6 * index)) as u8 & 0x3f)
+    })
+}
+
+/// How many registers have each value. Neighbours are often equal, and with one table each increment would wait for the last.
+fn histogram_of(groups: impl Iterator<Item = [u8; 8]>) -> [usize; 64] {
+    let mut tables = [[0_u32; 64]; 8];
+    for group in groups {
+        tables.iter_mut().zip(group).for_each(|(counts, value)| counts[usize::from(value & 0x3f)] += 1);
+    }
+    std::array::from_fn(|value| tables.iter().map(|counts| counts[value] as usize).sum())
 }
 
 /// Where a packed register begins: its byte, and the bit there.
@@ -342,7 +440,7 @@ mod tests {
                 assert_eq!(sketch.count(), dense.count());
                 assert!(sketch.count().abs_diff(number) <= number / 25, "{} instead of {number}", sketch.count());
                 assert_eq!(Sketch::decode(&sketch.encode()), Ok(sketch.clone()));
-                assert_eq!(sketch.is_dense(), number > 1_000);
+                assert_eq!(sketch.is_dense, number > 1_000);
             }
         }
     }
@@ -355,16 +453,47 @@ mod tests {
             part.add(&number.to_le_bytes());
             both.add(&number.to_le_bytes());
         }
+        let mut union = Union::default();
+        [&one, &other].into_iter().for_each(|part| union.add(part));
+        both.forget_count();
+        assert_eq!(union.count(), both.count());
         one.merge(&other);
         assert_eq!(one.values(), both.values());
+    }
+
+    #[test]
+    fn a_known_element_copies_no_registers() {
+        for count in [100_u64, 10_000] {
+            let mut sketch = Sketch::default();
+            (0..count).for_each(|number| _ = sketch.add(&number.to_le_bytes()));
+            let stored = sketch.encode();
+            let mut sketch = Sketch::decode(&stored).expect("it was just encoded");
+            assert!((0..count).all(|number| !sketch.add(&number.to_le_bytes())));
+            assert!(matches!(sketch.registers, Cow::Borrowed(_)));
+        }
+    }
+
+    #[test]
+    fn a_run_is_joined_with_both_neighbours_wherever_a_block_ends() {
+        let run = |value, length| Run { value, length };
+        for before in 0..3 * BLOCK_BYTES {
+            let around = |middle: &[Run]| encode_runs([&vec![run(2, 4); before], middle, &[run(0, REGISTERS - 4 * before - 3)]].concat());
+            let mut bytes = Cow::from(around(&[run(1, 1), run(0, 1), run(1, 1)]));
+            assert_eq!(raise_in_runs(&mut bytes, 4 * before + 1, 1), Some(true));
+            assert_eq!(bytes, around(&[run(1, 3)]));
+        }
+    }
+
+    #[test]
+    fn a_short_run_in_two_bytes_is_encoded_again() {
+        assert_eq!(check_runs(&[0x40, 0, 0x7f, 0xfe]).as_deref(), Some(&[0, 0x7f, 0xfe][..]));
     }
 
     #[test]
     fn it_takes_any_bytes() {
         let header = [MAGIC, &[1; 12]].concat();
         for registers in [&[][..], &[0x7f], &[0x7f, 0xff, 0], &[0x7f, 0xff], &[0xff; 5_000]] {
-            let decoded = Sketch::decode(&[&header, registers].concat());
-            assert_eq!(decoded.is_ok(), registers == [0x7f, 0xff]);
+            assert_eq!(Sketch::decode(&[&header, registers].concat()).is_ok(), registers == [0x7f, 0xff]);
         }
     }
 }

@@ -20,43 +20,56 @@ pub static SPEC: Spec = Spec {
 };
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
-    let mut stored = Stored::load(&arguments[1], view)?;
+    let stored = Stored::load(&arguments[1], view)?;
+    let mut sketch = stored.sketch()?;
     let mut is_changed = stored.record.is_none();
     for element in &arguments[2..] {
-        is_changed |= stored.sketch.add(element);
+        is_changed |= sketch.add(element);
     }
     if is_changed {
-        stored.write(&arguments[1], view)?;
+        stored.write(&arguments[1], sketch, view)?;
     }
     Ok(Reply::from_bool(is_changed))
 }
 
 /// The HyperLogLog of a key, and how it is stored.
 pub(super) struct Stored {
-    pub(super) sketch: Sketch,
     record: Option<Record>,
     value: Bytes,
 }
 
 impl Stored {
-    /// That of a key; an empty one where there is none, and refused where the key holds something else.
+    /// Reads the string of a key, if it has one; refused where the key holds another type.
     pub(super) fn load(key: &[u8], view: &mut View<'_>) -> Result<Stored, Failure> {
-        let Some(record) = view.load(key)? else { return Ok(Stored { sketch: Sketch::default(), record: None, value: Bytes::new() }) };
+        let Some(record) = view.load(key)? else { return Ok(Stored { record: None, value: Bytes::new() }) };
         let value = view.read_string(key, &record)?.ok_or(ErrorReply::WRONG_TYPE)?;
-        Ok(Stored { sketch: Sketch::decode(&value)?, record: Some(record), value })
+        Ok(Stored { record: Some(record), value })
+    }
+
+    /// The HyperLogLog; an empty one where there is no key, and refused where the string is something else.
+    pub(super) fn sketch(&self) -> Result<Sketch<'_>, ErrorReply> {
+        if self.record.is_some() { Sketch::decode(&self.value) } else { Ok(Sketch::default()) }
     }
 
     /// Writes one whose registers were changed; the key keeps its time to live. Where the length stays, only the part that differs is written.
-    pub(super) fn write(mut self, key: &[u8], view: &mut View<'_>) -> Result<(), Failure> {
-        self.sketch.forget_count();
-        let (old, new) = (&self.value, self.sketch.encode());
+    pub(super) fn write(&self, key: &[u8], mut sketch: Sketch<'_>, view: &mut View<'_>) -> Result<(), Failure> {
+        sketch.forget_count();
+        let (old, new) = (&self.value, sketch.encode());
         if old.len() != new.len() {
-            return view.put_string(key, Bytes::from(new), self.record.and_then(|record| record.expire_ms));
+            return view.put_string(key, Bytes::from(new), self.record.as_ref().and_then(|record| record.expire_ms));
         }
-        let differs = |place: &usize| old[*place] != new[*place];
-        if let (Some(first), Some(last)) = ((0..new.len()).find(differs), (0..new.len()).rfind(differs)) {
-            view.patch_string(key, self.record, first, &new[first..=last])?;
+        if let Some((first, last)) = difference(old, &new) {
+            view.patch_string(key, self.record.clone(), first, &new[first..=last])?;
         }
         Ok(())
     }
+}
+
+/// The first and the last byte in which two strings of one length differ. Equal blocks are skipped whole.
+fn difference(old: &[u8], new: &[u8]) -> Option<(usize, usize)> {
+    const BLOCK_BYTES: usize = 128;
+    let blocks = || old.chunks(BLOCK_BYTES).zip(new.chunks(BLOCK_BYTES)).map(|(old, new)| old != new);
+    let (first, last) = (blocks().position(|differs| differs)?, blocks().rposition(|differs| differs)?);
+    let mut places = (first * BLOCK_BYTES..new.len().min((last + 1) * BLOCK_BYTES)).filter(|place| old[*place] != new[*place]);
+    places.next().map(|first| (first, places.next_back().unwrap_or(first)))
 }

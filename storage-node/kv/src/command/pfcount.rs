@@ -3,7 +3,7 @@
 //! Redis keeps the count in the string. Here a read is no write: it is estimated each time, unless a string that came from a Redis has it.
 
 use super::{Keys, Run, Spec, Split, pfadd::Stored};
-use crate::{Failure, Reply, View};
+use crate::{Failure, Reply, View, hyperloglog::Union};
 use bytes::Bytes;
 
 /// The row of PFCOUNT.
@@ -20,10 +20,12 @@ pub static SPEC: Spec = Spec {
 };
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
-    let mut sketch = Stored::load(&arguments[1], view)?.sketch;
-    for key in &arguments[2..] {
-        sketch.merge(&Stored::load(key, view)?.sketch);
-        sketch.forget_count();
+    if let [_, key] = arguments {
+        return Ok(Reply::Integer(Stored::load(key, view)?.sketch()?.count() as i64));
     }
-    Ok(Reply::Integer(sketch.count() as i64))
+    let mut union = Union::default();
+    for key in &arguments[1..] {
+        union.add(&Stored::load(key, view)?.sketch()?);
+    }
+    Ok(Reply::Integer(union.count() as i64))
 }

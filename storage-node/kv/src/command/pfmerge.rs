@@ -18,10 +18,11 @@ pub static SPEC: Spec = Spec {
 };
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
-    let mut merged = Stored::load(&arguments[1], view)?;
+    let destination = Stored::load(&arguments[1], view)?;
+    let mut merged = destination.sketch()?;
     for source in &arguments[2..] {
-        merged.sketch.merge(&Stored::load(source, view)?.sketch);
+        merged.merge(&Stored::load(source, view)?.sketch()?);
     }
-    merged.write(&arguments[1], view)?;
+    destination.write(&arguments[1], merged, view)?;
     Ok(Reply::OK)
 }
