@@ -3,7 +3,7 @@
 //! The map is cut in half 26 times in each direction. Each cut says one bit, those of longitude and latitude in turn, so a score has 52 bits, and a cell of the map is
 //! a range of scores: the more cuts, the shorter the range. (G. M. Morton, 1966; the numbers are Redis's, so that scores and distances are its own.)
 
-use crate::Span;
+use std::ops::Range;
 
 /// The radius of the earth, in metres.
 const EARTH_RADIUS_METRES: f64 = 6_372_797.560856;
@@ -16,6 +16,10 @@ const CUTS: u32 = 26;
 
 /// The cell of a place and those around it: so many columns to the east, and rows to the north.
 const AROUND: [(i32, i32); 9] = [(0, 0), (0, 1), (0, -1), (1, 0), (-1, 0), (1, 1), (-1, 1), (1, -1), (-1, -1)];
+
+/// Every other group of 1, 2, 4, 8, 16 and 32 bits. With these masks, bits are interleaved in five steps.
+const STRIPES: [u64; 6] =
+    [0x5555_5555_5555_5555, 0x3333_3333_3333_3333, 0x0f0f_0f0f_0f0f_0f0f, 0x00ff_00ff_00ff_00ff, 0x0000_ffff_0000_ffff, 0xffff_ffff];
 
 /// A place, in degrees.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -151,7 +155,7 @@ impl Shape {
     }
 
     /// Ranges of scores that have all places inside, and others: those of the cell of the middle, and of the cells around it, in the order in which Redis looks at them.
-    pub(crate) fn spans(self, middle: Place) -> Vec<Span> {
+    pub(crate) fn cells(self, middle: Place) -> Vec<Range<f64>> {
         let (longitudes, latitudes) = self.bounds(middle);
         let mut cuts = cuts_for(self.extent().2, middle.latitude);
         let mut cell = Cell::of(middle, cuts, LATITUDES);
@@ -179,7 +183,7 @@ impl Shape {
             AROUND.into_iter().filter(|(east, north)| is_needed(*east, *north)).map(|(east, north)| cell.neighbor(east, north)).collect();
         // On a map of few cells the next one to the east is the next one to the west.
         cells.dedup();
-        cells.into_iter().map(Cell::span).collect()
+        cells.into_iter().map(Cell::scores).collect()
     }
 }
 
@@ -212,13 +216,13 @@ impl Cell {
     }
 
     fn of_bits(bits: u64, cuts: u32) -> Cell {
-        let every_other = |bits: u64| (0..32).fold(0, |found, bit| found | ((bits >> (2 * bit) & 1) as u32) << bit);
+        let every_other = |bits: u64| (0..5).fold(bits & STRIPES[0], |bits, step| (bits | bits >> (1 << step)) & STRIPES[step + 1]) as u32;
         Cell { column: every_other(bits >> 1), row: every_other(bits), cuts }
     }
 
     /// The bits of column and row in turn.
     fn bits(self) -> u64 {
-        let spread = |number: u32| (0..32).fold(0, |spread, bit| spread | u64::from(number >> bit & 1) << (2 * bit));
+        let spread = |number: u32| (0..5).rfold(u64::from(number), |bits, step| (bits | bits << (1 << step)) & STRIPES[step]);
         spread(self.column) << 1 | spread(self.row)
     }
 
@@ -233,8 +237,8 @@ impl Cell {
     }
 
     /// The scores of the places inside.
-    fn span(self) -> Span {
+    fn scores(self) -> Range<f64> {
         let score = |bits: u64| (bits << (2 * (CUTS - self.cuts))) as f64;
-        Span::of_scores((score(self.bits()), false), (score(self.bits() + 1), true))
+        score(self.bits())..score(self.bits() + 1)
     }
 }

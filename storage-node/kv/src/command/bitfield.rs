@@ -210,11 +210,11 @@ impl Block {
 const BLOCK_BYTES: usize = 4 << 10;
 
 impl Edited<'_> {
-    /// The block of a byte.
+    /// The block of a byte within the length.
     fn block(&mut self, byte: usize, view: &View<'_>) -> Result<&mut Block, Failure> {
         let begin = byte / BLOCK_BYTES * BLOCK_BYTES;
         if !self.blocks.contains_key(&begin) {
-            let bytes = read_padded(self.key, self.record.as_ref(), begin..begin + BLOCK_BYTES, view)?;
+            let bytes = read_padded(self.key, self.record.as_ref(), begin..self.length.min(begin + BLOCK_BYTES), view)?;
             self.blocks.insert(begin, Block { bytes, changed: None });
         }
         Ok(self.blocks.get_mut(&begin).expect("it was just read"))

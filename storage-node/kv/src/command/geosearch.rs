@@ -12,7 +12,7 @@ use super::{
     zrange::Room,
 };
 use crate::{
-    ErrorReply, Failure, Members, Reply, View,
+    ErrorReply, Failure, Members, Reply, Span, View,
     geo::{Place, Shape},
     number,
     view::check_key,
@@ -78,6 +78,8 @@ struct Found {
     score: f64,
     place: Place,
     metres: f64,
+    /// The position of its cell in the order in which Redis looks at them.
+    cell: usize,
 }
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
@@ -228,12 +230,19 @@ impl Query {
         let count = self.count.unwrap_or(u64::MAX);
         let (mut found, mut room, mut refused) = (Vec::new(), Room::REPLY, None);
         let is_enough = |found: &Vec<Found>| self.takes_any && found.len() as u64 >= count;
-        for span in shape.spans(middle) {
+        let mut cells: Vec<_> = shape.cells(middle).into_iter().enumerate().collect();
+        // Cells whose scores follow each other share a scan. With ANY, the order of the scans decides which members are found.
+        if !self.takes_any {
+            cells.sort_by(|(_, one), (_, other)| one.start.total_cmp(&other.start));
+        }
+        for cells in cells.chunk_by(|(_, one), (_, next)| one.end == next.start) {
+            let span = Span::of_scores((cells[0].1.start, false), (cells[cells.len() - 1].1.end, true));
             view.scan_span(set, &span, false, &mut |member, score| {
                 let place = Place::of_score(score);
                 if let Some(metres) = shape.metres_inside(middle, place) {
+                    let cell = cells.iter().find(|(_, scores)| score < scores.end).map_or(0, |(cell, _)| *cell);
                     match room.take(member) {
-                        Ok(member) => found.push(Found { member, score, place, metres }),
+                        Ok(member) => found.push(Found { member, score, place, metres, cell }),
                         Err(refusal) => refused = Some(refusal),
                     }
                 }
@@ -246,6 +255,7 @@ impl Query {
                 break;
             }
         }
+        found.sort_by_key(|found| found.cell);
         // Some of all would mean nothing: they are the nearest.
         let nearest = (self.count.is_some() && !self.takes_any).then_some(Order::Nearest);
         match self.order.or(nearest) {
@@ -265,7 +275,7 @@ impl Query {
             view.put_sorted_set(destination, &members)?;
             return Ok(Reply::Integer(members.len() as i64));
         }
-        let show = |Found { member, score, place, metres }: Found| {
+        let show = |Found { member, score, place, metres, .. }: Found| {
             let parts = [
                 self.with_distance.then(|| show_distance(metres, self.unit)),
                 self.with_score.then_some(Reply::Integer(score as i64)),
