@@ -3,26 +3,26 @@
 use clap::{Parser, Subcommand};
 use std::{path::PathBuf, time::Duration};
 use strata_e2e::{
-    bench::{ROWS, Wish, cold, lab, rivals::RivalsSettings, run, size, wear::WearSettings},
+    bench::{ROWS, Wish, cold, lab, parse_seconds, rivals::RivalsSettings, run, size, wear::WearSettings},
     failure::Failure,
     harness::kubernetes::lab::Lab,
 };
 
 /// What we cost beside etcd and redis-server: ratios, measured in turn in one run on one disk.
 #[derive(Debug, Parser)]
-#[command(after_help = format!("Rows: {}. The last three run on the lab for up to an hour. They and `rivals` run only where they are named.", ROWS.join(", ")))]
+#[command(after_help = format!("Rows: {}. The last four run on the lab for up to an hour. They and `rivals*` run only where they are named.", ROWS.join(", ")))]
 #[command(args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
 struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
     /// Only these rows.
     rows: Vec<String>,
-    /// How long each side of a row is measured each time, in seconds.
-    #[arg(long, default_value_t = 3)]
-    seconds: u64,
-    /// How long it runs warm before, in seconds.
-    #[arg(long, default_value_t = 1)]
-    warm_seconds: u64,
+    /// How long each side of a row is measured each time, in seconds, such as 0.5.
+    #[arg(long, default_value = "3", value_parser = parse_seconds)]
+    seconds: Duration,
+    /// How long it runs warm before, in seconds [default: a third of --seconds, at most 1]
+    #[arg(long, value_parser = parse_seconds)]
+    warm_seconds: Option<Duration>,
     /// How often both sides are measured, in turn.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
@@ -105,8 +105,8 @@ impl Arguments {
     fn wish(&self) -> Wish {
         Wish {
             rows: self.rows.clone(),
-            length: Duration::from_secs(self.seconds),
-            warm: Duration::from_secs(self.warm_seconds),
+            length: self.seconds,
+            warm: self.warm_seconds.unwrap_or(Duration::from_secs(1).min(self.seconds / 3)),
             rounds: self.rounds as usize,
             shards: self.shards,
             value_bytes: self.value_bytes,
