@@ -29,6 +29,7 @@ use strata_base::ShardId;
 
 mod attached;
 mod blob_garbage;
+mod coalesce;
 mod compaction;
 mod first_format;
 mod open_tablets;
@@ -462,17 +463,17 @@ impl Tablet for RocksTablet {
 
     fn write(&self, changes: Vec<TabletChange>) -> Result<(), EngineError> {
         let mut batch = WriteBatch::with_capacity_bytes(changes.iter().map(TabletChange::size).sum());
-        for change in changes {
+        for change in coalesce::coalesce(&changes) {
             match change {
-                TabletChange::Put(family, key, value) => batch.put_cf(self.family(family), key, value),
-                TabletChange::Delete(family, key) => batch.delete_cf(self.family(family), key),
+                TabletChange::Put(family, key, value) => batch.put_cf(self.family(*family), key, value),
+                TabletChange::Delete(family, key) => batch.delete_cf(self.family(*family), key),
                 // Of a range that ends before it begins RocksDB would make an error, and take no write after it.
                 TabletChange::DeleteRange(family, from, to) if from < to => {
-                    batch.delete_range_cf(self.family(family), &from, &to);
+                    batch.delete_range_cf(self.family(*family), from, to);
                     let mut deleted = self.deleted.lock().unwrap_or_else(PoisonError::into_inner);
                     if deleted.len() < DELETED_RANGES_MAX {
                         // Copies, since these are slices of a whole log entry.
-                        deleted.push((family, Bytes::copy_from_slice(&from), Bytes::copy_from_slice(&to)));
+                        deleted.push((*family, Bytes::copy_from_slice(from), Bytes::copy_from_slice(to)));
                     }
                 }
                 TabletChange::DeleteRange(..) => {}
