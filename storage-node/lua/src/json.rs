@@ -16,7 +16,7 @@ const DEPTH_MAX: i64 = 1_000;
 const DIGITS_MAX: i64 = 14;
 
 /// What a script may set.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Settings {
     /// Whether a sequence with many gaps is written as an object; otherwise it is refused.
     converts_sparse: bool,

@@ -34,7 +34,7 @@ const CHUNK_BYTES_MAX: usize = 64 << 10;
 const SMALL_TEXTS_BYTES_MAX: usize = 64 << 10;
 const TEXT_OVERHEAD_BYTES: usize = 64;
 
-std::thread_local!(static STATE: Cell<Option<State>> = const { Cell::new(None) });
+std::thread_local!(static STATE: Cell<Option<Box<State>>> = const { Cell::new(None) });
 
 /// Calls of C nest 200 deep in Lua, and `string.gsub` alone takes 8 KiB of the stack each time. So a script gets a stack of its own where less than this is left, in bytes.
 const STACK_BYTES_LEFT: usize = 4 << 20;
@@ -45,7 +45,7 @@ pub(crate) fn with_state<T>(run: impl FnOnce(&mut State) -> T) -> T {
 }
 
 fn with_state_here<T>(run: impl FnOnce(&mut State) -> T) -> T {
-    let mut state = STATE.take().unwrap_or_else(|| State::new().expect("an empty state has room for its libraries"));
+    let mut state = STATE.take().unwrap_or_else(|| Box::new(State::new().expect("an empty state has room for its libraries")));
     let result = run(&mut state);
     if state.is_clean() {
         STATE.set(Some(state));
@@ -74,10 +74,13 @@ pub(crate) struct State {
     calls: Vec<(LuaString, LuaFunction)>,
     /// The names `KEYS` and `ARGV`.
     input_names: [LuaString; 2],
+    shows_inputs: Cell<bool>,
     redis_name: LuaString,
     names: Names,
     scripts: Chunks,
     libraries: Chunks,
+    /// Functions that need no new run of their library, by its text.
+    stateless: BTreeMap<Vec<u8>, Registered>,
 }
 
 /// Compiled code by its text.
@@ -126,6 +129,7 @@ impl State {
             registrar_front: host.raw_get("registrar_front")?,
             redis_front: shown.raw_get("redis")?,
             input_names: [lua.create_string("KEYS")?, lua.create_string("ARGV")?],
+            shows_inputs: Cell::new(false),
             redis_name: lua.create_string("redis")?,
             lua,
             shared,
@@ -139,6 +143,7 @@ impl State {
             names,
             scripts: Chunks::new(),
             libraries: Chunks::new(),
+            stateless: BTreeMap::new(),
         })
     }
 
@@ -209,18 +214,12 @@ impl State {
         let (keys, arguments) = (keys?, arguments?);
         let (function, with) = match script.entry {
             Entry::Script => {
+                self.shows_inputs.set(true);
                 let mut inputs = self.input_names.iter().zip([keys, arguments]);
                 self.unlimited(|| inputs.try_for_each(|(name, table)| self.shown.raw_set(name, table)))?;
                 (self.compile(script.code, false), None)
             }
-            Entry::Function(name) => {
-                let registered = match self.register(script.code, false)? {
-                    Ok(registered) => registered,
-                    Err(ended) => return Ok(Err(ended)),
-                };
-                let named = registered.into_iter().find(|(function, _)| function.name.eq_ignore_ascii_case(name));
-                (named.map(|(_, function)| function).ok_or(Ended::NoFunction), Some((keys, arguments)))
-            }
+            Entry::Function(name) => (self.callback(script.code, name)?, Some((keys, arguments))),
         };
         let function = match function {
             Ok(function) => function,
@@ -236,6 +235,42 @@ impl State {
             self.bridge.caller.take();
             result
         })
+    }
+
+    /// A function of a library. No call may see what an earlier one did, so the library runs anew, unless the function has no upvalues.
+    fn callback(&mut self, code: &[u8], name: &[u8]) -> Result<std::result::Result<LuaFunction, Ended>> {
+        let find = |registered: &Registered| {
+            registered.iter().find(|(function, _)| function.name.eq_ignore_ascii_case(name)).map(|(_, callback)| callback.clone())
+        };
+        let known = self.stateless.get(code).map(find);
+        if let Some(Some(callback)) = known {
+            self.unlimited(|| self.hide_inputs())?;
+            return Ok(Ok(callback));
+        }
+        let before = self.shared.settings();
+        let mut registered = match self.register(code, false)? {
+            Ok(registered) => registered,
+            Err(ended) => return Ok(Err(ended)),
+        };
+        let callback = find(&registered).ok_or(Ended::NoFunction);
+        // Older releases took libraries that draw random numbers or change a setting at their top level.
+        if known.is_none() && code.len() <= CHUNK_BYTES_MAX && self.shared.settings() == before {
+            if self.stateless.len() >= CHUNKS_MAX {
+                self.stateless.clear();
+            }
+            registered.retain(|(_, callback)| callback.info().num_upvalues == 0);
+            registered.iter_mut().for_each(|(function, _)| (function.description, function.flags) = (None, Vec::new()));
+            self.stateless.insert(code.to_vec(), registered);
+        }
+        Ok(callback)
+    }
+
+    /// Functions have no `KEYS` and `ARGV`, and must not see those of the last script.
+    fn hide_inputs(&self) -> Result<()> {
+        if !self.shows_inputs.replace(false) {
+            return Ok(());
+        }
+        self.input_names.iter().try_for_each(|name| self.shown.raw_set(name, LuaValue::Nil))
     }
 
     /// Calls a function, and gives what it returns first.
@@ -265,7 +300,7 @@ impl State {
         };
         library.set_environment(if is_new { redis::globals_while_loading(&self.lua, &self.registrar)? } else { self.lua.globals() })?;
         self.unlimited(|| {
-            self.input_names.iter().try_for_each(|name| self.shown.raw_set(name, LuaValue::Nil))?;
+            self.hide_inputs()?;
             self.calls.iter().try_for_each(|(name, _)| self.redis.raw_set(name, LuaValue::Nil))?;
             self.shown.raw_set(&self.redis_name, &self.registrar_front)
         })?;

@@ -91,6 +91,11 @@ impl Shared {
         now > started + TIME_FOR_CALLS + Duration::from_nanos(self.steps_max.get().saturating_mul(NANOS_PER_STEP))
     }
 
+    /// All that a script can change here.
+    pub fn settings(&self) -> (bool, u64, json::Settings) {
+        (self.is_resp3.get(), self.random.get(), self.json.get())
+    }
+
     pub fn steps_left(&self) -> u64 {
         self.steps_max.get().saturating_sub(self.steps.get())
     }

@@ -151,6 +151,26 @@ fn a_library_that_fails_reaches_no_caller_and_leaves_redis_as_it_was() {
 }
 
 #[test]
+fn a_function_without_upvalues_needs_no_new_run_of_its_library_and_sees_nothing_of_earlier_calls() {
+    let call = |code: &str, name: &str| {
+        assert_eq!(result_of("return KEYS[1]"), text("k"));
+        let (entry, budget) = (Entry::Function(name.as_bytes()), Budget::of_steps(STEPS_MAX));
+        let script = Script { code: code.as_bytes(), entry, keys: &[], arguments: &[], budget, seed: 0, kill_switch: None };
+        let Run { result, steps } = run(&script, &mut |_, _| Err(Abandon));
+        (result, steps > 5_000)
+    };
+    let code = "local n = 0 for i = 1, 10000 do end
+        redis.register_function('count', function() n = n + 1 return n end)
+        redis.register_function('peek', function() return tostring((pcall(function() return KEYS end))) end)";
+    for is_first in [true, false] {
+        assert_eq!(call(code, "peek"), (text("false"), is_first));
+        assert_eq!(call(code, "count"), (Ok(Value::Integer(1)), true));
+    }
+    let seeded = "math.randomseed(7) redis.register_function('draw', function() return math.random(1000000) end)";
+    assert_eq!(call(seeded, "draw"), call(seeded, "draw"));
+}
+
+#[test]
 fn a_brief_run_gets_little_memory() {
     let (budget, code) = (Budget::of_steps(STEPS_MAX), "return #('x'):rep(1e7)");
     assert_eq!(result_within(Budget { is_brief: true, ..budget }, code), Err(Ended::Memory));

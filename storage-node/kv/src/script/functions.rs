@@ -6,7 +6,7 @@
 //!
 //! A transaction reads all libraries at one moment instead, by [`libraries_call`].
 //!
-//! Each call runs the library anew. So what its functions share outlives no call, other than in Redis, where it stays until the server restarts.
+//! Each call of a function with upvalues runs the library anew. So what its functions share outlives no call, other than in Redis, where it stays until the server restarts.
 
 use super::{Entry, Library, MAY_WRITE, Run};
 use crate::{
