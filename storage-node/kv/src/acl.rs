@@ -293,8 +293,11 @@ impl Users {
 
     /// What a shard must know of a user; none for one who may do everything. One who was deleted may do nothing.
     pub(crate) fn rights_of(&self, name: &Bytes) -> Option<Arc<Rights>> {
-        let user = self.0.get(name).cloned().unwrap_or_else(|| Arc::new(User::new()));
-        (!user.selectors.iter().any(Selector::is_all)).then(|| Arc::new(Rights { name: name.clone(), user }))
+        let user = match self.0.get(name) {
+            Some(user) if user.selectors.iter().any(Selector::is_all) => return None,
+            user => user.cloned().unwrap_or_else(|| Arc::new(User::new())),
+        };
+        Some(Arc::new(Rights { name: name.clone(), user }))
     }
 
     /// The names, in their order.

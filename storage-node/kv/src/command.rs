@@ -10,7 +10,7 @@ use crate::{
     slot,
 };
 use bytes::Bytes;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use strata_base::{
     SLOT_COUNT,
     planted::{Mistake, planted},
@@ -365,12 +365,14 @@ pub struct Call {
 
 /// The row of a command; its name in any case.
 pub fn lookup(name: &[u8]) -> Option<&'static Spec> {
-    const NAME_BYTES_MAX: usize = 32;
-    let mut lower = [0; NAME_BYTES_MAX];
-    let lower = lower.get_mut(..name.len())?;
-    lower.copy_from_slice(name);
-    lower.make_ascii_lowercase();
-    TABLE.binary_search_by(|spec| spec.name.as_bytes().cmp(lower)).ok().map(|index| TABLE[index])
+    /// The first eight bytes as a number, which orders as the name does and is compared much faster.
+    fn head(name: &[u8]) -> u64 {
+        (0..8).fold(0, |head, at| head << 8 | u64::from(name.get(at).map_or(0, u8::to_ascii_lowercase)))
+    }
+    static HEADS: LazyLock<Vec<u64>> = LazyLock::new(|| TABLE.iter().map(|spec| head(spec.name.as_bytes())).collect());
+    let wanted = head(name);
+    let alike = (HEADS.partition_point(|head| *head < wanted)..HEADS.len()).take_while(|at| HEADS[*at] == wanted);
+    alike.map(|at| TABLE[at]).find(|spec| spec.name.as_bytes().eq_ignore_ascii_case(name))
 }
 
 /// Finds the command of a request and checks the number of its arguments.
@@ -436,7 +438,7 @@ impl Call {
 
     /// Whether its reply may say how many keys there are: only then must [`Facts::counts`](crate::Facts::counts) be true for a call that writes nothing.
     pub fn asks_for_counts(&self) -> bool {
-        !matches!(self.spec.run, Run::Keyed { .. }) || ["transactions", "scripting"].contains(&self.spec.group)
+        !matches!(self.spec.run, Run::Keyed { .. }) || matches!(self.spec.group, "transactions" | "scripting")
     }
 
     /// Evaluates the call in a shard.
@@ -506,7 +508,10 @@ impl Call {
         let mut found = None;
         for position in self.key_positions() {
             let slot = slot::slot_of(&self.arguments[position]);
-            if !self.keyspace.is_one_slot && found.is_some_and(|found| found != slot) {
+            if self.keyspace.is_one_slot {
+                return Ok(Some(slot));
+            }
+            if found.is_some_and(|found| found != slot) {
                 return Err(ErrorReply::CROSS_SLOT);
             }
             found.get_or_insert(slot);

@@ -91,6 +91,12 @@ pub const EFFECTS_AT_ONCE: usize = 10_000;
 /// Members whose names take more than this fraction of [`EFFECT_BYTES_MAX`] are removed by a range, and so many bytes of a list are not shifted.
 pub const REMOVED_BY_KEY_SHARE: usize = 12;
 
+/// The maximum number of bytes of libraries that a node caches. A full cache is emptied.
+pub const CACHED_LIBRARY_BYTES_MAX: usize = 32 << 20;
+
+/// The maximum number of scripts that a connection finds without the node's lock. The oldest entry makes room.
+pub const RECENT_SCRIPTS_MAX: usize = 16;
+
 /// Maximum number of rows of a collection that is renewed: a sorted set of 2,048 members.
 pub const RENEWED_ROWS_MAX: u64 = 4_096;
 

@@ -3,7 +3,7 @@
 use crate::{Counts, Effect, Family, ReadError, ranges, record::Stub, tiering::Frame};
 use bytes::Bytes;
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, VecDeque, btree_map::Entry},
     ops::{Bound, ControlFlow},
     sync::Arc,
 };
@@ -200,11 +200,16 @@ impl Overlay {
 
     /// Forgets the rounds up to `round`: the tablet has them now.
     pub fn applied(&mut self, round: Round) {
+        // Usually no later round is under way, and no key needs to be looked up.
+        if self.touched.back().is_some_and(|(last, ..)| *last <= round) {
+            self.touched.clear();
+            (self.changes, self.bytes) = Default::default();
+        }
         while let Some((of, family, key)) = self.touched.pop_front_if(|(of, ..)| *of <= round) {
-            let changes = &mut self.changes[family as usize];
-            if changes.get(&key).is_some_and(|change| change.round <= of)
-                && let Some(change) = changes.remove(&key)
+            if let Entry::Occupied(entry) = self.changes[family as usize].entry(key)
+                && entry.get().round <= of
             {
+                let (key, change) = entry.remove_entry();
                 self.bytes -= size(&key, change.value.as_ref());
             }
         }
@@ -318,10 +323,6 @@ fn merge<'a>(
     Ok(())
 }
 
-fn range_of(from: &[u8], to: &[u8]) -> (Bound<Bytes>, Bound<Bytes>) {
-    (Bound::Included(Bytes::copy_from_slice(from)), Bound::Excluded(Bytes::copy_from_slice(to)))
-}
-
 impl Read for Layered<'_> {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
         if let Some(change) = self.overlay.changes[family as usize].get(key) {
@@ -337,7 +338,7 @@ impl Read for Layered<'_> {
         if from >= to {
             return Ok(());
         }
-        let changes = self.overlay.changes[family as usize].range(range_of(from, to));
+        let changes = self.overlay.changes[family as usize].range::<[u8], _>((Bound::Included(from), Bound::Excluded(to)));
         merge(changes, |visit| self.scan_tablet(family, (from, to), false, visit), |changed, key| changed < key, visit)
     }
 
@@ -345,7 +346,7 @@ impl Read for Layered<'_> {
         if from >= to {
             return Ok(());
         }
-        let changes = self.overlay.changes[family as usize].range(range_of(from, to)).rev();
+        let changes = self.overlay.changes[family as usize].range::<[u8], _>((Bound::Included(from), Bound::Excluded(to))).rev();
         merge(changes, |visit| self.scan_tablet(family, (from, to), true, visit), |changed, key| changed > key, visit)
     }
 

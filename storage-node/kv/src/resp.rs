@@ -253,12 +253,10 @@ impl RequestReader {
             match input.first() {
                 None => return Ok(None),
                 Some(b'*') => {
-                    let Some(line) = take_line(input, "too big mbulk count string")? else { return Ok(None) };
-                    self.begin(&line[1..])?;
+                    let Some(()) = take_line(input, "too big mbulk count string", |line| self.begin(&line[1..]))? else { return Ok(None) };
                 }
                 Some(_) => {
-                    let Some(line) = take_line(input, "too big inline request")? else { return Ok(None) };
-                    let words = split_words(&line)?;
+                    let Some(words) = take_line(input, "too big inline request", split_words)? else { return Ok(None) };
                     if !words.is_empty() {
                         return Ok(Some(words));
                     }
@@ -286,14 +284,7 @@ impl RequestReader {
         let length = match self.bulk {
             Some(length) => length,
             None => {
-                let Some(line) = take_line(input, "too big bulk count string")? else { return Ok(None) };
-                if line.first() != Some(&b'$') {
-                    let found = shown(line.get(..1).unwrap_or(b"\r"), 1);
-                    return Err(ProtocolError::new(format!("expected '$', got '{found}'")));
-                }
-                let length = parse_length(&line[1..]).and_then(|length| usize::try_from(length).ok());
-                let length = length.filter(|length| *length <= limits::SKIPPED_BULK_BYTES_MAX);
-                let length = length.ok_or_else(|| ProtocolError::new("invalid bulk length"))?;
+                let Some(length) = take_line(input, "too big bulk count string", bulk_length)? else { return Ok(None) };
                 if self.is_restricted && length > limits::UNAUTHENTICATED_BULK_BYTES_MAX {
                     return Err(ProtocolError::new("unauthenticated bulk length"));
                 }
@@ -325,13 +316,27 @@ impl RequestReader {
     }
 }
 
-fn take_line(input: &mut BytesMut, too_long: &str) -> Result<Option<Bytes>, ProtocolError> {
+fn bulk_length(line: &[u8]) -> Result<usize, ProtocolError> {
+    let Some(digits) = line.strip_prefix(b"$") else {
+        let found = shown(line.get(..1).unwrap_or(b"\r"), 1);
+        return Err(ProtocolError::new(format!("expected '$', got '{found}'")));
+    };
+    let length = parse_length(digits).and_then(|length| usize::try_from(length).ok());
+    length.filter(|length| *length <= limits::SKIPPED_BULK_BYTES_MAX).ok_or_else(|| ProtocolError::new("invalid bulk length"))
+}
+
+/// Parses the next line where it lies, and removes it; none while it is not whole.
+fn take_line<T>(
+    input: &mut BytesMut,
+    too_long: &str,
+    parse: impl FnOnce(&[u8]) -> Result<T, ProtocolError>,
+) -> Result<Option<T>, ProtocolError> {
     let window = &input[..input.len().min(limits::INLINE_BYTES_MAX)];
     match window.iter().position(|byte| *byte == b'\n') {
         Some(end) => {
-            let mut line = input.split_to(end + 1);
-            line.truncate(if end > 0 && line[end - 1] == b'\r' { end - 1 } else { end });
-            Ok(Some(line.freeze()))
+            let parsed = parse(window[..end].strip_suffix(b"\r").unwrap_or(&window[..end]));
+            input.advance(end + 1);
+            parsed.map(Some)
         }
         None if input.len() >= limits::INLINE_BYTES_MAX => Err(ProtocolError::new(too_long)),
         None => Ok(None),

@@ -131,7 +131,9 @@ impl Execution {
             () if for_shard.iter().any(|call| call.spec.is_write()) || !self.watched.is_empty() => &WRITE,
             () => &READ,
         };
-        let mut arguments = vec![Bytes::from_static(spec.name.as_bytes()), number(0, self.watched.len() as u64)];
+        let mut arguments =
+            Vec::with_capacity(2 + 2 * self.watched.len() + for_shard.iter().map(|call| 1 + call.arguments.len()).sum::<usize>());
+        arguments.extend([Bytes::from_static(spec.name.as_bytes()), number(0, self.watched.len() as u64)]);
         for ((database, key), hlc) in &self.watched {
             arguments.extend([key.clone(), number(*database, hlc.as_u64())]);
         }
@@ -230,6 +232,7 @@ pub fn call_of(arguments: &[Bytes]) -> Option<Call> {
         &GROW,
         &script::CALL_TO_READ,
         &script::CALL_TO_WRITE,
+        &script::FIND_LIBRARY,
         &shared::READ,
         &shared::CHANGE,
         &changes::READ,
@@ -324,6 +327,7 @@ pub(crate) fn part(call: &Call, view: &mut View<'_>) -> Result<Reply, Failure> {
     view.go_on();
     view.draw_anew();
     match result {
+        Ok(reply) if matches!(call.spec.run, Run::Keyed { .. }) => Ok(reply),
         Ok(reply) => Ok(call.merge(vec![((0..call.key_positions().count()).collect(), reply)])),
         // All of it together is too much: it is done whole, or not at all.
         Err(Failure::Reply(error)) if error != ErrorReply::TOO_MUCH_AT_ONCE || planted(Mistake::HalfTransaction) => {

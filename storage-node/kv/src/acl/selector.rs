@@ -247,7 +247,8 @@ impl Selector {
     /// Whether everything is allowed, at every feature level.
     pub fn is_all(&self) -> bool {
         let has_everything = matches!((&self.keys, &self.channels), (Scope::All, Scope::All));
-        has_everything && self.commands.iter().all(|commands| !commands.allowed.contains(&false))
+        // Every script and transaction asks this. Without an early exit, the loop takes many rows at once.
+        has_everything && self.commands.iter().all(|commands| commands.allowed.iter().fold(true, |all, allowed| all & allowed))
     }
 
     /// The rules about commands.

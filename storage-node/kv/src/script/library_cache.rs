@@ -13,13 +13,11 @@ use super::Library;
 use crate::{
     ErrorReply, Failure, Reply, View,
     command::{Call, Keys, Run, Spec, Split},
+    limits,
 };
 use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
 use xxhash_rust::xxh3::xxh3_128;
-
-/// The maximum number of bytes of libraries that a node caches. A full cache is emptied.
-const CACHED_BYTES_MAX: usize = 32 << 20;
 
 /// The memory of one function in the cache beside its name, in bytes.
 const FUNCTION_BYTES: usize = 256;
@@ -90,7 +88,7 @@ impl LibraryCache {
         let Library { name, functions, .. } = &fetched.library;
         let bytes =
             name.len() + fetched.record_bytes + functions.iter().map(|function| FUNCTION_BYTES + function.name.len()).sum::<usize>();
-        if self.bytes + bytes > CACHED_BYTES_MAX {
+        if self.bytes + bytes > limits::CACHED_LIBRARY_BYTES_MAX {
             *self = LibraryCache::default();
         }
         self.bytes += bytes;
@@ -242,7 +240,7 @@ mod tests {
     #[test]
     fn a_full_cache_is_emptied() {
         let library = Library { name: "l".into(), code: Bytes::new(), functions: Vec::new() };
-        let large = Arc::new(CachedLibrary { library, version: Bytes::new(), record_bytes: CACHED_BYTES_MAX / 2 });
+        let large = Arc::new(CachedLibrary { library, version: Bytes::new(), record_bytes: limits::CACHED_LIBRARY_BYTES_MAX / 2 });
         let mut cache = LibraryCache::default();
         (0..10).for_each(|table| cache.insert(&[table], &large));
         assert_eq!(cache.tables.len(), 1);

@@ -16,9 +16,6 @@ use std::{
 };
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The maximum number of scripts that a connection finds without the node's lock. The oldest entry makes room.
-const RECENT_SCRIPTS_MAX: usize = 16;
-
 #[derive(Debug)]
 struct Script {
     hash: String,
@@ -144,7 +141,7 @@ impl RecentScripts {
             self.entries.remove(at);
         }
         let script = ask_node()?;
-        self.entries.truncate(RECENT_SCRIPTS_MAX - 1);
+        self.entries.truncate(limits::RECENT_SCRIPTS_MAX - 1);
         self.entries.push_front((key, Arc::downgrade(&script)));
         Some(script)
     }
