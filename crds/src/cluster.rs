@@ -341,7 +341,7 @@ pub struct Limits {
     /// Maximum number of client connections per node, counting ports 6379 and 6380 together. Default: 10000.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub connections: i32,
-    /// Size of RocksDB's block cache, which all shards of a node share. Default: 35% of the node's memory.
+    /// Size of the block cache and the record cache together, which all shards of a node share. Default: 35% of the node's memory.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [is_bytes("spec.limits.blockCache")]))]
     pub block_cache: Option<Size>,

@@ -154,7 +154,7 @@ pub struct Limits {
     /// Memory that the node may use, page cache included, in bytes; at least 128 MiB. The sizes below follow from it unless they are set. Default: the
     /// cgroup's memory limit, else a quarter of the machine's memory.
     pub memory_bytes: Option<u64>,
-    /// Size of RocksDB's block cache, which all shards share, in bytes. Default: 35% of the memory.
+    /// Size of the block cache and the record cache together, which all shards share, in bytes. Default: 35% of the memory.
     pub block_cache_bytes: Option<u64>,
     /// Total size of RocksDB's memtables, in bytes. Default: 12% of the memory, at most 4 GiB.
     pub write_buffer_bytes: Option<u64>,

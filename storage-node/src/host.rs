@@ -487,8 +487,8 @@ impl<T> Host<T> {
     }
 
     /// Puts a tablet behind the record cache, as it becomes a replica's. From then on only that replica writes to it.
-    fn cached(&self, tablet: Arc<dyn Tablet>) -> Arc<dyn Tablet> {
-        Arc::new(CachedTablet::new(tablet, self.record_cache.clone(), Prefix::BYTES))
+    fn cached(&self, shard: ShardId, tablet: Arc<dyn Tablet>) -> Arc<dyn Tablet> {
+        Arc::new(CachedTablet::new(shard, tablet, self.record_cache.clone(), Prefix::BYTES))
     }
 
     fn log_reader(&self, shard: ShardId) -> LogReader {

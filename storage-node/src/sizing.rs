@@ -3,7 +3,6 @@
 //! ```text
 //! --memory or limits.memory_bytes, else the cgroup's limit, else a quarter of the machine
 //!     ─► block cache, memtables, log budget          (strata_node_api::sizing), unless the configuration states them
-//!     ─► record cache                                a third of the block cache's size, where that much is to spare
 //! the limit on open files
 //!     ─► clients: up to half ─► peers and log: a quarter, up to 4,096 ─► tablets: the rest
 //! ```
@@ -64,8 +63,6 @@ pub struct Sizes {
     pub system_memory_bytes: Option<u64>,
     /// Block cache, memtables and log.
     pub budgets: Budgets,
-    /// The record cache, in bytes.
-    pub record_cache_bytes: u64,
     /// Maximum number of client connections.
     pub connections: u64,
     /// Maximum number of table and blob files that all tablets together keep open.
@@ -113,8 +110,12 @@ impl Sizes {
         let wanted = limits.connections as u64;
         let (connections, tablet_files) = divide_files(wanted, machine.open_files, &mut warnings)?;
         let system_memory_bytes = machine.ceiling().map(|(bytes, _)| bytes);
-        let record_cache_bytes = record_cache_bytes(budgets, given.or(machine.ceiling()).map_or(memory_bytes, |(bytes, _)| bytes));
-        Ok(Sizes { memory_bytes, memory_source, system_memory_bytes, budgets, record_cache_bytes, connections, tablet_files, warnings })
+        Ok(Sizes { memory_bytes, memory_source, system_memory_bytes, budgets, connections, tablet_files, warnings })
+    }
+
+    /// The record cache's part of the block cache's budget, in bytes. RocksDB gets the rest, so a stated size bounds both together.
+    pub fn record_cache_bytes(&self) -> u64 {
+        self.budgets.block_cache_bytes / 4
     }
 
     /// Writes the sizes and the warnings to the log.
@@ -123,7 +124,6 @@ impl Sizes {
             memory = %shown(self.memory_bytes),
             memory_from = self.memory_source,
             block_cache = %shown(self.budgets.block_cache_bytes),
-            record_cache = %shown(self.record_cache_bytes),
             write_buffer = %shown(self.budgets.write_buffer_bytes),
             log = %shown(self.budgets.log_bytes),
             connections = self.connections,
@@ -140,17 +140,10 @@ impl Sizes {
         vec![
             ("memory_budget", self.memory_bytes),
             ("block_cache_budget", self.budgets.block_cache_bytes),
-            ("record_cache_budget", self.record_cache_bytes),
             ("write_buffer_budget", self.budgets.write_buffer_bytes),
             ("log_budget", self.budgets.log_bytes),
         ]
     }
-}
-
-/// The record cache follows the block cache, which the operator sizes by a request that the node cannot see. It takes at most a third of the memory
-/// that the other budgets leave, so stated sizes that fit without it also fit with it.
-fn record_cache_bytes(budgets: Budgets, available_bytes: u64) -> u64 {
-    budgets.block_cache_bytes.min(available_bytes.saturating_sub(budgets.memory_bytes_needed())) / 3
 }
 
 fn is_standalone(config: &Config) -> bool {

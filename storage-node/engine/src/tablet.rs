@@ -171,7 +171,7 @@ pub trait Tablet: Send + Sync {
     /// What memory holds of this moment: both of the above.
     fn snapshot_in_memory(&self) -> Box<dyn TabletRead + '_>;
 
-    /// Lets `read` see one moment, which may cost less than a snapshot. If a write gets in the way, a read fails and `read` is called a second time.
+    /// Lets `read` see one moment, which may cost less than a snapshot. If a write gets in the way, a read fails and `read` is called again.
     fn read_atomically(&self, reach: Reach, read: &mut dyn FnMut(&dyn TabletRead)) {
         read(&*if reach == Reach::Memory { self.snapshot_in_memory() } else { self.snapshot() });
     }

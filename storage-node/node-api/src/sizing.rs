@@ -6,7 +6,7 @@
 //! | memtables | 12% | 8 MiB to 4 GiB |
 //! | Raft log, on disk | 25% | 16 MiB to 2 GiB, and at most an eighth of the volume |
 //!
-//! The node adds a record cache of up to a third of the block cache. The rest is left to the page cache, the connections and the log's index.
+//! The other half of the memory is left to the page cache, the connections and the log's index.
 //!
 //! The operator writes the results into the configuration of pods, so a change of these numbers restarts every cluster that does not state its own.
 
@@ -33,7 +33,7 @@ pub const MEMORY_BYTES_MIN: u64 = 128 * MIB;
 /// The sizes that follow from a node's memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budgets {
-    /// RocksDB's block cache, in bytes.
+    /// RocksDB's block cache and the record cache together, in bytes.
     pub block_cache_bytes: u64,
     /// All memtables together, in bytes.
     pub write_buffer_bytes: u64,

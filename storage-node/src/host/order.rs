@@ -225,7 +225,7 @@ impl<T> Host<T> {
         replica.last_write = applied.index;
         replica.hlc = applied.hlc;
         replica.archived = Position { index: applied.index, hlc: applied.hlc };
-        replica.tablet = Some(self.cached(tablet));
+        replica.tablet = Some(self.cached(replica.shard, tablet));
         replica.generation = FIRST_GENERATION;
         replica.descriptor = Some(descriptor);
         replica.is_recorded = true;

@@ -92,7 +92,7 @@ impl<T> Host<T> {
     ) {
         let State { applied, descriptor, agreed } = state;
         assert_eq!((applied.index, applied.term), (install.index, install.term), "the snapshot's tablet holds what Raft was told");
-        let closes = replica.tablet.replace(self.cached(tablet));
+        let closes = replica.tablet.replace(self.cached(replica.shard, tablet));
         replica.generation = generation;
         replica.applied = if planted(Mistake::SnapshotWithoutHlc) { Applied { hlc: replica.applied.hlc, ..applied } } else { applied };
         replica.flushed = applied.index;

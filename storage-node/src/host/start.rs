@@ -84,7 +84,7 @@ impl<T> Host<T> {
         let mut replica = self.begin_replica(shard, start);
         replica.is_recorded = true;
         replica.generation = generation;
-        replica.tablet = Some(self.cached(tablet));
+        replica.tablet = Some(self.cached(replica.shard, tablet));
         replica.flushed = applied.index;
         replica.applied = applied;
         replica.last_write = applied.index;

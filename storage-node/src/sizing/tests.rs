@@ -61,13 +61,6 @@ fn stated_sizes_are_kept_with_a_warning_where_they_are_far_too_small() {
 }
 
 #[test]
-fn the_record_cache_takes_only_memory_that_is_to_spare() {
-    let mib = |limits, cgroup_bytes| choose(limits, machine(cgroup_bytes)).expect("it starts").record_cache_bytes / MIB;
-    assert_eq!([128 * MIB, 512 * MIB, 2 * GIB].map(|limit| mib("", limit)), [1, 59, 238]);
-    assert_eq!([128 * MIB, 256 * MIB, UNLIMITED].map(|limit| mib(FIXED, limit)), [0, 0, 42]);
-}
-
-#[test]
 fn the_earlier_defaults_start_in_any_memory() {
     for (limits, cgroup_bytes, remedy) in [(FIXED, 128 * MIB, "raise it to 256MiB, or set"), ("", 64 * MIB, "raise it to 128MiB")] {
         let warnings = choose(limits, machine(cgroup_bytes)).expect("it starts").warnings;

@@ -4,10 +4,10 @@
 //!
 //! ```text
 //! writer   for each change: mark its stripe, update its cached row ─► write the tablet ─► finish the batch
-//! reader   note the last finished batch ─► for each read: cache, else tablet ─► no later mark on its stripe? ─ no ─► again, on a snapshot
+//! reader   note the last finished batch ─► for each read: cache, else tablet ─► no later mark on its stripe? ─ no ─► again, at last on a snapshot
 //! ```
 //!
-//! - Reads admit rows and absences. Writes update the rows that are present, and admit none.
+//! - Reads admit rows and absences, also those by which a leader evaluates a write. A batch only updates the rows that are present.
 //! - A reader validates each read before it returns it, as in TL2 (Dice, Shalev and Shavit, 2006). So a command never sees half a batch.
 //! - A row is admitted only if its stripe has no later mark. That is checked under the table's lock, which the writer takes after marking.
 //! - A range delete gives its family a new *space* in the table, and a new tablet has new spaces. Rows of old spaces wait for eviction.
@@ -26,7 +26,10 @@ use std::{
         },
     },
 };
-use strata_base::planted::{Mistake, planted};
+use strata_base::{
+    ShardId,
+    planted::{Mistake, planted},
+};
 
 mod reader;
 mod table;
@@ -36,6 +39,9 @@ use reader::{Latest, Validated};
 pub use table::RecordCache;
 use table::RowKey;
 use versions::Versions;
+
+/// Maximum number of attempts before a reader takes a snapshot, which may need the disk for rows that only the cache has kept.
+const VALIDATED_ATTEMPTS_MAX: usize = 2;
 
 /// A tablet behind the record cache. All writes to the tablet must go through it.
 pub struct CachedTablet {
@@ -51,10 +57,10 @@ pub struct CachedTablet {
 }
 
 impl CachedTablet {
-    /// Puts a tablet behind the cache. Keys of the data family that share their first `prefix_bytes` are validated together, so that a scan
+    /// Puts a tablet of a shard behind the cache. Keys of the data family that share their first `prefix_bytes` are validated together, so that a scan
     /// among them conflicts with few writes.
-    pub fn new(tablet: Arc<dyn Tablet>, cache: Arc<RecordCache>, prefix_bytes: usize) -> CachedTablet {
-        let space = |family: u64| if planted(Mistake::CacheKeptAcrossSnapshot) { u64::MAX - family } else { cache.new_space() };
+    pub fn new(shard: ShardId, tablet: Arc<dyn Tablet>, cache: Arc<RecordCache>, prefix_bytes: usize) -> CachedTablet {
+        let space = |family: u64| if planted(Mistake::CacheKeptAcrossSnapshot) { shard.0 ^ family } else { cache.new_space() };
         CachedTablet {
             spaces: [0, 1].map(space).map(AtomicU64::new),
             tablet,
@@ -122,11 +128,18 @@ impl Tablet for CachedTablet {
     }
 
     fn read_atomically(&self, reach: Reach, read: &mut dyn FnMut(&dyn TabletRead)) {
-        let reader = Validated::new(self, reach);
-        read(&reader);
-        if reader.has_conflict() {
-            self.tablet.read_atomically(reach, read);
+        for _ in 0..VALIDATED_ATTEMPTS_MAX {
+            let reader = Validated::new(self, reach);
+            read(&reader);
+            if !reader.has_conflict() {
+                return;
+            }
+            if reader.batch == self.versions.finished() {
+                // The write that was in the way is still under way.
+                break;
+            }
         }
+        self.tablet.read_atomically(reach, read);
     }
 
     fn get(&self, family: TabletFamily, key: &[u8]) -> Result<Option<Bytes>, EngineError> {

@@ -12,7 +12,7 @@ use std::{cell::Cell, ops::ControlFlow};
 pub(super) struct Validated<'a> {
     cached: &'a CachedTablet,
     reach: Reach,
-    batch: u64,
+    pub(super) batch: u64,
     has_conflict: Cell<bool>,
 }
 

@@ -22,8 +22,11 @@ pub(super) const ROW_BYTES_MAX: usize = 2 << 10;
 /// The budget of one partition, in bytes. It bounds the pause when a partition's table grows, and a node with many cores gets many locks.
 const PARTITION_BYTES: u64 = 2 << 20;
 
-/// Memory that a row takes beside key and value, in bytes: its slot, its share of those that remember evicted rows, and room for growth.
-const ROW_OVERHEAD_BYTES: usize = 160;
+/// The share of the budget that keys and values may take. The rest is for the tables, which never shrink when larger rows replace small ones.
+const ROWS_PERCENT: u64 = 68;
+
+/// Minimum weight of a row, in bytes. It bounds the number of rows, and so the tables.
+const ROW_WEIGHT_MIN: usize = 176;
 
 /// The cached rows of all tablets of a node.
 pub struct RecordCache {
@@ -72,7 +75,8 @@ impl RecordCache {
     /// An empty cache that takes up to `budget_bytes` of memory.
     pub fn new(budget_bytes: u64, seed: u64) -> RecordCache {
         let count = budget_bytes.div_ceil(PARTITION_BYTES).max(1);
-        let rows = || Cache::with(budget_bytes / count, RowBytes, BuildHasherDefault::default(), DefaultLifecycle::default());
+        let rows =
+            || Cache::with(budget_bytes / count * ROWS_PERCENT / 100, RowBytes, BuildHasherDefault::default(), DefaultLifecycle::default());
         RecordCache { partitions: (0..count).map(|_| Partition(RwLock::new(rows()))).collect(), seed, spaces: AtomicU64::new(0) }
     }
 
@@ -128,7 +132,7 @@ struct RowBytes;
 impl Weighter<u64, Row> for RowBytes {
     fn weight(&self, _: &u64, row: &Row) -> u64 {
         // The allocator rounds up by a quarter at most.
-        (ROW_OVERHEAD_BYTES + row.key_and_value.len() * 5 / 4) as u64
+        ROW_WEIGHT_MIN.max(row.key_and_value.len() * 5 / 4) as u64
     }
 }
 
@@ -151,18 +155,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_and_tables_stay_within_the_budget() {
+    fn rows_and_tables_stay_within_the_budget_while_rows_grow() {
+        let cache = RecordCache::new(PARTITION_BYTES, 1);
         for value_bytes in [0, 24, 128, 1_024] {
-            let cache = RecordCache::new(PARTITION_BYTES, 1);
-            for number in 0..50_000_u128 {
-                let key = number.to_be_bytes();
+            for key in (0..30_000_u128).map(u128::to_be_bytes) {
                 cache.admit(cache.row_key(0, &key), None, || true);
                 cache.update(cache.row_key(0, &key), Some(&vec![0; value_bytes]));
             }
             let rows = cache.partitions[0].0.read().expect("nobody panics");
-            let used = (rows.memory_used().total() + rows.iter().map(|(_, row)| row.key_and_value.len()).sum::<usize>()) as u64;
-            assert!((PARTITION_BYTES / 2..=PARTITION_BYTES).contains(&used), "{used} bytes with values of {value_bytes}");
+            let allocated: usize = rows.iter().map(|(_, row)| row.key_and_value.len() * 5 / 4).sum();
+            let used = (rows.memory_used().total() + allocated) as u64;
+            assert!((PARTITION_BYTES / 4..=PARTITION_BYTES).contains(&used), "{used} bytes with values of {value_bytes}");
         }
+    }
+
+    #[test]
+    fn no_writer_gets_between_the_check_of_a_row_and_its_admission() {
+        let cache = RecordCache::new(PARTITION_BYTES, 1);
+        let key = cache.row_key(0, b"key");
+        cache.admit(key, None, || cache.partition(key).try_write().is_err());
+        assert_eq!(cache.get(key), Some(None));
     }
 
     #[test]

@@ -41,7 +41,7 @@ fn put(family: TabletFamily, key: &'static str, value: &str) -> TabletChange {
 
 /// A record `k`, and an element under each of the prefixes `a` and `b`.
 fn filled(budget_bytes: u64) -> CachedTablet {
-    let cached = CachedTablet::new(Arc::new(MemoryTablet::default()), Arc::new(RecordCache::new(budget_bytes, 1)), 1);
+    let cached = CachedTablet::new(ShardId(1), Arc::new(MemoryTablet::default()), Arc::new(RecordCache::new(budget_bytes, 1)), 1);
     cached.write(vec![put(Meta, "k", "old"), put(Data, "a1", "old"), put(Data, "b1", "old")]).expect("memory takes it");
     cached
 }
@@ -52,7 +52,7 @@ fn check(batches: &[&[TabletChange]], queries: &[Query]) {
     let model = filled(0).tablet;
     let after = |batch: &&[TabletChange]| model.write(batch.to_vec()).map(|()| answers(queries, &*model.snapshot()));
     let states: Vec<String> = [&[][..]].iter().chain(batches).map(after).collect::<Result<_, _>>().expect("memory takes it");
-    for warmed in [&[], queries] {
+    for (warmed, reach) in [(&[][..], Reach::Disk), (queries, Reach::Memory)] {
         let schedules = explore(|scheduler| {
             let cached = CachedTablet { scheduler: Some(scheduler.clone()), ..filled(1 << 20) };
             answers(warmed, &*cached.in_memory());
@@ -60,13 +60,13 @@ fn check(batches: &[&[TabletChange]], queries: &[Query]) {
             let (mut attempts, mut allowed) = (Vec::new(), 0..=0);
             let read = || {
                 let start = now();
-                cached.read_atomically(Reach::Memory, &mut |reader| attempts.push(answers(queries, reader)));
+                cached.read_atomically(reach, &mut |reader| attempts.push(answers(queries, reader)));
                 allowed = start..=now();
             };
             scheduler.run(read, || batches.iter().for_each(|batch| cached.write(batch.to_vec()).expect("memory takes it")));
             let (schedule, allowed) = (scheduler.schedule(), &states[allowed]);
             assert!(attempts.last().is_some_and(|seen| allowed.contains(seen)), "{attempts:?} under {schedule:?}");
-            assert!(allowed.iter().any(|state| state.starts_with(&attempts[0])), "{attempts:?} under {schedule:?}");
+            assert!(attempts.iter().all(|seen| allowed.iter().any(|state| state.starts_with(seen))), "{attempts:?} under {schedule:?}");
             assert_eq!(Some(&answers(queries, &*cached.in_memory())), states.last(), "the cache after {schedule:?}");
         });
         assert!(schedules > 10, "only {schedules} schedules were played");
@@ -119,7 +119,7 @@ fn cached_rows_are_read_without_the_tablet_and_only_for_their_own() {
     cached.write(vec![put(Meta, "k", "updated")]).expect("memory takes it");
     cached.tablet.write(vec![put(Meta, "k", "behind"), put(Data, "k", "behind")]).expect("memory takes it");
     assert_eq!(answers(&queries, &*cached.in_memory()), "[updated];;");
-    let next_generation = CachedTablet::new(cached.tablet.clone(), cached.cache.clone(), 1);
+    let next_generation = CachedTablet::new(ShardId(1), cached.tablet.clone(), cached.cache.clone(), 1);
     assert_eq!(answers(&queries, &*next_generation.in_memory()), "[behind];[behind];");
 }
 

@@ -10,7 +10,7 @@ use std::sync::atomic::{
 };
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Number of stripes of a tablet. While a batch of 100 keys is written, one read in 40 conflicts without need.
+/// Number of stripes of a tablet. While a batch of 100 keys is written, one lookup in 40 conflicts without need.
 const STRIPES: usize = 4_096;
 
 /// The part of a tablet that a read depends on.
