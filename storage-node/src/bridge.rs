@@ -92,7 +92,7 @@ impl Read for ViewReader<'_> {
     }
 }
 
-/// Evaluates over one moment of a tablet. `read` may be called twice, and its last result counts.
+/// Evaluates over one moment of a tablet. `read` may be called again, and its last result counts.
 pub fn read_atomically<R>(tablet: &dyn Tablet, reach: Reach, mut read: impl FnMut(&dyn Read) -> R) -> R {
     let mut result = None;
     tablet.read_atomically(reach, &mut |reader| result = Some(read(&ViewReader(Box::new(reader)))));

@@ -161,6 +161,9 @@ pub const PREFETCH_STEP_MILLIS_MAX: u64 = 30_000;
 /// Threads that read from the disk what memory cannot answer: as many requests at once as it takes for a local SSD to give its rate.
 pub const READERS: usize = 64;
 
+/// A node has one group of [`READERS`] for each so many of its first 64 cores.
+pub const CORES_PER_READER_GROUP: usize = 16;
+
 /// For so many cores there is one thread for reads that visit more than [`RECORDS_AT_ONCE`] records, and one at least: KEYS on all shards would take every
 /// core otherwise.
 pub const CORES_PER_WALKER: usize = 4;
@@ -222,9 +225,6 @@ pub const MOUNTED_PERIOD_MILLIS: u64 = 1_000;
 
 /// Ticks between two tellings of who leads what.
 pub const GOSSIP_TICKS: u64 = 4;
-
-/// Sets of latency histograms that connections are spread over.
-pub const LATENCY_STRIPES: usize = 32;
 
 /// Shards with a latency histogram: twice what a cluster may have. Commands of further ones count only by family, until a scrape forgets dropped shards.
 pub const LATENCY_SHARDS_MAX: usize = 1_024;
@@ -298,6 +298,12 @@ pub const COMMANDS_PER_TURN: usize = 4_096;
 
 /// Requests of one connection that are evaluated at the same time; further ones stay in its socket.
 pub const PIPELINE_MAX: usize = 1_024;
+
+/// Likewise the bytes of their arguments. A short EVALSHA or FCALL carries all of its code to the leader.
+pub const PIPELINE_BYTES_MAX: usize = 2 << 20;
+
+/// Likewise the FCALLs among them, which share one deadline and one check of their libraries.
+pub const PIPELINE_FUNCTIONS_MAX: usize = 32;
 
 /// What the replies to commands that one connection has begun together may take until they are sent, in bytes: as much as the largest one. The
 /// commands beyond it are begun one by one as their client takes replies; a client that pipelined writes among them is closed.

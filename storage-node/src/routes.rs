@@ -35,6 +35,8 @@ pub struct Route {
 #[derive(Clone, Debug, Default)]
 pub struct RouteTable {
     routes: BTreeMap<ShardId, Route>,
+    /// The shards by their table and their last slot, sorted: every command searches it.
+    by_last_slot: Vec<(TableId, u16, ShardId)>,
     nodes: BTreeMap<StoreId, NodeAddress>,
     leases: BTreeMap<ShardId, Arc<ReadLease>>,
     follower_leases: BTreeMap<ShardId, Arc<ReadLease>>,
@@ -70,9 +72,17 @@ impl RouteTable {
             {
                 route.leader = known.leader;
             }
-            self.routes.insert(route.shard, route);
+            let place = (route.table, route.slots);
+            if self.routes.insert(route.shard, route).is_none_or(|known| (known.table, known.slots) != place) {
+                self.index_slots();
+            }
         }
         is_newer
+    }
+
+    fn index_slots(&mut self) {
+        self.by_last_slot = self.routes.values().map(|route| (route.table, route.slots.served().last(), route.shard)).collect();
+        self.by_last_slot.sort_unstable();
     }
 
     /// This node may read the shard by a lease, or may no longer.
@@ -141,6 +151,7 @@ impl RouteTable {
         }
         self.closed.retain(|shard| self.routes.contains_key(shard));
         self.catalog = catalog;
+        self.index_slots();
     }
 
     /// The shards that are known to be closed.
@@ -181,7 +192,9 @@ impl RouteTable {
 impl<'a> TableRoutes<'a> {
     /// The shard of a slot.
     pub fn by_slot(self, slot: u16) -> Option<&'a Route> {
-        self.all.routes.values().find(|route| route.table == self.id && route.slots.served().contains(slot))
+        let index = &self.all.by_last_slot;
+        let (.., shard) = index.get(index.partition_point(|(table, last, _)| (*table, *last) < (self.id, slot)))?;
+        self.all.routes.get(shard).filter(|route| route.table == self.id && route.slots.served().contains(slot))
     }
 
     /// Whether all keys lie in one slot, so that any of them may meet in one call.

@@ -230,7 +230,7 @@ impl Node {
             clock: self.host.clock,
             counters: self.counters.clone(),
             clients: self.clients.clone(),
-            shared: Shared::open(&config.data_dir, self.access.users()),
+            shared: Shared::open(&config.data_dir, &self.access),
             settings: Mutex::new(Settings {
                 idle_timeout_seconds: config.limits.client_idle_seconds,
                 keepalive_seconds: config.limits.client_keepalive_seconds,
@@ -238,6 +238,7 @@ impl Node {
             }),
             statistics: Statistics::default(),
             local: self.local,
+            libraries: Default::default(),
             scan_tickets: Mutex::new((Default::default(), fastrand::Rng::with_seed(seed(self.host.clock)))),
             access: self.access.clone(),
             ports: (plain.local_addr()?.port(), cluster.local_addr()?.port()),
@@ -376,7 +377,7 @@ fn open_tablets(config: &Config, sizes: &Sizes, clock: SystemClock) -> Result<Ar
     let _ = std::fs::remove_dir_all(config.data_dir.join(OUTGOING));
     clear_incoming(&config.data_dir.join(INCOMING), clock.now().wall_ms);
     let settings = RocksSettings {
-        block_cache_bytes: sizes.budgets.block_cache_bytes,
+        block_cache_bytes: sizes.budgets.block_cache_bytes - sizes.record_cache_bytes(),
         write_buffer_bytes: sizes.budgets.write_buffer_bytes,
         open_files: sizes.tablet_files,
         direct_io: config.limits.direct_io,
@@ -400,7 +401,7 @@ fn start_host(
         seed: seed(clock),
         tick_millis: config.raft.tick_millis,
         log_bytes,
-        record_cache_bytes: sizes.record_cache_bytes,
+        record_cache_bytes: sizes.record_cache_bytes(),
         unarchived_entries_max: sizes.memory_bytes / limits::MEMORY_BYTES_PER_UNARCHIVED_ENTRY,
         disk_reserve_bytes: config.limits.disk_reserve_bytes,
         leases: config.raft.leases,

@@ -10,6 +10,7 @@ pub mod clients;
 pub mod clock;
 #[cfg(feature = "disk")]
 pub mod compactor;
+mod completions;
 pub mod connection;
 pub mod deadline;
 pub mod driver;
@@ -28,6 +29,7 @@ pub mod pace;
 pub mod peer_client;
 mod peer_connector;
 pub mod peer_server;
+pub mod per_cpu;
 pub mod readers;
 pub mod reply_codec;
 pub mod router;

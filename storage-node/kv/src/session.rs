@@ -130,7 +130,7 @@ impl Session {
     }
 
     /// Whether the connection may make this call at all; asked before every dispatch, in the order of requests. What only a shard can check goes along with the call.
-    pub fn admit(&mut self, call: &mut Call, node: &dyn Node) -> Result<(), ErrorReply> {
+    pub fn admit(&mut self, call: &mut Call, users: &Users, node: &dyn Node) -> Result<(), ErrorReply> {
         if !self.is_authenticated && !call.spec.flags.contains(&"no_auth") {
             return Err(ErrorReply::NO_AUTH);
         }
@@ -139,7 +139,6 @@ impl Session {
         }
         self.has_caching_choice &= self.last_command == "client|caching" || self.transaction.is_some();
         self.last_command = call.spec.name;
-        let users = node.users();
         let Some(user) = users.shared(&self.user).filter(|user| self.follows(user)) else {
             // The user was deleted or displaced, perhaps by way of another node.
             self.is_closing = true;
@@ -367,7 +366,7 @@ pub trait Node {
     /// Who leads which slots, as far as this node knows.
     fn cluster(&self) -> ClusterView;
 
-    /// The users of the cluster, as far as this node knows: asked for every command, so it only clones a pointer. Where the KVCluster, or the configuration
+    /// The users of the cluster, as far as this node knows. Where the KVCluster, or the configuration
     /// file, gives `default` a password, [`Users::with_password`] puts it in; without anything set they are [`Users::default`].
     fn users(&self) -> Arc<Users>;
 

@@ -1,6 +1,6 @@
 //! What a node counts of its commands, and what it remembers of slow and refused ones: the source of SLOWLOG, LATENCY, ACL LOG and parts of INFO.
 //!
-//! The node calls [`Statistics::record`] for every command, from each of its threads. That costs two additions to numbers that belong to the row of the command, and
+//! The node calls [`Statistics::record`] for every command, from each of its threads. That costs two additions to numbers that belong to the command and the CPU, and
 //! two comparisons; only a command that was slow, or failed, takes a lock. Everything is about one node, and is gone when it ends.
 
 mod latency;
@@ -22,7 +22,7 @@ use std::{
     collections::BTreeMap,
     fmt::Write,
     sync::{
-        Mutex, MutexGuard, PoisonError,
+        Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicI64, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
@@ -32,9 +32,14 @@ pub(crate) use latency::{Spike, Spikes};
 pub(crate) use refusals::Refusal;
 pub(crate) use slow_log::SlowCommand;
 
+/// Sets of counters that a node spreads its CPUs over.
+pub const STRIPES: usize = 64;
+
 /// A command that was answered.
 #[derive(Clone, Copy, Debug)]
 pub struct Finished<'a> {
+    /// Which set of counters takes it, modulo [`STRIPES`].
+    pub stripe: usize,
     /// Its row.
     pub spec: &'static Spec,
     /// Its arguments, name included.
@@ -58,6 +63,19 @@ struct Counters {
     rejected: AtomicU64,
 }
 
+impl Counters {
+    fn sum(stripes: &[OnceLock<Box<Counters>>]) -> Counters {
+        let sum = Counters::default();
+        for stripe in stripes.iter().filter_map(OnceLock::get) {
+            sum.times.merge(&stripe.times);
+            for (sum, part) in [(&sum.nanos, &stripe.nanos), (&sum.failed, &stripe.failed), (&sum.rejected, &stripe.rejected)] {
+                sum.fetch_add(part.load(Relaxed), Relaxed);
+            }
+        }
+        sum
+    }
+}
+
 /// How many commands a second there were between two looks.
 #[derive(Debug, Default)]
 struct Rate {
@@ -69,8 +87,8 @@ struct Rate {
 /// What a node counts and remembers.
 #[derive(Debug)]
 pub struct Statistics {
-    /// By the number of their row.
-    commands: Vec<Counters>,
+    /// By the number of their row, and by stripe. Those that count nothing take no memory.
+    commands: Vec<[OnceLock<Box<Counters>>; STRIPES]>,
     /// By the first word of the error.
     errors: Mutex<BTreeMap<String, u64>>,
     slow_log: Mutex<SlowLog>,
@@ -84,7 +102,7 @@ pub struct Statistics {
 impl Default for Statistics {
     fn default() -> Statistics {
         let statistics = Statistics {
-            commands: rows().iter().map(|_| Counters::default()).collect(),
+            commands: rows().iter().map(|_| [const { OnceLock::new() }; STRIPES]).collect(),
             errors: Mutex::default(),
             slow_log: Mutex::default(),
             spikes: Mutex::default(),
@@ -113,7 +131,7 @@ impl Statistics {
 
     /// Counts a command that was answered.
     pub fn record(&self, finished: Finished<'_>) {
-        if let Some(counters) = number_of(finished.spec).map(|number| &self.commands[number]) {
+        if let Some(counters) = self.counters(finished.spec, finished.stripe) {
             let nanos = u64::try_from(finished.elapsed.as_nanos()).unwrap_or(u64::MAX);
             counters.nanos.fetch_add(nanos, Relaxed);
             counters.times.add(nanos);
@@ -136,10 +154,14 @@ impl Statistics {
 
     /// Counts a request that was refused before it was a command to execute: none in the table, too few arguments, not allowed.
     pub fn reject(&self, spec: Option<&Spec>, error: &ErrorReply) {
-        if let Some(number) = spec.and_then(number_of) {
-            self.commands[number].rejected.fetch_add(1, Relaxed);
+        if let Some(counters) = spec.and_then(|spec| self.counters(spec, 0)) {
+            counters.rejected.fetch_add(1, Relaxed);
         }
         self.count_error(error);
+    }
+
+    fn counters(&self, spec: &Spec, stripe: usize) -> Option<&Counters> {
+        Some(self.commands[number_of(spec)?][stripe % STRIPES].get_or_init(Box::default))
     }
 
     fn count_error(&self, error: &ErrorReply) {
@@ -155,7 +177,7 @@ impl Statistics {
 
     /// Begins to count anew. What was slow or refused stays, as in Redis.
     pub fn reset(&self) {
-        for counters in &self.commands {
+        for counters in self.commands.iter().flatten().filter_map(OnceLock::get) {
             counters.nanos.store(0, Relaxed);
             counters.times.reset();
             counters.failed.store(0, Relaxed);
@@ -165,8 +187,8 @@ impl Statistics {
     }
 
     /// What was counted of commands, by their names; those that nobody called are left out.
-    fn counted(&self) -> impl Iterator<Item = (&'static str, &Counters)> {
-        let mut counted: Vec<_> = rows().iter().zip(&self.commands).map(|(spec, counters)| (spec.name, counters)).collect();
+    fn counted(&self) -> impl Iterator<Item = (&'static str, Counters)> {
+        let mut counted: Vec<_> = rows().iter().zip(&self.commands).map(|(spec, stripes)| (spec.name, Counters::sum(stripes))).collect();
         counted.sort_unstable_by_key(|(name, _)| *name);
         counted.into_iter().filter(|(_, counters)| counters.times.count() + counters.rejected.load(Relaxed) > 0)
     }
@@ -203,7 +225,7 @@ impl Statistics {
 
     /// How many calls of each command took how long, for LATENCY HISTOGRAM: pairs of microseconds and calls that took at most so long.
     pub(crate) fn histograms(&self) -> Vec<(&'static str, Vec<(u64, u64)>)> {
-        let of_command = |(name, counters): (&'static str, &Counters)| (name, counters.times.cumulated());
+        let of_command = |(name, counters): (&'static str, Counters)| (name, counters.times.cumulated());
         self.counted().map(of_command).filter(|(_, buckets)| !buckets.is_empty()).collect()
     }
 

@@ -227,7 +227,7 @@ pub fn answer(
     mut evaluate: impl FnMut(&Call) -> Result<Reply, ErrorReply>,
 ) -> Result<Reply, ErrorReply> {
     let mut call = command::parse(arguments).inspect_err(|_| session.refuse())?;
-    session.admit(&mut call, node).inspect_err(|_| session.refuse())?;
+    session.admit(&mut call, &node.users(), node).inspect_err(|_| session.refuse())?;
     let Some(call) = session.take(call)? else { return Ok(QUEUED) };
     let mut call = script::resolve(call, node);
     if script::needs_libraries(&call) {

@@ -207,7 +207,7 @@ impl Shard {
                 let call = command::parse(arguments).expect("slow takes a call");
                 let elapsed = Duration::from_micros(micros.parse().expect("slow takes microseconds"));
                 let (spec, arguments, session, now_ms) = (call.spec, &call.arguments[..], &self.session, self.node.now_ms);
-                self.node.statistics.record(Finished { spec, arguments, session, error: None, elapsed, now_ms });
+                self.node.statistics.record(Finished { stripe: arguments.len(), spec, arguments, session, error: None, elapsed, now_ms });
             }
             ["resp2"] => self.shown_as = Some(Protocol::Resp2),
             ["resp3"] => self.shown_as = Some(Protocol::Resp3),

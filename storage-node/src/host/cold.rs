@@ -186,8 +186,10 @@ impl<T> ColdRead<T> {
         };
         let found = match moment {
             Some(kept) => read_moment(kept, command.call.clone(), in_time),
-            None if length == Length::Short => read_atomically(&*tablet, Reach::Disk, |reader| in_time(reader, &command.call)),
-            // A long read would probably meet a write, and begin again.
+            None if length == Length::Short && command.call.spec.flags.contains(&"fast") => {
+                read_atomically(&*tablet, Reach::Disk, |reader| in_time(reader, &command.call))
+            }
+            // Any other read may take long, and would then meet a write and begin again.
             None => in_time(&ViewReader(tablet.snapshot()), &command.call),
         };
         match found {
@@ -315,7 +317,7 @@ impl<C: Fn() -> u64> Read for InTime<'_, C> {
 /// Reads a moment, by the thread that keeps it, and waits for that.
 fn read_moment<R: Send + 'static>(
     kept: KeptMoment,
-    call: Call,
+    call: Arc<Call>,
     read: impl FnOnce(&dyn Read, &Call) -> Result<R, ReadError> + Send + 'static,
 ) -> Result<R, ReadError> {
     let (told, tells) = sync_channel(1);

@@ -39,8 +39,8 @@ use strata_node_api::{Answer, Catalog, Order};
 pub struct Command<T> {
     /// The shard of its keys.
     pub shard: ShardId,
-    /// The call.
-    pub call: Call,
+    /// The call. Its connection keeps it too, for a retry and for statistics.
+    pub call: Arc<Call>,
     /// Whether it may be read beside the queue: the connection has no unanswered earlier command on this shard.
     pub is_beside_queue: bool,
     /// The right to read it from the disk, where a lease found that memory, or a short look into it, does not suffice.

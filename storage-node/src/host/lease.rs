@@ -87,6 +87,11 @@ pub enum Leased {
 impl ReadLease {
     /// Evaluates a command that only reads the shard, if the lease lasts and memory suffices. `clock` shows the host's monotonic time, in milliseconds.
     pub fn read(&self, call: &Call, clock: impl Fn() -> u64) -> Leased {
+        self.read_seeded(call, || self.draws.fetch_add(1, Ordering::Relaxed), clock)
+    }
+
+    /// Likewise for a caller with random numbers of its own, which then writes nothing that other readers of the shard write.
+    pub fn read_seeded(&self, call: &Call, seed: impl FnOnce() -> u64, clock: impl Fn() -> u64) -> Leased {
         // What is archived, and what has changed, only the host knows.
         if call.spec.is_write() || changes::is_read(call) || matches!(call.spec.run, Run::UntilArchived(_)) {
             return Leased::Host;
@@ -100,7 +105,7 @@ impl ReadLease {
         }
         let applied = Hlc::from_u64(self.applied.load(Ordering::Acquire));
         let hlc = applied.max(Hlc::from_millis(now_ms.wrapping_add(self.ahead_ms.load(Ordering::Relaxed))));
-        let random = fastrand::Rng::with_seed(self.draws.fetch_add(1, Ordering::Relaxed)).u64(..);
+        let random = fastrand::Rng::with_seed(seed()).u64(..);
         let counts = if call.asks_for_counts() { self.counts() } else { AllCounts::NONE };
         let (script_steps_max, script_clock) = (limits::SCRIPT_STEPS_AT_ONCE, self.script_clock);
         let level = FeatureLevel(self.level.load(Ordering::Relaxed));
@@ -344,7 +349,7 @@ mod tests {
         let cold = keys.iter().find(|key| grant(key).is_some()).expect("a part of what was flushed is not in memory");
         let command = |is_beside_queue| Command {
             shard: ShardId(1),
-            call: call(&["get", cold]),
+            call: call(&["get", cold]).into(),
             is_beside_queue,
             grant: grant(cold),
             room: ReplyRoom::default(),

@@ -123,6 +123,7 @@ impl Clients {
             idle,
             messages: Messages { arriving, bytes },
             shown_ms: session.active_ms,
+            shows_transaction: false,
             is_monitor: false,
         }
     }
@@ -261,6 +262,7 @@ pub struct Seat {
     /// What it hears.
     pub messages: Messages,
     shown_ms: u64,
+    shows_transaction: bool,
     is_monitor: bool,
 }
 
@@ -284,9 +286,16 @@ impl Seat {
         }
     }
 
+    /// Others see whether a transaction is open. One that is sent whole is never shown, and so takes no lock of the node.
+    pub fn show_transaction(&mut self, session: &Session) {
+        if self.shows_transaction != session.transaction.is_some() {
+            self.show_now(session);
+        }
+    }
+
     /// Others see this from now on.
     pub fn show_now(&mut self, session: &Session) {
-        self.shown_ms = session.active_ms;
+        (self.shown_ms, self.shows_transaction) = (session.active_ms, session.transaction.is_some());
         if let Some(door) = self.clients.doors().get_mut(&self.id) {
             door.session.clone_from(session);
         }

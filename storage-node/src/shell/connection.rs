@@ -4,21 +4,18 @@ mod blocked;
 mod observers;
 mod own;
 mod record;
+mod scripts;
 mod socket;
 mod table;
 
 use super::{
     clients::Seat,
     deadline,
+    driver::Routes,
     node::NodeView,
-    router::{Begun, Outgoing, Router},
+    router::{Batch, Begun, Router},
 };
-use crate::{
-    host::{Grant, Leased, ReplyRoom},
-    limits,
-    pipeline::{OwnWrites, PipelineOrder},
-    routes::RouteTable,
-};
+use crate::{host::Leased, limits, pipeline::OwnWrites, routes::RouteTable};
 use bytes::{Buf, Bytes, BytesMut};
 use observers::Tracker;
 use record::Timer;
@@ -30,7 +27,7 @@ use std::{
     sync::{Arc, PoisonError},
     time::Duration,
 };
-use strata_base::{FeatureLevel, ShardId};
+use strata_base::FeatureLevel;
 use strata_kv::{
     ErrorReply, Reply,
     command::{self, Call, Keys, Run},
@@ -40,7 +37,7 @@ use strata_kv::{
     session::{Port, QUEUED, Session},
 };
 use tokio::time::Instant;
-use tracing::{Instrument, Span};
+use tracing::Instrument;
 
 /// A reply that is known, or under way.
 enum Waiting {
@@ -50,21 +47,35 @@ enum Waiting {
     Begun(Begun, Timer),
 }
 
+impl Waiting {
+    fn begun(&self) -> Option<&Begun> {
+        if let Waiting::Begun(begun, _) = self { Some(begun) } else { None }
+    }
+}
+
 /// What a connection has read and not yet answered.
 struct Pipeline {
-    /// Who leads what, as of its beginning.
-    routes: Arc<RouteTable>,
     waiting: Vec<Waiting>,
-    /// Commands that no leader has yet: each gets its own together. They are on their way before anything is waited for.
-    begun: Vec<Outgoing>,
-    order: PipelineOrder,
-    /// What the replies to what was begun may take.
-    room: ReplyRoom,
+    /// Those of them that go to leaders.
+    batch: Batch,
+    libraries: scripts::CheckedLibraries,
 }
 
 impl Pipeline {
-    fn new(routes: Arc<RouteTable>) -> Pipeline {
-        Pipeline { routes, waiting: Vec::new(), begun: Vec::new(), order: PipelineOrder::default(), room: ReplyRoom::default() }
+    fn new(routes: Routes) -> Pipeline {
+        Pipeline { waiting: Vec::new(), batch: Batch::new(routes), libraries: Default::default() }
+    }
+
+    fn has_room(&self) -> bool {
+        self.waiting.len() < limits::PIPELINE_MAX
+            && self.batch.argument_bytes < limits::PIPELINE_BYTES_MAX
+            && self.libraries.calls < limits::PIPELINE_FUNCTIONS_MAX
+    }
+
+    /// Returns what is to be answered, and begins anew.
+    fn end(&mut self, routes: Routes) -> (Vec<Waiting>, Batch) {
+        self.libraries = Default::default();
+        (std::mem::take(&mut self.waiting), self.batch.end(routes))
     }
 }
 
@@ -90,6 +101,10 @@ pub struct Connection {
     pub writes: OwnWrites,
     /// What the node knows of its cache, if it has one.
     pub tracker: Option<Tracker>,
+    /// The scripts that it has used lately.
+    pub scripts: script::RecentScripts,
+    /// The random numbers of its reads.
+    pub rng: fastrand::Rng,
 }
 
 impl Connection {
@@ -155,14 +170,14 @@ impl Connection {
     /// Serves the whole requests in `input`, up to a bound; whether all of them were.
     async fn serve_batch(&mut self, reader: &mut RequestReader, input: &mut BytesMut, output: &mut BytesMut) -> io::Result<bool> {
         let mut pipeline = Pipeline::new(self.router.routes());
-        if let Some(table) = self.router.table(&pipeline.routes) {
+        if let Some(table) = self.router.table(&pipeline.batch.routes) {
             self.session.keyspace.is_one_slot = table.is_one_slot();
         }
         // All commands of a batch together wait no longer than one. On the plain port the leader is asked instead, which is quicker.
         let patience = if self.session.port == Port::Cluster { limits::FOLLOWER_READ_MILLIS_MAX } else { 0 };
         let follower_deadline = deadline::after(Duration::from_millis(patience));
         let mut is_drained = false;
-        while pipeline.waiting.len() < limits::PIPELINE_MAX && !self.session.is_closing {
+        while pipeline.has_room() && !self.session.is_closing {
             reader.restrict(!self.session.is_authenticated);
             let arguments = match reader.next(input) {
                 Ok(Some(arguments)) => arguments,
@@ -190,7 +205,7 @@ impl Connection {
                 Some(refused) => refused,
                 None => break,
             };
-            let call = match call.map_err(Reply::Error).and_then(|call| self.take(call, &pipeline.routes)) {
+            let call = match call.map_err(Reply::Error).and_then(|call| self.take(call, &pipeline.batch.routes)) {
                 Ok(call) => call,
                 Err(reply) => {
                     pipeline.waiting.push(Waiting::Known(reply));
@@ -202,6 +217,7 @@ impl Connection {
             }
         }
         self.answer(&mut pipeline, output).await?;
+        self.seat.show_transaction(&self.session);
         self.invalidate_written(output);
         self.writes.answered(|| self.node.clock.monotonic_ms());
         Ok(is_drained)
@@ -215,12 +231,10 @@ impl Connection {
         output: &mut BytesMut,
         follower_deadline: Instant,
     ) -> io::Result<ControlFlow<()>> {
-        let mut call = script::resolve(call, &self.node.in_table(self.router.table_name()));
+        let mut call = self.resolve_script(call, pipeline);
         if script::needs_libraries(&call) {
-            // One of those before it may be about libraries.
-            self.answer(pipeline, output).await?;
-            match self.libraries().await {
-                Ok(libraries) => call = script::with_libraries(call, &libraries),
+            match self.resolve_function(call, pipeline, output).await? {
+                Ok(resolved) => call = resolved,
                 Err(refusal) => {
                     pipeline.waiting.push(Waiting::Known(refusal));
                     return Ok(ControlFlow::Continue(()));
@@ -240,36 +254,46 @@ impl Connection {
             self.writes.begin();
         }
         self.track(&call);
-        let grant = match self.read_at_once(&call, pipeline) {
-            (Leased::Reply(reply), shard) => {
-                self.record(&call, timer, shard, &reply);
-                pipeline.room.take(&reply);
-                pipeline.waiting.push(Waiting::Read(call, reply));
-                return Ok(ControlFlow::Continue(()));
-            }
-            (Leased::Disk(grant), _) => Some(grant),
-            (Leased::Host, _) => None,
-        };
-        match self.begin(call, grant, &timer.span, pipeline) {
-            Ok(command) => pipeline.waiting.push(Waiting::Begun(command, timer)),
-            Err(call) => {
-                // Several shards, or one that nobody leads: their order with what is under way is kept by waiting for that first.
-                self.answer(pipeline, output).await?;
-                if self.session.is_closing {
-                    return Ok(ControlFlow::Break(()));
-                }
-                let asked = call.clone();
-                let routed = self.route(call, follower_deadline, output).instrument(timer.span.clone());
-                let Some(reply) = routed.await? else { return Ok(ControlFlow::Break(())) };
-                // How long a client wanted to wait for its keys says nothing of the node.
-                if asked.patience().is_some() {
-                    timer.begun_micros = self.node.clock.micros();
-                }
-                self.record(&asked, timer, self.router.shard_of(&asked), &reply);
-                pipeline.waiting.push(Waiting::Known(reply));
-            }
+        let Some((call, mut timer)) = self.serve_in_batch(call, timer, pipeline) else { return Ok(ControlFlow::Continue(())) };
+        // Several shards, or one that nobody leads: their order with what is under way is kept by waiting for that first.
+        self.answer(pipeline, output).await?;
+        if self.session.is_closing {
+            return Ok(ControlFlow::Break(()));
         }
+        let routed = Box::pin(self.route(call.clone(), follower_deadline, output).instrument(timer.span.clone()));
+        let Some(reply) = routed.await? else { return Ok(ControlFlow::Break(())) };
+        // How long a client wanted to wait for its keys says nothing of the node.
+        if call.patience().is_some() {
+            timer.begun_micros = self.node.clock.micros();
+        }
+        self.record(&call, timer, self.router.shard_of(&call), &reply);
+        pipeline.waiting.push(Waiting::Known(reply));
         Ok(ControlFlow::Continue(()))
+    }
+
+    /// Reads a call by a lease, or adds it to the batch. It comes back if it must go the long way.
+    fn serve_in_batch(&mut self, call: Call, timer: Timer, Pipeline { waiting, batch, .. }: &mut Pipeline) -> Option<(Call, Timer)> {
+        let target = self.router.target(batch, self.session.port, &call).filter(|_| !self.has_tickets_for(&call));
+        let Some(target) = target else { return Some((call, timer)) };
+        let leased = match !call.spec.is_write() && batch.may_answer_at_once(target.shard) {
+            true => self.router.read_at_once(&call, target.shard, self.reads_followers(&call), &mut self.rng),
+            false => Leased::Host,
+        };
+        let grant = match leased {
+            Leased::Reply(reply) => {
+                self.record(&call, timer, Some(target.shard), &reply);
+                batch.room.take(&reply);
+                waiting.push(Waiting::Read(call, reply));
+                return None;
+            }
+            Leased::Disk(grant) => Some(grant),
+            Leased::Host => None,
+        };
+        match self.router.begin(batch, (self.port_for(&call), target), call, grant, &timer.span) {
+            Ok(begun) => waiting.push(Waiting::Begun(begun, timer)),
+            Err(call) => return Some((call, timer)),
+        }
+        None
     }
 
     /// The call of a request, or the reply to one that is none. Nothing where the connection ends without a reply.
@@ -278,7 +302,7 @@ impl Connection {
         match command::parse(arguments) {
             Ok(mut call) => Some(
                 self.session
-                    .admit(&mut call, &self.node.in_table(self.router.table_name()))
+                    .admit(&mut call, &self.node.shared.users(), &self.node.in_table(self.router.table_name()))
                     .map(|()| call)
                     .inspect_err(|_| self.session.refuse()),
             ),
@@ -376,54 +400,27 @@ impl Connection {
         }
     }
 
-    /// A reply that needs no host, while there is room for it.
-    fn read_at_once(&self, call: &Call, pipeline: &Pipeline) -> (Leased, Option<ShardId>) {
-        if pipeline.room.is_spent() || self.has_tickets_for(call) {
-            return (Leased::Host, None);
-        }
-        self.router.read_at_once((self.session.port, self.reads_followers(call)), call, |shard| pipeline.order.may_answer_at_once(shard))
-    }
-
-    fn begin(&self, call: Call, grant: Option<Box<Grant>>, span: &Span, pipeline: &mut Pipeline) -> Result<Begun, Call> {
-        let Pipeline { routes, begun: earlier, order, room, .. } = pipeline;
-        let is_write = call.spec.is_write();
-        let asked = (self.port_for(&call), call, grant, span);
-        let begun = self.router.begin(routes, asked, earlier, room, |shard| order.is_beside_queue(shard, is_write))?;
-        order.begin(begun.shard(), is_write, earlier.iter_mut().map(|(_, command)| command));
-        // A read that this write must not pass was perhaps granted here, by a follower: it goes where the write goes.
-        let leader = earlier.last().map(|(leader, _)| *leader).filter(|_| is_write);
-        for (to, command) in earlier.iter_mut().filter(|(_, command)| command.shard == begun.shard() && command.grant.is_some()) {
-            if let (Some(leader), false) = (leader, command.is_beside_queue) {
-                (*to, command.grant) = (leader, None);
-            }
-        }
-        Ok(begun)
-    }
-
     /// Answers everything that was read, in its order; nothing is in a queue then. Replies that are many or large are sent while the rest is
     /// waited for.
     async fn answer(&mut self, pipeline: &mut Pipeline, output: &mut BytesMut) -> io::Result<()> {
-        self.router.submit(&mut pipeline.begun);
-        let Pipeline { waiting, order, .. } = std::mem::replace(pipeline, Pipeline::new(self.router.routes()));
-        let has_writes = order.has_writes();
+        let (waiting, mut batch) = pipeline.end(self.router.routes());
+        self.router.submit(&mut batch);
         let (mut waiting, mut switched) = (waiting.into_iter(), None);
         while let Some(next) = waiting.next() {
             let reply = match next {
                 Waiting::Known(reply) => Some(reply),
                 Waiting::Read(_, reply) if switched.is_none() => Some(reply),
                 Waiting::Read(call, _) => Some(self.repeat_in_successor(&call, &mut switched).await),
-                Waiting::Begun(mut begun, timer) => {
-                    let (call, shard) = (begun.call.clone(), begun.shard());
-                    let behind = waiting.as_mut_slice().iter_mut();
-                    let behind = behind.filter_map(|waiting| if let Waiting::Begun(begun, _) = waiting { Some(begun) } else { None });
-                    let mut reply = match begun.refusal(self.session.port, behind).await {
-                        Some(reply) if switched.is_none() && self.router.table(&self.router.routes()).is_some() => Some(reply),
-                        _ => self.router.finish(self.session.port, begun, !has_writes, &timer.span).await,
-                    };
+                Waiting::Begun(begun, timer) => {
+                    let mut reply =
+                        match batch.refusal(self.session.port, &begun, waiting.as_slice().iter().filter_map(Waiting::begun)).await {
+                            Some(reply) if switched.is_none() && self.router.table(&self.router.routes()).is_some() => Some(reply),
+                            _ => self.router.finish(self.session.port, &mut batch, &begun, &timer.span).await,
+                        };
                     if reply.as_ref().is_some_and(|reply| switched.is_some() || self.router.is_replaced(reply)) {
-                        reply = Some(self.repeat_in_successor(&call, &mut switched).await);
+                        reply = Some(self.repeat_in_successor(&begun.call, &mut switched).await);
                     }
-                    reply.inspect(|reply| self.record(&call, timer, Some(shard), reply))
+                    reply.inspect(|reply| self.record(&begun.call, timer, Some(begun.shard()), reply))
                 }
             };
             let Some(reply) = reply else {

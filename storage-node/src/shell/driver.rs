@@ -22,6 +22,7 @@ use crate::{
     limits,
     routes::RouteTable,
 };
+use arc_swap::{ArcSwap, Guard};
 use crossbeam_channel::{Receiver, Sender};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -67,6 +68,9 @@ impl Input {
     }
 }
 
+/// Who led what at one moment. Its leases keep tablets open, so an idle connection holds none.
+pub type Routes = Guard<Arc<RouteTable>>;
+
 /// The way to a host.
 #[derive(Clone)]
 pub struct HostHandle {
@@ -74,6 +78,8 @@ pub struct HostHandle {
     readers: Arc<Readers>,
     /// Who leads what, as far as the host knows.
     pub routes: watch::Receiver<Arc<RouteTable>>,
+    /// The same for commands, which read it without a lock. It is never the older of the two.
+    current_routes: Arc<ArcSwap<RouteTable>>,
     /// The store of this node.
     pub store: StoreId,
     /// The clocks that the host lives by.
@@ -83,6 +89,11 @@ pub struct HostHandle {
 }
 
 impl HostHandle {
+    /// Who leads what, now.
+    pub fn current_routes(&self) -> Routes {
+        self.current_routes.load()
+    }
+
     /// Gives an event to the host; it comes back where the host's queue is full.
     pub fn offer(&self, input: Input) -> Result<(), Input> {
         let kind = input.kind();
@@ -122,7 +133,7 @@ impl HostHandle {
     /// Answers a read beside the queue at once, where a lease allows it; otherwise it is to be submitted. Readers have it where it takes long, and the host answers
     /// it as soon as a quorum has confirmed the leader.
     pub fn read_now(&self, command: Command<Token>) -> Option<Command<Token>> {
-        let lease = self.routes.borrow().lease(command.shard).filter(|_| command.is_beside_queue && !command.room.is_spent()).cloned();
+        let lease = self.current_routes().lease(command.shard).filter(|_| command.is_beside_queue && !command.room.is_spent()).cloned();
         match lease.map(|lease| self.read_by_lease(&lease, &command.call)) {
             Some(Leased::Reply(reply)) => {
                 command.room.take(&reply);
@@ -209,7 +220,8 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
     let segments =
         around.cold_objects.clone().zip(settings.tier.as_ref()).map(|(objects, tier)| Segments::new(objects, tier.layout.clone()));
     let readers = Arc::new(Readers::start(inbox.clone(), around.clock, segments));
-    let handle = HostHandle { inbox, readers, routes, store: stores.identity.store, clock: around.clock, slowest_turn: Arc::default() };
+    let (current_routes, slowest_turn) = Default::default();
+    let handle = HostHandle { inbox, readers, routes, current_routes, store: stores.identity.store, clock: around.clock, slowest_turn };
     let tick = Duration::from_millis(settings.tick_millis);
     let (log, tablets) = (stores.log.clone(), stores.tablets.clone());
     let mut host = Host::new(settings, stores, around.clock.now())?;
@@ -422,6 +434,7 @@ impl Looper {
             Effect::Log(event) => write_line(&event),
             Effect::Publish(routes) => {
                 self.around.peers.set_nodes(&routes);
+                self.handle.current_routes.store(routes.clone());
                 self.publish.send_replace(routes);
             }
         }

@@ -5,10 +5,11 @@
 //! The leader hears when the client of a command such as BLPOP goes away, and takes nothing for it from then on.
 
 use super::{
+    completions::CompletionQueue,
     deadline,
     driver::{HostHandle, Token},
     peer_connector::CONNECT,
-    proto::{ForwardBatch, ForwardReplies, ForwardReply, ForwardRequest, peer_client::PeerClient},
+    proto::{ForwardBatch, ForwardReplies, ForwardRequest, peer_client::PeerClient},
     router::Abandoned,
     wire,
 };
@@ -17,7 +18,6 @@ use crate::{
     limits,
 };
 use bytes::Bytes;
-use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use strata_base::{ShardId, StoreId};
 use strata_kv::{
@@ -29,7 +29,7 @@ use strata_kv::{
 };
 use strata_telemetry::spans;
 use tokio::{
-    sync::{mpsc, oneshot},
+    sync::mpsc,
     task::JoinSet,
     time::{Instant, interval, timeout},
 };
@@ -102,6 +102,7 @@ impl ForwardLink {
     /// Sends a batch, in several messages where it is too long for one.
     fn begin(&mut self, batch: Batch) {
         let (mut requests, mut under_way, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let deadline = deadline::after(Duration::from_millis(limits::COMMAND_DEADLINE_MILLIS) + deadline::GRACE);
         for command in batch {
             let size = command.call.arguments.iter().map(Bytes::len).sum::<usize>();
             if bytes + size > limits::ENVELOPE_BYTES_MAX && !requests.is_empty() {
@@ -114,16 +115,15 @@ impl ForwardLink {
             token.enter("forward");
             let trace = token.stage().and_then(spans::context_of).map(Bytes::from);
             let token = if call.patience().is_some() { self.watch(self.next, token) } else { token };
-            let deadline = deadline::after(Duration::from_millis(limits::COMMAND_DEADLINE_MILLIS) + deadline::GRACE);
             under_way.push((self.next, Waiting { token, is_write: call.spec.is_write(), room, deadline }));
             requests.push(ForwardRequest {
                 id: self.next,
                 to: self.to.0,
                 shard: shard.0,
                 is_beside_queue,
-                arguments: call.arguments,
+                arguments: call.arguments.clone(),
                 database: call.keyspace.database.into(),
-                rights: call.rights.map(|rights| rights.encode()),
+                rights: call.rights.as_ref().map(|rights| rights.encode()),
                 waits_since_ms: call.waits_since_ms,
                 trace,
             });
@@ -202,38 +202,30 @@ impl ForwardLink {
 
 /// Serves the commands that another node forwards here. Outcomes that come at once go back together.
 pub(super) async fn serve(host: HostHandle, mut batches: Streaming<ForwardBatch>, sender: mpsc::Sender<Result<ForwardReplies, Status>>) {
-    let mut outcomes = FuturesUnordered::new();
-    let mut served = Served { host, readers: JoinSet::new(), waiting: BTreeMap::new(), rights: BTreeMap::new() };
+    let mut served =
+        Served { host, completions: Arc::default(), readers: JoinSet::new(), waiting: BTreeMap::new(), rights: BTreeMap::new() };
     loop {
-        let first: ForwardReply = tokio::select! {
+        let completed = tokio::select! {
             biased;
-            Some(reply) = outcomes.next(), if !outcomes.is_empty() => reply,
+            completed = served.completions.take() => completed,
             batch = batches.message() => {
                 let Ok(Some(ForwardBatch { requests, abandoned })) = batch else { return };
                 abandoned.iter().for_each(|id| drop(served.waiting.remove(id)));
-                for (id, outcome) in served.submit(requests) {
-                    outcomes.push(async move {
-                        let outcome = outcome.await.unwrap_or(Outcome::Unknown("the leader is stopping"));
-                        wire::outcome_to_wire(id, &outcome)
-                    });
-                }
+                served.submit(requests);
                 continue;
             }
         };
-        served.waiting.remove(&first.id);
-        let mut replies = vec![first];
-        while replies.iter().map(wire::reply_size).sum::<usize>() < limits::ENVELOPE_BYTES_MAX
-            && let Some(Some(next)) = outcomes.next().now_or_never()
-        {
-            served.waiting.remove(&next.id);
-            if wire::reply_size(&next) > limits::ENVELOPE_BYTES_MAX {
-                // A long one fills a message by itself.
-                if sender.send(Ok(ForwardReplies { replies: vec![next] })).await.is_err() {
-                    return;
-                }
-                continue;
+        let (mut replies, mut bytes) = (Vec::with_capacity(completed.len()), 0);
+        for (id, outcome) in completed {
+            served.waiting.remove(&id);
+            let reply = wire::outcome_to_wire(id, &outcome);
+            let size = wire::reply_size(&reply);
+            if bytes + size > limits::ENVELOPE_BYTES_MAX && !replies.is_empty() {
+                let Ok(()) = sender.send(Ok(ForwardReplies { replies: std::mem::take(&mut replies) })).await else { return };
+                bytes = 0;
             }
-            replies.push(next);
+            bytes += size;
+            replies.push(reply);
         }
         if sender.send(Ok(ForwardReplies { replies })).await.is_err() {
             return;
@@ -258,6 +250,7 @@ pub fn call_of(arguments: Vec<Bytes>, database: u32) -> Result<Call, ErrorReply>
 /// What the leader keeps for one stream of forwarded commands. All of it ends with the stream, so nothing waits for the clients of a node that died.
 struct Served {
     host: HostHandle,
+    completions: Arc<CompletionQueue>,
     readers: JoinSet<()>,
     /// Commands that wait for their keys, by id.
     waiting: BTreeMap<u64, Abandoned>,
@@ -278,14 +271,14 @@ impl Served {
         Ok(rights)
     }
 
-    /// Gives a batch to the host, in its order; where each outcome comes. Reads beside the queue have no order, and many of them take long: a task of their own
+    /// Gives a batch to the host, in its order. Reads beside the queue have no order, and many of them take long: a task of their own
     /// answers them, so that other clients' commands are not behind them.
-    fn submit(&mut self, requests: Vec<ForwardRequest>) -> Vec<(u64, oneshot::Receiver<Outcome>)> {
-        let (mut commands, mut reads, mut outcomes, room) = (Vec::new(), Vec::new(), Vec::new(), ReplyRoom::default());
+    fn submit(&mut self, requests: Vec<ForwardRequest>) {
+        let (mut commands, mut reads, room) = (Vec::new(), Vec::new(), ReplyRoom::default());
         for request in requests {
             let begin = || tracing::debug_span!(parent: None, "serve", shard = %ShardId(request.shard));
-            let (token, outcome) = Token::channel(&spans::continue_from(request.trace.as_deref().unwrap_or_default(), begin));
-            outcomes.push((request.id, outcome));
+            let span = spans::continue_from(request.trace.as_deref().unwrap_or_default(), begin);
+            let token = Token::in_batch(self.completions.expect(request.id), &span);
             let call = call_of(request.arguments, request.database).and_then(|call| {
                 let rights = request.rights.map(|text| self.rights(&text)).transpose()?;
                 Ok(Call { rights, waits_since_ms: request.waits_since_ms, ..call })
@@ -297,7 +290,7 @@ impl Served {
                     // Such a command is the only one of its batch, and so of its room.
                     self.waiting.extend(call.patience().map(|_| (request.id, Abandoned(room.clone()))));
                     let (shard, room, is_beside_queue) = (ShardId(request.shard), room.clone(), request.is_beside_queue);
-                    let command = Command { shard, call, is_beside_queue, grant: None, room, token };
+                    let command = Command { shard, call: call.into(), is_beside_queue, grant: None, room, token };
                     if is_beside_queue {
                         reads.push(command)
                     } else {
@@ -316,7 +309,6 @@ impl Served {
             1 => host.submit(reads.pop().and_then(|read| host.read_now(read)).into_iter().collect()),
             _ => drop(readers.spawn(read_in_turn(host.clone(), reads))),
         }
-        outcomes
     }
 }
 

@@ -1,6 +1,7 @@
 //! How long commands take, by family and by shard. These are two sets of histograms: their product would be too many series.
 
-use crate::limits::{LATENCY_SHARDS_MAX, LATENCY_STRIPES};
+use super::per_cpu::STRIPES;
+use crate::limits::LATENCY_SHARDS_MAX;
 use std::{
     collections::BTreeMap,
     sync::{Mutex, MutexGuard, PoisonError},
@@ -19,16 +20,22 @@ pub struct Histograms {
     pub shards: BTreeMap<ShardId, Histogram>,
 }
 
-/// The histograms of a node, striped by connection so that threads seldom meet at a lock.
-#[derive(Debug, Default)]
+/// The histograms of a node, striped by CPU so that threads do not meet at a lock.
+#[derive(Debug)]
 pub struct Latencies {
-    stripes: [Mutex<Histograms>; LATENCY_STRIPES],
+    stripes: [Mutex<Histograms>; STRIPES],
+}
+
+impl Default for Latencies {
+    fn default() -> Latencies {
+        Latencies { stripes: std::array::from_fn(|_| Mutex::default()) }
+    }
 }
 
 impl Latencies {
-    /// Counts a command of the connection with this id.
-    pub fn record(&self, connection: u64, spec: &Spec, shard: Option<ShardId>, micros: u64) {
-        let mut stripe = self.stripe(connection as usize % LATENCY_STRIPES);
+    /// Counts a command in a stripe.
+    pub fn record(&self, stripe: usize, spec: &Spec, shard: Option<ShardId>, micros: u64) {
+        let mut stripe = self.stripe(stripe);
         stripe.families.entry((spec.is_write(), spec.group)).or_default().observe(micros);
         if let Some(shard) = shard.filter(|shard| stripe.shards.len() < LATENCY_SHARDS_MAX || stripe.shards.contains_key(shard)) {
             stripe.shards.entry(shard).or_default().observe(micros);
@@ -38,7 +45,7 @@ impl Latencies {
     /// The sum of all stripes. Shards that do not exist any more are forgotten.
     pub fn collect(&self, exists: impl Fn(ShardId) -> bool) -> Histograms {
         let mut sum = Histograms::default();
-        for mut stripe in (0..LATENCY_STRIPES).map(|index| self.stripe(index)) {
+        for mut stripe in (0..STRIPES).map(|index| self.stripe(index)) {
             stripe.shards.retain(|shard, _| exists(*shard));
             stripe.families.iter().for_each(|(family, times)| sum.families.entry(*family).or_default().merge(times));
             stripe.shards.iter().for_each(|(shard, times)| sum.shards.entry(*shard).or_default().merge(times));
@@ -62,8 +69,8 @@ mod tests {
         assert_eq!(latencies.collect(|_| true).shards.len(), LATENCY_SHARDS_MAX);
         latencies.collect(|_| false);
         let mut both = Histogram::default();
-        for (connection, micros) in [(0, 10), (1, 900)] {
-            latencies.record(connection, spec, Some(ShardId(beyond)), micros);
+        for (stripe, micros) in [(0, 10), (1, 900)] {
+            latencies.record(stripe, spec, Some(ShardId(beyond)), micros);
             both.observe(micros);
         }
         assert_eq!(latencies.collect(|_| true).shards, [(ShardId(beyond), both)].into());

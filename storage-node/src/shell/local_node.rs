@@ -1,11 +1,8 @@
 //! The node as evaluation sees it: it answers INFO and PUBSUB for scripts, lists those that run for long, and counts lookups and expired keys.
 
-use super::{node::NodeView, running_scripts::RunningScripts};
+use super::{node::NodeView, per_cpu::Counter, running_scripts::RunningScripts};
 use bytes::Bytes;
-use std::sync::{
-    Arc, OnceLock, PoisonError, Weak,
-    atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
-};
+use std::sync::{Arc, OnceLock, PoisonError, Weak, atomic::AtomicBool};
 use strata_base::TableId;
 use strata_kv::{
     ErrorReply, LocalNode, Lookups, Reply, command::Call, script::RunningScript, session::Session, settings::STREAM_BLOCK_ENTRIES,
@@ -18,11 +15,11 @@ pub struct Local {
     /// The scripts that run for long.
     pub scripts: RunningScripts,
     /// Reads that found their key.
-    pub hits: AtomicU64,
+    pub hits: Counter,
     /// Reads that found no key.
-    pub misses: AtomicU64,
+    pub misses: Counter,
     /// Keys that were removed since their time was over.
-    pub expired: AtomicU64,
+    pub expired: Counter,
 }
 
 impl Local {
@@ -71,12 +68,12 @@ impl LocalNode for Local {
     fn count_lookups(&self, Lookups { hits, misses }: Lookups) {
         for (counter, more) in [(&self.hits, hits), (&self.misses, misses)] {
             if more > 0 {
-                counter.fetch_add(more, Relaxed);
+                counter.add(more);
             }
         }
     }
 
     fn count_expired(&self, keys: u64) {
-        self.expired.fetch_add(keys, Relaxed);
+        self.expired.add(keys);
     }
 }

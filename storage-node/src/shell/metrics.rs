@@ -109,7 +109,7 @@ pub const METRICS: &[Metric<Scrape>] = &[
         out.set(node.counters.failed_handshakes.load(Relaxed));
     }),
     Metric::counter("strata_commands", &[], "Commands answered.", |node, out| {
-        out.set(node.counters.commands.load(Relaxed));
+        out.set(node.counters.commands.sum());
     }),
     Metric::counter("strata_command_errors", &[], "Error replies, including redirections and mistakes of clients.", |node, out| {
         out.set(node.counters.errors.load(Relaxed));

@@ -8,6 +8,7 @@ use super::{
     driver::{HostHandle, disk_bytes},
     latencies::Latencies,
     local_node::Local,
+    per_cpu::Counter,
     shared::Shared,
 };
 use bytes::Bytes;
@@ -15,7 +16,7 @@ use std::{
     ops::Deref,
     path::PathBuf,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex, PoisonError, RwLock,
         atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
     },
 };
@@ -25,7 +26,7 @@ use strata_kv::{
     acl::Users,
     command::scan::Tickets,
     pubsub::{Listeners, Publication},
-    script::{RunningScript, Scripts},
+    script::{LibraryCache, RunningScript, Scripts},
     session::{ClusterNode, ClusterView, LedRange, Node, NodeFacts, Session, node_id},
     settings::Settings,
     shared::CHANGED,
@@ -52,15 +53,15 @@ pub struct ClientCounters {
     /// When the next of those is logged, by the monotonic clock in milliseconds.
     pub next_warning_ms: AtomicU64,
     /// Commands answered so far.
-    pub commands: AtomicU64,
+    pub commands: Counter,
     /// Error replies so far.
     pub errors: AtomicU64,
     /// What four of the counters above stood at when CONFIG RESETSTAT was last called. Metrics and client ids need them to keep rising, so INFO subtracts this.
     pub at_reset: [AtomicU64; 4],
     /// Bytes that clients have sent so far.
-    pub input_bytes: AtomicU64,
+    pub input_bytes: Counter,
     /// Bytes that were sent to them so far.
-    pub output_bytes: AtomicU64,
+    pub output_bytes: Counter,
     /// Bytes of requests that are kept now, since their clients take no replies.
     pub read_ahead_bytes: AtomicUsize,
     /// How long commands took.
@@ -69,7 +70,7 @@ pub struct ClientCounters {
 
 impl ClientCounters {
     fn totals(&self) -> [u64; 4] {
-        [&self.accepted, &self.refused, &self.commands, &self.errors].map(|counter| counter.load(Relaxed))
+        [self.accepted.load(Relaxed), self.refused.load(Relaxed), self.commands.sum(), self.errors.load(Relaxed)]
     }
 
     /// Accepted and refused connections, commands and error replies since the last reset.
@@ -80,7 +81,7 @@ impl ClientCounters {
 
     fn reset(&self) {
         self.at_reset.iter().zip(self.totals()).for_each(|(at_reset, total)| at_reset.store(total, Relaxed));
-        [&self.input_bytes, &self.output_bytes].into_iter().for_each(|counter| counter.store(0, Relaxed));
+        [&self.input_bytes, &self.output_bytes].into_iter().for_each(Counter::reset);
     }
 }
 
@@ -104,6 +105,8 @@ pub struct NodeView {
     pub local: &'static Local,
     /// The tickets of SCAN, and the numbers that they are drawn from.
     pub scan_tickets: Mutex<(Tickets, fastrand::Rng)>,
+    /// The libraries that FCALLs have fetched.
+    pub libraries: RwLock<LibraryCache>,
     /// Who gets in.
     pub access: Arc<ClientAccess>,
     /// The ports of plain and of cluster clients.
@@ -149,7 +152,7 @@ impl NodeView {
 
     /// Counts a reply.
     pub fn count(&self, reply: &Reply) {
-        self.counters.commands.fetch_add(1, Relaxed);
+        self.counters.commands.add(1);
         if matches!(reply, Reply::Error(_)) {
             self.counters.errors.fetch_add(1, Relaxed);
         }
@@ -162,7 +165,7 @@ impl Node for NodeInTable<'_> {
     }
 
     fn feature_level(&self) -> FeatureLevel {
-        self.host.routes.borrow().catalog().feature_level
+        self.host.current_routes().catalog().feature_level
     }
 
     fn facts(&self) -> NodeFacts {
@@ -209,11 +212,11 @@ impl Node for NodeInTable<'_> {
                 sum
             }),
             tracking_clients: self.clients.tracked.clients(),
-            net_input_bytes: Some(self.counters.input_bytes.load(Relaxed)),
-            net_output_bytes: Some(self.counters.output_bytes.load(Relaxed)),
-            expired_keys: Some(self.local.expired.load(Relaxed)),
-            keyspace_hits: Some(self.local.hits.load(Relaxed)),
-            keyspace_misses: Some(self.local.misses.load(Relaxed)),
+            net_input_bytes: Some(self.counters.input_bytes.sum()),
+            net_output_bytes: Some(self.counters.output_bytes.sum()),
+            expired_keys: Some(self.local.expired.sum()),
+            keyspace_hits: Some(self.local.hits.sum()),
+            keyspace_misses: Some(self.local.misses.sum()),
         }
     }
 
@@ -247,7 +250,7 @@ impl Node for NodeInTable<'_> {
     }
 
     fn users(&self) -> Arc<Users> {
-        self.shared.users(&self.access.password.current())
+        self.shared.users().clone()
     }
 
     fn change_users(&self, from: &Arc<Users>, to: Users) -> Result<(), ErrorReply> {
@@ -320,7 +323,7 @@ impl Node for NodeInTable<'_> {
     /// Those that are also metrics go on counting.
     fn reset_statistics(&self) {
         let Local { hits, misses, expired, .. } = self.local;
-        [hits, misses, expired].into_iter().for_each(|counter| counter.store(0, Relaxed));
+        [hits, misses, expired].into_iter().for_each(Counter::reset);
         self.counters.reset();
     }
 

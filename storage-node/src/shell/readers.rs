@@ -2,26 +2,31 @@
 //!
 //! Many wait for the disk. Who walks over many records needs a processor instead, and few may: the event loop and all connections need the others.
 //!
-//! Their queue looks around before it sleeps, which is worth half of their rate: whoever has read finds the next command there. Readers that sleep at
-//! once, those of tokio's blocking pool for one, need a switch of threads for each.
+//! Whoever has read finds the next command in the queue, or polls it for a moment before it sleeps. Readers that sleep at once, those of tokio's
+//! blocking pool for one, need a switch of threads for each command. Only one idle reader polls: many would keep yielding to each other.
 
 use super::{
     clock::SystemClock,
     driver::{Input, Token},
     inbox::{Inbox, Kind},
+    per_cpu,
     segments::{Segments, Thawed, UNAVAILABLE},
 };
 use crate::{
     host::{ColdDone, ColdRead, ColdReturn, Event, NotDone, Outcome, PrefetchJob, Prefetched},
     limits,
 };
-use crossbeam_channel::Sender;
-use std::{sync::Arc, thread::Builder};
+use crossbeam_channel::{Receiver, Sender};
+use std::{
+    sync::{Arc, Mutex},
+    thread::Builder,
+};
 use strata_kv::{ErrorReply, Reply};
 
 /// Threads that wait for the disk. They end with it.
 pub struct Readers {
-    reads: Sender<Box<ColdRead<Token>>>,
+    /// A queue for each group of readers, so that many cores do not meet at one.
+    reads: Vec<Sender<Box<ColdRead<Token>>>>,
     walks: Sender<Box<ColdRead<Token>>>,
     prefetches: Sender<Box<PrefetchJob>>,
 }
@@ -32,7 +37,10 @@ impl Readers {
         let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get());
         let around = Around { host: host.clone(), clock, segments, walks: None };
         let walks = threads("walker", (cores / limits::CORES_PER_WALKER).max(1), around.clone().reader());
-        let reads = threads("reader", limits::READERS, Around { walks: Some(walks.clone()), ..around }.reader());
+        let reader = Around { walks: Some(walks.clone()), ..around }.reader();
+        let reads = (0..cores.min(per_cpu::STRIPES).div_ceil(limits::CORES_PER_READER_GROUP))
+            .map(|_| threads("reader", limits::READERS, reader.clone()))
+            .collect();
         let prefetch = move |job: Box<PrefetchJob>| {
             let prefetched = Box::new(job.perform(|| clock.monotonic_ms()));
             host.give(Input::Event(Event::Prefetched(prefetched)), Kind::Urgent);
@@ -42,7 +50,7 @@ impl Readers {
 
     /// Reads, and tells who waits; refused where too many wait. What comes back is for the host.
     pub fn read(&self, read: ColdRead<Token>) -> Option<ColdReturn<Token>> {
-        let threads = if read.is_long() { &self.walks } else { &self.reads };
+        let threads = if read.is_long() { &self.walks } else { &self.reads[per_cpu::stripe() % self.reads.len()] };
         match threads.try_send(Box::new(read)).err()?.into_inner().refuse() {
             Ok(returned) => Some(returned),
             Err(token) => {
@@ -62,18 +70,27 @@ impl Readers {
 /// Starts threads that do the same with whatever they are given.
 fn threads<W: Send + 'static>(name: &str, threads: usize, work: impl Fn(W) + Clone + Send + 'static) -> Sender<W> {
     let (given, taken) = crossbeam_channel::bounded::<W>(limits::COLD_READS_MAX);
+    let polling = Arc::new(Mutex::new(()));
     for _ in 0..threads {
-        let (taken, work) = (taken.clone(), work.clone());
+        let (taken, polling, work) = (taken.clone(), polling.clone(), work.clone());
         // Not joined: it ends when nobody can ask for anything any more.
         drop(
             Builder::new()
                 .name(name.to_owned())
                 .stack_size(strata_kv::script::STACK_BYTES)
-                .spawn(move || taken.iter().for_each(work))
+                .spawn(move || std::iter::from_fn(|| next(&taken, &polling)).for_each(work))
                 .expect("the system starts a thread"),
         );
     }
     given
+}
+
+/// The next piece of work; none once nobody can give any.
+fn next<W>(queue: &Receiver<W>, polling: &Mutex<()>) -> Option<W> {
+    queue.try_recv().ok().or_else(|| {
+        let _alone = polling.lock();
+        queue.recv().ok()
+    })
 }
 
 #[derive(Clone)]

@@ -5,7 +5,7 @@
 
 use super::{
     deadline,
-    driver::{HostHandle, Token},
+    driver::{HostHandle, Routes, Token},
     peer_client::Peers,
     segments,
 };
@@ -14,7 +14,7 @@ use crate::{
     limits,
     routes::{Route, RouteTable},
 };
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 use strata_base::{ShardId, StoreId};
 use strata_kv::{
     ErrorReply, Reply,
@@ -29,12 +29,14 @@ use tokio::{
     sync::{oneshot, watch},
     time::{Instant, timeout_at},
 };
-use tracing::{Instrument, Span};
+use tracing::Instrument;
 
 mod archived;
+mod batch;
 mod table;
 mod waiting;
 
+pub use batch::{Batch, Begun};
 use table::{Binding, REPLACED};
 pub(super) use waiting::Abandoned;
 pub use waiting::WaitingCall;
@@ -51,65 +53,13 @@ pub struct Router {
 }
 
 /// Where a part of a call goes.
-#[derive(Clone, Debug)]
-struct Target {
-    shard: ShardId,
+#[derive(Clone, Copy, Debug)]
+pub struct Target {
+    /// The shard.
+    pub shard: ShardId,
     /// A slot of it, for MOVED.
     slot: u16,
 }
-
-/// A command that is on its way to the leader of its shard, while others of its connection are begun.
-pub struct Begun {
-    /// The command.
-    pub call: Call,
-    outcome: Fate,
-    target: Target,
-    room: ReplyRoom,
-    deadline: Instant,
-}
-
-/// What became of a command, once it is known.
-enum Fate {
-    Awaited(oneshot::Receiver<Outcome>),
-    Known(Outcome),
-}
-
-impl Begun {
-    /// The shard it went to.
-    pub fn shard(&self) -> ShardId {
-        self.target.shard
-    }
-
-    /// What to answer where it had no effect, and may not be tried again, since one of those behind it has passed it: a later one on the same shard, either of
-    /// them a write. `None` otherwise; waits until that is known.
-    pub async fn refusal(&mut self, port: Port, behind: impl Iterator<Item = &mut Begun>) -> Option<Reply> {
-        let &Outcome::NotDone(why) = self.settle().await else { return None };
-        if self.room.is_spent() {
-            return None;
-        }
-        let (shard, is_write) = (self.target.shard, self.call.spec.is_write());
-        for later in behind.filter(|later| later.target.shard == shard && (is_write || later.call.spec.is_write())) {
-            if !matches!(later.settle().await, Outcome::NotDone(_)) {
-                return Some(overdue(port, why));
-            }
-        }
-        None
-    }
-
-    /// Waits until its outcome is known.
-    async fn settle(&mut self) -> &Outcome {
-        let outcome = match std::mem::replace(&mut self.outcome, Fate::Known(Outcome::NotDone(NotDone::Deadline))) {
-            Fate::Awaited(mut receiver) => outcome_of(&self.call, &mut receiver, self.deadline).await,
-            Fate::Known(outcome) => outcome,
-        };
-        self.outcome = Fate::Known(outcome);
-        let Fate::Known(outcome) = &self.outcome else { unreachable!("it was just settled") };
-        outcome
-    }
-}
-
-/// A command that was begun, and the node that it goes to.
-pub type Outgoing = (StoreId, Command<Token>);
 
 impl Router {
     /// A router for the default table, over a host and its peers.
@@ -127,37 +77,14 @@ impl Router {
     }
 
     /// Who leads what, now.
-    pub fn routes(&self) -> Arc<RouteTable> {
-        self.host.routes.borrow().clone()
+    pub fn routes(&self) -> Routes {
+        self.host.current_routes()
     }
 
-    /// The shortest way: a read of one shard that this node leads, and may answer for without asking anybody. `may_pass` says whether nothing that
-    /// the connection has begun on the shard is unanswered, and `is_read_only` whether a follower may answer, too. With the shard, if a lease was asked.
-    pub fn read_at_once(
-        &self,
-        (port, is_read_only): (Port, bool),
-        call: &Call,
-        may_pass: impl Fn(ShardId) -> bool,
-    ) -> (Leased, Option<ShardId>) {
-        let is_of_one_shard = match call.spec.run {
-            Run::Keyed { .. } => call.patience().is_none(),
-            // On the cluster port the walk of a node may have to begin in another shard.
-            Run::Cursor(_) => port == Port::Plain,
-            _ => false,
-        };
-        // A walk over all keys is not to miss one that its node has not heard of yet.
-        let is_read_only = is_read_only && matches!(call.spec.run, Run::Keyed { .. });
-        match self.lease_for(call, is_read_only, may_pass).filter(|_| is_of_one_shard) {
-            Some((shard, lease)) => (self.host.read_by_lease(&lease, call), Some(shard)),
-            None => (Leased::Host, None),
-        }
-    }
-
-    fn lease_for(&self, call: &Call, is_read_only: bool, may_pass: impl Fn(ShardId) -> bool) -> Option<(ShardId, Arc<ReadLease>)> {
-        let slot = call.slot().ok()??;
-        let routes = self.host.routes.borrow();
-        let shard = self.table(&routes)?.by_slot(slot).map(|route| route.shard).filter(|shard| may_pass(*shard))?;
-        routes.lease(shard).or_else(|| routes.follower_lease(shard).filter(|_| is_read_only)).map(|lease| (shard, lease.clone()))
+    /// The lease by which this node reads the shard of a call, as its leader or as a follower.
+    fn any_lease_for(&self, call: &Call) -> Option<Arc<ReadLease>> {
+        let (shard, routes) = (self.shard_of(call)?, self.routes());
+        routes.lease(shard).or_else(|| routes.follower_lease(shard)).cloned()
     }
 
     /// The shard of a call for one slot.
@@ -172,7 +99,7 @@ impl Router {
         let mut routes = self.host.routes.clone();
         loop {
             routes.mark_unchanged();
-            let (_, lease) = self.lease_for(call, true, |_| true)?;
+            let lease = self.any_lease_for(call)?;
             match self.host.read_by_lease(&lease, call) {
                 Leased::Reply(reply) => return Some(reply),
                 Leased::Disk(grant) => return self.read_granted(call, grant).await,
@@ -191,75 +118,13 @@ impl Router {
     async fn read_granted(&self, call: &Call, grant: Box<Grant>) -> Option<Reply> {
         let (token, mut outcome) = Token::channel(&spans::current());
         let shard = self.shard_of(call)?;
-        let command = Command { shard, call: call.clone(), is_beside_queue: true, grant: Some(grant), room: ReplyRoom::default(), token };
+        let command =
+            Command { shard, call: call.clone().into(), is_beside_queue: true, grant: Some(grant), room: ReplyRoom::default(), token };
         self.host.submit(vec![command]);
         match outcome_of(call, &mut outcome, command_deadline()).await {
             Outcome::Reply(reply) => Some(reply),
             Outcome::NotDone(_) | Outcome::Unknown(_) => None,
         }
-    }
-
-    /// The short way, for most calls: one shard that has a leader, which only on the plain port may be another node. The command is added to `batch`, which is to
-    /// be submitted before anything is waited for. All of a batch go by the same routes, so that no two for one shard go to different nodes.
-    pub fn begin(
-        &self,
-        routes: &RouteTable,
-        (port, call, grant, span): (Port, Call, Option<Box<Grant>>, &Span),
-        batch: &mut Vec<Outgoing>,
-        room: &ReplyRoom,
-        is_beside_queue: impl Fn(ShardId) -> bool,
-    ) -> Result<Begun, Call> {
-        let own = self.host.store;
-        let slot = if let (Run::Keyed { .. }, None) = (call.spec.run, call.patience()) { call.slot().ok().flatten() } else { None };
-        let Some((slot, shard, leader)) = slot.and_then(|slot| {
-            let route = self.table(routes)?.by_slot(slot)?;
-            Some((slot, route.shard, route.leader.filter(|leader| *leader == own || port == Port::Plain)?))
-        }) else {
-            return Err(call);
-        };
-        let (token, outcome) = Token::channel(span);
-        let is_beside_queue = is_beside_queue(shard);
-        // Who was granted a read has it here.
-        let to = if grant.is_some() { own } else { leader };
-        batch.push((to, Command { shard, call: call.clone(), is_beside_queue, grant, room: room.clone(), token }));
-        Ok(Begun {
-            call,
-            outcome: Fate::Awaited(outcome),
-            target: Target { shard, slot },
-            room: room.clone(),
-            deadline: command_deadline(),
-        })
-    }
-
-    /// Gives what was begun to the leaders, to each in the order of calls.
-    pub fn submit(&self, batch: &mut Vec<Outgoing>) {
-        let mut by_leader: BTreeMap<StoreId, Vec<Command<Token>>> = BTreeMap::new();
-        for (to, command) in batch.drain(..) {
-            by_leader.entry(to).or_default().push(command);
-        }
-        for (to, commands) in by_leader {
-            if to == self.host.store { self.host.submit(commands) } else { self.peers.forward(to, commands) }
-        }
-    }
-
-    /// Ends what was begun; what had no effect goes the long way. `None` where it had no room for its reply and `may_come_late` is false: it
-    /// would be done after its successors.
-    pub async fn finish(&self, port: Port, mut begun: Begun, may_come_late: bool, span: &Span) -> Option<Reply> {
-        begun.settle().await;
-        let Begun { call, outcome, target, room, deadline } = begun;
-        let deadline = match outcome {
-            // Those behind it wait for their turns: none may take as long again.
-            // What was refused behind one that needs the bucket has not been tried yet.
-            Fate::Known(Outcome::NotDone(why)) if why != NotDone::Frozen && !room.is_spent() && deadline::has_come(deadline) => {
-                return Some(overdue(port, why));
-            }
-            Fate::Known(Outcome::NotDone(_)) if !room.is_spent() => deadline,
-            Fate::Known(Outcome::NotDone(_)) if !may_come_late => return None,
-            // It has waited for its client to take the replies before it, which is nobody else's delay.
-            Fate::Known(Outcome::NotDone(_)) | Fate::Awaited(_) => command_deadline(),
-            Fate::Known(outcome) => return Some(to_reply(outcome)),
-        };
-        Some(self.route_one(port, call, target, deadline).instrument(span.clone()).await)
     }
 
     /// The long way: any call, to any node.
@@ -338,7 +203,7 @@ impl Router {
         for part in parts {
             let Some(route) = order.get(part.shard) else { return nobody_leads(Port::Plain) };
             let target = Target { shard: route.shard, slot: route.slots.first() };
-            under_way.push(async { (part.key_order, self.route_one(Port::Plain, part.call, target, deadline).await) });
+            under_way.push(async move { (part.key_order, self.route_one(Port::Plain, part.call, target, deadline).await) });
         }
         for reply in futures_util::future::join_all(under_way).await {
             replies.push(reply);
@@ -357,7 +222,8 @@ impl Router {
         let under_way = all.iter().filter(own).map(|route| {
             let target = Target { shard: route.shard, slot: route.slots.first() };
             // On the cluster port a node answers for what it leads; where leadership has just moved, the command follows it.
-            async { (Vec::new(), self.route_one(Port::Plain, call.clone(), target, deadline).await) }
+            let part = self.route_one(Port::Plain, call.clone(), target, deadline);
+            async { (Vec::new(), part.await) }
         });
         let replies = futures_util::future::join_all(under_way.collect::<Vec<_>>()).await;
         call.merge(replies)
@@ -383,7 +249,8 @@ impl Router {
         let mut routes = self.host.routes.clone();
         loop {
             let leader = {
-                let routes = routes.borrow_and_update();
+                routes.mark_unchanged();
+                let routes = self.routes();
                 let is_current = |route: &&Route| self.table(&routes).is_some_and(|table| table.id == route.table);
                 let Some(route) = routes.by_shard(target.shard).filter(is_current) else { return REPLACED };
                 route.leader
@@ -412,7 +279,7 @@ impl Router {
         let (shard, is_beside_queue, room) = (target.shard, !call.spec.is_write() && call.patience().is_none(), ReplyRoom::default());
         // What waits is not to be given to a client that went away.
         let _abandoned = call.patience().map(|_| Abandoned(room.clone()));
-        let command = Command { shard, call: call.clone(), is_beside_queue, grant: None, room, token };
+        let command = Command { shard, call: call.clone().into(), is_beside_queue, grant: None, room, token };
         if leader == self.host.store {
             self.host.submit(self.host.read_now(command).into_iter().collect());
         } else {
@@ -424,7 +291,8 @@ impl Router {
     async fn await_route<R>(&self, deadline: Instant, find: impl Fn(&RouteTable) -> Option<R>) -> Option<R> {
         let mut routes = self.host.routes.clone();
         loop {
-            if let Some(found) = find(&routes.borrow_and_update()) {
+            routes.mark_unchanged();
+            if let Some(found) = find(&self.routes()) {
                 return Some(found);
             }
             timeout_at(deadline, routes.changed()).await.ok()?.ok()?;
@@ -442,7 +310,7 @@ impl Router {
     }
 
     fn moved(&self, slot: u16, leader: StoreId) -> Reply {
-        let routes = self.host.routes.borrow();
+        let routes = self.routes();
         match routes.node(leader) {
             Some(node) => Reply::Error(ErrorReply::new(format!("MOVED {slot} {}:{}", node.client_host, node.cluster_port))),
             None => nobody_leads(Port::Cluster),
@@ -465,9 +333,12 @@ async fn outcome_of(call: &Call, outcome: &mut oneshot::Receiver<Outcome>, deadl
     match timeout_at(deadline + deadline::GRACE, outcome).await {
         Ok(Ok(outcome)) => outcome,
         Ok(Err(_)) => Outcome::Unknown("the node is stopping"),
-        Err(_) if call.spec.is_write() => Outcome::Unknown("the node did not answer in time"),
-        Err(_) => Outcome::NotDone(NotDone::Deadline),
+        Err(_) => unanswered(call),
     }
+}
+
+fn unanswered(call: &Call) -> Outcome {
+    if call.spec.is_write() { Outcome::Unknown("the node did not answer in time") } else { Outcome::NotDone(NotDone::Deadline) }
 }
 
 fn to_reply(outcome: Outcome) -> Reply {

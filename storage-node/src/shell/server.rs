@@ -115,7 +115,10 @@ async fn serve_one(socket: TcpStream, session: Session, mut seat: Seat, router: 
     };
     let Some(stream) = opened.inspect_err(|error| note_failed_handshake(&node, &session.address, error))? else { return Ok(()) };
     let socket = Socket::new(stream, node.counters.clone(), Duration::from_millis(node.client_write_millis));
-    Connection { socket, session, router, node, seat, writes: OwnWrites::default(), tracker: None }.run().await
+    let rng = fastrand::Rng::with_seed(node.host.store.0 ^ session.id.rotate_left(40) ^ node.clock.micros());
+    Connection { socket, session, router, node, seat, writes: OwnWrites::default(), tracker: None, scripts: Default::default(), rng }
+        .run()
+        .await
 }
 
 /// Counts every failure and logs few: a misconfigured client tries thousands of times a second.

@@ -3,8 +3,9 @@
 //! The shard of slot 0 keeps it. A node asks for it about once a second, and a command that changes it is answered once the cluster has it. What was known last is in a file of the
 //! data folder, so that a node that starts anew lets nobody in whom the cluster does not.
 
-use super::{driver::Input, node::NodeView, router::Router};
+use super::{access::ClientAccess, driver::Input, node::NodeView, router::Router};
 use crate::{host::Event, limits};
+use arc_swap::{ArcSwap, Guard};
 use bytes::Bytes;
 use std::{
     collections::BTreeMap,
@@ -40,7 +41,7 @@ struct Known {
     /// Those of `auth.users_file`, which hide all others of their names.
     listed: Option<Arc<UserFile>>,
     /// With these, and the password of the configuration.
-    made: Arc<Users>,
+    made: Arc<ArcSwap<Users>>,
     password: Arc<Option<Vec<u8>>>,
 }
 
@@ -54,6 +55,8 @@ struct Change {
 /// What is shared.
 pub struct Shared {
     known: Mutex<Known>,
+    /// [`Known::made`], which every command reads without the lock.
+    users: Arc<ArcSwap<Users>>,
     changes: Mutex<Vec<Change>>,
     /// Held by the one connection that changes something.
     pub changing: tokio::sync::Mutex<()>,
@@ -72,12 +75,13 @@ fn text_of(users: &Users) -> Bytes {
 
 impl Shared {
     /// What was known when this data folder was used last.
-    pub fn open(data_dir: &Path, listed: Option<Arc<UserFile>>) -> Shared {
+    pub fn open(data_dir: &Path, access: &ClientAccess) -> Shared {
         let file = data_dir.join(FILE);
         let users = fs::read(&file).map(Bytes::from).unwrap_or_default();
-        let mut known = Known { users: users.clone(), filed: users, listed, made: Arc::new(nobody()), ..Known::default() };
+        let (listed, password, made) = (access.users(), access.password.current(), Arc::new(ArcSwap::from_pointee(nobody())));
+        let mut known = Known { users: users.clone(), filed: users, listed, password, made: made.clone(), ..Known::default() };
         known.make();
-        Shared { known: Mutex::new(known), changes: Mutex::default(), changing: tokio::sync::Mutex::default(), file }
+        Shared { known: Mutex::new(known), users: made, changes: Mutex::default(), changing: tokio::sync::Mutex::default(), file }
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
@@ -85,13 +89,8 @@ impl Shared {
     }
 
     /// The users, of whom `default` has the password of the configuration, if there is one.
-    pub fn users(&self, password: &Arc<Option<Vec<u8>>>) -> Arc<Users> {
-        let mut known = self.known();
-        if !Arc::ptr_eq(&known.password, password) {
-            known.password = password.clone();
-            known.make();
-        }
-        known.made.clone()
+    pub fn users(&self) -> Guard<Arc<Users>> {
+        self.users.load()
     }
 
     /// Makes these the users, here and then in the cluster.
@@ -99,7 +98,7 @@ impl Shared {
         let mut known = self.known();
         let agreed = known.agreed()?;
         for name in known.declared().into_keys() {
-            if to.get(&name) != known.made.get(&name) {
+            if to.get(&name) != self.users().get(&name) {
                 return Err(ErrorReply::new(format!("ERR user {} is declared by the KVCluster: change it there", name.escape_ascii())));
             }
             to = to.with_user_of(&agreed, name);
@@ -144,6 +143,13 @@ impl Known {
         of_tables.chain(disabled).chain(listed).collect()
     }
 
+    fn take_password(&mut self, password: Arc<Option<Vec<u8>>>) {
+        if self.password != password {
+            self.password = password;
+            self.make();
+        }
+    }
+
     fn make(&mut self) {
         let Ok(mut users) =
             self.agreed().inspect_err(|error| tracing::error!(%error, "the users of the cluster cannot be read: those before them stay"))
@@ -162,7 +168,7 @@ impl Known {
             (None, Some(password)) => users.with_password(Some(password)),
             (None, None) => users,
         };
-        self.made = Arc::new(users.with_declarations(self.declared()));
+        self.made.store(Arc::new(users.with_declarations(self.declared())));
     }
 }
 
@@ -208,13 +214,13 @@ async fn learn(node: &NodeView, router: &Router) -> bool {
         if known.changes != asked {
             return false;
         }
-        let before = known.made.clone();
+        let before = known.made.load_full();
         if known.users != users {
             known.users = users;
             known.make();
         }
         known.notifications = notifications;
-        (before, known.made.clone())
+        (before, known.made.load_full())
     };
     if !Arc::ptr_eq(&before, &now) {
         close_outdated(node, &before, &now);
@@ -231,8 +237,9 @@ fn close_outdated(node: &NodeView, before: &Users, now: &Users) {
     node.clients.close_where(|session| now.get(&session.user).is_none() || (listens(session) && is_other(session)));
 }
 
-/// Takes over the users of `auth.users_file` as they were last read.
+/// Takes over the password and the users of `auth.users_file` as they were last read.
 pub fn take_listed(node: &NodeView) {
+    node.shared.known().take_password(node.access.password.current());
     let listed = node.access.users();
     if node.shared.known().listed != listed {
         declare(node, |known| known.listed = listed);
@@ -242,10 +249,10 @@ pub fn take_listed(node: &NodeView) {
 /// Changes which users are declared.
 fn declare(node: &NodeView, change: impl FnOnce(&mut Known)) {
     let mut known = node.shared.known();
-    let before = known.made.clone();
+    let before = known.made.load_full();
     change(&mut known);
     known.make();
-    let now = known.made.clone();
+    let now = known.made.load_full();
     drop(known);
     // Their next command would be refused; a connection that waits or listens sends none.
     let is_displaced = |name: &Bytes| now.get(name).zip(before.get(name)).is_some_and(|(now, before)| now.displaces(before));

@@ -1,5 +1,6 @@
 //! What travels with a command: the way back to its client, and its trace if it is sampled.
 
+use super::completions::Completion;
 use crate::host::Outcome;
 use strata_telemetry::child_span;
 use tokio::sync::oneshot;
@@ -8,9 +9,15 @@ use tracing::Span;
 /// Names a waiting client.
 #[derive(Debug)]
 pub struct Token {
-    client: oneshot::Sender<Outcome>,
+    client: Client,
     /// Boxed, since few commands have one and all are moved often.
     trace: Option<Box<Trace>>,
+}
+
+#[derive(Debug)]
+enum Client {
+    Alone(oneshot::Sender<Outcome>),
+    InBatch(Completion),
 }
 
 #[derive(Debug)]
@@ -23,8 +30,17 @@ impl Token {
     /// A token whose stages are children of `span`, and where its outcome arrives.
     pub fn channel(span: &Span) -> (Token, oneshot::Receiver<Outcome>) {
         let (client, outcome) = oneshot::channel();
+        (Token::new(Client::Alone(client), span), outcome)
+    }
+
+    /// Likewise for one of many commands whose outcomes arrive in one queue. It does not notice when its client goes away.
+    pub(super) fn in_batch(completion: Completion, span: &Span) -> Token {
+        Token::new(Client::InBatch(completion), span)
+    }
+
+    fn new(client: Client, span: &Span) -> Token {
         let trace = (!span.is_disabled()).then(|| Box::new(Trace { stage: Span::none(), parent: span.clone() }));
-        (Token { client, trace }, outcome)
+        Token { client, trace }
     }
 
     /// Ends the span of the stage that the command is in, and begins the next.
@@ -42,11 +58,18 @@ impl Token {
     /// Answers the client; the outcome comes back if it went away.
     pub fn send(self, outcome: Outcome) -> Result<(), Outcome> {
         drop(self.trace);
-        self.client.send(outcome)
+        match self.client {
+            Client::Alone(client) => client.send(outcome)?,
+            Client::InBatch(mut completion) => completion.complete(outcome),
+        }
+        Ok(())
     }
 
     /// Ends when the client has gone away.
     pub async fn closed(&mut self) {
-        self.client.closed().await;
+        match &mut self.client {
+            Client::Alone(client) => client.closed().await,
+            Client::InBatch(_) => std::future::pending().await,
+        }
     }
 }

@@ -6,6 +6,7 @@ use super::{
     followers::Past,
     mixture,
     node::EPOCH_MILLIS,
+    options::Options,
     pairs,
     planted::Planted,
     queue::{Action, MILLI, SECOND, Token},
@@ -144,7 +145,7 @@ impl Crowd {
     }
 
     /// The next commands of a client: one, or some that go to one node together.
-    fn choose(&mut self, number: usize, draws: &mut fastrand::Rng, may_expire: bool) -> Vec<(String, Call)> {
+    fn choose(&mut self, number: usize, draws: &mut fastrand::Rng, options: &Options) -> Vec<(String, Call)> {
         self.page_commands += 1;
         if self.page_commands >= COMMANDS_PER_PAGE || self.page_unknown >= UNKNOWN_PER_PAGE {
             (self.page, self.page_commands, self.page_unknown) = (self.page + 1, 0, 0);
@@ -158,8 +159,8 @@ impl Crowd {
                 own_calls(dice).into_iter().map(|name| (key.clone(), own_call(name, &unique))).collect()
             }
             35..45 => vec![pairs::call(dice, &format!("pair:{page}:{}", draws.u8(..3)), unique)],
-            45..75 => vec![(format!("text:{page}:{}", draws.u8(..5)), text_call(dice, unique, may_expire))],
-            75..85 => vec![mixture::choose(draws)],
+            45..75 => vec![(format!("text:{page}:{}", draws.u8(..5)), text_call(dice, unique, options.time_is_sound))],
+            75..85 => vec![mixture::choose(draws, options.record_cache_bytes.is_some())],
             _ => {
                 let field = format!("f{}", draws.u8(..3));
                 vec![(format!("hash:{page}:{}", draws.u8(..4)), hash_call(dice, field, unique))]
@@ -260,7 +261,7 @@ impl Simulation {
                 }
                 vec![crowd.choose_read(&mut self.draws.clients)]
             }
-            (None, None) => crowd.choose(number, &mut self.draws.clients, self.options.time_is_sound),
+            (None, None) => crowd.choose(number, &mut self.draws.clients, &self.options),
         };
         if next.is_empty() {
             return self.queue.after(10 * MILLI, Action::Client { number });
@@ -332,7 +333,7 @@ impl Simulation {
             let (shard, is_write) = (self.shard_of(key), call.spec.is_write());
             // A read that was forwarded in vain goes through the queue the second time.
             let is_beside_queue = order.is_beside_queue(shard, is_write) && self.draws.clients.u8(..4) > 0;
-            commands.push(Command { shard, call, is_beside_queue, grant: None, room: room.clone(), token: *token });
+            commands.push(Command { shard, call: call.into(), is_beside_queue, grant: None, room: room.clone(), token: *token });
             order.begin(shard, is_write, &mut commands);
         }
         let life = self.nodes[node].life;

@@ -103,6 +103,10 @@ const COMMANDS: &[(&str, &[&str])] = &[
     ("jobs", &["multi ; incr K2 ; rpush K0 E", "blmove K0 K1 left right 0.05", "eval FINISH 2 K1 K2", "eval_ro MISSING 3 K0 K1 K2"]),
 ];
 
+/// Range deletes over keys that were just read. A record cache that misses one miscounts the keys, which the structure check finds.
+const FLUSHED: (&str, &[&str]) =
+    ("flushed", &["multi ; select 1 ; incr @", "multi ; select 1 ; hset @ E E", "multi ; select 1 ; exists @ ; flushdb"]);
+
 /// Scripts by the word that stands for them. A transfer of 3 is too long for the event loop, and is evaluated aside.
 const SCRIPTS: [(&str, &str); 4] = [
     (
@@ -115,8 +119,8 @@ const SCRIPTS: [(&str, &str); 4] = [
 ];
 
 /// The next of them, with all of its arguments, and a key of its slot.
-pub(super) fn choose(draws: &mut fastrand::Rng) -> (String, Call) {
-    let (kind, commands) = COMMANDS[draws.usize(..COMMANDS.len())];
+pub(super) fn choose(draws: &mut fastrand::Rng, may_flush: bool) -> (String, Call) {
+    let (kind, commands) = *COMMANDS.get(draws.usize(..COMMANDS.len() + usize::from(may_flush))).unwrap_or(&FLUSHED);
     let key = |draws: &mut fastrand::Rng| format!("{PREFIX}{kind}}}:{}", draws.u8(..3));
     let mut words = commands[draws.usize(..commands.len())].split(' ');
     let name = words.next().unwrap_or_default();
@@ -170,7 +174,7 @@ mod tests {
     fn each_of_them_is_a_command() {
         let mut draws = fastrand::Rng::with_seed(1);
         for _ in 0..5_000 {
-            let (key, call) = choose(&mut draws);
+            let (key, call) = choose(&mut draws, true);
             assert_eq!(for_shard(&call).slot(), Ok(Some(strata_kv::slot::slot_of(key.as_bytes()))), "{call:?}");
         }
     }

@@ -43,6 +43,12 @@ impl Histogram {
         self.0[bucket(nanos)].fetch_add(1, Relaxed);
     }
 
+    pub fn merge(&self, other: &Histogram) {
+        for (calls, more) in self.0.iter().zip(&other.0) {
+            calls.fetch_add(more.load(Relaxed), Relaxed);
+        }
+    }
+
     pub fn reset(&self) {
         self.0.iter().for_each(|calls| calls.store(0, Relaxed));
     }

@@ -25,7 +25,7 @@ pub(super) struct Address {
 pub(super) enum Reads {
     /// Consecutive commands of the queue, each with its random number.
     Commands {
-        calls: Vec<(Call, u64)>,
+        calls: Vec<(Arc<Call>, u64)>,
         /// The byte limit of the first call, if it is the one that the queue waits for.
         head_bytes: Option<usize>,
         /// When to stop reading for any other call, in monotonic milliseconds. The time in the readers' queue counts, so overload sheds work.
@@ -98,7 +98,7 @@ impl PrefetchJob {
     fn run_commands(
         &self,
         recorder: &Recorder<'_>,
-        calls: &[(Call, u64)],
+        calls: &[(Arc<Call>, u64)],
         mut head_bytes: Option<usize>,
         (is_wanted, is_in_time): (&dyn Fn() -> bool, &dyn Fn() -> bool),
     ) {

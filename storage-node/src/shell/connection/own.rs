@@ -30,7 +30,9 @@ impl Connection {
         if ["multi", "ping", "echo", "select", "discard", "unwatch"].contains(&call.spec.name) {
             let reply = call.answer(&mut self.session, &self.node.in_table(self.router.table_name()));
             self.record(call, timer, None, &reply);
-            self.seat.show_now(&self.session);
+            if call.spec.name != "multi" {
+                self.seat.show_now(&self.session);
+            }
             pipeline.waiting.push(Waiting::Known(reply));
             return Ok(ControlFlow::Continue(()));
         }

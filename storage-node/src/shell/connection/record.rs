@@ -1,6 +1,7 @@
 //! What is recorded of each command: statistics for INFO and SLOWLOG, histograms, and a trace if it is sampled.
 
 use super::Connection;
+use crate::shell::per_cpu;
 use std::time::Duration;
 use strata_base::ShardId;
 use strata_kv::{Reply, command::Call, statistics::Finished};
@@ -30,7 +31,9 @@ impl Connection {
         let call = timer.sent.as_deref().unwrap_or(call);
         let micros = self.node.clock.micros().saturating_sub(timer.begun_micros);
         let error = if let Reply::Error(error) = reply { Some(error) } else { None };
+        let stripe = per_cpu::stripe();
         self.node.statistics.record(Finished {
+            stripe,
             spec: call.spec,
             arguments: &call.arguments,
             session: &self.session,
@@ -38,7 +41,7 @@ impl Connection {
             elapsed: Duration::from_micros(micros),
             now_ms: self.session.active_ms,
         });
-        self.node.counters.latencies.record(self.session.id, call.spec, shard, micros);
+        self.node.counters.latencies.record(stripe, call.spec, shard, micros);
         timer.span.record("shard", shard.map(field::display));
         // Only the code: the rest may quote an argument.
         if let Some(code) = error.and_then(|error| error.text().split(|letter: char| !letter.is_ascii_uppercase()).next()) {

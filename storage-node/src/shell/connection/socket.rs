@@ -58,7 +58,7 @@ impl Socket {
             return Ok(piece.len());
         }
         let read = if self.has_ended { 0 } else { self.stream.read_buf(input).await? };
-        self.counters.input_bytes.fetch_add(read as u64, Relaxed);
+        self.counters.input_bytes.add(read as u64);
         Ok(read)
     }
 
@@ -75,7 +75,7 @@ impl Socket {
     /// Sends all of `output`.
     pub(super) async fn send(&mut self, output: &mut BytesMut) -> io::Result<()> {
         let (is_large, mut is_sent) = (output.len() > 2 * BUFFER_BYTES, output.is_empty());
-        self.counters.output_bytes.fetch_add(output.len() as u64, Relaxed);
+        self.counters.output_bytes.add(output.len() as u64);
         let mut taken_at = None;
         while !is_sent {
             let (unsent, since) = (output.len(), taken_at.get_or_insert_with(|| deadline::after(Duration::ZERO)));
@@ -136,7 +136,7 @@ impl Socket {
         polled.map_ok(|read| {
             (self.ahead_bytes, self.has_ended) = (self.ahead_bytes + read, read == 0);
             self.counters.read_ahead_bytes.fetch_add(read, Relaxed);
-            self.counters.input_bytes.fetch_add(read as u64, Relaxed);
+            self.counters.input_bytes.add(read as u64);
         })
     }
 }

@@ -21,7 +21,7 @@ impl Connection {
     ) -> io::Result<Result<Call, ErrorReply>> {
         let name = if self.session.table.is_empty() { &self.node.default_table } else { &self.session.table };
         let is_same_name = name == self.router.table_name();
-        if is_same_name && self.router.table(&pipeline.routes).is_some() {
+        if is_same_name && self.router.table(&pipeline.batch.routes).is_some() {
             return Ok(Ok(call));
         }
         let name = name.clone();

@@ -40,7 +40,7 @@ impl Router {
         let mut written = None;
         loop {
             beat.tick().await;
-            let reply = self.route_one(Port::Plain, call.clone(), target.clone(), command_deadline()).await;
+            let reply = self.route_one(Port::Plain, call.clone(), target, command_deadline()).await;
             let LogArchived { applied, archived } = LogArchived::of(reply)?;
             if archived >= *written.get_or_insert(applied) {
                 return Ok(true);
