@@ -280,7 +280,7 @@ spec:
                 description: Limits that each storage node enforces. A change restarts the nodes one by one.
                 properties:
                   blockCache:
-                    description: 'Size of RocksDB''s block cache, which all shards of a node share. Default: 35% of the node''s memory.'
+                    description: 'Size of the block cache and the record cache together, which all shards of a node share. Default: 35% of the node''s memory.'
                     maxLength: 20
                     nullable: true
                     type: string
