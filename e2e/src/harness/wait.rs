@@ -32,6 +32,12 @@ pub async fn pause(length: Duration) {
     tokio::time::sleep(length).await;
 }
 
+/// Blocks a thread until its next request is due. Not for waiting either: it keeps a rate whose pauses are shorter than a tick of tokio's timers.
+#[expect(clippy::disallowed_methods, reason = "this is the replacement that the ban names")]
+pub fn pace(due: Instant) {
+    std::thread::sleep(due.saturating_duration_since(Instant::now()));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,6 +10,7 @@ use crate::{
         routes::{Routes, key_name},
     },
     failure::Failure,
+    harness::wait,
 };
 use futures_util::{TryStreamExt, stream::FuturesUnordered};
 use std::{
@@ -83,7 +84,6 @@ impl Schedule {
         self.start + Duration::from_secs(request as u64) / self.load.rate
     }
 
-    #[expect(clippy::disallowed_methods, reason = "the pauses between requests are shorter than a tick of tokio's timers")]
     fn send(self, routes: &Routes, mut writers: Vec<std::net::TcpStream>) -> io::Result<Latencies> {
         let (noise, mut rng, mut delays) = (noise(1), fastrand::Rng::with_seed(next_seed()), Latencies::default());
         for request in 0..self.requests {
@@ -94,7 +94,7 @@ impl Schedule {
                 Some(bytes) => redis::cmd("SET").arg(key).arg(value(&noise, bytes, &mut rng)).get_packed_command(),
                 None => redis::cmd("GET").arg(key).get_packed_command(),
             };
-            std::thread::sleep(due.saturating_duration_since(Instant::now()));
+            wait::pace(due);
             if request >= self.first_measured {
                 delays.add(due.elapsed(), 1);
             }
