@@ -90,6 +90,21 @@ fn a_cached_library_is_never_stale() -> Result<(), Failure> {
     })
 }
 
+/// Each call carries the library to its leader, and together they are several times what a shard's queue takes.
+#[test]
+fn a_long_pipeline_of_calls_into_a_large_library_is_done_in_order() -> Result<(), Failure> {
+    const CALLS: usize = 500;
+    let padding = "-".repeat(512 << 10);
+    let library = format!("#!lua name=l\nredis.register_function('f', function(keys) return redis.call('incr', keys[1]) end)\n{padding}");
+    play("a_long_pipeline_of_calls_into_a_large_library_is_done_in_order", Options::one_node(1), async |scene| {
+        scene.cluster.bootstrap().await?;
+        let mut client = Socket::connect(scene.cluster.ports(0).plain).await?;
+        ask(&mut client, &["FUNCTION", "LOAD", &library], "$1 l ").await?;
+        client.say(&cmd("FCALL").arg(&["f", "1", "count"]).get_packed_command().repeat(CALLS)).await?;
+        client.hear((1..=CALLS).map(|count| format!(":{count}\r\n")).collect::<String>().as_bytes()).await
+    })
+}
+
 #[test]
 fn users_hold_in_the_whole_cluster() -> Result<(), Failure> {
     play("users_hold_in_the_whole_cluster", Options::three_nodes(2), async |scene| {

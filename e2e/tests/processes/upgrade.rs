@@ -1,5 +1,6 @@
 //! The feature level is raised under load. With `make upgrade`, the cluster begins with an older build, and is upgraded, rolled back and upgraded before that.
 
+use crate::scripts::ask;
 use std::{path::Path, sync::Arc, time::Duration};
 use strata_base::FeatureLevel;
 use strata_e2e::{
@@ -7,6 +8,7 @@ use strata_e2e::{
     harness::{
         node_process::{node_binary, old_programs},
         process::Options,
+        socket::Socket,
         wait,
     },
     say::say,
@@ -63,6 +65,18 @@ async fn roll_out(scene: &mut Scene, load: &Load, binary: &Path) -> Result<(), F
         load.turn_page();
         load.until_acknowledged(200).await?;
         scene.cluster.checkpoint_all().await?;
+        call_new_function(scene, node).await?;
+    }
+    Ok(())
+}
+
+/// Replaces a library through one node and calls it through all. Builds differ in how they ask each other for libraries.
+async fn call_new_function(scene: &Scene, loader: usize) -> Result<(), Failure> {
+    let connect = |node| Socket::connect(scene.cluster.ports(node).plain);
+    let library = format!("#!lua name=l\nredis.register_function('f', function() return {loader} end)");
+    ask(&mut connect(loader).await?, &["FUNCTION", "LOAD", "REPLACE", &library], "$1 l ").await?;
+    for node in scene.cluster.indexes() {
+        ask(&mut connect(node).await?, &["FCALL", "f", "0"], &format!(":{loader} ")).await?;
     }
     Ok(())
 }
