@@ -69,14 +69,33 @@ fn compare(store: &MemoryObjects, survey: &Survey, targets: impl IntoIterator<It
             let ends = |plan: Plan| plan.shards.iter().map(|shard| (shard.shard, shard.cut.index, is_torn(shard))).collect::<Vec<_>>();
             planned.map(ends).map_err(|error| error.class())
         };
-        let (whole, window) = (ends(plan_whole(store, survey, &target)), ends(plan_from(store, 0, target.clone())));
+        let plans = [plan_from(store, 0, target.clone()), plan_whole(store, survey, &target)];
+        let [window, whole] = plans.clone().map(ends);
         // Below an ancestor's floor nothing is promised, though the whole archive may happen to have enough left.
         let is_given_up = matches!(target, Target::Time(ms) if ms < floor_ms) && window == Err("TooEarly");
         if whole != window && !is_given_up {
-            return Err(Check::Bucket.says(format!("{target:?} ends at {window:?} by its window, and at {whole:?} by the whole archive")));
+            let ends = format!("{target:?} ends at {window:?} by its window, and at {whole:?} by the whole archive");
+            return Err(Check::Bucket.says(ends + &differences(&plans)));
         }
     }
     Ok(())
+}
+
+/// The checkpoints and log objects of the shards whose cuts differ, a line for each plan.
+fn differences(plans: &[Result<Plan, PlanError>; 2]) -> String {
+    let [Ok(window), Ok(whole)] = plans else { return String::new() };
+    let line = |ShardPlan { shard, base, steps, gap, .. }: &ShardPlan| {
+        let base = base.as_ref().map(|(_, document)| (document.number, document.at.index));
+        let steps: Vec<_> = steps.iter().map(|step| (step.from..=step.to, step.place.key())).collect();
+        format!("\n{shard}: checkpoint and its index {base:?}, log {steps:?}, gap {gap:?}")
+    };
+    window
+        .shards
+        .iter()
+        .zip(&whole.shards)
+        .filter(|(one, other)| one.cut != other.cut)
+        .flat_map(|(one, other)| [line(one), line(other)])
+        .collect()
 }
 
 fn plan_whole(store: &MemoryObjects, survey: &Survey, target: &Target) -> Result<Plan, PlanError> {

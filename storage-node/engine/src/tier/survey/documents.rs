@@ -129,9 +129,9 @@ impl Source {
             let began_before = footers.into_iter().map(|first| first.whole().is_some_and(|first| first.made.millis() < before_ms));
             is_old.extend(unknown.into_iter().zip(began_before));
             // A process ends before its successor on the same store uploads. So a life that only earlier documents name is too old if all lives of
-            // this document are old, or if a later document has added an old one.
+            // this document are old, or if later documents have added two old ones. One alone may have begun with a clock that was far behind.
             let are_all_old = !earliest.is_empty() && earliest.iter().all(|life| is_old[life]);
-            if are_all_old || lives.difference(earliest).any(|life| is_old[life]) {
+            if are_all_old || lives.difference(earliest).filter(|life| is_old[life]).count() >= 2 {
                 break;
             }
         }

@@ -204,6 +204,22 @@ fn change_document(world: &World, change: impl FnOnce(&mut ClusterDocument)) {
 }
 
 #[test]
+fn one_process_with_a_slow_clock_hides_no_earlier_one() {
+    const NOW_MS: u64 = 24 * HOUR_MS;
+    let world = World::new(&[(1, None)]);
+    world.put_cluster(1, None, &[1, 2], &[(7, None, Vec::new())]);
+    world.put_checkpoint(1, 7, 0, Cut { hlc: Hlc::from_millis(NOW_MS), ..cut(0, 1) });
+    world.put_log_made(1, 0, NOW_MS, &[(7, 0, vec![entry(2, NOW_MS, "only the first process has it")])]);
+    world.put_log_made(4, 0, 1, &[(7, 0, vec![entry(3, 1, "")])]);
+    let mut document = world.survey(PerMille::default(), 0).incarnations[&at(1)].clusters[&0].clone();
+    for number in 1..=40 {
+        (document.number, document.lives[0].life) = (number, LifeId(if number < 40 { 3 } else { 4 }));
+        world.put(Name::Cluster(INCARNATION, number), document.encode());
+    }
+    assert_eq!(latest(&world), Ok((3, None)));
+}
+
+#[test]
 fn log_that_has_not_been_read_is_no_gap() {
     let world = with_a_quiet_shard();
     for shard in &SHARDS[..2] {
