@@ -239,6 +239,9 @@ pub const UNHEARD_TICKS: u64 = 60;
 /// lost its quorum must not keep clients from all others.
 pub const LEADERLESS_MILLIS: u64 = 30_000;
 
+/// Minimum time from the start of a node without replicas until it is ready, in milliseconds. By then leaders have said whether it should have some.
+pub const FIRST_GOSSIP_MILLIS: u64 = 2_000;
+
 /// Ticks that a node which shall end waits for a member that could take over what it leads, where there is none: longer than a leader takes to notice that
 /// all others are gone.
 pub const SUCCESSOR_TICKS: u64 = 12;

@@ -126,6 +126,12 @@ impl RouteTable {
         self.routes.values().any(|route| route.stores.is_empty() || route.stores.contains(&store))
     }
 
+    /// The shards of the default table that still have their first members, one of them on this store.
+    pub fn founded_with(&self, store: StoreId) -> impl Iterator<Item = &ShardId> {
+        let founded = self.routes.values().filter(|route| route.table == TableId::DEFAULT && route.epoch == Epoch(1));
+        founded.filter(move |route| route.stores.contains(&store)).map(|route| &route.shard)
+    }
+
     /// Every node.
     pub fn nodes(&self) -> impl Iterator<Item = &NodeAddress> {
         self.nodes.values()

@@ -45,5 +45,8 @@ fn is_whole(view: &View, pods: &[PodView], policy: &Policy, shard: &ShardView) -
         let applied = member.applied.is_some_and(|applied| applied.saturating_add(policy.lag_entries_max) >= shard.committed);
         applied && !member.is_stopped && view.is_able(member.store, policy)
     };
-    shard.voters().count() >= policy.voters_of(shard) && shard.voters().all(|member| has_all(member) || is_seen_away(member.store))
+    // A node that has no data of the shard may become ready all the same.
+    let is_empty = |member: &MemberView| view.is_able(member.store, policy) && member.applied.unwrap_or(0) == 0;
+    let counts = |member: &MemberView| !is_empty(member) && (has_all(member) || is_seen_away(member.store));
+    shard.voters().count() >= policy.voters_of(shard) && shard.voters().all(counts)
 }

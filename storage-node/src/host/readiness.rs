@@ -6,6 +6,7 @@
 
 use super::{Host, event::Led, replica::Replica};
 use crate::limits;
+use strata_base::ShardId;
 use strata_raft_group::Role;
 
 impl<T> Host<T> {
@@ -18,7 +19,10 @@ impl<T> Host<T> {
             return Some("the store is empty and waits for the operator".to_owned());
         }
         let behind = self.replicas.values().filter(|replica| self.is_awaited(replica)).count();
-        (!self.was_ready).then(|| format!("{behind} replicas have not caught up with their leaders since the node started"))
+        (!self.was_ready).then(|| match behind {
+            0 => "the node waits for its replicas".to_owned(),
+            _ => format!("{behind} replicas have not caught up with their leaders since the node started"),
+        })
     }
 
     /// The leaders of shards say how far these are: who has applied that much has caught up.
@@ -41,7 +45,17 @@ impl<T> Host<T> {
             let reaches_it = replica.awaited_index.is_some_and(|awaited| awaited <= replica.applied.index);
             replica.has_caught_up |= replica.is_serving() || reaches_it;
         }
-        self.was_ready = self.stores.identity.membership.is_some() && !self.replicas.values().any(|replica| self.is_awaited(replica));
+        let has_caught_up = !self.replicas.values().any(|replica| self.is_awaited(replica));
+        self.was_ready = self.stores.identity.membership.is_some() && has_caught_up && !self.may_lack_replica();
+    }
+
+    /// Whether a shard may count on a voter here that was never created, because the node was down while the cluster began. Only the gossip of
+    /// leaders tells. The wait is long enough for the operator to close the disruption budget.
+    fn may_lack_replica(&self) -> bool {
+        let has_data = |shard: &ShardId| self.replicas.get(shard).is_some_and(|replica| replica.tablet.is_some());
+        let uptime_ms = self.now.monotonic_ms - self.started.monotonic_ms;
+        let awaits_gossip = uptime_ms < limits::FIRST_GOSSIP_MILLIS && !self.replicas.keys().any(has_data);
+        awaits_gossip || (uptime_ms < limits::LEADERLESS_MILLIS && !self.routes.founded_with(self.stores.identity.store).all(has_data))
     }
 
     /// Whether the node is not ready before this replica has caught up. One that stopped never will, a learner counts for nothing, and a shard that has had
@@ -56,10 +70,25 @@ impl<T> Host<T> {
 
 #[cfg(test)]
 mod tests {
-    use crate::host::{
-        Event,
-        start::tests::{host_over, host_with_voters, tick},
+    use crate::{
+        host::{
+            Event,
+            start::tests::{host_over, host_with_voters, tick},
+        },
+        routes::Route,
     };
+    use strata_base::{Epoch, ShardId, SlotRange, StoreId, TableId};
+
+    #[test]
+    fn a_first_member_that_never_got_its_replica_is_not_ready() {
+        let mut host = host_with_voters(1);
+        let (shard, stores) = (ShardId(2), vec![StoreId(1), StoreId(2)]);
+        host.routes.learn(&Route { shard, table: TableId::DEFAULT, slots: SlotRange::ALL, epoch: Epoch(1), term: 6, leader: None, stores });
+        (1..=60).for_each(|nth| drop(tick(&mut host, 50 * nth)));
+        assert_eq!(host.unready().as_deref(), Some("the node waits for its replicas"));
+        tick(&mut host, 30_000);
+        assert_eq!(host.unready(), None);
+    }
 
     #[test]
     fn a_shard_without_a_leader_delays_readiness_and_never_takes_it_away() {
