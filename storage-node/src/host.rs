@@ -232,6 +232,8 @@ pub struct Host<T> {
     /// Turns so far.
     turns: u64,
     disk: DiskReport,
+    /// Whether the log that waits for the archive had reached its bound at the last tick or purge.
+    is_log_at_bound: bool,
     /// How many bytes a second may be copied to other nodes and to the bucket, as ordered; none before an order says so.
     copy_bytes_per_second: Option<u64>,
     /// Bytes of entries written since the disk was looked at.
@@ -292,6 +294,7 @@ impl<T> Host<T> {
             moments: Arc::default(),
             turns: 0,
             disk,
+            is_log_at_bound: false,
             copy_bytes_per_second: None,
             written_since_look: 0,
             effects: Vec::new(),

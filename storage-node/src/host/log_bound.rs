@@ -14,14 +14,14 @@ impl<T> Host<T> {
     pub fn is_archive_full(&self) -> bool {
         let Some(tier) = &self.tier else { return false };
         let is_pressed = tier.open.as_ref().is_some_and(|open| open.refuses_writes);
-        is_pressed || (tier.settings.when_full == WhenFull::RefuseWrites && self.is_log_at_bound())
+        is_pressed || (tier.settings.when_full == WhenFull::RefuseWrites && self.is_log_at_bound)
     }
 
     /// Up to where the log may be cut as far as the archive is concerned.
     pub(super) fn archive_bound(&self, replica: &Replica<T>) -> u64 {
         match &self.tier {
             _ if !self.keeps_log_for_archive(replica) => u64::MAX,
-            Some(tier) if tier.settings.when_full == WhenFull::DropAndRecordGap && self.is_log_at_bound() => u64::MAX,
+            Some(tier) if tier.settings.when_full == WhenFull::DropAndRecordGap && self.is_log_at_bound => u64::MAX,
             _ => replica.archived.index.max(replica.released),
         }
     }
@@ -41,29 +41,20 @@ impl<T> Host<T> {
         Some(declared.min(half))
     }
 
-    /// Whether the log on disk has reached the bound, and the archive is why it cannot be cut. Within twice its budget a log is that long in health, too, and
+    /// Notes whether the log on disk has reached the bound, and the archive is why it cannot be cut. Within twice its budget a log is that long in health, too, and
     /// what is kept for copies on their way has a bound of its own.
-    fn is_log_at_bound(&self) -> bool {
-        let is_long = self.log_bound().is_some_and(|bound| {
-            let (bound, log_bytes) = (bound.max(2 * self.settings.log_bytes), self.disk.log_bytes);
-            // Every write asks: copies are looked at only where the log is long.
-            log_bytes >= bound && log_bytes.saturating_sub(self.copies_log_bytes()) >= bound
-        });
-        let has_many = self.tier.as_ref().is_some_and(|tier| tier.unarchived_entries >= self.settings.unarchived_entries_max);
-        (is_long || has_many) && self.replicas.values().any(|replica| self.unarchived_entries(replica) > 0)
+    pub(super) fn measure_log(&mut self) {
+        let is_long = self
+            .log_bound()
+            .is_some_and(|bound| self.disk.log_bytes.saturating_sub(self.copies_log_bytes()) >= bound.max(2 * self.settings.log_bytes));
+        let entries: u64 = self.replicas.values().map(|replica| self.unarchived_entries(replica)).sum();
+        self.is_log_at_bound = entries > 0 && (is_long || entries >= self.settings.unarchived_entries_max);
     }
 
     /// How many flushed entries of a replica the log holds because they are not archived.
     fn unarchived_entries(&self, replica: &Replica<T>) -> u64 {
         let released = replica.archived.index.max(replica.released).max(replica.group.truncated().0);
         if self.keeps_log_for_archive(replica) { replica.flushed.saturating_sub(released) } else { 0 }
-    }
-
-    pub(super) fn count_unarchived_entries(&mut self) {
-        let count = self.replicas.values().map(|replica| self.unarchived_entries(replica)).sum();
-        if let Some(tier) = &mut self.tier {
-            tier.unarchived_entries = count;
-        }
     }
 }
 
@@ -102,6 +93,7 @@ mod tests {
         }));
         (host.disk.total_bytes, host.disk.log_bytes) = (10 * GIB, log_bytes);
         host.replicas.get_mut(&shard).expect("it is here").flushed = 100;
+        host.measure_log();
         (host, shard)
     }
 
@@ -120,6 +112,7 @@ mod tests {
             let (mut host, shard) = host(WhenFull::RefuseWrites, log_bytes);
             assert_eq!((host.is_archive_full(), host.archive_bound(&host.replicas[&shard])), (is_full, 10));
             host.replicas.get_mut(&shard).expect("it is here").archived.index = 100;
+            host.measure_log();
             assert!(!host.is_archive_full(), "the store is back: the log is about to be cut");
         }
     }
@@ -129,7 +122,7 @@ mod tests {
         for (entries_max, is_full) in [(91, false), (90, true)] {
             let (mut host, _) = host(WhenFull::RefuseWrites, 0);
             host.settings.unarchived_entries_max = entries_max;
-            host.count_unarchived_entries();
+            host.measure_log();
             assert_eq!(host.is_archive_full(), is_full);
         }
     }
@@ -138,6 +131,7 @@ mod tests {
     fn a_node_that_has_only_just_got_a_bucket_keeps_no_log_for_it_and_refuses_no_write() {
         let (mut host, shard) = host(WhenFull::RefuseWrites, 5 * GIB);
         host.replicas.get_mut(&shard).expect("it is here").archived.index = strata_raft_group::Start::ORIGIN;
+        host.measure_log();
         assert_eq!((host.is_archive_full(), host.archive_bound(&host.replicas[&shard])), (false, u64::MAX));
     }
 
@@ -145,6 +139,7 @@ mod tests {
     fn a_scratch_copy_keeps_no_log_for_an_archive() {
         let (mut host, shard) = host(WhenFull::RefuseWrites, 5 * GIB);
         host.tier.as_mut().expect("it has a bucket").settings.read_only = true;
+        host.measure_log();
         assert_eq!((host.is_archive_full(), host.archive_bound(&host.replicas[&shard])), (false, u64::MAX));
     }
 
@@ -165,6 +160,7 @@ mod tests {
         let copies = &mut host.replicas.get_mut(&shard).expect("it is here").copies;
         copies.begin(PeerId(9), 5, 0);
         copies.appended(1_000, || 4 * GIB);
+        host.measure_log();
         assert!(!host.is_archive_full());
     }
 }

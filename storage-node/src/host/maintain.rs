@@ -27,6 +27,7 @@ impl<T> Host<T> {
         self.is_time_known = self.is_time_known || is_agreed || self.tick > limits::UNHEARD_TICKS;
         let may_campaign = self.clock.may_lead(self.now) && self.leaving.is_none();
         let gives_way = !may_campaign || self.is_evicted() || !self.clock.is_wall_right(self.now);
+        self.measure_log();
         let expiry_steps = self.expiry_steps_per_shard();
         let shards: Vec<ShardId> = self.replicas.keys().copied().collect();
         for shard in shards {
@@ -192,6 +193,7 @@ impl<T> Host<T> {
 
     pub(super) fn on_purged(&mut self, late: &[ShardId], disk_bytes: u64) {
         self.disk.log_bytes = disk_bytes;
+        self.measure_log();
         for shard in late {
             let Some(mut replica) = self.replicas.remove(shard) else { continue };
             let bound = self.cut_bound(&replica, true);

@@ -112,8 +112,6 @@ pub(super) struct Tier {
     /// What replicas told since the tier last ran.
     inbox: Vec<ArchiveEvent>,
     is_tick_due: bool,
-    /// How many entries the log kept only for the archive at the last tick.
-    pub(super) unarchived_entries: u64,
 }
 
 /// The tier of a cluster whose archive was opened by order.
@@ -180,7 +178,6 @@ impl Tier {
             attempts: 0,
             inbox: Vec::new(),
             is_tick_due: false,
-            unarchived_entries: 0,
         }
     }
 
@@ -315,7 +312,6 @@ impl<T> Host<T> {
         let told = std::mem::take(&mut tier.inbox);
         told.into_iter().for_each(|event| self.step_archive(event));
         if is_tick {
-            self.count_unarchived_entries();
             self.run_publication();
             self.close_lanes();
             self.step_archive(ArchiveEvent::Tick);
