@@ -200,6 +200,7 @@ pub struct Host<T> {
     /// The lives of the other nodes' processes.
     lives: BTreeMap<StoreId, LifeId>,
     tier: Option<Tier>,
+    feed: Vec<tier::Feed>,
     routes: RouteTable,
     routes_changed: bool,
     tables: Tables,
@@ -272,6 +273,7 @@ impl<T> Host<T> {
             heard: BTreeMap::new(),
             lives: BTreeMap::new(),
             tier,
+            feed: Vec::new(),
             routes,
             routes_changed: true,
             tables: Tables::default(),
@@ -308,8 +310,10 @@ impl<T> Host<T> {
     pub fn turn(&mut self, now: Moment, events: impl IntoIterator<Item = Event<T>>) -> Vec<Effect<T>> {
         self.now = now;
         self.turns += 1;
+        self.clock.now_ms(now);
         for event in events {
             self.take(event);
+            self.deliver_feed();
         }
         self.settle();
         std::mem::take(&mut self.effects)
@@ -321,11 +325,11 @@ impl<T> Host<T> {
     }
 
     /// Milliseconds since the Unix epoch, in the time of the cluster.
-    pub fn now_ms(&mut self) -> u64 {
+    pub fn now_ms(&self) -> u64 {
         if planted(Mistake::LocalClock) {
             return self.now.wall_ms;
         }
-        self.clock.now_ms(self.now)
+        self.clock.peek_ms(self.now)
     }
 
     fn take(&mut self, event: Event<T>) {
@@ -371,6 +375,7 @@ impl<T> Host<T> {
     fn settle(&mut self) {
         loop {
             while self.run_touched() {}
+            self.deliver_feed();
             self.run_tier();
             self.ask_for_proofs();
             self.release_held_reads();

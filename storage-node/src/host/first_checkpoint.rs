@@ -27,20 +27,19 @@ impl Tier {
     }
 
     /// Tells the archive that the replica leads, and from where on its log is to be uploaded.
-    pub(super) fn tell_lead<T>(&mut self, replica: &Replica<T>) {
+    pub(super) fn lead_event<T>(&self, replica: &Replica<T>) -> ArchiveEvent {
         let (shard, committed) = (replica.shard, replica.applied.index);
         let applied = Position { index: committed, hlc: replica.applied.hlc };
         // Nobody counts the bytes of old entries: a round is about this long.
         let bytes = |after: Position| committed.saturating_sub(after.index.max(replica.group.truncated().0)) * limits::ENTRY_BYTES_GUESS;
-        let event = if self.awaits_first_checkpoint(replica) && last_number(replica).is_none_or(|number| number == 0) {
+        if self.awaits_first_checkpoint(replica) && last_number(replica).is_none_or(|number| number == 0) {
             let agreed = last_document(replica).map(|first| Position { index: first.at.index, hlc: first.at.hlc });
             let after = agreed.unwrap_or(applied);
             ArchiveEvent::LeadAdded { shard, after, committed, bytes: bytes(after) }
         } else {
             let archived = if planted(Mistake::ArchivedAssumed) { applied } else { replica.archived };
             ArchiveEvent::Lead { shard, fork_epoch: 0, archived, committed, bytes: bytes(replica.archived) }
-        };
-        self.tell(event);
+        }
     }
 }
 

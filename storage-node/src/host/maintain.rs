@@ -17,8 +17,6 @@ use strata_engine::log::{LogState, ReplicaBatch};
 impl<T> Host<T> {
     pub(super) fn on_tick(&mut self) {
         self.tick += 1;
-        // Time follows the wall clocks also where nobody asks for it.
-        self.now_ms();
         if !self.is_time_known || !self.replicas.values().any(|replica| replica.group.is_leader()) {
             self.clock.step(self.now);
         }

@@ -10,7 +10,7 @@
 use super::{
     Host, NotDone,
     replica::{Queued, Replica},
-    tier::Machine,
+    tier::Feed,
     upkeep::Upkeep,
 };
 use crate::limits;
@@ -74,7 +74,7 @@ impl<T> Host<T> {
         let Some(call) = request_of(&wanted, &settings.place, &settings.layout) else { return };
         let stub = wanted.stub;
         replica.thaws.insert(stub, Thawing::Asked(wanted));
-        self.call(Machine::Thaw(replica.shard, stub), call);
+        self.feed.push(Feed::FetchFrame { shard: replica.shard, stub, call });
     }
 
     /// The bucket answered. Where it has failed, whoever needs the value asks again.

@@ -33,7 +33,7 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 use strata_engine::tier::{
-    Answered, CallId, Entry, Place,
+    Answered, Call, CallId, Entry, Place,
     archive::{Archive, ArchiveEffect, ArchiveEvent, ArchiveSettings, Position, Pressure, WhenFull},
     checkpoint::CheckpointEvent,
     documents::{ClusterDocument, Document},
@@ -88,6 +88,13 @@ pub(super) enum Machine {
     Freeze(u64),
     Retention(u64),
     Thaw(ShardId, Stub),
+}
+
+/// What replicas tell the tier, in order.
+pub(super) enum Feed {
+    Log(ArchiveEvent),
+    Follow(ShardId),
+    FetchFrame { shard: ShardId, stub: Stub, call: Call },
 }
 
 /// A log read that the archive waits for.
@@ -254,7 +261,7 @@ impl<T> Host<T> {
                     wanted: Vec::new(),
                     read_to: BTreeMap::new(),
                 });
-                self.replicas.values().filter(|replica| replica.is_serving()).for_each(|replica| tier.tell_lead(replica));
+                self.replicas.values().filter(|replica| replica.is_serving()).for_each(|replica| tier.tell(tier.lead_event(replica)));
             }
         }
         self.adopt_catalog(restored_tables);
@@ -381,32 +388,36 @@ impl<T> Host<T> {
             replica.is_recorded &= replica.archived.index >= replica.group.truncated().0 && replica.is_archived_at_all();
             replica.archived = position;
         }
-        if let Some(tier) = &mut self.tier {
-            tier.tell(ArchiveEvent::Hint { shard, fork_epoch: 0, archived: position });
-        }
+        self.feed.push(Feed::Log(ArchiveEvent::Hint { shard, fork_epoch: 0, archived: position }));
     }
 
     /// What the archive shall know of entries that a leader applied.
     pub(super) fn tell_committed(&mut self, replica: &Replica<T>, entries: Vec<Entry>) {
-        if let Some(tier) = &mut self.tier
-            && replica.is_serving()
-            && !entries.is_empty()
-        {
-            tier.tell(ArchiveEvent::Committed { shard: replica.shard, entries });
+        if replica.is_serving() && !entries.is_empty() {
+            self.feed.push(Feed::Log(ArchiveEvent::Committed { shard: replica.shard, entries }));
         }
     }
 
     pub(super) fn tell_lead(&mut self, replica: &Replica<T>) {
-        if let Some(tier) = &mut self.tier {
-            tier.tell_lead(replica);
-        }
+        self.feed.extend(self.tier.as_ref().map(|tier| Feed::Log(tier.lead_event(replica))));
     }
 
     pub(super) fn tell_follow(&mut self, shard: ShardId) {
-        if let Some(tier) = &mut self.tier {
-            tier.tell(ArchiveEvent::Follow { shard });
+        self.feed.push(Feed::Follow(shard));
+    }
+
+    pub(super) fn deliver_feed(&mut self) {
+        for item in std::mem::take(&mut self.feed) {
+            let Some(tier) = &mut self.tier else { return };
+            match item {
+                Feed::Log(event) => tier.tell(event),
+                Feed::Follow(shard) => {
+                    tier.tell(ArchiveEvent::Follow { shard });
+                    self.abandon_checkpoint(shard);
+                }
+                Feed::FetchFrame { shard, stub, call } => self.call(Machine::Thaw(shard, stub), call),
+            }
         }
-        self.abandon_checkpoint(shard);
     }
 
     /// Promises the archive what was given to it, for every shard whose leadership was confirmed since. What is promised is a time, and no later write is
