@@ -109,8 +109,8 @@ fn median(of: impl Iterator<Item = u64>) -> u64 {
 }
 
 /// Plays new seeds, judges every history, and says what was seen; schedules of what was found are written below `keep`. Whether no promise was
-/// broken.
-pub fn run(seeds: Seeds, keep: &Path) -> Result<bool, Failure> {
+/// broken. `shows_traces` adds a line with each seed's trace.
+pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool) -> Result<bool, Failure> {
     silence_panics();
     checker::prepare()?;
     let Seeds { first, count, by_operators, .. } = seeds;
@@ -122,13 +122,16 @@ pub fn run(seeds: Seeds, keep: &Path) -> Result<bool, Failure> {
         let story = Story::of(seed);
         let run = if by_operators { story.by_operators(seed, None) } else { story.run(seed, None) };
         let outcome = judge_seed(seed, &run, folder.path());
+        if let (Ok(played), true) = (&outcome, shows_traces) {
+            say(format!("trace {seed} {:016x}", played.trace));
+        }
         if let Err(violation) = &outcome {
             say(format!("sim: seed {seed} breaks a promise: {violation}\nsim: again by: make sim SEED={seed}{operators}"));
             kept::make_smaller(&run, violation, &format!("seed-{seed}"), keep, folder.path());
         }
         let mut tally = tally.lock().unwrap_or_else(PoisonError::into_inner);
         match outcome {
-            Ok(counts) => tally.counts.push(counts),
+            Ok(played) => tally.counts.push(played.counts),
             Err(_) => tally.violations += 1,
         }
         if tally.told.unwrap_or(begun).elapsed() >= PROGRESS {
@@ -160,13 +163,13 @@ pub fn run(seeds: Seeds, keep: &Path) -> Result<bool, Failure> {
 }
 
 /// Plays a seed and judges what it leaves: its history, and now and then that it is the same run again.
-fn judge_seed(seed: u64, run: &Run, folder: &Path) -> Result<Counts, Violation> {
+fn judge_seed(seed: u64, run: &Run, folder: &Path) -> Result<Played, Violation> {
     let played = run.play()?;
     if seed.is_multiple_of(PLAYED_TWICE) && run.play()?.trace != played.trace {
         return Err(Check::Host.says("the same seed was another run"));
     }
     is_linearizable(&format!("{seed}"), &played, folder)?;
-    Ok(played.counts)
+    Ok(played)
 }
 
 /// Plays a run, and judges its history. Histories are called by name, so that several can be judged at once.

@@ -31,6 +31,9 @@ enum What {
         /// Have operators look after the cluster in every seed.
         #[arg(long)]
         operators: bool,
+        /// Print the hash of each seed's trace. A refactoring leaves all of them as they were.
+        #[arg(long)]
+        traces: bool,
         /// Where schedules of runs that break a promise are written.
         #[arg(long, default_value_os_t = schedules())]
         keep: PathBuf,
@@ -92,10 +95,10 @@ fn schedules() -> PathBuf {
 
 fn main() -> Result<ExitCode, Failure> {
     let is_well = match Arguments::parse().what {
-        What::Run { seeds, seed_base, threads, operators, keep } => {
+        What::Run { seeds, seed_base, threads, operators, traces, keep } => {
             let by_clock = || SystemTime::UNIX_EPOCH.elapsed().map_or(1, |since| since.as_nanos() as u64);
             let first = seed_base.unwrap_or_else(by_clock);
-            campaign::run(Seeds { first, count: seeds, threads, by_operators: operators }, &keep)?
+            campaign::run(Seeds { first, count: seeds, threads, by_operators: operators }, &keep, traces)?
         }
         What::Tell { seed, planted, loss, operators, keep } => campaign::tell(seed, planted, loss, operators, &keep)?,
         What::Replay { schedule } => campaign::replay(&schedule)?,
