@@ -109,7 +109,7 @@ impl Run {
         options.has_table = options.operator.is_some() && (root.bool() || planted.is_some_and(Planted::needs_table));
         options.starts_at_newest_level = (options.operator.is_some() || options.store.is_none()) && seed.is_multiple_of(2);
         // No cache, one that keeps evicting, and one that holds everything.
-        options.record_cache_bytes = [None, Some(4 << 10), Some(1 << 20)][(seed % 3) as usize];
+        options.record_cache_bytes = [None, Some(4 << 10), Some(1 << 20)][(seed / 3 % 3) as usize];
         options.adds_archive_micros = added_archive::draw(&options, planted, &mut root);
         faults.sort_by_key(|timed| timed.at_micros);
         Run { about: format!("drawn from seed {seed}"), planted, expects: None, seed: draws, seeds: 1, options, faults, losses }
