@@ -2,7 +2,10 @@
 
 use clap::{Parser, Subcommand};
 use std::{io::Write, path::PathBuf, process::ExitCode};
-use strata_node::{config::Config, remove_archive, standalone, verify_bucket, verify_replicas};
+use strata_node::{
+    cli::{remove_archive, standalone, verify_bucket, verify_replicas},
+    config::Config,
+};
 
 /// For RocksDB, too: blocks of the cache come and go on many threads, and with the system's allocator a node kept four times the memory it was given.
 #[global_allocator]
@@ -61,11 +64,11 @@ fn main() -> ExitCode {
     if let Some(Command::CheckConfig) = arguments.command {
         return ExitCode::SUCCESS;
     }
-    end(strata_node::run::run(config, &arguments.config))
+    end(strata_node::cli::run::run(config, &arguments.config))
 }
 
 /// Ends the process of a node at once. Its threads may still be inside RocksDB, and they would crash if `exit` ran the static destructors of C++.
-fn end(outcome: Result<(), strata_node::run::Failure>) -> ! {
+fn end(outcome: Result<(), strata_node::cli::run::Failure>) -> ! {
     if let Err(error) = &outcome {
         fail(&**error);
     }

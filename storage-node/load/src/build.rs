@@ -43,9 +43,11 @@ use strata_engine::{
 };
 use strata_kv::record::{self, Keyspace};
 use strata_node::{
-    bucket_arguments::{BucketArguments, NoBucket},
+    cli::{
+        bucket_arguments::{BucketArguments, NoBucket},
+        run::seed,
+    },
     config,
-    run::seed,
     shell::{clock::SystemClock, objects::ObjectStores},
 };
 

@@ -65,7 +65,7 @@ pub(super) const IDENTITIES: Target = Target {
 pub(super) const FOUNDINGS: Target = Target {
     name: "foundings",
     from: "the file founding.json",
-    sources: &["storage-node/founding/src/record.rs", "storage-node/src/standalone/folder.rs"],
+    sources: &["storage-node/founding/src/record.rs", "storage-node/src/cli/standalone/folder.rs"],
     play: |bytes| steady(bytes, |bytes| Founding::decode(&bytes).ok(), Founding::encode),
     samples: || vec![("scratch", include_bytes!("../../../../storage-node/founding/testdata/format/v1/scratch.json").to_vec())],
 };

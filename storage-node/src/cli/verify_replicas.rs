@@ -6,9 +6,9 @@
 //!
 //! Exit codes: 0 all are equal, 1 some differ, 2 it could not be told of all.
 
+use super::run::seed;
 use crate::{
     config::{Config, ConfigError, Tls},
-    run::seed,
     shell::{
         api_client::ApiClient,
         clock::SystemClock,

@@ -1,9 +1,8 @@
 //! The flags of a standalone node.
 
 use crate::{
-    bucket_arguments::BucketArguments,
+    cli::{bucket_arguments::BucketArguments, run::Failure},
     config::{self, Auth, ClientTls, Config, Listen},
-    run::Failure,
     sizing::parse_size,
 };
 use clap::{ArgGroup, Args, builder::Resettable};

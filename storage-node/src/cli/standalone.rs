@@ -13,11 +13,8 @@ mod folder;
 
 pub use arguments::Arguments;
 
-use crate::{
-    config::Config,
-    limits,
-    run::{self, Failure, Node},
-};
+use super::run::{self, Failure, Node};
+use crate::{config::Config, limits};
 use director::Director;
 use folder::Opened;
 use std::{io, net::SocketAddr, path::Path};

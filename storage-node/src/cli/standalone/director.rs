@@ -1,9 +1,9 @@
 //! Carries reports from the host to the [`Founder`], and its orders back.
 
 use crate::{
+    cli::run::Failure,
     config::STANDALONE,
     limits,
-    run::Failure,
     shell::driver::{HostHandle, Input},
 };
 use std::time::Duration;

@@ -2,9 +2,9 @@
 
 use super::Arguments;
 use crate::{
+    cli::run::{self, Disk, Failure},
     config::Config,
     limits,
-    run::{self, Disk, Failure},
     shell::{bucket::BucketReader, clock::SystemClock, objects::ObjectStores},
     sizing::Sizes,
 };

@@ -3,8 +3,8 @@
 //!
 //! Exit codes: 0 sound, 1 not sound, 2 the bucket cannot be read.
 
+use super::bucket_arguments::{BucketArguments, NoBucket};
 use crate::{
-    bucket_arguments::{BucketArguments, NoBucket},
     config, segment_rows,
     shell::{bucket::BucketReader, clock::SystemClock, objects::ObjectStores},
 };

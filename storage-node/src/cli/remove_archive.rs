@@ -8,10 +8,8 @@
 //!   keeps new clusters out until then. To resume, run it again.
 //! - Only keys of the path's own layout are deleted: another cluster may lie below it.
 
-use crate::{
-    bucket_arguments::{BucketArguments, NoBucket},
-    shell::objects::ObjectStores,
-};
+use super::bucket_arguments::{BucketArguments, NoBucket};
+use crate::shell::objects::ObjectStores;
 use bytes::Bytes;
 use clap::Args;
 use futures_util::{StreamExt, TryStreamExt, stream};
