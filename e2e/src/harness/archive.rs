@@ -21,7 +21,10 @@ use strata_engine::{
 };
 use strata_node::{
     config,
-    shell::{bucket::BucketReader, clock::SystemClock, objects::ObjectStores},
+    shell::{
+        runtime::clock::SystemClock,
+        s3::{inspect::BucketReader, object_stores::ObjectStores},
+    },
 };
 use strata_node_api::{
     Answer, ArchiveClaim, ArchivePlace, CheckpointReport, ClaimState, Member, MemberRole, OrderKind, Report, RestoreOrder, RestoreShard,

@@ -6,7 +6,7 @@ use strata_e2e::{
     harness::kubernetes::prometheus::{items, text},
     place::repository,
 };
-use strata_node::shell::metrics::METRICS as NODE;
+use strata_node::shell::admin::metrics::METRICS as NODE;
 use strata_operator::metrics::METRICS as OPERATOR;
 use strata_telemetry::metrics::Metric;
 

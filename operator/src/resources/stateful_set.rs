@@ -38,7 +38,7 @@ const USER: i64 = 65_532;
 const HOST: &str = "kubernetes.io/hostname";
 
 /// How long a node may take to end: it hands its leaders over, serves its clients until Kubernetes sends new ones elsewhere, and flushes its tablets
-/// (`storage-node/src/shell/leave.rs`).
+/// (`storage-node/src/shell/runtime/shutdown.rs`).
 const END_SECONDS: i64 = 60;
 
 /// What all pods of a cluster are made from.

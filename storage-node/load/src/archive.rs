@@ -21,7 +21,10 @@ use strata_engine::{
         restore::{Options, Plan, Target},
     },
 };
-use strata_node::shell::{bucket::BucketReader, clock::SystemClock, objects::ObjectStores};
+use strata_node::shell::{
+    runtime::clock::SystemClock,
+    s3::{inspect::BucketReader, object_stores::ObjectStores},
+};
 use tokio::task::JoinSet;
 
 /// The pause before a request is repeated, and between looks at an upload.

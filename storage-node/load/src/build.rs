@@ -48,7 +48,7 @@ use strata_node::{
         run::seed,
     },
     config,
-    shell::{clock::SystemClock, objects::ObjectStores},
+    shell::{runtime::clock::SystemClock, s3::object_stores::ObjectStores},
 };
 
 /// The table of a cluster.

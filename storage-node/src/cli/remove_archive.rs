@@ -9,7 +9,7 @@
 //! - Only keys of the path's own layout are deleted: another cluster may lie below it.
 
 use super::bucket_arguments::{BucketArguments, NoBucket};
-use crate::shell::objects::ObjectStores;
+use crate::shell::s3::object_stores::ObjectStores;
 use bytes::Bytes;
 use clap::Args;
 use futures_util::{StreamExt, TryStreamExt, stream};

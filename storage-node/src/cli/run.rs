@@ -5,29 +5,35 @@ use crate::{
     host::{HostSettings, Stores, TierSettings},
     limits,
     shell::{
-        access::ClientAccess,
-        api::{self, Api},
-        clients::Clients,
-        clock::SystemClock,
-        driver::{self, Fatal, HostHandle, Surroundings},
-        files::clear_checkpoints,
-        leave::Leaver,
-        local_node::Local,
-        machine,
-        mounted::look_regularly,
-        node::{ClientCounters, NodeView},
-        objects::ObjectStores,
-        peer_client::Peers,
-        peer_server::PeerServer,
+        admin::{
+            api::{self, Api},
+            probes::{self, Status},
+        },
+        client::{
+            access::ClientAccess,
+            cluster_settings::{self, Shared},
+            listener,
+            local_node::Local,
+            node_view::{ClientCounters, NodeView},
+            registry::Clients,
+            router::Router,
+            tracking,
+        },
+        peer::{
+            client::Peers,
+            server::PeerServer,
+            snapshot::{INCOMING, OUTGOING, clear_incoming},
+        },
         proto::peer_server::PeerServer as PeerService,
-        router::Router,
-        server,
-        shared::{self, Shared},
-        snapshot::{INCOMING, OUTGOING, clear_incoming},
-        status::{self, Status},
-        tls::Certificates,
-        tls_listener::TlsListener,
-        tracking,
+        runtime::{
+            clock::SystemClock,
+            files::clear_checkpoints,
+            resources,
+            shutdown::Leaver,
+            threads::{self, Fatal, HostHandle, Surroundings},
+        },
+        s3::object_stores::ObjectStores,
+        tls::{certificates::Certificates, listener::TlsListener, mounted_files::look_regularly},
     },
     sizing::Sizes,
 };
@@ -128,11 +134,11 @@ async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
     let sizes = choose_sizes(&config)?;
     // If the port is taken, the disk may be, too, and that is the better message.
     let early = listen_on(config.listen.status).ok();
-    let mut opening = early.map(|listener| status::answer_while_opening(&listener)).transpose()?.unwrap_or_default();
+    let mut opening = early.map(|listener| probes::answer_while_opening(&listener)).transpose()?.unwrap_or_default();
     let disk = open_disk(&config)?;
     opening.shutdown().await;
     let listeners = Listeners::bind(&config)?;
-    opening = status::answer_while_opening(&listeners.status)?;
+    opening = probes::answer_while_opening(&listeners.status)?;
     let mut node = Node::start(&config, sizes, disk, Some(certificates.clone()))?;
     opening.shutdown().await;
 
@@ -149,7 +155,7 @@ async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
     let api =
         axum::serve(incoming, api::router(Api { host: host.clone(), certificates: certificates.clone(), access: node.access.clone() }));
     node.tasks.spawn(async move { Ok(api.await?) });
-    let pages = status::router(Status { host, counters: node.counters.clone() });
+    let pages = probes::router(Status { host, counters: node.counters.clone() });
     let pages = pages.merge(api::public_router(node.host.clone()));
     node.tasks.spawn(async move { Ok(axum::serve(listeners.status, pages).await?) });
     node.tasks.spawn(async move {
@@ -253,17 +259,17 @@ impl Node {
         let reloaded = node.clone();
         let reload = move || {
             reloaded.access.reload();
-            shared::take_listed(&reloaded);
+            cluster_settings::take_listed(&reloaded);
         };
         self.tasks.spawn(async move {
             look_regularly(reload).await;
             Ok(())
         });
-        self.tasks.spawn(server::close_idle(node.clone()).map(Ok));
+        self.tasks.spawn(listener::close_idle(node.clone()).map(Ok));
         let router = Router::new(self.host.clone(), self.peers.clone());
         let (shared, asking) = (node.clone(), router.clone());
         self.tasks.spawn(async move {
-            shared::follow(shared, asking).await;
+            cluster_settings::follow(shared, asking).await;
             Ok(())
         });
         let (clients, asking) = (self.clients.clone(), router.clone());
@@ -276,9 +282,9 @@ impl Node {
             let awaits_users = self.awaits_users;
             self.tasks.spawn(async move {
                 if awaits_users {
-                    shared::until_learned(&node, &router).await;
+                    cluster_settings::until_learned(&node, &router).await;
                 }
-                server::serve(listener, port, router, node, is_closing).await;
+                listener::serve(listener, port, router, node, is_closing).await;
                 Ok(())
             });
         }
@@ -315,7 +321,7 @@ impl Node {
 
 /// Chooses the node's sizes for this machine, and logs them.
 pub(crate) fn choose_sizes(config: &Config) -> Result<Sizes, Failure> {
-    let sizes = Sizes::choose(config, &machine::inspect(&config.data_dir))?;
+    let sizes = Sizes::choose(config, &resources::inspect(&config.data_dir))?;
     sizes.log();
     Ok(sizes)
 }
@@ -383,7 +389,7 @@ fn open_tablets(config: &Config, sizes: &Sizes, clock: SystemClock) -> Result<Ar
         direct_io: config.limits.direct_io,
     };
     let tablets = Arc::new(RocksTabletStore::new(&config.data_dir.join(TABLETS_FOLDER), settings)?);
-    crate::shell::compactor::start(&tablets, config.data_dir.clone(), clock)?;
+    crate::shell::runtime::compactor::start(&tablets, config.data_dir.clone(), clock)?;
     Ok(tablets)
 }
 
@@ -413,7 +419,7 @@ fn start_host(
         layout: strata_kv::Layout::default(),
         records_at_once: limits::RECORDS_AT_ONCE,
         write_records_at_once: limits::WRITE_RECORDS_AT_ONCE,
-        script_clock: Some(crate::shell::clock::thread_cpu_time),
+        script_clock: Some(crate::shell::runtime::clock::thread_cpu_time),
         zone: config.zone.clone(),
         tier: config.archive.as_ref().map(|archive| tier_settings(config, archive, is_scratch)),
     };
@@ -423,7 +429,7 @@ fn start_host(
     let (objects, cold_objects) = (stores(), stores());
     let (peers, clients) = (peers.clone(), clients.clone());
     let around = Surroundings { clock, peers, clients, data_dir: config.data_dir.clone(), objects, cold_objects, fatal };
-    let (host, _threads) = driver::start(settings, Stores { log, tablets, identity }, around)?;
+    let (host, _threads) = threads::start(settings, Stores { log, tablets, identity }, around)?;
     Ok((host, ended))
 }
 

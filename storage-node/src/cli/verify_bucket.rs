@@ -6,7 +6,10 @@
 use super::bucket_arguments::{BucketArguments, NoBucket};
 use crate::{
     config, segment_rows,
-    shell::{bucket::BucketReader, clock::SystemClock, objects::ObjectStores},
+    shell::{
+        runtime::clock::SystemClock,
+        s3::{inspect::BucketReader, object_stores::ObjectStores},
+    },
 };
 use clap::Args;
 use serde_json::{Value, json};

@@ -10,9 +10,9 @@ use super::run::seed;
 use crate::{
     config::{Config, ConfigError, Tls},
     shell::{
-        api_client::ApiClient,
-        clock::SystemClock,
-        tls::{Certificates, TlsError},
+        admin::api_client::ApiClient,
+        runtime::clock::SystemClock,
+        tls::certificates::{Certificates, TlsError},
     },
 };
 use clap::Args;

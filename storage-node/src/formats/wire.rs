@@ -3,9 +3,8 @@
 use crate::{
     host::{ChangeContext, PeerMessage},
     shell::{
-        forward,
+        peer::{forward, reply_codec, wire},
         proto::{Envelope, ForwardReply, ForwardRequest, SnapshotPiece},
-        reply_codec, wire,
     },
 };
 use bytes::{Bytes, BytesMut};

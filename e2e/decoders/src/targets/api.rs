@@ -17,7 +17,7 @@ pub(super) const ORDERS: Target = Target {
     // The catalog and its loads are kept as an order brought them.
     sources: &[
         "storage-node/node-api/src/order.rs",
-        "storage-node/src/shell/api.rs",
+        "storage-node/src/shell/admin/api.rs",
         "storage-node/src/host/tables.rs",
         "storage-node/src/host/tables/document.rs",
     ],
@@ -28,7 +28,7 @@ pub(super) const ORDERS: Target = Target {
 pub(super) const REPORTS: Target = Target {
     name: "reports",
     from: "nodes, for the operator and for `verify-replicas`",
-    sources: &["storage-node/node-api/src/report.rs", "operator/src/node_client.rs", "storage-node/src/shell/api_client.rs"],
+    sources: &["storage-node/node-api/src/report.rs", "operator/src/node_client.rs", "storage-node/src/shell/admin/api_client.rs"],
     play: steady_json::<Report>,
     samples: report_samples,
 };
@@ -36,7 +36,7 @@ pub(super) const REPORTS: Target = Target {
 pub(super) const ANSWERS: Target = Target {
     name: "answers",
     from: "nodes, for the operator and for `verify-replicas`",
-    sources: &["storage-node/node-api/src/order.rs", "operator/src/node_client.rs", "storage-node/src/shell/api_client.rs"],
+    sources: &["storage-node/node-api/src/order.rs", "operator/src/node_client.rs", "storage-node/src/shell/admin/api_client.rs"],
     play: steady_json::<Answer>,
     samples: answer_samples,
 };

@@ -17,7 +17,7 @@ use strata_kv::{
     session::{Port, Session},
     testing::{FixedNode, MapStore, answer},
 };
-use strata_node::shell::{forward, reply_codec};
+use strata_node::shell::peer::{forward, reply_codec};
 
 pub(super) const RESP_REQUESTS: Target = Target {
     name: "resp_requests",
@@ -52,7 +52,7 @@ pub(super) const COMMANDS: Target = Target {
 pub(super) const REPLIES: Target = Target {
     name: "replies",
     from: "other nodes that lead",
-    sources: &["storage-node/src/shell/reply_codec.rs"],
+    sources: &["storage-node/src/shell/peer/reply_codec.rs"],
     play: replies,
     samples: reply_samples,
 };

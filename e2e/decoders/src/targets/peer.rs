@@ -16,16 +16,15 @@ use strata_node::{
     host::{HeardSighting, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage},
     routes::{Route, RouteTable},
     shell::{
-        forward,
+        peer::{forward, wire},
         proto::{Envelope, FilePiece, ForwardReply, ForwardRequest, SnapshotFile, SnapshotHead, SnapshotPiece, snapshot_piece::Kind},
-        wire,
     },
 };
 
 pub(super) const ENVELOPES: Target = Target {
     name: "envelopes",
     from: "other nodes",
-    sources: &["storage-node/src/shell/wire.rs", "storage-node/src/routes.rs"],
+    sources: &["storage-node/src/shell/peer/wire.rs", "storage-node/src/routes.rs"],
     play: envelopes,
     samples: envelope_samples,
 };
@@ -33,7 +32,7 @@ pub(super) const ENVELOPES: Target = Target {
 pub(super) const FORWARD_REQUESTS: Target = Target {
     name: "forward_requests",
     from: "other nodes",
-    sources: &["storage-node/src/shell/forward.rs", "storage-node/kv/src/acl/rights.rs", "storage-node/kv/src/acl/selector.rs"],
+    sources: &["storage-node/src/shell/peer/forward.rs", "storage-node/kv/src/acl/rights.rs", "storage-node/kv/src/acl/selector.rs"],
     play: forward_requests,
     samples: forward_request_samples,
 };
@@ -41,7 +40,7 @@ pub(super) const FORWARD_REQUESTS: Target = Target {
 pub(super) const FORWARD_REPLIES: Target = Target {
     name: "forward_replies",
     from: "other nodes",
-    sources: &["storage-node/src/shell/wire.rs"],
+    sources: &["storage-node/src/shell/peer/wire.rs"],
     play: forward_replies,
     samples: forward_reply_samples,
 };
@@ -49,7 +48,7 @@ pub(super) const FORWARD_REPLIES: Target = Target {
 pub(super) const SNAPSHOT_PIECES: Target = Target {
     name: "snapshot_pieces",
     from: "other nodes",
-    sources: &["storage-node/src/shell/snapshot/receive.rs"],
+    sources: &["storage-node/src/shell/peer/snapshot/receive.rs"],
     play: |bytes| steady(bytes, |bytes| SnapshotPiece::decode(bytes).ok(), |piece| Bytes::from(piece.encode_to_vec())),
     samples: snapshot_samples,
 };

@@ -4,7 +4,7 @@ use crate::{
     cli::run::Failure,
     config::STANDALONE,
     limits,
-    shell::driver::{HostHandle, Input},
+    shell::runtime::threads::{HostHandle, Input},
 };
 use std::time::Duration;
 use strata_base::{Epoch, FeatureLevel, IncarnationId};

@@ -5,7 +5,10 @@ use crate::{
     cli::run::{self, Disk, Failure},
     config::Config,
     limits,
-    shell::{bucket::BucketReader, clock::SystemClock, objects::ObjectStores},
+    shell::{
+        runtime::clock::SystemClock,
+        s3::{inspect::BucketReader, object_stores::ObjectStores},
+    },
     sizing::Sizes,
 };
 use std::{

@@ -1,0 +1,6 @@
+//! The ports for the operator, the kubelet and Prometheus.
+
+pub mod api;
+pub mod api_client;
+pub mod metrics;
+pub mod probes;

@@ -1,0 +1,230 @@
+//! The metrics of a storage node.
+
+use crate::shell::{
+    client::{
+        latencies::Histograms,
+        node_view::{ClientCounters, cpu_micros, memory_bytes},
+    },
+    runtime::threads::HostHandle,
+};
+use std::sync::{Arc, atomic::Ordering::Relaxed};
+use strata_node_api::{ArchiveReport, Heard, Report, ShardReport, ShardRole};
+use strata_telemetry::metrics::Metric;
+
+/// A node at the time of a scrape.
+pub struct Scrape {
+    report: Report,
+    is_ready: bool,
+    /// Unlike the report, this counts the log of followed shards, too.
+    is_archive_full: bool,
+    /// With the interval of checkpoints; both in milliseconds.
+    checkpoint_age: Option<(u64, u64)>,
+    slowest_turn_micros: u64,
+    counters: Arc<ClientCounters>,
+    latencies: Histograms,
+}
+
+impl Scrape {
+    /// None where the event loop does not answer in time.
+    pub async fn take(host: &HostHandle, counters: Arc<ClientCounters>) -> Option<Scrape> {
+        let (mut report, is_ready, is_archive_full, checkpoint_age) =
+            host.look(|host| (host.report(), host.unready().is_none(), host.is_archive_full(), host.checkpoint_age())).await?;
+        let routes = host.routes.borrow().clone();
+        // A peer that was never heard has been silent since the start; one that left the cluster is no peer.
+        let silence = |store| report.heard.iter().find(|heard| heard.store == store).map_or(report.uptime_millis, |heard| heard.millis_ago);
+        let peers = routes.nodes().map(|node| node.store).filter(|store| *store != report.store);
+        report.heard = peers.map(|store| Heard { store, millis_ago: silence(store) }).collect();
+        let latencies = counters.latencies.collect(|shard| routes.by_shard(shard).is_some());
+        Some(Scrape {
+            report,
+            is_ready,
+            is_archive_full,
+            checkpoint_age,
+            slowest_turn_micros: host.slowest_turn.micros(),
+            counters,
+            latencies,
+        })
+    }
+
+    fn sum(&self, of: fn(&ShardReport) -> u64) -> u64 {
+        self.report.shards.iter().map(of).sum()
+    }
+
+    fn archive(&self) -> Option<&ArchiveReport> {
+        self.report.archive.as_ref()
+    }
+
+    /// A sum that only a node with an archive has.
+    fn archived(&self, of: fn(&ShardReport) -> Option<u64>) -> Option<u64> {
+        self.archive().map(|_| self.report.shards.iter().filter_map(of).sum())
+    }
+
+    /// A new leader knows of no moment until a quorum has confirmed it: then it has no lag, neither none nor one since 1970.
+    fn archive_lag_millis(&self) -> Option<u64> {
+        let led = self.report.shards.iter().filter_map(|shard| shard.archive.as_ref());
+        led.filter(|shard| shard.recovery_latest_millis > 0).map(|shard| shard.lag_millis).max()
+    }
+}
+
+/// Every metric of a node.
+pub const METRICS: &[Metric<Scrape>] = &[
+    Metric::gauge("strata_node_info", &["version", "store", "zone"], "Always 1. An emptied volume gets a new store.", |node, out| {
+        out.add(&[&node.report.version, &node.report.store, &node.report.zone], 1);
+    }),
+    Metric::gauge("strata_uptime_seconds", &["store"], "Time since the process started.", |node, out| {
+        out.add(&[&node.report.store], node.report.uptime_millis as f64 / 1e3);
+    }),
+    Metric::gauge("strata_ready", &[], "1 if the node passes its readiness probe.", |node, out| {
+        out.set(u64::from(node.is_ready));
+    }),
+    Metric::gauge("strata_problems", &[], "Number of active problems.", |node, out| {
+        out.set(node.report.problems.len() as u64);
+    }),
+    Metric::counter("strata_cpu_seconds_total", &[], "CPU time of the process.", |_, out| {
+        let (user, system) = cpu_micros();
+        out.add(&[], (user + system) as f64 / 1e6);
+    }),
+    Metric::gauge("strata_resident_memory_bytes", &[], "Resident memory of the process.", |_, out| {
+        out.set(memory_bytes().0);
+    }),
+    Metric::gauge(
+        "strata_slowest_turn_microseconds",
+        &[],
+        "Longest turn of the event loop in the last one to two minutes.",
+        |node, out| {
+            out.set(node.slowest_turn_micros);
+        },
+    ),
+    Metric::gauge("strata_peer_silence_seconds", &["store"], "Time since the last message from the node with this store.", |node, out| {
+        node.report.heard.iter().for_each(|peer| out.add(&[&peer.store], peer.millis_ago as f64 / 1e3));
+    }),
+    Metric::gauge("strata_client_connections", &[], "Open client connections.", |node, out| {
+        out.set(node.counters.connected.load(Relaxed));
+    }),
+    Metric::counter("strata_client_connections_refused_total", &[], "Connections refused because there were too many.", |node, out| {
+        out.set(node.counters.refused.load(Relaxed));
+    }),
+    Metric::counter("strata_client_plaintext_connections_total", &[], "Connections that were served without TLS.", |node, out| {
+        out.set(node.counters.plaintext.load(Relaxed));
+    }),
+    Metric::counter("strata_client_failed_handshakes_total", &[], "Connections whose TLS handshake failed or was missing.", |node, out| {
+        out.set(node.counters.failed_handshakes.load(Relaxed));
+    }),
+    Metric::counter("strata_commands", &[], "Commands answered.", |node, out| {
+        out.set(node.counters.commands.sum());
+    }),
+    Metric::counter("strata_command_errors", &[], "Error replies, including redirections and mistakes of clients.", |node, out| {
+        out.set(node.counters.errors.load(Relaxed));
+    }),
+    Metric::histogram(
+        "strata_command_duration_seconds",
+        &["family", "access"],
+        "Time from request to reply on the client's node.",
+        |node, out| {
+            for ((is_write, family), times) in &node.latencies.families {
+                out.add_histogram(&[family, if *is_write { &"write" } else { &"read" }], times);
+            }
+        },
+    ),
+    Metric::histogram(
+        "strata_shard_command_duration_seconds",
+        &["shard"],
+        "Time from request to reply, of commands for one slot.",
+        |node, out| {
+            node.latencies.shards.iter().for_each(|(shard, times)| out.add_histogram(&[shard], times));
+        },
+    ),
+    Metric::gauge("strata_shards", &[], "Replicas on this node.", |node, out| {
+        out.set(node.report.shards.len() as u64);
+    }),
+    Metric::gauge("strata_shards_led", &[], "Shards that this node leads.", |node, out| {
+        out.set(node.sum(|shard| matches!(shard.role, ShardRole::Leader | ShardRole::LeaderElect).into()));
+    }),
+    Metric::gauge("strata_shard_has_leader", &["shard"], "1 if the replica on this node knows a leader.", |node, out| {
+        node.report.shards.iter().for_each(|shard| out.add(&[&shard.shard], u8::from(shard.leader.is_some())));
+    }),
+    Metric::gauge("strata_shard_term", &["shard"], "Raft term of the replica; every election raises it.", |node, out| {
+        node.report.shards.iter().for_each(|shard| out.add(&[&shard.shard], shard.term));
+    }),
+    Metric::gauge("strata_keys", &[], "Keys of all replicas, including expired keys not deleted yet.", |node, out| {
+        out.set(node.sum(|shard| shard.keys));
+    }),
+    Metric::gauge("strata_unapplied_entries", &[], "Committed entries not yet applied.", |node, out| {
+        out.set(node.sum(|shard| shard.committed.saturating_sub(shard.applied)));
+    }),
+    Metric::gauge("strata_log_bytes", &[], "Size of the Raft log on disk.", |node, out| {
+        out.set(node.report.disk.log_bytes);
+    }),
+    Metric::counter("strata_log_fsyncs", &[], "Fsyncs of the Raft log.", |node, out| {
+        out.set(node.report.disk.fsyncs);
+    }),
+    Metric::gauge("strata_log_fsync_microseconds", &[], "Moving average of the fsync time of the Raft log.", |node, out| {
+        out.set(node.report.disk.fsync_micros);
+    }),
+    Metric::gauge("strata_disk_size_bytes", &[], "Size of the data volume.", |node, out| {
+        out.set(node.report.disk.total_bytes);
+    }),
+    Metric::gauge("strata_disk_free_bytes", &[], "Free space of the data volume.", |node, out| {
+        out.set(node.report.disk.free_bytes);
+    }),
+    Metric::gauge("strata_disk_reserve_bytes", &[], "Free space below which writes that add data are rejected.", |node, out| {
+        out.set(node.report.disk.reserve_bytes);
+    }),
+    Metric::gauge(
+        "strata_archive_lag_milliseconds",
+        &[],
+        "Age of the oldest unarchived write, in shards that this node leads.",
+        |node, out| {
+            out.set(node.archive_lag_millis());
+        },
+    ),
+    Metric::gauge("strata_archive_risk_bytes", &[], "Size of the unarchived log, in shards that this node leads.", |node, out| {
+        out.set(node.archived(|shard| Some(shard.archive.as_ref()?.bytes_at_risk)));
+    }),
+    Metric::gauge("strata_archive_gaps", &[], "Gaps in the archived log of shards that this node leads.", |node, out| {
+        out.set(node.archived(|shard| Some(shard.archive.as_ref()?.gaps.len() as u64)));
+    }),
+    Metric::counter("strata_archive_objects", &[], "Log objects uploaded.", |node, out| {
+        out.set(node.archive().map(|archive| archive.objects));
+    }),
+    Metric::gauge(
+        "strata_archive_refuses_writes",
+        &[],
+        "1 while writes are rejected because the unarchived log is at its bound.",
+        |node, out| {
+            out.set(node.archive().map(|_| u64::from(node.is_archive_full)));
+        },
+    ),
+    Metric::gauge("strata_archive_failing", &["class"], "1 while uploads to the archive fail, by class of the last error.", |node, out| {
+        node.archive().iter().flat_map(|archive| &archive.problem).for_each(|problem| out.add(&[&problem.class], 1));
+    }),
+    Metric::gauge(
+        "strata_checkpoint_age_seconds",
+        &[],
+        "Age of the oldest last checkpoint, in shards that this node leads.",
+        |node, out| {
+            out.set(node.checkpoint_age.map(|(age_ms, _)| age_ms / 1_000));
+        },
+    ),
+    Metric::gauge("strata_checkpoint_interval_seconds", &[], "The configured time between checkpoints; 0 for none.", |node, out| {
+        out.set(node.checkpoint_age.map(|(_, interval_ms)| interval_ms / 1_000));
+    }),
+    Metric::gauge("strata_checkpoints_failing", &[], "Shards that this node leads whose checkpoint fails.", |node, out| {
+        out.set(node.archived(|shard| shard.checkpointing.as_ref()?.problem.as_ref().map(|_| 1)));
+    }),
+    Metric::gauge("strata_cold_keys", &[], "Keys whose values are in the bucket, in shards that this node leads.", |node, out| {
+        out.set(node.archived(|shard| Some(shard.frozen?.keys)));
+    }),
+    Metric::gauge("strata_cold_bytes", &[], "Size of the cold values in the bucket.", |node, out| {
+        out.set(node.archived(|shard| Some(shard.frozen?.bytes)));
+    }),
+    Metric::gauge("strata_cold_dead_bytes", &[], "Garbage in the objects that hold cold values.", |node, out| {
+        out.set(node.archived(|shard| Some(shard.frozen?.dead_bytes)));
+    }),
+    Metric::gauge("strata_restore_done_bytes", &[], "Bytes that this node has restored so far.", |node, out| {
+        out.set(node.report.restore.as_ref().map(|restore| restore.done_bytes));
+    }),
+    Metric::gauge("strata_restore_total_bytes", &[], "Bytes that this node has to restore in total.", |node, out| {
+        out.set(node.report.restore.as_ref().map(|restore| restore.total_bytes));
+    }),
+];

@@ -1,0 +1,67 @@
+//! `/healthz`, `/readyz` and `/metrics`: plain, read-only, without a certificate.
+
+use super::metrics::{METRICS, Scrape};
+use crate::{
+    host::Host,
+    shell::{client::node_view::ClientCounters, runtime::threads::HostHandle},
+};
+use axum::{
+    Router,
+    extract::State,
+    http::{StatusCode, header},
+    response::{IntoResponse, Response},
+    routing::get,
+};
+use std::{io, os::fd::AsFd, sync::Arc};
+use strata_telemetry::metrics::{CONTENT_TYPE, render};
+use tokio::{net::TcpListener, task::JoinSet};
+
+/// What the pages are made of.
+#[derive(Clone)]
+pub struct Status {
+    /// The host.
+    pub host: HostHandle,
+    /// What clients did.
+    pub counters: Arc<ClientCounters>,
+}
+
+/// The routes of the status port.
+pub fn router(status: Status) -> Router {
+    Router::new().route("/healthz", get(health)).route("/readyz", get(ready)).route("/metrics", get(metrics)).with_state(status)
+}
+
+/// Answers `/healthz` while the node opens its disk, which may take longer than any startup probe waits. It ends when the result is dropped.
+pub fn answer_while_opening(listener: &TcpListener) -> io::Result<JoinSet<io::Result<()>>> {
+    let listener = TcpListener::from_std(listener.as_fd().try_clone_to_owned()?.into())?;
+    // A connection that stayed open would never reach the real pages.
+    let close = [(header::CONNECTION, "close")];
+    let (alive, unready) = ((close.clone(), "ok\n"), (StatusCode::SERVICE_UNAVAILABLE, close, "the node opens its disk\n"));
+    let pages = Router::new().route("/healthz", get(alive)).fallback(unready);
+    let mut task = JoinSet::new();
+    task.spawn(async move { axum::serve(listener, pages).await });
+    Ok(task)
+}
+
+/// The process lives and its host turns.
+async fn health(State(status): State<Status>) -> Response {
+    match status.host.report().await {
+        Some(_) => "ok\n".into_response(),
+        None => (StatusCode::SERVICE_UNAVAILABLE, "the node does not respond\n").into_response(),
+    }
+}
+
+/// Clients shall be sent here.
+async fn ready(State(status): State<Status>) -> Response {
+    let unready = status.host.look(Host::unready).await.unwrap_or_else(|| Some("the node does not respond".to_owned()));
+    match unready {
+        None => "ok\n".into_response(),
+        Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
+    }
+}
+
+async fn metrics(State(status): State<Status>) -> Response {
+    match Scrape::take(&status.host, status.counters).await {
+        Some(scrape) => ([(header::CONTENT_TYPE, CONTENT_TYPE)], render(METRICS, &scrape)).into_response(),
+        None => (StatusCode::SERVICE_UNAVAILABLE, "the node does not respond\n").into_response(),
+    }
+}

@@ -1,0 +1,293 @@
+//! What this node knows of what all nodes share: the users of the cluster, and which changes of keys are told.
+//!
+//! The shard of slot 0 keeps it. A node asks for it about once a second, and a command that changes it is answered once the cluster has it. What was known last is in a file of the
+//! data folder, so that a node that starts anew lets nobody in whom the cluster does not.
+
+use super::{access::ClientAccess, node_view::NodeView, router::Router};
+use crate::{host::Event, limits, shell::runtime::threads::Input};
+use arc_swap::{ArcSwap, Guard};
+use bytes::Bytes;
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::Write,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use strata_kv::{
+    ErrorReply, Reply,
+    acl::{DEFAULT_USER, Declaration, UserFile, Users},
+    notifications::Notifications,
+    session::{Port, Session},
+    shared::{self, NOTIFICATIONS, USERS},
+};
+use tokio::time::interval;
+
+/// The file in the data folder that has the users.
+const FILE: &str = "users";
+
+/// The texts as the cluster has them, as far as this node knows, and what was made of them.
+#[derive(Default)]
+struct Known {
+    users: Bytes,
+    /// What the file has of them.
+    filed: Bytes,
+    /// How often something was changed here: what was asked before is old.
+    changes: u64,
+    notifications: Bytes,
+    /// The rules of the users of tables, by name.
+    of_tables: BTreeMap<String, String>,
+    /// Those of `auth.users_file`, which hide all others of their names.
+    listed: Option<Arc<UserFile>>,
+    /// With these, and the password of the configuration.
+    made: Arc<ArcSwap<Users>>,
+    password: Arc<Option<Vec<u8>>>,
+}
+
+/// A change that a command has made here, and the cluster does not have yet.
+struct Change {
+    name: &'static str,
+    from: Bytes,
+    to: Bytes,
+}
+
+/// What is shared.
+pub struct Shared {
+    known: Mutex<Known>,
+    /// [`Known::made`], which every command reads without the lock.
+    users: Arc<ArcSwap<Users>>,
+    changes: Mutex<Vec<Change>>,
+    /// Held by the one connection that changes something.
+    pub changing: tokio::sync::Mutex<()>,
+    file: PathBuf,
+}
+
+/// Users of whom none can come in: where a file is damaged, the cluster says who may.
+fn nobody() -> Users {
+    let rules = [Bytes::from_static(b"off"), Bytes::from_static(b"resetpass")];
+    Users::default().with(&Bytes::from_static(DEFAULT_USER), &rules).unwrap_or_default()
+}
+
+fn text_of(users: &Users) -> Bytes {
+    users.lines().collect::<Vec<_>>().join(&b'\n').into()
+}
+
+impl Shared {
+    /// What was known when this data folder was used last.
+    pub fn open(data_dir: &Path, access: &ClientAccess) -> Shared {
+        let file = data_dir.join(FILE);
+        let users = fs::read(&file).map(Bytes::from).unwrap_or_default();
+        let (listed, password, made) = (access.users(), access.password.current(), Arc::new(ArcSwap::from_pointee(nobody())));
+        let mut known = Known { users: users.clone(), filed: users, listed, password, made: made.clone(), ..Known::default() };
+        known.make();
+        Shared { known: Mutex::new(known), users: made, changes: Mutex::default(), changing: tokio::sync::Mutex::default(), file }
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The users, of whom `default` has the password of the configuration, if there is one.
+    pub fn users(&self) -> Guard<Arc<Users>> {
+        self.users.load()
+    }
+
+    /// Makes these the users, here and then in the cluster.
+    pub fn change_users(&self, mut to: Users) -> Result<(), ErrorReply> {
+        let mut known = self.known();
+        let agreed = known.agreed()?;
+        for name in known.declared().into_keys() {
+            if to.get(&name) != self.users().get(&name) {
+                return Err(ErrorReply::new(format!("ERR user {} is declared by the KVCluster: change it there", name.escape_ascii())));
+            }
+            to = to.with_user_of(&agreed, name);
+        }
+        let to = text_of(&to);
+        known.changes += 1;
+        self.changes.lock().unwrap_or_else(PoisonError::into_inner).push(Change { name: USERS, from: known.users.clone(), to: to.clone() });
+        known.users = to;
+        known.make();
+        Ok(())
+    }
+
+    /// Chooses which changes of keys are told, in the cluster.
+    pub fn change_notifications(&self, to: Notifications) {
+        let mut known = self.known();
+        let to = Bytes::from(to.to_string());
+        if known.notifications != to {
+            known.changes += 1;
+            let from = std::mem::replace(&mut known.notifications, to.clone());
+            self.changes.lock().unwrap_or_else(PoisonError::into_inner).push(Change { name: NOTIFICATIONS, from, to });
+        }
+    }
+
+    /// Which changes of keys are told.
+    pub fn notifications(&self) -> Notifications {
+        Notifications::parse(&self.known().notifications).unwrap_or_default()
+    }
+}
+
+impl Known {
+    /// The users that commands have made.
+    fn agreed(&self) -> Result<Users, ErrorReply> {
+        if self.users.is_empty() { Ok(Users::default()) } else { Users::parse(&self.users) }
+    }
+
+    /// The users that no command may change, and what declares each.
+    fn declared(&self) -> BTreeMap<Bytes, Declaration> {
+        let of_tables = self.of_tables.keys().map(|name| (name.clone().into(), Declaration::Table));
+        let is_disabled = self.listed.is_some() && self.password.is_none();
+        let disabled = is_disabled.then_some((Bytes::from_static(DEFAULT_USER), Declaration::Omission));
+        let listed = self.listed.iter().flat_map(|file| file.names()).map(|name| (name.clone(), Declaration::File));
+        of_tables.chain(disabled).chain(listed).collect()
+    }
+
+    fn take_password(&mut self, password: Arc<Option<Vec<u8>>>) {
+        if self.password != password {
+            self.password = password;
+            self.make();
+        }
+    }
+
+    fn make(&mut self) {
+        let Ok(mut users) =
+            self.agreed().inspect_err(|error| tracing::error!(%error, "the users of the cluster cannot be read: those before them stay"))
+        else {
+            return;
+        };
+        for (name, rules) in &self.of_tables {
+            let rules: Vec<Bytes> = ["reset"].into_iter().chain(rules.split(' ')).map(|rule| rule.to_owned().into()).collect();
+            match users.with(&name.clone().into(), &rules) {
+                Ok(more) => users = more,
+                Err(error) => tracing::error!(user = name, %error, "cannot apply the rules of a declared user"),
+            }
+        }
+        let users = match (&self.listed, self.password.as_deref()) {
+            (Some(file), password) => users.with_file(file, password),
+            (None, Some(password)) => users.with_password(Some(password)),
+            (None, None) => users,
+        };
+        self.made.store(Arc::new(users.with_declarations(self.declared())));
+    }
+}
+
+/// Gives the cluster what a command has changed here; the error where it did not take it.
+pub async fn keep(node: &NodeView, router: &Router) -> Result<(), ErrorReply> {
+    let changes = std::mem::take(&mut *node.shared.changes.lock().unwrap_or_else(PoisonError::into_inner));
+    if changes.is_empty() {
+        return Ok(());
+    }
+    let (mut result, router) = (Ok(()), &router.of_table(Bytes::new()));
+    for Change { name, from, to } in changes {
+        if let Reply::Error(error) = router.route(Port::Plain, shared::change_call(name, from, to)).await {
+            result = Err(error);
+        }
+    }
+    // Where it was not taken this brings back what the cluster has.
+    learn(node, router).await;
+    result
+}
+
+/// Returns once the users are those of the cluster. A restored folder has them in its data, and not yet in its file.
+pub async fn until_learned(node: &NodeView, router: &Router) {
+    let mut beat = interval(Duration::from_millis(limits::START_LOOK_MILLIS));
+    while !learn(node, router).await {
+        beat.tick().await;
+    }
+}
+
+/// Asks the cluster what it has; whether that counts here now.
+async fn learn(node: &NodeView, router: &Router) -> bool {
+    let asked = node.shared.known().changes;
+    let Some((users, notifications)) = shared::texts(router.route(Port::Plain, shared::read_call()).await) else { return false };
+    // The file first: a node that is killed now must not come back with older users than clients have met here.
+    let is_new = |known: &Known| known.changes == asked && known.filed != users;
+    if is_new(&node.shared.known()) {
+        match replace(&node.shared.file, &users) {
+            Ok(()) => node.shared.known().filed = users.clone(),
+            Err(error) => tracing::warn!(%error, file = %node.shared.file.display(), "cannot write down the users of the cluster"),
+        }
+    }
+    let (before, now) = {
+        let mut known = node.shared.known();
+        if known.changes != asked {
+            return false;
+        }
+        let before = known.made.load_full();
+        if known.users != users {
+            known.users = users;
+            known.make();
+        }
+        known.notifications = notifications;
+        (before, known.made.load_full())
+    };
+    if !Arc::ptr_eq(&before, &now) {
+        close_outdated(node, &before, &now);
+    }
+    // A host that is busy hears of it the next time.
+    let _ = node.host.offer(Input::Event(Event::Notifications(node.shared.notifications())));
+    true
+}
+
+/// Ends the connections of deleted users, and those that listen of users whose permissions changed: they send no command that could be refused.
+fn close_outdated(node: &NodeView, before: &Users, now: &Users) {
+    let is_other = |session: &Session| !before.permit_the_same(now, &session.user);
+    let listens = |session: &Session| !session.subscriptions.is_empty() || session.is_monitor;
+    node.clients.close_where(|session| now.get(&session.user).is_none() || (listens(session) && is_other(session)));
+}
+
+/// Takes over the password and the users of `auth.users_file` as they were last read.
+pub fn take_listed(node: &NodeView) {
+    node.shared.known().take_password(node.access.password.current());
+    let listed = node.access.users();
+    if node.shared.known().listed != listed {
+        declare(node, |known| known.listed = listed);
+    }
+}
+
+/// Changes which users are declared.
+fn declare(node: &NodeView, change: impl FnOnce(&mut Known)) {
+    let mut known = node.shared.known();
+    let before = known.made.load_full();
+    change(&mut known);
+    known.make();
+    let now = known.made.load_full();
+    drop(known);
+    // Their next command would be refused; a connection that waits or listens sends none.
+    let is_displaced = |name: &Bytes| now.get(name).zip(before.get(name)).is_some_and(|(now, before)| now.displaces(before));
+    node.clients.close_where(|session| session.is_authenticated && is_displaced(&session.user));
+    close_outdated(node, &before, &now);
+}
+
+/// Exchanges a small file as a whole.
+fn replace(file: &Path, text: &[u8]) -> std::io::Result<()> {
+    let new = file.with_extension("new");
+    let mut written = fs::File::create(&new)?;
+    written.write_all(text)?;
+    written.sync_all()?;
+    fs::rename(new, file)?;
+    file.parent().map_or(Ok(()), |folder| fs::File::open(folder)?.sync_all())
+}
+
+/// Follows what the cluster has, for as long as the process lives.
+pub async fn follow(node: Arc<NodeView>, router: Router) {
+    let mut beat = interval(Duration::from_millis(limits::SHARED_PERIOD_MILLIS));
+    let agreed = async {
+        loop {
+            beat.tick().await;
+            learn(&node, &router).await;
+        }
+    };
+    let mut routes = node.host.routes.clone();
+    routes.mark_changed();
+    let declared = async {
+        while routes.changed().await.is_ok() {
+            let routes = router.routes();
+            if node.shared.known().of_tables != routes.catalog().users {
+                declare(&node, |known| known.of_tables.clone_from(&routes.catalog().users));
+            }
+        }
+    };
+    futures_util::future::join(agreed, declared).await;
+}

@@ -1,0 +1,448 @@
+//! One client connection: requests in, replies out in their order.
+
+mod blocked;
+mod observers;
+mod own;
+mod record;
+mod scripts;
+mod socket;
+mod table;
+
+use super::{
+    node_view::NodeView,
+    registry::Seat,
+    router::{Batch, Begun, Router},
+};
+use crate::{
+    host::Leased,
+    limits,
+    pipeline::OwnWrites,
+    routes::RouteTable,
+    shell::runtime::{deadline, threads::Routes},
+};
+use bytes::{Buf, Bytes, BytesMut};
+use observers::Tracker;
+use record::Timer;
+pub use socket::Socket;
+use socket::{BUFFER_BYTES, READ_BYTES};
+use std::{
+    io,
+    ops::ControlFlow,
+    sync::{Arc, PoisonError},
+    time::Duration,
+};
+use strata_base::FeatureLevel;
+use strata_kv::{
+    ErrorReply, Reply,
+    command::{self, Call, Keys, Run},
+    pubsub,
+    resp::{ProtocolError, RequestReader},
+    script,
+    session::{Port, QUEUED, Session},
+};
+use tokio::time::Instant;
+use tracing::Instrument;
+
+/// A reply that is known, or under way.
+enum Waiting {
+    Known(Reply),
+    /// Read by a lease.
+    Read(Call, Reply),
+    Begun(Begun, Timer),
+}
+
+impl Waiting {
+    fn begun(&self) -> Option<&Begun> {
+        if let Waiting::Begun(begun, _) = self { Some(begun) } else { None }
+    }
+}
+
+/// What a connection has read and not yet answered.
+struct Pipeline {
+    waiting: Vec<Waiting>,
+    /// Those of them that go to leaders.
+    batch: Batch,
+    libraries: scripts::CheckedLibraries,
+}
+
+impl Pipeline {
+    fn new(routes: Routes) -> Pipeline {
+        Pipeline { waiting: Vec::new(), batch: Batch::new(routes), libraries: Default::default() }
+    }
+
+    fn has_room(&self) -> bool {
+        self.waiting.len() < limits::PIPELINE_MAX
+            && self.batch.argument_bytes < limits::PIPELINE_BYTES_MAX
+            && self.libraries.calls < limits::PIPELINE_FUNCTIONS_MAX
+    }
+
+    /// Returns what is to be answered, and begins anew.
+    fn end(&mut self, routes: Routes) -> (Vec<Waiting>, Batch) {
+        self.libraries = Default::default();
+        (std::mem::take(&mut self.waiting), self.batch.end(routes))
+    }
+}
+
+/// Whether a request is the beginning of an HTTP request. A web page may have a browser send one here, with commands in its body; Redis ends such a
+/// connection, too.
+fn is_http(name: &[u8]) -> bool {
+    name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
+}
+
+/// Serves a connection until the client leaves or breaks the protocol.
+pub struct Connection {
+    /// Its socket.
+    pub socket: Socket,
+    /// What it remembers.
+    pub session: Session,
+    /// The way to shards.
+    pub router: Router,
+    /// What the node tells.
+    pub node: Arc<NodeView>,
+    /// How others reach it.
+    pub seat: Seat,
+    /// What it wrote.
+    pub writes: OwnWrites,
+    /// What the node knows of its cache, if it has one.
+    pub tracker: Option<Tracker>,
+    /// The scripts that it has used lately.
+    pub scripts: script::RecentScripts,
+    /// The random numbers of its reads.
+    pub rng: fastrand::Rng,
+}
+
+impl Connection {
+    /// Serves it.
+    pub async fn run(mut self) -> io::Result<()> {
+        let result = self.serve().await;
+        pubsub::leave(&mut self.session, &self.node.in_table(self.router.table_name()));
+        result
+    }
+
+    async fn serve(&mut self) -> io::Result<()> {
+        let (mut reader, mut input, mut output) = (RequestReader::default(), BytesMut::new(), BytesMut::new());
+        while !self.session.is_closing {
+            // From its front again, once everything in it was answered: less memory to keep in the processor's caches.
+            let is_reclaimed = input.is_empty() && input.try_reclaim(READ_BYTES);
+            if !is_reclaimed && input.capacity() - input.len() < READ_BYTES / 4 {
+                input.reserve(READ_BYTES);
+            }
+            let is_between_requests = input.is_empty();
+            self.seat.show(&self.session);
+            let Seat { closing, messages, idle, .. } = &mut self.seat;
+            idle.begin(&self.session);
+            let read = tokio::select! {
+                read = self.socket.read(&mut input) => read?,
+                _ = closing, if is_between_requests => 0,
+                message = messages.next() => {
+                    self.tell(message, &mut output).await?;
+                    continue;
+                }
+            };
+            if read == 0 {
+                break;
+            }
+            self.seat.idle.end();
+            self.session.active_ms = self.node.now_ms();
+            let is_large = input.len() > BUFFER_BYTES;
+            loop {
+                let is_drained = self.serve_batch(&mut reader, &mut input, &mut output).await?;
+                self.socket.is_trusted = self.session.is_authenticated;
+                self.socket.send(&mut output).await?;
+                if is_drained || self.session.is_closing {
+                    break;
+                }
+            }
+            if is_large && input.is_empty() {
+                input = BytesMut::new();
+            }
+        }
+        self.socket.shut_down().await
+    }
+
+    /// Sends a message that the client listens for, and those behind it.
+    async fn tell(&mut self, message: Option<Reply>, output: &mut BytesMut) -> io::Result<()> {
+        let mut next = message;
+        self.session.is_closing |= next.is_none();
+        while let Some(message) = next {
+            message.encode(self.session.protocol, output);
+            next = if output.len() < BUFFER_BYTES { self.seat.messages.next_now() } else { None };
+        }
+        self.socket.send(output).await
+    }
+
+    /// Serves the whole requests in `input`, up to a bound; whether all of them were.
+    async fn serve_batch(&mut self, reader: &mut RequestReader, input: &mut BytesMut, output: &mut BytesMut) -> io::Result<bool> {
+        let mut pipeline = Pipeline::new(self.router.routes());
+        if let Some(table) = self.router.table(&pipeline.batch.routes) {
+            self.session.keyspace.is_one_slot = table.is_one_slot();
+        }
+        // All commands of a batch together wait no longer than one. On the plain port the leader is asked instead, which is quicker.
+        let patience = if self.session.port == Port::Cluster { limits::FOLLOWER_READ_MILLIS_MAX } else { 0 };
+        let follower_deadline = deadline::after(Duration::from_millis(patience));
+        let mut is_drained = false;
+        while pipeline.has_room() && !self.session.is_closing {
+            reader.restrict(!self.session.is_authenticated);
+            let arguments = match reader.next(input) {
+                Ok(Some(arguments)) => arguments,
+                Ok(None) => {
+                    is_drained = true;
+                    break;
+                }
+                Err(error @ ProtocolError::TooLarge(_)) => {
+                    pipeline.waiting.push(Waiting::Known(error.reply()));
+                    self.session.refuse();
+                    continue;
+                }
+                Err(error) => {
+                    pipeline.waiting.push(Waiting::Known(error.reply()));
+                    self.session.is_closing = true;
+                    input.advance(input.len());
+                    break;
+                }
+            };
+            if arguments.is_empty() {
+                continue;
+            }
+            let call = match self.understand(arguments) {
+                Some(Ok(call)) => self.enter_table(call, &mut pipeline, output).await?,
+                Some(refused) => refused,
+                None => break,
+            };
+            let call = match call.map_err(Reply::Error).and_then(|call| self.take(call, &pipeline.batch.routes)) {
+                Ok(call) => call,
+                Err(reply) => {
+                    pipeline.waiting.push(Waiting::Known(reply));
+                    continue;
+                }
+            };
+            if self.serve_call(call, &mut pipeline, output, follower_deadline).await?.is_break() {
+                break;
+            }
+        }
+        self.answer(&mut pipeline, output).await?;
+        self.seat.show_transaction(&self.session);
+        self.invalidate_written(output);
+        self.writes.answered(|| self.node.clock.monotonic_ms());
+        Ok(is_drained)
+    }
+
+    /// Serves a call: answers it, or has it begun. Breaks where nothing more is served.
+    async fn serve_call(
+        &mut self,
+        call: Call,
+        pipeline: &mut Pipeline,
+        output: &mut BytesMut,
+        follower_deadline: Instant,
+    ) -> io::Result<ControlFlow<()>> {
+        let mut call = self.resolve_script(call, pipeline);
+        if script::needs_libraries(&call) {
+            match self.resolve_function(call, pipeline, output).await? {
+                Ok(resolved) => call = resolved,
+                Err(refusal) => {
+                    pipeline.waiting.push(Waiting::Known(refusal));
+                    return Ok(ControlFlow::Continue(()));
+                }
+            }
+        }
+        let mut timer = self.time(&call);
+        match call.spec.run {
+            Run::Connection(_) => return self.serve_own((&call, timer), None, pipeline, output).await,
+            Run::Exec => match self.begin_execution() {
+                ControlFlow::Continue(whole) => timer.sent = Some(Box::new(std::mem::replace(&mut call, whole))),
+                ControlFlow::Break(execution) => return self.serve_own((&call, timer), Some(execution), pipeline, output).await,
+            },
+            _ => {}
+        }
+        if call.spec.is_write() {
+            self.writes.begin();
+        }
+        self.track(&call);
+        let Some((call, mut timer)) = self.serve_in_batch(call, timer, pipeline) else { return Ok(ControlFlow::Continue(())) };
+        // Several shards, or one that nobody leads: their order with what is under way is kept by waiting for that first.
+        self.answer(pipeline, output).await?;
+        if self.session.is_closing {
+            return Ok(ControlFlow::Break(()));
+        }
+        let routed = Box::pin(self.route(call.clone(), follower_deadline, output).instrument(timer.span.clone()));
+        let Some(reply) = routed.await? else { return Ok(ControlFlow::Break(())) };
+        // How long a client wanted to wait for its keys says nothing of the node.
+        if call.patience().is_some() {
+            timer.begun_micros = self.node.clock.micros();
+        }
+        self.record(&call, timer, self.router.shard_of(&call), &reply);
+        pipeline.waiting.push(Waiting::Known(reply));
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Reads a call by a lease, or adds it to the batch. It comes back if it must go the long way.
+    fn serve_in_batch(&mut self, call: Call, timer: Timer, Pipeline { waiting, batch, .. }: &mut Pipeline) -> Option<(Call, Timer)> {
+        let target = self.router.target(batch, self.session.port, &call).filter(|_| !self.has_tickets_for(&call));
+        let Some(target) = target else { return Some((call, timer)) };
+        let leased = match !call.spec.is_write() && batch.may_answer_at_once(target.shard) {
+            true => self.router.read_at_once(&call, target.shard, self.reads_followers(&call), &mut self.rng),
+            false => Leased::Host,
+        };
+        let grant = match leased {
+            Leased::Reply(reply) => {
+                self.record(&call, timer, Some(target.shard), &reply);
+                batch.room.take(&reply);
+                waiting.push(Waiting::Read(call, reply));
+                return None;
+            }
+            Leased::Disk(grant) => Some(grant),
+            Leased::Host => None,
+        };
+        match self.router.begin(batch, (self.port_for(&call), target), call, grant, &timer.span) {
+            Ok(begun) => waiting.push(Waiting::Begun(begun, timer)),
+            Err(call) => return Some((call, timer)),
+        }
+        None
+    }
+
+    /// The call of a request, or the reply to one that is none. Nothing where the connection ends without a reply.
+    fn understand(&mut self, arguments: Vec<Bytes>) -> Option<Result<Call, ErrorReply>> {
+        let name = arguments[0].clone();
+        match command::parse(arguments) {
+            Ok(mut call) => Some(
+                self.session
+                    .admit(&mut call, &self.node.shared.users(), &self.node.in_table(self.router.table_name()))
+                    .map(|()| call)
+                    .inspect_err(|_| self.session.refuse()),
+            ),
+            Err(_) if is_http(&name) => {
+                tracing::warn!(client = self.session.address, "closed a connection that sent an HTTP request to a Redis port");
+                self.session.is_closing = true;
+                None
+            }
+            Err(error) => {
+                self.session.refuse();
+                self.node.statistics.reject(None, &error);
+                Some(Err(error))
+            }
+        }
+    }
+
+    /// The call, or the reply where it waits for EXEC. A cluster client hears at once that it asks the wrong node, so that it can send the whole to the right one.
+    fn take(&mut self, call: Call, routes: &RouteTable) -> Result<Call, Reply> {
+        if self.session.transaction.is_some()
+            && self.session.port == Port::Cluster
+            && let Some(error) = self.router.misplaced(routes, &call)
+        {
+            self.session.refuse();
+            return Err(Reply::Error(error));
+        }
+        self.node.clients.show_to_monitors(self.router.table_name(), &call, &self.session, || self.node.now_ms() * 1_000);
+        self.session.take(call).map_err(Reply::Error)?.ok_or(QUEUED)
+    }
+
+    /// The long way of a call, while nothing else of the connection is under way. None if the connection ends before there is a reply.
+    async fn route(&mut self, call: Call, follower_deadline: Instant, output: &mut BytesMut) -> io::Result<Option<Reply>> {
+        if self.reads_followers(&call)
+            && let Some(reply) = self.router.read_follower(&call, follower_deadline).await
+        {
+            return Ok(Some(reply));
+        }
+        if call.patience().is_some() || matches!(call.spec.run, Run::UntilArchived(_)) {
+            self.socket.send(output).await?;
+            loop {
+                let reply = self.wait(call.clone()).await;
+                if !reply.as_ref().is_some_and(|reply| self.router.is_replaced(reply)) {
+                    return Ok(reply);
+                }
+                if let Err(refusal) = self.enter_successor().await {
+                    return Ok(Some(refusal));
+                }
+            }
+        }
+        if self.has_tickets_for(&call) {
+            return Ok(Some(self.scan(call).await));
+        }
+        let watching = matches!(call.spec.run, Run::Watch(_)).then(|| call.clone());
+        let reply = self.route_in_table(self.port_for(&call), call).await;
+        Ok(Some(match watching {
+            Some(call) => self.session.watch(&call, reply),
+            None => reply,
+        }))
+    }
+
+    /// Whether a call is a SCAN whose cursors may be tickets. An older node would take one for a place, and skip keys.
+    fn has_tickets_for(&self, call: &Call) -> bool {
+        matches!(call.spec.run, Run::Cursor(_)) && self.router.routes().catalog().feature_level >= FeatureLevel::SCAN_TICKETS
+    }
+
+    async fn scan(&mut self, call: Call) -> Reply {
+        let node = self.node.clone();
+        let tickets = || node.scan_tickets.lock().unwrap_or_else(PoisonError::into_inner);
+        let resumed = tickets().0.resume(self.router.table_name(), &call);
+        let reply = self.route_in_table(self.session.port, resumed).await;
+        let (tickets, random) = &mut *tickets();
+        tickets.issue(self.router.table_name(), &call, reply, random.u32(..))
+    }
+
+    /// Every library of functions, or why there is none to be had.
+    async fn libraries(&mut self) -> Result<Reply, Reply> {
+        match self.route_in_table(Port::Plain, script::libraries_call()).await {
+            refusal @ Reply::Error(_) => Err(refusal),
+            libraries => Ok(libraries),
+        }
+    }
+
+    /// The port whose manners a call is answered with. Libraries lie in one shard of the table, and whoever loads one on every node means the cluster.
+    fn port_for(&self, call: &Call) -> Port {
+        if call.spec.keys == Keys::LIBRARIES { Port::Plain } else { self.session.port }
+    }
+
+    /// Whether followers may answer: a cluster client says so, and for plain clients a setting. They never answer a transaction.
+    fn reads_followers(&self, call: &Call) -> bool {
+        match self.session.port {
+            _ if call.spec.group == "transactions" => false,
+            // No invalidation would follow a value that was old when it was read.
+            _ if self.tracker.is_some() => false,
+            Port::Cluster => self.session.is_read_only,
+            Port::Plain => self.node.plain_staleness_millis.is_some_and(|age| self.writes.are_in(|| self.node.clock.monotonic_ms(), age)),
+        }
+    }
+
+    /// Answers everything that was read, in its order; nothing is in a queue then. Replies that are many or large are sent while the rest is
+    /// waited for.
+    async fn answer(&mut self, pipeline: &mut Pipeline, output: &mut BytesMut) -> io::Result<()> {
+        let (waiting, mut batch) = pipeline.end(self.router.routes());
+        self.router.submit(&mut batch);
+        let (mut waiting, mut switched) = (waiting.into_iter(), None);
+        while let Some(next) = waiting.next() {
+            let reply = match next {
+                Waiting::Known(reply) => Some(reply),
+                Waiting::Read(_, reply) if switched.is_none() => Some(reply),
+                Waiting::Read(call, _) => Some(self.repeat_in_successor(&call, &mut switched).await),
+                Waiting::Begun(begun, timer) => {
+                    let mut reply =
+                        match batch.refusal(self.session.port, &begun, waiting.as_slice().iter().filter_map(Waiting::begun)).await {
+                            Some(reply) if switched.is_none() && self.router.table(&self.router.routes()).is_some() => Some(reply),
+                            _ => self.router.finish(self.session.port, &mut batch, &begun, &timer.span).await,
+                        };
+                    if reply.as_ref().is_some_and(|reply| switched.is_some() || self.router.is_replaced(reply)) {
+                        reply = Some(self.repeat_in_successor(&begun.call, &mut switched).await);
+                    }
+                    reply.inspect(|reply| self.record(&begun.call, timer, Some(begun.shard()), reply))
+                }
+            };
+            let Some(reply) = reply else {
+                self.session.is_closing = true;
+                break;
+            };
+            self.put(&reply, output);
+            if output.len() > BUFFER_BYTES {
+                self.socket.send(output).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn put(&mut self, reply: &Reply, output: &mut BytesMut) {
+        self.node.count(reply);
+        if self.session.takes_reply() || reply.is_push() {
+            reply.encode(self.session.protocol, output);
+        }
+    }
+}

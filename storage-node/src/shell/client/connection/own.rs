@@ -1,0 +1,106 @@
+//! What a connection answers itself, and EXEC.
+
+use super::{Connection, Pipeline, Waiting, record::Timer};
+use crate::shell::client::cluster_settings;
+use bytes::BytesMut;
+use std::{io, ops::ControlFlow};
+use strata_kv::{ErrorReply, Reply, command::Call, transaction::Execution};
+use tracing::Instrument;
+
+/// A transaction that EXEC has ended, or why it is not executed.
+type Begun = Result<Execution, ErrorReply>;
+
+impl Connection {
+    /// Ends the transaction of an EXEC. If all of it is one call for a shard, it goes on as any other call, and shares a round with its neighbours.
+    pub(super) fn begin_execution(&mut self) -> ControlFlow<Begun, Call> {
+        let node = self.node.in_table(self.router.table_name());
+        let execution = self.session.execute(&node).map(|execution| execution.with_scripts(&node));
+        execution.as_ref().ok().and_then(Execution::as_one_call).map_or(ControlFlow::Break(execution), ControlFlow::Continue)
+    }
+
+    /// Serves a call that the connection answers, or an EXEC that has begun.
+    pub(super) async fn serve_own(
+        &mut self,
+        (call, mut timer): (&Call, Timer),
+        execution: Option<Begun>,
+        pipeline: &mut Pipeline,
+        output: &mut BytesMut,
+    ) -> io::Result<ControlFlow<()>> {
+        // These change nothing about the replies before them, so nothing is waited for.
+        if ["multi", "ping", "echo", "select", "discard", "unwatch"].contains(&call.spec.name) {
+            let reply = call.answer(&mut self.session, &self.node.in_table(self.router.table_name()));
+            self.record(call, timer, None, &reply);
+            if call.spec.name != "multi" {
+                self.seat.show_now(&self.session);
+            }
+            pipeline.waiting.push(Waiting::Known(reply));
+            return Ok(ControlFlow::Continue(()));
+        }
+        // Any other may change how replies look: those before it go out first.
+        self.answer(pipeline, output).await?;
+        if self.session.is_closing {
+            return Ok(ControlFlow::Break(()));
+        }
+        timer.begun_micros = self.node.clock.micros();
+        let reply = self.answer_call(call, execution).instrument(timer.span.clone()).await;
+        self.record(call, timer, None, &reply);
+        self.seat.show_now(&self.session);
+        self.follow_choices().await;
+        if call.spec.name.ends_with("unsubscribe") || call.spec.name == "reset" {
+            // They came before.
+            while let Some(message) = self.seat.messages.next_now() {
+                message.encode(self.session.protocol, output);
+            }
+        }
+        self.put(&reply, output);
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Answers what is for the connection. What that changes of the cluster is there before the client hears of it.
+    async fn answer_call(&mut self, call: &Call, execution: Option<Begun>) -> Reply {
+        let node = self.node.clone();
+        let changes = |name: &str| ["acl|setuser", "acl|deluser", "config|set"].contains(&name);
+        let may_change = changes(call.spec.name) || matches!(&execution, Some(Ok(execution)) if execution.has(changes));
+        // One after the other, so that each hears what became of its own change.
+        let _alone = if may_change { Some(node.shared.changing.lock().await) } else { None };
+        let reply = match execution {
+            Some(Ok(execution)) => self.execute(execution).await,
+            Some(Err(error)) => Reply::Error(error),
+            None => call.answer(&mut self.session, &self.node.in_table(self.router.table_name())),
+        };
+        if !matches!(reply, Reply::Error(_)) {
+            self.router.share_scripts(call).await;
+        }
+        if !may_change {
+            return reply;
+        }
+        cluster_settings::keep(&node, &self.router).await.map_or_else(Reply::Error, |()| reply)
+    }
+
+    /// Executes what was gathered since MULTI.
+    async fn execute(&mut self, mut execution: Execution) -> Reply {
+        const NEEDS_ALL_KEYS: ErrorReply = ErrorReply::fixed(
+            "ERR KEYS, SCAN, DBSIZE, RANDOMKEY and FLUSHALL cannot be part of a transaction in a cluster of several shards; nothing was executed",
+        );
+        if execution.needs_libraries() {
+            match self.libraries().await {
+                Ok(libraries) => execution = execution.with_libraries(&libraries),
+                Err(refusal) => return refusal,
+            }
+        }
+        if execution.needs_all_keys() && self.router.routes().announced(self.router.table_name()).len() != 1 {
+            return Reply::Error(NEEDS_ALL_KEYS);
+        }
+        let reply = match execution.for_shard() {
+            None => None,
+            Some(call) => {
+                if call.spec.is_write() {
+                    self.writes.begin();
+                }
+                self.track(&call);
+                Some(self.route_in_table(self.session.port, call).await)
+            }
+        };
+        execution.finish(reply, &mut self.session, &self.node.in_table(self.router.table_name()))
+    }
+}

@@ -1,0 +1,307 @@
+//! The connections of a node, as others see them: who they are, what they hear, and how they are ended.
+//!
+//! ```text
+//! PUBLISH ─► Clients::publish ─┬─► who listens here ─► Messages of each connection ─► its socket
+//!                              └─► the other nodes ─► Clients::hear
+//! ```
+
+use super::tracking::{TrackedTable, TrackedTables};
+use crate::{limits, shell::peer::client::Peers};
+use bytes::Bytes;
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering::Relaxed},
+    },
+};
+use strata_kv::{
+    Reply,
+    command::{Call, monitor},
+    pubsub::{Listeners, Publication},
+    script::Scripts,
+    session::Session,
+    tracking::{Invalidation, Trackers},
+};
+use tokio::sync::{mpsc, oneshot};
+
+/// How a connection is reached by others.
+struct Door {
+    messages: mpsc::Sender<Reply>,
+    /// Of messages that its client has not taken yet.
+    bytes: Arc<AtomicUsize>,
+    /// Ends its waiting for keys, where it waits: with an error, or as if its time were over.
+    unblocking: mpsc::Sender<bool>,
+    /// Whether it waits for its keys.
+    is_waiting: Arc<AtomicBool>,
+    idle: Idle,
+    /// The connection goes on as long as it is here.
+    _goes_on: oneshot::Sender<()>,
+    /// What it remembered when it last waited for its client.
+    session: Session,
+}
+
+/// How many seconds a connection has waited for its client. Seconds are counted from outside, so that a command reads no clock for it.
+#[derive(Clone, Default)]
+pub struct Idle(Arc<AtomicU32>);
+
+impl Idle {
+    const EXEMPT: u32 = u32::MAX;
+
+    /// The connection begins to wait for its next request. As in Redis, one that listens is never idle.
+    pub fn begin(&self, session: &Session) {
+        let listens = !session.subscriptions.is_empty() || session.is_monitor;
+        self.0.store(if listens { Idle::EXEMPT } else { 0 }, Relaxed);
+    }
+
+    /// The connection has work, which may be a command that blocks.
+    pub fn end(&self) {
+        self.0.store(Idle::EXEMPT, Relaxed);
+    }
+
+    /// Counts a second. Returns how many whole seconds the connection has surely been idle.
+    fn tick(&self) -> u32 {
+        self.0.fetch_update(Relaxed, Relaxed, |seconds| seconds.checked_add(1)).unwrap_or(0)
+    }
+}
+
+/// Every connection.
+pub struct Clients {
+    doors: Mutex<BTreeMap<u64, Door>>,
+    /// By the name of their table.
+    listeners: Mutex<BTreeMap<Bytes, Listeners>>,
+    scripts: Mutex<Scripts>,
+    peers: Peers,
+    /// Who caches what.
+    pub tracked: TrackedTables,
+    /// The connections that hear all commands, each with the name of its table.
+    monitors: Mutex<BTreeMap<u64, Bytes>>,
+    /// Whether there is one: every command asks.
+    has_monitors: AtomicBool,
+}
+
+impl Clients {
+    /// Nobody is connected yet.
+    pub fn new(peers: Peers) -> Clients {
+        Clients {
+            doors: Mutex::default(),
+            listeners: Mutex::default(),
+            scripts: Mutex::default(),
+            peers,
+            tracked: TrackedTables::default(),
+            monitors: Mutex::default(),
+            has_monitors: AtomicBool::new(false),
+        }
+    }
+
+    /// A client came.
+    pub fn enter(self: &Arc<Clients>, session: &Session) -> Seat {
+        let (messages, arriving) = mpsc::channel(limits::MESSAGES_MAX);
+        let (goes_on, closing) = oneshot::channel();
+        let (id, bytes) = (session.id, Arc::<AtomicUsize>::default());
+        let (unblocking, unblocked) = mpsc::channel(1);
+        let (is_waiting, idle) = (Arc::<AtomicBool>::default(), Idle::default());
+        let door = Door {
+            messages,
+            bytes: bytes.clone(),
+            unblocking,
+            is_waiting: is_waiting.clone(),
+            idle: idle.clone(),
+            _goes_on: goes_on,
+            session: session.clone(),
+        };
+        self.doors().insert(id, door);
+        Seat {
+            id,
+            clients: self.clone(),
+            closing,
+            unblocked,
+            is_waiting,
+            idle,
+            messages: Messages { arriving, bytes },
+            shown_ms: session.active_ms,
+            shows_transaction: false,
+            is_monitor: false,
+        }
+    }
+
+    /// Ends a connection behind its next reply; whether there was one.
+    pub fn close(&self, id: u64) -> bool {
+        self.doors().remove(&id).is_some()
+    }
+
+    /// Ends the waiting of a connection for its keys; whether it waited.
+    pub fn unblock(&self, id: u64, with_error: bool) -> bool {
+        self.doors().get(&id).is_some_and(|door| door.is_waiting.load(Relaxed) && door.unblocking.try_send(with_error).is_ok())
+    }
+
+    /// What each connection remembered when it last waited for its client.
+    pub fn sessions(&self) -> Vec<Session> {
+        self.doors().values().map(|door| door.session.clone()).collect()
+    }
+
+    /// Ends the connections whose sessions are as a question says.
+    pub fn close_where(&self, is_to_end: impl Fn(&Session) -> bool) {
+        self.doors().retain(|_, door| !is_to_end(&door.session));
+    }
+
+    /// Is called once a second. Ends the connections that have been idle for `timeout_seconds`, unless that is 0.
+    pub fn close_idle(&self, timeout_seconds: u32) {
+        self.doors().retain(|_, door| door.idle.tick() < timeout_seconds || timeout_seconds == 0);
+    }
+
+    /// Shows who listens to what in a table.
+    pub fn with_listeners(&self, table: &Bytes, see: &mut dyn FnMut(&mut Listeners)) {
+        let mut listeners = self.listeners();
+        see(listeners.entry(table.clone()).or_default());
+        listeners.retain(|_, listeners| !listeners.is_empty());
+    }
+
+    fn listeners(&self) -> MutexGuard<'_, BTreeMap<Bytes, Listeners>> {
+        self.listeners.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The scripts that clients have sent.
+    pub fn scripts(&self) -> MutexGuard<'_, Scripts> {
+        self.scripts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Tells a publication to all nodes; how many connections of this one hear it.
+    pub fn publish(&self, table: &Bytes, publication: Publication) -> u64 {
+        let heard = self.hear(table, &publication);
+        self.peers.publish(table, &publication);
+        heard
+    }
+
+    /// Tells a publication to the connections of this node that listen; how many do.
+    pub fn hear(&self, table: &[u8], publication: &Publication) -> u64 {
+        // Until all have it nobody ends to listen: what comes behind the reply to that would be taken for another reply.
+        let listeners = self.listeners();
+        let heard = listeners.get(table).map(|listeners| listeners.hear(publication)).unwrap_or_default();
+        let count = heard.len() as u64;
+        if count > 0 {
+            let mut doors = self.doors();
+            for (id, message) in heard {
+                deliver(&mut doors, id, message);
+            }
+        }
+        count
+    }
+
+    /// Tells connections what to drop from their caches. The trackers stay locked until then, so that invalidations keep their order.
+    pub fn invalidate(&self, table: &TrackedTable, find: impl FnOnce(&mut Trackers) -> Vec<Invalidation>) {
+        let mut trackers = table.trackers();
+        for invalidation in find(&mut trackers) {
+            let (mut doors, Invalidation { client, receiver, .. }) = (self.doors(), &invalidation);
+            let (to, message) = match (doors.get(receiver), doors.get(client)) {
+                (Some(door), _) => (*receiver, invalidation.message(&door.session)),
+                (None, door) => (*client, door.and_then(|door| invalidation.broken_redirect(&door.session))),
+            };
+            message.into_iter().for_each(|message| deliver(&mut doors, to, message));
+        }
+    }
+
+    /// Shows a call to the monitors of its table. `now_micros` is the time since the Unix epoch.
+    pub fn show_to_monitors(&self, table: &Bytes, call: &Call, session: &Session, now_micros: impl FnOnce() -> u64) {
+        let Some(line) = self.has_monitors.load(Relaxed).then(|| monitor::line(call, session, now_micros())).flatten() else { return };
+        let monitors = self.monitors.lock().unwrap_or_else(PoisonError::into_inner);
+        monitors.iter().filter(|(_, of)| *of == table).for_each(|(id, _)| deliver(&mut self.doors(), *id, line.clone()));
+    }
+
+    fn doors(&self) -> MutexGuard<'_, BTreeMap<u64, Door>> {
+        self.doors.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Gives a connection a message. A client that takes nothing must not fill the node, so its connection ends where there is no room.
+fn deliver(doors: &mut BTreeMap<u64, Door>, id: u64, message: Reply) {
+    let size = message.size();
+    let has_room = |door: &Door| door.bytes.fetch_add(size, Relaxed) + size <= limits::MESSAGE_BYTES_MAX;
+    if !doors.get(&id).is_some_and(|door| has_room(door) && door.messages.try_send(message).is_ok()) {
+        doors.remove(&id);
+    }
+}
+
+/// What a connection hears.
+pub struct Messages {
+    arriving: mpsc::Receiver<Reply>,
+    bytes: Arc<AtomicUsize>,
+}
+
+impl Messages {
+    /// The next message; none once the connection shall end.
+    pub async fn next(&mut self) -> Option<Reply> {
+        let message = self.arriving.recv().await?;
+        self.bytes.fetch_sub(message.size(), Relaxed);
+        Some(message)
+    }
+
+    /// A message that is there already.
+    pub fn next_now(&mut self) -> Option<Reply> {
+        let message = self.arriving.try_recv().ok()?;
+        self.bytes.fetch_sub(message.size(), Relaxed);
+        Some(message)
+    }
+}
+
+/// A connection's own end; others cannot reach it once this is dropped.
+pub struct Seat {
+    id: u64,
+    clients: Arc<Clients>,
+    /// Ends when the connection shall end behind its next reply.
+    pub closing: oneshot::Receiver<()>,
+    /// Says that it shall wait for its keys no longer, and whether with an error.
+    pub unblocked: mpsc::Receiver<bool>,
+    /// Whether it waits for its keys.
+    pub is_waiting: Arc<AtomicBool>,
+    /// How long it has waited for its client.
+    pub idle: Idle,
+    /// What it hears.
+    pub messages: Messages,
+    shown_ms: u64,
+    shows_transaction: bool,
+    is_monitor: bool,
+}
+
+impl Seat {
+    /// It hears the commands of a table from now on, or none.
+    pub fn monitor(&mut self, table: Option<&Bytes>) {
+        if !std::mem::replace(&mut self.is_monitor, table.is_some()) && table.is_none() {
+            return;
+        }
+        let mut monitors = self.clients.monitors.lock().unwrap_or_else(PoisonError::into_inner);
+        monitors.remove(&self.id);
+        monitors.extend(table.map(|table| (self.id, table.clone())));
+        self.clients.has_monitors.store(!monitors.is_empty(), Relaxed);
+    }
+
+    /// Others see this from now on, unless they have seen it less than a second ago.
+    pub fn show(&mut self, session: &Session) {
+        const SHOWN_MILLIS: u64 = 1_000;
+        if session.active_ms >= self.shown_ms + SHOWN_MILLIS {
+            self.show_now(session);
+        }
+    }
+
+    /// Others see whether a transaction is open. One that is sent whole is never shown, and so takes no lock of the node.
+    pub fn show_transaction(&mut self, session: &Session) {
+        if self.shows_transaction != session.transaction.is_some() {
+            self.show_now(session);
+        }
+    }
+
+    /// Others see this from now on.
+    pub fn show_now(&mut self, session: &Session) {
+        (self.shown_ms, self.shows_transaction) = (session.active_ms, session.transaction.is_some());
+        if let Some(door) = self.clients.doors().get_mut(&self.id) {
+            door.session.clone_from(session);
+        }
+    }
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        self.monitor(None);
+        self.clients.close(self.id);
+    }
+}

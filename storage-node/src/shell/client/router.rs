@@ -1,0 +1,380 @@
+//! The router: from a call to the node that leads its shard, and back.
+//!
+//! A command that certainly had no effect is held and tried again until its deadline, since clients give up redirects within half a second. One
+//! that may have had an effect is never tried again.
+
+use crate::{
+    host::{Command, Grant, Leased, NotDone, Outcome, ReadLease, ReplyRoom},
+    limits,
+    routes::{Route, RouteTable},
+    shell::{
+        peer::client::Peers,
+        runtime::{
+            deadline,
+            threads::{HostHandle, Routes, Token},
+        },
+        s3::cold_values,
+    },
+};
+use std::{sync::Arc, time::Duration};
+use strata_base::{ShardId, StoreId};
+use strata_kv::{
+    ErrorReply, Reply,
+    command::{
+        Call, Run,
+        scan::{self, Cursor},
+    },
+    session::Port,
+};
+use strata_telemetry::{child_span, spans};
+use tokio::{
+    sync::{oneshot, watch},
+    time::{Instant, timeout_at},
+};
+use tracing::Instrument;
+
+mod archived;
+mod batch;
+mod table;
+mod waiting;
+
+pub use batch::{Batch, Begun};
+use table::{Binding, REPLACED};
+pub(in crate::shell) use waiting::Abandoned;
+pub use waiting::WaitingCall;
+
+/// How long a command is held before the next try, unless the routes change first.
+const HOLD: Duration = Duration::from_millis(20);
+
+/// Finds leaders.
+#[derive(Clone)]
+pub struct Router {
+    host: HostHandle,
+    peers: Peers,
+    table: Binding,
+}
+
+/// Where a part of a call goes.
+#[derive(Clone, Copy, Debug)]
+pub struct Target {
+    /// The shard.
+    pub shard: ShardId,
+    /// A slot of it, for MOVED.
+    slot: u16,
+}
+
+impl Router {
+    /// A router for the default table, over a host and its peers.
+    pub fn new(host: HostHandle, peers: Peers) -> Router {
+        Router { host, peers, table: Binding::DEFAULT }
+    }
+
+    /// Has the other nodes repeat a SCRIPT LOAD or SCRIPT FLUSH that succeeded here. Other calls are ignored.
+    pub async fn share_scripts(&self, call: &Call) {
+        match call.spec.name {
+            "script|load" => self.peers.change_scripts(Some(call.arguments[2].clone())).await,
+            "script|flush" => self.peers.change_scripts(None).await,
+            _ => {}
+        }
+    }
+
+    /// Who leads what, now.
+    pub fn routes(&self) -> Routes {
+        self.host.current_routes()
+    }
+
+    /// The lease by which this node reads the shard of a call, as its leader or as a follower.
+    fn any_lease_for(&self, call: &Call) -> Option<Arc<ReadLease>> {
+        let (shard, routes) = (self.shard_of(call)?, self.routes());
+        routes.lease(shard).or_else(|| routes.follower_lease(shard)).cloned()
+    }
+
+    /// The shard of a call for one slot.
+    pub fn shard_of(&self, call: &Call) -> Option<ShardId> {
+        Some(self.table(&self.routes())?.by_slot(call.slot().ok()??)?.shard)
+    }
+
+    /// Reads a shard that this node follows, for a client that may read followers. None where the leader is to be asked: it is a write, this node has no
+    /// replica, or it cannot prove that its data is recent enough. It is waited for that only until `deadline`.
+    pub async fn read_follower(&self, call: &Call, deadline: Instant) -> Option<Reply> {
+        let (Run::Keyed { .. }, false, None) = (call.spec.run, call.spec.is_write(), call.patience()) else { return None };
+        let mut routes = self.host.routes.clone();
+        loop {
+            routes.mark_unchanged();
+            let lease = self.any_lease_for(call)?;
+            match self.host.read_by_lease(&lease, call) {
+                Leased::Reply(reply) => return Some(reply),
+                Leased::Disk(grant) => return self.read_granted(call, grant).await,
+                Leased::Host if lease.lasts(self.host.clock.monotonic_ms()) => return None,
+                Leased::Host => {}
+            }
+            if deadline::has_come(deadline) {
+                return None;
+            }
+            // It asks its leader at the next tick, now that somebody wants to read.
+            hold(&mut routes, deadline).await;
+        }
+    }
+
+    /// Reads from the disk what memory lacks.
+    async fn read_granted(&self, call: &Call, grant: Box<Grant>) -> Option<Reply> {
+        let (token, mut outcome) = Token::channel(&spans::current());
+        let shard = self.shard_of(call)?;
+        let command =
+            Command { shard, call: call.clone().into(), is_beside_queue: true, grant: Some(grant), room: ReplyRoom::default(), token };
+        self.host.submit(vec![command]);
+        match outcome_of(call, &mut outcome, command_deadline()).await {
+            Outcome::Reply(reply) => Some(reply),
+            Outcome::NotDone(_) | Outcome::Unknown(_) => None,
+        }
+    }
+
+    /// The long way: any call, to any node.
+    pub async fn route(&self, port: Port, call: Call) -> Reply {
+        let deadline = command_deadline();
+        match call.spec.run {
+            Run::Keyed { .. } | Run::Watch(_) => self.route_keyed(port, call, deadline).await,
+            Run::EveryShard { .. } => self.route_everywhere(port, call, deadline).await,
+            Run::Slot(_) => match call.slot() {
+                Ok(slot) => self.route_slot(port, call, slot.unwrap_or_default(), deadline).await,
+                Err(error) => Reply::Error(error),
+            },
+            Run::Cursor(_) => self.route_cursor(port, call, deadline).await,
+            Run::AnyShard(_) => self.route_anywhere(port, call, deadline).await,
+            Run::UntilArchived(_) => self.wait_archived(&call).await,
+            Run::Exec | Run::Connection(_) => Reply::Error(ErrorReply::new("ERR this command is answered by the connection")),
+        }
+    }
+
+    async fn route_keyed(&self, port: Port, call: Call, deadline: Instant) -> Reply {
+        match (port, call.slot()) {
+            (_, Ok(Some(slot))) => self.route_slot(port, call, slot, deadline).await,
+            // A count of keys that is none: any shard refuses it in the command's own words.
+            (_, Ok(None)) => self.route_slot(Port::Plain, call, 0, deadline).await,
+            (Port::Cluster, Err(error)) => Reply::Error(error),
+            (Port::Plain, Err(_)) => self.route_split(call, deadline).await,
+        }
+    }
+
+    async fn route_slot(&self, port: Port, call: Call, slot: u16, deadline: Instant) -> Reply {
+        let find = |routes: &RouteTable| self.table(routes).map_or(Some(Err(REPLACED)), |table| Some(Ok(table.by_slot(slot)?.shard)));
+        match self.await_route(deadline, find).await {
+            Some(Ok(shard)) => self.route_one(port, call, Target { shard, slot }, deadline).await,
+            Some(Err(replaced)) => replaced,
+            None => nobody_leads(port),
+        }
+    }
+
+    /// A step of a walk over the keys. On the cluster port a node walks the shards that name it first, whoever leads them: a leader that moves
+    /// loses a client no keys.
+    async fn route_cursor(&self, port: Port, mut call: Call, deadline: Instant) -> Reply {
+        let slot = match call.slot() {
+            Ok(slot) => slot.unwrap_or_default(),
+            Err(error) => return Reply::Error(error),
+        };
+        if port == Port::Plain {
+            return self.route_slot(port, call, slot, deadline).await;
+        }
+        let (own, routes) = (self.host.store, self.routes());
+        let Some(table) = self.table(&routes) else { return REPLACED };
+        let next_of = |slot: u16| {
+            let mine = table.in_slot_order().into_iter().filter(|route| route.stores.first() == Some(&own)).map(|route| route.slots);
+            mine.filter(|slots| slots.last() >= slot).map(|slots| slots.first().max(slot)).min()
+        };
+        match next_of(slot) {
+            None => return Reply::Array(vec![Reply::bulk("0"), Reply::Array(Vec::new())]),
+            Some(next) if next == slot => {}
+            Some(next) => call.arguments[1] = Cursor::at_slot(next).as_u64().to_string().into(),
+        }
+        let slot = next_of(slot).unwrap_or(slot);
+        let reply = self.route_slot(Port::Plain, call, slot, deadline).await;
+        scan::redirect(reply, next_of)
+    }
+
+    async fn route_split(&self, call: Call, deadline: Instant) -> Reply {
+        let routes = self.routes();
+        let Some(table) = self.table(&routes) else { return REPLACED };
+        let order = table.in_slot_order();
+        let shard_of = |slot: u16| order.iter().position(|route| route.slots.served().contains(slot)).unwrap_or(usize::MAX);
+        let parts = match call.split(shard_of) {
+            Ok(parts) => parts,
+            Err(error) => return Reply::Error(error),
+        };
+        let mut replies = Vec::with_capacity(parts.len());
+        let mut under_way = Vec::with_capacity(parts.len());
+        for part in parts {
+            let Some(route) = order.get(part.shard) else { return nobody_leads(Port::Plain) };
+            let target = Target { shard: route.shard, slot: route.slots.first() };
+            under_way.push(async move { (part.key_order, self.route_one(Port::Plain, part.call, target, deadline).await) });
+        }
+        for reply in futures_util::future::join_all(under_way).await {
+            replies.push(reply);
+        }
+        call.merge(replies)
+    }
+
+    async fn route_everywhere(&self, port: Port, call: Call, deadline: Instant) -> Reply {
+        let routes = self.routes();
+        let Some(table) = self.table(&routes) else { return REPLACED };
+        let all = table.in_slot_order();
+        let own = |route: &&&Route| port == Port::Plain || route.leader == Some(self.host.store);
+        if all.is_empty() {
+            return nobody_leads(port);
+        }
+        let under_way = all.iter().filter(own).map(|route| {
+            let target = Target { shard: route.shard, slot: route.slots.first() };
+            // On the cluster port a node answers for what it leads; where leadership has just moved, the command follows it.
+            let part = self.route_one(Port::Plain, call.clone(), target, deadline);
+            async { (Vec::new(), part.await) }
+        });
+        let replies = futures_util::future::join_all(under_way.collect::<Vec<_>>()).await;
+        call.merge(replies)
+    }
+
+    async fn route_anywhere(&self, port: Port, call: Call, deadline: Instant) -> Reply {
+        let routes = self.routes();
+        let own = |route: &&&Route| port == Port::Plain || route.leader == Some(self.host.store);
+        let mut reply = Reply::Null;
+        let Some(table) = self.table(&routes) else { return REPLACED };
+        for route in table.in_slot_order().iter().filter(own) {
+            let target = Target { shard: route.shard, slot: route.slots.first() };
+            reply = self.route_one(Port::Plain, call.clone(), target, deadline).await;
+            if reply != Reply::Null {
+                break;
+            }
+        }
+        reply
+    }
+
+    /// Tries until the command is done, refused, of unknown fate, or overdue.
+    async fn route_one(&self, port: Port, call: Call, target: Target, deadline: Instant) -> Reply {
+        let mut routes = self.host.routes.clone();
+        loop {
+            let leader = {
+                routes.mark_unchanged();
+                let routes = self.routes();
+                let is_current = |route: &&Route| self.table(&routes).is_some_and(|table| table.id == route.table);
+                let Some(route) = routes.by_shard(target.shard).filter(is_current) else { return REPLACED };
+                route.leader
+            };
+            let mut why = NotDone::NotLeader(None);
+            if let Some(leader) = leader {
+                if leader != self.host.store && port == Port::Cluster {
+                    return self.moved(target.slot, leader);
+                }
+                let attempt = child_span!(&spans::current(), "attempt", shard = %target.shard, %leader);
+                match self.try_once(&call, &target, leader).instrument(attempt).await {
+                    Outcome::NotDone(refused) => why = refused,
+                    outcome => return to_reply(outcome),
+                }
+            }
+            if deadline::has_come(deadline) {
+                return overdue(port, why);
+            }
+            hold(&mut routes, deadline).await;
+        }
+    }
+
+    async fn try_once(&self, call: &Call, target: &Target, leader: StoreId) -> Outcome {
+        let (token, mut outcome) = Token::channel(&spans::current());
+        // This connection waits for each command in turn here, so nothing of its own can be ahead in that shard's queue.
+        let (shard, is_beside_queue, room) = (target.shard, !call.spec.is_write() && call.patience().is_none(), ReplyRoom::default());
+        // What waits is not to be given to a client that went away.
+        let _abandoned = call.patience().map(|_| Abandoned(room.clone()));
+        let command = Command { shard, call: call.clone().into(), is_beside_queue, grant: None, room, token };
+        if leader == self.host.store {
+            self.host.submit(self.host.read_now(command).into_iter().collect());
+        } else {
+            self.peers.forward(leader, vec![command]);
+        }
+        outcome_of(call, &mut outcome, command_deadline()).await
+    }
+
+    async fn await_route<R>(&self, deadline: Instant, find: impl Fn(&RouteTable) -> Option<R>) -> Option<R> {
+        let mut routes = self.host.routes.clone();
+        loop {
+            routes.mark_unchanged();
+            if let Some(found) = find(&self.routes()) {
+                return Some(found);
+            }
+            timeout_at(deadline, routes.changed()).await.ok()?.ok()?;
+        }
+    }
+
+    /// What a cluster client hears whose call is for a shard that another node leads.
+    pub fn misplaced(&self, routes: &RouteTable, call: &Call) -> Option<ErrorReply> {
+        let slot = match call.slot() {
+            Ok(slot) => slot?,
+            Err(error) => return Some(error),
+        };
+        let leader = self.table(routes)?.by_slot(slot)?.leader.filter(|leader| *leader != self.host.store)?;
+        if let Reply::Error(error) = self.moved(slot, leader) { Some(error) } else { None }
+    }
+
+    fn moved(&self, slot: u16, leader: StoreId) -> Reply {
+        let routes = self.routes();
+        match routes.node(leader) {
+            Some(node) => Reply::Error(ErrorReply::new(format!("MOVED {slot} {}:{}", node.client_host, node.cluster_port))),
+            None => nobody_leads(Port::Cluster),
+        }
+    }
+}
+
+/// Waits for the next try: until the routes are others than those that were last seen, but not for long.
+async fn hold(routes: &mut watch::Receiver<Arc<RouteTable>>, deadline: Instant) {
+    // Either is a reason to try again.
+    let _ = timeout_at(deadline.min(deadline::after(HOLD)), routes.changed()).await;
+}
+
+fn command_deadline() -> Instant {
+    deadline::after(Duration::from_millis(limits::COMMAND_DEADLINE_MILLIS))
+}
+
+/// What became of a command. Whoever has it answers by its deadline; one that hangs, on a disk perhaps, holds no client.
+async fn outcome_of(call: &Call, outcome: &mut oneshot::Receiver<Outcome>, deadline: Instant) -> Outcome {
+    match timeout_at(deadline + deadline::GRACE, outcome).await {
+        Ok(Ok(outcome)) => outcome,
+        Ok(Err(_)) => Outcome::Unknown("the node is stopping"),
+        Err(_) => unanswered(call),
+    }
+}
+
+fn unanswered(call: &Call) -> Outcome {
+    if call.spec.is_write() { Outcome::Unknown("the node did not answer in time") } else { Outcome::NotDone(NotDone::Deadline) }
+}
+
+fn to_reply(outcome: Outcome) -> Reply {
+    match outcome {
+        Outcome::Reply(reply) => reply,
+        Outcome::Unknown(reason) => unknown(reason),
+        Outcome::NotDone(why) => overdue(Port::Plain, why),
+    }
+}
+
+fn unknown(reason: &str) -> Reply {
+    Reply::Error(ErrorReply::new(format!("UNKNOWN the command may have been applied: {reason}")))
+}
+
+fn nobody_leads(port: Port) -> Reply {
+    match port {
+        Port::Plain => Reply::Error(ErrorReply::fixed("ERR shard has no leader; the command was not executed, try again")),
+        Port::Cluster => Reply::Error(ErrorReply::fixed("CLUSTERDOWN Hash slot not served")),
+    }
+}
+
+/// The command certainly had no effect. Only cluster clients understand an invitation to try again.
+fn overdue(port: Port, why: NotDone) -> Reply {
+    match (port, why) {
+        (_, NotDone::NotLeader(_) | NotDone::Stopped) => nobody_leads(port),
+        (_, NotDone::Frozen) => Reply::Error(cold_values::UNAVAILABLE),
+        (_, NotDone::Loading) => Reply::Error(ErrorReply::fixed(
+            "LOADING the restore has not fetched this data yet; the command was not executed, try again or see the conditions of the KVCluster",
+        )),
+        (Port::Cluster, NotDone::Busy | NotDone::Deadline) => {
+            Reply::Error(ErrorReply::fixed("TRYAGAIN shard is busy; the command was not executed"))
+        }
+        (Port::Plain, NotDone::Busy | NotDone::Deadline) => {
+            Reply::Error(ErrorReply::fixed("ERR shard is busy; the command was not executed, try again"))
+        }
+    }
+}

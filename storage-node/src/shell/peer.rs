@@ -1,0 +1,9 @@
+//! Other nodes: Raft messages, forwarded commands and snapshots, over gRPC.
+
+pub mod client;
+pub(super) mod connector;
+pub mod forward;
+pub mod reply_codec;
+pub mod server;
+pub mod snapshot;
+pub mod wire;

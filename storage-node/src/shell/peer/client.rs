@@ -1,0 +1,268 @@
+//! The way to other nodes: one link for each, with a connection for messages, one for forwarded commands and one for snapshots.
+
+use super::{
+    connector::PeerConnector,
+    forward::{self, Batch},
+    wire,
+};
+use crate::{
+    host::{Event, KeeperAnswer, NotDone, PeerMessage},
+    limits,
+    routes::RouteTable,
+    shell::{
+        proto::{Envelope, ScriptChange, peer_client::PeerClient},
+        runtime::{
+            deadline,
+            threads::{HostHandle, Input},
+        },
+        tls::certificates::Certificates,
+    },
+};
+use bytes::Bytes;
+use std::{
+    collections::{BTreeMap, VecDeque},
+    future::{Future, poll_fn},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+use strata_base::StoreId;
+use strata_kv::pubsub::Publication;
+use tokio::{runtime::Handle, sync::mpsc, task::JoinSet, time::timeout_at};
+use tonic::transport::{Channel, Endpoint};
+
+/// How long a link waits after its connection was lost, before it tries again.
+const RETRY: Duration = Duration::from_millis(50);
+
+/// The other nodes.
+#[derive(Clone)]
+pub struct Peers {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    own: StoreId,
+    /// None in a standalone node.
+    certificates: Option<Arc<Certificates>>,
+    runtime: Handle,
+    links: Mutex<BTreeMap<StoreId, Link>>,
+    tasks: Mutex<JoinSet<()>>,
+    host: OnceLock<HostHandle>,
+}
+
+struct Link {
+    address: String,
+    messages: mpsc::Sender<Vec<PeerMessage>>,
+    /// What clients publish, on a connection of its own: Raft's messages do not wait behind it.
+    publications: mpsc::Sender<Vec<PeerMessage>>,
+    batches: mpsc::Sender<Batch>,
+    /// Shares the connection of forwarded commands.
+    scripts: PeerClient<Channel>,
+    snapshots: PeerClient<Channel>,
+}
+
+impl Peers {
+    /// No other node is known yet. Without certificates none will be reached.
+    pub fn new(own: StoreId, certificates: Option<Arc<Certificates>>, runtime: Handle) -> Peers {
+        let (links, tasks, host) = (Mutex::default(), Mutex::default(), OnceLock::new());
+        Peers { inner: Arc::new(Inner { own, certificates, runtime, links, tasks, host }) }
+    }
+
+    /// Where news of lost connections go.
+    pub fn set_host(&self, host: HostHandle) {
+        // It is set once, by the process's start.
+        let _ = self.inner.host.set(host);
+    }
+
+    /// Follows the directory: links are made for new nodes and new addresses, and ended for those that are gone.
+    pub fn set_nodes(&self, routes: &RouteTable) {
+        let mut links = self.links();
+        links.retain(|store, link| routes.node(*store).is_some_and(|node| node.peer == link.address));
+        for node in routes.nodes().filter(|node| node.store != self.inner.own) {
+            if !links.contains_key(&node.store)
+                && let Some(link) = self.make_link(node.store, &node.peer)
+            {
+                links.insert(node.store, link);
+            }
+        }
+    }
+
+    /// Sends messages, or loses them.
+    pub fn send(&self, to: StoreId, messages: Vec<PeerMessage>) {
+        if let Some(link) = self.links().get(&to) {
+            // A full queue loses messages, as a network does.
+            let _ = link.messages.try_send(messages);
+        }
+    }
+
+    /// Tells every other node what was published, or loses it.
+    pub fn publish(&self, table: &Bytes, publication: &Publication) {
+        let message = match publication.clone() {
+            publication if table.is_empty() => PeerMessage::Published(publication),
+            publication => PeerMessage::PublishedIn { table: table.clone(), publication },
+        };
+        for link in self.links().values() {
+            // Large ones are bounded by what many of them would take.
+            let waiting = limits::PUBLICATIONS_MAX - link.publications.capacity();
+            if publication.message.len().saturating_mul(waiting) > limits::MESSAGE_BYTES_MAX {
+                continue;
+            }
+            let _ = link.publications.try_send(vec![message.clone()]);
+        }
+    }
+
+    /// Has every other node remember a script, or without one forget all, and waits a moment for that.
+    pub async fn change_scripts(&self, load: Option<Bytes>) {
+        let mut clients: Vec<_> = self.links().values().map(|link| link.scripts.clone()).collect();
+        let changes = clients.iter_mut().map(|client| client.change_scripts(ScriptChange { load: load.clone() }));
+        let changes = futures_util::future::join_all(changes);
+        // A node that misses it answers NOSCRIPT, and the client loads the script again.
+        let _ = timeout_at(deadline::after(Duration::from_millis(limits::SCRIPT_SHARING_MILLIS_MAX)), changes).await;
+    }
+
+    /// Sends commands to the node that leads their shards. The outcomes come by their tokens.
+    pub fn forward(&self, to: StoreId, batch: Batch) {
+        let refused = match self.links().get(&to) {
+            Some(link) => link.batches.try_send(batch).err().map(|error| error.into_inner()),
+            None => Some(batch),
+        };
+        forward::refuse(refused.unwrap_or_default(), NotDone::NotLeader(None));
+    }
+
+    /// The connection for snapshots.
+    pub(in crate::shell) fn snapshots(&self, to: StoreId) -> Option<PeerClient<Channel>> {
+        self.links().get(&to).map(|link| link.snapshots.clone())
+    }
+
+    /// Runs a task for as long as the process lives.
+    pub fn run(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let mut tasks = self.inner.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+        while tasks.try_join_next().is_some() {}
+        tasks.spawn_on(task, &self.inner.runtime);
+    }
+
+    fn links(&self) -> MutexGuard<'_, BTreeMap<StoreId, Link>> {
+        self.inner.links.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn make_link(&self, store: StoreId, address: &str) -> Option<Link> {
+        let certificates = self.inner.certificates.as_ref()?;
+        let connect = || self.connect(address, certificates.clone());
+        let client = || connect().map_err(|error| tracing::error!(%store, address, %error, "the address of a node is invalid")).ok();
+        let (messages, outgoing) = mpsc::channel(1_024);
+        let (batches, forwarded) = mpsc::channel(limits::EVENTS_MAX);
+        let (publications, published) = mpsc::channel(limits::PUBLICATIONS_MAX);
+        self.run(deliver(self.clone(), store, client()?, outgoing));
+        self.run(deliver(self.clone(), store, client()?, published));
+        let scripts = client()?;
+        self.run(forward::run(store, scripts.clone(), forwarded));
+        Some(Link { address: address.to_owned(), messages, publications, batches, scripts, snapshots: client()? })
+    }
+
+    fn connect(&self, address: &str, certificates: Arc<Certificates>) -> Result<PeerClient<Channel>, tonic::transport::Error> {
+        // Not `https`: TLS is the connector's, which knows the certificates of the moment.
+        let endpoint = Endpoint::from_shared(format!("http://{address}"))?
+            .http2_keep_alive_interval(Duration::from_secs(5))
+            .keep_alive_timeout(Duration::from_secs(5))
+            .initial_stream_window_size(8 << 20)
+            .initial_connection_window_size(16 << 20);
+        let connector = PeerConnector { certificates };
+        let _in_runtime = self.inner.runtime.enter();
+        Ok(PeerClient::new(endpoint.connect_with_connector_lazy(connector)).max_decoding_message_size(limits::PEER_MESSAGE_BYTES_MAX))
+    }
+}
+
+/// Messages on their way to one node. They outlive the streams that carry them.
+struct Outgoing {
+    arriving: mpsc::Receiver<Vec<PeerMessage>>,
+    /// Out of the queue, and for the next envelopes.
+    taken: VecDeque<PeerMessage>,
+}
+
+impl Outgoing {
+    /// What goes into the next envelope: everything that is there, up to a size.
+    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<PeerMessage>>> {
+        if self.taken.is_empty() {
+            let Some(messages) = ready!(self.arriving.poll_recv(context)) else { return Poll::Ready(None) };
+            self.taken.extend(messages);
+        }
+        let (mut envelope, mut bytes) = (Vec::new(), 0);
+        while bytes < limits::ENVELOPE_BYTES_MAX {
+            if let Some(message) = self.taken.pop_front() {
+                bytes += match &message {
+                    PeerMessage::Raft { bytes, .. } | PeerMessage::CheckpointAnswer { answer: KeeperAnswer::Offer(bytes), .. } => {
+                        bytes.len()
+                    }
+                    PeerMessage::Published(publication) | PeerMessage::PublishedIn { publication, .. } => publication.message.len(),
+                    _ => 0,
+                };
+                envelope.push(message);
+            } else if let Ok(more) = self.arriving.try_recv() {
+                self.taken.extend(more);
+            } else {
+                break;
+            }
+        }
+        Poll::Ready(Some(envelope))
+    }
+}
+
+fn poll_messages(outgoing: &Mutex<Outgoing>, context: &mut Context<'_>) -> Poll<Option<Vec<PeerMessage>>> {
+    outgoing.lock().unwrap_or_else(PoisonError::into_inner).poll_next(context)
+}
+
+/// Delivers messages over one stream, and begins another when it ends. The connection itself takes them from the queue, whatever has gathered at
+/// once: no task between costs another switch.
+async fn deliver(peers: Peers, to: StoreId, mut client: PeerClient<Channel>, arriving: mpsc::Receiver<Vec<PeerMessage>>) {
+    let outgoing = Arc::new(Mutex::new(Outgoing { arriving, taken: VecDeque::new() }));
+    loop {
+        let (from, queue) = (peers.inner.own.0, outgoing.clone());
+        let envelopes = futures_util::stream::poll_fn(move |context| {
+            let messages = ready!(poll_messages(&queue, context));
+            Poll::Ready(messages.map(|messages| Envelope { from, to: to.0, messages: messages.into_iter().map(wire::to_wire).collect() }))
+        });
+        match client.deliver(envelopes).await {
+            // The queue has ended, and with it the link.
+            Ok(_) if outgoing.lock().unwrap_or_else(PoisonError::into_inner).arriving.is_closed() => return,
+            Ok(_) => {}
+            Err(status) => tracing::debug!(%to, %status, "the stream of messages ended"),
+        }
+        if let Some(host) = peers.inner.host.get() {
+            // A host that is busy learns it from the silence.
+            let _ = host.offer(Input::Event(Event::Unreachable(to)));
+        }
+        let retry_at = deadline::after(RETRY);
+        while let Ok(messages) = timeout_at(retry_at, poll_fn(|context| poll_messages(&outgoing, context))).await {
+            if messages.is_none() {
+                return;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use strata_base::{PeerId, ShardId};
+
+    #[test]
+    fn messages_travel_together_up_to_a_size_and_in_their_order() {
+        let message =
+            |nth: u64, size: usize| PeerMessage::Raft { shard: ShardId(nth), from: PeerId(1), to: PeerId(2), bytes: vec![0; size].into() };
+        let (sender, arriving) = mpsc::channel(8);
+        let half = limits::ENVELOPE_BYTES_MAX / 2;
+        sender.try_send(vec![message(0, 1), message(1, half), message(2, half), message(3, 1)]).expect("there is room");
+        sender.try_send(vec![message(4, 4 * half), message(5, 1)]).expect("there is room");
+        drop(sender);
+        let mut outgoing = Outgoing { arriving, taken: VecDeque::new() };
+        let mut context = Context::from_waker(std::task::Waker::noop());
+        let mut next = || match outgoing.poll_next(&mut context) {
+            Poll::Ready(Some(messages)) => {
+                messages.iter().map(|message| if let PeerMessage::Raft { shard, .. } = message { shard.0 } else { 99 }).collect()
+            }
+            Poll::Ready(None) => Vec::new(),
+            Poll::Pending => panic!("the queue has ended"),
+        };
+        assert_eq!([next(), next(), next(), next()], [vec![0, 1, 2], vec![3, 4], vec![5], vec![]]);
+    }
+}

@@ -1,0 +1,299 @@
+//! Between the host's messages and those of the protocol.
+
+use super::reply_codec;
+use crate::{
+    host::{HeardSighting, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage},
+    limits,
+    routes::Route,
+    shell::proto::{self, checkpoint_answer::State},
+};
+use bytes::{Bytes, BytesMut};
+use std::sync::Arc;
+use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, StoreId};
+use strata_engine::tier::{Cut, layout::LifeId, retention::Horizon};
+use strata_kv::{ErrorReply, Reply, pubsub::Publication};
+
+/// Wall clocks from here on are none: the hybrid clock has 48 bits for milliseconds since the Unix epoch.
+const WALL_MS_END: u64 = 1 << 48;
+
+/// A message, for the wire.
+pub fn to_wire(message: PeerMessage) -> proto::Message {
+    let kind = match message {
+        PeerMessage::Raft { shard, from, to, bytes } => {
+            proto::message::Kind::Raft(proto::Raft { shard: shard.0, from: from.0, to: to.0, message: bytes })
+        }
+        PeerMessage::Gone { shard, peer, epoch } => {
+            proto::message::Kind::Gone(proto::Gone { shard: shard.0, peer: peer.0, epoch: epoch.0 })
+        }
+        PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, horizon, log_objects } => {
+            let routes = Bytes::from(serde_json::to_vec(&routes).expect("routes are plain data"));
+            let registered = registered.map(|lives| proto::Registered { lives: lives.into_iter().map(|life| life.0).collect() });
+            proto::message::Kind::Gossip(proto::Gossip {
+                wall_ms,
+                routes,
+                life: life.0,
+                registered,
+                sighting: sighting.map(sighting_to_wire),
+                floor_ms: horizon.earliest_ms(),
+                window_ms: if horizon.backups_ms.is_empty() { 0 } else { horizon.floor_ms },
+                backups_ms: horizon.backups_ms,
+                log_objects,
+            })
+        }
+        PeerMessage::Standing { time_ms, led } => {
+            proto::message::Kind::Standing(proto::Standing { time_ms, led: led.into_iter().map(led_to_wire).collect() })
+        }
+        PeerMessage::Confirm { round, leads } => proto::message::Kind::Confirm(leads_to_wire(round, leads)),
+        PeerMessage::Confirmed { round, leads } => proto::message::Kind::Confirmed(leads_to_wire(round, leads)),
+        PeerMessage::AskCommitted { round, shards } => {
+            let shards = shards.into_iter().map(|shard| shard.0).collect();
+            proto::message::Kind::AskCommitted(proto::AskCommitted { round, shards })
+        }
+        PeerMessage::Committed { round, led } => {
+            proto::message::Kind::Committed(proto::Committed { round, led: led.into_iter().map(led_to_wire).collect() })
+        }
+        PeerMessage::Archived { shard, index, hlc } => {
+            proto::message::Kind::Archived(proto::Archived { shard: shard.0, index, hlc: hlc.as_u64() })
+        }
+        PeerMessage::ArchiveEnds { ends } => proto::message::Kind::ArchiveEnds(proto::ArchiveEnds {
+            ends: ends.into_iter().map(|(shard, end)| end_to_wire(shard, end)).collect(),
+        }),
+        PeerMessage::VolumesBehind { archived_until_ms } => proto::message::Kind::VolumesBehind(proto::VolumesBehind { archived_until_ms }),
+        PeerMessage::CheckpointAsk { shard, number, min_index } => {
+            proto::message::Kind::CheckpointAsk(proto::CheckpointAsk { shard: shard.0, number, min_index })
+        }
+        PeerMessage::CheckpointAnswer { shard, number, answer } => {
+            proto::message::Kind::CheckpointAnswer(proto::CheckpointAnswer { shard: shard.0, number, state: answer_to_wire(answer) })
+        }
+        PeerMessage::Published(Publication { is_sharded, channel, message }) => {
+            proto::message::Kind::Published(proto::Publication { is_sharded, channel, message })
+        }
+        PeerMessage::PublishedIn { table, publication: Publication { is_sharded, channel, message } } => {
+            let publication = Some(proto::Publication { is_sharded, channel, message });
+            proto::message::Kind::PublishedIn(proto::PublishedIn { table, publication })
+        }
+        PeerMessage::Tables { version, closed } => {
+            proto::message::Kind::Tables(proto::Tables { version, closed: closed.into_iter().map(|shard| shard.0).collect() })
+        }
+        PeerMessage::Catalog { incarnation, catalog } => {
+            let json = serde_json::to_vec(&*catalog).expect("a catalog is plain data").into();
+            proto::message::Kind::Catalog(proto::Catalog { incarnation: incarnation.0, json })
+        }
+    };
+    proto::Message { kind: Some(kind) }
+}
+
+/// A message from the wire; `None` for one that this build does not know or that makes no sense, which counts as lost.
+pub fn from_wire(message: proto::Message) -> Option<PeerMessage> {
+    Some(match message.kind? {
+        proto::message::Kind::Raft(raft) => {
+            PeerMessage::Raft { shard: ShardId(raft.shard), from: PeerId(raft.from), to: PeerId(raft.to), bytes: raft.message }
+        }
+        proto::message::Kind::Gone(gone) => {
+            PeerMessage::Gone { shard: ShardId(gone.shard), peer: PeerId(gone.peer), epoch: Epoch(gone.epoch) }
+        }
+        proto::message::Kind::Gossip(gossip) if gossip.wall_ms >= WALL_MS_END => return None,
+        proto::message::Kind::Gossip(gossip) => {
+            let routes: Vec<Route> = serde_json::from_slice(&gossip.routes).ok()?;
+            let registered = gossip.registered.map(|registered| registered.lives.into_iter().map(LifeId).collect());
+            let sighting = gossip.sighting.map(sighting_from_wire);
+            let horizon = Horizon { floor_ms: gossip.floor_ms.max(gossip.window_ms), backups_ms: gossip.backups_ms };
+            PeerMessage::Gossip {
+                wall_ms: gossip.wall_ms,
+                routes,
+                life: LifeId(gossip.life),
+                registered,
+                sighting,
+                horizon,
+                log_objects: gossip.log_objects,
+            }
+        }
+        proto::message::Kind::Standing(standing) if standing.time_ms.is_some_and(|time_ms| time_ms >= WALL_MS_END) => return None,
+        proto::message::Kind::Standing(standing) => {
+            PeerMessage::Standing { time_ms: standing.time_ms, led: standing.led.into_iter().map(led_from_wire).collect() }
+        }
+        proto::message::Kind::AskCommitted(asked) => {
+            PeerMessage::AskCommitted { round: asked.round, shards: asked.shards.into_iter().map(ShardId).collect() }
+        }
+        proto::message::Kind::Committed(told) => {
+            PeerMessage::Committed { round: told.round, led: told.led.into_iter().map(led_from_wire).collect() }
+        }
+        proto::message::Kind::Confirm(asked) => PeerMessage::Confirm { round: asked.round, leads: leads_from_wire(asked) },
+        proto::message::Kind::Confirmed(answer) => PeerMessage::Confirmed { round: answer.round, leads: leads_from_wire(answer) },
+        proto::message::Kind::Archived(archived) => {
+            PeerMessage::Archived { shard: ShardId(archived.shard), index: archived.index, hlc: Hlc::from_u64(archived.hlc) }
+        }
+        proto::message::Kind::ArchiveEnds(told) => PeerMessage::ArchiveEnds { ends: told.ends.into_iter().map(end_from_wire).collect() },
+        proto::message::Kind::VolumesBehind(told) => PeerMessage::VolumesBehind { archived_until_ms: told.archived_until_ms },
+        proto::message::Kind::CheckpointAsk(ask) => {
+            PeerMessage::CheckpointAsk { shard: ShardId(ask.shard), number: ask.number, min_index: ask.min_index }
+        }
+        proto::message::Kind::CheckpointAnswer(told) => {
+            PeerMessage::CheckpointAnswer { shard: ShardId(told.shard), number: told.number, answer: answer_from_wire(told.state)? }
+        }
+        proto::message::Kind::Published(proto::Publication { is_sharded, channel, message }) => {
+            PeerMessage::Published(Publication { is_sharded, channel, message })
+        }
+        proto::message::Kind::PublishedIn(told) => {
+            let proto::Publication { is_sharded, channel, message } = told.publication?;
+            PeerMessage::PublishedIn { table: told.table, publication: Publication { is_sharded, channel, message } }
+        }
+        proto::message::Kind::Tables(told) => {
+            PeerMessage::Tables { version: told.version, closed: told.closed.into_iter().map(ShardId).collect() }
+        }
+        proto::message::Kind::Catalog(told) => PeerMessage::Catalog {
+            incarnation: IncarnationId(told.incarnation),
+            catalog: Arc::new(serde_json::from_slice(&told.json).ok()?),
+        },
+    })
+}
+
+fn answer_to_wire(answer: KeeperAnswer) -> Option<State> {
+    match answer {
+        KeeperAnswer::Working(progress) => Some(State::Working(serde_json::to_vec(&progress).expect("progress is plain data").into())),
+        KeeperAnswer::Offer(document) => Some(State::Offer(document)),
+        KeeperAnswer::Declined => None,
+    }
+}
+
+fn answer_from_wire(state: Option<State>) -> Option<KeeperAnswer> {
+    Some(match state {
+        Some(State::Working(json)) => KeeperAnswer::Working(serde_json::from_slice(&json).ok()?),
+        Some(State::Offer(document)) => KeeperAnswer::Offer(document),
+        None => KeeperAnswer::Declined,
+    })
+}
+
+fn led_to_wire(led: Led) -> proto::Led {
+    proto::Led { shard: led.shard.0, term: led.term, committed: led.committed }
+}
+
+fn led_from_wire(led: proto::Led) -> Led {
+    Led { shard: ShardId(led.shard), term: led.term, committed: led.committed }
+}
+
+fn end_to_wire(shard: ShardId, end: Cut) -> proto::ArchiveEnd {
+    let Cut { fork_epoch, index, term, hlc } = end;
+    proto::ArchiveEnd { shard: shard.0, fork_epoch, index, term, hlc: hlc.as_u64() }
+}
+
+fn end_from_wire(end: proto::ArchiveEnd) -> (ShardId, Cut) {
+    let proto::ArchiveEnd { shard, fork_epoch, index, term, hlc } = end;
+    (ShardId(shard), Cut { fork_epoch, index, term, hlc: Hlc::from_u64(hlc) })
+}
+
+fn sighting_to_wire(sighting: HeardSighting) -> proto::Sighting {
+    let HeardSighting { incarnation, beat, stood_ms, age_ms } = sighting;
+    proto::Sighting { incarnation: incarnation.0, beat, stood_ms, age_ms }
+}
+
+fn sighting_from_wire(sighting: proto::Sighting) -> HeardSighting {
+    let proto::Sighting { incarnation, beat, stood_ms, age_ms } = sighting;
+    HeardSighting { incarnation: IncarnationId(incarnation), beat, stood_ms, age_ms }
+}
+
+fn leads_to_wire(round: u64, leads: Vec<LeadTerm>) -> proto::Leads {
+    let leads = leads.into_iter().map(|lead| proto::Lead { shard: lead.shard.0, peer: lead.peer.0, term: lead.term }).collect();
+    proto::Leads { round, leads }
+}
+
+fn leads_from_wire(leads: proto::Leads) -> Vec<LeadTerm> {
+    leads.leads.into_iter().map(|lead| LeadTerm { shard: ShardId(lead.shard), peer: PeerId(lead.peer), term: lead.term }).collect()
+}
+
+/// The longest reply that a message between nodes can carry, in bytes.
+const REPLY_BYTES_MAX: usize = limits::PEER_MESSAGE_BYTES_MAX - 64;
+
+/// A reply, for the wire; an error in its place where it is too long, since that would end the stream for everybody.
+fn encode_reply(reply: &Reply, bytes_max: usize) -> Bytes {
+    let mut out = BytesMut::new();
+    reply_codec::encode(reply, &mut out);
+    if out.len() > bytes_max {
+        out.clear();
+        reply_codec::encode(&Reply::Error(ErrorReply::REPLY_TOO_LARGE), &mut out);
+    }
+    out.freeze()
+}
+
+/// An outcome, for the wire.
+pub fn outcome_to_wire(id: u64, outcome: &Outcome) -> proto::ForwardReply {
+    use proto::not_done::Why;
+    let outcome = match outcome {
+        Outcome::Reply(reply) => proto::forward_reply::Outcome::Reply(encode_reply(reply, REPLY_BYTES_MAX)),
+        Outcome::NotDone(why) => {
+            let (why, leader) = match why {
+                NotDone::NotLeader(leader) => (Why::NotLeader, leader.map_or(0, |store| store.0)),
+                NotDone::Busy => (Why::Busy, 0),
+                NotDone::Deadline => (Why::Deadline, 0),
+                NotDone::Stopped => (Why::Stopped, 0),
+                NotDone::Frozen => (Why::Frozen, 0),
+                NotDone::Loading => (Why::Loading, 0),
+            };
+            proto::forward_reply::Outcome::NotDone(proto::NotDone { why: why.into(), leader })
+        }
+        Outcome::Unknown(reason) => proto::forward_reply::Outcome::Unknown((*reason).to_owned()),
+    };
+    proto::ForwardReply { id, outcome: Some(outcome) }
+}
+
+/// About how long a reply is on the wire, in bytes.
+pub fn reply_size(reply: &proto::ForwardReply) -> usize {
+    const OVERHEAD: usize = 32;
+    OVERHEAD + if let Some(proto::forward_reply::Outcome::Reply(bytes)) = &reply.outcome { bytes.len() } else { 0 }
+}
+
+/// An outcome from the wire. What does not decode has an unknown outcome.
+pub fn outcome_from_wire(reply: proto::ForwardReply) -> Outcome {
+    use proto::not_done::Why;
+    match reply.outcome {
+        Some(proto::forward_reply::Outcome::Reply(bytes)) => match reply_codec::decode(bytes) {
+            Some(reply) => Outcome::Reply(reply),
+            None => Outcome::Unknown("the leader's reply does not decode"),
+        },
+        Some(proto::forward_reply::Outcome::NotDone(not_done)) => Outcome::NotDone(match not_done.why() {
+            Why::NotLeader => NotDone::NotLeader((not_done.leader != 0).then_some(StoreId(not_done.leader))),
+            Why::Busy => NotDone::Busy,
+            Why::Deadline => NotDone::Deadline,
+            Why::Stopped => NotDone::Stopped,
+            Why::Frozen => NotDone::Frozen,
+            Why::Loading => NotDone::Loading,
+        }),
+        Some(proto::forward_reply::Outcome::Unknown(_)) => Outcome::Unknown("the leader does not know its fate"),
+        None => Outcome::Unknown("the leader's answer is of an unknown kind"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn gossip(wall_ms: u64, routes: &'static [u8]) -> Option<PeerMessage> {
+        let gossip = proto::Gossip { wall_ms, routes: Bytes::from_static(routes), life: 1, ..proto::Gossip::default() };
+        from_wire(proto::Message { kind: Some(proto::message::Kind::Gossip(gossip)) })
+    }
+
+    #[test]
+    fn a_time_beyond_the_hybrid_clock_counts_as_lost() {
+        let standing =
+            |time_ms| from_wire(proto::Message { kind: Some(proto::message::Kind::Standing(proto::Standing { time_ms, led: vec![] })) });
+        assert!(standing(None).is_some() && standing(Some(1_700_000_000_000)).is_some());
+        assert_eq!(standing(Some(WALL_MS_END)), None);
+    }
+
+    #[test]
+    fn a_reply_that_no_message_can_carry_becomes_an_error() {
+        let decoded = |bytes_max| reply_codec::decode(encode_reply(&Reply::bulk("12345"), bytes_max));
+        assert_eq!(decoded(10), Some(Reply::bulk("12345")));
+        assert_eq!(decoded(9), Some(Reply::Error(ErrorReply::REPLY_TOO_LARGE)));
+    }
+
+    #[test]
+    fn what_makes_no_sense_counts_as_lost() {
+        assert!(gossip(1_700_000_000_000, b"[]").is_some());
+        for wall_ms in [WALL_MS_END, 1 << 63, u64::MAX] {
+            assert_eq!(gossip(wall_ms, b"[]"), None, "no clock shows {wall_ms}");
+        }
+        assert_eq!(gossip(1, b"{}"), None);
+        assert_eq!(from_wire(proto::Message { kind: None }), None);
+    }
+}

@@ -1,0 +1,150 @@
+//! The threads that read what memory cannot answer, or what takes long.
+//!
+//! Many wait for the disk. Who walks over many records needs a processor instead, and few may: the event loop and all connections need the others.
+//!
+//! Whoever has read finds the next command in the queue, or polls it for a moment before it sleeps. Readers that sleep at once, those of tokio's
+//! blocking pool for one, need a switch of threads for each command. Only one idle reader polls: many would keep yielding to each other.
+
+use super::{
+    clock::SystemClock,
+    inbox::{Inbox, Kind},
+    per_cpu,
+    threads::{Input, Token},
+};
+use crate::{
+    host::{ColdDone, ColdRead, ColdReturn, Event, NotDone, Outcome, PrefetchJob, Prefetched},
+    limits,
+    shell::s3::cold_values::{Segments, Thawed, UNAVAILABLE},
+};
+use crossbeam_channel::{Receiver, Sender};
+use std::{
+    sync::{Arc, Mutex},
+    thread::Builder,
+};
+use strata_kv::{ErrorReply, Reply};
+
+/// Threads that wait for the disk. They end with it.
+pub struct Readers {
+    /// A queue for each group of readers, so that many cores do not meet at one.
+    reads: Vec<Sender<Box<ColdRead<Token>>>>,
+    walks: Sender<Box<ColdRead<Token>>>,
+    prefetches: Sender<Box<PrefetchJob>>,
+}
+
+impl Readers {
+    /// Starts them; what has no reply goes back to the host. `segments` are where values lie that the disk has not.
+    pub fn start(host: Arc<Inbox<Input>>, clock: SystemClock, segments: Option<Segments>) -> Readers {
+        let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get());
+        let around = Around { host: host.clone(), clock, segments, walks: None };
+        let walks = threads("walker", (cores / limits::CORES_PER_WALKER).max(1), around.clone().reader());
+        let reader = Around { walks: Some(walks.clone()), ..around }.reader();
+        let reads = (0..cores.min(per_cpu::STRIPES).div_ceil(limits::CORES_PER_READER_GROUP))
+            .map(|_| threads("reader", limits::READERS, reader.clone()))
+            .collect();
+        let prefetch = move |job: Box<PrefetchJob>| {
+            let prefetched = Box::new(job.perform(|| clock.monotonic_ms()));
+            host.give(Input::Event(Event::Prefetched(prefetched)), Kind::Urgent);
+        };
+        Readers { reads, walks, prefetches: threads("prefetch", limits::PREFETCH_THREADS, prefetch) }
+    }
+
+    /// Reads, and tells who waits; refused where too many wait. What comes back is for the host.
+    pub fn read(&self, read: ColdRead<Token>) -> Option<ColdReturn<Token>> {
+        let threads = if read.is_long() { &self.walks } else { &self.reads[per_cpu::stripe() % self.reads.len()] };
+        match threads.try_send(Box::new(read)).err()?.into_inner().refuse() {
+            Ok(returned) => Some(returned),
+            Err(token) => {
+                // A client that went away takes no reply.
+                let _ = token.send(Outcome::NotDone(NotDone::Busy));
+                None
+            }
+        }
+    }
+
+    /// Reads records and gives them to the host. If too many jobs wait, returns an empty result for the host instead.
+    pub fn prefetch(&self, job: Box<PrefetchJob>) -> Option<Box<Prefetched>> {
+        self.prefetches.try_send(job).err().map(|error| Box::new(error.into_inner().refuse()))
+    }
+}
+
+/// Starts threads that do the same with whatever they are given.
+fn threads<W: Send + 'static>(name: &str, threads: usize, work: impl Fn(W) + Clone + Send + 'static) -> Sender<W> {
+    let (given, taken) = crossbeam_channel::bounded::<W>(limits::COLD_READS_MAX);
+    let polling = Arc::new(Mutex::new(()));
+    for _ in 0..threads {
+        let (taken, polling, work) = (taken.clone(), polling.clone(), work.clone());
+        // Not joined: it ends when nobody can ask for anything any more.
+        drop(
+            Builder::new()
+                .name(name.to_owned())
+                .stack_size(strata_kv::script::STACK_BYTES)
+                .spawn(move || std::iter::from_fn(|| next(&taken, &polling)).for_each(work))
+                .expect("the system starts a thread"),
+        );
+    }
+    given
+}
+
+/// The next piece of work; none once nobody can give any.
+fn next<W>(queue: &Receiver<W>, polling: &Mutex<()>) -> Option<W> {
+    queue.try_recv().ok().or_else(|| {
+        let _alone = polling.lock();
+        queue.recv().ok()
+    })
+}
+
+#[derive(Clone)]
+struct Around {
+    host: Arc<Inbox<Input>>,
+    clock: SystemClock,
+    segments: Option<Segments>,
+    /// Where reads go that turn out to be long; none for the threads there.
+    walks: Option<Sender<Box<ColdRead<Token>>>>,
+}
+
+impl Around {
+    fn reader(self) -> impl Fn(Box<ColdRead<Token>>) + Clone {
+        move |read| perform(*read, &self)
+    }
+}
+
+fn perform(mut read: ColdRead<Token>, around: &Around) {
+    let Around { host, clock, .. } = around;
+    let clock = *clock;
+    read.token().enter("read_disk");
+    match read.perform(move || clock.monotonic_ms()) {
+        ColdDone::Answered { token, reply } => drop(token.send(Outcome::Reply(reply))),
+        ColdDone::Refused { token, why } => drop(token.send(Outcome::NotDone(why))),
+        ColdDone::Long(read) => {
+            if let Some(Err(full)) = around.walks.as_ref().map(|walks| walks.try_send(read)) {
+                drop(full.into_inner().into_token().send(Outcome::NotDone(NotDone::Busy)));
+            }
+        }
+        ColdDone::Frozen(mut read, wanted) => match &around.segments {
+            Some(segments) => {
+                let around = around.clone();
+                read.token().enter("read_bucket");
+                let span = read.token().stage().cloned().unwrap_or_else(tracing::Span::none);
+                segments.fetch(wanted, span, move |found| go_on(*read, found, &around));
+            }
+            None => drop(read.into_token().send(Outcome::Reply(Reply::Error(UNAVAILABLE)))),
+        },
+        ColdDone::Returned(returned) => host.give(Input::Event(Event::ColdReturned(returned)), Kind::Urgent),
+    }
+}
+
+/// Reads on with values from the bucket, and tells the host that somebody uses them.
+fn go_on(read: ColdRead<Token>, found: Result<Vec<Thawed>, ErrorReply>, around: &Around) {
+    let found = match found {
+        Ok(found) => found,
+        // A client that went away takes no reply.
+        Err(error) => return drop(read.into_token().send(Outcome::Reply(Reply::Error(error)))),
+    };
+    let shard = read.shard();
+    let with = |read: ColdRead<Token>, value: &Thawed| read.with_frame(value.0.stub, Arc::new(value.1.clone()));
+    perform(found.iter().fold(read, with), around);
+    for value in found {
+        // A host that is busy hears of the next one.
+        let _ = around.host.offer(Input::Event(Event::FrozenRead { shard, value }), Kind::Urgent);
+    }
+}

@@ -1,0 +1,111 @@
+//! Asks the operating system how much memory, disk and file descriptors this process has.
+
+use super::threads::disk_bytes;
+use crate::sizing::Machine;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+use strata_engine::identity::Identity;
+
+/// Looks at the machine, after raising the soft limit on open files to the hard one. The data folder need not exist yet.
+pub fn inspect(data_dir: &Path) -> Machine {
+    let root = Path::new("/");
+    let volume = data_dir.ancestors().chain([Path::new(".")]).find_map(disk_bytes);
+    Machine {
+        memory_bytes: physical_memory_bytes(root),
+        cgroup_bytes: cgroup_limit_bytes(root),
+        // Some network file systems report no size.
+        volume_bytes: volume.map(|(total_bytes, _)| total_bytes).filter(|bytes| *bytes > 0),
+        open_files: raise_open_file_limit(),
+        has_data: matches!(Identity::load(data_dir), Ok(Some(_))),
+    }
+}
+
+/// Returns the limit that holds afterwards; `None` for no limit.
+fn raise_open_file_limit() -> Option<u64> {
+    let limits = getrlimit(Resource::Nofile);
+    let raised = setrlimit(Resource::Nofile, Rlimit { current: limits.maximum, ..limits });
+    if raised.is_ok() { limits.maximum } else { limits.current }
+}
+
+fn physical_memory_bytes(root: &Path) -> Option<u64> {
+    let text = fs::read_to_string(root.join("proc/meminfo")).ok()?;
+    let kib = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?.split_whitespace().next()?;
+    kib.parse::<u64>().ok()?.checked_mul(1_024)
+}
+
+/// The lowest memory limit of this process's control group and of its visible ancestors, in cgroup v1 or v2.
+///
+/// Version 1 writes "no limit" as a huge number, which is returned as it is.
+fn cgroup_limit_bytes(root: &Path) -> Option<u64> {
+    let groups = fs::read_to_string(root.join("proc/self/cgroup")).ok()?;
+    let mounts = fs::read_to_string(root.join("proc/self/mountinfo")).ok()?;
+    let files = mounts.lines().filter_map(|mount| limit_files(root, mount, &groups)).flatten();
+    files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok()).min()
+}
+
+/// The files that can hold a memory limit of this process below one line of `mountinfo`. `groups` is the text of `/proc/self/cgroup`.
+fn limit_files(root: &Path, mount: &str, groups: &str) -> Option<Vec<PathBuf>> {
+    let (place, file_system) = mount.split_once(" - ")?;
+    let [_, _, _, mounted_group, mount_point, ..] = place.split(' ').collect::<Vec<_>>()[..] else { return None };
+    let has = |list: &str, controller: &str| list.split(',').any(|listed| listed == controller);
+    let (controller, names): (&str, &[&str]) = match file_system.split(' ').collect::<Vec<_>>()[..] {
+        // Above `memory.high` the kernel throttles the process instead of killing it, which is no better for a database.
+        ["cgroup2", ..] => ("", &["memory.max", "memory.high"]),
+        ["cgroup", _, options] if has(options, "memory") => ("memory", &["memory.limit_in_bytes"]),
+        _ => return None,
+    };
+    let mut memberships = groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
+    let (_, group) = memberships.find(|(controllers, _)| has(controllers, controller))?;
+    // A container without a cgroup namespace sees the whole path of its group, and has only that group mounted.
+    let below_mount = Path::new(group).strip_prefix(mounted_group).ok()?;
+    let top = root.join(mount_point.trim_start_matches('/'));
+    Some(below_mount.ancestors().flat_map(|group| names.iter().map(|name| top.join(group).join(name)).collect::<Vec<_>>()).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const V2: &str = "30 25 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate";
+
+    /// The limit that is found in a file system with these files below `/sys/fs/cgroup`.
+    fn limit(groups: &str, mounts: &str, files: &[(&str, &str)]) -> Option<u64> {
+        let root = tempfile::tempdir().expect("a folder can be made");
+        let own = [("proc/self/cgroup".to_owned(), groups), ("proc/self/mountinfo".to_owned(), mounts)];
+        for (path, text) in files.iter().map(|(path, text)| (format!("sys/fs/cgroup/{path}"), *text)).chain(own) {
+            let path = root.path().join(path);
+            fs::create_dir_all(path.parent().expect("it is below the root")).expect("a folder can be made");
+            fs::write(path, format!("{text}\n")).expect("a file can be written");
+        }
+        cgroup_limit_bytes(root.path())
+    }
+
+    #[test]
+    fn version_2_has_the_lowest_limit_on_the_way_to_the_root() {
+        assert_eq!(limit("0::/", V2, &[("memory.max", "500")]), Some(500), "a container with a cgroup namespace");
+        assert_eq!(limit("0::/", V2, &[("memory.max", "max")]), None);
+        assert_eq!(limit("0::/", V2, &[("memory.max", "500"), ("memory.high", "400")]), Some(400));
+        let files = [("db.slice/memory.max", "700"), ("db.slice/strata.service/memory.max", "max"), ("web.slice/memory.max", "1")];
+        assert_eq!(limit("0::/db.slice/strata.service", V2, &files), Some(700));
+    }
+
+    #[test]
+    fn version_1_is_found_on_a_host_and_in_a_container() {
+        let groups = "5:cpu,cpuacct:/other\n4:memory:/docker/abc\n0::/";
+        let mounts = |group: &str| format!("40 36 0:36 {group} /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory\n{V2}");
+        let on_host = [("memory/memory.limit_in_bytes", "9223372036854771712"), ("memory/docker/abc/memory.limit_in_bytes", "600")];
+        assert_eq!(limit(groups, &mounts("/"), &on_host), Some(600));
+        assert_eq!(limit(groups, &mounts("/docker/abc"), &[("memory/memory.limit_in_bytes", "300")]), Some(300));
+        assert_eq!(limit(groups, &mounts("/docker/xyz"), &[("memory/memory.limit_in_bytes", "300")]), None, "another container's group");
+    }
+
+    #[test]
+    fn a_folder_that_does_not_exist_yet_has_the_volume_of_its_parent() {
+        let folder = tempfile::tempdir().expect("a folder can be made");
+        let machine = inspect(&folder.path().join("not/yet"));
+        assert!(machine.volume_bytes.is_some() && machine.memory_bytes.is_some(), "{machine:?}");
+    }
+}

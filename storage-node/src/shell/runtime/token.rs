@@ -1,0 +1,74 @@
+//! What travels with a command: the way back to its client, and its trace if it is sampled.
+
+use crate::{host::Outcome, shell::client::completions::Completion};
+use strata_telemetry::child_span;
+use tokio::sync::oneshot;
+use tracing::Span;
+
+/// Names a waiting client.
+#[derive(Debug)]
+pub struct Token {
+    client: Client,
+    /// Boxed, since few commands have one and all are moved often.
+    trace: Option<Box<Trace>>,
+}
+
+#[derive(Debug)]
+enum Client {
+    Alone(oneshot::Sender<Outcome>),
+    InBatch(Completion),
+}
+
+#[derive(Debug)]
+struct Trace {
+    stage: Span,
+    parent: Span,
+}
+
+impl Token {
+    /// A token whose stages are children of `span`, and where its outcome arrives.
+    pub fn channel(span: &Span) -> (Token, oneshot::Receiver<Outcome>) {
+        let (client, outcome) = oneshot::channel();
+        (Token::new(Client::Alone(client), span), outcome)
+    }
+
+    /// Likewise for one of many commands whose outcomes arrive in one queue. It does not notice when its client goes away.
+    pub(in crate::shell) fn in_batch(completion: Completion, span: &Span) -> Token {
+        Token::new(Client::InBatch(completion), span)
+    }
+
+    fn new(client: Client, span: &Span) -> Token {
+        let trace = (!span.is_disabled()).then(|| Box::new(Trace { stage: Span::none(), parent: span.clone() }));
+        Token { client, trace }
+    }
+
+    /// Ends the span of the stage that the command is in, and begins the next.
+    pub fn enter(&mut self, stage: &'static str) {
+        if let Some(trace) = &mut self.trace {
+            trace.stage = child_span!(&trace.parent, "stage", otel.name = stage);
+        }
+    }
+
+    /// The span of the stage that a sampled command is in.
+    pub fn stage(&self) -> Option<&Span> {
+        self.trace.as_ref().map(|trace| &trace.stage)
+    }
+
+    /// Answers the client; the outcome comes back if it went away.
+    pub fn send(self, outcome: Outcome) -> Result<(), Outcome> {
+        drop(self.trace);
+        match self.client {
+            Client::Alone(client) => client.send(outcome)?,
+            Client::InBatch(mut completion) => completion.complete(outcome),
+        }
+        Ok(())
+    }
+
+    /// Ends when the client has gone away.
+    pub async fn closed(&mut self) {
+        match &mut self.client {
+            Client::Alone(client) => client.closed().await,
+            Client::InBatch(_) => std::future::pending().await,
+        }
+    }
+}

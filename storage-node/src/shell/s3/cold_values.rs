@@ -1,0 +1,118 @@
+//! Values that clients read from the bucket: fetched beside everything else, and only whoever asked waits.
+
+use super::object_stores::ObjectStores;
+use crate::{
+    host::{opened, request_of},
+    limits,
+};
+use futures_util::{
+    FutureExt, StreamExt,
+    future::{BoxFuture, WeakShared},
+    stream,
+};
+use std::{
+    collections::BTreeMap,
+    future::pending,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+use strata_engine::{
+    objects::{ErrorClass, ObjectError},
+    tier::{Answered, Call, Place, layout::Layout},
+};
+use strata_kv::{
+    ErrorReply,
+    tiering::{Frame, Wanted},
+};
+use tokio::time::timeout;
+use tracing::{Instrument, Span};
+
+/// What a client is told whose command needs a value that cannot be had.
+pub const UNAVAILABLE: ErrorReply =
+    ErrorReply::fixed("COLDUNAVAILABLE the value lies in the object store, which does not return it; nothing was changed, try again");
+
+/// What a client is told that asks for too many of them at once.
+const TOO_MUCH: ErrorReply = ErrorReply::fixed("ERR the command needs more than 64 MiB from the object store: ask for fewer keys at once");
+
+/// How often a value is asked for that fails or arrives damaged: bytes flip on the way, too.
+const TRIES: u32 = 3;
+
+/// A value, and where it was frozen.
+pub type Thawed = Arc<(Wanted, Frame)>;
+
+/// The segments of a cluster, and those of the clusters that it was restored from.
+#[derive(Clone)]
+pub struct Segments {
+    objects: ObjectStores,
+    place: Place,
+    layout: Layout,
+    reads: Arc<Mutex<Reads>>,
+}
+
+/// The requests under way, by key and offset. One ends when its last client has gone.
+type Reads = BTreeMap<(String, u64), WeakShared<BoxFuture<'static, Answered>>>;
+
+impl Segments {
+    /// Those of the archive at `layout`, in the stores' own bucket.
+    pub fn new(objects: ObjectStores, layout: Layout) -> Segments {
+        Segments { place: objects.place(), objects, layout, reads: Arc::default() }
+    }
+
+    /// Fetches values, several at once; `done` gets them on a thread that may wait, or what to tell the client.
+    pub fn fetch(&self, wanted: Vec<Wanted>, span: Span, done: impl FnOnce(Result<Vec<Thawed>, ErrorReply>) + Send + 'static) {
+        let segments = self.clone();
+        self.objects.run(async move {
+            let found = segments.fetch_all(wanted).instrument(span).await;
+            let _ = tokio::task::spawn_blocking(move || done(found)).await;
+        });
+    }
+
+    async fn fetch_all(&self, wanted: Vec<Wanted>) -> Result<Vec<Thawed>, ErrorReply> {
+        if wanted.iter().map(|wanted| u64::from(wanted.stub.bytes)).sum::<u64>() > limits::FROZEN_READ_BYTES_MAX {
+            return Err(TOO_MUCH);
+        }
+        let fetches = stream::iter(wanted).map(|wanted| self.fetch_one(wanted)).buffer_unordered(limits::FROZEN_READS_AT_ONCE);
+        let found = timeout(Duration::from_millis(limits::FROZEN_READ_MILLIS_MAX), fetches.collect::<Vec<_>>()).await;
+        found.ok().and_then(|found| found.into_iter().collect()).ok_or(UNAVAILABLE)
+    }
+
+    /// Clients that want the same value share one request.
+    fn ask_once(&self, call: Call, offset: u64) -> impl Future<Output = Answered> + use<> {
+        let mut reads = self.reads.lock().unwrap_or_else(PoisonError::into_inner);
+        let name = (call.request.key().to_owned(), offset);
+        if let Some(shared) = reads.get(&name).and_then(WeakShared::upgrade) {
+            return shared;
+        }
+        // Sweeping at powers of two costs a constant for each request.
+        if reads.len().is_power_of_two() {
+            reads.retain(|_, read| read.upgrade().is_some());
+        }
+        let objects = self.objects.clone();
+        // Clients that keep joining must not keep a stalled request alive.
+        let stalled = ObjectError::new(ErrorClass::Timeout, format!("{}: no answer in time", name.0));
+        let deadline = Duration::from_millis(limits::FROZEN_READ_MILLIS_MAX);
+        let shared = async move { timeout(deadline, objects.ask(call)).await.unwrap_or(Err(stalled)) }.boxed().shared();
+        reads.extend(shared.downgrade().map(|weak| (name, weak)));
+        shared
+    }
+
+    async fn fetch_one(&self, wanted: Wanted) -> Option<Thawed> {
+        let mut jitter = fastrand::Rng::with_seed(u64::from(wanted.stub.offset));
+        for tried in 0..TRIES {
+            if tried > 0 {
+                let longest = limits::FROZEN_RETRY_MILLIS << (tried - 1);
+                let _pause = timeout(Duration::from_millis(jitter.u64(longest / 4..longest)), pending::<()>()).await;
+            }
+            let answered = self.ask_once(request_of(&wanted, &self.place, &self.layout)?, u64::from(wanted.stub.offset)).await;
+            if let Some(frame) = opened(&wanted, &answered) {
+                return Some(Arc::new((wanted, frame)));
+            }
+            let stub = wanted.stub;
+            match answered {
+                Ok(_) => tracing::warn!(segment = stub.segment, offset = stub.offset, "a value from the object store is damaged"),
+                Err(error) => tracing::warn!(segment = stub.segment, %error, "cannot read a value from the object store"),
+            }
+        }
+        None
+    }
+}
