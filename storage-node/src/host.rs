@@ -39,80 +39,41 @@ use strata_engine::{
 use strata_kv::{Layout, notifications::Notifications, record::Prefix};
 use strata_node_api::{DiskReport, NodeAddress};
 
-mod admission;
-mod apply;
-mod aside;
-mod backfill;
-mod behind;
-mod brief;
-mod changes;
-mod checkpoint;
-mod cold;
-mod comparison;
-mod copies;
-mod departure;
-mod evaluate;
+mod archive;
+mod control;
 mod event;
-mod expiry;
-mod facts;
+mod event_log;
 mod files;
-mod first_checkpoint;
-mod follower_reads;
-mod freeze;
-mod gossip;
-mod lag;
-mod lease;
-mod log_bound;
-mod log_growth;
-mod maintain;
-mod making;
-mod news;
-mod object_calls;
-mod order;
-mod prefetch;
-mod proof;
-mod publish;
-mod readiness;
-mod ready;
-mod replica;
-mod report;
-mod restore;
-mod retention;
-mod rounds;
-mod snapshot;
-mod staging;
-mod start;
-mod tables;
-mod thaw;
-mod tier;
-mod upkeep;
-mod uses;
-mod waiting;
+mod shard;
 
-pub use backfill::required_files;
-pub use checkpoint::KeeperAnswer;
-pub use cold::{ColdDone, ColdRead, ColdReturn, Grant};
-pub use departure::Departure;
-use departure::Leaving;
+use archive::log::Tier;
+pub use archive::{backfill::required_files, catalog_document::first_catalog, checkpoint::KeeperAnswer, log::TierSettings};
+use control::{orders::Creation, shutdown::Leaving, tables::Tables};
+pub use control::{
+    orders::{ChangeContext, FIRST_GENERATION},
+    shutdown::Departure,
+};
 pub use event::{Command, Effect, Event, HeardSighting, Led, NotDone, Outcome, PeerMessage, ReplyRoom, Wants};
+use event_log::News;
+pub use event_log::{HostEvent, InTerm};
 pub use files::{FilesDone, FilesWork, digest, pack, replay, seal, supply_file};
-use follower_reads::FollowerReads;
-pub use lease::{Leased, ReadLease};
-pub use making::{Made, Making};
-use news::News;
-pub use news::{HostEvent, InTerm};
-use order::Creation;
-pub use order::{ChangeContext, FIRST_GENERATION};
-pub use prefetch::{PrefetchJob, Prefetched};
-pub use proof::LeadTerm;
-use proof::Proofs;
-use replica::{BarrierRound, Replica};
-use rounds::Rounds;
-use tables::Tables;
-pub use tables::document::first_catalog;
-pub use thaw::{opened, request_of};
-use tier::Tier;
-pub use tier::TierSettings;
+pub use shard::{
+    open_tablet::{Made, Making},
+    read::{
+        disk::{ColdDone, ColdRead, ColdReturn, Grant},
+        lease::{Leased, ReadLease},
+        read_index::LeadTerm,
+    },
+    write::{
+        prefetch::{PrefetchJob, Prefetched},
+        thaw::{opened, request_of},
+    },
+};
+use shard::{
+    raft::group_commit::Rounds,
+    read::{follower::FollowerReads, read_index::Proofs},
+    replica::{BarrierRound, Replica},
+};
 
 /// What a host needs to begin.
 pub struct HostSettings {
@@ -200,7 +161,7 @@ pub struct Host<T> {
     /// The lives of the other nodes' processes.
     lives: BTreeMap<StoreId, LifeId>,
     tier: Option<Tier>,
-    feed: Vec<tier::Feed>,
+    feed: Vec<archive::log::Feed>,
     routes: RouteTable,
     routes_changed: bool,
     tables: Tables,

@@ -1,13 +1,17 @@
 //! What a host is told, and what it asks for.
 
 use super::{
-    checkpoint::KeeperAnswer,
-    cold::{ColdRead, ColdReturn, Grant},
+    archive::checkpoint::KeeperAnswer,
+    event_log::HostEvent,
     files::{FilesDone, FilesWork},
-    making::{Made, Making},
-    news::HostEvent,
-    prefetch::{PrefetchJob, Prefetched},
-    proof::LeadTerm,
+    shard::{
+        open_tablet::{Made, Making},
+        read::{
+            disk::{ColdRead, ColdReturn, Grant},
+            read_index::LeadTerm,
+        },
+        write::prefetch::{PrefetchJob, Prefetched},
+    },
 };
 use crate::{
     limits,

@@ -1,7 +1,7 @@
 //! Work with files that takes long: checkpoints to upload, what a restore fetched, and whole tablets to digest. A host asks for it and goes on; it
 //! comes back as an event.
 
-use super::freeze::{self, Look, Packed};
+use super::archive::freeze::{self, Look, Packed};
 use crate::{
     agreement::{AgreementKind, LogEntry},
     bridge::apply_effect,

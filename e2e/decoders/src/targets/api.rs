@@ -18,8 +18,8 @@ pub(super) const ORDERS: Target = Target {
     sources: &[
         "storage-node/node-api/src/order.rs",
         "storage-node/src/shell/admin/api.rs",
-        "storage-node/src/host/tables.rs",
-        "storage-node/src/host/tables/document.rs",
+        "storage-node/src/host/control/tables.rs",
+        "storage-node/src/host/archive/catalog_document.rs",
     ],
     play: steady_json::<Order>,
     samples: order_samples,

@@ -1,0 +1,230 @@
+//! Backfill: the files that an attach-first restore left in the bucket, fetched while their shards serve.
+//!
+//! ```text
+//! a read meets an absent file ─► refused without effect, and repeated by its router
+//!          └─► the tablet notes the file as wanted ─┐
+//! no file is wanted ─► the next absent one ─────────┴─► GET in parts ─► checksum ─► into the tablet's folder
+//! ```
+//!
+//! - The tablets know what is absent, also after a restart: backfill needs no order and keeps nothing on disk.
+//! - A file that is missing or damaged holds up no other. It is reported, and tried again less and less often.
+//! - Checkpoints, snapshots, digests and walks of a replica wait until it has all its files.
+
+use super::{log::Machine, restore::problem_of};
+use crate::{
+    agreement::AgreementKind,
+    bridge::TabletReader,
+    host::{
+        Host,
+        event::Effect,
+        files::FilesWork,
+        shard::{read::disk, replica::Replica},
+    },
+    limits, segment_rows,
+};
+use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
+use strata_base::{Hlc, ShardId};
+use strata_engine::{
+    objects::{ErrorClass, ObjectError},
+    tablet::{Attachment, Supply, Tablet, TabletFamily},
+    tier::{
+        documents::FileDocument,
+        fetch::{Fetch, FetchEffect, FetchEvent},
+        layout::ObjectId,
+    },
+};
+use strata_kv::{Facts, shared};
+use strata_node_api::SourceNeed;
+
+/// The backfill of a node.
+#[derive(Default)]
+pub(in crate::host) struct Backfill {
+    /// Files on their way, by attempt.
+    transfers: BTreeMap<u64, Transfer>,
+    /// Absent files whose last attempt failed.
+    failures: BTreeMap<(ShardId, ObjectId), Failure>,
+    /// From when on files are fetched that nobody wants, in monotonic milliseconds.
+    background_from_ms: Option<u64>,
+    /// Wanted files are taken from the shards in turn.
+    last_shard: Option<ShardId>,
+}
+
+struct Transfer {
+    shard: ShardId,
+    file: FileDocument,
+    is_wanted: bool,
+    fetch: Fetch,
+    /// When it last had no problem, in monotonic milliseconds.
+    sound_ms: u64,
+}
+
+struct Failure {
+    error: ObjectError,
+    pause_ms: u64,
+    retry_ms: u64,
+}
+
+impl Backfill {
+    /// The file to begin now, and whether a read wants it. Wanted files have a budget of their own, and no other begins while one is on its way.
+    fn next<'a>(&self, attached: &[(ShardId, &'a Attachment)], now_ms: u64) -> Option<(ShardId, &'a FileDocument, bool)> {
+        let under_way = |is_wanted| self.transfers.values().filter(move |transfer| transfer.is_wanted == is_wanted);
+        let has_room = |is_wanted| {
+            under_way(is_wanted).count() < limits::BACKFILL_FILES_MAX
+                && under_way(is_wanted).map(|transfer| transfer.file.size).sum::<u64>() < limits::BACKFILL_BYTES
+        };
+        let is_due = |shard: ShardId, file: &FileDocument| {
+            self.transfers.values().all(|transfer| (transfer.shard, transfer.file.object) != (shard, file.object))
+                && self.failures.get(&(shard, file.object)).is_none_or(|failure| failure.retry_ms <= now_ms)
+        };
+        let (served, others) = attached.split_at(attached.partition_point(|(shard, _)| Some(*shard) <= self.last_shard));
+        let mut in_turn = others.iter().chain(served);
+        let wanted = in_turn.find_map(|(shard, lacks)| Some((*shard, lacks.next_wanted(|file| is_due(*shard, file))?, true)));
+        if wanted.is_some() {
+            return wanted.filter(|_| has_room(true));
+        }
+        // A wanted file that the store keeps refusing must not stop all others.
+        let is_awaited = under_way(true).any(|transfer| transfer.fetch.problem().is_none());
+        if is_awaited || !has_room(false) || self.background_from_ms.is_none_or(|from_ms| now_ms < from_ms) {
+            return None;
+        }
+        // Shard by shard, since each compacts and checkpoints again when it is complete.
+        attached.iter().find_map(|(shard, lacks)| Some((*shard, lacks.next_absent(|file| is_due(*shard, file))?, false)))
+    }
+
+    fn fail(&mut self, attempt: u64, error: ObjectError, now_ms: u64) {
+        let Some(Transfer { shard, file, .. }) = self.transfers.remove(&attempt) else { return };
+        let doubled = self.failures.get(&(shard, file.object)).map_or(0, |failure| 2 * failure.pause_ms);
+        let pause_ms = doubled.clamp(limits::BACKFILL_RETRY_MILLIS_MIN, limits::BACKFILL_RETRY_MILLIS_MAX);
+        self.failures.insert((shard, file.object), Failure { error, pause_ms, retry_ms: now_ms + pause_ms });
+    }
+
+    /// Gives up the transfers that the store keeps refusing, since they take the room of others.
+    fn fail_stuck(&mut self, now_ms: u64) {
+        let mut stuck = Vec::new();
+        for (attempt, transfer) in &mut self.transfers {
+            match transfer.fetch.problem() {
+                None => transfer.sound_ms = now_ms,
+                Some(error) if now_ms > transfer.sound_ms + limits::BACKFILL_STUCK_MILLIS => stuck.push((*attempt, error.clone())),
+                Some(_) => {}
+            }
+        }
+        stuck.into_iter().for_each(|(attempt, error)| self.fail(attempt, error, now_ms));
+    }
+
+    fn problem(&self, shard: ShardId) -> Option<&ObjectError> {
+        let failed = self.failures.iter().find(|((of, _), _)| *of == shard).map(|(_, failure)| &failure.error);
+        failed.or_else(|| self.transfers.values().filter(|transfer| transfer.shard == shard).find_map(|transfer| transfer.fetch.problem()))
+    }
+}
+
+impl<T> Replica<T> {
+    /// The files that its tablet lacks; none if it is complete.
+    pub(in crate::host) fn attachment(&self) -> Option<&Attachment> {
+        self.tablet.as_ref()?.attachment()
+    }
+}
+
+impl<T> Host<T> {
+    /// By the tick, and when a file has arrived: begins the transfers that are due, and gives time to all.
+    pub(in crate::host) fn run_backfill(&mut self) {
+        let (now_ms, has_space) = (self.now.monotonic_ms, !self.is_disk_full());
+        let Some(tier) = &mut self.tier else { return };
+        let running = self.replicas.values().filter(|replica| replica.stopped.is_none());
+        let attached: Vec<(ShardId, &Attachment)> = running.filter_map(|replica| Some((replica.shard, replica.attachment()?))).collect();
+        let attachment_of = |shard: ShardId| attached.iter().find(|(of, _)| *of == shard).map(|(_, attachment)| *attachment);
+        // A replica may have been removed, or replaced by a snapshot.
+        tier.backfill.transfers.retain(|_, transfer| attachment_of(transfer.shard).is_some());
+        tier.backfill.failures.retain(|(shard, _), _| attachment_of(*shard).is_some());
+        tier.backfill.fail_stuck(now_ms);
+        if self.stores.identity.is_published {
+            tier.backfill.background_from_ms.get_or_insert(now_ms + limits::BACKFILL_DELAY_MILLIS);
+        }
+        while has_space
+            && let Some((shard, file, is_wanted)) = tier.backfill.next(&attached, now_ms)
+            && let Some(attachment) = attachment_of(shard)
+        {
+            // A node reads one store only, whose endpoint may have changed since the restore.
+            let mut source = attachment.source().clone();
+            source.place.store.clone_from(&tier.settings.place.store);
+            let (attempt, fetch) = (tier.next_attempt(), Fetch::of_file(shard, &source, file, tier.settings.part_bytes));
+            tier.backfill.transfers.insert(attempt, Transfer { shard, file: file.clone(), is_wanted, fetch, sound_ms: now_ms });
+            tier.backfill.last_shard = Some(shard);
+        }
+        let attempts: Vec<u64> = tier.backfill.transfers.keys().copied().collect();
+        attempts.into_iter().for_each(|attempt| self.step_backfill(attempt, FetchEvent::Tick));
+    }
+
+    pub(in crate::host) fn step_backfill(&mut self, attempt: u64, event: FetchEvent) {
+        let now_ms = self.now.monotonic_ms;
+        let Some(transfer) = self.tier.as_mut().and_then(|tier| tier.backfill.transfers.get_mut(&attempt)) else { return };
+        let Some(tablet) = self.replicas.get(&transfer.shard).and_then(|replica| replica.tablet.clone()) else { return };
+        let name = transfer.file.name.clone();
+        let work = |supply| Effect::Files(FilesWork::Supply { attempt, tablet: tablet.clone(), name: name.clone(), supply });
+        for effect in transfer.fetch.step(now_ms, event) {
+            match effect {
+                FetchEffect::Call(call) => self.call(Machine::Backfill(attempt), call),
+                FetchEffect::WriteFile { offset, bytes, .. } => self.effects.push(work(Supply::Part(offset, bytes))),
+                FetchEffect::FinishFile { .. } => self.effects.push(work(Supply::Finish)),
+                FetchEffect::Failed { key, error } => {
+                    let state = if error.is_not_found() { "missing" } else { "damaged" };
+                    let error = ObjectError::new(error.class, format!("the object {key} is {state}"));
+                    self.tier.iter_mut().for_each(|tier| tier.backfill.fail(attempt, error.clone(), now_ms));
+                }
+                // The fetch of one file has no shards.
+                FetchEffect::FilesReady { .. } | FetchEffect::Apply { .. } | FetchEffect::ShardReady { .. } => {}
+            }
+        }
+    }
+
+    /// The part at `offset` is written; without an offset, the file is in its place.
+    pub(in crate::host) fn on_supplied(&mut self, attempt: u64, offset: Option<u64>, result: Result<(), String>) {
+        let Some(backfill) = self.tier.as_mut().map(|tier| &mut tier.backfill) else { return };
+        let Some((shard, object)) = backfill.transfers.get(&attempt).map(|transfer| (transfer.shard, transfer.file.object)) else { return };
+        match (result, offset) {
+            (Err(message), _) => backfill.fail(attempt, ObjectError::new(ErrorClass::Internal, message), self.now.monotonic_ms),
+            (Ok(()), Some(offset)) => self.step_backfill(attempt, FetchEvent::Written { object, offset }),
+            (Ok(()), None) => {
+                backfill.transfers.remove(&attempt);
+                backfill.failures.remove(&(shard, object));
+                self.run_backfill();
+            }
+        }
+    }
+
+    /// A replica that lacks files can send no snapshot, so it keeps its log for members that are away, within the bounds that copies have.
+    pub(in crate::host) fn keeps_log_while_fetching(&self, replica: &Replica<T>) -> bool {
+        let entries = replica.applied.index.saturating_sub(replica.group.truncated().0);
+        replica.attachment().is_some()
+            && self.disk.log_bytes <= self.disk.free_bytes / limits::COPY_LOG_DISK_SHARE
+            // At this bound the node would refuse writes.
+            && self.log_bound().is_some_and(|bound| self.disk.log_bytes < bound / 2)
+            && entries <= (limits::COPY_LOG_ENTRIES_MAX / self.replicas.len().max(1)) as u64
+    }
+
+    /// What a replica still needs the source of its restore for.
+    pub(in crate::host) fn report_source_need(&self, replica: &Replica<T>) -> Option<SourceNeed> {
+        let (tier, shard) = (self.tier.as_ref()?, replica.shard);
+        if let Some(attachment) = replica.attachment() {
+            let problem = tier.backfill.problem(shard).map(problem_of);
+            return Some(SourceNeed::Files { absent_bytes: attachment.absent_bytes(), total_bytes: attachment.total_bytes(), problem });
+        }
+        tier.open.as_ref()?.first.parent.as_ref().filter(|_| replica.is_serving())?;
+        // A checkpoint is agreed only after its predecessor was written.
+        let has_several = replica.agreed.get(&AgreementKind::Checkpoint).is_some_and(|agreed| agreed.number > 0);
+        if !has_several && self.report_checkpoint(shard).is_none() {
+            return Some(SourceNeed::Checkpoint);
+        }
+        (!tier.freezing.has_adopted(shard)).then_some(SourceNeed::ColdValues)
+    }
+}
+
+/// The absent files that a tablet needs before it serves. Its own state and its segment rows are read where nothing can be repeated, and until a node
+/// has read the users of the cluster, it lets in whom its configuration allows. Waits for the disk.
+pub fn required_files(tablet: &Arc<dyn Tablet>) -> Vec<String> {
+    let Some(attachment) = tablet.attachment() else { return Vec::new() };
+    // Only what these reads want matters here. Whoever needs the records meets any other failure again.
+    let _ = tablet.scan(TabletFamily::System, &[], &[0xff], &mut |_, _| ControlFlow::Continue(()));
+    let _ = segment_rows::file_of(tablet.as_ref());
+    let _ = disk::read(&TabletReader(tablet.clone()), &shared::read_call(), (Hlc::ZERO, Facts::default()), None);
+    attachment.wanted()
+}

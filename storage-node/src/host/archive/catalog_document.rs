@@ -1,0 +1,128 @@
+//! Between the catalog, which says what is, and cluster documents, which also say since and until when.
+
+use super::restore::cut_of;
+use strata_base::{Epoch, Hlc, TableId};
+use strata_engine::tier::{
+    Cut,
+    documents::{ClusterDocument, Lifetime, MemberDocument, ShardDocument, TableDocument},
+};
+use strata_node_api::{Catalog, Table, TableShard, TableState};
+use strata_raft_group::Start;
+
+/// The setting of a table that says what it was loaded from.
+const LOAD: &str = "load";
+
+/// Makes a document say what a catalog says; what changes does so at `now_ms`.
+pub(in crate::host) fn follow(document: &mut ClusterDocument, catalog: &Catalog, now_ms: u64) {
+    document.raise_level(catalog.feature_level);
+    for table in catalog.tables.iter().filter(|table| table.state != TableState::Closing) {
+        if document.table(table.id).is_none() {
+            let lifetime = Lifetime { since_ms: None, until_ms: None };
+            document.tables.push(TableDocument { table: table.id, name: table.name.clone(), lifetime, ..TableDocument::default() });
+            // One that serves already was created while the nodes ran without their bucket. Only checkpoints can hold its data.
+            let running = (table.state == TableState::Serving).then(|| Cut { hlc: Hlc::from_millis(now_ms), ..Cut::default() });
+            let shards = table.shards.iter().map(|shard| shard_document(table.id, shard));
+            document.shards.extend(shards.map(|shard| ShardDocument { start: running.unwrap_or(shard.start), ..shard }));
+            document.shards.sort_by_key(|shard| shard.shard);
+        }
+    }
+    // Leaders have different clocks, and no two tables of one name may live at the same time.
+    let now_ms = now_ms.max(document.tables_changed_ms(u64::MAX) + 1);
+    for described in document.tables.iter_mut().filter(|table| table.lifetime.until_ms.is_none()) {
+        let table = catalog.table(described.table);
+        if let Some(Table { state: TableState::Serving, load, .. }) = table {
+            described.lifetime.since_ms.get_or_insert(now_ms);
+            described.settings.extend(load.iter().map(|load| (LOAD.to_owned(), serde_json::json!(load))));
+        } else if table.is_some_and(|table| table.state == TableState::Closing) || catalog.has_dropped(described.table) {
+            described.lifetime.until_ms = Some(now_ms);
+        }
+    }
+    // So a second document tells of each switch: the loss of one does not bring the old table back.
+    document.shards.iter_mut().filter(|shard| catalog.has_dropped(shard.table)).for_each(|shard| shard.members.clear());
+}
+
+/// Moves the last change of tables to the time at which it took effect.
+pub(in crate::host) fn postpone(document: &mut ClusterDocument, said_ms: u64, true_ms: u64) {
+    if document.tables_changed_ms(u64::MAX) == said_ms {
+        let times = document.tables.iter_mut().flat_map(|table| [&mut table.lifetime.since_ms, &mut table.lifetime.until_ms]);
+        times.flatten().filter(|ms| **ms == said_ms).for_each(|ms| *ms = true_ms);
+    }
+}
+
+/// Whether a document says what a catalog says.
+pub(in crate::host) fn agrees(document: &ClusterDocument, catalog: &Catalog) -> bool {
+    let mut next = document.clone();
+    follow(&mut next, catalog, 0);
+    next == *document
+}
+
+fn shard_document(table: TableId, shard: &TableShard) -> ShardDocument {
+    let empty = Cut { fork_epoch: 0, index: Start::ORIGIN, term: Start::ORIGIN, hlc: Hlc::ZERO };
+    ShardDocument {
+        shard: shard.shard,
+        table,
+        slots: shard.slots,
+        epoch: Epoch(1),
+        members: shard.members.iter().map(|member| MemberDocument { peer: member.peer, store: member.store, voter: true }).collect(),
+        forks: Vec::new(),
+        origin: None,
+        start: shard.origin.as_ref().map_or(empty, cut_of),
+    }
+}
+
+/// The catalog that an incarnation begins with: the tables and the feature level that were restored.
+pub fn first_catalog(first: &ClusterDocument) -> Catalog {
+    if first.added_at().is_some() {
+        // The cluster had its catalog before this document.
+        return Catalog::default();
+    }
+    let table = |described: &TableDocument| {
+        let own = first.shards.iter().filter(|shard| shard.table == described.table);
+        let mut shards: Vec<_> =
+            own.map(|shard| TableShard { shard: shard.shard, slots: shard.slots, members: vec![], origin: None }).collect();
+        shards.sort_by_key(|shard| shard.slots);
+        let load = described.settings.get(LOAD).and_then(|load| serde_json::from_value(load.clone()).ok());
+        Table { id: described.table, name: described.name.clone(), state: TableState::Serving, shards, load }
+    };
+    let tables: Vec<Table> = first.tables.iter().filter(|table| table.table != TableId::DEFAULT).map(table).collect();
+    let last_table = tables.last().map_or(TableId::DEFAULT, |table| table.id);
+    let feature_level = first.feature_level();
+    Catalog { version: u64::from(!tables.is_empty() || !feature_level.is_first()), feature_level, last_table, tables, ..Catalog::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{TableState::*, *};
+
+    fn empty() -> ClusterDocument {
+        let text =
+            r#"{"cluster": "", "incarnation": "0000000000000001", "number": 0, "shards": [], "lives": [], "tables": [], "settings": {}}"#;
+        serde_json::from_str(text).expect("it is a document")
+    }
+
+    #[test]
+    fn a_table_that_was_created_without_the_bucket_is_added_with_its_data() {
+        let shard = TableShard { shard: strata_base::ShardId(7), slots: strata_base::SlotRange::ALL, members: vec![], origin: None };
+        let table = Table { id: TableId(1), name: "jobs".into(), state: Serving, shards: vec![shard], load: None };
+        let mut document = empty();
+        follow(&mut document, &Catalog { tables: vec![table], ..Catalog::default() }, 50);
+        assert_eq!((document.tables[0].lifetime.since_ms, document.shards[0].added_at()), (Some(50), Some(Hlc::from_millis(50))));
+    }
+
+    #[test]
+    fn one_table_of_a_name_lives_at_each_moment() {
+        let mut document = empty();
+        let versions: [(u64, &[TableState]); 4] = [(10, &[Staged]), (20, &[Serving]), (30, &[Serving, Staged]), (15, &[Closing, Serving])];
+        for (now_ms, states) in versions {
+            let table = |(id, &state)| Table { id: TableId(id), name: "features".into(), state, shards: vec![], load: None };
+            let catalog = Catalog { tables: (1..).zip(states).map(table).collect(), ..Catalog::default() };
+            assert!(!agrees(&document, &catalog));
+            follow(&mut document, &catalog, now_ms);
+            assert!(agrees(&document, &catalog));
+        }
+        let at = |document: &ClusterDocument, ms| document.tables.iter().map(|table| table.lifetime.contains(ms)).collect::<Vec<_>>();
+        assert_eq!([19, 20, 21].map(|ms| at(&document, ms)), [[false, false], [true, false], [false, true]], "though a clock was behind");
+        postpone(&mut document, 21, 90);
+        assert_eq!([89, 90].map(|ms| at(&document, ms)), [[true, false], [false, true]]);
+    }
+}

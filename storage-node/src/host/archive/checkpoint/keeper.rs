@@ -1,0 +1,343 @@
+//! The keeper's part of a checkpoint: it links the files of its tablet, uploads the new ones, and offers the document to whoever leads.
+//!
+//! ```text
+//! asked ─► hard links and checksums ─► upload what is new ─► offer, again at each ask, until the shard has agreed on that number
+//! ```
+//!
+//! Replicas have different files, so a checkpoint is incremental only if it is made of the same tablet as the last one.
+
+use super::{last_document, last_number};
+use crate::{
+    descriptor::Applied,
+    host::{
+        Host, PeerMessage,
+        archive::{log::Machine, restore::problem_of},
+        event::Effect,
+        files::FilesWork,
+        shard::replica::Replica,
+    },
+    limits,
+};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use strata_base::{
+    ShardId, StoreId,
+    planted::{Mistake, planted},
+};
+use strata_engine::{
+    objects::ErrorClass,
+    tier::{
+        Cut,
+        checkpoint::{Checkpoint, CheckpointEffect, CheckpointEvent, CheckpointRequest, LocalFile},
+        documents::{CheckpointDocument, FileDocument},
+    },
+};
+use strata_node_api::{Checkpointing, ObjectProblem};
+
+/// What a keeper answers to [`PeerMessage::CheckpointAsk`]. It is silent while it lacks entries, or may not write to its store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum KeeperAnswer {
+    /// It uploads, or waits for its turn.
+    Working(Checkpointing),
+    /// All files of this document are in the bucket.
+    Offer(Bytes),
+    /// It no longer has the tablet of the last checkpoint.
+    Declined,
+}
+
+/// The checkpoints that leaders have asked of this node.
+pub(super) type Jobs = BTreeMap<ShardId, Job>;
+
+/// One checkpoint, through all its attempts. Times are monotonic milliseconds.
+pub(super) struct Job {
+    number: u64,
+    /// Which tablet it is made of.
+    source: String,
+    /// Whether the last checkpoint names this node, so that the next leader will ask it, too.
+    pub(super) is_incremental: bool,
+    /// Who asked last, and when.
+    asked: (StoreId, u64),
+    stage: Stage,
+    /// The last problem since the last progress, and since when there has been one.
+    trouble: Option<(ObjectProblem, u64)>,
+}
+
+enum Stage {
+    Waiting {
+        until_ms: u64,
+    },
+    Linking {
+        attempt: u64,
+        since_ms: u64,
+    },
+    /// `furthest` is in bytes of whole files and further parts. A file that is uploaded again and again is no progress.
+    Uploading {
+        attempt: u64,
+        machine: Box<Checkpoint>,
+        furthest: (u64, usize),
+        progressed_ms: u64,
+    },
+    Offering(Bytes),
+}
+
+impl Job {
+    fn attempt(&self) -> Option<u64> {
+        match self.stage {
+            Stage::Linking { attempt, .. } | Stage::Uploading { attempt, .. } => Some(attempt),
+            Stage::Waiting { .. } | Stage::Offering(_) => None,
+        }
+    }
+
+    fn note_problem(&mut self, problem: ObjectProblem, now_ms: u64) {
+        let (attempts, since_ms) = self.trouble.take().map_or((0, now_ms), |(before, since_ms)| (before.attempts, since_ms));
+        self.trouble = Some((ObjectProblem { attempts: attempts + 1, ..problem }, since_ms));
+    }
+
+    fn answer(&self, now_ms: u64) -> KeeperAnswer {
+        let (done_bytes, total_bytes) = match &self.stage {
+            Stage::Offering(document) => return KeeperAnswer::Offer(document.clone()),
+            Stage::Uploading { machine, .. } => machine.progress(),
+            Stage::Waiting { .. } | Stage::Linking { .. } => (0, 0),
+        };
+        let problem = self.trouble.clone().map(|(problem, since_ms)| ObjectProblem { millis: now_ms - since_ms, ..problem });
+        KeeperAnswer::Working(Checkpointing { done_bytes, total_bytes, problem })
+    }
+}
+
+impl<T> Host<T> {
+    fn job(&mut self, shard: ShardId) -> Option<&mut Job> {
+        self.open()?.checkpoints.jobs.get_mut(&shard)
+    }
+
+    /// The leader, which may be this node, wants the checkpoint of this number, with all entries up to `min_index`.
+    pub(in crate::host) fn on_checkpoint_ask(&mut self, leader: StoreId, shard: ShardId, number: u64, min_index: u64) {
+        let (own, now_ms) = (self.stores.identity.store, self.now.monotonic_ms);
+        let Some(replica) = self.replicas.get(&shard).filter(|replica| replica.stopped.is_none()) else {
+            return self.answer_leader(leader, shard, number, KeeperAnswer::Declined);
+        };
+        let has_entries = next_number(replica) == number && replica.applied.index >= min_index;
+        let is_starting = now_ms < self.started.monotonic_ms + limits::KEEPER_START_MILLIS;
+        if is_starting && self.open().is_some_and(|open| !open.may_write() && !open.is_failing()) && !self.is_behind() {
+            // It is still checking its store, which the leader must not take for silence.
+            let progress = Checkpointing { done_bytes: 0, total_bytes: 0, problem: None };
+            return self.answer_leader(leader, shard, number, KeeperAnswer::Working(progress));
+        }
+        if !self.may_write_objects() || self.is_behind() || !has_entries {
+            return;
+        }
+        if self.job(shard).is_none_or(|job| job.number != number) {
+            self.end_job(shard);
+            let Some(replica) = self.replicas.get(&shard) else { return };
+            let source = source(own, replica);
+            let is_incremental = last_document(replica).is_some_and(|last| last.source == source);
+            if !is_incremental && leader != own {
+                return self.answer_leader(leader, shard, number, KeeperAnswer::Declined);
+            }
+            let job = Job { number, source, is_incremental, asked: (leader, now_ms), stage: Stage::Waiting { until_ms: 0 }, trouble: None };
+            let Some(open) = self.open() else { return };
+            open.checkpoints.jobs.insert(shard, job);
+        }
+        self.begin_attempt(shard);
+        let Some(job) = self.job(shard) else { return };
+        job.asked = (leader, now_ms);
+        let answer = job.answer(now_ms);
+        self.answer_leader(leader, shard, number, answer);
+    }
+
+    fn answer_leader(&mut self, leader: StoreId, shard: ShardId, number: u64, answer: KeeperAnswer) {
+        self.tell_store(leader, PeerMessage::CheckpointAnswer { shard, number, answer });
+    }
+
+    /// Ends the jobs that nobody needs, and goes on with the others.
+    pub(super) fn run_jobs(&mut self) {
+        let (own, now_ms) = (self.stores.identity.store, self.now.monotonic_ms);
+        let shards: Vec<ShardId> = self.open().iter().flat_map(|open| open.checkpoints.jobs.keys().copied()).collect();
+        let is_stuck =
+            |job: &Job| matches!(job.stage, Stage::Linking { since_ms, .. } if now_ms - since_ms >= limits::CHECKPOINT_STALL_MILLIS);
+        let is_disk_stuck = self.open().is_some_and(|open| open.checkpoints.jobs.values().any(is_stuck));
+        for shard in shards {
+            let now = self.replicas.get(&shard).map(|replica| (next_number(replica), source(own, replica)));
+            let Some(job) = self.job(shard) else { continue };
+            let is_current = now.is_some_and(|(number, source)| number == job.number && source == job.source);
+            if !is_current || now_ms - job.asked.1 >= limits::CHECKPOINT_UNASKED_MILLIS {
+                self.end_job(shard);
+                continue;
+            }
+            match job.stage {
+                // Other shards must not wait for one whose files the store refuses.
+                Stage::Uploading { progressed_ms, .. }
+                    if job.trouble.is_some() && now_ms - progressed_ms >= limits::CHECKPOINT_STALL_MILLIS =>
+                {
+                    self.end_attempt(shard, Stage::Waiting { until_ms: now_ms + limits::CHECKPOINT_RETRY_MILLIS });
+                }
+                Stage::Uploading { attempt, .. } => self.step_upload(shard, attempt, CheckpointEvent::Tick),
+                Stage::Waiting { .. } | Stage::Linking { .. } if is_disk_stuck && job.trouble.is_none() => {
+                    job.note_problem(local_problem(own, "reading the files of a tablet does not end"), now_ms);
+                }
+                Stage::Waiting { .. } | Stage::Linking { .. } | Stage::Offering(_) => {}
+            }
+        }
+    }
+
+    fn begin_attempt(&mut self, shard: ShardId) {
+        let (now_ms, monotonic_ms) = (self.now_ms(), self.now.monotonic_ms);
+        let (Some(replica), Some(tier)) = (self.replicas.get(&shard), &mut self.tier) else { return };
+        let Some(tablet) = replica.tablet.clone().filter(|tablet| tablet.attachment().is_none()) else { return };
+        let attempt = tier.next_attempt();
+        let Some(jobs) = tier.open.as_mut().map(|open| &mut open.checkpoints.jobs) else { return };
+        let has_room = jobs.values().filter_map(Job::attempt).count() < limits::CHECKPOINTS_MAX;
+        let is_due = |job: &&mut Job| has_room && matches!(job.stage, Stage::Waiting { until_ms } if until_ms <= monotonic_ms);
+        let Some(job) = jobs.get_mut(&shard).filter(is_due) else { return };
+        job.stage = Stage::Linking { attempt, since_ms: monotonic_ms };
+        let previous = last_document(replica).filter(|previous| previous.source == job.source);
+        let (known, scrubbed) = previous.map(|previous| split_for_scrub(previous, now_ms)).unwrap_or_default();
+        self.effects.push(Effect::Files(FilesWork::Checkpoint { shard, attempt, tablet, known, scrubbed }));
+    }
+
+    pub(super) fn on_linked(&mut self, shard: ShardId, attempt: u64, result: Result<(Vec<LocalFile>, Applied), String>) {
+        let job = self.job(shard).filter(|job| job.attempt() == Some(attempt)).map(|job| (job.number, job.source.clone()));
+        let (Some(replica), Some((number, source))) = (self.replicas.get(&shard), job) else {
+            return self.effects.push(Effect::Files(FilesWork::DropCheckpoint { shard, attempt }));
+        };
+        if next_number(replica) != number {
+            return self.end_job(shard);
+        }
+        let (files, applied) = match result {
+            Ok(made) => made,
+            Err(reason) => return self.fail_attempt(shard, &reason),
+        };
+        let applied = if planted(Mistake::CheckpointIndexLate) { replica.applied } else { applied };
+        let (previous, progressed_ms) = (last_document(replica), self.now.monotonic_ms);
+        let nonce = u128::from(self.draws.u64(..)) << 64 | u128::from(self.draws.u64(..));
+        let Some(tier) = &mut self.tier else { return };
+        let Some(open) = &mut tier.open else { return };
+        let request = CheckpointRequest {
+            place: tier.settings.place.clone(),
+            layout: tier.settings.layout.clone(),
+            incarnation: open.first.incarnation,
+            shard,
+            number,
+            at: Cut { fork_epoch: 0, index: applied.index, term: applied.term, hlc: applied.hlc },
+            source,
+            files,
+            previous,
+            nonce,
+            part_bytes: tier.settings.part_bytes,
+        };
+        if let Some(job) = open.checkpoints.jobs.get_mut(&shard) {
+            job.stage = Stage::Uploading { attempt, machine: Box::new(Checkpoint::new(request)), furthest: (0, 0), progressed_ms };
+        }
+        self.step_upload(shard, attempt, CheckpointEvent::Tick);
+    }
+
+    pub(in crate::host) fn step_upload(&mut self, shard: ShardId, attempt: u64, event: CheckpointEvent) {
+        let now_ms = self.now.monotonic_ms;
+        let Some(job) = self.job(shard).filter(|job| job.attempt() == Some(attempt)) else { return };
+        let Stage::Uploading { machine, furthest, progressed_ms, .. } = &mut job.stage else { return };
+        let has_failed = matches!(event, CheckpointEvent::Answered { answered: Err(_), .. });
+        let effects = machine.step(now_ms, event);
+        let reached = (machine.progress().0, machine.parts());
+        if reached > *furthest {
+            (*furthest, *progressed_ms, job.trouble) = (reached, now_ms, None);
+        } else if let Some(problem) = machine.problem().filter(|_| has_failed).map(problem_of) {
+            job.note_problem(problem, now_ms);
+        }
+        let (number, leader) = (job.number, job.asked.0);
+        for effect in effects {
+            match effect {
+                CheckpointEffect::Call(call) => self.call(Machine::Upload(shard, attempt), call),
+                CheckpointEffect::ReadFile { name, offset, length } => {
+                    self.effects.push(Effect::Files(FilesWork::ReadCheckpoint { shard, attempt, name, offset, length }));
+                }
+                CheckpointEffect::Propose { bytes, .. } => {
+                    self.end_attempt(shard, Stage::Offering(bytes.clone()));
+                    return self.answer_leader(leader, shard, number, KeeperAnswer::Offer(bytes));
+                }
+                CheckpointEffect::Failed(reason) => return self.fail_attempt(shard, &reason),
+                CheckpointEffect::Written(_) => unreachable!("the leader writes the document"),
+            }
+        }
+    }
+
+    /// Another attempt follows after a pause.
+    fn fail_attempt(&mut self, shard: ShardId, reason: &str) {
+        let now_ms = self.now.monotonic_ms;
+        let problem = local_problem(self.stores.identity.store, reason);
+        if let Some(job) = self.job(shard) {
+            job.note_problem(problem, now_ms);
+        }
+        self.end_attempt(shard, Stage::Waiting { until_ms: now_ms + limits::CHECKPOINT_RETRY_MILLIS });
+    }
+
+    /// Removes the links, and aborts unfinished multipart uploads, which a store bills and never lists as objects.
+    fn end_attempt(&mut self, shard: ShardId, next: Stage) {
+        let Some(job) = self.job(shard) else { return };
+        let (attempt, ended) = (job.attempt(), std::mem::replace(&mut job.stage, next));
+        let Some(attempt) = attempt else { return };
+        if let Stage::Uploading { machine, .. } = ended {
+            machine.abort().into_iter().for_each(|call| self.call(Machine::Upload(shard, attempt), call));
+        }
+        self.effects.push(Effect::Files(FilesWork::DropCheckpoint { shard, attempt }));
+    }
+
+    pub(in crate::host) fn end_job(&mut self, shard: ShardId) {
+        self.end_attempt(shard, Stage::Waiting { until_ms: 0 });
+        if let Some(open) = self.open() {
+            open.checkpoints.jobs.remove(&shard);
+        }
+    }
+}
+
+fn local_problem(store: StoreId, reason: &str) -> ObjectProblem {
+    let message = format!("a checkpoint cannot be made on store {store}: {reason}");
+    ObjectProblem { class: ErrorClass::Internal.name().to_owned(), message, millis: 0, attempts: 0 }
+}
+
+/// The files of the previous checkpoint that need not be read again, and the names of those that do. Each file has its moment in the week, and is
+/// verified by the first checkpoint after it. So disks are scrubbed evenly, and no restart forgets how far that was.
+fn split_for_scrub(previous: CheckpointDocument, now_ms: u64) -> (Vec<LocalFile>, Vec<String>) {
+    let week = |file: &FileDocument, ms: u64| (ms + u64::from(file.crc32)) / limits::SCRUB_PERIOD_MILLIS;
+    let (known, scrubbed): (Vec<_>, Vec<_>) =
+        previous.files.into_iter().partition(|file| week(file, previous.at.hlc.millis()) == week(file, now_ms));
+    let known = known.into_iter().map(|file| LocalFile { name: file.name, size: file.size, crc32: file.crc32 });
+    (known.collect(), scrubbed.into_iter().map(|file| file.name).collect())
+}
+
+pub(super) fn next_number<T>(replica: &Replica<T>) -> u64 {
+    last_number(replica).map_or(0, |last| last + 1)
+}
+
+/// Which tablet it is: file names mean the same file only within one.
+fn source<T>(store: StoreId, replica: &Replica<T>) -> String {
+    format!("{store}/{}/{}", replica.shard, replica.generation)
+}
+
+/// The member of the shard that made a checkpoint.
+pub(super) fn keeper_of<T>(replica: &Replica<T>, document: &CheckpointDocument) -> Option<StoreId> {
+    let (name, _) = document.source.split_once('/')?;
+    replica.descriptor.as_ref()?.stores.iter().map(|(_, store)| *store).find(|store| store.to_string() == name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use strata_base::{Hlc, IncarnationId};
+    use strata_engine::tier::layout::ObjectId;
+
+    #[test]
+    fn a_week_of_checkpoints_reads_each_file_once_and_few_at_a_time() {
+        const CHECKPOINTS: u64 = 28;
+        let mut rng = fastrand::Rng::with_seed(1);
+        let file = |nth: u128| FileDocument { name: format!("{nth}.sst"), object: ObjectId(nth), size: 1, crc32: rng.u32(..) };
+        let files: Vec<FileDocument> = (0..1_000).map(file).collect();
+        let moment_ms = |nth: u64| 1_700_000_000_000 + nth * limits::SCRUB_PERIOD_MILLIS / CHECKPOINTS;
+        let read = |nth: u64| {
+            let (at, files) = (Cut { hlc: Hlc::from_millis(moment_ms(nth)), ..Cut::default() }, files.clone());
+            let (incarnation, shard) = (IncarnationId(1), ShardId(1));
+            let previous = CheckpointDocument { incarnation, shard, number: nth, at, source: String::new(), files, manifest: None };
+            split_for_scrub(previous, moment_ms(nth + 1)).1.len()
+        };
+        let counts: Vec<usize> = (0..CHECKPOINTS).map(read).collect();
+        assert!(counts.iter().sum::<usize>() == 1_000 && counts.iter().all(|count| *count < 70), "{counts:?}");
+    }
+}

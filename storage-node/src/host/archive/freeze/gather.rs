@@ -1,0 +1,145 @@
+//! Reads the values of a batch that lie in sparse segments or in those of a parent, with many requests at once.
+//!
+//! Each earlier walk wrote its segments in the order of keys. So the values of a batch lie in one run in each of many segments, and one ranged
+//! request reads a run.
+
+use super::{
+    packed::{Packed, Sizes},
+    upload::Backoff,
+};
+use crate::{host::shard::write::thaw::request_of, limits};
+use bytes::Bytes;
+use std::collections::{BTreeMap, VecDeque};
+use strata_engine::{
+    objects::{ObjectError, Response},
+    tier::{Answered, Call, CallId, Place, layout::Layout},
+};
+use strata_kv::tiering::{Segment, Uploaded, Wanted};
+
+/// Ranged reads that are under way.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Reads {
+    requests: usize,
+    bytes: u64,
+}
+
+impl Reads {
+    pub(super) fn plus(self, other: Reads) -> Reads {
+        Reads { requests: self.requests + other.requests, bytes: self.bytes + other.bytes }
+    }
+
+    /// A single read may have any size, or a large value could never be read.
+    fn is_within_limits(self) -> bool {
+        self.requests == 1 || (self.requests <= limits::GATHER_READS_MAX && self.bytes <= limits::GATHER_BYTES_MAX)
+    }
+}
+
+/// Neighbours in one segment, which one request reads.
+struct Span {
+    /// All bytes from the first to the last of them.
+    range: Wanted,
+    values: Vec<Uploaded>,
+    backoff: Backoff,
+}
+
+impl Span {
+    fn read(&self) -> Reads {
+        Reads { requests: 1, bytes: self.range.stub.bytes.into() }
+    }
+
+    /// Extends the span to a value that does not lie before it, unless the gap or the whole would be too long.
+    fn extend_to(&mut self, value: &Uploaded, sizes: Sizes) -> bool {
+        let (range, stub) = (&mut self.range.stub, value.stub);
+        if stub.segment != range.segment {
+            return false;
+        }
+        let start = stub.offset - range.offset;
+        let is_near = start.saturating_sub(range.bytes) <= sizes.gap_bytes && start.saturating_add(stub.bytes) <= sizes.read_bytes;
+        if is_near {
+            range.bytes = range.bytes.max(start + stub.bytes);
+        }
+        is_near
+    }
+}
+
+/// Why an answer did not bring all values of its span.
+pub(super) enum Shortfall {
+    /// The request failed. It is repeated, unless that was its last try.
+    Failed { error: ObjectError, is_last_try: bool },
+    /// These values are damaged or gone. They keep their old stubs.
+    Damaged { segment: u32, damaged: usize, of: usize },
+}
+
+/// A batch whose remaining values are being read.
+pub(super) struct Gather {
+    pub(super) batch: Packed,
+    waiting: VecDeque<Span>,
+    asked: BTreeMap<CallId, Span>,
+    calls: u64,
+}
+
+impl Gather {
+    pub(super) fn new(mut batch: Packed, segments: &BTreeMap<u32, Segment>, sizes: Sizes) -> Gather {
+        let mut values = std::mem::take(&mut batch.sparse);
+        values.sort_by_key(|value| (value.stub.segment, value.stub.offset));
+        let mut waiting: VecDeque<Span> = VecDeque::new();
+        for value in values {
+            let Some(segment) = segments.get(&value.stub.segment) else {
+                continue;
+            };
+            if !waiting.back_mut().is_some_and(|span| span.extend_to(&value, sizes)) {
+                let range = Wanted { meta_key: Bytes::new(), stub: value.stub, segment: segment.clone() };
+                waiting.push_back(Span { range, values: Vec::new(), backoff: Backoff::default() });
+            }
+            waiting.back_mut().expect("a span was extended or added").values.push(value);
+        }
+        Gather { batch, waiting, asked: BTreeMap::new(), calls: 0 }
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.waiting.is_empty() && self.asked.is_empty()
+    }
+
+    pub(super) fn reads(&self) -> Reads {
+        self.asked.values().map(Span::read).fold(Reads::default(), Reads::plus)
+    }
+
+    /// The next request, if it fits beside the reads of the whole node. While a failed one waits for its next try, the others wait behind it.
+    pub(super) fn next_call(&mut self, of_node: Reads, (place, layout): (&Place, &Layout), now_ms: u64) -> Option<Call> {
+        loop {
+            self.waiting.front().filter(|span| span.backoff.is_over(now_ms) && of_node.plus(span.read()).is_within_limits())?;
+            let span = self.waiting.pop_front()?;
+            let Some(call) = request_of(&span.range, place, layout) else {
+                continue;
+            };
+            self.calls += 1;
+            self.asked.insert(CallId(self.calls), span);
+            return Some(Call { id: CallId(self.calls), ..call });
+        }
+    }
+
+    /// Copies the values out of an answer, so that the gaps between them are not kept.
+    pub(super) fn on_answered(&mut self, id: CallId, answered: Answered, now_ms: u64) -> Result<(), Shortfall> {
+        let Some(mut span) = self.asked.remove(&id) else {
+            return Ok(());
+        };
+        let bytes = match answered {
+            Ok(Response::Bytes { bytes, .. }) => bytes,
+            Err(error) if !error.is_not_found() => {
+                let is_last_try = span.backoff.fail(now_ms);
+                self.waiting.push_front(span);
+                return Err(Shortfall::Failed { error, is_last_try });
+            }
+            _ => Bytes::new(),
+        };
+        let (range, of, mut damaged) = (span.range.stub, span.values.len(), 0);
+        for Uploaded { meta_key, record, stub } in span.values {
+            let start = (stub.offset - range.offset) as usize;
+            match bytes.get(start..start + stub.bytes as usize).filter(|frame| crc32fast::hash(frame) == stub.crc32) {
+                Some(frame) => self.batch.add(meta_key, record, frame),
+                None => damaged += 1,
+            }
+        }
+        if damaged > 0 { Err(Shortfall::Damaged { segment: range.segment, damaged, of }) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,377 @@
+//! One walk through the keys of a shard, as a state machine: the host polls it for actions, and tells it their results.
+//!
+//! ```text
+//! Filling ◄─► Looking        Filling ─► Gathering ─► Uploading ─► Proposing stubs ─► Filling, in the next turn
+//!                                                                 └─ the end of the shard ─► Proposing detaches ─► Removing ─► Proposing ─► Over
+//! ```
+//!
+//! The position and the census change only when a batch is in the bucket. A batch that is given up is therefore simply filled again.
+
+use super::{
+    census::Census,
+    gather::{Gather, Reads, Shortfall},
+    pacer::Pacer,
+    packed::{Look, Packed, Sizes},
+    removal::Removal,
+    upload::{Upload, describe},
+};
+use crate::{
+    host::shard::write::maintenance::{Kept, Upkeep},
+    limits,
+};
+use bytes::Bytes;
+use std::{
+    collections::{BTreeSet, VecDeque},
+    mem::take,
+    sync::Arc,
+};
+use strata_base::{
+    Hlc, IncarnationId, ShardId,
+    planted::{Mistake, planted},
+};
+use strata_engine::{
+    objects::Request,
+    tier::{
+        Answered, Call, CallId, Place,
+        layout::{Layout, Name, ObjectId},
+        retention::Horizon,
+    },
+};
+use strata_kv::tiering::{Search, Segment, Uploaded};
+
+/// What a walk needs to know of its node and shard.
+pub(super) struct Context<'a> {
+    pub(super) shard: ShardId,
+    pub(super) incarnation: IncarnationId,
+    pub(super) place: &'a Place,
+    pub(super) layout: &'a Layout,
+    pub(super) sizes: Sizes,
+    pub(super) horizon: &'a Horizon,
+    /// How far the shard's log is archived.
+    pub(super) archived: Hlc,
+    /// The index of the shard's last applied entry.
+    pub(super) applied: u64,
+    /// The monotonic clock.
+    pub(super) now_ms: u64,
+    /// The time of the cluster.
+    pub(super) unix_ms: u64,
+    /// The ranged reads of all walks of the node.
+    pub(super) reads: Reads,
+    pub(super) pacer: &'a mut Pacer,
+    pub(super) rng: &'a mut fastrand::Rng,
+}
+
+impl Context<'_> {
+    fn call(&self, request: Request) -> Action {
+        Action::Call(Call { id: CallId(0), place: self.place.clone(), request })
+    }
+}
+
+/// What a walk asks of the host.
+pub(super) enum Action {
+    /// Read the tablet. The result goes to [`Walk::on_packed`].
+    Look(Box<Look>),
+    /// Ask the store. The answer goes to [`Walk::on_answered`].
+    Call(Call),
+    /// Propose a step. The walk asks again until [`Walk::on_proposed`] is called.
+    Propose(Upkeep),
+    /// End the turn.
+    Yield,
+    /// End the turn, and pause: the batch has failed.
+    GiveUp,
+    /// The walk is complete.
+    Finish,
+}
+
+enum Stage {
+    /// The batch waits for the budget of its next look.
+    Filling(Box<Packed>),
+    /// A thread has the batch. The pacer was paid in advance.
+    Looking {
+        paid_bytes: u64,
+    },
+    Gathering(Box<Gather>),
+    Uploading {
+        upload: Upload,
+        segment: Segment,
+        batch: Box<Packed>,
+    },
+    Proposing {
+        steps: VecDeque<Upkeep>,
+        then: Then,
+    },
+    Removing(Removal),
+    Failed,
+    Over,
+}
+
+/// What follows the last step.
+#[derive(Clone, Copy)]
+enum Then {
+    NextBatch,
+    Detach,
+    Remove,
+    Finish,
+}
+
+pub(super) struct Walk {
+    /// Values that nobody used for this long move, in milliseconds. None where the walk only adopts.
+    age_ms: Option<u64>,
+    /// The first meta key of the current batch.
+    position: Bytes,
+    /// Whether the first look, which reads only the rows of segments, has ended.
+    knows_segments: bool,
+    /// Whether that look found segments under another path.
+    adopts: bool,
+    /// The segments whose values move into new ones.
+    sparse: Arc<BTreeSet<u32>>,
+    stage: Stage,
+    turn_until_ms: u64,
+    /// The next step waits until this entry is applied, so that clients' writes never queue behind more than one.
+    proposed_index: u64,
+    pub(super) census: Census,
+    /// The number of the next segment.
+    pub(super) number_min: u32,
+    /// The last error, until a batch succeeds.
+    pub(super) failure: Option<String>,
+    /// What the walk has left undone.
+    pub(super) problem: Option<String>,
+}
+
+impl Walk {
+    pub(super) fn new(age_ms: Option<u64>, sparse: BTreeSet<u32>, number_min: u32) -> Walk {
+        Walk {
+            age_ms,
+            position: Bytes::new(),
+            knows_segments: false,
+            adopts: false,
+            sparse: Arc::new(sparse),
+            stage: Stage::Filling(Box::new(Packed::at(Bytes::new()))),
+            turn_until_ms: 0,
+            proposed_index: 0,
+            census: Census::default(),
+            number_min,
+            failure: None,
+            problem: None,
+        }
+    }
+
+    pub(super) fn only_adopts(&self) -> bool {
+        self.age_ms.is_none()
+    }
+
+    pub(super) fn has_nothing_to_adopt(&self) -> bool {
+        self.knows_segments && !self.adopts
+    }
+
+    pub(super) fn reads(&self) -> Reads {
+        if let Stage::Gathering(gather) = &self.stage { gather.reads() } else { Reads::default() }
+    }
+
+    pub(super) fn begin_turn(&mut self, now_ms: u64) {
+        self.turn_until_ms = now_ms + limits::FREEZE_TURN_MILLIS;
+    }
+
+    /// The next action; none while the walk waits.
+    pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Option<Action> {
+        let is_turn_over = context.now_ms >= self.turn_until_ms;
+        loop {
+            self.stage = match &mut self.stage {
+                Stage::Filling(batch) if is_turn_over || batch.next.is_none() || batch.bytes >= context.sizes.segment_bytes => {
+                    Stage::Gathering(Box::new(Gather::new(take(&mut **batch), &self.census.segments, context.sizes)))
+                }
+                Stage::Filling(batch) if context.pacer.has_budget() => {
+                    let batch = take(&mut **batch);
+                    return Some(self.look(batch, context));
+                }
+                Stage::Filling(_) | Stage::Looking { .. } | Stage::Removing(Removal { is_asked: true, .. }) => return None,
+                Stage::Gathering(gather) if gather.is_done() => {
+                    let batch = take(&mut gather.batch);
+                    self.upload(batch, context)
+                }
+                Stage::Gathering(gather) => {
+                    return gather.next_call(context.reads, (context.place, context.layout), context.now_ms).map(Action::Call);
+                }
+                Stage::Uploading { upload, segment, batch } if upload.is_done() => {
+                    let (steps, batch) = (steps(self.number_min, segment, take(&mut batch.values), context.sizes), take(&mut **batch));
+                    self.number_min += 1;
+                    // The steps get a time of their own, however long the batch took.
+                    self.begin_turn(context.now_ms);
+                    self.stage = self.pass(batch, steps);
+                    return self.poll(context);
+                }
+                Stage::Uploading { upload, .. } => {
+                    return upload.next_request(context.now_ms).map(|request| context.call(request));
+                }
+                Stage::Proposing { steps, then } if steps.is_empty() => match *then {
+                    Then::NextBatch => return Some(self.end_turn(Action::Yield)),
+                    Then::Detach => proposing(&self.census.unneeded(), Upkeep::Detach, Then::Remove),
+                    Then::Remove => Removal::new(&self.census.segments, context).map_or(Stage::Over, Stage::Removing),
+                    Then::Finish => Stage::Over,
+                },
+                Stage::Proposing { .. } | Stage::Removing(_) if is_turn_over => {
+                    return Some(Action::Yield);
+                }
+                Stage::Proposing { steps, .. } => {
+                    let may_propose = context.applied >= self.proposed_index && context.pacer.has_budget();
+                    return steps.front().filter(|_| may_propose).cloned().map(Action::Propose);
+                }
+                Stage::Removing(removal) => match removal.next_request(context) {
+                    Some(request) => return Some(context.call(request)),
+                    None => proposing(&removal.removed, Upkeep::Forget, Then::Finish),
+                },
+                Stage::Failed => return Some(self.end_turn(Action::GiveUp)),
+                // The next walk must see what this one has done.
+                Stage::Over => return (context.applied >= self.proposed_index).then_some(Action::Finish),
+            };
+        }
+    }
+
+    /// The next turn begins with an empty batch.
+    fn end_turn(&mut self, action: Action) -> Action {
+        self.stage = Stage::Filling(Box::new(Packed::at(self.position.clone())));
+        action
+    }
+
+    fn look(&mut self, batch: Packed, context: &mut Context<'_>) -> Action {
+        let Sizes { segment_bytes, look_keys, .. } = context.sizes;
+        let paid_bytes = context.pacer.bytes_in(limits::FREEZE_LOOK_MILLIS);
+        let keys_max = look_keys.min((paid_bytes / limits::FREEZE_KEY_COST_BYTES) as usize);
+        let paid_bytes = paid_bytes.min((segment_bytes - batch.bytes) as u64);
+        let search = Search {
+            from: batch.next.clone().unwrap_or_default(),
+            now_ms: context.unix_ms,
+            unused_since_ms: self.age_ms.map_or(0, |age_ms| unused_since_ms(context.unix_ms, age_ms)),
+            bytes_max: paid_bytes as usize,
+            keys_max: if self.knows_segments { keys_max } else { 0 },
+            number_min: if self.knows_segments { self.number_min } else { 0 },
+            sparse: self.sparse.clone(),
+        };
+        context.pacer.spend(paid_bytes);
+        self.stage = Stage::Looking { paid_bytes };
+        Action::Look(Box::new(Look { search, batch }))
+    }
+
+    pub(super) fn on_packed(&mut self, result: Result<Packed, String>, pacer: &mut Pacer) {
+        let Stage::Looking { paid_bytes } = self.stage else {
+            return;
+        };
+        let mut batch = match result {
+            Ok(batch) => batch,
+            // Readers meet the same error, and the replica stops if it must.
+            Err(reason) => return self.fail(reason, true),
+        };
+        let looked = take(&mut batch.last_look);
+        pacer.refund(paid_bytes);
+        pacer.spend(looked.cost_bytes);
+        self.number_min = self.number_min.max(looked.number.saturating_sub(planted(Mistake::SegmentNumberReused).into()));
+        if self.knows_segments {
+            self.stage = Stage::Filling(Box::new(batch));
+            return;
+        }
+        (self.census.segments, self.knows_segments) = (looked.segments, true);
+        self.adopts = self.census.elsewhere().next().is_some();
+        Arc::make_mut(&mut self.sparse).extend(self.census.elsewhere());
+        self.stage = if self.only_adopts() && !self.adopts { Stage::Over } else { Stage::Filling(Box::new(Packed::at(Bytes::new()))) };
+    }
+
+    fn upload(&mut self, mut batch: Packed, context: &mut Context<'_>) -> Stage {
+        if batch.values.is_empty() {
+            return self.pass(batch, VecDeque::new());
+        }
+        let (bytes, object) = (take(&mut batch.writer).finish(), context.rng.u128(..));
+        let key = context.layout.key(Name::Segment(context.incarnation, context.shard, self.number_min.into(), ObjectId(object)));
+        let (incarnation, shard, attached, detached) = (context.incarnation.0, context.shard.0, Hlc::ZERO, Hlc::ZERO);
+        let segment = Segment { incarnation, shard, object, bytes: bytes.len() as u32, attached, detached, origin: String::new() };
+        Stage::Uploading { upload: Upload::new(key, bytes), segment, batch: Box::new(batch) }
+    }
+
+    /// Moves the position behind a batch whose values are in the bucket.
+    fn pass(&mut self, batch: Packed, steps: VecDeque<Upkeep>) -> Stage {
+        if batch.next.is_none() || !planted(Mistake::SegmentDetachedInUse) {
+            self.census.add_passed(batch.live);
+        }
+        self.failure = None;
+        let then = if batch.next.is_some() { Then::NextBatch } else { Then::Detach };
+        self.position = batch.next.unwrap_or_default();
+        Stage::Proposing { steps, then }
+    }
+
+    fn fail(&mut self, reason: String, is_last_try: bool) {
+        self.failure = Some(reason);
+        if is_last_try {
+            self.stage = Stage::Failed;
+        }
+    }
+
+    pub(super) fn on_answered(&mut self, id: CallId, answered: Answered, (shard, layout): (ShardId, &Layout), now_ms: u64) {
+        match &mut self.stage {
+            Stage::Gathering(gather) => match gather.on_answered(id, answered, now_ms) {
+                Ok(()) => {}
+                Err(Shortfall::Failed { error, is_last_try }) => self.fail(describe(&error), is_last_try),
+                Err(Shortfall::Damaged { segment, damaged, of }) => {
+                    self.problem =
+                        Some(format!("{damaged} of {of} values in segment {segment} of {shard} are damaged or gone from the bucket"));
+                }
+            },
+            Stage::Uploading { upload, .. } => {
+                if let Err((reason, is_last_try)) = upload.on_answered(answered, now_ms) {
+                    self.fail(reason, is_last_try);
+                }
+            }
+            Stage::Removing(removal) => {
+                if let Err(problem) = removal.on_answered(answered, &self.census.segments, layout) {
+                    self.problem = Some(problem);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The first step was evaluated. Its entry, if it has one, is at or before `index`.
+    pub(super) fn on_proposed(&mut self, kept: Kept, index: u64, pacer: &mut Pacer) {
+        let Stage::Proposing { steps, .. } = &mut self.stage else {
+            return;
+        };
+        self.proposed_index = index;
+        let records = match steps.pop_front() {
+            Some(Upkeep::Freeze(step)) => {
+                if let Kept::Frozen(keys) = kept {
+                    self.census.add_frozen(step.0, &step.2, keys);
+                }
+                step.2.len()
+            }
+            Some(Upkeep::Detach(rows) | Upkeep::Forget(rows)) => rows.len(),
+            _ => 0,
+        };
+        pacer.spend(records as u64 * limits::FREEZE_RECORD_COST_BYTES);
+    }
+}
+
+/// The steps that put stubs in the place of a segment's values. They go in the order of keys, so that each reads few blocks.
+fn steps(number: u32, segment: &Segment, mut values: Vec<Uploaded>, sizes: Sizes) -> VecDeque<Upkeep> {
+    values.sort_by(|one, other| one.meta_key.cmp(&other.meta_key));
+    let (mut steps, mut step, mut key_bytes) = (VecDeque::new(), Vec::new(), 0);
+    let freeze = |values| Upkeep::Freeze(Arc::new((number, segment.clone(), values)));
+    for mut value in values {
+        if step.len() >= sizes.step_values || key_bytes >= limits::FREEZE_STEP_KEY_BYTES_MAX {
+            steps.push_back(freeze(take(&mut step)));
+            key_bytes = 0;
+        }
+        value.stub.segment = number;
+        key_bytes += value.meta_key.len();
+        step.push(value);
+    }
+    steps.push_back(freeze(step));
+    steps
+}
+
+fn proposing(rows: &[(u32, Segment)], step: impl Fn(Arc<[(u32, Segment)]>) -> Upkeep, then: Then) -> Stage {
+    Stage::Proposing { steps: rows.chunks(limits::DETACHED_AT_ONCE).map(|rows| step(rows.into())).collect(), then }
+}
+
+/// Values that were not used since then are old, in milliseconds since the Unix epoch. Records note the minute of a read, so that one counts for up to a minute longer.
+fn unused_since_ms(now_ms: u64, age_ms: u64) -> u64 {
+    const MINUTE_MILLIS: u64 = 60_000;
+    now_ms.saturating_sub(if age_ms >= MINUTE_MILLIS { age_ms + MINUTE_MILLIS } else { age_ms })
+}

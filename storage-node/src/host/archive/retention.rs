@@ -1,0 +1,208 @@
+//! What nobody can restore any more leaves the bucket.
+//!
+//! ```text
+//! order: a floor ─► review ─► the next cluster document says what is kept ─► it reads back ─► sweep
+//!                                          └─► all nodes hear of the floor ─► leaders remove segments (freeze.rs)
+//! ```
+//!
+//! The leader of the first shard does it, while the path is its cluster's. Where it changes, the next one begins anew, with what was agreed.
+
+mod backups;
+
+use super::log::Machine;
+use crate::host::{Host, control::orders::refused};
+use backups::BackupOrders;
+use std::{collections::BTreeMap, sync::Arc};
+use strata_base::ShardId;
+use strata_engine::{
+    objects::ObjectError,
+    tier::{
+        documents::{ClusterDocument, Retention},
+        retention::{Horizon, RetentionEvent, Review, Subject, Sweep},
+    },
+};
+use strata_node_api::{Answer, OrderKind, RefusalClass};
+
+/// How far a node is with what is not needed any more.
+#[derive(Default)]
+pub(in crate::host) struct Retaining {
+    /// The earliest moment that must stay restorable, as ordered last, in milliseconds since the Unix epoch.
+    wanted_ms: u64,
+    /// The archive is trimmed when this much can go, in milliseconds.
+    step_ms: u64,
+    /// The first checkpoint of each shard that a backup needs which is not recorded.
+    pinned: BTreeMap<ShardId, u64>,
+    /// What can be restored, as agreed and published, as far as this node was told.
+    pub(in crate::host) horizon: Horizon,
+    /// The last cluster document that read back while this node led.
+    published: Option<Arc<ClusterDocument>>,
+    backups: BackupOrders,
+    work: Option<(u64, Work)>,
+    /// What a review found; the next cluster document says it.
+    found: Option<Retention>,
+    /// The floor of the document that was reviewed. After another review's result, this one's could name objects that are gone.
+    reviewed_ms: u64,
+    /// What was swept by last.
+    swept: Option<Retention>,
+    /// What the last sweep that came to its end was by. The next one starts there. A new leader has none, and so finds what others missed.
+    cleared: Option<Retention>,
+    /// Why the last sweep was given up; none where it came to its end.
+    failure: Option<ObjectError>,
+    /// Objects that this process removed.
+    removed: u64,
+}
+
+#[derive(Debug)]
+enum Work {
+    Review(Box<Review>),
+    Sweep(Box<Sweep>, Retention),
+}
+
+impl Work {
+    fn problem(&self) -> Option<&ObjectError> {
+        match self {
+            Work::Review(review) => review.problem(),
+            Work::Sweep(sweep, _) => sweep.problem(),
+        }
+    }
+}
+
+impl Retaining {
+    /// What the next cluster document says is kept, after one that says `last`.
+    pub(in crate::host) fn next(&self, last: Option<&Retention>) -> Option<Retention> {
+        let kept = self.backups.apply(last.cloned().unwrap_or_default());
+        let found = self.found.as_ref().filter(|_| self.reviewed_ms == kept.floor_ms);
+        let next = found.and_then(|found| kept.after_review(found)).unwrap_or(kept);
+        (last.is_some() || next != Retention::default()).then_some(next)
+    }
+
+    /// How many objects this process removed.
+    pub(in crate::host) fn removed(&self) -> u64 {
+        self.removed
+    }
+}
+
+impl<T> Host<T> {
+    /// The order that nobody will restore the cluster to a moment before this one.
+    pub(in crate::host) fn order_trim(&mut self, before_ms: u64, keep: BTreeMap<ShardId, u64>, retention_ms: u64) -> Answer {
+        if self.first_shard_led().is_none() {
+            return refused(RefusalClass::NotLeader, "this node does not lead the first shard");
+        }
+        // Whoever orders may have another clock.
+        let before_ms = before_ms.min(self.now_ms().saturating_sub(retention_ms));
+        let Some(open) = self.open() else { return refused(RefusalClass::NotReady, "no archive is open: order it first") };
+        let retaining = &mut open.retaining;
+        if retaining.pinned != keep || before_ms < retaining.wanted_ms {
+            // What was found out knows nothing of the newest backup, or of a restore that has begun.
+            retaining.found = None;
+            retaining.work.take_if(|(_, work)| matches!(work, Work::Review(_)));
+        }
+        (retaining.wanted_ms, retaining.pinned, retaining.step_ms) = (before_ms, keep, retention_ms / OrderKind::TRIMS);
+        Answer::Done
+    }
+
+    /// By the tick: goes on with a review or a sweep, or begins what is due.
+    pub(in crate::host) fn run_retention(&mut self) {
+        let first = self.first_shard_led().filter(|_| !self.is_behind());
+        let published = first.and_then(|first| self.published_document(first));
+        let Some(tier) = &mut self.tier else { return };
+        let Some(open) = &mut tier.open else { return };
+        if first.is_none() {
+            // Orders are for the leader, and old when this node leads again.
+            let Retaining { horizon, removed, .. } = std::mem::take(&mut open.retaining);
+            open.retaining = Retaining { horizon, removed, ..Retaining::default() };
+            return;
+        }
+        let Some(document) = published.filter(|_| open.holds_path()) else {
+            open.retaining.work = None;
+            return;
+        };
+        if open.retaining.published.as_ref().is_none_or(|known| known.number != document.number) {
+            open.retaining.horizon = Horizon::of(&document);
+            open.retaining.backups.settle(&document);
+            open.retaining.published = Some(document.clone());
+        }
+        if let Some((attempt, _)) = open.retaining.work {
+            return self.step_retention(attempt, RetentionEvent::Tick);
+        }
+        let retaining = &mut open.retaining;
+        let (place, layout, incarnation) = (tier.settings.place.clone(), tier.settings.layout.clone(), document.incarnation);
+        let floor_ms = document.floor_ms();
+        let work = match &document.retention {
+            Some(kept) if retaining.swept.as_ref() != Some(kept) => {
+                let sweep = Sweep::new(place, layout, incarnation, kept);
+                Work::Sweep(Box::new(sweep.after(retaining.cleared.as_ref().unwrap_or(&Retention::default()))), kept.clone())
+            }
+            _ if retaining.wanted_ms > floor_ms + retaining.step_ms
+                && retaining.next(document.retention.as_ref()) == document.retention =>
+            {
+                (retaining.found, retaining.reviewed_ms) = (None, floor_ms);
+                let mut document = ClusterDocument::clone(&document);
+                if let Some(swept) = document.retention.as_mut().filter(|_| retaining.failure.is_none()) {
+                    swept.gone.clear();
+                }
+                Work::Review(Box::new(Review::new(Subject {
+                    place,
+                    layout,
+                    document,
+                    floor_ms: retaining.wanted_ms,
+                    pinned: retaining.pinned.clone(),
+                })))
+            }
+            _ => return,
+        };
+        let attempt = tier.next_attempt();
+        if let Some(open) = &mut tier.open {
+            open.retaining.work = Some((attempt, work));
+        }
+        self.step_retention(attempt, RetentionEvent::Tick);
+    }
+
+    pub(in crate::host) fn step_retention(&mut self, attempt: u64, event: RetentionEvent) {
+        let now_ms = self.now.monotonic_ms;
+        let Some(retaining) = self.open().map(|open| &mut open.retaining) else { return };
+        let Some((_, work)) = retaining.work.as_mut().filter(|(known, _)| *known == attempt) else { return };
+        let calls = match work {
+            Work::Review(review) => {
+                let calls = review.step(now_ms, event);
+                if let Some(found) = review.finished() {
+                    (retaining.found, retaining.work) = (Some(found), None);
+                }
+                calls
+            }
+            Work::Sweep(sweep, kept) => {
+                let calls = sweep.step(now_ms, event);
+                if let Some(removed) = sweep.finished() {
+                    retaining.removed += removed;
+                    retaining.failure = sweep.failure().cloned();
+                    if retaining.failure.is_none() {
+                        retaining.cleared = Some(kept.clone());
+                    }
+                    (retaining.swept, retaining.work) = (Some(kept.clone()), None);
+                }
+                calls
+            }
+        };
+        calls.into_iter().for_each(|call| self.call(Machine::Retention(attempt), call));
+    }
+
+    /// Why old objects stay in the bucket, while this node is to remove them.
+    pub(in crate::host) fn retention_problem(&self) -> Option<String> {
+        let retaining = &self.tier.as_ref()?.open.as_ref()?.retaining;
+        let under_way = retaining.work.as_ref().and_then(|(_, work)| work.problem());
+        let error = under_way.or(retaining.failure.as_ref())?;
+        Some(format!("{}: {}", error.class.name(), error.message))
+    }
+
+    /// Another node tells what can be restored. A floor counts only together with the backups of the same document.
+    pub(in crate::host) fn note_horizon(&mut self, horizon: Horizon) {
+        if let Some(open) = self.open().filter(|open| open.retaining.horizon.floor_ms < horizon.floor_ms) {
+            open.retaining.horizon = horizon;
+        }
+    }
+
+    /// What can be restored, as this node knows it.
+    pub(in crate::host) fn horizon(&self) -> Horizon {
+        self.tier.as_ref().and_then(|tier| tier.open.as_ref()).map(|open| open.retaining.horizon.clone()).unwrap_or_default()
+    }
+}

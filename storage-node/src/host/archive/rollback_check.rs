@@ -1,0 +1,271 @@
+//! Volumes that are behind the archive: rolled back to an older state, by a VolumeSnapshot or by a tool for backups.
+//!
+//! ```text
+//! first shard's leader ─► is there a newer cluster document? ─► where does the archive end? ─► tells all nodes ─► each leader compares its log
+//!                                     │ yes                                                                             │ lacks that entry
+//!                                     └──────────────────────────────► VolumesBehind ◄──────────────────────────────────┘
+//! ```
+//!
+//! Such a cluster runs, and what it archives would be a second history of the same shards: nothing could be restored from both. So the archive is
+//! read before any new process may upload, and no log or checkpoint of a shard is uploaded before its leader found there what the archive ends with.
+//! Where it is missing nothing is archived any more, on no node, and writes are refused: they would exist on these volumes alone, and the way out is a
+//! restore.
+//!
+//! - Only a leader can tell, and only after a quorum confirmed that it leads: then its log has every entry that was ever committed.
+//! - Clients are served while the archive is read, since a cluster whose store is away must serve. What is written in these seconds to volumes that
+//!   turn out to be behind is lost with them.
+//!
+//! Not done here, and why: a minority of volumes that was rolled back is not noticed as long as the majority leads. Nothing committed is missing then,
+//! but Raft does not allow for a member that forgot its votes.
+
+use super::{log::Machine, publish::Stage};
+use crate::{
+    agreement::{Agreed, AgreementKind, LogEntry},
+    bridge::commands_of,
+    host::{Host, PeerMessage, shard::replica::Replica},
+};
+use std::collections::BTreeMap;
+use strata_base::{
+    ShardId,
+    planted::{Mistake, planted},
+    rfc3339,
+};
+use strata_engine::tier::{
+    Cut,
+    archive::ArchiveEvent,
+    documents::{ClusterDocument, Document},
+    ends::{EndsEvent, EndsReader},
+    layout::LifeId,
+};
+use strata_node_api::ObjectProblem;
+
+/// Where the archive ends, as far as this node was told.
+#[derive(Clone, Debug, Default)]
+pub(in crate::host) struct Ends {
+    /// Grows whenever this node is told something new.
+    pub(in crate::host) version: u64,
+    /// The last archived entry that was found of each shard.
+    pub(in crate::host) entries: BTreeMap<ShardId, Cut>,
+}
+
+/// The check of the volumes before new lives are registered.
+#[derive(Debug)]
+pub(in crate::host) struct VolumeCheck {
+    /// The cluster document that the first shard agreed on last.
+    number: u64,
+    /// Whether the bucket holds documents behind that one.
+    has_newer: bool,
+    /// The lives that uploaded last, and the first log object that is kept of each.
+    lives: BTreeMap<LifeId, u64>,
+    reader: Option<(u64, EndsReader)>,
+    is_passed: bool,
+    /// Where there are newer documents: the last write of the archive, in milliseconds. It counts once a quorum has confirmed that this node still leads:
+    /// a successor may have written them meanwhile.
+    newer_until_ms: Option<u64>,
+}
+
+impl VolumeCheck {
+    fn of(document: &ClusterDocument) -> VolumeCheck {
+        let (number, lives) = (document.number, BTreeMap::new());
+        let mut check = VolumeCheck { number, has_newer: false, lives, reader: None, is_passed: false, newer_until_ms: None };
+        check.add_lives(document);
+        check
+    }
+
+    fn add_lives(&mut self, document: &ClusterDocument) {
+        self.lives.extend(document.lives.iter().map(|life| (life.life, document.first_log(life.life))));
+    }
+}
+
+impl<T> Host<T> {
+    /// Whether the archive is known to hold nothing that the first shard's volumes lack. If not, goes on to find out.
+    pub(in crate::host) fn check_volumes(&mut self, agreed: &Agreed) -> bool {
+        let now_ms = self.now.monotonic_ms;
+        if planted(Mistake::VolumesTrusted) {
+            self.note_ends(BTreeMap::new());
+            return true;
+        }
+        let Some(open) = self.open() else { return false };
+        let publication = &mut open.publication;
+        let known = publication.check.as_ref().filter(|check| check.number == agreed.number);
+        match known {
+            Some(check) if check.is_passed => return true,
+            Some(check) if check.newer_until_ms.is_some() => {}
+            Some(check) if check.reader.is_some() => {
+                let attempt = check.reader.as_ref().map_or(0, |(attempt, _)| *attempt);
+                self.step_ends(attempt, EndsEvent::Tick);
+            }
+            _ if publication.may_ask(now_ms) => {
+                // What was agreed was a document when it was proposed.
+                publication.check = ClusterDocument::decode(&agreed.document).ok().map(|document| VolumeCheck::of(&document));
+                self.look_for_document(agreed.number + 1);
+            }
+            _ => {}
+        }
+        false
+    }
+
+    fn look_for_document(&mut self, number: u64) {
+        if let Some(open) = self.open() {
+            open.publication.stage = Stage::Newer(number);
+            self.ask_document(number, None);
+        }
+    }
+
+    /// The bucket holds a cluster document that the first shard did not agree on.
+    pub(in crate::host) fn found_newer(&mut self, document: &ClusterDocument) {
+        if let Some(open) = self.open() {
+            let check = open.publication.check.get_or_insert_with(|| VolumeCheck::of(document));
+            check.has_newer = true;
+            check.add_lives(document);
+        }
+        self.look_for_document(document.number + 1);
+    }
+
+    /// All cluster documents are known: goes on to where the last lives ended.
+    pub(in crate::host) fn read_ends(&mut self) {
+        let Some(tier) = &mut self.tier else { return };
+        let attempt = tier.next_attempt();
+        let Some(open) = &mut tier.open else { return };
+        let Some(check) = &mut open.publication.check else { return };
+        let (place, layout) = (tier.settings.place.clone(), tier.settings.layout.clone());
+        check.reader = Some((attempt, EndsReader::new(place, layout, open.first.incarnation, check.lives.clone())));
+        self.step_ends(attempt, EndsEvent::Tick);
+    }
+
+    pub(in crate::host) fn step_ends(&mut self, attempt: u64, event: EndsEvent) {
+        let now_ms = self.now.monotonic_ms;
+        let Some(check) = self.open().and_then(|open| open.publication.check.as_mut()) else { return };
+        let has_newer = check.has_newer;
+        let Some((_, reader)) = check.reader.as_mut().filter(|(known, _)| *known == attempt) else { return };
+        let calls = reader.step(now_ms, event);
+        let (problem, ends) = (reader.problem().cloned(), reader.finished().cloned());
+        if let Some(ends) = &ends {
+            (check.reader, check.is_passed) = (None, !has_newer);
+            check.newer_until_ms = has_newer.then(|| last_write_ms(ends.values()));
+        }
+        if let Some(open) = self.open() {
+            open.publication.note_problem(now_ms, problem);
+        }
+        calls.into_iter().for_each(|call| self.call(Machine::Ends(attempt), call));
+        match ends {
+            Some(entries) if has_newer => {
+                // As something new in any case, so that a quorum is asked again.
+                let Some(open) = self.open() else { return };
+                let version = open.ends.as_ref().map_or(0, |known| known.version) + 1;
+                open.ends = Some(Ends { version, entries });
+            }
+            Some(entries) => self.note_ends(entries),
+            None => {}
+        }
+    }
+
+    /// Up to when the archive reaches, where it has cluster documents that the first shard, led by this node, did not agree on.
+    fn newer_until_ms(&mut self, shard: ShardId) -> Option<u64> {
+        let first = self.first_shard_led().filter(|first| *first == shard)?;
+        let number = self.replicas.get(&first)?.agreed.get(&AgreementKind::Cluster)?.number;
+        self.open()?.publication.check.as_ref().filter(|check| check.number == number)?.newer_until_ms
+    }
+
+    /// The archive ends like this, says whoever read it.
+    pub(in crate::host) fn note_ends(&mut self, entries: BTreeMap<ShardId, Cut>) {
+        let Some(open) = self.open() else { return };
+        let version = open.ends.as_ref().map_or(0, |known| known.version);
+        if open.ends.as_ref().is_none_or(|known| known.entries != entries) {
+            open.ends = Some(Ends { version: version + 1, entries });
+        }
+    }
+
+    /// The version of what this node was told of the archive's end; 0 where it was told nothing.
+    pub(in crate::host) fn ends_version(&self) -> u64 {
+        let ends = self.tier.as_ref().and_then(|tier| tier.open.as_ref()?.ends.as_ref());
+        ends.map_or(0, |ends| ends.version)
+    }
+
+    /// Compares the log of a shard with the archive's end. A quorum has confirmed that this node led when it knew this version of it.
+    pub(in crate::host) fn compare_with_archive(&mut self, shard: ShardId, version: u64) {
+        let newer_until_ms = self.newer_until_ms(shard);
+        let ends = self.tier.as_ref().and_then(|tier| tier.open.as_ref()?.ends.as_ref());
+        let Some(ends) = ends.filter(|ends| ends.version == version) else { return };
+        let Some(replica) = self.replicas.get(&shard).filter(|replica| replica.compared_ends < version) else { return };
+        if let Some(until_ms) = newer_until_ms {
+            return self.volumes_are_behind(until_ms);
+        }
+        match ends.entries.get(&shard).map_or(Some(true), |end| self.holds(replica, *end)) {
+            Some(true) => {
+                if let Some(replica) = self.replicas.get_mut(&shard) {
+                    replica.compared_ends = version;
+                }
+                if let Some(tier) = &mut self.tier {
+                    tier.tell(ArchiveEvent::Compared { shard });
+                }
+            }
+            Some(false) => {
+                let until_ms = last_write_ms(ends.entries.values());
+                self.volumes_are_behind(until_ms);
+            }
+            None => {}
+        }
+    }
+
+    /// Whether a log holds an archived entry, or once did; `None` while that is not on disk or cannot be read.
+    fn holds(&self, replica: &Replica<T>, end: Cut) -> Option<bool> {
+        if end.index <= replica.group.truncated().0 {
+            return Some(true);
+        }
+        if end.index > replica.group.last_index() {
+            return Some(false);
+        }
+        if end.index > replica.group.persisted_index() {
+            return None;
+        }
+        let stored = self.stores.log.entries(replica.shard, end.index, end.index + 1, u64::MAX).ok()?;
+        let entry = stored.first()?;
+        // The clock tells two histories apart that began with the same election: a cluster that was stopped, copied, and started twice. What is written
+        // after volumes went back is later than all that was archived before; and what is archived of an entry is never earlier than its own clock.
+        let is_later = LogEntry::decode(commands_of(entry)).is_ok_and(|decoded| decoded.hlc() > end.hlc);
+        Some(entry.term == end.term && !is_later)
+    }
+
+    /// The archive holds entries that these volumes lack, the last of them written at this moment. Every node is told.
+    pub(in crate::host) fn volumes_are_behind(&mut self, archived_until_ms: u64) {
+        let Some(tier) = &mut self.tier else { return };
+        let Some(open) = tier.open.as_mut().filter(|open| open.behind_until_ms.is_none()) else { return };
+        open.behind_until_ms = Some(archived_until_ms);
+        tier.tell(ArchiveEvent::Halt);
+        let shards: Vec<ShardId> = self.replicas.keys().copied().collect();
+        for shard in shards {
+            self.abandon_checkpoint(shard);
+            self.end_job(shard);
+        }
+    }
+
+    /// Whether these volumes are known to lack what the archive holds.
+    pub(in crate::host) fn is_behind(&self) -> bool {
+        self.tier.as_ref().and_then(|tier| tier.open.as_ref()).is_some_and(|open| open.behind_until_ms.is_some())
+    }
+
+    /// What the other nodes are told of the archive's end: by the leader of the first shard, and by whoever found that the volumes are behind.
+    pub(in crate::host) fn archive_news(&self) -> Option<PeerMessage> {
+        let open = self.tier.as_ref()?.open.as_ref()?;
+        if let Some(archived_until_ms) = open.behind_until_ms {
+            return Some(PeerMessage::VolumesBehind { archived_until_ms });
+        }
+        let ends = open.ends.as_ref().filter(|_| open.publication.lives.is_some())?;
+        Some(PeerMessage::ArchiveEnds { ends: ends.entries.iter().map(|(shard, end)| (*shard, *end)).collect() })
+    }
+}
+
+/// What reports say of it.
+pub(in crate::host) fn problem(archived_until_ms: u64) -> ObjectProblem {
+    let until = if archived_until_ms > 0 { format!(", up to {}", rfc3339(archived_until_ms)) } else { String::new() };
+    let message = format!(
+        "the volumes were rolled back to an older state: the archive holds later writes{until}; writes are refused and nothing is archived until the \
+         cluster is restored from its archive"
+    );
+    ObjectProblem { class: "VolumesBehind".to_owned(), message, millis: 0, attempts: 1 }
+}
+
+fn last_write_ms<'a>(ends: impl Iterator<Item = &'a Cut>) -> u64 {
+    ends.map(|end| end.hlc.millis()).max().unwrap_or_default()
+}

@@ -1,0 +1,330 @@
+//! What whoever looks after Raft looks for in a node's log: elections, leaders, members, snapshots, replicas that stop, slow disks.
+//!
+//! Each event renders its own line ([`HostEvent`]'s `Display`), in the words of Raft; the shell writes it. Where many shards change their leaders at
+//! once, since a node is gone, they share a line: what happens between two ticks is told at the second one.
+
+use super::{
+    Host,
+    event::Effect,
+    shard::{raft::snapshot_transfer::outrun, replica::Replica},
+};
+use crate::limits;
+use std::{collections::BTreeMap, fmt, sync::Arc};
+use strata_base::{Epoch, PeerId, ShardId, StoreId};
+use strata_node_api::{Catalog, Member, MemberRole};
+use strata_raft_group::Role;
+
+/// A shard, and a term of it.
+pub type InTerm = (ShardId, u64);
+
+/// Something that belongs into a node's log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HostEvent {
+    /// This node was elected.
+    ElectionWon {
+        /// This node's store.
+        store: StoreId,
+        /// Of which shards, in which terms.
+        shards: Vec<InTerm>,
+    },
+    /// This node asked for votes, and another one leads.
+    ElectionLost {
+        /// Who leads.
+        store: StoreId,
+        /// Which shards, in which terms.
+        shards: Vec<InTerm>,
+    },
+    /// Another node leads.
+    LeaderChanged {
+        /// Who leads.
+        store: StoreId,
+        /// Which shards, in which terms.
+        shards: Vec<InTerm>,
+    },
+    /// Nobody leads, as far as this node knows.
+    LeaderLost {
+        /// Who led.
+        store: StoreId,
+        /// Which shards, in which terms.
+        shards: Vec<InTerm>,
+    },
+    /// The members of a shard that this node leads are others.
+    MembersChanged {
+        /// The shard.
+        shard: ShardId,
+        /// The leader's term.
+        term: u64,
+        /// The members now.
+        members: Vec<Member>,
+    },
+    /// A shard removed its replica on this node.
+    ReplicaRemoved {
+        /// The shard.
+        shard: ShardId,
+        /// The member that was removed.
+        peer: PeerId,
+    },
+    /// A replica stopped: it takes part no more, and waits to be replaced.
+    ReplicaStopped {
+        /// The shard.
+        shard: ShardId,
+        /// Why.
+        reason: String,
+    },
+    /// A snapshot took the place of a replica's log and data.
+    SnapshotInstalled {
+        /// The shard.
+        shard: ShardId,
+        /// The term of the last entry that it holds.
+        term: u64,
+        /// The index of that entry.
+        index: u64,
+    },
+    /// Another node received a snapshot from this one.
+    SnapshotSent {
+        /// The shard.
+        shard: ShardId,
+        /// The receiver.
+        store: StoreId,
+    },
+    /// Writes to a shard were quicker than a copy of it.
+    CopyOutrun {
+        /// The shard.
+        shard: ShardId,
+        /// Whose copy.
+        peer: PeerId,
+        /// How many bytes a second would have sufficed, where that is known.
+        sufficient: Option<u64>,
+    },
+    /// The node acts on another version of the catalog.
+    CatalogChanged(Arc<Catalog>),
+    /// The log took long to sync, so that writes waited.
+    SlowDisk {
+        /// The longest time since this was told last, in microseconds.
+        micros: u64,
+        /// How many took too long.
+        syncs: u64,
+    },
+}
+
+impl HostEvent {
+    /// The shard, the term and the store that it is about, where it is about one.
+    pub fn subject(&self) -> (Option<ShardId>, Option<u64>, Option<StoreId>) {
+        match self {
+            HostEvent::ElectionWon { store, shards }
+            | HostEvent::ElectionLost { store, shards }
+            | HostEvent::LeaderChanged { store, shards }
+            | HostEvent::LeaderLost { store, shards } => {
+                let only = if let [only] = shards[..] { Some(only) } else { None };
+                (only.map(|(shard, _)| shard), only.map(|(_, term)| term), Some(*store))
+            }
+            HostEvent::MembersChanged { shard, term, .. } | HostEvent::SnapshotInstalled { shard, term, .. } => {
+                (Some(*shard), Some(*term), None)
+            }
+            HostEvent::ReplicaRemoved { shard, .. } | HostEvent::ReplicaStopped { shard, .. } | HostEvent::CopyOutrun { shard, .. } => {
+                (Some(*shard), None, None)
+            }
+            HostEvent::SnapshotSent { shard, store } => (Some(*shard), None, Some(*store)),
+            HostEvent::CatalogChanged(_) | HostEvent::SlowDisk { .. } => (None, None, None),
+        }
+    }
+
+    /// Whether somebody should look.
+    pub fn is_warning(&self) -> bool {
+        matches!(self, HostEvent::ReplicaStopped { .. } | HostEvent::CopyOutrun { .. } | HostEvent::SlowDisk { .. })
+    }
+}
+
+impl fmt::Display for HostEvent {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            HostEvent::ElectionWon { shards, .. } => write!(out, "elected leader of {}", Shards(shards)),
+            HostEvent::ElectionLost { store, shards } => write!(out, "election lost: store {store} is the leader of {}", Shards(shards)),
+            HostEvent::LeaderChanged { store, shards } => write!(out, "store {store} is the leader of {}", Shards(shards)),
+            HostEvent::LeaderLost { store, shards } => write!(out, "no leader: store {store} no longer leads {}", Shards(shards)),
+            HostEvent::MembersChanged { shard, members, .. } => {
+                write!(out, "members of shard {shard} changed:")?;
+                members.iter().try_for_each(|Member { peer, store, role }| {
+                    write!(out, " {peer} on {store}{}", if *role == MemberRole::Learner { " (learner)" } else { "" })
+                })
+            }
+            HostEvent::ReplicaRemoved { shard, peer } => write!(out, "replica removed: {peer} is no longer a member of shard {shard}"),
+            HostEvent::ReplicaStopped { shard, reason } => write!(out, "replica of shard {shard} stopped: {reason}"),
+            HostEvent::SnapshotInstalled { shard, index, .. } => write!(out, "snapshot of shard {shard} installed, up to index {index}"),
+            HostEvent::SnapshotSent { shard, store } => write!(out, "snapshot of shard {shard} sent to store {store}"),
+            HostEvent::CopyOutrun { shard, peer, sufficient } => out.write_str(&outrun(*shard, *peer, *sufficient)),
+            HostEvent::CatalogChanged(catalog) => {
+                write!(out, "catalog version {}, feature level {}", catalog.version, catalog.feature_level)?;
+                catalog.tables.iter().try_for_each(|table| write!(out, "; table {} (id {}) is {:?}", table.name, table.id, table.state))
+            }
+            HostEvent::SlowDisk { micros, syncs } => {
+                write!(out, "slow disk: log fsync took {} ms, {syncs} of them above the bound since the last warning", micros / 1_000)
+            }
+        }
+    }
+}
+
+/// Shards in a sentence, with their terms.
+struct Shards<'a>(&'a [InTerm]);
+
+impl fmt::Display for Shards<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const NAMED_MAX: usize = 16;
+        if let [(shard, term)] = self.0 {
+            return write!(out, "shard {shard} in term {term}");
+        }
+        write!(out, "{} shards:", self.0.len())?;
+        self.0.iter().take(NAMED_MAX).try_for_each(|(shard, term)| write!(out, " {shard} (term {term})"))?;
+        if self.0.len() > NAMED_MAX { write!(out, " …") } else { Ok(()) }
+    }
+}
+
+/// What became of a shard's leadership.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Turnover {
+    Lost,
+    Changed,
+    ElectionLost,
+    ElectionWon,
+}
+
+/// What is to be told at the next tick.
+#[derive(Debug, Default)]
+pub(super) struct News {
+    turnovers: BTreeMap<(Turnover, StoreId), Vec<InTerm>>,
+    events: Vec<HostEvent>,
+    /// Slow syncs of the log that were not told: the longest, in microseconds, and how many.
+    slow_syncs: (u64, u64),
+    /// When a slow disk may be told of again, in ticks.
+    next_slow_tick: u64,
+}
+
+/// What was told last of a shard's leadership.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct ToldLeader {
+    /// Who leads; none while nobody is known to.
+    leader: Option<StoreId>,
+    /// The term of the last leader that was told of.
+    term: u64,
+    /// The last term in which this member asked for votes.
+    asked_in: u64,
+}
+
+impl<T> Host<T> {
+    /// Something happened that belongs into the log.
+    pub(super) fn note(&mut self, event: HostEvent) {
+        self.news.events.push(event);
+    }
+
+    /// A replica knows another leader, term or epoch than before.
+    pub(super) fn note_leader(&mut self, replica: &mut Replica<T>) {
+        let (term, leader) = (replica.group.term(), self.leader_store(replica));
+        let told = &mut replica.told_leader;
+        // Whether anybody would vote for it is asked first, in the term of the leader that was lost: that is no election yet.
+        if replica.group.role() == Role::Candidate && term > told.term {
+            told.asked_in = term;
+        }
+        let turnover = match (told.leader, leader) {
+            (None, None) => return,
+            (Some(known), Some(store)) if known == store && told.term == term => return,
+            (Some(gone), None) => (Turnover::Lost, gone),
+            (_, Some(store)) if store == self.stores.identity.store => (Turnover::ElectionWon, store),
+            (_, Some(store)) if told.asked_in == term => (Turnover::ElectionLost, store),
+            (_, Some(store)) => (Turnover::Changed, store),
+        };
+        *told = ToldLeader { leader, term: if leader.is_some() { term } else { told.term }, ..*told };
+        self.news.turnovers.entry(turnover).or_default().push((replica.shard, term));
+    }
+
+    /// Entries were applied. The leader tells where the members are others than before: it proposed the change, or went on with it.
+    pub(super) fn note_members(&mut self, replica: &Replica<T>, epoch_before: Option<Epoch>) {
+        let Some(descriptor) = replica.descriptor.as_ref().filter(|descriptor| Some(descriptor.epoch) != epoch_before) else { return };
+        if replica.group.is_leader() {
+            let (shard, term, members) = (replica.shard, replica.group.term(), descriptor.members());
+            self.note(HostEvent::MembersChanged { shard, term, members });
+        }
+    }
+
+    /// A write of the log took so long.
+    pub(super) fn note_sync(&mut self, micros: u64) {
+        if micros >= limits::SLOW_SYNC_MICROS {
+            let (longest, syncs) = self.news.slow_syncs;
+            self.news.slow_syncs = (longest.max(micros), syncs + 1);
+        }
+    }
+
+    /// By the tick: tells what happened since the last one.
+    pub(super) fn tell_news(&mut self) {
+        let (micros, syncs) = self.news.slow_syncs;
+        if syncs > 0 && self.tick >= self.news.next_slow_tick {
+            self.news.next_slow_tick = self.tick + limits::SLOW_SYNC_TICKS;
+            self.news.slow_syncs = (0, 0);
+            self.note(HostEvent::SlowDisk { micros, syncs });
+        }
+        let turnovers = std::mem::take(&mut self.news.turnovers).into_iter().map(|((turnover, store), shards)| match turnover {
+            Turnover::Lost => HostEvent::LeaderLost { store, shards },
+            Turnover::Changed => HostEvent::LeaderChanged { store, shards },
+            Turnover::ElectionLost => HostEvent::ElectionLost { store, shards },
+            Turnover::ElectionWon => HostEvent::ElectionWon { store, shards },
+        });
+        let events = std::mem::take(&mut self.news.events);
+        self.effects.extend(turnovers.chain(events).map(Effect::Log));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::shard::start::tests::{host_with_voters, tick};
+
+    #[test]
+    fn lines_say_what_happened_in_the_words_of_raft() {
+        let (shard, store, term) = (ShardId(0x1f), StoreId(0xa1), 7);
+        let member = |peer, role| Member { peer: PeerId(peer), store, role };
+        let lines = [
+            (HostEvent::ElectionWon { store, shards: vec![(shard, term)] }, "elected leader of shard 000000000000001f in term 7"),
+            (
+                HostEvent::LeaderChanged { store, shards: vec![(ShardId(1), 7), (ShardId(2), 8)] },
+                "store 00000000000000a1 is the leader of 2 shards: 0000000000000001 (term 7) 0000000000000002 (term 8)",
+            ),
+            (
+                HostEvent::MembersChanged { shard, term, members: vec![member(1, MemberRole::Voter), member(9, MemberRole::Learner)] },
+                "members of shard 000000000000001f changed: 1 on 00000000000000a1 9 on 00000000000000a1 (learner)",
+            ),
+            (
+                HostEvent::SlowDisk { micros: 812_000, syncs: 3 },
+                "slow disk: log fsync took 812 ms, 3 of them above the bound since the last warning",
+            ),
+        ];
+        for (event, line) in lines {
+            assert_eq!(event.to_string(), line);
+        }
+    }
+
+    #[test]
+    fn an_election_is_told_once() {
+        let mut host = host_with_voters(1);
+        let lines: Vec<String> = (1..=100).flat_map(|nth| tick(&mut host, 50 * nth)).collect();
+        assert_eq!(lines, ["elected leader of shard 0000000000000001 in term 6"]);
+    }
+
+    #[test]
+    fn a_slow_disk_is_told_once_in_a_while() {
+        let mut host = host_with_voters(1);
+        let lines = (1..=2 * limits::SLOW_SYNC_TICKS).flat_map(|nth| {
+            host.note_sync(limits::SLOW_SYNC_MICROS + nth);
+            tick(&mut host, 50 * nth)
+        });
+        let slow: Vec<String> = lines.filter(|line| line.starts_with("slow disk")).collect();
+        assert_eq!(slow.len(), 2, "{slow:?}");
+        assert!(slow[1].contains("500 ms, 200 of them"), "{slow:?}");
+    }
+
+    #[test]
+    fn many_shards_share_a_line_of_bounded_length() {
+        let shards = (0..10_000).map(|shard| (ShardId(shard), 1)).collect();
+        let event = HostEvent::LeaderLost { store: StoreId(1), shards };
+        assert!(event.to_string().len() < 1_000, "{event}");
+        assert_eq!(event.subject(), (None, None, Some(StoreId(1))));
+    }
+}

@@ -1,0 +1,144 @@
+//! Tablets that are made beside the event loop: that of a replica that was ordered, and that of a snapshot that Raft took.
+//!
+//! ```text
+//! CreateShard ──► an empty tablet, or a restored one ──┐                        ┌──► the replica is there, and the order is answered
+//! Raft's ready ─► the files of a snapshot ─────────────┴─► a worker makes it ───┴──► the replica goes on with it
+//! ```
+//!
+//! Whoever makes, adopts or opens a tablet waits for the disk, so the event loop does none of it. Meanwhile messages to the ordered replica find nobody, as
+//! before the order, and the group that takes a snapshot says nothing. A crash may leave a tablet of which the log does not know: the next start removes it.
+
+use super::raft::snapshot::{State, read_state};
+use crate::bridge::{TabletReader, apply_effect};
+use std::{collections::BTreeMap, sync::Arc};
+use strata_base::ShardId;
+use strata_engine::{
+    EngineError,
+    tablet::{Tablet, TabletChange, TabletStore},
+    tier::{documents::ParentReference, restore::ShardPlan},
+};
+use strata_kv::{AllCounts, tiering};
+
+/// A tablet to make.
+pub struct Making {
+    shard: ShardId,
+    generation: u64,
+    source: Source,
+}
+
+/// What it is made of.
+enum Source {
+    /// What was restored, or nothing; then these changes.
+    Order { restored: Option<Inherited>, changes: Vec<TabletChange> },
+    /// The files that another member sent.
+    Snapshot(Arc<dyn Tablet>),
+}
+
+/// A restored tablet.
+pub(in crate::host) struct Inherited {
+    pub(in crate::host) tablet: Arc<dyn Tablet>,
+    pub(in crate::host) origins: Origins,
+}
+
+/// Where the values of a restored tablet lie that are in the bucket, as `bucket/path`; none for the cluster's own archive.
+#[derive(Clone, Debug, Default)]
+pub(in crate::host) struct Origins {
+    /// Of those that came with its checkpoint.
+    pub(in crate::host) base: Option<String>,
+    /// Of those that an incarnation wrote whose log was replayed behind it.
+    pub(in crate::host) replayed: BTreeMap<u64, Option<String>>,
+}
+
+impl Origins {
+    /// Of a shard that was restored by a plan, for a cluster whose archive lies at `bucket` and `path`.
+    pub(in crate::host) fn of(plan: &ShardPlan, (bucket, path): (&str, &str)) -> Origins {
+        let place = |at: &ParentReference| {
+            let is_own = (&at.place.bucket[..], at.path.path()) == (bucket, path);
+            (!is_own).then(|| format!("{}/{}", at.place.bucket, at.path.path()))
+        };
+        let replayed = plan.steps.iter().map(|step| (step.place.at.incarnation.0, place(&step.place.at))).collect();
+        Origins { base: plan.base.as_ref().and_then(|(at, _)| place(at)), replayed }
+    }
+
+    fn at(&self, incarnation: u64) -> Option<String> {
+        self.replayed.get(&incarnation).unwrap_or(&self.base).clone()
+    }
+}
+
+impl Inherited {
+    /// The tablet, which knows where its values lie that are in the bucket.
+    fn found(self) -> Result<Arc<dyn Tablet>, EngineError> {
+        let Inherited { tablet, origins } = self;
+        let named = tiering::name_origins(&TabletReader(tablet.clone()), &|incarnation| origins.at(incarnation));
+        let effects = named.map_err(|error| EngineError::Damaged { what: "a restored tablet".to_owned(), reason: error.to_string() })?;
+        let (mut changes, mut counts) = (Vec::new(), AllCounts::default());
+        effects.into_iter().for_each(|effect| apply_effect(effect, &mut changes, &mut counts));
+        tablet.write(changes)?;
+        Ok(tablet)
+    }
+}
+
+/// A tablet that was made, or could not be.
+pub struct Made {
+    pub(in crate::host) shard: ShardId,
+    pub(in crate::host) generation: u64,
+    pub(in crate::host) result: Result<(Arc<dyn Tablet>, State), EngineError>,
+}
+
+impl Making {
+    /// The tablet of a new replica.
+    pub(in crate::host) fn ordered(shard: ShardId, generation: u64, restored: Option<Inherited>, changes: Vec<TabletChange>) -> Making {
+        Making { shard, generation, source: Source::Order { restored, changes } }
+    }
+
+    /// The tablet that a snapshot puts in the place of the one before.
+    pub(in crate::host) fn received(shard: ShardId, generation: u64, files: Arc<dyn Tablet>) -> Making {
+        Making { shard, generation, source: Source::Snapshot(files) }
+    }
+
+    /// Makes it, and waits for the disk.
+    pub fn perform(self, tablets: &dyn TabletStore) -> Made {
+        let Making { shard, generation, source } = self;
+        let tablet = match source {
+            Source::Snapshot(files) => tablets.adopt(shard, generation, &files),
+            Source::Order { restored, changes } => {
+                let empty = || tablets.create(shard, generation);
+                restored
+                    .map_or_else(empty, Inherited::found)
+                    .and_then(|tablet| tablet.write(changes).and_then(|()| tablet.flush()).map(|()| tablet))
+            }
+        };
+        let result = tablet.and_then(|tablet| read_state(&tablet).map(|state| (tablet, state)));
+        Made { shard, generation, result }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bridge::ViewReader;
+    use strata_base::Hlc;
+    use strata_engine::tablet::{MemoryTablet, TabletFamily};
+    use strata_kv::{Read, tiering::Segment};
+
+    #[test]
+    fn a_tablet_from_another_archive_says_where_its_segments_lie() {
+        let tablet: Arc<dyn Tablet> = Arc::new(MemoryTablet::default());
+        let key = |number: u8| bytes::Bytes::copy_from_slice(&[0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, number]);
+        for incarnation in [1, 2] {
+            let (attached, detached, origin) = (Hlc::ZERO, Hlc::ZERO, String::new());
+            let segment = Segment { incarnation, shard: 7, object: 5, bytes: 9, attached, detached, origin };
+            let change = TabletChange::Put(TabletFamily::Meta, key(incarnation as u8), segment.encode());
+            tablet.write(vec![change]).expect("memory takes it");
+        }
+        // The second incarnation began from the first one, in another bucket, and was lost before it had a checkpoint.
+        for base in ["backups/default/shop", "other/path"] {
+            let origins = Origins { base: Some(base.to_owned()), replayed: BTreeMap::from([(2, None)]) };
+            let found = Inherited { tablet: tablet.clone(), origins }.found().expect("it can be read");
+            let row = |number| ViewReader(found.snapshot()).get(strata_kv::Family::Meta, &key(number)).expect("it can be read");
+            let named = |number| Segment::decode(&row(number).expect("it is there")).expect("it decodes").origin;
+            assert_eq!(named(1), "backups/default/shop", "what came from elsewhere before still lies there");
+            assert_eq!(named(2), "", "and what the cluster wrote itself lies in its own archive");
+        }
+    }
+}

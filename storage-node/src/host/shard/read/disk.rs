@@ -1,0 +1,487 @@
+//! Reads beside the queue, and those that memory cannot answer, or not soon: the host hands these on, with all that they need, and goes on.
+//! Whoever waits for the disk, or walks over many records, is one of many threads, and never the host.
+//!
+//! A read in the queue, behind a write of its own connection, must see that write and none that follows. Where it takes long it waits until all that is
+//! before it is applied; then the host keeps that moment of the tablet for it, and the queue goes on. It sees the time of the last applied entry, so that it
+//! takes nothing for expired of which the log does not know.
+
+use super::budget::Brief;
+use crate::{
+    bridge::{ViewReader, read_atomically},
+    host::{
+        Host, NotDone, Outcome,
+        event::{Command, Effect},
+        shard::{
+            replica::{Queued, Reading, Replica},
+            write::{
+                access_times::Uses,
+                evaluate::size,
+                offload::{self, Evaluated},
+            },
+        },
+    },
+    limits,
+};
+use bytes::Bytes;
+use std::{
+    cell::Cell,
+    ops::ControlFlow,
+    sync::{Arc, mpsc::sync_channel},
+};
+use strata_base::{Hlc, ShardId};
+use strata_engine::tablet::{Access, Reach, Tablet, TabletMoment};
+use strata_kv::{
+    Evaluation, Facts, Failure, Family, Overlay, Read, ReadError, Reply, View, Visitor,
+    command::{Call, Run, waitarchived::LogArchived},
+    record::Stub,
+    tiering::{self, Frame, Wanted, WithFrames},
+};
+
+/// The right to read a tablet at any later moment: when it was given, this node led, and nobody else could.
+pub struct Grant {
+    pub(in crate::host) tablet: Arc<dyn Tablet>,
+    pub(in crate::host) generation: u64,
+    pub(in crate::host) hlc: Hlc,
+    pub(in crate::host) facts: Facts,
+    pub(in crate::host) length: Length,
+    /// The one moment that it may read, where later ones would show too much.
+    pub(in crate::host) moment: Option<KeptMoment>,
+    pub(in crate::host) uses: Option<Arc<Uses>>,
+}
+
+/// How long a read takes a processor. Long ones have few threads, and wait for each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::host) enum Length {
+    /// It waits for the disk, if at all.
+    Short,
+    /// It has visited more records than the event loop allows. It may visit [`limits::READER_RECORDS_MAX`], and is long beyond that.
+    Unknown,
+    /// It walks over very much, or runs a long script.
+    Long,
+}
+
+impl Length {
+    /// That of a read which has ended with an error on a thread that others wait for.
+    pub(in crate::host) fn after(error: &ReadError, lacked_records: bool) -> Length {
+        match error {
+            ReadError::Long => Length::Long,
+            _ if lacked_records => Length::Unknown,
+            _ => Length::Short,
+        }
+    }
+}
+
+/// A moment of a tablet that the host keeps for a read.
+pub(in crate::host) struct KeptMoment {
+    moment: Box<dyn TabletMoment>,
+    /// Counts those that are kept.
+    _counted: Arc<()>,
+}
+
+impl KeptMoment {
+    pub(in crate::host) fn new(moment: Box<dyn TabletMoment>, counted: Arc<()>) -> KeptMoment {
+        KeptMoment { moment, _counted: counted }
+    }
+}
+
+impl std::fmt::Debug for Grant {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(out, "Grant of generation {} at {:?}", self.generation, self.hlc)
+    }
+}
+
+/// A command that was granted its read, and needs the disk.
+pub struct ColdRead<T> {
+    grant: Grant,
+    deadline_ms: u64,
+    command: Command<T>,
+    /// What was fetched for it from the bucket.
+    frames: Vec<(Stub, Arc<Frame>)>,
+}
+
+/// What became of a cold read.
+pub enum ColdDone<T> {
+    /// It has its reply.
+    Answered {
+        /// Whose.
+        token: T,
+        /// What.
+        reply: Reply,
+    },
+    /// Nothing was read.
+    Refused {
+        /// Whose.
+        token: T,
+        /// Its client has too many replies waiting, or its deadline came.
+        why: NotDone,
+    },
+    /// It has turned out to be long, and begins again among the long ones.
+    Long(Box<ColdRead<T>>),
+    /// It needs values from the bucket, and goes on with them.
+    Frozen(Box<ColdRead<T>>, Vec<Wanted>),
+    /// The host must see to it.
+    Returned(ColdReturn<T>),
+}
+
+/// A cold read that could not be answered from the disk.
+pub enum ColdReturn<T> {
+    /// The key is expired by the clock only, which is for the queue to say.
+    Queue(Command<T>),
+    /// It is a write, and this is what it came to.
+    Evaluated(Box<Evaluated<T>>),
+    /// The disk failed.
+    Failed {
+        /// The shard.
+        shard: ShardId,
+        /// The generation of the tablet that failed.
+        generation: u64,
+        /// Who waits.
+        token: T,
+        /// What the disk said.
+        reason: String,
+    },
+}
+
+impl<T> ColdRead<T> {
+    /// A command that a lease granted its read; back where none did, or where it may not pass the queue any more. `clock` shows the
+    /// host's monotonic time, in milliseconds.
+    pub fn by_lease(mut command: Command<T>, clock: impl FnOnce() -> u64) -> Result<ColdRead<T>, Command<T>> {
+        match command.grant.take() {
+            Some(grant) if command.is_beside_queue => {
+                Ok(ColdRead { grant: *grant, deadline_ms: clock() + limits::COMMAND_DEADLINE_MILLIS, command, frames: Vec::new() })
+            }
+            _ => Err(command),
+        }
+    }
+
+    /// A command that is to see one moment only.
+    pub(in crate::host) fn of_moment(grant: Grant, queued: Queued<T>) -> ColdRead<T> {
+        ColdRead { grant, deadline_ms: queued.deadline_ms, command: queued.command, frames: Vec::new() }
+    }
+
+    /// Reads one moment of the tablet, not before the read was granted. Waits for the disk. `clock` shows the host's monotonic time, in milliseconds.
+    pub fn perform(self, clock: impl Fn() -> u64 + Send + 'static) -> ColdDone<T> {
+        let ColdRead { grant: Grant { tablet, generation, hlc, facts, moment, length, uses }, deadline_ms, command, frames } = self;
+        if moment.is_some() && command.call.spec.is_write() && (command.room.is_spent() || deadline_ms <= clock()) {
+            return ColdDone::Returned(unevaluated(command, hlc, deadline_ms));
+        }
+        if command.room.is_spent() {
+            return ColdDone::Refused { token: command.token, why: NotDone::Busy };
+        }
+        if deadline_ms <= clock() {
+            return ColdDone::Refused { token: command.token, why: NotDone::Deadline };
+        }
+        let moment = match moment {
+            Some(kept) if command.call.spec.is_write() => {
+                let found = read_moment(kept, command.call.clone(), move |reader, call| {
+                    offload::evaluate(&InTime { reader, clock, deadline_ms, left: Cell::new(0) }, call, (hlc, facts))
+                });
+                let evaluated = Evaluated { shard: command.shard, hlc, deadline_ms, command, found };
+                return ColdDone::Returned(ColdReturn::Evaluated(Box::new(evaluated)));
+            }
+            moment => moment,
+        };
+        let (fetched, is_kept, by) = (frames.clone(), moment.is_some(), uses.clone());
+        let in_time = move |reader: &dyn Read, call: &Call| {
+            let reader = InTime { reader, clock: &clock, deadline_ms, left: Cell::new(0) };
+            let brief = Brief::new(&reader, if length == Length::Unknown { limits::READER_RECORDS_MAX } else { usize::MAX });
+            let found = read(&WithFrames { tablet: &brief, frames: &fetched }, call, (hlc, facts), by.as_ref());
+            found.map_err(|error| if brief.lacked_records() { ReadError::Long } else { error })
+        };
+        let found = match moment {
+            Some(kept) => read_moment(kept, command.call.clone(), in_time),
+            None if length == Length::Short && command.call.spec.flags.contains(&"fast") => {
+                read_atomically(&*tablet, Reach::Disk, |reader| in_time(reader, &command.call))
+            }
+            // Any other read may take long, and would then meet a write and begin again.
+            None => in_time(&ViewReader(tablet.snapshot()), &command.call),
+        };
+        match found {
+            Err(ReadError::Long) if length == Length::Unknown => {
+                let grant = Grant { tablet, generation, hlc, facts, moment: None, length: Length::Long, uses };
+                ColdDone::Long(Box::new(ColdRead { grant, deadline_ms, command, frames }))
+            }
+            Err(ReadError::Cold | ReadError::Long) => ColdDone::Refused { token: command.token, why: NotDone::Deadline },
+            Err(ReadError::Absent) => ColdDone::Refused { token: command.token, why: NotDone::Loading },
+            // What has seen its one moment cannot see it again: it comes anew.
+            Err(ReadError::Frozen(_)) if is_kept => ColdDone::Refused { token: command.token, why: NotDone::Frozen },
+            Err(ReadError::Frozen(first)) => {
+                let all = wanted_by(&ViewReader(tablet.snapshot()), &command.call, hlc, facts);
+                let wanted = all.into_iter().filter(|wanted| frames.iter().all(|(stub, _)| *stub != wanted.stub)).collect::<Vec<_>>();
+                let wanted = if wanted.is_empty() { vec![*first] } else { wanted };
+                let grant = Grant { tablet, generation, hlc, facts, moment: None, length, uses };
+                ColdDone::Frozen(Box::new(ColdRead { grant, deadline_ms, command, frames }), wanted)
+            }
+            Ok(Some(reply)) => {
+                command.room.take(&reply);
+                ColdDone::Answered { token: command.token, reply }
+            }
+            Ok(None) => ColdDone::Returned(ColdReturn::Queue(Command { is_beside_queue: false, ..command })),
+            Err(error) => {
+                let (shard, token, reason) = (command.shard, command.token, error.to_string());
+                ColdDone::Returned(ColdReturn::Failed { shard, generation, token, reason })
+            }
+        }
+    }
+
+    /// Nobody has room for it. A write goes back to the host, whose queue waits for it; whoever waits for anything else is told.
+    pub fn refuse(self) -> Result<ColdReturn<T>, T> {
+        let ColdRead { grant: Grant { hlc, moment, .. }, deadline_ms, command, .. } = self;
+        let is_aside = moment.is_some() && command.call.spec.is_write();
+        if is_aside { Ok(unevaluated(command, hlc, deadline_ms)) } else { Err(command.token) }
+    }
+
+    /// The same read, with a value that was fetched from the bucket.
+    pub fn with_frame(mut self, stub: Stub, frame: Arc<Frame>) -> ColdRead<T> {
+        self.frames.push((stub, frame));
+        self
+    }
+
+    /// Whose tablet it reads.
+    pub fn shard(&self) -> ShardId {
+        self.command.shard
+    }
+
+    /// Whether it takes a processor for long.
+    pub fn is_long(&self) -> bool {
+        self.grant.length == Length::Long
+    }
+
+    /// Who waits, while it goes on.
+    pub fn token(&mut self) -> &mut T {
+        &mut self.command.token
+    }
+
+    /// Who waits.
+    pub fn into_token(self) -> T {
+        self.command.token
+    }
+
+    /// Until when, in monotonic milliseconds.
+    pub(in crate::host) fn deadline_ms(&self) -> u64 {
+        self.deadline_ms
+    }
+}
+
+/// A write that was to be evaluated aside, and was not.
+fn unevaluated<T>(command: Command<T>, hlc: Hlc, deadline_ms: u64) -> ColdReturn<T> {
+    let evaluated = Evaluated { shard: command.shard, hlc, deadline_ms, command, found: Err(ReadError::Cold) };
+    ColdReturn::Evaluated(Box::new(evaluated))
+}
+
+/// Reads until a deadline, and then says [`ReadError::Cold`]: whoever asked has given up, and may have asked again.
+struct InTime<'a, C> {
+    reader: &'a dyn Read,
+    clock: C,
+    deadline_ms: u64,
+    /// Records until the clock is looked at.
+    left: Cell<u32>,
+}
+
+impl<C: Fn() -> u64> InTime<'_, C> {
+    fn is_over(&self) -> bool {
+        /// A clock costs more than a record.
+        const RECORDS_PER_LOOK: u32 = 1_000;
+        if let Some(left) = self.left.get().checked_sub(1) {
+            self.left.set(left);
+            return false;
+        }
+        self.left.set(RECORDS_PER_LOOK);
+        (self.clock)() >= self.deadline_ms
+    }
+
+    fn while_in_time(
+        &self,
+        visit: &mut Visitor<'_>,
+        scan: impl FnOnce(&mut Visitor<'_>) -> Result<(), ReadError>,
+    ) -> Result<(), ReadError> {
+        let mut is_over = false;
+        scan(&mut |key, value| {
+            is_over = self.is_over();
+            if is_over { ControlFlow::Break(()) } else { visit(key, value) }
+        })?;
+        if is_over { Err(ReadError::Cold) } else { Ok(()) }
+    }
+}
+
+impl<C: Fn() -> u64> Read for InTime<'_, C> {
+    fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
+        if self.is_over() { Err(ReadError::Cold) } else { self.reader.get(family, key) }
+    }
+
+    fn scan(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> Result<(), ReadError> {
+        self.while_in_time(visit, |visit| self.reader.scan(family, from, to, visit))
+    }
+
+    fn scan_back(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> Result<(), ReadError> {
+        self.while_in_time(visit, |visit| self.reader.scan_back(family, from, to, visit))
+    }
+}
+
+/// Reads a moment, by the thread that keeps it, and waits for that.
+fn read_moment<R: Send + 'static>(
+    kept: KeptMoment,
+    call: Arc<Call>,
+    read: impl FnOnce(&dyn Read, &Call) -> Result<R, ReadError> + Send + 'static,
+) -> Result<R, ReadError> {
+    let (told, tells) = sync_channel(1);
+    kept.moment.read(Box::new(move |tablet| {
+        // Whoever asked waits for just this.
+        let _ = told.send(read(&ViewReader(Box::new(tablet)), &call));
+    }));
+    tells.recv().unwrap_or_else(|_| Err(ReadError::Storage("the thread that reads it ended".to_owned())))
+}
+
+/// Evaluates a command that only reads; none where its key is expired by the clock, and not yet in the log.
+pub(in crate::host) fn read(
+    reader: &dyn Read,
+    call: &Call,
+    (hlc, facts): (Hlc, Facts),
+    uses: Option<&Arc<Uses>>,
+) -> Result<Option<Reply>, ReadError> {
+    let mut empty = Overlay::default();
+    let facts = Facts { unused_before_ms: Uses::unused_before_ms(uses, hlc), ..facts };
+    let mut view = View::with_facts(reader, &mut empty, hlc, facts);
+    let reply = match call.try_evaluate(&mut view) {
+        Ok(reply) => reply,
+        Err(Failure::Reply(error)) => Reply::Error(error),
+        Err(Failure::Read(error)) => return Err(error),
+    };
+    let Evaluation { needs_tick, used, lookups, .. } = view.finish();
+    facts.node.filter(|_| !needs_tick).into_iter().for_each(|(node, _)| node.count_lookups(lookups));
+    uses.into_iter().for_each(|uses| uses.note(used.clone()));
+    Ok((!needs_tick).then_some(reply))
+}
+
+/// What the keys of a call need from the bucket, so that it is fetched together.
+fn wanted_by(reader: &dyn Read, call: &Call, hlc: Hlc, facts: Facts) -> Vec<Wanted> {
+    let mut empty = Overlay::default();
+    tiering::wanted_by(call, &mut View::with_facts(reader, &mut empty, hlc, facts)).unwrap_or_default()
+}
+
+impl<T> Host<T> {
+    /// Answers a read that was granted, if memory suffices and it is over soon.
+    pub(in crate::host) fn read_beside(
+        &mut self,
+        replica: &mut Replica<T>,
+        (tablet, in_memory): (&Arc<dyn Tablet>, &ViewReader<'_>),
+        now_ms: u64,
+        queued: Queued<T>,
+    ) {
+        if queued.command.room.is_spent() {
+            return self.refuse(queued.command.token, NotDone::Busy);
+        }
+        let hlc = replica.applied.hlc.max(Hlc::from_millis(now_ms));
+        let log_archived = LogArchived { applied: replica.applied.index, archived: replica.archived.index };
+        let random = self.draws.u64(..);
+        let facts = self.facts(replica, random);
+        let log_archived = self.archives().then_some(log_archived);
+        let facts =
+            Facts { log_archived, script_steps_max: limits::SCRIPT_STEPS_AT_ONCE, script_clock: self.settings.script_clock, ..facts };
+        let brief = Brief::new(in_memory, self.settings.records_at_once);
+        match read(&brief, &queued.command.call, (hlc, facts), replica.uses.as_ref()) {
+            Ok(Some(reply)) => {
+                queued.command.room.take(&reply);
+                self.done(queued.command.token, Outcome::Reply(reply));
+            }
+            Ok(None) => {
+                // In the queue its expiry becomes part of the log before anybody hears of it.
+                replica.queue_bytes += size(&queued);
+                replica.queue.push_back(queued);
+            }
+            Err(error @ (ReadError::Cold | ReadError::Long | ReadError::Frozen(_) | ReadError::Absent)) => {
+                let (tablet, length) = (tablet.clone(), Length::after(&error, brief.lacked_records()));
+                let facts = Facts { script_steps_max: u64::MAX, ..facts };
+                let uses = replica.uses.clone();
+                let grant = Grant { tablet, generation: replica.generation, hlc, facts, length, moment: None, uses };
+                let read = ColdRead { grant, deadline_ms: queued.deadline_ms, command: queued.command, frames: Vec::new() };
+                self.effects.push(Effect::Read(Box::new(read)));
+            }
+            Err(error) => {
+                self.stop(replica, format!("cannot read: {error}"));
+                self.refuse(queued.command.token, NotDone::Stopped);
+            }
+        }
+    }
+
+    /// Whether a queued read that takes long may leave the queue: each keeps a thread, and what the disk would reclaim.
+    pub(in crate::host) fn may_keep_moment(&self) -> bool {
+        Arc::strong_count(&self.moments) <= limits::MOMENTS_MAX
+    }
+
+    /// A queued read takes long, and the tablet holds just what it must see. It is read by others from this moment, once a barrier has shown that the
+    /// moment was no later leader's.
+    pub(in crate::host) fn read_this_moment(&mut self, replica: &mut Replica<T>, queued: Queued<T>, facts: Facts) {
+        let Some(tablet) = replica.tablet.clone() else { return self.refuse(queued.command.token, NotDone::Stopped) };
+        let Ok(moment) = tablet.clone().moment(Access::Random) else { return self.refuse(queued.command.token, NotDone::Busy) };
+        let moment = Some(KeptMoment::new(moment, self.moments.clone()));
+        let uses = replica.uses.clone();
+        // The moment's own thread reads, and cannot begin again. What has keys is bounded by their size, and does not wait behind walks over all keys.
+        let length = if matches!(queued.command.call.spec.run, Run::Keyed { .. }) { Length::Short } else { Length::Long };
+        let grant = Grant { tablet, generation: replica.generation, hlc: facts.applied, facts, length, moment, uses };
+        replica.readings.push(Reading::Kept(Box::new(ColdRead::of_moment(grant, queued))));
+    }
+
+    /// A replica whose tablet cannot be read in whole stops, though nobody asked it for just that: as a leader it could give no other member a
+    /// snapshot, ever.
+    pub(in crate::host) fn on_tablet_damaged(&mut self, shard: ShardId, tablet: &Arc<dyn Tablet>, reason: String) {
+        let replica = self.replicas.get_mut(&shard);
+        let is_it = |replica: &&mut Box<Replica<T>>| replica.tablet.as_ref().is_some_and(|current| Arc::ptr_eq(current, tablet));
+        if let Some(replica) = replica.filter(is_it) {
+            replica.stopped.get_or_insert(reason);
+            self.touch(shard);
+        }
+    }
+
+    pub(in crate::host) fn on_cold_returned(&mut self, returned: ColdReturn<T>) {
+        match returned {
+            ColdReturn::Queue(command) => self.on_command(command),
+            ColdReturn::Evaluated(evaluated) => self.on_evaluated(*evaluated),
+            ColdReturn::Failed { shard, generation, token, reason } => {
+                let replica = self.replicas.get_mut(&shard).filter(|replica| replica.generation == generation);
+                if let Some(replica) = replica {
+                    replica.stopped.get_or_insert(format!("cannot read: {reason}"));
+                    self.touch(shard);
+                }
+                self.refuse(token, NotDone::Stopped);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Records without an end.
+    struct Endless;
+
+    impl Read for Endless {
+        fn get(&self, _: Family, _: &[u8]) -> Result<Option<Bytes>, ReadError> {
+            Ok(None)
+        }
+
+        fn scan(&self, _: Family, from: &[u8], _: &[u8], visit: &mut Visitor<'_>) -> Result<(), ReadError> {
+            while visit(from, b"value").is_continue() {}
+            Ok(())
+        }
+
+        fn scan_back(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> Result<(), ReadError> {
+            self.scan(family, from, to, visit)
+        }
+    }
+
+    #[test]
+    fn a_read_that_nobody_waits_for_ends() {
+        let now_ms = Cell::new(0);
+        let clock = || now_ms.replace(now_ms.get() + 1);
+        let reader = InTime { reader: &Endless, clock, deadline_ms: 5, left: Cell::new(0) };
+        let mut visited = 0;
+        let scanned = reader.scan(Family::Meta, b"a", b"b", &mut |_, _| {
+            visited += 1;
+            ControlFlow::Continue(())
+        });
+        assert!(matches!(scanned, Err(ReadError::Cold)));
+        assert!((4_000..=6_000).contains(&visited), "the clock is looked at now and then: {visited}");
+    }
+}

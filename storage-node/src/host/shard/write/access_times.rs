@@ -1,0 +1,59 @@
+//! Reads of values that nobody had used for a while: the leader notes them, so that such values do not move into the bucket.
+//!
+//! Whoever answers a read adds its key here, on whatever thread; by the tick the keys become one short entry. What is lost on the way is noted at the next read.
+
+use super::maintenance::Upkeep;
+use crate::{
+    host::{Host, shard::replica::Replica},
+    limits,
+};
+use bytes::Bytes;
+use std::sync::{
+    Arc, Mutex, PoisonError,
+    atomic::{AtomicU64, Ordering},
+};
+use strata_base::Hlc;
+
+/// Keys of a shard whose values are used again.
+#[derive(Debug)]
+pub(in crate::host) struct Uses {
+    /// For so long a use need not be noted again, in milliseconds.
+    rest_ms: AtomicU64,
+    keys: Mutex<Vec<Bytes>>,
+}
+
+impl Uses {
+    /// What [`strata_kv::Facts::unused_before_ms`] is at a time.
+    pub(in crate::host) fn unused_before_ms(uses: Option<&Arc<Uses>>, now: Hlc) -> u64 {
+        uses.map_or(0, |uses| now.millis().saturating_sub(uses.rest_ms.load(Ordering::Relaxed)))
+    }
+
+    pub(in crate::host) fn note(&self, used: Vec<Bytes>) {
+        if used.is_empty() {
+            return;
+        }
+        let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        if keys.iter().map(Bytes::len).sum::<usize>() < limits::USES_BYTES_MAX && keys.len() < limits::USES_MAX {
+            keys.extend(used);
+        }
+    }
+
+    fn take(&self) -> Vec<Bytes> {
+        std::mem::take(&mut *self.keys.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+impl<T> Host<T> {
+    /// By the tick, where values move into the bucket.
+    pub(in crate::host) fn note_uses(&mut self, replica: &mut Replica<T>) {
+        let Some(cold_after_ms) = self.cold_after_ms(replica.shard) else { return };
+        let uses = replica.uses.get_or_insert_with(|| Arc::new(Uses { rest_ms: AtomicU64::new(0), keys: Mutex::default() }));
+        uses.rest_ms.store(cold_after_ms / limits::FREEZE_LOOKS, Ordering::Relaxed);
+        let mut keys = uses.take();
+        keys.sort_unstable();
+        keys.dedup();
+        if !keys.is_empty() && replica.is_serving() {
+            self.keep_up(replica, &Upkeep::NoteUses(Arc::new(keys)));
+        }
+    }
+}

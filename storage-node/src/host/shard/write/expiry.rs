@@ -1,0 +1,109 @@
+//! When the leader removes expired keys and unused payloads, and how many at a time.
+//!
+//! A backlog is removed in short steps, each after the previous one is applied, so that client commands get their turn in between. A base rate
+//! applies to an idle node. On top of it, every new entry that clients add to the expiry index pays for its own removal, so expiry keeps up with them.
+
+use super::{
+    maintenance::{Kept, Upkeep},
+    prefetch::Purpose,
+};
+use crate::{
+    host::{Host, shard::replica::Replica},
+    limits,
+};
+use bytes::Bytes;
+use strata_engine::tablet::{TabletChange, TabletFamily};
+use strata_kv::expiry::{Work, cost_of_entry};
+
+/// The progress of expiry in a shard that this node leads.
+#[derive(Debug, Default)]
+pub(in crate::host) struct Expiry {
+    /// The expiry index is empty before this key, once the proposed steps are applied.
+    cursor: Bytes,
+    /// Whether something may be due.
+    is_active: bool,
+    /// When to look again while nothing is due.
+    next_look_tick: u64,
+    /// Steps left in this tick at the base rate.
+    steps_left: usize,
+    /// Records that became due or expiring during the backlog, and that no step has matched yet.
+    owed_records: usize,
+    /// The log index of the last step.
+    last_index: u64,
+}
+
+impl Expiry {
+    /// Starts from the beginning of the index again, because proposed steps may be lost.
+    pub(in crate::host) fn rewind(&mut self) {
+        (self.cursor, self.last_index) = (Bytes::new(), 0);
+    }
+
+    /// Follows a batch that is written to the tablet.
+    pub(in crate::host) fn apply(&mut self, changes: &[TabletChange]) {
+        if self.is_active {
+            let cost =
+                |change: &TabletChange| if let TabletChange::Put(TabletFamily::Due, _, value) = change { cost_of_entry(value) } else { 0 };
+            let added: usize = changes.iter().map(cost).sum();
+            self.owed_records = (self.owed_records + added).min(limits::EXPIRY_OWED_RECORDS_MAX);
+        }
+    }
+
+    /// Whether the next step may begin, given the applied index.
+    pub(in crate::host) fn may_step(&self, applied: u64) -> bool {
+        self.is_active && applied >= self.last_index && (self.steps_left > 0 || self.owed_records >= limits::EXPIRY_STEP_RECORDS)
+    }
+
+    /// A step or a prefetch takes its part of the rate.
+    fn charge(&mut self, records: usize) {
+        self.steps_left = self.steps_left.saturating_sub(1);
+        self.owed_records = self.owed_records.saturating_sub(records);
+    }
+
+    fn rest(&mut self, tick: u64) {
+        (self.is_active, self.owed_records, self.next_look_tick) = (false, 0, tick + limits::EXPIRY_TICKS);
+    }
+}
+
+impl<T> Host<T> {
+    /// The steps that each shard may take in this tick: the node's base rate, divided among the shards that have a backlog.
+    pub(in crate::host) fn expiry_steps_per_shard(&self) -> usize {
+        let busy = self.replicas.values().filter(|replica| replica.expiry.is_active).count();
+        limits::EXPIRY_STEPS_PER_TICK.div_ceil(busy.max(1)).max(limits::EXPIRY_STEPS_PER_TICK_MIN)
+    }
+
+    /// At each tick.
+    pub(in crate::host) fn tick_expiry(&self, replica: &mut Replica<T>, steps: usize) {
+        replica.expiry.steps_left = steps;
+        replica.expiry.is_active |= self.tick >= replica.expiry.next_look_tick;
+    }
+
+    /// Takes the next step, if the rate allows one.
+    pub(in crate::host) fn expire_due(&mut self, replica: &mut Replica<T>) {
+        if !replica.expiry.may_step(replica.applied.index) || replica.prefetches.is_running(Purpose::Expiry) {
+            return;
+        }
+        let records = replica.expiry.owed_records.clamp(limits::EXPIRY_STEP_RECORDS, limits::EXPIRY_STEP_RECORDS_MAX);
+        let work = Work { from: replica.expiry.cursor.clone(), horizon_ms: 0, ..Work::of(records) };
+        let has_more = match self.keep_up(replica, &Upkeep::Due(work)) {
+            Some(Kept::Due(step)) => {
+                replica.expiry.charge(records);
+                self.settings.node.into_iter().for_each(|node| node.count_expired(step.removed as u64));
+                replica.expiry.last_index = replica.last_place.map_or(0, |place| place.index);
+                // Later commands add entries from the last proposed time on. That is earlier than this step's if it proposed nothing.
+                replica.expiry.cursor = step.resume_at.min(Bytes::copy_from_slice(&replica.hlc.millis().to_be_bytes()));
+                step.next_due_ms.is_some_and(|due_ms| due_ms <= self.now_ms())
+            }
+            None if replica.prefetches.is_running(Purpose::Expiry) => {
+                replica.expiry.charge(limits::EXPIRY_STEP_RECORDS);
+                true
+            }
+            // A restore may take long to fetch the file that the step needs. Any other obstacle passes soon.
+            None => replica.is_serving() && replica.attachment().is_none(),
+            Some(_) => false,
+        };
+        if !has_more {
+            replica.expiry.rest(self.tick);
+            replica.prefetches.release(Purpose::Expiry);
+        }
+    }
+}

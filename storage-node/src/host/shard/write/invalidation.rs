@@ -1,0 +1,88 @@
+//! The leader's side of [client-side caching](strata_kv::changes): it tells other nodes which keys it has changed.
+//!
+//! It keeps a log only while somebody asks. A question waits until there is a change, or for a moment. An answer that names no key says that a cache
+//! is still good, so it passes a read barrier first.
+
+use crate::{
+    host::{
+        Host, NotDone, Outcome,
+        shard::replica::{Queued, Reading, Replica},
+    },
+    limits,
+};
+use strata_engine::tablet::{TabletChange, TabletFamily};
+use strata_kv::changes::ChangeLog;
+
+/// What a leader keeps while nodes ask for its changes.
+pub(in crate::host) struct Changes<T> {
+    log: Option<ChangeLog>,
+    /// When the last question came, in monotonic milliseconds.
+    asked_ms: u64,
+    /// Questions that wait, each with the time when it came.
+    questions: Vec<(u64, Queued<T>)>,
+}
+
+impl<T> Default for Changes<T> {
+    fn default() -> Changes<T> {
+        Changes { log: None, asked_ms: 0, questions: Vec::new() }
+    }
+}
+
+impl<T> Changes<T> {
+    /// A node asks.
+    pub(in crate::host) fn ask(&mut self, question: Queued<T>, now_ms: u64) {
+        self.asked_ms = now_ms;
+        self.questions.push((now_ms, question));
+    }
+
+    /// Whether a question waits.
+    pub(in crate::host) fn is_asked(&self) -> bool {
+        !self.questions.is_empty()
+    }
+
+    /// Follows a batch that is written to the tablet.
+    pub(in crate::host) fn apply(&mut self, changes: &[TabletChange]) {
+        let Some(log) = &mut self.log else { return };
+        for change in changes {
+            match change {
+                TabletChange::Put(TabletFamily::Meta, key, _) | TabletChange::Delete(TabletFamily::Meta, key) => log.note(key),
+                TabletChange::DeleteRange(TabletFamily::Meta, ..) => log.note_flush(),
+                _ => {}
+            }
+        }
+    }
+}
+
+impl<T> Host<T> {
+    /// Answers the questions that have waited enough.
+    pub(in crate::host) fn tell_changes(&mut self, replica: &mut Replica<T>) {
+        let now_ms = self.now.monotonic_ms;
+        if !replica.changes.is_asked() {
+            replica.changes.log.take_if(|_| now_ms > replica.changes.asked_ms + limits::COMMAND_DEADLINE_MILLIS);
+            return;
+        }
+        if !replica.is_serving() {
+            return self.refuse_questions(replica, NotDone::Busy);
+        }
+        let Changes { log, questions, .. } = &mut replica.changes;
+        let log = log.get_or_insert_with(|| ChangeLog::new(self.draws.u64(..)));
+        let is_due = |(since_ms, question): &mut (u64, Queued<T>)| {
+            !log.has_nothing_for(&question.command.call) || now_ms >= *since_ms + limits::CHANGES_WAIT_MILLIS
+        };
+        for (_, Queued { command, deadline_ms, .. }) in questions.extract_if(.., is_due) {
+            let reply = log.answer(&command.call);
+            if log.continues(&command.call) && !log.has_nothing_for(&command.call) {
+                self.done(command.token, Outcome::Reply(reply));
+            } else {
+                replica.readings.push(Reading::Evaluated { token: command.token, reply, after: None, deadline_ms });
+            }
+        }
+    }
+
+    /// Refuses the questions that wait, and forgets the changes.
+    pub(in crate::host) fn refuse_questions(&mut self, replica: &mut Replica<T>, why: NotDone) {
+        for (_, question) in std::mem::take(&mut replica.changes).questions {
+            self.refuse(question.command.token, why);
+        }
+    }
+}

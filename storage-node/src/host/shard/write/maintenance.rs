@@ -1,0 +1,107 @@
+//! What the leader of a shard does to its data by itself: it removes what is due, moves old values into the bucket, and brings them home. Each step is evaluated
+//! like a command, as a round of its own, and replicated like one.
+
+use super::prefetch::Purpose;
+use crate::host::{Host, shard::replica::Replica};
+use bytes::Bytes;
+use std::sync::Arc;
+use strata_kv::{
+    Facts, Failure, ReadError, View, expiry,
+    tiering::{self, Frame, Segment, Uploaded, Wanted},
+};
+
+/// A step; cheap to clone.
+#[derive(Clone, Debug)]
+pub(in crate::host) enum Upkeep {
+    /// Remove what is due.
+    Due(expiry::Work),
+    /// Put stubs in the place of values that lie in this segment.
+    Freeze(Arc<(u32, Segment, Vec<Uploaded>)>),
+    /// Need these segments no more.
+    Detach(Arc<[(u32, Segment)]>),
+    /// Forget these segments, whose objects are gone.
+    Forget(Arc<[(u32, Segment)]>),
+    /// Bring a value home.
+    Thaw(Arc<(Wanted, Frame)>),
+    /// Note that a value was read from the bucket, and bring it home if it was read before, since this time, in milliseconds since the Unix epoch.
+    NoteRead(Arc<(Wanted, Frame)>, u64),
+    /// Note that these values were read from the disk.
+    NoteUses(Arc<Vec<Bytes>>),
+}
+
+/// What a step came to.
+#[derive(Clone, Debug)]
+pub(in crate::host) enum Kept {
+    Due(expiry::Step),
+    /// So many values.
+    Frozen(usize),
+    Done,
+}
+
+impl Upkeep {
+    pub(in crate::host) fn purpose(&self) -> Purpose {
+        match self {
+            Upkeep::Due(_) => Purpose::Expiry,
+            Upkeep::Freeze(_) => Purpose::Freeze,
+            Upkeep::Detach(_) | Upkeep::Forget(_) => Purpose::RemoveSegments,
+            Upkeep::Thaw(_) => Purpose::Thaw,
+            Upkeep::NoteRead(..) => Purpose::NoteRead,
+            Upkeep::NoteUses(_) => Purpose::NoteUses,
+        }
+    }
+
+    pub(in crate::host) fn evaluate(&self, view: &mut View<'_>) -> Result<Kept, Failure> {
+        match self {
+            Upkeep::Due(work) => expiry::remove_due(view, work.clone()).map(Kept::Due),
+            Upkeep::Freeze(step) => tiering::freeze(view, step.0, &step.1, &step.2).map(Kept::Frozen),
+            Upkeep::Detach(unneeded) => tiering::detach(view, unneeded).map(|()| Kept::Done),
+            Upkeep::Forget(removed) => tiering::forget(view, removed).map(|()| Kept::Done),
+            Upkeep::Thaw(value) => tiering::thaw(view, &value.0, &value.1).map(|_| Kept::Done),
+            Upkeep::NoteUses(meta_keys) => tiering::note_uses(view, meta_keys).map(|()| Kept::Done),
+            Upkeep::NoteRead(value, since_ms) => tiering::note_read(view, &value.0, &value.1, *since_ms).map(|()| Kept::Done),
+        }
+    }
+}
+
+impl<T> Host<T> {
+    /// Evaluates and proposes a step. None where that is not possible now: the shard does not serve, or a record must be read from the disk first.
+    pub(in crate::host) fn keep_up(&mut self, replica: &mut Replica<T>, upkeep: &Upkeep) -> Option<Kept> {
+        let tablet = replica.tablet.clone().filter(|_| replica.is_serving())?;
+        let purpose = upkeep.purpose();
+        if !self.may_step(replica) || !self.may_propose() || replica.prefetches.is_running(purpose) {
+            return None;
+        }
+        let reader = replica.prefetches.reader(purpose, &*tablet);
+        let hlc = replica.hlc.next(self.now_ms());
+        let round = replica.overlay.begin_round();
+        let facts = Facts { notifications: self.notifications, ..self.facts(replica, 0) };
+        let mut view = View::with_facts(&reader, &mut replica.overlay, hlc, facts);
+        let kept = upkeep.evaluate(&mut view).inspect_err(|_| view.undo());
+        let evaluation = view.finish();
+        drop(reader);
+        // The records of an expiry step serve the next steps, too.
+        if purpose != Purpose::Expiry {
+            replica.prefetches.release(purpose);
+        }
+        let kept = match kept {
+            Ok(kept) => kept,
+            Err(Failure::Read(ReadError::Cold)) => {
+                self.prefetch_step(replica, upkeep);
+                return None;
+            }
+            Err(Failure::Read(ReadError::Absent)) => return None,
+            // It is more than one entry may have, and will be: nobody tries again.
+            Err(Failure::Reply(_)) => return Some(Kept::Done),
+            Err(Failure::Read(error)) => {
+                self.stop(replica, format!("cannot look after its keys: {error}"));
+                return None;
+            }
+        };
+        if !evaluation.effects.is_empty() {
+            replica.hlc = evaluation.hlc;
+            self.propose_upkeep(replica, round, hlc, evaluation);
+        }
+        // Where it could not be proposed, nothing more is evaluated until the overlay is empty.
+        (!replica.must_drain).then_some(kept)
+    }
+}
