@@ -3,14 +3,10 @@
 //! Each event renders its own line ([`HostEvent`]'s `Display`), in the words of Raft; the shell writes it. Where many shards change their leaders at
 //! once, since a node is gone, they share a line: what happens between two ticks is told at the second one.
 
-use super::{
-    Host,
-    event::Effect,
-    shard::{raft::snapshot_transfer::outrun, replica::Replica},
-};
+use super::{Effect, env::Env};
 use crate::limits;
 use std::{collections::BTreeMap, fmt, sync::Arc};
-use strata_base::{Epoch, PeerId, ShardId, StoreId};
+use strata_base::{PeerId, ShardId, StoreId};
 use strata_node_api::{Catalog, Member, MemberRole};
 use strata_raft_group::Role;
 
@@ -190,7 +186,7 @@ enum Turnover {
 
 /// What is to be told at the next tick.
 #[derive(Debug, Default)]
-pub(super) struct News {
+pub(super) struct EventLog {
     turnovers: BTreeMap<(Turnover, StoreId), Vec<InTerm>>,
     events: Vec<HostEvent>,
     /// Slow syncs of the log that were not told: the longest, in microseconds, and how many.
@@ -210,72 +206,71 @@ pub(super) struct ToldLeader {
     asked_in: u64,
 }
 
-impl<T> Host<T> {
+impl<T> Env<T> {
     /// Something happened that belongs into the log.
     pub(super) fn note(&mut self, event: HostEvent) {
-        self.news.events.push(event);
+        self.event_log.events.push(event);
     }
 
     /// A replica knows another leader, term or epoch than before.
-    pub(super) fn note_leader(&mut self, replica: &mut Replica<T>) {
-        let (term, leader) = (replica.group.term(), self.leader_store(replica));
-        let told = &mut replica.told_leader;
+    pub(super) fn note_leader(&mut self, told: &mut ToldLeader, (shard, term): InTerm, role: Role, leader: Option<StoreId>) {
         // Whether anybody would vote for it is asked first, in the term of the leader that was lost: that is no election yet.
-        if replica.group.role() == Role::Candidate && term > told.term {
+        if role == Role::Candidate && term > told.term {
             told.asked_in = term;
         }
         let turnover = match (told.leader, leader) {
             (None, None) => return,
             (Some(known), Some(store)) if known == store && told.term == term => return,
             (Some(gone), None) => (Turnover::Lost, gone),
-            (_, Some(store)) if store == self.stores.identity.store => (Turnover::ElectionWon, store),
+            (_, Some(store)) if role == Role::Leader => (Turnover::ElectionWon, store),
             (_, Some(store)) if told.asked_in == term => (Turnover::ElectionLost, store),
             (_, Some(store)) => (Turnover::Changed, store),
         };
         *told = ToldLeader { leader, term: if leader.is_some() { term } else { told.term }, ..*told };
-        self.news.turnovers.entry(turnover).or_default().push((replica.shard, term));
-    }
-
-    /// Entries were applied. The leader tells where the members are others than before: it proposed the change, or went on with it.
-    pub(super) fn note_members(&mut self, replica: &Replica<T>, epoch_before: Option<Epoch>) {
-        let Some(descriptor) = replica.descriptor.as_ref().filter(|descriptor| Some(descriptor.epoch) != epoch_before) else { return };
-        if replica.group.is_leader() {
-            let (shard, term, members) = (replica.shard, replica.group.term(), descriptor.members());
-            self.note(HostEvent::MembersChanged { shard, term, members });
-        }
+        self.event_log.turnovers.entry(turnover).or_default().push((shard, term));
     }
 
     /// A write of the log took so long.
     pub(super) fn note_sync(&mut self, micros: u64) {
         if micros >= limits::SLOW_SYNC_MICROS {
-            let (longest, syncs) = self.news.slow_syncs;
-            self.news.slow_syncs = (longest.max(micros), syncs + 1);
+            let (longest, syncs) = self.event_log.slow_syncs;
+            self.event_log.slow_syncs = (longest.max(micros), syncs + 1);
         }
     }
 
     /// By the tick: tells what happened since the last one.
     pub(super) fn tell_news(&mut self) {
-        let (micros, syncs) = self.news.slow_syncs;
-        if syncs > 0 && self.tick >= self.news.next_slow_tick {
-            self.news.next_slow_tick = self.tick + limits::SLOW_SYNC_TICKS;
-            self.news.slow_syncs = (0, 0);
+        let (micros, syncs) = self.event_log.slow_syncs;
+        if syncs > 0 && self.tick >= self.event_log.next_slow_tick {
+            self.event_log.next_slow_tick = self.tick + limits::SLOW_SYNC_TICKS;
+            self.event_log.slow_syncs = (0, 0);
             self.note(HostEvent::SlowDisk { micros, syncs });
         }
-        let turnovers = std::mem::take(&mut self.news.turnovers).into_iter().map(|((turnover, store), shards)| match turnover {
+        let turnovers = std::mem::take(&mut self.event_log.turnovers).into_iter().map(|((turnover, store), shards)| match turnover {
             Turnover::Lost => HostEvent::LeaderLost { store, shards },
             Turnover::Changed => HostEvent::LeaderChanged { store, shards },
             Turnover::ElectionLost => HostEvent::ElectionLost { store, shards },
             Turnover::ElectionWon => HostEvent::ElectionWon { store, shards },
         });
-        let events = std::mem::take(&mut self.news.events);
+        let events = std::mem::take(&mut self.event_log.events);
         self.effects.extend(turnovers.chain(events).map(Effect::Log));
     }
+}
+
+/// What is said of a copy that was outrun.
+pub(crate) fn outrun(shard: ShardId, peer: PeerId, sufficient: Option<u64>) -> String {
+    let rate = sufficient.map(|bytes| format!(" to at least {}Mi", (bytes >> 20) + 1)).unwrap_or_default();
+    format!(
+        "the copy of shard {shard} for replica {peer} is slower than writes to the shard: the log that is kept for it reached a quarter of the free disk, or {} \
+         entries, and the copy starts again; raise spec.balance.rate{rate}, or write less until it is there",
+        limits::COPY_LOG_ENTRIES_MAX
+    )
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::shard::start::tests::{host_with_voters, tick};
+    use crate::host::testing::{host_with_voters, tick};
 
     #[test]
     fn lines_say_what_happened_in_the_words_of_raft() {
@@ -312,7 +307,7 @@ mod tests {
     fn a_slow_disk_is_told_once_in_a_while() {
         let mut host = host_with_voters(1);
         let lines = (1..=2 * limits::SLOW_SYNC_TICKS).flat_map(|nth| {
-            host.note_sync(limits::SLOW_SYNC_MICROS + nth);
+            host.env.note_sync(limits::SLOW_SYNC_MICROS + nth);
             tick(&mut host, 50 * nth)
         });
         let slow: Vec<String> = lines.filter(|line| line.starts_with("slow disk")).collect();

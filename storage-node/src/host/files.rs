@@ -1,7 +1,7 @@
 //! Work with files that takes long: checkpoints to upload, what a restore fetched, and whole tablets to digest. A host asks for it and goes on; it
 //! comes back as an event.
 
-use super::archive::freeze::{self, Look, Packed};
+use super::archive::{self, Look, Packed};
 use crate::{
     agreement::{AgreementKind, LogEntry},
     bridge::apply_effect,
@@ -248,7 +248,7 @@ pub fn pack(
     (moment, search): (Box<dyn TabletMoment>, Box<Look>),
     tell: impl FnOnce(FilesDone) + Send + 'static,
 ) {
-    moment.read(Box::new(move |read| tell(FilesDone::Packed { shard, attempt, result: freeze::pack(read, *search) })));
+    moment.read(Box::new(move |read| tell(FilesDone::Packed { shard, attempt, result: archive::pack(read, *search) })));
 }
 
 /// Does [`FilesWork::Supply`].

@@ -10,15 +10,18 @@
 //! - A file that is missing or damaged holds up no other. It is reported, and tried again less and less often.
 //! - Checkpoints, snapshots, digests and walks of a replica wait until it has all its files.
 
-use super::{log::Machine, restore::problem_of};
+use super::{
+    Archiver,
+    context::{ArchiveContext, ArchiveView},
+    object_calls::Machine,
+    restore::problem_of,
+};
 use crate::{
     agreement::AgreementKind,
     bridge::TabletReader,
     host::{
-        Host,
-        event::Effect,
-        files::FilesWork,
-        shard::{read::disk, replica::Replica},
+        Effect, FilesWork,
+        shard::{ReplicaStatus, evaluate_read},
     },
     limits, segment_rows,
 };
@@ -38,7 +41,7 @@ use strata_node_api::SourceNeed;
 
 /// The backfill of a node.
 #[derive(Default)]
-pub(in crate::host) struct Backfill {
+pub(crate) struct Backfill {
     /// Files on their way, by attempt.
     transfers: BTreeMap<u64, Transfer>,
     /// Absent files whose last attempt failed.
@@ -117,58 +120,50 @@ impl Backfill {
     }
 }
 
-impl<T> Replica<T> {
-    /// The files that its tablet lacks; none if it is complete.
-    pub(in crate::host) fn attachment(&self) -> Option<&Attachment> {
-        self.tablet.as_ref()?.attachment()
-    }
-}
-
-impl<T> Host<T> {
+impl Archiver {
     /// By the tick, and when a file has arrived: begins the transfers that are due, and gives time to all.
-    pub(in crate::host) fn run_backfill(&mut self) {
-        let (now_ms, has_space) = (self.now.monotonic_ms, !self.is_disk_full());
-        let Some(tier) = &mut self.tier else { return };
-        let running = self.replicas.values().filter(|replica| replica.stopped.is_none());
+    pub(crate) fn run_backfill<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let (now_ms, has_space) = (cx.env.now.monotonic_ms, !cx.node.is_disk_full());
+        let running = cx.shards.statuses().filter(|replica| replica.stopped.is_none());
         let attached: Vec<(ShardId, &Attachment)> = running.filter_map(|replica| Some((replica.shard, replica.attachment()?))).collect();
         let attachment_of = |shard: ShardId| attached.iter().find(|(of, _)| *of == shard).map(|(_, attachment)| *attachment);
         // A replica may have been removed, or replaced by a snapshot.
-        tier.backfill.transfers.retain(|_, transfer| attachment_of(transfer.shard).is_some());
-        tier.backfill.failures.retain(|(shard, _), _| attachment_of(*shard).is_some());
-        tier.backfill.fail_stuck(now_ms);
-        if self.stores.identity.is_published {
-            tier.backfill.background_from_ms.get_or_insert(now_ms + limits::BACKFILL_DELAY_MILLIS);
+        self.backfill.transfers.retain(|_, transfer| attachment_of(transfer.shard).is_some());
+        self.backfill.failures.retain(|(shard, _), _| attachment_of(*shard).is_some());
+        self.backfill.fail_stuck(now_ms);
+        if cx.node.identity.is_published {
+            self.backfill.background_from_ms.get_or_insert(now_ms + limits::BACKFILL_DELAY_MILLIS);
         }
         while has_space
-            && let Some((shard, file, is_wanted)) = tier.backfill.next(&attached, now_ms)
+            && let Some((shard, file, is_wanted)) = self.backfill.next(&attached, now_ms)
             && let Some(attachment) = attachment_of(shard)
         {
             // A node reads one store only, whose endpoint may have changed since the restore.
             let mut source = attachment.source().clone();
-            source.place.store.clone_from(&tier.settings.place.store);
-            let (attempt, fetch) = (tier.next_attempt(), Fetch::of_file(shard, &source, file, tier.settings.part_bytes));
-            tier.backfill.transfers.insert(attempt, Transfer { shard, file: file.clone(), is_wanted, fetch, sound_ms: now_ms });
-            tier.backfill.last_shard = Some(shard);
+            source.place.store.clone_from(&self.settings.place.store);
+            let (attempt, fetch) = (self.next_attempt(), Fetch::of_file(shard, &source, file, self.settings.part_bytes));
+            self.backfill.transfers.insert(attempt, Transfer { shard, file: file.clone(), is_wanted, fetch, sound_ms: now_ms });
+            self.backfill.last_shard = Some(shard);
         }
-        let attempts: Vec<u64> = tier.backfill.transfers.keys().copied().collect();
-        attempts.into_iter().for_each(|attempt| self.step_backfill(attempt, FetchEvent::Tick));
+        let attempts: Vec<u64> = self.backfill.transfers.keys().copied().collect();
+        attempts.into_iter().for_each(|attempt| self.step_backfill(cx, attempt, FetchEvent::Tick));
     }
 
-    pub(in crate::host) fn step_backfill(&mut self, attempt: u64, event: FetchEvent) {
-        let now_ms = self.now.monotonic_ms;
-        let Some(transfer) = self.tier.as_mut().and_then(|tier| tier.backfill.transfers.get_mut(&attempt)) else { return };
-        let Some(tablet) = self.replicas.get(&transfer.shard).and_then(|replica| replica.tablet.clone()) else { return };
+    pub(super) fn step_backfill<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, event: FetchEvent) {
+        let now_ms = cx.env.now.monotonic_ms;
+        let Some(transfer) = self.backfill.transfers.get_mut(&attempt) else { return };
+        let Some(tablet) = cx.shards.status(transfer.shard).and_then(|replica| replica.tablet.cloned()) else { return };
         let name = transfer.file.name.clone();
         let work = |supply| Effect::Files(FilesWork::Supply { attempt, tablet: tablet.clone(), name: name.clone(), supply });
         for effect in transfer.fetch.step(now_ms, event) {
             match effect {
-                FetchEffect::Call(call) => self.call(Machine::Backfill(attempt), call),
-                FetchEffect::WriteFile { offset, bytes, .. } => self.effects.push(work(Supply::Part(offset, bytes))),
-                FetchEffect::FinishFile { .. } => self.effects.push(work(Supply::Finish)),
+                FetchEffect::Call(call) => self.call(cx, Machine::Backfill(attempt), call),
+                FetchEffect::WriteFile { offset, bytes, .. } => cx.env.effects.push(work(Supply::Part(offset, bytes))),
+                FetchEffect::FinishFile { .. } => cx.env.effects.push(work(Supply::Finish)),
                 FetchEffect::Failed { key, error } => {
                     let state = if error.is_not_found() { "missing" } else { "damaged" };
                     let error = ObjectError::new(error.class, format!("the object {key} is {state}"));
-                    self.tier.iter_mut().for_each(|tier| tier.backfill.fail(attempt, error.clone(), now_ms));
+                    self.backfill.fail(attempt, error, now_ms);
                 }
                 // The fetch of one file has no shards.
                 FetchEffect::FilesReady { .. } | FetchEffect::Apply { .. } | FetchEffect::ShardReady { .. } => {}
@@ -177,44 +172,34 @@ impl<T> Host<T> {
     }
 
     /// The part at `offset` is written; without an offset, the file is in its place.
-    pub(in crate::host) fn on_supplied(&mut self, attempt: u64, offset: Option<u64>, result: Result<(), String>) {
-        let Some(backfill) = self.tier.as_mut().map(|tier| &mut tier.backfill) else { return };
+    pub(super) fn on_supplied<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, offset: Option<u64>, result: Result<(), String>) {
+        let backfill = &mut self.backfill;
         let Some((shard, object)) = backfill.transfers.get(&attempt).map(|transfer| (transfer.shard, transfer.file.object)) else { return };
         match (result, offset) {
-            (Err(message), _) => backfill.fail(attempt, ObjectError::new(ErrorClass::Internal, message), self.now.monotonic_ms),
-            (Ok(()), Some(offset)) => self.step_backfill(attempt, FetchEvent::Written { object, offset }),
+            (Err(message), _) => backfill.fail(attempt, ObjectError::new(ErrorClass::Internal, message), cx.env.now.monotonic_ms),
+            (Ok(()), Some(offset)) => self.step_backfill(cx, attempt, FetchEvent::Written { object, offset }),
             (Ok(()), None) => {
                 backfill.transfers.remove(&attempt);
                 backfill.failures.remove(&(shard, object));
-                self.run_backfill();
+                self.run_backfill(cx);
             }
         }
     }
 
-    /// A replica that lacks files can send no snapshot, so it keeps its log for members that are away, within the bounds that copies have.
-    pub(in crate::host) fn keeps_log_while_fetching(&self, replica: &Replica<T>) -> bool {
-        let entries = replica.applied.index.saturating_sub(replica.group.truncated().0);
-        replica.attachment().is_some()
-            && self.disk.log_bytes <= self.disk.free_bytes / limits::COPY_LOG_DISK_SHARE
-            // At this bound the node would refuse writes.
-            && self.log_bound().is_some_and(|bound| self.disk.log_bytes < bound / 2)
-            && entries <= (limits::COPY_LOG_ENTRIES_MAX / self.replicas.len().max(1)) as u64
-    }
-
     /// What a replica still needs the source of its restore for.
-    pub(in crate::host) fn report_source_need(&self, replica: &Replica<T>) -> Option<SourceNeed> {
-        let (tier, shard) = (self.tier.as_ref()?, replica.shard);
+    pub(super) fn report_source_need<T>(&self, cx: &ArchiveView<'_, T>, replica: ReplicaStatus<'_>) -> Option<SourceNeed> {
+        let shard = replica.shard;
         if let Some(attachment) = replica.attachment() {
-            let problem = tier.backfill.problem(shard).map(problem_of);
+            let problem = self.backfill.problem(shard).map(problem_of);
             return Some(SourceNeed::Files { absent_bytes: attachment.absent_bytes(), total_bytes: attachment.total_bytes(), problem });
         }
-        tier.open.as_ref()?.first.parent.as_ref().filter(|_| replica.is_serving())?;
+        self.open.as_ref()?.first.parent.as_ref().filter(|_| replica.is_serving())?;
         // A checkpoint is agreed only after its predecessor was written.
         let has_several = replica.agreed.get(&AgreementKind::Checkpoint).is_some_and(|agreed| agreed.number > 0);
-        if !has_several && self.report_checkpoint(shard).is_none() {
+        if !has_several && self.report_checkpoint(cx, shard).is_none() {
             return Some(SourceNeed::Checkpoint);
         }
-        (!tier.freezing.has_adopted(shard)).then_some(SourceNeed::ColdValues)
+        (!self.freezing.has_adopted(shard)).then_some(SourceNeed::ColdValues)
     }
 }
 
@@ -225,6 +210,6 @@ pub fn required_files(tablet: &Arc<dyn Tablet>) -> Vec<String> {
     // Only what these reads want matters here. Whoever needs the records meets any other failure again.
     let _ = tablet.scan(TabletFamily::System, &[], &[0xff], &mut |_, _| ControlFlow::Continue(()));
     let _ = segment_rows::file_of(tablet.as_ref());
-    let _ = disk::read(&TabletReader(tablet.clone()), &shared::read_call(), (Hlc::ZERO, Facts::default()), None);
+    let _ = evaluate_read(&TabletReader(tablet.clone()), &shared::read_call(), (Hlc::ZERO, Facts::default()), None);
     attachment.wanted()
 }

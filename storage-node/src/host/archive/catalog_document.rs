@@ -1,7 +1,15 @@
 //! Between the catalog, which says what is, and cluster documents, which also say since and until when.
 
-use super::restore::cut_of;
-use strata_base::{Epoch, Hlc, TableId};
+use super::{
+    Archiver,
+    context::{ArchiveContext, ArchiveView},
+    restore::cut_of,
+};
+use crate::limits;
+use strata_base::{
+    Epoch, Hlc, ShardId, TableId,
+    planted::{Mistake, planted},
+};
 use strata_engine::tier::{
     Cut,
     documents::{ClusterDocument, Lifetime, MemberDocument, ShardDocument, TableDocument},
@@ -13,7 +21,7 @@ use strata_raft_group::Start;
 const LOAD: &str = "load";
 
 /// Makes a document say what a catalog says; what changes does so at `now_ms`.
-pub(in crate::host) fn follow(document: &mut ClusterDocument, catalog: &Catalog, now_ms: u64) {
+pub(crate) fn follow(document: &mut ClusterDocument, catalog: &Catalog, now_ms: u64) {
     document.raise_level(catalog.feature_level);
     for table in catalog.tables.iter().filter(|table| table.state != TableState::Closing) {
         if document.table(table.id).is_none() {
@@ -42,7 +50,7 @@ pub(in crate::host) fn follow(document: &mut ClusterDocument, catalog: &Catalog,
 }
 
 /// Moves the last change of tables to the time at which it took effect.
-pub(in crate::host) fn postpone(document: &mut ClusterDocument, said_ms: u64, true_ms: u64) {
+pub(crate) fn postpone(document: &mut ClusterDocument, said_ms: u64, true_ms: u64) {
     if document.tables_changed_ms(u64::MAX) == said_ms {
         let times = document.tables.iter_mut().flat_map(|table| [&mut table.lifetime.since_ms, &mut table.lifetime.until_ms]);
         times.flatten().filter(|ms| **ms == said_ms).for_each(|ms| *ms = true_ms);
@@ -50,7 +58,7 @@ pub(in crate::host) fn postpone(document: &mut ClusterDocument, said_ms: u64, tr
 }
 
 /// Whether a document says what a catalog says.
-pub(in crate::host) fn agrees(document: &ClusterDocument, catalog: &Catalog) -> bool {
+pub(crate) fn agrees(document: &ClusterDocument, catalog: &Catalog) -> bool {
     let mut next = document.clone();
     follow(&mut next, catalog, 0);
     next == *document
@@ -90,9 +98,44 @@ pub fn first_catalog(first: &ClusterDocument) -> Catalog {
     Catalog { version: u64::from(!tables.is_empty() || !feature_level.is_first()), feature_level, last_table, tables, ..Catalog::default() }
 }
 
+impl Archiver {
+    /// Whether a restore would find the tables and the feature level of a catalog.
+    pub(crate) fn is_in_bucket<T>(&self, cx: &ArchiveView<'_, T>, first: ShardId, catalog: &Catalog) -> bool {
+        let now = cx.node.routes.catalog();
+        if (&catalog.tables, catalog.feature_level) == (&now.tables, now.feature_level) || planted(Mistake::SwitchUnpublished) {
+            return true;
+        }
+        self.published_document(cx, first).is_some_and(|published| agrees(&published, catalog))
+    }
+
+    /// The old table took writes for as long as the bucket did not take the document, and restores to that time are to have them.
+    pub(crate) fn note_delay<T>(&mut self, cx: &mut ArchiveContext<'_, T>, first: ShardId, next: &Catalog) {
+        let serving = |catalog: &Catalog| catalog.in_state(TableState::Serving).map(|table| table.id).collect::<Vec<_>>();
+        let published = self.published_document(&cx.view(), first).filter(|_| serving(next) != serving(cx.node.routes.catalog()));
+        if let Some(said_ms) = published.map(|document| document.tables_changed_ms(u64::MAX)) {
+            let now_ms = cx.node.now_ms;
+            self.postponed = (now_ms > said_ms + limits::SWITCH_DELAY_MILLIS_MAX).then_some((said_ms, now_ms));
+        }
+    }
+
+    /// Makes the next cluster document say what the first shard has agreed on.
+    pub(super) fn describe_tables<T>(&mut self, cx: &mut ArchiveContext<'_, T>, first: ShardId, next: &mut ClusterDocument) {
+        if let Some((said_ms, true_ms)) = self.postponed {
+            postpone(next, said_ms, true_ms);
+        }
+        if cx.node.knows_time() {
+            follow(next, &self.catalog.read(cx.shards.status(first), cx.node), cx.node.now_ms);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use super::{TableState::*, *};
+    use super::{agrees, follow, postpone};
+    use TableState::*;
+    use strata_base::{Hlc, TableId};
+    use strata_engine::tier::documents::ClusterDocument;
+    use strata_node_api::{Catalog, Table, TableShard, TableState};
 
     fn empty() -> ClusterDocument {
         let text =

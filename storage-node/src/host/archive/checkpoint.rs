@@ -9,16 +9,16 @@
 
 mod keeper;
 
-pub use keeper::KeeperAnswer;
-
 use super::{
-    log::{Machine, Tier},
+    Archiver,
+    context::{ArchiveContext, ArchiveView},
     log_growth::LogGrowth,
+    object_calls::Machine,
     restore::problem_of,
 };
 use crate::{
     agreement::AgreementKind,
-    host::{Host, PeerMessage, files::FilesDone, shard::replica::Replica},
+    host::{KeeperAnswer, PeerMessage, shard::ReplicaStatus},
     limits,
 };
 use bytes::Bytes;
@@ -38,7 +38,7 @@ use strata_node_api::{Answer, CheckpointReport, Checkpointing, ObjectProblem, Re
 
 /// The checkpoints of a node.
 #[derive(Default)]
-pub(in crate::host) struct Checkpoints {
+pub(crate) struct Checkpoints {
     /// Asked for, and which moment they must cover, in milliseconds since the Unix epoch.
     wanted: BTreeMap<ShardId, u64>,
     /// Asked for by a gap of the archive: only one at or above this index will do, whatever the last one covers.
@@ -89,11 +89,11 @@ fn patience_ms(bytes: u64) -> u64 {
     (bytes / (limits::KEEPER_PATIENCE_BYTES_PER_SECOND / 1_000)).clamp(limits::KEEPER_PATIENCE_MILLIS_MIN, limits::CHECKPOINT_STALL_MILLIS)
 }
 
-impl<T> Host<T> {
+impl Archiver {
     /// The order for a checkpoint.
-    pub(in crate::host) fn order_checkpoint(&mut self, shard: ShardId, not_before_ms: u64) -> Answer {
+    pub(crate) fn order_checkpoint<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, not_before_ms: u64) -> Answer {
         let refused = |class, message: String| Answer::Refused { class, message };
-        let Some(replica) = self.replicas.get(&shard) else {
+        let Some(replica) = cx.shards.status(shard) else {
             return refused(RefusalClass::NoSuchShard, format!("this node has no replica of shard {shard}"));
         };
         if !replica.is_serving() {
@@ -102,7 +102,7 @@ impl<T> Host<T> {
         if self.open().is_none() {
             return refused(RefusalClass::NotReady, "no archive is open: order it first".to_owned());
         }
-        if self.report_checkpoint(shard).is_some_and(|known| known.covers_millis >= not_before_ms) {
+        if self.report_checkpoint(&cx.view(), shard).is_some_and(|known| known.covers_millis >= not_before_ms) {
             return Answer::Done;
         }
         self.want_checkpoint(shard, not_before_ms);
@@ -110,14 +110,14 @@ impl<T> Host<T> {
     }
 
     /// A shard shall have a checkpoint that covers a moment.
-    pub(in crate::host) fn want_checkpoint(&mut self, shard: ShardId, not_before_ms: u64) {
+    fn want_checkpoint(&mut self, shard: ShardId, not_before_ms: u64) {
         let Some(open) = self.open() else { return };
         let wanted = open.checkpoints.wanted.entry(shard).or_default();
         *wanted = (*wanted).max(not_before_ms);
     }
 
     /// The archive has a gap that ends at this index: only a checkpoint at or above it mends that.
-    pub(in crate::host) fn force_checkpoint(&mut self, shard: ShardId, above: u64) {
+    pub(super) fn force_checkpoint(&mut self, shard: ShardId, above: u64) {
         if let Some(open) = self.open() {
             let forced = open.checkpoints.forced.entry(shard).or_default();
             *forced = (*forced).max(above);
@@ -125,30 +125,30 @@ impl<T> Host<T> {
     }
 
     /// Begins what is due, and goes on with what is under way.
-    pub(in crate::host) fn run_checkpoints(&mut self) {
-        if !self.may_write_objects() || self.is_behind() {
+    pub(super) fn run_checkpoints<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        if !self.may_write_objects() || self.state.is_behind() {
             return;
         }
-        self.run_jobs();
-        let is_time_to_look = self.tick.is_multiple_of(limits::CHECKPOINT_LOOK_TICKS);
-        if let Some(open) = self.tier.as_mut().and_then(|tier| tier.open.as_mut()).filter(|_| is_time_to_look) {
-            open.checkpoints.growth.look(self.replicas.values().map(|replica| (replica.shard, last_number(replica))));
+        self.run_jobs(cx);
+        let is_time_to_look = cx.env.tick.is_multiple_of(limits::CHECKPOINT_LOOK_TICKS);
+        if let Some(open) = self.open.as_mut().filter(|_| is_time_to_look) {
+            open.checkpoints.growth.look(cx.shards.statuses().map(|replica| (replica.shard, replica.checkpoint_number())));
         }
         // A checkpoint of volumes that were rolled back would replace one that is needed.
-        let led = self.replicas.values().filter(|replica| replica.is_serving() && replica.compared_ends > 0);
+        let led = cx.shards.statuses().filter(|replica| replica.is_serving() && replica.compared_ends > 0);
         let led: Vec<ShardId> = led.map(|replica| replica.shard).collect();
         for shard in led {
             if is_time_to_look {
-                self.want_by_interval(shard);
-                self.force_by_log_objects(shard);
+                self.want_by_interval(cx, shard);
+                self.force_by_log_objects(cx, shard);
             }
-            if self.run_of(shard).is_none() && self.may_begin(shard) {
-                self.begin_checkpoint(shard);
+            if self.run_of(shard).is_none() && self.may_begin(cx, shard) {
+                self.begin_checkpoint(cx, shard);
             }
             match self.run_of(shard).map(|run| &run.stage) {
-                Some(Stage::Asking(_)) => self.ask_keeper(shard),
-                Some(Stage::Agreeing { .. }) => self.settle_proposal(shard),
-                Some(&Stage::Writing { attempt, .. }) => self.step_checkpoint(shard, attempt, CheckpointEvent::Tick),
+                Some(Stage::Asking(_)) => self.ask_keeper(cx, shard),
+                Some(Stage::Agreeing { .. }) => self.settle_proposal(cx, shard),
+                Some(&Stage::Writing { attempt, .. }) => self.step_checkpoint(cx, shard, attempt, CheckpointEvent::Tick),
                 None => {}
             }
         }
@@ -158,30 +158,30 @@ impl<T> Host<T> {
         self.open()?.checkpoints.runs.get_mut(&shard)
     }
 
-    fn want_by_interval(&mut self, shard: ShardId) {
+    fn want_by_interval<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) {
         // A child is whole under its own path only when each of its shards has a checkpoint there.
         let is_child = self.open().is_some_and(|open| open.first.parent.is_some());
-        let has_none = self.replicas.get(&shard).is_some_and(|replica| !replica.agreed.contains_key(&AgreementKind::Checkpoint));
+        let has_none = cx.shards.status(shard).is_some_and(|replica| !replica.agreed.contains_key(&AgreementKind::Checkpoint));
         if is_child && has_none {
             self.want_checkpoint(shard, 1);
         }
         let floor_ms = self.horizon().floor_ms;
         let written = self.open().and_then(|open| open.checkpoints.written.get(&shard).copied());
-        let applied = self.replicas.get(&shard).map_or(0, |replica| replica.applied.index);
+        let applied = cx.shards.status(shard).map_or(0, |replica| replica.applied.index);
         if let Some(written) = written.filter(|written| written.covers_ms < floor_ms && written.at.index < applied) {
             // Nothing was written since, but for what the shard agreed on: while only the log holds that, none of it can be trimmed.
             self.force_checkpoint(shard, written.at.index + 1);
         }
-        let Some(interval_ms) = self.tier.as_ref().and_then(|tier| tier.settings.checkpoint_interval_ms) else { return };
-        let (now_ms, started_ms) = (self.now_ms(), self.started.wall_ms);
-        let last_ms = self.report_checkpoint(shard).map_or(started_ms, |known| known.covers_millis);
+        let Some(interval_ms) = self.settings.checkpoint_interval_ms else { return };
+        let (now_ms, started_ms) = (cx.node.now_ms, cx.env.started.wall_ms);
+        let last_ms = self.report_checkpoint(&cx.view(), shard).map_or(started_ms, |known| known.covers_millis);
         if now_ms.saturating_sub(last_ms) >= interval_ms {
             self.want_checkpoint(shard, last_ms + 1);
         }
     }
 
     /// A node says how many log objects its process has uploaded.
-    pub(in crate::host) fn note_log_objects(&mut self, store: StoreId, objects: u64) {
+    pub(super) fn note_log_objects(&mut self, store: StoreId, objects: u64) {
         if let Some(open) = self.open() {
             open.checkpoints.growth.hear(store, objects);
         }
@@ -189,12 +189,12 @@ impl<T> Host<T> {
 
     /// A checkpoint has the time of its shard's last write, and a restore reads the log of all shards from the oldest such time on. So the shard is
     /// stamped first: otherwise one idle shard would drag every restore back for months.
-    fn force_by_log_objects(&mut self, shard: ShardId) {
-        let Some(Tier { settings, open: Some(open), .. }) = &self.tier else { return };
+    fn force_by_log_objects<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) {
+        let (settings, Some(open)) = (&self.settings, &self.open) else { return };
         let checkpoints = &open.checkpoints;
         let written = checkpoints.written.get(&shard);
         // A new leader does not know the size of the shard before it has read the last checkpoint.
-        if self.replicas.get(&shard).and_then(|replica| last_number(replica)) != written.map(|written| written.number) {
+        if cx.shards.status(shard).and_then(|replica| replica.checkpoint_number()) != written.map(|written| written.number) {
             return;
         }
         let parts = written.map_or(0, |written| written.bytes / settings.part_bytes);
@@ -203,31 +203,31 @@ impl<T> Host<T> {
         if is_due
             && !is_coming
             && settings.checkpoint_interval_ms.is_some()
-            && let Some(index) = self.stamp(shard)
+            && let Some(index) = cx.tasks(&self.state).stamp(shard)
         {
             self.force_checkpoint(shard, index);
         }
     }
 
     /// Whether a shard without a checkpoint under way may need one.
-    fn may_begin(&mut self, shard: ShardId) -> bool {
-        let agreed = self.replicas.get(&shard).and_then(|replica| last_number(replica));
+    pub(crate) fn may_begin<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) -> bool {
+        let agreed = cx.shards.status(shard).and_then(|replica| replica.checkpoint_number());
         let Some(open) = self.open() else { return false };
         let written = open.checkpoints.written.get(&shard).map(|written| written.number);
         let is_wanted = open.checkpoints.wanted.contains_key(&shard) || open.checkpoints.forced.contains_key(&shard);
         is_wanted || (agreed.is_some() && agreed != written)
     }
 
-    fn begin_checkpoint(&mut self, shard: ShardId) {
-        let (own, now_ms, monotonic_ms) = (self.stores.identity.store, self.now_ms(), self.now.monotonic_ms);
-        let covered = self.report_checkpoint(shard).map_or(0, |known| known.covers_millis);
-        let (Some(replica), Some(Tier { open: Some(open), .. })) = (self.replicas.get(&shard), &mut self.tier) else { return };
+    fn begin_checkpoint<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) {
+        let (own, now_ms, monotonic_ms) = (cx.node.identity.store, cx.node.now_ms, cx.env.now.monotonic_ms);
+        let covered = self.report_checkpoint(&cx.view(), shard).map_or(0, |known| known.covers_millis);
+        let (Some(replica), Some(open)) = (cx.shards.status(shard), &mut self.open) else { return };
         let checkpoints = &mut open.checkpoints;
-        let written = checkpoints.written.get(&shard).filter(|written| Some(written.number) == last_number(replica));
-        if written.is_none() && last_number(replica).is_some() {
+        let written = checkpoints.written.get(&shard).filter(|written| Some(written.number) == replica.checkpoint_number());
+        if written.is_none() && replica.checkpoint_number().is_some() {
             // An earlier leader may have agreed on it and gone before it was written. Documents are long, so they take turns.
             if checkpoints.runs.values().filter(|run| matches!(run.stage, Stage::Writing { .. })).count() < limits::CHECKPOINTS_MAX {
-                self.write_agreed(shard, 0);
+                self.write_agreed(cx, shard, 0);
             }
             return;
         }
@@ -244,21 +244,21 @@ impl<T> Host<T> {
             // The last one covers the moment as soon as the quorum has confirmed that nothing was written up to it.
             return;
         }
-        if replica.tablet.as_ref().is_none_or(|tablet| tablet.attachment().is_some()) {
+        if replica.tablet.is_none_or(|tablet| tablet.attachment().is_some()) {
             return;
         }
-        let keeper = last_document(replica).and_then(|last| keeper_of(replica, &last)).unwrap_or(own);
+        let keeper = replica.checkpoint_document().and_then(|last| keeper_of(replica, &last)).unwrap_or(own);
         let progress = Checkpointing { done_bytes: 0, total_bytes: 0, problem: None };
         // Followers may have applied writes that a leader with a slow disk has only proposed.
-        let min_index = replica.last_place.map_or(0, |place| place.index).max(replica.applied.index);
+        let min_index = replica.proposed.max(replica.applied.index);
         let asking = Asking { keeper, min_index, ask_ms: 0, trusted_ms: monotonic_ms, progress };
         checkpoints.runs.insert(shard, Run { number: next_number(replica), covers_ms: now_ms, stage: Stage::Asking(asking) });
     }
 
     /// Repeats the request, since messages are lost and keepers restart.
-    fn ask_keeper(&mut self, shard: ShardId) {
-        let (own, now_ms) = (self.stores.identity.store, self.now.monotonic_ms);
-        let next = self.replicas.get(&shard).map(|replica| next_number(replica));
+    fn ask_keeper<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) {
+        let (own, now_ms) = (cx.node.identity.store, cx.env.now.monotonic_ms);
+        let next = cx.shards.status(shard).map(next_number);
         let Some(open) = self.open() else { return };
         let (is_store_failing, bytes) = (open.is_failing(), open.checkpoints.written.get(&shard).map_or(0, |written| written.bytes));
         let Some(Run { number, stage: Stage::Asking(asking), .. }) = open.checkpoints.runs.get_mut(&shard) else { return };
@@ -273,18 +273,24 @@ impl<T> Host<T> {
         }
         if asking.keeper == own || asking.ask_ms <= now_ms {
             asking.ask_ms = now_ms + limits::KEEPER_ASK_MILLIS;
-            let (keeper, ask) = (asking.keeper, PeerMessage::CheckpointAsk { shard, number: *number, min_index: asking.min_index });
-            self.tell_store(keeper, ask);
+            let (keeper, number, min_index) = (asking.keeper, *number, asking.min_index);
+            if keeper == own {
+                self.on_checkpoint_ask(cx, own, shard, number, min_index);
+            } else {
+                cx.env.queue_message(keeper, PeerMessage::CheckpointAsk { shard, number, min_index });
+            }
         }
     }
 
-    /// Sends a message; one for this node arrives at once.
-    fn tell_store(&mut self, to: StoreId, message: PeerMessage) {
-        if to == self.stores.identity.store { self.on_message(to, message) } else { self.queue_message(to, message) }
-    }
-
-    pub(in crate::host) fn on_checkpoint_answer(&mut self, from: StoreId, shard: ShardId, number: u64, answer: KeeperAnswer) {
-        let (own, now_ms) = (self.stores.identity.store, self.now.monotonic_ms);
+    pub(crate) fn on_checkpoint_answer<T>(
+        &mut self,
+        cx: &mut ArchiveContext<'_, T>,
+        from: StoreId,
+        shard: ShardId,
+        number: u64,
+        answer: KeeperAnswer,
+    ) {
+        let (own, now_ms) = (cx.node.identity.store, cx.env.now.monotonic_ms);
         let Some(run) = self.run_of(shard).filter(|run| run.number == number) else { return };
         let Stage::Asking(asking) = &mut run.stage else { return };
         match answer {
@@ -302,36 +308,24 @@ impl<T> Host<T> {
                     run.covers_ms = 0;
                 }
                 run.stage = Stage::Agreeing { document, proposed_ms: None };
-                self.settle_proposal(shard);
+                self.settle_proposal(cx, shard);
             }
-        }
-    }
-
-    pub(in crate::host) fn on_files(&mut self, done: FilesDone) {
-        match done {
-            FilesDone::Checkpointed { shard, attempt, result } => self.on_linked(shard, attempt, result),
-            FilesDone::CheckpointRead { shard, attempt, name, offset, bytes } => {
-                self.step_upload(shard, attempt, CheckpointEvent::FileRead { name, offset, bytes });
-            }
-            FilesDone::Digested { shard, index, result } => self.on_digested(shard, index, result),
-            FilesDone::Packed { shard, attempt, result } => self.on_packed(shard, attempt, result),
-            FilesDone::Supplied { attempt, offset, result } => self.on_supplied(attempt, offset, result),
-            done => self.on_fetched_files(done),
         }
     }
 
     /// Proposes the offered document, or notices that the shard agreed on it, or on another one.
-    fn settle_proposal(&mut self, shard: ShardId) {
-        let now_ms = self.now.monotonic_ms;
-        let agreed = self.replicas.get(&shard).and_then(|replica| replica.agreed.get(&AgreementKind::Checkpoint).cloned());
+    fn settle_proposal<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) {
+        let now_ms = cx.env.now.monotonic_ms;
+        let agreed = cx.shards.status(shard).and_then(|replica| replica.agreed.get(&AgreementKind::Checkpoint).cloned());
         let Some(Run { number, covers_ms, stage: Stage::Agreeing { document, proposed_ms } }) = self.run_of(shard) else { return };
         let (number, covers_ms, document, proposed_ms) = (*number, *covers_ms, document.clone(), *proposed_ms);
         match agreed {
-            Some(agreed) if agreed.number == number && agreed.document == document => self.write_agreed(shard, covers_ms),
+            Some(agreed) if agreed.number == number && agreed.document == document => self.write_agreed(cx, shard, covers_ms),
             // An earlier leader's document of this number came first.
             Some(agreed) if agreed.number >= number => self.end_checkpoint(shard),
             _ if proposed_ms.is_none_or(|at| now_ms.saturating_sub(at) >= limits::COMMAND_DEADLINE_MILLIS) => {
-                let proposed_ms = self.propose_agreement(shard, AgreementKind::Checkpoint, number, document.clone()).then_some(now_ms);
+                let proposed_ms =
+                    cx.tasks(&self.state).propose_agreement(shard, AgreementKind::Checkpoint, number, document.clone()).then_some(now_ms);
                 if let Some(run) = self.run_of(shard) {
                     run.stage = Stage::Agreeing { document, proposed_ms };
                 }
@@ -341,28 +335,28 @@ impl<T> Host<T> {
     }
 
     /// Writes the document that the shard agreed on last.
-    fn write_agreed(&mut self, shard: ShardId, covers_ms: u64) {
-        let (Some(document), Some(tier)) = (self.replicas.get(&shard).and_then(|replica| last_document(replica)), &mut self.tier) else {
+    fn write_agreed<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, covers_ms: u64) {
+        let Some(document) = cx.shards.status(shard).and_then(|replica| replica.checkpoint_document()) else {
             return;
         };
-        let (attempt, number, covers_ms) = (tier.next_attempt(), document.number, covers_ms.max(document.at.hlc.millis()));
-        let machine = Box::new(Checkpoint::resume(tier.settings.place.clone(), &tier.settings.layout, document));
-        let Some(open) = &mut tier.open else { return };
+        let (attempt, number, covers_ms) = (self.next_attempt(), document.number, covers_ms.max(document.at.hlc.millis()));
+        let machine = Box::new(Checkpoint::resume(self.settings.place.clone(), &self.settings.layout, document));
+        let Some(open) = &mut self.open else { return };
         open.checkpoints
             .runs
-            .insert(shard, Run { number, covers_ms, stage: Stage::Writing { attempt, machine, since_ms: self.now.monotonic_ms } });
-        self.step_checkpoint(shard, attempt, CheckpointEvent::Tick);
+            .insert(shard, Run { number, covers_ms, stage: Stage::Writing { attempt, machine, since_ms: cx.env.now.monotonic_ms } });
+        self.step_checkpoint(cx, shard, attempt, CheckpointEvent::Tick);
     }
 
-    pub(in crate::host) fn step_checkpoint(&mut self, shard: ShardId, attempt: u64, event: CheckpointEvent) {
-        let now_ms = self.now.monotonic_ms;
+    pub(super) fn step_checkpoint<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, attempt: u64, event: CheckpointEvent) {
+        let now_ms = cx.env.now.monotonic_ms;
         let effects = match self.run_of(shard).map(|run| &mut run.stage) {
             Some(Stage::Writing { attempt: current, machine, .. }) if *current == attempt => machine.step(now_ms, event),
             _ => return,
         };
         for effect in effects {
             match effect {
-                CheckpointEffect::Call(call) => self.call(Machine::Checkpoint(shard, attempt), call),
+                CheckpointEffect::Call(call) => self.call(cx, Machine::Checkpoint(shard, attempt), call),
                 CheckpointEffect::Written(document) => return self.checkpoint_written(shard, &document),
                 CheckpointEffect::ReadFile { .. } | CheckpointEffect::Propose { .. } | CheckpointEffect::Failed(_) => {
                     unreachable!("the keeper has uploaded the files")
@@ -372,14 +366,13 @@ impl<T> Host<T> {
     }
 
     fn checkpoint_written(&mut self, shard: ShardId, document: &CheckpointDocument) {
-        let Some(tier) = &mut self.tier else { return };
-        let Some(open) = &mut tier.open else { return };
+        let Some(open) = &mut self.open else { return };
         let Some(run) = open.checkpoints.runs.get(&shard) else { return };
         // A gap that opened while this one was made may end behind it.
         open.checkpoints.forced.retain(|forced, above| *forced != shard || *above > document.at.index);
         let written = Written { number: document.number, covers_ms: run.covers_ms, at: document.at, bytes: document.size() };
         open.checkpoints.written.insert(shard, written);
-        tier.tell(ArchiveEvent::Checkpointed { shard, at: document.at });
+        self.tell(ArchiveEvent::Checkpointed { shard, at: document.at });
         self.end_checkpoint(shard);
     }
 
@@ -390,23 +383,23 @@ impl<T> Host<T> {
     }
 
     /// Leadership is lost. An upload goes on if the next leader will ask for it.
-    pub(in crate::host) fn abandon_checkpoint(&mut self, shard: ShardId) {
+    pub(super) fn abandon_checkpoint<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) {
         let Some(checkpoints) = self.open().map(|open| &mut open.checkpoints) else { return };
         checkpoints.runs.remove(&shard);
         checkpoints.written.remove(&shard);
         checkpoints.wanted.remove(&shard);
         checkpoints.forced.remove(&shard);
         if checkpoints.jobs.get(&shard).is_some_and(|job| !job.is_incremental) {
-            self.end_job(shard);
+            self.end_job(cx, shard);
         }
     }
 
     /// The last checkpoint of a led shard that counts.
-    pub(in crate::host) fn report_checkpoint(&self, shard: ShardId) -> Option<CheckpointReport> {
-        let open = self.tier.as_ref()?.open.as_ref()?;
-        let replica = self.replicas.get(&shard)?;
+    pub(super) fn report_checkpoint<T>(&self, cx: &ArchiveView<'_, T>, shard: ShardId) -> Option<CheckpointReport> {
+        let open = self.open.as_ref()?;
+        let replica = cx.shards.status(shard)?;
         let Written { number, covers_ms, at, bytes } = *open.checkpoints.written.get(&shard)?;
-        let is_last = last_number(replica) == Some(number);
+        let is_last = replica.checkpoint_number() == Some(number);
         // Where nothing was written since, it holds all that the leader may promise.
         let is_unchanged = at.index >= replica.last_write;
         let closed_ms = if is_unchanged { replica.closed.millis() } else { 0 };
@@ -416,34 +409,24 @@ impl<T> Host<T> {
     }
 
     /// The age of the oldest state that the checkpoints of led shards hold, and the interval that should bound it; both in milliseconds.
-    pub fn checkpoint_age(&self) -> Option<(u64, u64)> {
-        let interval_ms = self.tier.as_ref().filter(|tier| tier.open.is_some())?.settings.checkpoint_interval_ms.unwrap_or(0);
-        let covers_ms = |replica: &Replica<T>| match self.report_checkpoint(replica.shard) {
+    pub(crate) fn checkpoint_age<T>(&self, cx: &ArchiveView<'_, T>) -> Option<(u64, u64)> {
+        let interval_ms = self.open.as_ref().map(|_| &self.settings)?.checkpoint_interval_ms.unwrap_or(0);
+        let covers_ms = |replica: ReplicaStatus<'_>| match self.report_checkpoint(cx, replica.shard) {
             Some(report) => report.covers_millis,
-            None => last_document(replica).map_or(self.started.wall_ms, |document| document.at.hlc.millis()),
+            None => replica.checkpoint_document().map_or(cx.env.started.wall_ms, |document| document.at.hlc.millis()),
         };
-        let oldest_ms = self.replicas.values().filter(|replica| replica.is_serving()).map(|replica| covers_ms(replica)).min()?;
-        Some((self.now.wall_ms.saturating_sub(oldest_ms), interval_ms))
+        let oldest_ms = cx.shards.statuses().filter(|replica| replica.is_serving()).map(covers_ms).min()?;
+        Some((cx.env.now.wall_ms.saturating_sub(oldest_ms), interval_ms))
     }
 
-    pub(in crate::host) fn report_checkpointing(&self, shard: ShardId) -> Option<Checkpointing> {
-        let problem = match &self.tier.as_ref()?.open.as_ref()?.checkpoints.runs.get(&shard)?.stage {
+    pub(super) fn report_checkpointing<T>(&self, cx: &ArchiveView<'_, T>, shard: ShardId) -> Option<Checkpointing> {
+        let problem = match &self.open.as_ref()?.checkpoints.runs.get(&shard)?.stage {
             Stage::Asking(asking) => return Some(asking.progress.clone()),
             Stage::Agreeing { .. } => None,
             Stage::Writing { machine, since_ms, .. } => {
-                machine.problem().map(|error| ObjectProblem { millis: self.now.monotonic_ms - since_ms, ..problem_of(error) })
+                machine.problem().map(|error| ObjectProblem { millis: cx.env.now.monotonic_ms - since_ms, ..problem_of(error) })
             }
         };
         Some(Checkpointing { done_bytes: 0, total_bytes: 0, problem })
     }
-}
-
-/// The number of the document that the shard agreed on last.
-pub(in crate::host) fn last_number<T>(replica: &Replica<T>) -> Option<u64> {
-    Some(replica.agreed.get(&AgreementKind::Checkpoint)?.number)
-}
-
-/// That document; it may be long.
-pub(in crate::host) fn last_document<T>(replica: &Replica<T>) -> Option<CheckpointDocument> {
-    CheckpointDocument::decode(&replica.agreed.get(&AgreementKind::Checkpoint)?.document).ok()
 }

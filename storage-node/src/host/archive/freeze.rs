@@ -13,7 +13,7 @@
 //! - A value that was written meanwhile stays where it is.
 //! - A cluster that was restored from another path reads that path's segments, and copies what it needs into its own ("adopts" it).
 //!
-//! This file connects the walks to the host. The modules below it do no I/O and know no host.
+//! This file connects the walks to the archiver. The modules below it do no I/O.
 
 mod census;
 mod gather;
@@ -28,16 +28,15 @@ mod walk;
 
 pub use packed::{Look, Packed, pack};
 
-use super::log::Machine;
+use super::{
+    Archiver,
+    context::{ArchiveContext, ArchiveView},
+    object_calls::Machine,
+};
 use crate::{
     host::{
-        Host,
-        event::Effect,
-        files::FilesWork,
-        shard::{
-            replica::{Lead, Replica},
-            write::maintenance::Upkeep,
-        },
+        Effect, FilesWork,
+        shard::{ReplicaStatus, Upkeep},
     },
     limits,
 };
@@ -56,7 +55,7 @@ use walk::{Action, Context, Walk};
 
 /// The walks of a node through the shards that it leads.
 #[derive(Default)]
-pub(in crate::host) struct Freezing {
+pub(crate) struct Freezing {
     shards: BTreeMap<ShardId, LedShard>,
     /// The walks that run now, oldest turn first.
     turns: Vec<Turn>,
@@ -99,7 +98,7 @@ struct Outcome {
 
 impl Freezing {
     /// Whether a walk has found that no cold value of a led shard lies under another path.
-    pub(in crate::host) fn has_adopted(&self, shard: ShardId) -> bool {
+    pub(super) fn has_adopted(&self, shard: ShardId) -> bool {
         self.shards.get(&shard).is_some_and(|led| led.timetable.has_adopted())
     }
 
@@ -143,72 +142,70 @@ impl Freezing {
     }
 }
 
-impl<T> Host<T> {
+impl Archiver {
     /// By the tick: notices new shards, sets the pace, and lets the walks advance.
-    pub(in crate::host) fn run_freezing(&mut self) {
-        let Some(policy) = self.freezing_policy() else {
+    pub(super) fn run_freezing<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let Some(policy) = self.freezing_policy(&cx.view()) else {
             return;
         };
-        let now_ms = self.now.monotonic_ms;
-        let Some(tier) = &mut self.tier else { return };
-        let is_restored = tier.open.as_ref().is_some_and(|open| open.first.parent.is_some());
-        let is_added = tier.open.as_ref().is_some_and(|open| open.first.added_at().is_some());
-        let (freezing, replicas) = (&mut tier.freezing, &self.replicas);
-        freezing.shards.retain(|shard, led| replicas.get(shard).and_then(|replica| serving_term(replica)) == Some(led.term));
+        let now_ms = cx.env.now.monotonic_ms;
+        let is_restored = self.open.as_ref().is_some_and(|open| open.first.parent.is_some());
+        let is_added = self.open.as_ref().is_some_and(|open| open.first.added_at().is_some());
+        let freezing = &mut self.freezing;
+        freezing.shards.retain(|shard, led| cx.shards.status(*shard).and_then(serving_term) == Some(led.term));
         freezing.turns.retain(|turn| freezing.shards.contains_key(&turn.shard));
         // Nothing leaves the volumes before the shard can be restored.
-        let archived = replicas.values().filter(|replica| !is_added || replica.is_archived_at_all());
+        let archived = cx.shards.statuses().filter(|replica| !is_added || replica.is_archived_at_all());
         for (shard, term) in archived.filter_map(|replica| Some((replica.shard, serving_term(replica)?))) {
             let timetable = Timetable::new(now_ms, policy, is_restored);
             let new = || LedShard { term, timetable, walk: None, number_min: 0, workload_bytes: 0, last: Outcome::default() };
             freezing.shards.entry(shard).or_insert_with(new);
         }
+        self.state.cold_ages_ms = freezing.shards.iter().map(|(shard, led)| (*shard, led.timetable.age_ms())).collect();
         let is_adopting = freezing.shards.values().any(|led| !led.timetable.has_adopted());
         let demand = Demand {
             policy,
             workload_bytes: freezing.shards.values().map(|led| led.workload_bytes).sum(),
-            copy_bytes_per_second: is_adopting.then(|| self.copy_bytes_per_second.unwrap_or(limits::COPY_BYTES_PER_SECOND)),
+            copy_bytes_per_second: is_adopting.then(|| cx.node.copy_bytes_per_second.unwrap_or(limits::COPY_BYTES_PER_SECOND)),
         };
         freezing.pacer.set_rate(demand.bytes_per_second());
         freezing.may_begin_turn = true;
-        self.advance_walks(policy);
+        self.advance_walks(cx, policy);
     }
 
     /// At the end of each turn of the host: lets the walks advance, once.
-    pub(in crate::host) fn continue_freezing(&mut self) {
-        let has_work = |freezing: &Freezing| (freezing.may_begin_turn || !freezing.turns.is_empty()) && freezing.advanced_in != self.turns;
-        if self.tier.as_ref().is_some_and(|tier| has_work(&tier.freezing))
-            && let Some(policy) = self.freezing_policy()
+    pub(super) fn continue_freezing<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let has_work =
+            |freezing: &Freezing| (freezing.may_begin_turn || !freezing.turns.is_empty()) && freezing.advanced_in != cx.env.turns;
+        if has_work(&self.freezing)
+            && let Some(policy) = self.freezing_policy(&cx.view())
         {
-            self.advance_walks(policy);
+            self.advance_walks(cx, policy);
         }
     }
 
     /// None where this node has nothing to walk for, or must not change its shards.
-    fn freezing_policy(&self) -> Option<Policy> {
-        let tier = self.tier.as_ref()?;
-        let (is_restored, cold_after_ms) = (tier.open.as_ref()?.first.parent.is_some(), tier.settings.cold_after_ms);
-        let may_walk = self.may_write_objects() && !self.is_behind() && self.knows_time();
-        let is_nearly_full = self.has_less_than(self.disk.total_bytes / 100 * limits::NEARLY_FULL_PERCENT_FREE);
+    fn freezing_policy<T>(&self, cx: &ArchiveView<'_, T>) -> Option<Policy> {
+        let (is_restored, cold_after_ms) = (self.open.as_ref()?.first.parent.is_some(), self.settings.cold_after_ms);
+        let may_walk = self.may_write_objects() && !self.state.is_behind() && cx.node.knows_time();
+        let is_nearly_full = cx.node.has_less_than(cx.node.disk.total_bytes / 100 * limits::NEARLY_FULL_PERCENT_FREE);
         (may_walk && (is_restored || cold_after_ms.is_some())).then_some(Policy { cold_after_ms, is_nearly_full })
     }
 
     /// Older turns use the budget first. Another turn begins only with what they leave.
-    fn advance_walks(&mut self, policy: Policy) {
-        let Some(freezing) = self.tier.as_mut().map(|tier| &mut tier.freezing) else {
-            return;
-        };
-        freezing.advanced_in = self.turns;
-        freezing.pacer.refill(self.now.monotonic_ms);
-        freezing.turns.clone().into_iter().for_each(|turn| self.advance_walk(turn));
-        if let Some(turn) = self.begin_turn(policy) {
-            self.advance_walk(turn);
+    fn advance_walks<T>(&mut self, cx: &mut ArchiveContext<'_, T>, policy: Policy) {
+        let freezing = &mut self.freezing;
+        freezing.advanced_in = cx.env.turns;
+        freezing.pacer.refill(cx.env.now.monotonic_ms);
+        freezing.turns.clone().into_iter().for_each(|turn| self.advance_walk(cx, turn));
+        if let Some(turn) = self.begin_turn(cx, policy) {
+            self.advance_walk(cx, turn);
         }
     }
 
-    fn begin_turn(&mut self, policy: Policy) -> Option<Turn> {
-        let (now_ms, tier) = (self.now.monotonic_ms, self.tier.as_mut()?);
-        let freezing = &mut tier.freezing;
+    fn begin_turn<T>(&mut self, cx: &mut ArchiveContext<'_, T>, policy: Policy) -> Option<Turn> {
+        let now_ms = cx.env.now.monotonic_ms;
+        let freezing = &mut self.freezing;
         if freezing.turns.len() >= limits::FREEZE_TURNS_MAX || !freezing.pacer.has_budget() || !std::mem::take(&mut freezing.may_begin_turn)
         {
             return None;
@@ -216,27 +213,26 @@ impl<T> Host<T> {
         let waiting = freezing.shards.iter().filter(|(shard, _)| freezing.turns.iter().all(|turn| turn.shard != **shard));
         let shard = longest_overdue(waiting.map(|(shard, led)| (*shard, &led.timetable)), policy, now_ms)?;
         let led = freezing.shards.get_mut(&shard)?;
-        let workload_bytes = self.replicas.get(&shard)?.tablet.as_ref()?.file_bytes() + led.last.sparse.1;
+        let workload_bytes = cx.shards.status(shard)?.tablet?.file_bytes() + led.last.sparse.1;
         led.workload_bytes = if led.walk.is_some() { led.workload_bytes.max(workload_bytes) } else { workload_bytes };
         let walk =
             led.walk.get_or_insert_with(|| Walk::new(led.timetable.begin(policy, now_ms), led.last.sparse.0.clone(), led.number_min));
         walk.begin_turn(now_ms);
-        let turn = Turn { shard, attempt: tier.next_attempt() };
-        tier.freezing.turns.push(turn);
+        self.state.cold_ages_ms.insert(shard, led.timetable.age_ms());
+        let turn = Turn { shard, attempt: self.next_attempt() };
+        self.freezing.turns.push(turn);
         Some(turn)
     }
 
     /// Does what a walk asks for, until it has to wait.
-    fn advance_walk(&mut self, Turn { shard, attempt }: Turn) {
-        let now_ms = self.now.monotonic_ms;
-        while let Some(action) = self.poll_walk(shard) {
-            let Some(freezing) = self.tier.as_mut().map(|tier| &mut tier.freezing) else {
-                return;
-            };
+    fn advance_walk<T>(&mut self, cx: &mut ArchiveContext<'_, T>, Turn { shard, attempt }: Turn) {
+        let now_ms = cx.env.now.monotonic_ms;
+        while let Some(action) = self.poll_walk(cx, shard) {
+            let freezing = &mut self.freezing;
             match action {
-                Action::Call(call) => self.call(Machine::Freeze(attempt), call),
-                Action::Look(look) => return self.begin_look(shard, attempt, look),
-                Action::Propose(step) => return self.propose_step(shard, &step),
+                Action::Call(call) => self.call(cx, Machine::Freeze(attempt), call),
+                Action::Look(look) => return self.begin_look(cx, shard, attempt, look),
+                Action::Propose(step) => return self.propose_step(cx, shard, &step),
                 Action::Yield => return freezing.suspend(shard, now_ms),
                 Action::GiveUp => {
                     return freezing.suspend(shard, now_ms + limits::FREEZE_RESUME_MILLIS);
@@ -246,44 +242,42 @@ impl<T> Host<T> {
         }
     }
 
-    fn poll_walk(&mut self, shard: ShardId) -> Option<Action> {
-        let unix_ms = self.now_ms();
-        let (tier, replica) = (self.tier.as_mut()?, self.replicas.get(&shard)?);
-        let (open, reads) = (tier.open.as_ref()?, tier.freezing.reads());
+    fn poll_walk<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) -> Option<Action> {
+        let unix_ms = cx.node.now_ms;
+        let replica = cx.shards.status(shard)?;
+        let (open, reads) = (self.open.as_ref()?, self.freezing.reads());
         // The next tick forgets the walk of a term that has ended.
-        let led = tier.freezing.shards.get_mut(&shard).filter(|led| serving_term(replica) == Some(led.term))?;
+        let led = self.freezing.shards.get_mut(&shard).filter(|led| serving_term(replica) == Some(led.term))?;
         led.walk.as_mut()?.poll(&mut Context {
             shard,
             incarnation: open.first.incarnation,
-            place: &tier.settings.place,
-            layout: &tier.settings.layout,
-            sizes: Sizes::of(tier.settings.part_bytes),
+            place: &self.settings.place,
+            layout: &self.settings.layout,
+            sizes: Sizes::of(self.settings.part_bytes),
             horizon: &open.retaining.horizon,
             archived: replica.archived.hlc,
             applied: replica.applied.index,
-            now_ms: self.now.monotonic_ms,
+            now_ms: cx.env.now.monotonic_ms,
             unix_ms,
             reads,
-            pacer: &mut tier.freezing.pacer,
-            rng: &mut self.draws,
+            pacer: &mut self.freezing.pacer,
+            rng: &mut cx.env.rng,
         })
     }
 
-    fn begin_look(&mut self, shard: ShardId, attempt: u64, search: Box<Look>) {
-        let Some(tablet) = self.replicas.get(&shard).and_then(|replica| replica.tablet.clone()) else {
+    fn begin_look<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, attempt: u64, search: Box<Look>) {
+        let Some(tablet) = cx.shards.status(shard).and_then(|replica| replica.tablet.cloned()) else {
             return;
         };
         match tablet.moment(Access::Sequential) {
-            Ok(moment) => self.effects.push(Effect::Files(FilesWork::Pack { shard, attempt, moment, search })),
+            Ok(moment) => cx.env.effects.push(Effect::Files(FilesWork::Pack { shard, attempt, moment, search })),
             Err(error) => self.on_packed(shard, attempt, Err(error.to_string())),
         }
     }
 
     /// A look has ended.
-    pub(in crate::host) fn on_packed(&mut self, shard: ShardId, attempt: u64, result: Result<Packed, String>) {
-        let Some(freezing) = self.tier.as_mut().map(|tier| &mut tier.freezing) else {
-            return;
-        };
+    pub(super) fn on_packed(&mut self, shard: ShardId, attempt: u64, result: Result<Packed, String>) {
+        let freezing = &mut self.freezing;
         let is_current = freezing.turns.iter().any(|turn| turn.attempt == attempt);
         let Some(LedShard { walk: Some(walk), timetable, .. }) = freezing.shards.get_mut(&shard).filter(|_| is_current) else {
             return;
@@ -295,59 +289,40 @@ impl<T> Host<T> {
     }
 
     /// The store answered a request of a walk.
-    pub(in crate::host) fn on_segment(&mut self, attempt: u64, id: CallId, answered: Answered) {
-        let Some(tier) = &mut self.tier else { return };
-        let Some(shard) = tier.freezing.turns.iter().find(|turn| turn.attempt == attempt).map(|turn| turn.shard) else {
+    pub(super) fn on_segment<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, id: CallId, answered: Answered) {
+        let Some(shard) = self.freezing.turns.iter().find(|turn| turn.attempt == attempt).map(|turn| turn.shard) else {
             return;
         };
-        if let Some(walk) = tier.freezing.walk_mut(shard) {
-            walk.on_answered(id, answered, (shard, &tier.settings.layout), self.now.monotonic_ms);
+        if let Some(walk) = self.freezing.walk_mut(shard) {
+            walk.on_answered(id, answered, (shard, &self.settings.layout), cx.env.now.monotonic_ms);
         }
     }
 
     /// Where the shard cannot take the step now, the walk asks for it again.
-    fn propose_step(&mut self, shard: ShardId, step: &Upkeep) {
-        let Some(mut replica) = self.replicas.remove(&shard) else {
-            return;
-        };
-        let kept = self.keep_up(&mut replica, step);
-        let index = replica.last_place.map_or(0, |place| place.index);
-        self.replicas.insert(shard, replica);
-        self.touch(shard);
-        if let Some(kept) = kept
-            && let Some(freezing) = self.tier.as_mut().map(|tier| &mut tier.freezing)
-            && let Some(walk) = freezing.shards.get_mut(&shard).and_then(|led| led.walk.as_mut())
+    fn propose_step<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, step: &Upkeep) {
+        if let Some((kept, index)) = cx.tasks(&self.state).maintain(shard, step)
+            && let Some(walk) = self.freezing.shards.get_mut(&shard).and_then(|led| led.walk.as_mut())
         {
-            walk.on_proposed(kept, index, &mut freezing.pacer);
+            walk.on_proposed(kept, index, &mut self.freezing.pacer);
         }
     }
 
-    /// After which time the values of a shard are old, in milliseconds, where they move at all.
-    pub(in crate::host) fn cold_after_ms(&self, shard: ShardId) -> Option<u64> {
-        let tier = self.tier.as_ref()?;
-        let wished_ms = tier.settings.cold_after_ms?;
-        Some(tier.freezing.shards.get(&shard).map_or(wished_ms, |led| led.timetable.age_ms()))
-    }
-
     /// Why values of a shard that this node leads do not move into the bucket.
-    pub(in crate::host) fn freezing_problem(&self) -> Option<&str> {
-        let is_led = |shard: &ShardId| self.replicas.get(shard).is_some_and(|replica| serving_term(replica).is_some());
-        let mut shards = self.tier.as_ref()?.freezing.shards.iter().filter(|(shard, _)| is_led(shard));
+    pub(crate) fn freezing_problem<T>(&self, cx: &ArchiveView<'_, T>) -> Option<&str> {
+        let is_led = |shard: &ShardId| cx.shards.status(*shard).is_some_and(|replica| serving_term(replica).is_some());
+        let mut shards = self.freezing.shards.iter().filter(|(shard, _)| is_led(shard));
         shards.find_map(|(_, led)| led.walk.as_ref().and_then(|walk| walk.failure.as_deref()).or(led.last.problem.as_deref()))
     }
 
     /// What of a led shard lay in the bucket when it was last looked through.
-    pub(in crate::host) fn report_frozen(&self, replica: &Replica<T>) -> Option<Frozen> {
-        let frozen = self.tier.as_ref()?.freezing.shards.get(&replica.shard)?.last.frozen;
+    pub(super) fn report_frozen(&self, replica: ReplicaStatus<'_>) -> Option<Frozen> {
+        let frozen = self.freezing.shards.get(&replica.shard)?.last.frozen;
         frozen.filter(|_| replica.is_serving())
     }
 }
 
 /// In which term a replica may move values into the bucket, if it may.
-fn serving_term<T>(replica: &Replica<T>) -> Option<u64> {
-    match replica.lead {
-        // Volumes that were rolled back freeze nothing: what the archive has is newer.
-        Lead::Serving(term) if replica.stopped.is_none() && replica.compared_ends > 0 && replica.attachment().is_none() => Some(term),
-        _ => None,
-    }
+fn serving_term(replica: ReplicaStatus<'_>) -> Option<u64> {
+    // Volumes that were rolled back freeze nothing: what the archive has is newer.
+    replica.serving_term().filter(|_| replica.compared_ends > 0 && replica.attachment().is_none())
 }

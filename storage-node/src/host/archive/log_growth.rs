@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use strata_base::{ShardId, StoreId};
 
 #[derive(Debug, Default)]
-pub(in crate::host) struct LogGrowth {
+pub(crate) struct LogGrowth {
     /// The count that each node told last. It begins at zero with each process.
     told: BTreeMap<StoreId, u64>,
     /// The objects of each node since the last look.
@@ -18,20 +18,20 @@ pub(in crate::host) struct LogGrowth {
 
 impl LogGrowth {
     /// A node has uploaded so many objects since it started.
-    pub(in crate::host) fn hear(&mut self, store: StoreId, objects: u64) {
+    pub(super) fn hear(&mut self, store: StoreId, objects: u64) {
         // A lower count is a new process, or an old message. Either way the next difference counts.
         let before = self.told.insert(store, objects).unwrap_or(objects);
         *self.recent.entry(store).or_default() += objects.saturating_sub(before);
     }
 
     /// Takes the last checkpoint of every replica. Followers count, too, so that a change of leaders does not restart the count.
-    pub(in crate::host) fn look(&mut self, checkpoints: impl Iterator<Item = (ShardId, Option<u64>)>) {
+    pub(super) fn look(&mut self, checkpoints: impl Iterator<Item = (ShardId, Option<u64>)>) {
         self.objects += std::mem::take(&mut self.recent).into_values().max().unwrap_or(0);
         let known = |shard, number| self.since.get(&shard).copied().filter(|(known, _)| *known == number);
         self.since = checkpoints.map(|(shard, number)| (shard, known(shard, number).unwrap_or((number, self.objects)))).collect();
     }
 
-    pub(in crate::host) fn objects_since_checkpoint(&self, shard: ShardId) -> u64 {
+    pub(super) fn objects_since_checkpoint(&self, shard: ShardId) -> u64 {
         self.since.get(&shard).map_or(0, |(_, objects)| self.objects - objects)
     }
 }

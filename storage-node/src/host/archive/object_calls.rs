@@ -1,19 +1,27 @@
 //! Requests of all machines to the object store: who waits for which answer, who may write, and whose turn it is.
 
-use super::log::Machine;
-use crate::{
-    host::{Host, event::Effect},
-    limits,
-};
+use super::{Archiver, context::ArchiveContext};
+use crate::{host::Effect, limits};
 use std::collections::{BTreeMap, VecDeque};
+use strata_base::ShardId;
 use strata_engine::{
     objects::ErrorClass,
-    tier::{Answered, Call, CallId, archive::archive_missing},
+    tier::{
+        Answered, Call, CallId,
+        archive::{ArchiveEvent, archive_missing},
+        checkpoint::CheckpointEvent,
+        ends::EndsEvent,
+        fetch::FetchEvent,
+        ownership::TakeoverEvent,
+        restore::PlannerEvent,
+        retention::RetentionEvent,
+    },
 };
+use strata_kv::record::Stub;
 
 /// The requests of a node.
 #[derive(Default)]
-pub(in crate::host) struct ObjectCalls {
+pub(crate) struct ObjectCalls {
     /// By the host's id: the machine that asked, and its own id.
     under_way: BTreeMap<CallId, (Machine, CallId)>,
     next: u64,
@@ -25,7 +33,7 @@ pub(in crate::host) struct ObjectCalls {
 
 impl ObjectCalls {
     #[cfg(test)]
-    pub(in crate::host) fn machine_of(&self, id: CallId) -> Option<Machine> {
+    pub(super) fn machine_of(&self, id: CallId) -> Option<Machine> {
         self.under_way.get(&id).map(|(machine, _)| *machine)
     }
 
@@ -41,51 +49,87 @@ impl Machine {
     }
 }
 
-impl<T> Host<T> {
+/// Which machine asked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Machine {
+    Archive,
+    Claim,
+    Publish,
+    Ends(u64),
+    Checkpoint(ShardId, u64),
+    Upload(ShardId, u64),
+    Plan(u64),
+    Fetch(u64),
+    Backfill(u64),
+    Freeze(u64),
+    Retention(u64),
+    Thaw(ShardId, Stub),
+}
+
+impl Archiver {
     /// Asks the store in a machine's name.
-    pub(in crate::host) fn call(&mut self, machine: Machine, call: Call) {
-        let Some(tier) = &mut self.tier else { return };
+    pub(super) fn call<T>(&mut self, cx: &mut ArchiveContext<'_, T>, machine: Machine, call: Call) {
         if machine.keeps_archive() {
-            return self.send_call(machine, call);
+            return self.send_call(cx, machine, call);
         }
-        tier.calls.waiting.push_back((machine, call));
-        self.send_waiting_calls();
+        self.calls.waiting.push_back((machine, call));
+        self.send_waiting_calls(cx);
     }
 
-    fn send_waiting_calls(&mut self) {
+    fn send_waiting_calls<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
         let may_write = self.may_write_objects();
-        while let Some(calls) = self.tier.as_mut().map(|tier| &mut tier.calls).filter(|calls| calls.has_shared_permit())
-            && let Some((machine, call)) = calls.waiting.pop_front()
+        while self.calls.has_shared_permit()
+            && let Some((machine, call)) = self.calls.waiting.pop_front()
         {
             if call.request.is_write() && !may_write {
-                calls.refused.push((machine, call.id));
+                self.calls.refused.push((machine, call.id));
             } else {
-                self.send_call(machine, call);
+                self.send_call(cx, machine, call);
             }
         }
     }
 
-    fn send_call(&mut self, machine: Machine, call: Call) {
-        let Some(calls) = self.tier.as_mut().map(|tier| &mut tier.calls) else { return };
+    fn send_call<T>(&mut self, cx: &mut ArchiveContext<'_, T>, machine: Machine, call: Call) {
+        let calls = &mut self.calls;
         calls.next += 1;
         let id = CallId(calls.next);
         calls.under_way.insert(id, (machine, call.id));
-        self.effects.push(Effect::Call(Call { id, ..call }));
+        cx.env.effects.push(Effect::Call(Call { id, ..call }));
     }
 
-    pub(in crate::host) fn on_answered(&mut self, id: CallId, answered: Answered) {
-        let Some((machine, id)) = self.tier.as_mut().and_then(|tier| tier.calls.under_way.remove(&id)) else { return };
-        self.answer_machine(machine, id, answered);
-        self.send_waiting_calls();
+    pub(crate) fn on_answered<T>(&mut self, cx: &mut ArchiveContext<'_, T>, id: CallId, answered: Answered) {
+        let Some((machine, id)) = self.calls.under_way.remove(&id) else { return };
+        self.answer_machine(cx, machine, id, answered);
+        self.send_waiting_calls(cx);
     }
 
-    pub(in crate::host) fn answer_refused_calls(&mut self) {
-        let Some(tier) = self.tier.as_mut().filter(|tier| !tier.calls.refused.is_empty()) else { return };
-        let mut error = archive_missing(&tier.settings.place, &tier.settings.layout);
+    pub(super) fn answer_refused_calls<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        if self.calls.refused.is_empty() {
+            return;
+        }
+        let mut error = archive_missing(&self.settings.place, &self.settings.layout);
         // No machine may take the refusal of a write for the absence of its object.
         error.class = ErrorClass::AccessDenied;
-        for (machine, id) in std::mem::take(&mut tier.calls.refused) {
-            self.answer_machine(machine, id, Err(error.clone()));
+        for (machine, id) in std::mem::take(&mut self.calls.refused) {
+            self.answer_machine(cx, machine, id, Err(error.clone()));
+        }
+    }
+
+    /// Hands an answer to the machine that asked; `id` is the machine's own.
+    fn answer_machine<T>(&mut self, cx: &mut ArchiveContext<'_, T>, machine: Machine, id: CallId, answered: Answered) {
+        match machine {
+            Machine::Archive => self.step_archive(cx, ArchiveEvent::Answered { id, answered }),
+            Machine::Claim => self.step_claim(cx, TakeoverEvent::Answered { id, answered }),
+            Machine::Publish => self.document_answered(cx, id, answered),
+            Machine::Ends(attempt) => self.step_ends(cx, attempt, EndsEvent::Answered { id, answered }),
+            Machine::Checkpoint(shard, attempt) => self.step_checkpoint(cx, shard, attempt, CheckpointEvent::Answered { id, answered }),
+            Machine::Upload(shard, attempt) => self.step_upload(cx, shard, attempt, CheckpointEvent::Answered { id, answered }),
+            Machine::Plan(attempt) => self.step_plan(cx, attempt, PlannerEvent::Answered { id, answered }),
+            Machine::Fetch(attempt) => self.step_fetch(cx, attempt, FetchEvent::Answered { id, answered }),
+            Machine::Backfill(attempt) => self.step_backfill(cx, attempt, FetchEvent::Answered { id, answered }),
+            Machine::Freeze(attempt) => self.on_segment(cx, attempt, id, answered),
+            Machine::Retention(attempt) => self.step_retention(cx, attempt, RetentionEvent::Answered { id, answered }),
+            Machine::Thaw(shard, stub) => cx.tasks(&self.state).on_thawed(shard, stub, &answered),
         }
     }
 }

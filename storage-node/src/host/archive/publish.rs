@@ -16,19 +16,17 @@
 //! A number is proposed only after the one before reads back, so that the numbers in the bucket are dense. Whoever leads next uploads the last
 //! agreed one if it is not there.
 
-use super::{log::Machine, rollback_check::VolumeCheck};
-use crate::{
-    agreement::{Agreement, AgreementKind},
-    host::{
-        Host,
-        event::{Effect, HeardSighting},
-    },
-    limits,
+use super::{
+    Archiver,
+    context::{ArchiveContext, ArchiveView},
+    object_calls::Machine,
+    rollback_check::VolumeCheck,
 };
+use crate::{agreement::AgreementKind, host::HeardSighting, limits};
 use bytes::Bytes;
 use std::sync::Arc;
 use strata_base::{
-    Hlc, ShardId, StoreId,
+    ShardId, StoreId,
     planted::{Mistake, planted},
 };
 use strata_engine::{
@@ -44,11 +42,11 @@ use strata_engine::{
 use strata_node_api::{ClaimState, MemberRole, ObjectProblem};
 
 /// The class of the problem of a store that lacks the current archive.
-pub(in crate::host) const ARCHIVE_MISSING: &str = "ArchiveMissing";
+pub(crate) const ARCHIVE_MISSING: &str = "ArchiveMissing";
 
 /// How far the claim and the cluster documents are.
 #[derive(Default)]
-pub(in crate::host) struct Publication {
+pub(crate) struct Publication {
     takeover: Option<Takeover>,
     /// What this node or another one saw of the beat of the path's owner, before a claim of this node began.
     earlier: Option<Sighting>,
@@ -60,21 +58,21 @@ pub(in crate::host) struct Publication {
     /// The last document that reads back.
     written: Option<Arc<ClusterDocument>>,
     /// The lives that it names.
-    pub(in crate::host) lives: Option<Vec<LifeId>>,
-    pub(in crate::host) stage: Stage,
+    pub(super) lives: Option<Vec<LifeId>>,
+    pub(super) stage: Stage,
     /// The request whose answer is waited for.
     asked: Option<CallId>,
     /// Whether one of the last two agreed documents was found, so that the path holds this incarnation.
     is_present: bool,
     /// The last check of the volumes.
-    pub(in crate::host) check: Option<VolumeCheck>,
+    pub(super) check: Option<VolumeCheck>,
     failure: Option<Failure>,
     /// When an agreement was last proposed, in monotonic milliseconds.
     proposed_ms: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in crate::host) enum Stage {
+pub(crate) enum Stage {
     #[default]
     Idle,
     /// Looks for a document of an incarnation that was published: the last agreed one, and then the one before, which must have been written.
@@ -101,14 +99,14 @@ struct Failure {
 }
 
 impl Publication {
-    pub(in crate::host) fn claim_state(&self) -> ClaimState {
+    pub(super) fn claim_state(&self) -> ClaimState {
         match self.takeover.as_ref().and_then(Takeover::watched) {
             Some(owner) if self.state == ClaimState::Claiming => ClaimState::Watching { cluster: owner.cluster.clone() },
             _ => self.state.clone(),
         }
     }
 
-    pub(in crate::host) fn problem(&self, now_ms: u64) -> Option<ObjectProblem> {
+    pub(super) fn problem(&self, now_ms: u64) -> Option<ObjectProblem> {
         let (class, error, millis, attempts) = match (&self.failure, self.takeover.as_ref().and_then(Takeover::problem)) {
             (Some(failure), _) => (failure.class, &failure.error, now_ms.saturating_sub(failure.since_ms), failure.attempts),
             (None, Some(error)) => (error.class.name(), error, 0, 1),
@@ -118,13 +116,13 @@ impl Publication {
     }
 
     /// Forgets how far it is, and not what was seen of the owner.
-    pub(in crate::host) fn begin_anew(&mut self) {
+    pub(super) fn begin_anew(&mut self) {
         let earlier = self.takeover.as_ref().and_then(Takeover::sighting).cloned().or(self.earlier.take());
         *self = Publication { earlier, ..Publication::default() };
     }
 
     /// What others are told of the beat that is watched.
-    pub(in crate::host) fn sighting_told(&self, now_ms: u64) -> Option<HeardSighting> {
+    pub(super) fn sighting_told(&self, now_ms: u64) -> Option<HeardSighting> {
         let sighting = self.takeover.as_ref().and_then(Takeover::sighting)?;
         let is_small = sighting.beat.as_ref().is_none_or(|beat| beat.len() <= limits::BEAT_TOLD_BYTES_MAX);
         is_small.then(|| HeardSighting::told(sighting, now_ms))
@@ -136,7 +134,7 @@ impl Publication {
     }
 
     /// Whether nothing is under way, and it is not too early to try again.
-    pub(in crate::host) fn may_ask(&self, now_ms: u64) -> bool {
+    pub(super) fn may_ask(&self, now_ms: u64) -> bool {
         self.stage == Stage::Idle && self.failure.as_ref().is_none_or(|failure| failure.retry_ms <= now_ms)
     }
 
@@ -150,12 +148,12 @@ impl Publication {
     }
 
     /// Whether a document of this number reads back.
-    pub(in crate::host) fn has_written(&self, number: u64) -> bool {
+    fn has_written(&self, number: u64) -> bool {
         self.written.as_ref().is_some_and(|written| written.number == number)
     }
 
     /// What keeps a machine from going on that asks by itself; none where it goes on.
-    pub(in crate::host) fn note_problem(&mut self, now_ms: u64, problem: Option<ObjectError>) {
+    pub(super) fn note_problem(&mut self, now_ms: u64, problem: Option<ObjectError>) {
         match problem {
             Some(error) => self.fail(now_ms, error),
             None => self.failure = None,
@@ -163,11 +161,11 @@ impl Publication {
     }
 }
 
-impl<T> Host<T> {
+impl Archiver {
     /// Goes on with the claim and the documents, if this node leads the first shard.
-    pub(in crate::host) fn run_publication(&mut self) {
-        let (first, now_ms) = (self.first_shard_led(), self.now.monotonic_ms);
-        let is_behind = self.is_behind();
+    pub(super) fn run_publication<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let (first, now_ms) = (cx.shards.first_shard_led(), cx.env.now.monotonic_ms);
+        let is_behind = self.state.is_behind();
         let Some(open) = self.open().filter(|_| !is_behind) else { return };
         let Some(first) = first else {
             if open.publication.state != ClaimState::Elsewhere {
@@ -179,10 +177,10 @@ impl<T> Host<T> {
         match open.publication.state {
             ClaimState::Elsewhere => {
                 open.publication.state = ClaimState::Claiming;
-                self.begin_claim();
+                self.begin_claim(cx);
             }
-            ClaimState::Claiming if open.publication.takeover.is_none() => self.begin_claim(),
-            ClaimState::Claiming | ClaimState::Watching { .. } => self.step_claim(TakeoverEvent::Tick),
+            ClaimState::Claiming if open.publication.takeover.is_none() => self.begin_claim(cx),
+            ClaimState::Claiming | ClaimState::Watching { .. } => self.step_claim(cx, TakeoverEvent::Tick),
             ClaimState::Refused { .. } => {}
             ClaimState::Taken if open.has_lost_path() && open.publication.may_claim_again(now_ms) => {
                 // A late request of a predecessor may have put its name back. Whoever really lives there is seen by its beat.
@@ -190,33 +188,31 @@ impl<T> Host<T> {
             }
             ClaimState::Taken => {
                 if open.publication.takeover.is_some() {
-                    self.step_claim(TakeoverEvent::Tick);
+                    self.step_claim(cx, TakeoverEvent::Tick);
                 }
-                self.step_documents(first);
+                self.step_documents(cx, first);
             }
         }
     }
 
     fn tell_beat(&mut self, leads: bool) {
-        if let Some(tier) = &mut self.tier {
-            tier.tell(ArchiveEvent::LeadsBeat(leads));
-        }
+        self.tell(ArchiveEvent::LeadsBeat(leads));
     }
 
     /// Claims the path; where this incarnation was published, only once the store was found to hold its latest documents.
-    fn begin_claim(&mut self) {
-        let (now_ms, is_published) = (self.now.monotonic_ms, self.stores.identity.is_published && !planted(Mistake::StoreTrusted));
-        let agreed = self.first_replica().and_then(|first| first.agreed.get(&AgreementKind::Cluster)).map_or(0, |agreed| agreed.number);
-        let Some(tier) = &mut self.tier else { return };
-        if let Some(open) = tier.open.as_mut().filter(|open| is_published && !open.publication.is_present) {
+    fn begin_claim<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let (now_ms, is_published) = (cx.env.now.monotonic_ms, cx.node.identity.is_published && !planted(Mistake::StoreTrusted));
+        let agreed =
+            cx.shards.first_replica().and_then(|first| first.agreed.get(&AgreementKind::Cluster)).map_or(0, |agreed| agreed.number);
+        if let Some(open) = self.open.as_mut().filter(|open| is_published && !open.publication.is_present) {
             // A leader that published into a stale copy would make it look current.
             if open.publication.may_ask(now_ms) && !open.is_registered_elsewhere() {
-                self.look_for_presence(agreed);
+                self.look_for_presence(cx, agreed);
             }
             return;
         }
-        let (place, layout) = (tier.settings.place.clone(), tier.settings.layout.clone());
-        let Some(open) = &mut tier.open else { return };
+        let (place, layout) = (self.settings.place.clone(), self.settings.layout.clone());
+        let Some(open) = &mut self.open else { return };
         let owned = OwnedIncarnation { id: open.first.incarnation, parent: open.first.parent.clone(), retired: false };
         let owner = Owner {
             cluster: open.first.cluster.clone(),
@@ -230,24 +226,23 @@ impl<T> Host<T> {
         let earlier = open.publication.earlier.take();
         open.publication.takeover = Some(Takeover::new(Claim { place, layout, intent, owner, retire, gone }).after(earlier));
         open.publication.state = ClaimState::Claiming;
-        self.step_claim(TakeoverEvent::Tick);
+        self.step_claim(cx, TakeoverEvent::Tick);
     }
 
-    fn look_for_presence(&mut self, number: u64) {
-        let Some(tier) = &mut self.tier else { return };
-        let Some(open) = &mut tier.open else { return };
+    fn look_for_presence<T>(&mut self, cx: &mut ArchiveContext<'_, T>, number: u64) {
+        let Some(open) = &mut self.open else { return };
         open.publication.stage = Stage::Present(number);
-        let key = tier.settings.layout.key(Name::Cluster(open.first.incarnation, number));
-        self.ask(Request::Head { key });
+        let key = self.settings.layout.key(Name::Cluster(open.first.incarnation, number));
+        self.ask(cx, Request::Head { key });
     }
 
-    pub(in crate::host) fn step_claim(&mut self, event: TakeoverEvent) {
-        let now_ms = self.now.monotonic_ms;
-        let is_published = self.stores.identity.is_published;
+    pub(super) fn step_claim<T>(&mut self, cx: &mut ArchiveContext<'_, T>, event: TakeoverEvent) {
+        let now_ms = cx.env.now.monotonic_ms;
+        let is_published = cx.node.identity.is_published;
         let Some(takeover) = self.open().and_then(|open| open.publication.takeover.as_mut()) else { return };
         for effect in takeover.step(now_ms, event) {
             match effect {
-                TakeoverEffect::Call(call) => self.call(Machine::Claim, call),
+                TakeoverEffect::Call(call) => self.call(cx, Machine::Claim, call),
                 TakeoverEffect::Taken(_) => {
                     if let Some(open) = self.open() {
                         open.publication.state = ClaimState::Taken;
@@ -274,42 +269,39 @@ impl<T> Host<T> {
     }
 
     /// Has the parent name the incarnation, where it lies below the same path.
-    fn step_name(&mut self) {
-        let now_ms = self.now.monotonic_ms;
-        let Some(tier) = &mut self.tier else { return };
-        let (place, layout) = (&tier.settings.place, &tier.settings.layout);
-        let Some(open) = &mut tier.open else { return };
+    fn step_name<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let now_ms = cx.env.now.monotonic_ms;
+        let (place, layout) = (&self.settings.place, &self.settings.layout);
+        let Some(open) = &mut self.open else { return };
         let publication = &mut open.publication;
         let parent = open.first.parent.clone().map(|parent| parent.read_in(place));
         if parent.is_none_or(|parent| (&parent.place, &parent.path) != (place, layout)) {
             publication.is_named = true;
         } else if publication.may_ask(now_ms) {
             publication.stage = Stage::Seeking(0);
-            self.ask_name(0, false);
+            self.ask_name(cx, 0, false);
         }
     }
 
-    fn ask_name(&mut self, number: u64, is_put: bool) {
-        let Some(tier) = &self.tier else { return };
-        let Some((open, parent)) = tier.open.as_ref().and_then(|open| Some((open, open.first.parent.as_ref()?))) else { return };
+    fn ask_name<T>(&mut self, cx: &mut ArchiveContext<'_, T>, number: u64, is_put: bool) {
+        let Some((open, parent)) = self.open.as_ref().and_then(|open| Some((open, open.first.parent.as_ref()?))) else { return };
         let key = parent.path.key(Name::Child(parent.incarnation, number));
         let document = ChildDocument { incarnation: parent.incarnation, number, child: open.first.incarnation };
         let request = if is_put { Request::put(key, document.encode()) } else { Request::get(key) };
-        self.ask(request);
+        self.ask(cx, request);
     }
 
     /// Asks the store for the stage that this is at.
-    fn ask(&mut self, request: Request) {
-        let Some(tier) = &mut self.tier else { return };
-        let (id, place) = (CallId(tier.next_attempt()), tier.settings.place.clone());
-        if let Some(open) = &mut tier.open {
+    pub(crate) fn ask<T>(&mut self, cx: &mut ArchiveContext<'_, T>, request: Request) {
+        let (id, place) = (CallId(self.next_attempt()), self.settings.place.clone());
+        if let Some(open) = &mut self.open {
             open.publication.asked = Some(id);
         }
-        self.call(Machine::Publish, Call { id, place, request });
+        self.call(cx, Machine::Publish, Call { id, place, request });
     }
 
     /// What lies at a number among the children: nothing, this one, or another, which a damaged one may be, too.
-    fn child_answered(&mut self, number: u64, found: Option<Bytes>) {
+    fn child_answered<T>(&mut self, cx: &mut ArchiveContext<'_, T>, number: u64, found: Option<Bytes>) {
         let Some(open) = self.open() else { return };
         let child = open.first.incarnation;
         let next = match found.map(|bytes| ChildDocument::decode(&bytes)) {
@@ -322,62 +314,60 @@ impl<T> Host<T> {
         };
         open.publication.stage = next.0;
         let (Stage::Seeking(number) | Stage::Naming(number)) = next.0 else { return };
-        self.ask_name(number, next.1);
+        self.ask_name(cx, number, next.1);
     }
 
     /// Agrees on the next document, or uploads the agreed one.
-    fn step_documents(&mut self, first: ShardId) {
-        let now_ms = self.now.monotonic_ms;
-        let agreed = self.replicas.get(&first).and_then(|replica| replica.agreed.get(&AgreementKind::Cluster).cloned());
+    fn step_documents<T>(&mut self, cx: &mut ArchiveContext<'_, T>, first: ShardId) {
+        let now_ms = cx.env.now.monotonic_ms;
+        let agreed = cx.shards.status(first).and_then(|replica| replica.agreed.get(&AgreementKind::Cluster).cloned());
         let Some(open) = self.open() else { return };
         let publication = &mut open.publication;
         if !publication.is_named {
-            return self.step_name();
+            return self.step_name(cx);
         }
         let document = open.claim.document.clone();
         match agreed {
             None if planted(Mistake::ParentForgotten) => {
-                let orphan = ClusterDocument { parent: None, ..open.first.clone() };
-                self.propose_document(first, 0, orphan.encode());
+                let orphan = ClusterDocument { parent: None, ..ClusterDocument::clone(&open.first) };
+                self.propose_document(cx, first, 0, orphan.encode());
             }
-            None => self.propose_document(first, 0, Bytes::from(document)),
+            None => self.propose_document(cx, first, 0, Bytes::from(document)),
             Some(agreed) if !publication.has_written(agreed.number) => {
                 publication.proposed_ms = None;
                 if publication.may_ask(now_ms) {
                     let put = planted(Mistake::VolumesTrusted).then_some(agreed.document);
                     publication.stage = if put.is_some() { Stage::Putting(agreed.number) } else { Stage::Looking(agreed.number) };
-                    self.ask_document(agreed.number, put);
+                    self.ask_document(cx, agreed.number, put);
                 }
             }
             Some(agreed) => {
-                let next = self.next_document(first);
+                let next = self.next_document(cx, first);
                 let registered = self.open().and_then(|open| open.publication.lives.clone());
                 let has_new_lives = next.as_ref().is_some_and(|next| Some(lives_of(next)) != registered);
-                if (has_new_lives || self.ends_version() == 0) && !self.check_volumes(&agreed) {
+                if (has_new_lives || self.ends_version() == 0) && !self.check_volumes(cx, &agreed) {
                     return;
                 }
                 if let Some(next) = next {
-                    self.propose_document(first, next.number, next.encode());
+                    self.propose_document(cx, first, next.number, next.encode());
                 }
             }
         }
     }
 
-    pub(in crate::host) fn ask_document(&mut self, number: u64, put: Option<Bytes>) {
-        let Some(tier) = &self.tier else { return };
-        let Some(open) = &tier.open else { return };
-        let key = tier.settings.layout.key(Name::Cluster(open.first.incarnation, number));
+    pub(super) fn ask_document<T>(&mut self, cx: &mut ArchiveContext<'_, T>, number: u64, put: Option<Bytes>) {
+        let Some(open) = &self.open else { return };
+        let key = self.settings.layout.key(Name::Cluster(open.first.incarnation, number));
         let request = put.map_or_else(|| Request::get(key.clone()), |bytes| Request::put(key.clone(), bytes));
-        self.ask(request);
+        self.ask(cx, request);
     }
 
-    pub(in crate::host) fn document_answered(&mut self, id: CallId, answered: Answered) {
-        let now_ms = self.now.monotonic_ms;
-        let first = self.first_shard_led();
-        let agreed = first.and_then(|first| self.replicas.get(&first)?.agreed.get(&AgreementKind::Cluster).cloned());
-        let Some(tier) = &mut self.tier else { return };
-        let missing = || archive_missing(&tier.settings.place, &tier.settings.layout);
-        let Some(open) = &mut tier.open else { return };
+    pub(super) fn document_answered<T>(&mut self, cx: &mut ArchiveContext<'_, T>, id: CallId, answered: Answered) {
+        let now_ms = cx.env.now.monotonic_ms;
+        let first = cx.shards.first_shard_led();
+        let agreed = first.and_then(|first| cx.shards.status(first)?.agreed.get(&AgreementKind::Cluster).cloned());
+        let missing = || archive_missing(&self.settings.place, &self.settings.layout);
+        let Some(open) = &mut self.open else { return };
         let publication = &mut open.publication;
         // An answer to what an earlier claim asked says nothing of this one.
         if publication.asked.take_if(|asked| *asked == id).is_none() {
@@ -390,35 +380,35 @@ impl<T> Host<T> {
         }
         match (stage, answered) {
             (Stage::Idle, _) => {}
-            (Stage::Seeking(number), Err(error)) if error.is_not_found() => self.child_answered(number, None),
+            (Stage::Seeking(number), Err(error)) if error.is_not_found() => self.child_answered(cx, number, None),
             (Stage::Present(number), Err(error)) if error.is_not_found() => match agreed {
-                Some(agreed) if agreed.number == number && number > 0 => self.look_for_presence(number - 1),
+                Some(agreed) if agreed.number == number && number > 0 => self.look_for_presence(cx, number - 1),
                 _ => publication.fail_as(now_ms, ARCHIVE_MISSING, missing()),
             },
             (Stage::Looking(number), Err(error)) if error.is_not_found() => {
                 if let Some(agreed) = agreed.filter(|agreed| agreed.number == number) {
                     publication.stage = Stage::Putting(number);
-                    self.ask_document(number, Some(agreed.document));
+                    self.ask_document(cx, number, Some(agreed.document));
                 }
             }
-            (Stage::Newer(_), Err(error)) if error.is_not_found() => self.read_ends(),
+            (Stage::Newer(_), Err(error)) if error.is_not_found() => self.read_ends(cx),
             (_, Err(error)) => publication.fail(now_ms, error),
             (Stage::Present(_), Ok(_)) => (publication.is_present, publication.failure) = (true, None),
-            (Stage::Looking(_) | Stage::Newer(_), Ok(Response::Bytes { bytes, .. })) => self.document_found(&bytes),
+            (Stage::Looking(_) | Stage::Newer(_), Ok(Response::Bytes { bytes, .. })) => self.document_found(cx, &bytes),
             (Stage::Looking(_) | Stage::Newer(_), Ok(_)) => {}
-            (Stage::Seeking(number), Ok(Response::Bytes { bytes, .. })) => self.child_answered(number, Some(bytes)),
+            (Stage::Seeking(number), Ok(Response::Bytes { bytes, .. })) => self.child_answered(cx, number, Some(bytes)),
             (Stage::Seeking(_), Ok(_)) => {}
             (Stage::Naming(number), Ok(_)) => {
                 publication.stage = Stage::Seeking(number);
-                self.ask_name(number, false);
+                self.ask_name(cx, number, false);
             }
             (Stage::Putting(number), Ok(_)) => {
                 publication.stage = Stage::Reading(number);
-                self.ask_document(number, None);
+                self.ask_document(cx, number, None);
             }
             (Stage::Reading(number), Ok(Response::Bytes { bytes, .. })) => {
                 if agreed.is_some_and(|agreed| agreed.number == number && agreed.document == bytes) {
-                    return self.document_found(&bytes);
+                    return self.document_found(cx, &bytes);
                 }
                 let error = ObjectError::damaged(&format!("cluster/{number}"), "it does not read back as it was written");
                 publication.fail(now_ms, error);
@@ -428,10 +418,10 @@ impl<T> Host<T> {
     }
 
     /// A cluster document lies in the bucket: the one that was agreed, or one of a history that the first shard does not know.
-    fn document_found(&mut self, bytes: &Bytes) {
-        let now_ms = self.now.monotonic_ms;
-        let first = self.first_shard_led();
-        let agreed = first.and_then(|first| self.replicas.get(&first)?.agreed.get(&AgreementKind::Cluster).cloned());
+    fn document_found<T>(&mut self, cx: &mut ArchiveContext<'_, T>, bytes: &Bytes) {
+        let now_ms = cx.env.now.monotonic_ms;
+        let first = cx.shards.first_shard_led();
+        let agreed = first.and_then(|first| cx.shards.status(first)?.agreed.get(&AgreementKind::Cluster).cloned());
         let Some(open) = self.open() else { return };
         let (publication, incarnation) = (&mut open.publication, open.first.incarnation);
         let document = match ClusterDocument::decode(bytes) {
@@ -443,90 +433,70 @@ impl<T> Host<T> {
         if agreed.as_ref().is_some_and(|agreed| agreed.number == document.number && agreed.document == *bytes) {
             let lives = lives_of(&document);
             (publication.written, publication.lives) = (Some(Arc::new(document)), Some(lives.clone()));
-            self.note_registered(&lives);
+            self.note_registered(cx, &lives);
         } else if agreed.is_none_or(|agreed| agreed.number <= document.number) {
-            self.found_newer(&document);
+            self.found_newer(cx, &document);
         }
     }
 
     /// The leader of the first shard watches the owner of the path. If this node leads next, it goes on with that.
-    pub(in crate::host) fn note_sighting(&mut self, sighting: HeardSighting) {
-        let now_ms = self.now.monotonic_ms;
+    pub(super) fn note_sighting<T>(&mut self, cx: &mut ArchiveContext<'_, T>, sighting: HeardSighting) {
+        let now_ms = cx.env.now.monotonic_ms;
         if let Some(open) = self.open() {
             open.publication.earlier = Some(sighting.heard(now_ms));
         }
     }
 
     /// The cluster is published, and these lives may upload.
-    pub(in crate::host) fn note_registered(&mut self, lives: &[LifeId]) {
-        let own = LifeId(self.life);
-        let Some(tier) = &mut self.tier else { return };
-        let Some(open) = &mut tier.open else { return };
+    pub(super) fn note_registered<T>(&mut self, cx: &mut ArchiveContext<'_, T>, lives: &[LifeId]) {
+        let own = LifeId(cx.node.life);
+        let Some(open) = &mut self.open else { return };
         if lives.contains(&own) && !open.is_registered {
             open.is_registered = true;
-            tier.tell(ArchiveEvent::Registered);
+            self.tell(ArchiveEvent::Registered);
         }
-        if !self.stores.identity.is_published {
-            self.stores.identity.is_published = true;
-            self.effects.push(Effect::StoreIdentity(self.stores.identity.clone()));
-            // Shards that waited for this may serve now.
-            self.touched.extend(self.replicas.keys().copied());
-        }
+        self.state.is_published = true;
     }
 
-    fn propose_document(&mut self, first: ShardId, number: u64, document: Bytes) {
-        let now_ms = self.now.monotonic_ms;
+    fn propose_document<T>(&mut self, cx: &mut ArchiveContext<'_, T>, first: ShardId, number: u64, document: Bytes) {
+        let now_ms = cx.env.now.monotonic_ms;
         let Some(open) = self.open() else { return };
         let waits = |since: u64| now_ms.saturating_sub(since) < limits::COMMAND_DEADLINE_MILLIS;
         if open.publication.proposed_ms.is_some_and(waits) {
             return;
         }
         open.publication.proposed_ms = Some(now_ms);
-        self.propose_agreement(first, AgreementKind::Cluster, number, document);
-    }
-
-    /// Proposes a document in a shard that this node leads; whether it was taken. Whether it counts is known when it is applied.
-    pub(in crate::host) fn propose_agreement(&mut self, shard: ShardId, kind: AgreementKind, number: u64, document: Bytes) -> bool {
-        self.propose_beside(shard, |hlc| Agreement { kind, number, hlc, document }.encode())
-    }
-
-    /// Proposes an entry that holds no commands, and repeats the last HLC before it; whether it was taken.
-    pub(in crate::host) fn propose_beside(&mut self, shard: ShardId, encode: impl FnOnce(Hlc) -> Bytes) -> bool {
-        let may_propose = self.may_propose();
-        let Some(replica) = self.replicas.get_mut(&shard).filter(|_| may_propose) else { return false };
-        let hlc = replica.proposed_hlc.max(replica.applied.hlc);
-        let is_taken = replica.transfer.is_none() && replica.group.propose(encode(hlc)).is_ok();
-        self.touch(shard);
-        is_taken
+        cx.tasks(&self.state).propose_agreement(first, AgreementKind::Cluster, number, document);
     }
 
     /// The document that the first shard agreed on last, once it reads back.
-    pub(in crate::host) fn published_document(&self, first: ShardId) -> Option<Arc<ClusterDocument>> {
-        let agreed = self.replicas.get(&first)?.agreed.get(&AgreementKind::Cluster)?;
-        self.tier.as_ref()?.open.as_ref()?.publication.written.clone().filter(|written| written.number == agreed.number)
+    pub(super) fn published_document<T>(&self, cx: &ArchiveView<'_, T>, first: ShardId) -> Option<Arc<ClusterDocument>> {
+        let agreed = cx.shards.status(first)?.agreed.get(&AgreementKind::Cluster)?;
+        self.open.as_ref()?.publication.written.clone().filter(|written| written.number == agreed.number)
     }
 
     /// Whether a store has nothing to upload any more. The directory alone may lack a node that the operator does not see at the moment.
-    fn has_left(&self, store: StoreId) -> bool {
-        self.routes.node(store).is_none() && !self.routes.may_have_member(store) && !self.is_heard(store)
+    fn has_left<T>(&self, cx: &ArchiveView<'_, T>, store: StoreId) -> bool {
+        cx.node.routes.node(store).is_none() && !cx.node.routes.may_have_member(store) && !cx.node.is_heard(store, cx.env.tick)
     }
 
     /// The document that should follow, if anything changed.
-    fn next_document(&mut self, first: ShardId) -> Option<ClusterDocument> {
-        let last = self.published_document(first)?;
+    fn next_document<T>(&mut self, cx: &mut ArchiveContext<'_, T>, first: ShardId) -> Option<ClusterDocument> {
+        let last = self.published_document(&cx.view(), first)?;
         let mut next = ClusterDocument { number: last.number + 1, ..ClusterDocument::clone(&last) };
-        self.describe_tables(first, &mut next);
-        let own = (self.stores.identity.store, LifeId(self.life));
+        self.describe_tables(cx, first, &mut next);
+        let own = (cx.node.identity.store, LifeId(cx.node.life));
         // A node that is not heard may have restarted, and its registered life must not be replaced by an older one.
-        let known = self
+        let known = cx
+            .node
             .nodes
             .iter()
             .map(|node| node.store)
-            .filter(|store| self.is_heard(*store))
+            .filter(|store| cx.node.is_heard(*store, cx.env.tick))
             .filter_map(|store| Some((store, *self.lives.get(&store)?)));
-        next.register(known.chain([own]).map(|(store, life)| LifeDocument { life, store }), |store| self.has_left(store));
+        next.register(known.chain([own]).map(|(store, life)| LifeDocument { life, store }), |store| self.has_left(&cx.view(), store));
         for shard in &mut next.shards {
-            let descriptor = self.replicas.get(&shard.shard).and_then(|replica| replica.descriptor.as_ref());
+            let descriptor = cx.shards.status(shard.shard).and_then(|replica| replica.descriptor);
             if let Some(descriptor) = descriptor.filter(|descriptor| descriptor.epoch > shard.epoch) {
                 shard.epoch = descriptor.epoch;
                 let members = descriptor.members().into_iter();
@@ -538,7 +508,7 @@ impl<T> Host<T> {
                 shard.members = members.map(document).collect();
             }
         }
-        let retaining = self.tier.as_ref().and_then(|tier| tier.open.as_ref()).map(|open| &open.retaining);
+        let retaining = self.open.as_ref().map(|open| &open.retaining);
         next.retention = retaining.and_then(|retaining| retaining.next(last.retention.as_ref()));
         next.forget_gone();
         let is_same =
@@ -555,8 +525,8 @@ fn lives_of(document: &ClusterDocument) -> Vec<LifeId> {
 mod tests {
     use super::*;
     use crate::host::{
-        archive::log::{Tier, TierSettings},
-        shard::start::tests::host_with_voters,
+        TierSettings,
+        testing::{add_bucket, host_with_voters},
     };
     use strata_engine::{
         identity::Membership,
@@ -569,28 +539,33 @@ mod tests {
         let text = include_str!("../../../engine/testdata/format/v1/cluster.json");
         let ClusterDocument { cluster, incarnation, .. } = ClusterDocument::decode(text.as_bytes()).expect("it is a fixture");
         let mut host = host_with_voters(3);
-        host.stores.identity.membership = Some(Membership { cluster, incarnation });
-        host.tier = Some(Tier::new(TierSettings {
-            place: Place { store: "store".to_owned(), bucket: "bucket".to_owned() },
-            layout: Layout::new("shop").expect("it is a path"),
-            flush_interval_ms: 1_000,
-            local_log_bound_bytes: 1 << 20,
-            when_full: WhenFull::RefuseWrites,
-            checkpoint_interval_ms: None,
-            checkpoint_log_objects: u64::MAX,
-            part_bytes: 1 << 20,
-            cold_after_ms: None,
-            read_only: false,
-        }));
+        host.control.state_mut().identity.membership = Some(Membership { cluster, incarnation });
+        add_bucket(
+            &mut host,
+            TierSettings {
+                place: Place { store: "store".to_owned(), bucket: "bucket".to_owned() },
+                layout: Layout::new("shop").expect("it is a path"),
+                flush_interval_ms: 1_000,
+                local_log_bound_bytes: 1 << 20,
+                when_full: WhenFull::RefuseWrites,
+                checkpoint_interval_ms: None,
+                checkpoint_log_objects: u64::MAX,
+                part_bytes: 1 << 20,
+                cold_after_ms: None,
+                read_only: false,
+            },
+        );
         let (namespace_uid, kv_cluster_uid, document) = (String::new(), String::new(), text.to_owned());
         let claim = ArchiveClaim { namespace_uid, kv_cluster_uid, may_continue: true, gone: None, retire: Vec::new(), document };
-        assert_eq!(host.open_archive(claim), Answer::Done);
+        assert_eq!(host.with_control(|control, cx| control.order_archive(cx, claim)), Answer::Done);
 
         // It asked as the leader, and is a follower now.
-        let publication = &mut host.open().expect("it was opened").publication;
+        let publication = &mut host.archiver.as_mut().and_then(Archiver::open).expect("it was opened").publication;
         (publication.stage, publication.asked) = (Stage::Looking(0), Some(CallId(7)));
-        host.document_answered(CallId(7), Ok(Response::Bytes { bytes: text.into(), size: text.len() as u64 }));
-        let publication = &host.open().expect("it was opened").publication;
+        host.with_archiver(|archiver, cx| {
+            archiver.document_answered(cx, CallId(7), Ok(Response::Bytes { bytes: text.into(), size: text.len() as u64 }))
+        });
+        let publication = &host.archiver.as_mut().and_then(Archiver::open).expect("it was opened").publication;
         assert!(publication.check.is_none() && publication.may_ask(0), "{:?} at {:?}", publication.check, publication.stage);
     }
 }

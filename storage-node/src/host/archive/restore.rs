@@ -12,15 +12,17 @@
 //! - Files that were fetched whole are kept by the ids of their objects until all shards are created: interrupted, it does not fetch them twice.
 //! - An attach-first restore leaves large files in the bucket, for [`super::backfill`].
 
-use super::log::Machine;
+use super::{
+    Archiver,
+    context::{ArchiveContext, ArchiveView},
+    object_calls::Machine,
+};
 use crate::{
     descriptor::Applied,
     host::{
-        Host,
-        control::orders::FIRST_GENERATION,
-        event::Effect,
-        files::{FilesDone, FilesWork},
-        shard::open_tablet::Origins,
+        Effect, FilesDone, FilesWork,
+        event::refused,
+        shard::{Origins, Restored},
     },
 };
 use std::{
@@ -47,7 +49,7 @@ use strata_node_api::{Answer, ObjectProblem, RefusalClass, RestoreOrder, Restore
 use strata_raft_group::Start;
 
 /// A restore on this node.
-pub(in crate::host) struct Restore {
+pub(crate) struct Restore {
     order: RestoreOrder,
     attempt: u64,
     started_ms: u64,
@@ -75,22 +77,12 @@ enum Held {
     Seal,
 }
 
-/// A tablet at its cut, and what it continues.
-pub(in crate::host) struct Restored {
-    pub(in crate::host) tablet: Arc<dyn Tablet>,
-    pub(in crate::host) applied: Applied,
-    pub(in crate::host) origins: Origins,
-}
-
-impl<T> Host<T> {
+impl Archiver {
     /// Begins a restore, or says how far it is.
-    pub(in crate::host) fn order_restore(&mut self, order: RestoreOrder) -> Answer {
+    pub(crate) fn order_restore<T>(&mut self, cx: &mut ArchiveContext<'_, T>, order: RestoreOrder) -> Answer {
         let refused = |class, message: String| Answer::Refused { class, message };
-        let (own, now_ms) = (self.stores.identity.store, self.now.monotonic_ms);
-        let Some(tier) = &mut self.tier else {
-            let message = "the node's configuration has no section [archive]: declare the store there";
-            return refused(RefusalClass::Invalid, message.to_owned());
-        };
+        let (own, now_ms) = (cx.node.identity.store, cx.env.now.monotonic_ms);
+
         let layout = match Layout::new(order.source.path.clone()) {
             Ok(layout) => layout,
             Err(error) => return refused(RefusalClass::Invalid, format!("restore.source.path: {error}")),
@@ -98,13 +90,13 @@ impl<T> Host<T> {
         let wanted: BTreeMap<ShardId, RestoreShard> = order
             .shards
             .iter()
-            .filter(|shard| shard.stores.contains(&own) && !self.replicas.contains_key(&shard.shard))
+            .filter(|shard| shard.stores.contains(&own) && cx.shards.status(shard.shard).is_none())
             .map(|shard| (shard.origin.shard, shard.clone()))
             .collect();
         if wanted.is_empty() {
             return Answer::Done;
         }
-        if let Some(known) = tier.restore.as_ref().filter(|known| known.order == order) {
+        if let Some(known) = self.restore.as_ref().filter(|known| known.order == order) {
             match &known.state {
                 RestoreState::Ready => return Answer::Done,
                 RestoreState::Failed { .. } => {}
@@ -116,8 +108,9 @@ impl<T> Host<T> {
         let options = Options { incarnation: Some(order.incarnation), accept_damage: order.accept_damage, compares_entries: false };
         let place = Place { store: order.source.store.clone(), bucket: order.source.bucket.clone() };
         let target = if planted(Mistake::CutPerReplica) { Target::Latest } else { Target::Cuts(cuts) };
-        let attempt = tier.next_attempt();
-        tier.restore = Some(Restore {
+        self.state.restoring = wanted.values().map(|wanted| wanted.shard).collect();
+        let attempt = self.next_attempt();
+        self.restore = Some(Restore {
             attempt,
             started_ms: now_ms,
             state: RestoreState::Planning,
@@ -132,45 +125,39 @@ impl<T> Host<T> {
             created: BTreeSet::new(),
             order,
         });
-        self.step_plan(attempt, PlannerEvent::Tick);
+        self.step_plan(cx, attempt, PlannerEvent::Tick);
         Answer::Accepted
     }
 
     fn restoring(&mut self, attempt: u64) -> Option<&mut Restore> {
-        self.tier.as_mut()?.restore.as_mut().filter(|restore| restore.attempt == attempt)
-    }
-
-    /// Whether a shard is being restored on this node, and has no replica yet.
-    pub(in crate::host) fn is_restoring(&self, shard: ShardId) -> bool {
-        let restore = self.tier.as_ref().and_then(|tier| tier.restore.as_ref());
-        restore.is_some_and(|restore| restore.wanted.values().any(|wanted| wanted.shard == shard) && !restore.created.contains(&shard))
+        self.restore.as_mut().filter(|restore| restore.attempt == attempt)
     }
 
     /// Time for a restore under way.
-    pub(in crate::host) fn run_restore(&mut self) {
-        let Some(restore) = self.tier.as_ref().and_then(|tier| tier.restore.as_ref()) else { return };
+    pub(super) fn run_restore<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let Some(restore) = self.restore.as_ref() else { return };
         let attempt = restore.attempt;
         match restore.state {
-            RestoreState::Planning => self.step_plan(attempt, PlannerEvent::Tick),
-            RestoreState::Fetching => self.step_fetch(attempt, FetchEvent::Tick),
+            RestoreState::Planning => self.step_plan(cx, attempt, PlannerEvent::Tick),
+            RestoreState::Fetching => self.step_fetch(cx, attempt, FetchEvent::Tick),
             RestoreState::Ready | RestoreState::Failed { .. } => {}
         }
     }
 
-    pub(in crate::host) fn step_plan(&mut self, attempt: u64, event: PlannerEvent) {
-        let now_ms = self.now.monotonic_ms;
+    pub(super) fn step_plan<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, event: PlannerEvent) {
+        let now_ms = cx.env.now.monotonic_ms;
         let Some(restore) = self.restoring(attempt) else { return };
         let Some(planner) = &mut restore.planner else { return };
         let calls = planner.step(now_ms, event);
         let finished = planner.finished().cloned();
-        calls.into_iter().for_each(|call| self.call(Machine::Plan(attempt), call));
+        calls.into_iter().for_each(|call| self.call(cx, Machine::Plan(attempt), call));
         let Some(restore) = self.restoring(attempt) else { return };
         match finished {
             None => {}
             Some(Ok(plan)) => {
                 restore.planner = None;
                 restore.plan = Some(plan);
-                self.effects.push(Effect::Files(FilesWork::FindFetched));
+                cx.env.effects.push(Effect::Files(FilesWork::FindFetched));
             }
             Some(Err(error)) => {
                 restore.planner = None;
@@ -179,19 +166,19 @@ impl<T> Host<T> {
         }
     }
 
-    pub(in crate::host) fn step_fetch(&mut self, attempt: u64, event: FetchEvent) {
-        let now_ms = self.now.monotonic_ms;
+    pub(super) fn step_fetch<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, event: FetchEvent) {
+        let now_ms = cx.env.now.monotonic_ms;
         let Some(fetch) = self.restoring(attempt).and_then(|restore| restore.fetch.as_mut()) else { return };
         for effect in fetch.step(now_ms, event) {
             match effect {
-                FetchEffect::Call(call) => self.call(Machine::Fetch(attempt), call),
+                FetchEffect::Call(call) => self.call(cx, Machine::Fetch(attempt), call),
                 FetchEffect::WriteFile { object, offset, bytes } => {
-                    self.effects.push(Effect::Files(FilesWork::WriteFetched { object, offset, bytes }));
+                    cx.env.effects.push(Effect::Files(FilesWork::WriteFetched { object, offset, bytes }));
                 }
-                FetchEffect::FinishFile { object } => self.effects.push(Effect::Files(FilesWork::FinishFetched { object })),
-                FetchEffect::FilesReady { shard, files } => self.build_restored(attempt, shard, files),
-                FetchEffect::Apply { shard, entries } => self.replay_restored(attempt, shard, entries),
-                FetchEffect::ShardReady { shard } => self.seal_restored(attempt, shard),
+                FetchEffect::FinishFile { object } => cx.env.effects.push(Effect::Files(FilesWork::FinishFetched { object })),
+                FetchEffect::FilesReady { shard, files } => self.build_restored(cx, attempt, shard, files),
+                FetchEffect::Apply { shard, entries } => self.replay_restored(cx, attempt, shard, entries),
+                FetchEffect::ShardReady { shard } => self.seal_restored(cx, attempt, shard),
                 FetchEffect::Failed { key, error } => {
                     let class = error.class.name().to_owned();
                     let message = if error.message.contains(&key) { error.message } else { format!("{key}: {}", error.message) };
@@ -201,25 +188,25 @@ impl<T> Host<T> {
         }
     }
 
-    fn build_restored(&mut self, attempt: u64, parent: ShardId, files: Vec<FileDocument>) {
+    fn build_restored<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, parent: ShardId, files: Vec<FileDocument>) {
         let Some(shard) = self.restoring(attempt).and_then(|restore| restore.wanted.get(&parent)).map(|wanted| wanted.shard) else {
             return;
         };
         let absent = self.restoring(attempt).and_then(|restore| restore.fetch.as_ref()?.deferred(parent)).map(Box::new);
-        self.effects.push(Effect::Files(FilesWork::Build { shard, files, absent }));
+        cx.env.effects.push(Effect::Files(FilesWork::Build { shard, files, absent }));
     }
 
-    fn replay_restored(&mut self, attempt: u64, parent: ShardId, entries: Vec<Entry>) {
+    fn replay_restored<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, parent: ShardId, entries: Vec<Entry>) {
         let Some(restore) = self.restoring(attempt) else { return };
         let Some(wanted) = restore.wanted.get(&parent) else { return };
         let Some((tablet, applied)) = restore.tablets.get(&parent) else {
             return drop(restore.held.insert(parent, Held::Replay(entries)));
         };
         let work = FilesWork::Replay { shard: wanted.shard, tablet: Arc::clone(tablet), applied: Box::new(*applied), entries };
-        self.effects.push(Effect::Files(work));
+        cx.env.effects.push(Effect::Files(work));
     }
 
-    fn seal_restored(&mut self, attempt: u64, parent: ShardId) {
+    fn seal_restored<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, parent: ShardId) {
         let Some(restore) = self.restoring(attempt) else { return };
         let Some(wanted) = restore.wanted.get(&parent) else { return };
         let Some((tablet, applied)) = restore.tablets.get(&parent) else { return drop(restore.held.insert(parent, Held::Seal)) };
@@ -229,7 +216,7 @@ impl<T> Host<T> {
             return self.fail_restore(attempt, "CutUnreachable".to_owned(), message);
         }
         let tablet = Arc::clone(tablet);
-        self.effects.push(Effect::Files(FilesWork::Seal { shard, tablet }));
+        cx.env.effects.push(Effect::Files(FilesWork::Seal { shard, tablet }));
     }
 
     fn fail_restore(&mut self, attempt: u64, class: String, message: String) {
@@ -240,15 +227,15 @@ impl<T> Host<T> {
     }
 
     /// Work with fetched files is done.
-    pub(in crate::host) fn on_fetched_files(&mut self, done: FilesDone) {
+    pub(super) fn on_fetched_files<T>(&mut self, cx: &mut ArchiveContext<'_, T>, done: FilesDone) {
         let done = match done {
-            FilesDone::Built { shard, result: Ok((tablet, _)) } if self.is_dropped(shard) => {
-                return self.discard_built(shard, Some(tablet));
+            FilesDone::Built { shard, result: Ok((tablet, _)) } if cx.node.is_dropped(shard) => {
+                return cx.tasks(&self.state).discard_built(shard, Some(tablet));
             }
-            FilesDone::Replayed { shard, .. } | FilesDone::Sealed { shard, .. } if self.is_dropped(shard) => return,
+            FilesDone::Replayed { shard, .. } | FilesDone::Sealed { shard, .. } if cx.node.is_dropped(shard) => return,
             done => done,
         };
-        let Some(restore) = self.tier.as_mut().and_then(|tier| tier.restore.as_mut()) else { return };
+        let Some(restore) = self.restore.as_mut() else { return };
         let attempt = restore.attempt;
         // What comes before this attempt knows what is there was asked for by an earlier one.
         if restore.fetch.is_none() && !matches!(done, FilesDone::Found(_)) {
@@ -256,7 +243,7 @@ impl<T> Host<T> {
         }
         let parent_of = |shard: ShardId| restore.wanted.iter().find(|(_, wanted)| wanted.shard == shard).map(|(parent, _)| *parent);
         let outcome = match done {
-            FilesDone::Found(finished) => return self.begin_fetch(attempt, &finished),
+            FilesDone::Found(finished) => return self.begin_fetch(cx, attempt, &finished),
             FilesDone::FetchedWritten { object, offset, result } => result.map(|()| Some(FetchEvent::Written { object, offset })),
             FilesDone::FetchedFinished { object, result } => result.map(|()| Some(FetchEvent::Finished { object })),
             FilesDone::Built { shard, result } => {
@@ -266,8 +253,8 @@ impl<T> Host<T> {
                     Err(message) => return self.fail_restore(attempt, "DiskFailed".to_owned(), message),
                 }
                 match restore.held.remove(&parent) {
-                    Some(Held::Replay(entries)) => self.replay_restored(attempt, parent, entries),
-                    Some(Held::Seal) => self.seal_restored(attempt, parent),
+                    Some(Held::Replay(entries)) => self.replay_restored(cx, attempt, parent, entries),
+                    Some(Held::Seal) => self.seal_restored(cx, attempt, parent),
                     None => {}
                 }
                 Ok(None)
@@ -302,14 +289,14 @@ impl<T> Host<T> {
             }
         };
         match outcome {
-            Ok(Some(event)) => self.step_fetch(attempt, event),
-            Ok(None) => self.step_fetch(attempt, FetchEvent::Tick),
+            Ok(Some(event)) => self.step_fetch(cx, attempt, event),
+            Ok(None) => self.step_fetch(cx, attempt, FetchEvent::Tick),
             Err(message) => self.fail_restore(attempt, "DiskFailed".to_owned(), message),
         }
     }
 
-    fn begin_fetch(&mut self, attempt: u64, finished: &BTreeSet<ObjectId>) {
-        let Some(settings) = self.tier.as_ref().map(|tier| tier.settings.clone()) else { return };
+    fn begin_fetch<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, finished: &BTreeSet<ObjectId>) {
+        let settings = self.settings.clone();
         let (own, part_bytes) = ((&settings.place.bucket[..], settings.layout.path()), settings.part_bytes);
         let Some(restore) = self.restoring(attempt) else { return };
         let Some(plan) = restore.plan.take() else { return };
@@ -320,15 +307,13 @@ impl<T> Host<T> {
             fetch.defer_large_files();
         }
         restore.state = RestoreState::Fetching;
-        self.step_fetch(attempt, FetchEvent::Tick);
+        self.step_fetch(cx, attempt, FetchEvent::Tick);
     }
 
     /// The tablet of a new shard that was restored up to this origin.
-    pub(in crate::host) fn take_restored(&mut self, shard: ShardId, origin: &ShardOrigin) -> Result<Restored, Answer> {
+    pub(crate) fn take_restored(&self, shard: ShardId, origin: &ShardOrigin) -> Result<Restored, Answer> {
         let not_ready = |message: String| Answer::Refused { class: RefusalClass::NotReady, message };
-        let Some(restore) = self.tier.as_ref().and_then(|tier| tier.restore.as_ref()) else {
-            return Err(not_ready(format!("shard {shard} continues another one, and nothing was restored: order the restore first")));
-        };
+        let restore = self.restore.as_ref().ok_or_else(|| nothing_restored(shard))?;
         let wanted = restore.wanted.get(&origin.shard).filter(|wanted| wanted.shard == shard && wanted.origin == *origin);
         let Some(_) = wanted else {
             let message = format!("shard {shard} was not restored up to this cut: plan again");
@@ -346,60 +331,56 @@ impl<T> Host<T> {
     }
 
     /// A restored shard has its replica: with the last one, what was fetched may go.
-    pub(in crate::host) fn note_created(&mut self, shard: ShardId) {
-        let Some(restore) = self.tier.as_mut().and_then(|tier| tier.restore.as_mut()) else { return };
+    pub(super) fn note_created<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) {
+        let Some(restore) = self.restore.as_mut() else { return };
         restore.created.insert(shard);
+        self.state.restoring.remove(&shard);
         restore.tablets.retain(|parent, _| restore.wanted.get(parent).is_none_or(|wanted| wanted.shard != shard));
         if restore.wanted.values().all(|wanted| restore.created.contains(&wanted.shard)) {
-            self.clear_fetched();
+            cx.env.effects.push(Effect::Files(FilesWork::ClearFetched));
         }
     }
 
-    pub(in crate::host) fn clear_fetched(&mut self) {
-        self.effects.push(Effect::Files(FilesWork::ClearFetched));
-    }
-
     /// What this node restores, or restored last.
-    pub(in crate::host) fn restore_order(&self) -> Option<&RestoreOrder> {
-        Some(&self.tier.as_ref()?.restore.as_ref()?.order)
+    pub(crate) fn restore_order(&self) -> Option<&RestoreOrder> {
+        Some(&self.restore.as_ref()?.order)
     }
 
     /// Forgets the restore, and removes its tablets that became no replicas.
-    pub(in crate::host) fn abandon_restore(&mut self) {
-        let Some(mut restore) = self.tier.as_mut().and_then(|tier| tier.restore.take()) else { return };
+    pub(crate) fn abandon_restore<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let Some(mut restore) = self.restore.take() else { return };
+        self.state.restoring.clear();
         for (parent, RestoreShard { shard, .. }) in restore.wanted {
-            if !restore.created.contains(&shard) && !self.creations.contains_key(&shard) && !self.replicas.contains_key(&shard) {
-                self.discard_built(shard, restore.tablets.remove(&parent).map(|(tablet, _)| tablet));
+            if !restore.created.contains(&shard) && !cx.shards.has_begun(shard) {
+                cx.tasks(&self.state).discard_built(shard, restore.tablets.remove(&parent).map(|(tablet, _)| tablet));
             }
         }
     }
 
-    fn discard_built(&mut self, shard: ShardId, closes: Option<Arc<dyn Tablet>>) {
-        // A snapshot of the shard may come here before the files are gone: its generation is a later one.
-        self.generations_gone.entry(shard).or_insert(FIRST_GENERATION);
-        self.effects.push(Effect::RetainTablet { shard, keep: Some(FIRST_GENERATION + 1), closes });
-    }
-
-    pub(in crate::host) fn report_restore(&self) -> Option<RestoreReport> {
-        let restore = self.tier.as_ref()?.restore.as_ref()?;
+    pub(crate) fn report_restore<T>(&self, cx: &ArchiveView<'_, T>) -> Option<RestoreReport> {
+        let restore = self.restore.as_ref()?;
         let progress = restore.fetch.as_ref().map(Fetch::progress).unwrap_or_default();
         let problem = restore.fetch.as_ref().and_then(Fetch::problem).or(restore.planner.as_ref().and_then(Planner::problem));
         Some(RestoreReport {
             state: restore.state.clone(),
             done_bytes: progress.done_bytes,
             total_bytes: progress.total_bytes,
-            millis: self.now.monotonic_ms.saturating_sub(restore.started_ms),
+            millis: cx.env.now.monotonic_ms.saturating_sub(restore.started_ms),
             problem: problem.map(problem_of),
         })
     }
 }
 
+pub(crate) fn nothing_restored(shard: ShardId) -> Answer {
+    refused(RefusalClass::NotReady, format!("shard {shard} continues another one, and nothing was restored: order the restore first"))
+}
+
 /// What a store keeps answering, for a report.
-pub(in crate::host) fn problem_of(error: &ObjectError) -> ObjectProblem {
+pub(crate) fn problem_of(error: &ObjectError) -> ObjectProblem {
     ObjectProblem { class: error.class.name().to_owned(), message: error.message.clone(), millis: 0, attempts: 1 }
 }
 
-pub(in crate::host) fn cut_of(origin: &ShardOrigin) -> Cut {
+pub(crate) fn cut_of(origin: &ShardOrigin) -> Cut {
     Cut { fork_epoch: origin.fork_epoch, index: origin.index, term: origin.term, hlc: origin.hlc }
 }
 

@@ -9,8 +9,8 @@
 
 mod backups;
 
-use super::log::Machine;
-use crate::host::{Host, control::orders::refused};
+use super::{Archiver, context::ArchiveContext, object_calls::Machine};
+use crate::host::event::refused;
 use backups::BackupOrders;
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::ShardId;
@@ -25,7 +25,7 @@ use strata_node_api::{Answer, OrderKind, RefusalClass};
 
 /// How far a node is with what is not needed any more.
 #[derive(Default)]
-pub(in crate::host) struct Retaining {
+pub(crate) struct Retaining {
     /// The earliest moment that must stay restorable, as ordered last, in milliseconds since the Unix epoch.
     wanted_ms: u64,
     /// The archive is trimmed when this much can go, in milliseconds.
@@ -33,7 +33,7 @@ pub(in crate::host) struct Retaining {
     /// The first checkpoint of each shard that a backup needs which is not recorded.
     pinned: BTreeMap<ShardId, u64>,
     /// What can be restored, as agreed and published, as far as this node was told.
-    pub(in crate::host) horizon: Horizon,
+    pub(super) horizon: Horizon,
     /// The last cluster document that read back while this node led.
     published: Option<Arc<ClusterDocument>>,
     backups: BackupOrders,
@@ -69,7 +69,7 @@ impl Work {
 
 impl Retaining {
     /// What the next cluster document says is kept, after one that says `last`.
-    pub(in crate::host) fn next(&self, last: Option<&Retention>) -> Option<Retention> {
+    pub(super) fn next(&self, last: Option<&Retention>) -> Option<Retention> {
         let kept = self.backups.apply(last.cloned().unwrap_or_default());
         let found = self.found.as_ref().filter(|_| self.reviewed_ms == kept.floor_ms);
         let next = found.and_then(|found| kept.after_review(found)).unwrap_or(kept);
@@ -77,19 +77,25 @@ impl Retaining {
     }
 
     /// How many objects this process removed.
-    pub(in crate::host) fn removed(&self) -> u64 {
+    pub(super) fn removed(&self) -> u64 {
         self.removed
     }
 }
 
-impl<T> Host<T> {
+impl Archiver {
     /// The order that nobody will restore the cluster to a moment before this one.
-    pub(in crate::host) fn order_trim(&mut self, before_ms: u64, keep: BTreeMap<ShardId, u64>, retention_ms: u64) -> Answer {
-        if self.first_shard_led().is_none() {
+    pub(crate) fn order_trim<T>(
+        &mut self,
+        cx: &mut ArchiveContext<'_, T>,
+        before_ms: u64,
+        keep: BTreeMap<ShardId, u64>,
+        retention_ms: u64,
+    ) -> Answer {
+        if cx.shards.first_shard_led().is_none() {
             return refused(RefusalClass::NotLeader, "this node does not lead the first shard");
         }
         // Whoever orders may have another clock.
-        let before_ms = before_ms.min(self.now_ms().saturating_sub(retention_ms));
+        let before_ms = before_ms.min(cx.node.now_ms.saturating_sub(retention_ms));
         let Some(open) = self.open() else { return refused(RefusalClass::NotReady, "no archive is open: order it first") };
         let retaining = &mut open.retaining;
         if retaining.pinned != keep || before_ms < retaining.wanted_ms {
@@ -102,11 +108,10 @@ impl<T> Host<T> {
     }
 
     /// By the tick: goes on with a review or a sweep, or begins what is due.
-    pub(in crate::host) fn run_retention(&mut self) {
-        let first = self.first_shard_led().filter(|_| !self.is_behind());
-        let published = first.and_then(|first| self.published_document(first));
-        let Some(tier) = &mut self.tier else { return };
-        let Some(open) = &mut tier.open else { return };
+    pub(super) fn run_retention<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let first = cx.shards.first_shard_led().filter(|_| !self.state.is_behind());
+        let published = first.and_then(|first| self.published_document(&cx.view(), first));
+        let Some(open) = &mut self.open else { return };
         if first.is_none() {
             // Orders are for the leader, and old when this node leads again.
             let Retaining { horizon, removed, .. } = std::mem::take(&mut open.retaining);
@@ -123,10 +128,10 @@ impl<T> Host<T> {
             open.retaining.published = Some(document.clone());
         }
         if let Some((attempt, _)) = open.retaining.work {
-            return self.step_retention(attempt, RetentionEvent::Tick);
+            return self.step_retention(cx, attempt, RetentionEvent::Tick);
         }
         let retaining = &mut open.retaining;
-        let (place, layout, incarnation) = (tier.settings.place.clone(), tier.settings.layout.clone(), document.incarnation);
+        let (place, layout, incarnation) = (self.settings.place.clone(), self.settings.layout.clone(), document.incarnation);
         let floor_ms = document.floor_ms();
         let work = match &document.retention {
             Some(kept) if retaining.swept.as_ref() != Some(kept) => {
@@ -151,15 +156,15 @@ impl<T> Host<T> {
             }
             _ => return,
         };
-        let attempt = tier.next_attempt();
-        if let Some(open) = &mut tier.open {
+        let attempt = self.next_attempt();
+        if let Some(open) = &mut self.open {
             open.retaining.work = Some((attempt, work));
         }
-        self.step_retention(attempt, RetentionEvent::Tick);
+        self.step_retention(cx, attempt, RetentionEvent::Tick);
     }
 
-    pub(in crate::host) fn step_retention(&mut self, attempt: u64, event: RetentionEvent) {
-        let now_ms = self.now.monotonic_ms;
+    pub(super) fn step_retention<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, event: RetentionEvent) {
+        let now_ms = cx.env.now.monotonic_ms;
         let Some(retaining) = self.open().map(|open| &mut open.retaining) else { return };
         let Some((_, work)) = retaining.work.as_mut().filter(|(known, _)| *known == attempt) else { return };
         let calls = match work {
@@ -183,26 +188,26 @@ impl<T> Host<T> {
                 calls
             }
         };
-        calls.into_iter().for_each(|call| self.call(Machine::Retention(attempt), call));
+        calls.into_iter().for_each(|call| self.call(cx, Machine::Retention(attempt), call));
     }
 
     /// Why old objects stay in the bucket, while this node is to remove them.
-    pub(in crate::host) fn retention_problem(&self) -> Option<String> {
-        let retaining = &self.tier.as_ref()?.open.as_ref()?.retaining;
+    pub(crate) fn retention_problem(&self) -> Option<String> {
+        let retaining = &self.open.as_ref()?.retaining;
         let under_way = retaining.work.as_ref().and_then(|(_, work)| work.problem());
         let error = under_way.or(retaining.failure.as_ref())?;
         Some(format!("{}: {}", error.class.name(), error.message))
     }
 
     /// Another node tells what can be restored. A floor counts only together with the backups of the same document.
-    pub(in crate::host) fn note_horizon(&mut self, horizon: Horizon) {
+    pub(super) fn note_horizon(&mut self, horizon: Horizon) {
         if let Some(open) = self.open().filter(|open| open.retaining.horizon.floor_ms < horizon.floor_ms) {
             open.retaining.horizon = horizon;
         }
     }
 
     /// What can be restored, as this node knows it.
-    pub(in crate::host) fn horizon(&self) -> Horizon {
-        self.tier.as_ref().and_then(|tier| tier.open.as_ref()).map(|open| open.retaining.horizon.clone()).unwrap_or_default()
+    pub(super) fn horizon(&self) -> Horizon {
+        self.open.as_ref().map(|open| open.retaining.horizon.clone()).unwrap_or_default()
     }
 }

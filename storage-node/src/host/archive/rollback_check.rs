@@ -18,11 +18,16 @@
 //! Not done here, and why: a minority of volumes that was rolled back is not noticed as long as the majority leads. Nothing committed is missing then,
 //! but Raft does not allow for a member that forgot its votes.
 
-use super::{log::Machine, publish::Stage};
+use super::{
+    Archiver,
+    context::{ArchiveContext, ArchiveView},
+    object_calls::Machine,
+    publish::Stage,
+};
 use crate::{
     agreement::{Agreed, AgreementKind, LogEntry},
     bridge::commands_of,
-    host::{Host, PeerMessage, shard::replica::Replica},
+    host::{PeerMessage, shard::ReplicaStatus},
 };
 use std::collections::BTreeMap;
 use strata_base::{
@@ -41,16 +46,16 @@ use strata_node_api::ObjectProblem;
 
 /// Where the archive ends, as far as this node was told.
 #[derive(Clone, Debug, Default)]
-pub(in crate::host) struct Ends {
+pub(crate) struct Ends {
     /// Grows whenever this node is told something new.
-    pub(in crate::host) version: u64,
+    pub(super) version: u64,
     /// The last archived entry that was found of each shard.
-    pub(in crate::host) entries: BTreeMap<ShardId, Cut>,
+    pub(super) entries: BTreeMap<ShardId, Cut>,
 }
 
 /// The check of the volumes before new lives are registered.
 #[derive(Debug)]
-pub(in crate::host) struct VolumeCheck {
+pub(crate) struct VolumeCheck {
     /// The cluster document that the first shard agreed on last.
     number: u64,
     /// Whether the bucket holds documents behind that one.
@@ -77,10 +82,10 @@ impl VolumeCheck {
     }
 }
 
-impl<T> Host<T> {
+impl Archiver {
     /// Whether the archive is known to hold nothing that the first shard's volumes lack. If not, goes on to find out.
-    pub(in crate::host) fn check_volumes(&mut self, agreed: &Agreed) -> bool {
-        let now_ms = self.now.monotonic_ms;
+    pub(super) fn check_volumes<T>(&mut self, cx: &mut ArchiveContext<'_, T>, agreed: &Agreed) -> bool {
+        let now_ms = cx.env.now.monotonic_ms;
         if planted(Mistake::VolumesTrusted) {
             self.note_ends(BTreeMap::new());
             return true;
@@ -93,48 +98,47 @@ impl<T> Host<T> {
             Some(check) if check.newer_until_ms.is_some() => {}
             Some(check) if check.reader.is_some() => {
                 let attempt = check.reader.as_ref().map_or(0, |(attempt, _)| *attempt);
-                self.step_ends(attempt, EndsEvent::Tick);
+                self.step_ends(cx, attempt, EndsEvent::Tick);
             }
             _ if publication.may_ask(now_ms) => {
                 // What was agreed was a document when it was proposed.
                 publication.check = ClusterDocument::decode(&agreed.document).ok().map(|document| VolumeCheck::of(&document));
-                self.look_for_document(agreed.number + 1);
+                self.look_for_document(cx, agreed.number + 1);
             }
             _ => {}
         }
         false
     }
 
-    fn look_for_document(&mut self, number: u64) {
+    fn look_for_document<T>(&mut self, cx: &mut ArchiveContext<'_, T>, number: u64) {
         if let Some(open) = self.open() {
             open.publication.stage = Stage::Newer(number);
-            self.ask_document(number, None);
+            self.ask_document(cx, number, None);
         }
     }
 
     /// The bucket holds a cluster document that the first shard did not agree on.
-    pub(in crate::host) fn found_newer(&mut self, document: &ClusterDocument) {
+    pub(super) fn found_newer<T>(&mut self, cx: &mut ArchiveContext<'_, T>, document: &ClusterDocument) {
         if let Some(open) = self.open() {
             let check = open.publication.check.get_or_insert_with(|| VolumeCheck::of(document));
             check.has_newer = true;
             check.add_lives(document);
         }
-        self.look_for_document(document.number + 1);
+        self.look_for_document(cx, document.number + 1);
     }
 
     /// All cluster documents are known: goes on to where the last lives ended.
-    pub(in crate::host) fn read_ends(&mut self) {
-        let Some(tier) = &mut self.tier else { return };
-        let attempt = tier.next_attempt();
-        let Some(open) = &mut tier.open else { return };
+    pub(super) fn read_ends<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let attempt = self.next_attempt();
+        let Some(open) = &mut self.open else { return };
         let Some(check) = &mut open.publication.check else { return };
-        let (place, layout) = (tier.settings.place.clone(), tier.settings.layout.clone());
+        let (place, layout) = (self.settings.place.clone(), self.settings.layout.clone());
         check.reader = Some((attempt, EndsReader::new(place, layout, open.first.incarnation, check.lives.clone())));
-        self.step_ends(attempt, EndsEvent::Tick);
+        self.step_ends(cx, attempt, EndsEvent::Tick);
     }
 
-    pub(in crate::host) fn step_ends(&mut self, attempt: u64, event: EndsEvent) {
-        let now_ms = self.now.monotonic_ms;
+    pub(super) fn step_ends<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, event: EndsEvent) {
+        let now_ms = cx.env.now.monotonic_ms;
         let Some(check) = self.open().and_then(|open| open.publication.check.as_mut()) else { return };
         let has_newer = check.has_newer;
         let Some((_, reader)) = check.reader.as_mut().filter(|(known, _)| *known == attempt) else { return };
@@ -147,7 +151,7 @@ impl<T> Host<T> {
         if let Some(open) = self.open() {
             open.publication.note_problem(now_ms, problem);
         }
-        calls.into_iter().for_each(|call| self.call(Machine::Ends(attempt), call));
+        calls.into_iter().for_each(|call| self.call(cx, Machine::Ends(attempt), call));
         match ends {
             Some(entries) if has_newer => {
                 // As something new in any case, so that a quorum is asked again.
@@ -161,14 +165,14 @@ impl<T> Host<T> {
     }
 
     /// Up to when the archive reaches, where it has cluster documents that the first shard, led by this node, did not agree on.
-    fn newer_until_ms(&mut self, shard: ShardId) -> Option<u64> {
-        let first = self.first_shard_led().filter(|first| *first == shard)?;
-        let number = self.replicas.get(&first)?.agreed.get(&AgreementKind::Cluster)?.number;
+    fn newer_until_ms<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) -> Option<u64> {
+        let first = cx.shards.first_shard_led().filter(|first| *first == shard)?;
+        let number = cx.shards.status(first)?.agreed.get(&AgreementKind::Cluster)?.number;
         self.open()?.publication.check.as_ref().filter(|check| check.number == number)?.newer_until_ms
     }
 
     /// The archive ends like this, says whoever read it.
-    pub(in crate::host) fn note_ends(&mut self, entries: BTreeMap<ShardId, Cut>) {
+    pub(crate) fn note_ends(&mut self, entries: BTreeMap<ShardId, Cut>) {
         let Some(open) = self.open() else { return };
         let version = open.ends.as_ref().map_or(0, |known| known.version);
         if open.ends.as_ref().is_none_or(|known| known.entries != entries) {
@@ -177,49 +181,45 @@ impl<T> Host<T> {
     }
 
     /// The version of what this node was told of the archive's end; 0 where it was told nothing.
-    pub(in crate::host) fn ends_version(&self) -> u64 {
-        let ends = self.tier.as_ref().and_then(|tier| tier.open.as_ref()?.ends.as_ref());
+    pub(super) fn ends_version(&self) -> u64 {
+        let ends = self.open.as_ref().and_then(|open| open.ends.as_ref());
         ends.map_or(0, |ends| ends.version)
     }
 
     /// Compares the log of a shard with the archive's end. A quorum has confirmed that this node led when it knew this version of it.
-    pub(in crate::host) fn compare_with_archive(&mut self, shard: ShardId, version: u64) {
-        let newer_until_ms = self.newer_until_ms(shard);
-        let ends = self.tier.as_ref().and_then(|tier| tier.open.as_ref()?.ends.as_ref());
+    pub(super) fn compare_with_archive<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, version: u64) {
+        let newer_until_ms = self.newer_until_ms(cx, shard);
+        let ends = self.open.as_ref().and_then(|open| open.ends.as_ref());
         let Some(ends) = ends.filter(|ends| ends.version == version) else { return };
-        let Some(replica) = self.replicas.get(&shard).filter(|replica| replica.compared_ends < version) else { return };
+        let Some(replica) = cx.shards.status(shard).filter(|replica| replica.compared_ends < version) else { return };
         if let Some(until_ms) = newer_until_ms {
-            return self.volumes_are_behind(until_ms);
+            return self.volumes_are_behind(cx, until_ms);
         }
-        match ends.entries.get(&shard).map_or(Some(true), |end| self.holds(replica, *end)) {
+        match ends.entries.get(&shard).map_or(Some(true), |end| self.holds(&cx.view(), replica, *end)) {
             Some(true) => {
-                if let Some(replica) = self.replicas.get_mut(&shard) {
-                    replica.compared_ends = version;
-                }
-                if let Some(tier) = &mut self.tier {
-                    tier.tell(ArchiveEvent::Compared { shard });
-                }
+                cx.shards.note_compared(shard, version);
+                self.tell(ArchiveEvent::Compared { shard });
             }
             Some(false) => {
                 let until_ms = last_write_ms(ends.entries.values());
-                self.volumes_are_behind(until_ms);
+                self.volumes_are_behind(cx, until_ms);
             }
             None => {}
         }
     }
 
     /// Whether a log holds an archived entry, or once did; `None` while that is not on disk or cannot be read.
-    fn holds(&self, replica: &Replica<T>, end: Cut) -> Option<bool> {
-        if end.index <= replica.group.truncated().0 {
+    fn holds<T>(&self, cx: &ArchiveView<'_, T>, replica: ReplicaStatus<'_>, end: Cut) -> Option<bool> {
+        if end.index <= replica.truncated {
             return Some(true);
         }
-        if end.index > replica.group.last_index() {
+        if end.index > replica.last_index {
             return Some(false);
         }
-        if end.index > replica.group.persisted_index() {
+        if end.index > replica.persisted {
             return None;
         }
-        let stored = self.stores.log.entries(replica.shard, end.index, end.index + 1, u64::MAX).ok()?;
+        let stored = cx.env.log.entries(replica.shard, end.index, end.index + 1, u64::MAX).ok()?;
         let entry = stored.first()?;
         // The clock tells two histories apart that began with the same election: a cluster that was stopped, copied, and started twice. What is written
         // after volumes went back is later than all that was archived before; and what is archived of an entry is never earlier than its own clock.
@@ -228,27 +228,23 @@ impl<T> Host<T> {
     }
 
     /// The archive holds entries that these volumes lack, the last of them written at this moment. Every node is told.
-    pub(in crate::host) fn volumes_are_behind(&mut self, archived_until_ms: u64) {
-        let Some(tier) = &mut self.tier else { return };
-        let Some(open) = tier.open.as_mut().filter(|open| open.behind_until_ms.is_none()) else { return };
-        open.behind_until_ms = Some(archived_until_ms);
-        tier.tell(ArchiveEvent::Halt);
-        let shards: Vec<ShardId> = self.replicas.keys().copied().collect();
+    pub(crate) fn volumes_are_behind<T>(&mut self, cx: &mut ArchiveContext<'_, T>, archived_until_ms: u64) {
+        if self.open.is_none() || self.state.is_behind() {
+            return;
+        }
+        self.state.behind_until_ms = Some(archived_until_ms);
+        self.tell(ArchiveEvent::Halt);
+        let shards: Vec<ShardId> = cx.shards.statuses().map(|replica| replica.shard).collect();
         for shard in shards {
-            self.abandon_checkpoint(shard);
-            self.end_job(shard);
+            self.abandon_checkpoint(cx, shard);
+            self.end_job(cx, shard);
         }
     }
 
-    /// Whether these volumes are known to lack what the archive holds.
-    pub(in crate::host) fn is_behind(&self) -> bool {
-        self.tier.as_ref().and_then(|tier| tier.open.as_ref()).is_some_and(|open| open.behind_until_ms.is_some())
-    }
-
     /// What the other nodes are told of the archive's end: by the leader of the first shard, and by whoever found that the volumes are behind.
-    pub(in crate::host) fn archive_news(&self) -> Option<PeerMessage> {
-        let open = self.tier.as_ref()?.open.as_ref()?;
-        if let Some(archived_until_ms) = open.behind_until_ms {
+    pub(crate) fn archive_news(&self) -> Option<PeerMessage> {
+        let open = self.open.as_ref()?;
+        if let Some(archived_until_ms) = self.state.behind_until_ms {
             return Some(PeerMessage::VolumesBehind { archived_until_ms });
         }
         let ends = open.ends.as_ref().filter(|_| open.publication.lives.is_some())?;
@@ -257,7 +253,7 @@ impl<T> Host<T> {
 }
 
 /// What reports say of it.
-pub(in crate::host) fn problem(archived_until_ms: u64) -> ObjectProblem {
+pub(crate) fn problem(archived_until_ms: u64) -> ObjectProblem {
     let until = if archived_until_ms > 0 { format!(", up to {}", rfc3339(archived_until_ms)) } else { String::new() };
     let message = format!(
         "the volumes were rolled back to an older state: the archive holds later writes{until}; writes are refused and nothing is archived until the \

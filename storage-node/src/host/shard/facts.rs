@@ -1,44 +1,44 @@
 //! What the evaluation of a command is told of its shard and its node.
 
-use super::replica::Replica;
-use crate::{host::Host, limits};
+use super::{context::LoopContext, replica::Replica};
+use crate::limits;
 use strata_kv::{Evaluation, Facts, staging::Staging};
 
-impl<T> Host<T> {
+impl<T> LoopContext<'_, T> {
     /// What anything knows that is evaluated in a shard.
-    pub(in crate::host) fn facts(&self, replica: &Replica<T>, random: u64) -> Facts {
+    pub(super) fn facts(&self, replica: &Replica<T>, random: u64) -> Facts {
         let table = replica.descriptor.as_ref().map(|descriptor| descriptor.table);
         Facts {
             applied: replica.applied.hlc,
             counts: replica.applied.counts,
             slots: replica.slots(),
             random,
-            level: self.routes.catalog().feature_level,
-            node: self.settings.node.zip(table),
+            level: self.node.routes.catalog().feature_level,
+            node: self.env.settings.node.zip(table),
             ..Facts::default()
         }
     }
 
     /// What a command knows and may take while the event loop evaluates it.
-    pub(in crate::host) fn facts_on_loop(&self, replica: &Replica<T>, random: u64) -> Facts {
+    pub(super) fn facts_on_loop(&self, replica: &Replica<T>, random: u64) -> Facts {
         Facts {
-            effect_bytes_max: self.settings.effect_bytes_max,
+            effect_bytes_max: self.env.settings.effect_bytes_max,
             staging: Staging::Elsewhere,
-            layout: self.settings.layout,
-            notifications: self.notifications,
+            layout: self.env.settings.layout,
+            notifications: self.node.notifications,
             script_steps_max: limits::SCRIPT_STEPS_AT_ONCE,
-            script_clock: self.settings.script_clock,
+            script_clock: self.env.settings.script_clock,
             ..self.facts(replica, random)
         }
     }
 
     /// The same for a command that has left the event loop.
-    pub(in crate::host) fn facts_aside(&self, on_loop: Facts) -> Facts {
-        Facts { script_steps_max: u64::MAX, staging: Staging::Here { bytes_max: self.settings.staged_bytes_max }, ..on_loop }
+    pub(super) fn facts_aside(&self, on_loop: Facts) -> Facts {
+        Facts { script_steps_max: u64::MAX, staging: Staging::Here { bytes_max: self.env.settings.staged_bytes_max }, ..on_loop }
     }
 
     /// Counts what a command of the queue has looked up.
-    pub(in crate::host) fn count_lookups(&self, evaluation: &Evaluation) {
-        self.settings.node.into_iter().for_each(|node| node.count_lookups(evaluation.lookups));
+    pub(super) fn count_lookups(&self, evaluation: &Evaluation) {
+        self.env.settings.node.into_iter().for_each(|node| node.count_lookups(evaluation.lookups));
     }
 }

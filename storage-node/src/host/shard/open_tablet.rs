@@ -35,23 +35,23 @@ enum Source {
 }
 
 /// A restored tablet.
-pub(in crate::host) struct Inherited {
-    pub(in crate::host) tablet: Arc<dyn Tablet>,
-    pub(in crate::host) origins: Origins,
+pub(crate) struct Inherited {
+    pub(super) tablet: Arc<dyn Tablet>,
+    pub(super) origins: Origins,
 }
 
 /// Where the values of a restored tablet lie that are in the bucket, as `bucket/path`; none for the cluster's own archive.
 #[derive(Clone, Debug, Default)]
-pub(in crate::host) struct Origins {
+pub(crate) struct Origins {
     /// Of those that came with its checkpoint.
-    pub(in crate::host) base: Option<String>,
+    base: Option<String>,
     /// Of those that an incarnation wrote whose log was replayed behind it.
-    pub(in crate::host) replayed: BTreeMap<u64, Option<String>>,
+    replayed: BTreeMap<u64, Option<String>>,
 }
 
 impl Origins {
     /// Of a shard that was restored by a plan, for a cluster whose archive lies at `bucket` and `path`.
-    pub(in crate::host) fn of(plan: &ShardPlan, (bucket, path): (&str, &str)) -> Origins {
+    pub(crate) fn of(plan: &ShardPlan, (bucket, path): (&str, &str)) -> Origins {
         let place = |at: &ParentReference| {
             let is_own = (&at.place.bucket[..], at.path.path()) == (bucket, path);
             (!is_own).then(|| format!("{}/{}", at.place.bucket, at.path.path()))
@@ -80,19 +80,19 @@ impl Inherited {
 
 /// A tablet that was made, or could not be.
 pub struct Made {
-    pub(in crate::host) shard: ShardId,
-    pub(in crate::host) generation: u64,
-    pub(in crate::host) result: Result<(Arc<dyn Tablet>, State), EngineError>,
+    pub(super) shard: ShardId,
+    pub(super) generation: u64,
+    pub(super) result: Result<(Arc<dyn Tablet>, State), EngineError>,
 }
 
 impl Making {
     /// The tablet of a new replica.
-    pub(in crate::host) fn ordered(shard: ShardId, generation: u64, restored: Option<Inherited>, changes: Vec<TabletChange>) -> Making {
+    pub(super) fn ordered(shard: ShardId, generation: u64, restored: Option<Inherited>, changes: Vec<TabletChange>) -> Making {
         Making { shard, generation, source: Source::Order { restored, changes } }
     }
 
     /// The tablet that a snapshot puts in the place of the one before.
-    pub(in crate::host) fn received(shard: ShardId, generation: u64, files: Arc<dyn Tablet>) -> Making {
+    pub(super) fn received(shard: ShardId, generation: u64, files: Arc<dyn Tablet>) -> Making {
         Making { shard, generation, source: Source::Snapshot(files) }
     }
 
@@ -119,7 +119,8 @@ mod tests {
     use crate::bridge::ViewReader;
     use strata_base::Hlc;
     use strata_engine::tablet::{MemoryTablet, TabletFamily};
-    use strata_kv::{Read, tiering::Segment};
+    use strata_kv::Read;
+    use strata_kv::tiering::Segment;
 
     #[test]
     fn a_tablet_from_another_archive_says_where_its_segments_lie() {

@@ -1,9 +1,14 @@
 //! Replication: from a Raft group to the log, the tablet and the other members.
 
-pub(in crate::host) mod apply;
-pub(in crate::host) mod group_commit;
-pub(in crate::host) mod lag;
-pub(in crate::host) mod log_bound;
-pub(in crate::host) mod ready;
-pub(in crate::host) mod snapshot;
-pub(in crate::host) mod snapshot_transfer;
+pub(super) mod append;
+pub(super) mod apply;
+pub(super) mod group_commit;
+pub(super) mod lag;
+pub(super) mod leadership;
+pub(super) mod log_bound;
+pub(super) mod log_truncation;
+pub(super) mod membership;
+pub(super) mod messages;
+pub(super) mod ready;
+pub(super) mod snapshot;
+pub(super) mod snapshot_transfer;

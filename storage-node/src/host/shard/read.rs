@@ -1,7 +1,8 @@
 //! The read path: what makes a read linearizable, and which thread does it.
 
-pub(in crate::host) mod budget;
-pub(in crate::host) mod disk;
-pub(in crate::host) mod follower;
-pub(in crate::host) mod lease;
-pub(in crate::host) mod read_index;
+pub(super) mod barrier;
+pub(super) mod budget;
+pub(super) mod disk;
+pub(super) mod follower;
+pub(super) mod lease;
+pub(super) mod read_index;

@@ -1,61 +1,69 @@
 //! Opening replicas from what the disk holds.
 
 use super::{
+    ShardTurn,
+    context::LoopContext,
     raft::snapshot::{State, read_state},
     replica::Replica,
 };
-use crate::{
-    descriptor::ReplicaRecord,
-    host::{Host, event_log::HostEvent},
-};
+use crate::{descriptor::ReplicaRecord, host::HostEvent};
 use strata_base::{
     PeerId, ShardId,
     planted::{Mistake, planted},
 };
-use strata_engine::{EngineError, log::LogState, tier::archive::Position};
+use strata_engine::{EngineError, log::LogState, tablet::TabletStore, tier::archive::Position};
 use strata_raft_group::{Configuration, HardState, RaftGroup, Start};
 
-impl<T> Host<T> {
+impl<T> ShardTurn<'_, T> {
     /// Opens every replica that the log knows, and removes tablets that it does not: an order or a snapshot that never ended.
-    pub(in crate::host) fn open_replicas(&mut self) -> Result<(), EngineError> {
-        for shard in self.stores.log.shards() {
-            let Some(bytes) = self.stores.log.state(shard, LogState::Replica) else { continue };
+    pub(crate) fn open_replicas(&mut self, tablets: &dyn TabletStore) -> Result<(), EngineError> {
+        for shard in self.cx.env.log.shards() {
+            let Some(bytes) = self.cx.env.log.state(shard, LogState::Replica) else { continue };
             let damaged = |reason: String| EngineError::Damaged { what: format!("the log of shard {shard}"), reason };
             match ReplicaRecord::decode(&bytes).map_err(damaged)? {
                 ReplicaRecord::Gone { peer } => {
                     self.gone.insert(shard, peer);
-                    self.stores.tablets.retain(shard, None)?;
+                    tablets.retain(shard, None)?;
                 }
                 ReplicaRecord::Here { peer, generation, truncated_index, truncated_term, archived_index, archived_hlc } => {
-                    self.stores.tablets.retain(shard, (generation > 0).then_some(generation))?;
+                    tablets.retain(shard, (generation > 0).then_some(generation))?;
                     if !planted(Mistake::UnrecordedTablet) {
-                        self.stores.tablets.forget_after(shard, generation)?;
+                        tablets.forget_after(shard, generation)?;
                     }
-                    let mut replica = self.open_replica(shard, peer, generation, (truncated_index, truncated_term))?;
+                    let mut replica = self.cx.open_replica(tablets, shard, peer, generation, (truncated_index, truncated_term))?;
                     replica.archived = Position { index: archived_index, hlc: archived_hlc };
                     // What it pledged before it stopped is forgotten.
                     if !planted(Mistake::PledgeForgotten) {
-                        replica.pledge_until(self.now.monotonic_ms + self.settings.pledge_millis);
+                        replica.pledge_until(self.cx.env.now.monotonic_ms + self.cx.env.settings.pledge_millis);
                     }
-                    self.learn_own_route(&mut replica);
+                    replica.learn_own_route(&mut self.cx);
                     self.replicas.insert(shard, Box::new(replica));
                 }
             }
         }
         let stopped = self.replicas.values().filter_map(|replica| Some((replica.shard, replica.stopped.clone()?)));
         for (shard, reason) in stopped.collect::<Vec<_>>() {
-            self.note(HostEvent::ReplicaStopped { shard, reason });
+            self.cx.env.note(HostEvent::ReplicaStopped { shard, reason });
         }
-        for shard in self.stores.tablets.shards()? {
+        for shard in tablets.shards()? {
             if !self.replicas.contains_key(&shard) {
-                self.stores.tablets.retain(shard, None)?;
+                tablets.retain(shard, None)?;
             }
         }
         Ok(())
     }
+}
 
-    fn open_replica(&mut self, shard: ShardId, peer: PeerId, generation: u64, truncated: (u64, u64)) -> Result<Replica<T>, EngineError> {
-        let log = self.stores.log.clone();
+impl<T> LoopContext<'_, T> {
+    fn open_replica(
+        &mut self,
+        tablets: &dyn TabletStore,
+        shard: ShardId,
+        peer: PeerId,
+        generation: u64,
+        truncated: (u64, u64),
+    ) -> Result<Replica<T>, EngineError> {
+        let log = self.env.log.clone();
         let hard_state = match log.state(shard, LogState::HardState).map(|bytes| HardState::decode(&bytes)) {
             None => HardState::default(),
             Some(Some(hard_state)) => hard_state,
@@ -76,7 +84,7 @@ impl<T> Host<T> {
         if generation == 0 {
             return Ok(self.begin_replica(shard, empty));
         }
-        let opened = self.stores.tablets.open(shard, generation).and_then(|tablet| read_state(&tablet).map(|state| (tablet, state)));
+        let opened = tablets.open(shard, generation).and_then(|tablet| read_state(&tablet).map(|state| (tablet, state)));
         let (tablet, State { applied, descriptor, agreed }) = match opened {
             Ok(found) => found,
             Err(error) => return Ok(self.stopped_replica(shard, peer, generation, error.to_string())),
@@ -120,89 +128,20 @@ impl<T> Host<T> {
 }
 
 #[cfg(test)]
-pub(in crate::host) mod tests {
+mod tests {
     use super::*;
     use crate::{
-        clock::Moment,
         descriptor::Descriptor,
-        host::{Effect, Event, HostSettings, Stores},
+        host::testing::{host_over, host_over_log},
     };
     use bytes::Bytes;
     use std::sync::Arc;
-    use strata_base::{IncarnationId, SlotRange, StoreId, TableId};
+    use strata_base::{SlotRange, StoreId, TableId};
     use strata_engine::{
-        identity::{Identity, Membership},
         log::{LogBatch, LogStore, MemoryLogStore, ReplicaBatch, StoredEntry},
-        tablet::{MemoryTablet, MemoryTabletStore, Tablet},
+        tablet::{MemoryTablet, Tablet},
     };
     use strata_node_api::{Answer, Member, MemberRole};
-
-    /// A host that starts on a disk with one shard, of which the log holds these records.
-    pub(in crate::host) fn host_over(states: Vec<(LogState, Bytes)>) -> (Host<()>, ShardId) {
-        let (log, shard) = (Arc::new(MemoryLogStore::default()), ShardId(1));
-        let batch = ReplicaBatch { shard, states, ..ReplicaBatch::default() };
-        log.write(LogBatch { replicas: vec![batch], sync: true }).expect("memory takes it");
-        (host_over_log(log), shard)
-    }
-
-    fn host_over_log(log: Arc<MemoryLogStore>) -> Host<()> {
-        let settings = HostSettings {
-            seed: 1,
-            tick_millis: 50,
-            log_bytes: 1 << 20,
-            unarchived_entries_max: u64::MAX,
-            disk_reserve_bytes: 0,
-            leases: true,
-            pledge_millis: 400,
-            staleness_millis: 0,
-            effect_bytes_max: strata_kv::limits::EFFECT_BYTES_MAX,
-            staged_bytes_max: strata_kv::limits::STAGED_BYTES_MAX,
-            node: None,
-            layout: strata_kv::Layout::default(),
-            records_at_once: crate::limits::RECORDS_AT_ONCE,
-            record_cache_bytes: 0,
-            write_records_at_once: crate::limits::WRITE_RECORDS_AT_ONCE,
-            script_clock: None,
-            zone: "default".to_owned(),
-            tier: None,
-        };
-        let tablets = Arc::new(MemoryTabletStore::default());
-        let stores = Stores { log, tablets, identity: Identity::new(StoreId(1)) };
-        Host::new(settings, stores, Moment::default()).expect("it starts")
-    }
-
-    /// A host that belongs to a cluster, with one shard of so many voters; the others never say a word.
-    pub(in crate::host) fn host_with_voters(voters: u64) -> Host<()> {
-        let mut host = host_over_log(Arc::default());
-        host.stores.identity.membership = Some(Membership { cluster: "shop".to_owned(), incarnation: IncarnationId(1) });
-        let members: Vec<Member> =
-            (1..=voters).map(|number| Member { peer: PeerId(number), store: StoreId(number), role: MemberRole::Voter }).collect();
-        let descriptor = Descriptor::create(ShardId(1), TableId(0), SlotRange::ALL, &members);
-        assert_eq!(host.create_shard(Some(1), descriptor, None), Ok(()));
-        for effect in std::mem::take(&mut host.effects) {
-            if let Effect::Make(making) = effect {
-                let made = making.perform(&*host.stores.tablets);
-                host.on_made(made);
-            }
-        }
-        host
-    }
-
-    /// A tick, and all that follows from it on a disk that writes at once; the lines that were logged.
-    pub(in crate::host) fn tick(host: &mut Host<()>, millis: u64) -> Vec<String> {
-        let (mut events, mut lines) = (vec![Event::Tick], Vec::new());
-        while !events.is_empty() {
-            let effects = host.turn(Moment { monotonic_ms: millis, wall_ms: millis }, events.drain(..));
-            for effect in effects {
-                match effect {
-                    Effect::WriteLog { number, .. } => events.push(Event::LogWritten { number, micros: 1 }),
-                    Effect::Log(event) => lines.push(event.to_string()),
-                    _ => {}
-                }
-            }
-        }
-        lines
-    }
 
     #[test]
     fn a_replica_whose_log_cannot_be_read_is_stopped_and_no_other() {
@@ -219,7 +158,7 @@ pub(in crate::host) mod tests {
         log.write(LogBatch { replicas: shards.map(batch).into(), sync: true }).expect("memory takes it");
         assert!(log.rot(shards[0], 1));
         let host = host_over_log(log);
-        let stopped = shards.map(|shard| host.replicas[&shard].stopped.is_some());
+        let stopped = shards.map(|shard| host.shards.replicas[&shard].stopped.is_some());
         assert_eq!(stopped, [true, false]);
     }
 
@@ -235,10 +174,10 @@ pub(in crate::host) mod tests {
         };
         let (mut host, shard) = host_over(vec![(LogState::Replica, here.encode())]);
         let [old, new]: [Arc<dyn Tablet>; 2] = [Arc::new(MemoryTablet::default()), Arc::new(MemoryTablet::default())];
-        host.replicas.get_mut(&shard).expect("it is here").tablet = Some(new.clone());
+        host.shards.replicas.get_mut(&shard).expect("it is here").tablet = Some(new.clone());
         for (tablet, is_stopped) in [(old, false), (new, true)] {
-            host.on_tablet_damaged(shard, &tablet, "a block has another checksum".to_owned());
-            assert_eq!(host.replicas[&shard].stopped.is_some(), is_stopped);
+            host.shards().on_tablet_damaged(shard, &tablet, "a block has another checksum".to_owned());
+            assert_eq!(host.shards.replicas[&shard].stopped.is_some(), is_stopped);
         }
     }
 
@@ -248,11 +187,11 @@ pub(in crate::host) mod tests {
         let here = ReplicaRecord::Here { peer: PeerId(1), generation: 0, truncated_index, truncated_term, archived_index, archived_hlc };
         let vote = (LogState::HardState, Bytes::from_static(b"no three numbers"));
         let (mut host, shard) = host_over(vec![(LogState::Replica, here.encode()), vote]);
-        let stopped = host.replicas[&shard].stopped.clone().expect("it must not take part");
+        let stopped = host.shards.replicas[&shard].stopped.clone().expect("it must not take part");
         assert!(stopped.contains("hard state"), "{stopped}");
         let members = [Member { peer: PeerId(1), store: StoreId(1), role: MemberRole::Voter }];
         let Err(Answer::Refused { message, .. }) =
-            host.create_shard(Some(1), Descriptor::create(shard, TableId(0), SlotRange::ALL, &members), None)
+            host.shards().create_shard(Some(1), Descriptor::create(shard, TableId(0), SlotRange::ALL, &members), None)
         else {
             panic!("it was created over the one that stopped")
         };

@@ -228,7 +228,7 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
     let tick = Duration::from_millis(settings.tick_millis);
     let (log, tablets) = (stores.log.clone(), stores.tablets.clone());
     let mut host = Host::new(settings, stores, around.clock.now())?;
-    host.on_stage = Token::enter;
+    host.trace_stages(Token::enter);
 
     let (log_sender, log_receiver) = crossbeam_channel::bounded(limits::EVENTS_MAX);
     let (slow_sender, slow_receiver) = crossbeam_channel::bounded(limits::EVENTS_MAX);

@@ -6,15 +6,12 @@
 //!
 //! Replicas have different files, so a checkpoint is incremental only if it is made of the same tablet as the last one.
 
-use super::{last_document, last_number};
 use crate::{
     descriptor::Applied,
     host::{
-        Host, PeerMessage,
-        archive::{log::Machine, restore::problem_of},
-        event::Effect,
-        files::FilesWork,
-        shard::replica::Replica,
+        Effect, FilesWork, KeeperAnswer, PeerMessage,
+        archive::{Archiver, context::ArchiveContext, object_calls::Machine, restore::problem_of},
+        shard::ReplicaStatus,
     },
     limits,
 };
@@ -33,17 +30,6 @@ use strata_engine::{
     },
 };
 use strata_node_api::{Checkpointing, ObjectProblem};
-
-/// What a keeper answers to [`PeerMessage::CheckpointAsk`]. It is silent while it lacks entries, or may not write to its store.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum KeeperAnswer {
-    /// It uploads, or waits for its turn.
-    Working(Checkpointing),
-    /// All files of this document are in the bucket.
-    Offer(Bytes),
-    /// It no longer has the tablet of the last checkpoint.
-    Declined,
-}
 
 /// The checkpoints that leaders have asked of this node.
 pub(super) type Jobs = BTreeMap<ShardId, Job>;
@@ -104,63 +90,74 @@ impl Job {
     }
 }
 
-impl<T> Host<T> {
+impl Archiver {
     fn job(&mut self, shard: ShardId) -> Option<&mut Job> {
         self.open()?.checkpoints.jobs.get_mut(&shard)
     }
 
     /// The leader, which may be this node, wants the checkpoint of this number, with all entries up to `min_index`.
-    pub(in crate::host) fn on_checkpoint_ask(&mut self, leader: StoreId, shard: ShardId, number: u64, min_index: u64) {
-        let (own, now_ms) = (self.stores.identity.store, self.now.monotonic_ms);
-        let Some(replica) = self.replicas.get(&shard).filter(|replica| replica.stopped.is_none()) else {
-            return self.answer_leader(leader, shard, number, KeeperAnswer::Declined);
+    pub(crate) fn on_checkpoint_ask<T>(
+        &mut self,
+        cx: &mut ArchiveContext<'_, T>,
+        leader: StoreId,
+        shard: ShardId,
+        number: u64,
+        min_index: u64,
+    ) {
+        let (own, now_ms) = (cx.node.identity.store, cx.env.now.monotonic_ms);
+        let Some(replica) = cx.shards.status(shard).filter(|replica| replica.stopped.is_none()) else {
+            return self.answer_leader(cx, leader, shard, number, KeeperAnswer::Declined);
         };
         let has_entries = next_number(replica) == number && replica.applied.index >= min_index;
-        let is_starting = now_ms < self.started.monotonic_ms + limits::KEEPER_START_MILLIS;
-        if is_starting && self.open().is_some_and(|open| !open.may_write() && !open.is_failing()) && !self.is_behind() {
+        let is_starting = now_ms < cx.env.started.monotonic_ms + limits::KEEPER_START_MILLIS;
+        if is_starting && self.open().is_some_and(|open| !open.may_write() && !open.is_failing()) && !self.state.is_behind() {
             // It is still checking its store, which the leader must not take for silence.
             let progress = Checkpointing { done_bytes: 0, total_bytes: 0, problem: None };
-            return self.answer_leader(leader, shard, number, KeeperAnswer::Working(progress));
+            return self.answer_leader(cx, leader, shard, number, KeeperAnswer::Working(progress));
         }
-        if !self.may_write_objects() || self.is_behind() || !has_entries {
+        if !self.may_write_objects() || self.state.is_behind() || !has_entries {
             return;
         }
         if self.job(shard).is_none_or(|job| job.number != number) {
-            self.end_job(shard);
-            let Some(replica) = self.replicas.get(&shard) else { return };
+            self.end_job(cx, shard);
+            let Some(replica) = cx.shards.status(shard) else { return };
             let source = source(own, replica);
-            let is_incremental = last_document(replica).is_some_and(|last| last.source == source);
+            let is_incremental = replica.checkpoint_document().is_some_and(|last| last.source == source);
             if !is_incremental && leader != own {
-                return self.answer_leader(leader, shard, number, KeeperAnswer::Declined);
+                return self.answer_leader(cx, leader, shard, number, KeeperAnswer::Declined);
             }
             let job = Job { number, source, is_incremental, asked: (leader, now_ms), stage: Stage::Waiting { until_ms: 0 }, trouble: None };
             let Some(open) = self.open() else { return };
             open.checkpoints.jobs.insert(shard, job);
         }
-        self.begin_attempt(shard);
+        self.begin_attempt(cx, shard);
         let Some(job) = self.job(shard) else { return };
         job.asked = (leader, now_ms);
         let answer = job.answer(now_ms);
-        self.answer_leader(leader, shard, number, answer);
+        self.answer_leader(cx, leader, shard, number, answer);
     }
 
-    fn answer_leader(&mut self, leader: StoreId, shard: ShardId, number: u64, answer: KeeperAnswer) {
-        self.tell_store(leader, PeerMessage::CheckpointAnswer { shard, number, answer });
+    fn answer_leader<T>(&mut self, cx: &mut ArchiveContext<'_, T>, leader: StoreId, shard: ShardId, number: u64, answer: KeeperAnswer) {
+        if leader == cx.node.identity.store {
+            self.on_checkpoint_answer(cx, leader, shard, number, answer);
+        } else {
+            cx.env.queue_message(leader, PeerMessage::CheckpointAnswer { shard, number, answer });
+        }
     }
 
     /// Ends the jobs that nobody needs, and goes on with the others.
-    pub(super) fn run_jobs(&mut self) {
-        let (own, now_ms) = (self.stores.identity.store, self.now.monotonic_ms);
+    pub(super) fn run_jobs<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let (own, now_ms) = (cx.node.identity.store, cx.env.now.monotonic_ms);
         let shards: Vec<ShardId> = self.open().iter().flat_map(|open| open.checkpoints.jobs.keys().copied()).collect();
         let is_stuck =
             |job: &Job| matches!(job.stage, Stage::Linking { since_ms, .. } if now_ms - since_ms >= limits::CHECKPOINT_STALL_MILLIS);
         let is_disk_stuck = self.open().is_some_and(|open| open.checkpoints.jobs.values().any(is_stuck));
         for shard in shards {
-            let now = self.replicas.get(&shard).map(|replica| (next_number(replica), source(own, replica)));
+            let now = cx.shards.status(shard).map(|replica| (next_number(replica), source(own, replica)));
             let Some(job) = self.job(shard) else { continue };
             let is_current = now.is_some_and(|(number, source)| number == job.number && source == job.source);
             if !is_current || now_ms - job.asked.1 >= limits::CHECKPOINT_UNASKED_MILLIS {
-                self.end_job(shard);
+                self.end_job(cx, shard);
                 continue;
             }
             match job.stage {
@@ -168,9 +165,9 @@ impl<T> Host<T> {
                 Stage::Uploading { progressed_ms, .. }
                     if job.trouble.is_some() && now_ms - progressed_ms >= limits::CHECKPOINT_STALL_MILLIS =>
                 {
-                    self.end_attempt(shard, Stage::Waiting { until_ms: now_ms + limits::CHECKPOINT_RETRY_MILLIS });
+                    self.end_attempt(cx, shard, Stage::Waiting { until_ms: now_ms + limits::CHECKPOINT_RETRY_MILLIS });
                 }
-                Stage::Uploading { attempt, .. } => self.step_upload(shard, attempt, CheckpointEvent::Tick),
+                Stage::Uploading { attempt, .. } => self.step_upload(cx, shard, attempt, CheckpointEvent::Tick),
                 Stage::Waiting { .. } | Stage::Linking { .. } if is_disk_stuck && job.trouble.is_none() => {
                     job.note_problem(local_problem(own, "reading the files of a tablet does not end"), now_ms);
                 }
@@ -179,41 +176,46 @@ impl<T> Host<T> {
         }
     }
 
-    fn begin_attempt(&mut self, shard: ShardId) {
-        let (now_ms, monotonic_ms) = (self.now_ms(), self.now.monotonic_ms);
-        let (Some(replica), Some(tier)) = (self.replicas.get(&shard), &mut self.tier) else { return };
-        let Some(tablet) = replica.tablet.clone().filter(|tablet| tablet.attachment().is_none()) else { return };
-        let attempt = tier.next_attempt();
-        let Some(jobs) = tier.open.as_mut().map(|open| &mut open.checkpoints.jobs) else { return };
+    fn begin_attempt<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) {
+        let (now_ms, monotonic_ms) = (cx.node.now_ms, cx.env.now.monotonic_ms);
+        let Some(replica) = cx.shards.status(shard) else { return };
+        let Some(tablet) = replica.tablet.cloned().filter(|tablet| tablet.attachment().is_none()) else { return };
+        let attempt = self.next_attempt();
+        let Some(jobs) = self.open.as_mut().map(|open| &mut open.checkpoints.jobs) else { return };
         let has_room = jobs.values().filter_map(Job::attempt).count() < limits::CHECKPOINTS_MAX;
         let is_due = |job: &&mut Job| has_room && matches!(job.stage, Stage::Waiting { until_ms } if until_ms <= monotonic_ms);
         let Some(job) = jobs.get_mut(&shard).filter(is_due) else { return };
         job.stage = Stage::Linking { attempt, since_ms: monotonic_ms };
-        let previous = last_document(replica).filter(|previous| previous.source == job.source);
+        let previous = replica.checkpoint_document().filter(|previous| previous.source == job.source);
         let (known, scrubbed) = previous.map(|previous| split_for_scrub(previous, now_ms)).unwrap_or_default();
-        self.effects.push(Effect::Files(FilesWork::Checkpoint { shard, attempt, tablet, known, scrubbed }));
+        cx.env.effects.push(Effect::Files(FilesWork::Checkpoint { shard, attempt, tablet, known, scrubbed }));
     }
 
-    pub(super) fn on_linked(&mut self, shard: ShardId, attempt: u64, result: Result<(Vec<LocalFile>, Applied), String>) {
+    pub(in crate::host::archive) fn on_linked<T>(
+        &mut self,
+        cx: &mut ArchiveContext<'_, T>,
+        shard: ShardId,
+        attempt: u64,
+        result: Result<(Vec<LocalFile>, Applied), String>,
+    ) {
         let job = self.job(shard).filter(|job| job.attempt() == Some(attempt)).map(|job| (job.number, job.source.clone()));
-        let (Some(replica), Some((number, source))) = (self.replicas.get(&shard), job) else {
-            return self.effects.push(Effect::Files(FilesWork::DropCheckpoint { shard, attempt }));
+        let (Some(replica), Some((number, source))) = (cx.shards.status(shard), job) else {
+            return cx.env.effects.push(Effect::Files(FilesWork::DropCheckpoint { shard, attempt }));
         };
         if next_number(replica) != number {
-            return self.end_job(shard);
+            return self.end_job(cx, shard);
         }
         let (files, applied) = match result {
             Ok(made) => made,
-            Err(reason) => return self.fail_attempt(shard, &reason),
+            Err(reason) => return self.fail_attempt(cx, shard, &reason),
         };
-        let applied = if planted(Mistake::CheckpointIndexLate) { replica.applied } else { applied };
-        let (previous, progressed_ms) = (last_document(replica), self.now.monotonic_ms);
-        let nonce = u128::from(self.draws.u64(..)) << 64 | u128::from(self.draws.u64(..));
-        let Some(tier) = &mut self.tier else { return };
-        let Some(open) = &mut tier.open else { return };
+        let applied = if planted(Mistake::CheckpointIndexLate) { *replica.applied } else { applied };
+        let (previous, progressed_ms) = (replica.checkpoint_document(), cx.env.now.monotonic_ms);
+        let nonce = u128::from(cx.env.rng.u64(..)) << 64 | u128::from(cx.env.rng.u64(..));
+        let Some(open) = &mut self.open else { return };
         let request = CheckpointRequest {
-            place: tier.settings.place.clone(),
-            layout: tier.settings.layout.clone(),
+            place: self.settings.place.clone(),
+            layout: self.settings.layout.clone(),
             incarnation: open.first.incarnation,
             shard,
             number,
@@ -222,16 +224,22 @@ impl<T> Host<T> {
             files,
             previous,
             nonce,
-            part_bytes: tier.settings.part_bytes,
+            part_bytes: self.settings.part_bytes,
         };
         if let Some(job) = open.checkpoints.jobs.get_mut(&shard) {
             job.stage = Stage::Uploading { attempt, machine: Box::new(Checkpoint::new(request)), furthest: (0, 0), progressed_ms };
         }
-        self.step_upload(shard, attempt, CheckpointEvent::Tick);
+        self.step_upload(cx, shard, attempt, CheckpointEvent::Tick);
     }
 
-    pub(in crate::host) fn step_upload(&mut self, shard: ShardId, attempt: u64, event: CheckpointEvent) {
-        let now_ms = self.now.monotonic_ms;
+    pub(in crate::host::archive) fn step_upload<T>(
+        &mut self,
+        cx: &mut ArchiveContext<'_, T>,
+        shard: ShardId,
+        attempt: u64,
+        event: CheckpointEvent,
+    ) {
+        let now_ms = cx.env.now.monotonic_ms;
         let Some(job) = self.job(shard).filter(|job| job.attempt() == Some(attempt)) else { return };
         let Stage::Uploading { machine, furthest, progressed_ms, .. } = &mut job.stage else { return };
         let has_failed = matches!(event, CheckpointEvent::Answered { answered: Err(_), .. });
@@ -245,43 +253,43 @@ impl<T> Host<T> {
         let (number, leader) = (job.number, job.asked.0);
         for effect in effects {
             match effect {
-                CheckpointEffect::Call(call) => self.call(Machine::Upload(shard, attempt), call),
+                CheckpointEffect::Call(call) => self.call(cx, Machine::Upload(shard, attempt), call),
                 CheckpointEffect::ReadFile { name, offset, length } => {
-                    self.effects.push(Effect::Files(FilesWork::ReadCheckpoint { shard, attempt, name, offset, length }));
+                    cx.env.effects.push(Effect::Files(FilesWork::ReadCheckpoint { shard, attempt, name, offset, length }));
                 }
                 CheckpointEffect::Propose { bytes, .. } => {
-                    self.end_attempt(shard, Stage::Offering(bytes.clone()));
-                    return self.answer_leader(leader, shard, number, KeeperAnswer::Offer(bytes));
+                    self.end_attempt(cx, shard, Stage::Offering(bytes.clone()));
+                    return self.answer_leader(cx, leader, shard, number, KeeperAnswer::Offer(bytes));
                 }
-                CheckpointEffect::Failed(reason) => return self.fail_attempt(shard, &reason),
+                CheckpointEffect::Failed(reason) => return self.fail_attempt(cx, shard, &reason),
                 CheckpointEffect::Written(_) => unreachable!("the leader writes the document"),
             }
         }
     }
 
     /// Another attempt follows after a pause.
-    fn fail_attempt(&mut self, shard: ShardId, reason: &str) {
-        let now_ms = self.now.monotonic_ms;
-        let problem = local_problem(self.stores.identity.store, reason);
+    fn fail_attempt<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, reason: &str) {
+        let now_ms = cx.env.now.monotonic_ms;
+        let problem = local_problem(cx.node.identity.store, reason);
         if let Some(job) = self.job(shard) {
             job.note_problem(problem, now_ms);
         }
-        self.end_attempt(shard, Stage::Waiting { until_ms: now_ms + limits::CHECKPOINT_RETRY_MILLIS });
+        self.end_attempt(cx, shard, Stage::Waiting { until_ms: now_ms + limits::CHECKPOINT_RETRY_MILLIS });
     }
 
     /// Removes the links, and aborts unfinished multipart uploads, which a store bills and never lists as objects.
-    fn end_attempt(&mut self, shard: ShardId, next: Stage) {
+    fn end_attempt<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, next: Stage) {
         let Some(job) = self.job(shard) else { return };
         let (attempt, ended) = (job.attempt(), std::mem::replace(&mut job.stage, next));
         let Some(attempt) = attempt else { return };
         if let Stage::Uploading { machine, .. } = ended {
-            machine.abort().into_iter().for_each(|call| self.call(Machine::Upload(shard, attempt), call));
+            machine.abort().into_iter().for_each(|call| self.call(cx, Machine::Upload(shard, attempt), call));
         }
-        self.effects.push(Effect::Files(FilesWork::DropCheckpoint { shard, attempt }));
+        cx.env.effects.push(Effect::Files(FilesWork::DropCheckpoint { shard, attempt }));
     }
 
-    pub(in crate::host) fn end_job(&mut self, shard: ShardId) {
-        self.end_attempt(shard, Stage::Waiting { until_ms: 0 });
+    pub(in crate::host::archive) fn end_job<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) {
+        self.end_attempt(cx, shard, Stage::Waiting { until_ms: 0 });
         if let Some(open) = self.open() {
             open.checkpoints.jobs.remove(&shard);
         }
@@ -303,19 +311,19 @@ fn split_for_scrub(previous: CheckpointDocument, now_ms: u64) -> (Vec<LocalFile>
     (known.collect(), scrubbed.into_iter().map(|file| file.name).collect())
 }
 
-pub(super) fn next_number<T>(replica: &Replica<T>) -> u64 {
-    last_number(replica).map_or(0, |last| last + 1)
+pub(super) fn next_number(replica: ReplicaStatus<'_>) -> u64 {
+    replica.checkpoint_number().map_or(0, |last| last + 1)
 }
 
 /// Which tablet it is: file names mean the same file only within one.
-fn source<T>(store: StoreId, replica: &Replica<T>) -> String {
+fn source(store: StoreId, replica: ReplicaStatus<'_>) -> String {
     format!("{store}/{}/{}", replica.shard, replica.generation)
 }
 
 /// The member of the shard that made a checkpoint.
-pub(super) fn keeper_of<T>(replica: &Replica<T>, document: &CheckpointDocument) -> Option<StoreId> {
+pub(super) fn keeper_of(replica: ReplicaStatus<'_>, document: &CheckpointDocument) -> Option<StoreId> {
     let (name, _) = document.source.split_once('/')?;
-    replica.descriptor.as_ref()?.stores.iter().map(|(_, store)| *store).find(|store| store.to_string() == name)
+    replica.descriptor?.stores.iter().map(|(_, store)| *store).find(|store| store.to_string() == name)
 }
 
 #[cfg(test)]

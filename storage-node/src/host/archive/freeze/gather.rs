@@ -7,7 +7,7 @@ use super::{
     packed::{Packed, Sizes},
     upload::Backoff,
 };
-use crate::{host::shard::write::thaw::request_of, limits};
+use crate::{host::shard::request_of, limits};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use strata_engine::{

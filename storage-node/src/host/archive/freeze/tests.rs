@@ -17,7 +17,7 @@ fn has_frozen(node: &Node, shard: u64, keys: u64) -> bool {
 }
 
 fn set_free_percent(node: &mut Node, percent: u64) {
-    (node.host.disk.total_bytes, node.host.disk.free_bytes) = (100 << 30, percent << 30);
+    (node.host.control.state_mut().disk.total_bytes, node.host.control.state_mut().disk.free_bytes) = (100 << 30, percent << 30);
 }
 
 #[test]
@@ -52,11 +52,11 @@ fn a_walk_keeps_its_position_when_the_store_fails() {
             puts += u32::from(matches!(request, Request::Put { .. }));
             matches!(request, Request::Put { .. }) && (2..2 + failures).contains(&puts)
         });
-        node.run_until("the failure is reported", |node| node.host.freezing_problem().is_some());
+        node.run_until("the failure is reported", |node| node.problem().is_some());
         node.run_until("the walk ends", |node| node.frozen(1).is_some());
         assert_eq!((node.walks_begun(), node.uploads().len()), (1, 3), "after {failures} failures");
         assert!(has_frozen(&node, 1, LONG_WALK), "each value is counted once: {:?}", node.frozen(1));
-        assert_eq!((node.values_in_own_segments(1), node.host.freezing_problem()), (LONG_WALK as usize, None));
+        assert_eq!((node.values_in_own_segments(1), node.problem()), (LONG_WALK as usize, None));
     }
 }
 

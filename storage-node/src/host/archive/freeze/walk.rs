@@ -16,7 +16,7 @@ use super::{
     upload::{Upload, describe},
 };
 use crate::{
-    host::shard::write::maintenance::{Kept, Upkeep},
+    host::shard::{Kept, Upkeep},
     limits,
 };
 use bytes::Bytes;

@@ -1,6 +1,10 @@
 //! The orders that record and release backups. They change the next cluster document, and are forgotten with the lead.
 
-use super::{Host, Retaining, refused};
+use super::Retaining;
+use crate::host::{
+    archive::{Archiver, context::ArchiveContext},
+    event::refused,
+};
 use std::collections::BTreeMap;
 use strata_base::ShardId;
 use strata_engine::tier::documents::{Backup, ClusterDocument, Retention};
@@ -60,7 +64,7 @@ fn is_recorded(document: &ClusterDocument, id: (u64, &str)) -> bool {
 
 impl Retaining {
     /// The backups that the bucket records, on the leader of the first shard.
-    pub(in crate::host) fn recorded(&self) -> Vec<RecordedBackup> {
+    pub(crate) fn recorded(&self) -> Vec<RecordedBackup> {
         let reported = |backup: &Backup| RecordedBackup {
             name: backup.name.clone(),
             time_millis: backup.time_ms,
@@ -70,11 +74,16 @@ impl Retaining {
     }
 }
 
-impl<T> Host<T> {
-    pub(in crate::host) fn order_record(&mut self, backup: RecordedBackup, checkpoints: BTreeMap<ShardId, u64>) -> Answer {
+impl Archiver {
+    pub(crate) fn order_record<T>(
+        &mut self,
+        cx: &mut ArchiveContext<'_, T>,
+        backup: RecordedBackup,
+        checkpoints: BTreeMap<ShardId, u64>,
+    ) -> Answer {
         let RecordedBackup { name, time_millis: time_ms, namespace_uid } = backup;
-        let backup = Backup { name, time_ms, recorded_ms: self.now_ms().max(time_ms), namespace_uid, checkpoints, log: BTreeMap::new() };
-        self.with_backups(|orders, document| {
+        let backup = Backup { name, time_ms, recorded_ms: cx.node.now_ms.max(time_ms), namespace_uid, checkpoints, log: BTreeMap::new() };
+        self.with_backups(cx, |orders, document| {
             if is_recorded(document, backup.id()) {
                 return Answer::Done;
             }
@@ -88,9 +97,9 @@ impl<T> Host<T> {
         })
     }
 
-    pub(in crate::host) fn order_release(&mut self, backup: RecordedBackup, grace_ms: u64) -> Answer {
-        let now_ms = self.now.monotonic_ms;
-        self.with_backups(|orders, document| {
+    pub(crate) fn order_release<T>(&mut self, cx: &mut ArchiveContext<'_, T>, backup: RecordedBackup, grace_ms: u64) -> Answer {
+        let now_ms = cx.env.now.monotonic_ms;
+        self.with_backups(cx, |orders, document| {
             if !is_recorded(document, (backup.time_millis, &backup.name)) {
                 return Answer::Done;
             }
@@ -100,8 +109,12 @@ impl<T> Host<T> {
         })
     }
 
-    fn with_backups(&mut self, obey: impl FnOnce(&mut BackupOrders, &ClusterDocument) -> Answer) -> Answer {
-        if self.first_shard_led().is_none() {
+    fn with_backups<T>(
+        &mut self,
+        cx: &mut ArchiveContext<'_, T>,
+        obey: impl FnOnce(&mut BackupOrders, &ClusterDocument) -> Answer,
+    ) -> Answer {
+        if cx.shards.first_shard_led().is_none() {
             return refused(RefusalClass::NotLeader, "this node does not lead the first shard");
         }
         match self.open().map(|open| &mut open.retaining) {

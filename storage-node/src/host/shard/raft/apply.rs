@@ -1,10 +1,14 @@
 //! Applying committed entries: bytes into the tablet, in one batch with the applied index; then the replies.
 
+use super::membership::ChangeContext;
 use crate::{
     agreement::{Agreed, Agreement, Comparison, LogEntry},
     bridge::apply_effect,
     descriptor::{APPLIED_KEY, Applied, DESCRIPTOR_KEY},
-    host::{Host, Outcome, archive::log::archived_entry, control::orders::ChangeContext, event_log::HostEvent, shard::replica::Replica},
+    host::{
+        HostEvent, Outcome,
+        shard::{archive_feed::archived_entry, context::LoopContext, replica::Replica},
+    },
     limits,
 };
 use bytes::Bytes;
@@ -18,43 +22,43 @@ use strata_kv::record::split_segment_key;
 use strata_node_api::MemberChange;
 use strata_raft_group::{Committed, Payload};
 
-impl<T> Host<T> {
+impl<T> Replica<T> {
     /// Applies entries in order, or holds them while the tablet's disk is behind: the event loop would wait for it otherwise.
-    pub(in crate::host) fn apply(&mut self, replica: &mut Replica<T>, committed: Vec<Committed>) {
-        if replica.held.is_empty() && !replica.is_stalled() {
-            self.apply_now(replica, committed);
+    pub(crate) fn apply(&mut self, cx: &mut LoopContext<'_, T>, committed: Vec<Committed>) {
+        if self.held.is_empty() && !self.is_stalled() {
+            self.apply_now(cx, committed);
         } else {
-            replica.held.push_back(committed);
+            self.held.push_back(committed);
         }
     }
 
     /// By the tick: applies what was held, as much as a tick has time for.
-    pub(in crate::host) fn apply_held(&mut self, replica: &mut Replica<T>) {
-        replica.held_ticks = if replica.held.is_empty() { 0 } else { replica.held_ticks + 1 };
+    pub(crate) fn apply_held(&mut self, cx: &mut LoopContext<'_, T>) {
+        self.held_ticks = if self.held.is_empty() { 0 } else { self.held_ticks + 1 };
         let mut bytes = 0;
         while bytes < limits::HELD_BYTES_PER_TICK
-            && !replica.is_stalled()
-            && replica.stopped.is_none()
-            && let Some(committed) = replica.held.pop_front()
+            && !self.is_stalled()
+            && self.stopped.is_none()
+            && let Some(committed) = self.held.pop_front()
         {
             bytes += committed.iter().map(Committed::bytes).sum::<usize>();
-            self.apply_now(replica, committed);
+            self.apply_now(cx, committed);
         }
     }
 
     /// An entry that cannot be applied stops the replica; none is ever skipped.
-    fn apply_now(&mut self, replica: &mut Replica<T>, committed: Vec<Committed>) {
+    fn apply_now(&mut self, cx: &mut LoopContext<'_, T>, committed: Vec<Committed>) {
         let mut committed = committed.into_iter();
-        while committed.len() > 0 && replica.stopped.is_none() {
-            self.apply_batch(replica, &mut committed);
+        while committed.len() > 0 && self.stopped.is_none() {
+            self.apply_batch(cx, &mut committed);
         }
     }
 
     /// Applies entries in one batch, the first comparison being the last of them: what is compared is what the tablet holds right behind it.
-    fn apply_batch(&mut self, replica: &mut Replica<T>, committed: &mut IntoIter<Committed>) {
+    fn apply_batch(&mut self, cx: &mut LoopContext<'_, T>, committed: &mut IntoIter<Committed>) {
         let mut changes = Vec::new();
-        let mut applied = replica.applied;
-        let epoch_before = replica.descriptor.as_ref().map(|descriptor| descriptor.epoch);
+        let mut applied = self.applied;
+        let epoch_before = self.descriptor.as_ref().map(|descriptor| descriptor.epoch);
         let mut places = Vec::with_capacity(committed.len());
         let mut archived = Vec::new();
         let mut comparison = None;
@@ -62,67 +66,76 @@ impl<T> Host<T> {
             && let Some(entry) = committed.next()
         {
             places.push((entry.index, entry.term));
-            let for_archive = self.tier.is_some().then(|| archived_entry(&entry, applied.hlc));
-            match apply_entry(replica, entry, &mut changes, &mut applied) {
+            let for_archive = cx.env.settings.tier.is_some().then(|| archived_entry(&entry, applied.hlc));
+            match apply_entry(self, entry, &mut changes, &mut applied) {
                 Ok(found) => comparison = found,
-                Err(reason) => return self.stop(replica, reason),
+                Err(reason) => return self.stop(cx, reason),
             }
             archived.extend(for_archive.map(|entry| strata_engine::tier::Entry { hlc: applied.hlc, ..entry }));
         }
         if changes.iter().any(frees_space) {
-            replica.shrinks_until_tick = self.tick + limits::FLUSH_TICKS_MAX;
+            self.shrinks_until_tick = cx.env.tick + limits::FLUSH_TICKS_MAX;
         }
         changes.push(TabletChange::Put(TabletFamily::System, Bytes::from_static(APPLIED_KEY), applied.encode()));
-        let Some(tablet) = &replica.tablet else { return self.stop(replica, "it has entries to apply and no tablet".to_owned()) };
-        replica.prefetches.apply(&changes);
-        replica.expiry.apply(&changes);
-        replica.changes.apply(&changes);
+        let Some(tablet) = &self.tablet else { return self.stop(cx, "it has entries to apply and no tablet".to_owned()) };
+        self.prefetches.apply(&changes);
+        self.expiry.apply(&changes);
+        self.changes.apply(&changes);
         if let Err(error) = tablet.write(changes) {
-            return self.stop(replica, error.to_string());
+            return self.stop(cx, error.to_string());
         }
-        replica.applied = applied;
-        self.note_members(replica, epoch_before);
-        replica.tell_lease();
-        replica.settle_follower_read();
-        replica.group.applied(applied.index);
+        self.applied = applied;
+        self.note_members(cx, epoch_before);
+        self.tell_lease();
+        self.settle_follower_read();
+        self.group.applied(applied.index);
         if let Some(comparison) = comparison {
-            self.begin_comparison(replica, comparison.number);
+            cx.begin_comparison(self, comparison.number);
         }
-        self.tell_committed(replica, archived);
+        cx.tell_committed(self, archived);
         for (index, term) in places {
-            self.resolve(replica, index, term);
+            self.resolve(cx, index, term);
         }
-        for pending in replica.take_overtaken() {
-            self.refuse_pending(pending);
+        for pending in self.take_overtaken() {
+            cx.refuse_pending(pending);
         }
-        let is_awaited = replica.staged.is_some() || replica.changes.is_asked();
-        if is_awaited || (replica.must_drain && replica.pending.is_empty()) || replica.expiry.may_step(applied.index) {
-            self.touch(replica.shard);
+        let is_awaited = self.staged.is_some() || self.changes.is_asked();
+        if is_awaited || (self.must_drain && self.pending.is_empty()) || self.expiry.may_step(applied.index) {
+            cx.touch(self.shard);
         }
     }
 
     /// An entry is applied: the commands it carries are done, those it overwrote are not.
-    fn resolve(&mut self, replica: &mut Replica<T>, index: u64, term: u64) {
-        let Some(pending) = replica.pending.remove(&index) else { return };
+    fn resolve(&mut self, cx: &mut LoopContext<'_, T>, index: u64, term: u64) {
+        let Some(pending) = self.pending.remove(&index) else { return };
         if pending.term != term && !planted(Mistake::IndexWithoutTerm) {
-            return self.refuse_pending(pending);
+            return cx.refuse_pending(pending);
         }
-        if replica.is_serving() {
-            replica.overlay.applied(pending.round);
+        if self.is_serving() {
+            self.overlay.applied(pending.round);
         }
         if !pending.told.is_empty() {
-            self.tell_subscribers(replica.shard, pending.told);
+            cx.tell_subscribers(self.shard, pending.told);
         }
         for (token, reply) in pending.replies {
-            self.done(token, Outcome::Reply(reply));
+            cx.env.done(token, Outcome::Reply(reply));
         }
     }
 
     /// The replica can go on no more. The others of its shard can.
-    pub(in crate::host) fn stop(&mut self, replica: &mut Replica<T>, reason: String) {
-        if replica.stopped.is_none() {
-            self.note(HostEvent::ReplicaStopped { shard: replica.shard, reason: reason.clone() });
-            replica.stopped = Some(reason);
+    pub(crate) fn stop(&mut self, cx: &mut LoopContext<'_, T>, reason: String) {
+        if self.stopped.is_none() {
+            cx.env.note(HostEvent::ReplicaStopped { shard: self.shard, reason: reason.clone() });
+            self.stopped = Some(reason);
+        }
+    }
+
+    /// Entries were applied. The leader tells where the members are others than before: it proposed the change, or went on with it.
+    fn note_members(&self, cx: &mut LoopContext<'_, T>, epoch_before: Option<Epoch>) {
+        let Some(descriptor) = self.descriptor.as_ref().filter(|descriptor| Some(descriptor.epoch) != epoch_before) else { return };
+        if self.group.is_leader() {
+            let (shard, term, members) = (self.shard, self.group.term(), descriptor.members());
+            cx.env.note(HostEvent::MembersChanged { shard, term, members });
         }
     }
 }

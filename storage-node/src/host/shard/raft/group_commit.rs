@@ -16,7 +16,7 @@ struct Load {
 
 /// Rounds that the log does not hold yet.
 #[derive(Debug, Default)]
-pub(in crate::host) struct Rounds {
+pub(crate) struct Rounds {
     /// What the next append carries.
     gathered: Load,
     /// Appends under way that carry something, in order, by their numbers.
@@ -25,14 +25,14 @@ pub(in crate::host) struct Rounds {
 
 impl Rounds {
     /// An entry of so many commands goes with the next append, to so many voters.
-    pub(in crate::host) fn gather(&mut self, commands: usize, voters: usize) {
+    pub(crate) fn gather(&mut self, commands: usize, voters: usize) {
         // One that nobody waits for is an entry all the same.
         self.gathered.commands += commands.max(1);
         self.gathered.is_replicated |= voters > 1;
     }
 
     /// The next append is on its way.
-    pub(in crate::host) fn write(&mut self, number: u64) {
+    pub(crate) fn write(&mut self, number: u64) {
         let load = std::mem::take(&mut self.gathered);
         if load.commands > 0 {
             self.under_way.push_back((number, load));
@@ -40,13 +40,13 @@ impl Rounds {
     }
 
     /// The appends up to this one are durable.
-    pub(in crate::host) fn written(&mut self, number: u64) {
+    pub(super) fn written(&mut self, number: u64) {
         while self.under_way.pop_front_if(|(write, _)| *write <= number).is_some() {}
     }
 
     /// Whether a round may begin. Beside another one only while that one is small, and its followers take as long again: without them, or with
     /// many commands in it, waiting for it is cheaper.
-    pub(in crate::host) fn may_begin(&self) -> bool {
+    pub(crate) fn may_begin(&self) -> bool {
         let mut under_way = self.under_way.iter();
         match (under_way.next(), under_way.next()) {
             (None, _) => true,

@@ -17,7 +17,7 @@ use strata_raft_group::MemberProgress;
 
 /// What the leader of a shard knows of the other members, as long as it leads.
 #[derive(Debug, Default)]
-pub(in crate::host) struct Lags {
+pub(crate) struct Lags {
     term: u64,
     members: BTreeMap<PeerId, Lag>,
 }
@@ -33,7 +33,7 @@ struct Lag {
 
 impl Lags {
     /// Looks at the members at a tick, in the leader's term.
-    pub(in crate::host) fn look(&mut self, tick: u64, term: u64, committed: u64, progress: &[MemberProgress]) {
+    pub(crate) fn look(&mut self, tick: u64, term: u64, committed: u64, progress: &[MemberProgress]) {
         if self.term != term {
             *self = Lags { term, members: BTreeMap::new() };
         }
@@ -53,7 +53,7 @@ impl Lags {
     }
 
     /// For how many ticks a member has not kept up; none where it does.
-    pub(in crate::host) fn behind(&self, tick: u64, peer: PeerId) -> Option<u64> {
+    pub(crate) fn behind(&self, tick: u64, peer: PeerId) -> Option<u64> {
         let since = self.members.get(&peer)?.behind_since?;
         Some(tick - since)
     }

@@ -11,12 +11,16 @@
 //! copy with the longest one is given up: the copy arrives in vain, a new one follows, and the node says which rate would suffice.
 
 use crate::{
-    host::{Host, event_log::HostEvent, shard::replica::Replica},
+    host::{
+        HostEvent,
+        event_log::outrun,
+        shard::{ShardLoop, ShardTurn, context::LoopContext, replica::Replica},
+    },
     limits,
 };
 use std::collections::BTreeMap;
 use strata_base::{
-    PeerId, ShardId,
+    PeerId,
     planted::{Mistake, planted},
 };
 use strata_node_api::Copied;
@@ -24,7 +28,7 @@ use strata_raft_group::MemberProgress;
 
 /// The copies that a leader sends. Whoever begins to lead knows of none.
 #[derive(Debug, Default)]
-pub(in crate::host) struct Copies {
+pub(crate) struct Copies {
     members: BTreeMap<PeerId, Copy>,
 }
 
@@ -54,17 +58,17 @@ enum Fate {
 
 impl Copies {
     /// A copy is begun, of files that hold this entry at least.
-    pub(in crate::host) fn begin(&mut self, peer: PeerId, holds: u64, now_ms: u64) {
+    pub(super) fn begin(&mut self, peer: PeerId, holds: u64, now_ms: u64) {
         self.members.insert(peer, Copy { holds, begun_ms: now_ms, log_entries: 0, log_bytes: 0, sent: (0, 0), fate: Fate::Kept });
     }
 
     /// Whether no copy for this member was begun after this moment.
-    pub(in crate::host) fn is_newest(&self, peer: PeerId, begun_ms: u64) -> bool {
+    pub(super) fn is_newest(&self, peer: PeerId, begun_ms: u64) -> bool {
         self.members.get(&peer).is_none_or(|copy| copy.begun_ms <= begun_ms)
     }
 
     /// Entries were appended, of so many bytes.
-    pub(in crate::host) fn appended(&mut self, entries: usize, bytes: impl FnOnce() -> u64) {
+    pub(super) fn appended(&mut self, entries: usize, bytes: impl FnOnce() -> u64) {
         if !self.members.is_empty() {
             let bytes = bytes();
             self.members.values_mut().for_each(|copy| {
@@ -75,21 +79,21 @@ impl Copies {
     }
 
     /// Of the files of a copy so many bytes are there.
-    pub(in crate::host) fn sent(&mut self, peer: PeerId, done: u64, total: u64) {
+    pub(super) fn sent(&mut self, peer: PeerId, done: u64, total: u64) {
         if let Some(copy) = self.members.get_mut(&peer) {
             copy.sent = (done, total);
         }
     }
 
     /// How far a copy is.
-    pub(in crate::host) fn copied(&self, peer: PeerId, now_ms: u64) -> Option<Copied> {
+    pub(crate) fn copied(&self, peer: PeerId, now_ms: u64) -> Option<Copied> {
         let copy = self.members.get(&peer).filter(|copy| copy.sent.1 > 0)?;
         let (done_bytes, total_bytes) = copy.sent;
         Some(Copied { done_bytes, total_bytes, millis: now_ms.saturating_sub(copy.begun_ms) })
     }
 
     /// The entry behind which all are kept for copies.
-    pub(in crate::host) fn keeps_after(&self) -> u64 {
+    pub(super) fn keeps_after(&self) -> u64 {
         if planted(Mistake::CopyOutrun) {
             return u64::MAX;
         }
@@ -130,44 +134,9 @@ impl Copies {
     }
 }
 
-impl<T> Host<T> {
-    /// By the tick: forgets the copies of a replica that are of no use any more.
-    pub(in crate::host) fn watch_copies(&self, replica: &mut Replica<T>) {
-        if replica.copies.members.is_empty() {
-            return;
-        }
-        let Replica { copies, lags, descriptor, group, .. } = replica;
-        let mut progress = group.progress();
-        let is_heard = |peer| descriptor.as_ref().and_then(|known| known.store_of(peer)).is_some_and(|store| self.is_heard(store));
-        progress.retain(|member| member.in_snapshot || is_heard(member.peer));
-        copies.retain(&progress, |peer| lags.behind(self.tick, peer).is_some());
-    }
-
-    /// Gives copies up while the log that is kept for them takes more of the disk than it may. How much is kept then, in bytes.
-    pub(in crate::host) fn bound_copies(&mut self) -> u64 {
-        let is_known = self.disk.total_bytes > 0;
-        let room = if is_known { self.disk.free_bytes / limits::COPY_LOG_DISK_SHARE } else { u64::MAX };
-        loop {
-            let kept = self.copies_log_bytes();
-            let entries: usize = self.replicas.values().map(|replica| replica.copies.log_entries()).sum();
-            let longest = self.replicas.values_mut().max_by_key(|replica| (replica.copies.log_bytes(), replica.copies.log_entries()));
-            let is_long = kept > room || entries > limits::COPY_LOG_ENTRIES_MAX;
-            let Some(replica) = longest.filter(|_| is_long) else { return kept };
-            let shard = replica.shard;
-            let outrun = replica.copies.outrun(self.now.monotonic_ms);
-            for (peer, sufficient) in outrun {
-                self.note(HostEvent::CopyOutrun { shard, peer, sufficient });
-            }
-        }
-    }
-
-    /// How much log is kept for copies, in bytes.
-    pub(in crate::host) fn copies_log_bytes(&self) -> u64 {
-        self.replicas.values().map(|replica| replica.copies.log_bytes()).sum()
-    }
-
+impl<T> ShardLoop<T> {
     /// The copies that were outrun and have not arrived since, each in a sentence with its remedy.
-    pub(in crate::host) fn outrun_copies(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn outrun_copies(&self) -> impl Iterator<Item = String> {
         let copies =
             self.replicas.values().flat_map(|replica| replica.copies.members.iter().map(|(peer, copy)| (replica.shard, peer, copy)));
         copies.filter_map(|(shard, peer, copy)| match copy.fate {
@@ -177,20 +146,50 @@ impl<T> Host<T> {
     }
 }
 
-/// What is said of a copy that was outrun.
-pub(in crate::host) fn outrun(shard: ShardId, peer: PeerId, sufficient: Option<u64>) -> String {
-    let rate = sufficient.map(|bytes| format!(" to at least {}Mi", (bytes >> 20) + 1)).unwrap_or_default();
-    format!(
-        "the copy of shard {shard} for replica {peer} is slower than writes to the shard: the log that is kept for it reached a quarter of the free disk, or {} \
-         entries, and the copy starts again; raise spec.balance.rate{rate}, or write less until it is there",
-        limits::COPY_LOG_ENTRIES_MAX
-    )
+impl<T> ShardTurn<'_, T> {
+    /// Gives copies up while the log that is kept for them takes more of the disk than it may. How much is kept then, in bytes.
+    pub(super) fn bound_copies(&mut self) -> u64 {
+        let is_known = self.cx.node.disk.total_bytes > 0;
+        let room = if is_known { self.cx.node.disk.free_bytes / limits::COPY_LOG_DISK_SHARE } else { u64::MAX };
+        loop {
+            let kept = self.copies_log_bytes();
+            let entries: usize = self.replicas.values().map(|replica| replica.copies.log_entries()).sum();
+            let longest = self.replicas.values_mut().max_by_key(|replica| (replica.copies.log_bytes(), replica.copies.log_entries()));
+            let is_long = kept > room || entries > limits::COPY_LOG_ENTRIES_MAX;
+            let Some(replica) = longest.filter(|_| is_long) else { return kept };
+            let shard = replica.shard;
+            let outrun = replica.copies.outrun(self.cx.env.now.monotonic_ms);
+            for (peer, sufficient) in outrun {
+                self.cx.env.note(HostEvent::CopyOutrun { shard, peer, sufficient });
+            }
+        }
+    }
+
+    /// How much log is kept for copies, in bytes.
+    pub(super) fn copies_log_bytes(&self) -> u64 {
+        self.replicas.values().map(|replica| replica.copies.log_bytes()).sum()
+    }
+}
+
+impl<T> LoopContext<'_, T> {
+    /// By the tick: forgets the copies of a replica that are of no use any more.
+    pub(crate) fn watch_copies(&self, replica: &mut Replica<T>) {
+        if replica.copies.members.is_empty() {
+            return;
+        }
+        let Replica { copies, lags, descriptor, group, .. } = replica;
+        let mut progress = group.progress();
+        let is_heard =
+            |peer| descriptor.as_ref().and_then(|known| known.store_of(peer)).is_some_and(|store| self.node.is_heard(store, self.env.tick));
+        progress.retain(|member| member.in_snapshot || is_heard(member.peer));
+        copies.retain(&progress, |peer| lags.behind(self.env.tick, peer).is_some());
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::shard::start::tests::host_with_voters;
+    use crate::host::testing::host_with_voters;
 
     const COPY: PeerId = PeerId(9);
 
@@ -214,22 +213,27 @@ mod tests {
     #[test]
     fn a_copy_whose_log_fills_the_disk_is_given_up_with_a_rate_that_would_do() {
         let mut host = host_with_voters(1);
-        (host.disk.total_bytes, host.disk.free_bytes, host.now.monotonic_ms) = (100 << 30, 40 << 30, 100_000);
-        let replica = host.replicas.values_mut().next().expect("it is there");
+        (host.control.state_mut().disk.total_bytes, host.control.state_mut().disk.free_bytes, host.env.now.monotonic_ms) =
+            (100 << 30, 40 << 30, 100_000);
+        let replica = host.shards.replicas.values_mut().next().expect("it is there");
         replica.copies.begin(COPY, 700, 0);
         replica.copies.sent(COPY, 1 << 30, 50 << 30);
         replica.copies.appended(1_000, || 10 << 30);
-        assert_eq!(host.bound_copies(), 10 << 30, "a quarter of what is free");
-        host.disk.free_bytes -= 1 << 20;
-        assert_eq!(host.bound_copies(), 0);
-        let problems: Vec<String> = host.outrun_copies().collect();
+        assert_eq!(host.shards().bound_copies(), 10 << 30, "a quarter of what is free");
+        host.control.state_mut().disk.free_bytes -= 1 << 20;
+        assert_eq!(host.shards().bound_copies(), 0);
+        let problems: Vec<String> = host.shards.outrun_copies().collect();
         assert!(matches!(&problems[..], [problem] if problem.contains("spec.balance.rate to at least 513Mi")), "{problems:?}");
-        let replica = host.replicas.values_mut().next().expect("it is there");
+        let replica = host.shards.replicas.values_mut().next().expect("it is there");
         replica.copies.begin(COPY, 900, 100_000);
-        assert_eq!((replica.copies.keeps_after(), host.outrun_copies().count()), (900, 0), "the next one is another one");
-        let replica = host.replicas.values_mut().next().expect("it is there");
+        assert_eq!((replica.copies.keeps_after(), host.shards.outrun_copies().count()), (900, 0), "the next one is another one");
+        let replica = host.shards.replicas.values_mut().next().expect("it is there");
         assert!(!replica.copies.is_newest(COPY, 0) && replica.copies.is_newest(COPY, 100_000), "the end of the first says nothing of it");
         replica.copies.appended(limits::COPY_LOG_ENTRIES_MAX + 1, || 1);
-        assert_eq!((host.bound_copies(), host.outrun_copies().count()), (0, 1), "entries take memory, however small they are");
+        assert_eq!(
+            (host.shards().bound_copies(), host.shards.outrun_copies().count()),
+            (0, 1),
+            "entries take memory, however small they are"
+        );
     }
 }

@@ -6,7 +6,7 @@ use std::{cell::Cell, ops::ControlFlow};
 use strata_kv::{Family, Read, ReadError, Visitor};
 
 /// Reads so many records, and then says [`ReadError::Cold`]: evaluate again where nobody waits.
-pub(in crate::host) struct Brief<'a> {
+pub(crate) struct Brief<'a> {
     reader: &'a dyn Read,
     /// Records that were asked for, and how many are allowed.
     records: Cell<usize>,
@@ -15,12 +15,12 @@ pub(in crate::host) struct Brief<'a> {
 
 impl<'a> Brief<'a> {
     /// A reader of at most so many records; a scan counts as one more.
-    pub(in crate::host) fn new(reader: &'a dyn Read, records_max: usize) -> Brief<'a> {
+    pub(crate) fn new(reader: &'a dyn Read, records_max: usize) -> Brief<'a> {
         Brief { reader, records: Cell::new(0), records_max }
     }
 
     /// Whether more records were asked for than are allowed: reading them all takes long, wherever they are.
-    pub(in crate::host) fn lacked_records(&self) -> bool {
+    pub(crate) fn lacked_records(&self) -> bool {
         self.records.get() > self.records_max
     }
 

@@ -5,14 +5,14 @@
 //! before it is applied; then the host keeps that moment of the tablet for it, and the queue goes on. It sees the time of the last applied entry, so that it
 //! takes nothing for expired of which the log does not know.
 
-use super::budget::Brief;
+use super::{barrier::Reading, budget::Brief};
 use crate::{
     bridge::{ViewReader, read_atomically},
     host::{
-        Host, NotDone, Outcome,
-        event::{Command, Effect},
+        Command, Effect, NotDone, Outcome,
         shard::{
-            replica::{Queued, Reading, Replica},
+            context::LoopContext,
+            replica::{Queued, Replica},
             write::{
                 access_times::Uses,
                 evaluate::size,
@@ -39,19 +39,19 @@ use strata_kv::{
 
 /// The right to read a tablet at any later moment: when it was given, this node led, and nobody else could.
 pub struct Grant {
-    pub(in crate::host) tablet: Arc<dyn Tablet>,
-    pub(in crate::host) generation: u64,
-    pub(in crate::host) hlc: Hlc,
-    pub(in crate::host) facts: Facts,
-    pub(in crate::host) length: Length,
+    pub(in crate::host::shard) tablet: Arc<dyn Tablet>,
+    pub(in crate::host::shard) generation: u64,
+    pub(in crate::host::shard) hlc: Hlc,
+    pub(in crate::host::shard) facts: Facts,
+    pub(in crate::host::shard) length: Length,
     /// The one moment that it may read, where later ones would show too much.
-    pub(in crate::host) moment: Option<KeptMoment>,
-    pub(in crate::host) uses: Option<Arc<Uses>>,
+    pub(in crate::host::shard) moment: Option<KeptMoment>,
+    pub(in crate::host::shard) uses: Option<Arc<Uses>>,
 }
 
 /// How long a read takes a processor. Long ones have few threads, and wait for each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::host) enum Length {
+pub(crate) enum Length {
     /// It waits for the disk, if at all.
     Short,
     /// It has visited more records than the event loop allows. It may visit [`limits::READER_RECORDS_MAX`], and is long beyond that.
@@ -62,7 +62,7 @@ pub(in crate::host) enum Length {
 
 impl Length {
     /// That of a read which has ended with an error on a thread that others wait for.
-    pub(in crate::host) fn after(error: &ReadError, lacked_records: bool) -> Length {
+    pub(super) fn after(error: &ReadError, lacked_records: bool) -> Length {
         match error {
             ReadError::Long => Length::Long,
             _ if lacked_records => Length::Unknown,
@@ -72,14 +72,14 @@ impl Length {
 }
 
 /// A moment of a tablet that the host keeps for a read.
-pub(in crate::host) struct KeptMoment {
+pub(crate) struct KeptMoment {
     moment: Box<dyn TabletMoment>,
     /// Counts those that are kept.
     _counted: Arc<()>,
 }
 
 impl KeptMoment {
-    pub(in crate::host) fn new(moment: Box<dyn TabletMoment>, counted: Arc<()>) -> KeptMoment {
+    pub(crate) fn new(moment: Box<dyn TabletMoment>, counted: Arc<()>) -> KeptMoment {
         KeptMoment { moment, _counted: counted }
     }
 }
@@ -155,7 +155,7 @@ impl<T> ColdRead<T> {
     }
 
     /// A command that is to see one moment only.
-    pub(in crate::host) fn of_moment(grant: Grant, queued: Queued<T>) -> ColdRead<T> {
+    pub(in crate::host::shard) fn of_moment(grant: Grant, queued: Queued<T>) -> ColdRead<T> {
         ColdRead { grant, deadline_ms: queued.deadline_ms, command: queued.command, frames: Vec::new() }
     }
 
@@ -185,7 +185,7 @@ impl<T> ColdRead<T> {
         let in_time = move |reader: &dyn Read, call: &Call| {
             let reader = InTime { reader, clock: &clock, deadline_ms, left: Cell::new(0) };
             let brief = Brief::new(&reader, if length == Length::Unknown { limits::READER_RECORDS_MAX } else { usize::MAX });
-            let found = read(&WithFrames { tablet: &brief, frames: &fetched }, call, (hlc, facts), by.as_ref());
+            let found = evaluate_read(&WithFrames { tablet: &brief, frames: &fetched }, call, (hlc, facts), by.as_ref());
             found.map_err(|error| if brief.lacked_records() { ReadError::Long } else { error })
         };
         let found = match moment {
@@ -258,7 +258,7 @@ impl<T> ColdRead<T> {
     }
 
     /// Until when, in monotonic milliseconds.
-    pub(in crate::host) fn deadline_ms(&self) -> u64 {
+    pub(in crate::host::shard) fn deadline_ms(&self) -> u64 {
         self.deadline_ms
     }
 }
@@ -333,7 +333,7 @@ fn read_moment<R: Send + 'static>(
 }
 
 /// Evaluates a command that only reads; none where its key is expired by the clock, and not yet in the log.
-pub(in crate::host) fn read(
+pub(crate) fn evaluate_read(
     reader: &dyn Read,
     call: &Call,
     (hlc, facts): (Hlc, Facts),
@@ -359,93 +359,69 @@ fn wanted_by(reader: &dyn Read, call: &Call, hlc: Hlc, facts: Facts) -> Vec<Want
     tiering::wanted_by(call, &mut View::with_facts(reader, &mut empty, hlc, facts)).unwrap_or_default()
 }
 
-impl<T> Host<T> {
+impl<T> LoopContext<'_, T> {
+    /// Whether a queued read that takes long may leave the queue: each keeps a thread, and what the disk would reclaim.
+    pub(crate) fn may_keep_moment(&self) -> bool {
+        Arc::strong_count(&self.shared.moments) <= limits::MOMENTS_MAX
+    }
+}
+
+impl<T> Replica<T> {
     /// Answers a read that was granted, if memory suffices and it is over soon.
-    pub(in crate::host) fn read_beside(
+    pub(super) fn read_beside(
         &mut self,
-        replica: &mut Replica<T>,
+        cx: &mut LoopContext<'_, T>,
         (tablet, in_memory): (&Arc<dyn Tablet>, &ViewReader<'_>),
         now_ms: u64,
         queued: Queued<T>,
     ) {
         if queued.command.room.is_spent() {
-            return self.refuse(queued.command.token, NotDone::Busy);
+            return cx.env.refuse(queued.command.token, NotDone::Busy);
         }
-        let hlc = replica.applied.hlc.max(Hlc::from_millis(now_ms));
-        let log_archived = LogArchived { applied: replica.applied.index, archived: replica.archived.index };
-        let random = self.draws.u64(..);
-        let facts = self.facts(replica, random);
-        let log_archived = self.archives().then_some(log_archived);
+        let hlc = self.applied.hlc.max(Hlc::from_millis(now_ms));
+        let log_archived = LogArchived { applied: self.applied.index, archived: self.archived.index };
+        let random = cx.env.rng.u64(..);
+        let facts = cx.facts(self, random);
+        let log_archived = cx.env.settings.archive().is_some().then_some(log_archived);
         let facts =
-            Facts { log_archived, script_steps_max: limits::SCRIPT_STEPS_AT_ONCE, script_clock: self.settings.script_clock, ..facts };
-        let brief = Brief::new(in_memory, self.settings.records_at_once);
-        match read(&brief, &queued.command.call, (hlc, facts), replica.uses.as_ref()) {
+            Facts { log_archived, script_steps_max: limits::SCRIPT_STEPS_AT_ONCE, script_clock: cx.env.settings.script_clock, ..facts };
+        let brief = Brief::new(in_memory, cx.env.settings.records_at_once);
+        match evaluate_read(&brief, &queued.command.call, (hlc, facts), self.uses.as_ref()) {
             Ok(Some(reply)) => {
                 queued.command.room.take(&reply);
-                self.done(queued.command.token, Outcome::Reply(reply));
+                cx.env.done(queued.command.token, Outcome::Reply(reply));
             }
             Ok(None) => {
                 // In the queue its expiry becomes part of the log before anybody hears of it.
-                replica.queue_bytes += size(&queued);
-                replica.queue.push_back(queued);
+                self.queue_bytes += size(&queued);
+                self.queue.push_back(queued);
             }
             Err(error @ (ReadError::Cold | ReadError::Long | ReadError::Frozen(_) | ReadError::Absent)) => {
                 let (tablet, length) = (tablet.clone(), Length::after(&error, brief.lacked_records()));
                 let facts = Facts { script_steps_max: u64::MAX, ..facts };
-                let uses = replica.uses.clone();
-                let grant = Grant { tablet, generation: replica.generation, hlc, facts, length, moment: None, uses };
+                let uses = self.uses.clone();
+                let grant = Grant { tablet, generation: self.generation, hlc, facts, length, moment: None, uses };
                 let read = ColdRead { grant, deadline_ms: queued.deadline_ms, command: queued.command, frames: Vec::new() };
-                self.effects.push(Effect::Read(Box::new(read)));
+                cx.env.effects.push(Effect::Read(Box::new(read)));
             }
             Err(error) => {
-                self.stop(replica, format!("cannot read: {error}"));
-                self.refuse(queued.command.token, NotDone::Stopped);
+                self.stop(cx, format!("cannot read: {error}"));
+                cx.env.refuse(queued.command.token, NotDone::Stopped);
             }
         }
-    }
-
-    /// Whether a queued read that takes long may leave the queue: each keeps a thread, and what the disk would reclaim.
-    pub(in crate::host) fn may_keep_moment(&self) -> bool {
-        Arc::strong_count(&self.moments) <= limits::MOMENTS_MAX
     }
 
     /// A queued read takes long, and the tablet holds just what it must see. It is read by others from this moment, once a barrier has shown that the
     /// moment was no later leader's.
-    pub(in crate::host) fn read_this_moment(&mut self, replica: &mut Replica<T>, queued: Queued<T>, facts: Facts) {
-        let Some(tablet) = replica.tablet.clone() else { return self.refuse(queued.command.token, NotDone::Stopped) };
-        let Ok(moment) = tablet.clone().moment(Access::Random) else { return self.refuse(queued.command.token, NotDone::Busy) };
-        let moment = Some(KeptMoment::new(moment, self.moments.clone()));
-        let uses = replica.uses.clone();
+    pub(crate) fn read_this_moment(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, facts: Facts) {
+        let Some(tablet) = self.tablet.clone() else { return cx.env.refuse(queued.command.token, NotDone::Stopped) };
+        let Ok(moment) = tablet.clone().moment(Access::Random) else { return cx.env.refuse(queued.command.token, NotDone::Busy) };
+        let moment = Some(KeptMoment::new(moment, cx.shared.moments.clone()));
+        let uses = self.uses.clone();
         // The moment's own thread reads, and cannot begin again. What has keys is bounded by their size, and does not wait behind walks over all keys.
         let length = if matches!(queued.command.call.spec.run, Run::Keyed { .. }) { Length::Short } else { Length::Long };
-        let grant = Grant { tablet, generation: replica.generation, hlc: facts.applied, facts, length, moment, uses };
-        replica.readings.push(Reading::Kept(Box::new(ColdRead::of_moment(grant, queued))));
-    }
-
-    /// A replica whose tablet cannot be read in whole stops, though nobody asked it for just that: as a leader it could give no other member a
-    /// snapshot, ever.
-    pub(in crate::host) fn on_tablet_damaged(&mut self, shard: ShardId, tablet: &Arc<dyn Tablet>, reason: String) {
-        let replica = self.replicas.get_mut(&shard);
-        let is_it = |replica: &&mut Box<Replica<T>>| replica.tablet.as_ref().is_some_and(|current| Arc::ptr_eq(current, tablet));
-        if let Some(replica) = replica.filter(is_it) {
-            replica.stopped.get_or_insert(reason);
-            self.touch(shard);
-        }
-    }
-
-    pub(in crate::host) fn on_cold_returned(&mut self, returned: ColdReturn<T>) {
-        match returned {
-            ColdReturn::Queue(command) => self.on_command(command),
-            ColdReturn::Evaluated(evaluated) => self.on_evaluated(*evaluated),
-            ColdReturn::Failed { shard, generation, token, reason } => {
-                let replica = self.replicas.get_mut(&shard).filter(|replica| replica.generation == generation);
-                if let Some(replica) = replica {
-                    replica.stopped.get_or_insert(format!("cannot read: {reason}"));
-                    self.touch(shard);
-                }
-                self.refuse(token, NotDone::Stopped);
-            }
-        }
+        let grant = Grant { tablet, generation: self.generation, hlc: facts.applied, facts, length, moment, uses };
+        self.readings.push(Reading::Kept(Box::new(ColdRead::of_moment(grant, queued))));
     }
 }
 

@@ -14,7 +14,14 @@
 //! - Without leases a leader would have to ask a quorum for each answer: then followers read nothing.
 
 use super::lease::ReadLease;
-use crate::host::{Host, PeerMessage, event::Led, shard::replica::Replica};
+use crate::host::{
+    Led, PeerMessage,
+    shard::{
+        ShardTurn,
+        context::{LoopContext, RouteChange},
+        replica::Replica,
+    },
+};
 use std::{
     collections::BTreeMap,
     sync::{Arc, atomic::Ordering},
@@ -26,7 +33,7 @@ use strata_base::{
 
 /// The questions of a node to leaders.
 #[derive(Debug)]
-pub(in crate::host) struct FollowerReads {
+pub(crate) struct FollowerReads {
     /// The last round.
     number: u64,
     /// When each round that may still be answered was asked, in monotonic milliseconds.
@@ -35,75 +42,56 @@ pub(in crate::host) struct FollowerReads {
 
 impl FollowerReads {
     /// Of a new life of the process: a late answer to an earlier one is none to its questions.
-    pub(in crate::host) fn of_life(life: u64) -> FollowerReads {
+    pub(crate) fn of_life(life: u64) -> FollowerReads {
         FollowerReads { number: life >> 1, asked_ms: BTreeMap::new() }
     }
 }
 
 /// What a follower must have applied before it may read on, and until when it may then, in monotonic milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::host) struct Awaited {
+pub(crate) struct Awaited {
     index: u64,
     until_ms: u64,
 }
 
-impl<T> Host<T> {
+impl<T> ShardTurn<'_, T> {
     /// By the tick: followers can be read, and ask their leaders in time for those shards that are.
-    pub(in crate::host) fn keep_follower_reads(&mut self) {
-        let (now_ms, staleness_ms) = (self.now.monotonic_ms, self.settings.staleness_millis);
+    pub(in crate::host::shard) fn keep_follower_reads(&mut self) {
+        let (now_ms, staleness_ms) = (self.cx.env.now.monotonic_ms, self.cx.env.settings.staleness_millis);
         if staleness_ms == 0 {
             return;
         }
         let mut questions: BTreeMap<StoreId, Vec<ShardId>> = BTreeMap::new();
-        let shards: Vec<ShardId> = self.replicas.keys().copied().collect();
-        for shard in shards {
-            let Some(mut replica) = self.replicas.remove(&shard) else { continue };
-            self.open_follower_lease(&mut replica);
+        for (&shard, replica) in self.replicas.iter_mut() {
+            replica.open_follower_lease(&mut self.cx);
             if let Some(lease) = &replica.follower_lease {
                 let ends_soon = lease.until_ms.load(Ordering::Relaxed) < now_ms + staleness_ms / 2;
                 // One that waits for what it asked about has more to do than to ask.
-                let leader = self.leader_store(&replica).filter(|_| ends_soon && replica.awaited.is_none());
+                let leader = replica.leader_store(self.cx.node.identity.store).filter(|_| ends_soon && replica.awaited.is_none());
                 if let Some(leader) = leader.filter(|_| lease.is_wanted.swap(false, Ordering::Relaxed)) {
                     questions.entry(leader).or_default().push(shard);
                 }
             }
-            self.replicas.insert(shard, replica);
         }
-        self.follower_reads.asked_ms.retain(|_, asked_ms| *asked_ms + staleness_ms > now_ms);
+        self.cx.shared.follower_reads.asked_ms.retain(|_, asked_ms| *asked_ms + staleness_ms > now_ms);
         if questions.is_empty() {
             return;
         }
-        self.follower_reads.number += 1;
-        let round = self.follower_reads.number;
-        self.follower_reads.asked_ms.insert(round, now_ms);
+        self.cx.shared.follower_reads.number += 1;
+        let round = self.cx.shared.follower_reads.number;
+        self.cx.shared.follower_reads.asked_ms.insert(round, now_ms);
         for (to, shards) in questions {
-            self.queue_message(to, PeerMessage::AskCommitted { round, shards });
-        }
-    }
-
-    /// A follower has a lease as long as it follows, and another one for each tablet: a snapshot brings a new one.
-    fn open_follower_lease(&mut self, replica: &mut Replica<T>) {
-        let follows = !replica.group.is_leader() && replica.stopped.is_none() && !replica.is_closed();
-        let generation = replica.tablet.is_some().then_some(replica.generation).filter(|_| follows);
-        let known = replica.follower_lease.as_ref().map(|lease| lease.generation);
-        if generation != known {
-            let lease = replica.tablet.clone().filter(|_| follows).map(|tablet| Arc::new(self.new_lease(replica, tablet)));
-            self.routes.set_follower_lease(replica.shard, lease.clone());
-            self.routes_changed = true;
-            (replica.follower_lease, replica.awaited) = (lease, None);
-        }
-        if let Some(lease) = &replica.follower_lease {
-            lease.ahead_ms.store(self.ahead_ms(), Ordering::Relaxed);
+            self.cx.env.queue_message(to, PeerMessage::AskCommitted { round, shards });
         }
     }
 
     /// A follower asks how far shards are. Those are told that this node surely leads now; the lease of the others is prolonged for the next question.
-    pub(in crate::host) fn on_ask_committed(&mut self, from: StoreId, round: u64, shards: Vec<ShardId>) {
+    pub(crate) fn on_ask_committed(&mut self, from: StoreId, round: u64, shards: Vec<ShardId>) {
         let is_led = |replica: &&Replica<T>| {
             let lease = replica.lease.as_ref();
             lease.is_some_and(|lease| {
                 lease.is_wanted.store(true, Ordering::Relaxed);
-                self.now.monotonic_ms < lease.until_ms.load(Ordering::SeqCst) || planted(Mistake::FollowersUnproven)
+                self.cx.env.now.monotonic_ms < lease.until_ms.load(Ordering::SeqCst) || planted(Mistake::FollowersUnproven)
             })
         };
         let replicas = shards.iter().filter_map(|shard| self.replicas.get(shard).map(|replica| &**replica)).filter(is_led);
@@ -111,16 +99,16 @@ impl<T> Host<T> {
             .map(|replica| Led { shard: replica.shard, term: replica.group.term(), committed: replica.group.committed() })
             .collect();
         if !led.is_empty() {
-            self.queue_message(from, PeerMessage::Committed { round, led });
+            self.cx.env.queue_message(from, PeerMessage::Committed { round, led });
         }
     }
 
     /// The leader's answer.
-    pub(in crate::host) fn on_committed(&mut self, round: u64, led: &[Led]) {
-        let Some(asked_ms) = self.follower_reads.asked_ms.get(&round).copied() else { return };
+    pub(crate) fn on_committed(&mut self, round: u64, led: &[Led]) {
+        let Some(asked_ms) = self.cx.shared.follower_reads.asked_ms.get(&round).copied() else { return };
         for Led { shard, committed, .. } in led {
             let Some(replica) = self.replicas.get_mut(shard) else { continue };
-            replica.awaited = Some(Awaited { index: *committed, until_ms: asked_ms + self.settings.staleness_millis });
+            replica.awaited = Some(Awaited { index: *committed, until_ms: asked_ms + self.cx.env.settings.staleness_millis });
             replica.settle_follower_read();
         }
     }
@@ -128,13 +116,28 @@ impl<T> Host<T> {
 
 impl<T> Replica<T> {
     /// A follower that has applied what it waited for may be read on.
-    pub(in crate::host) fn settle_follower_read(&mut self) {
+    pub(crate) fn settle_follower_read(&mut self) {
         let applied = self.applied.index;
         let is_there = |awaited: &mut Awaited| awaited.index <= applied || planted(Mistake::FollowersUnproven);
         // A snapshot brought another tablet: what was applied there says nothing of the one that is read.
         let lease = self.follower_lease.as_ref().filter(|lease| lease.generation == self.generation);
         if let (Some(awaited), Some(lease)) = (self.awaited.take_if(is_there), lease) {
             lease.until_ms.fetch_max(awaited.until_ms, Ordering::SeqCst);
+        }
+    }
+
+    /// A follower has a lease as long as it follows, and another one for each tablet: a snapshot brings a new one.
+    fn open_follower_lease(&mut self, cx: &mut LoopContext<'_, T>) {
+        let follows = !self.group.is_leader() && self.stopped.is_none() && !self.is_closed();
+        let generation = self.tablet.is_some().then_some(self.generation).filter(|_| follows);
+        let known = self.follower_lease.as_ref().map(|lease| lease.generation);
+        if generation != known {
+            let lease = self.tablet.clone().filter(|_| follows).map(|tablet| Arc::new(cx.new_lease(self, tablet)));
+            cx.shared.route_changes.push(RouteChange::FollowerLease(self.shard, lease.clone()));
+            (self.follower_lease, self.awaited) = (lease, None);
+        }
+        if let Some(lease) = &self.follower_lease {
+            lease.ahead_ms.store(cx.ahead_ms(), Ordering::Relaxed);
         }
     }
 }

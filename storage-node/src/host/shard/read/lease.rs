@@ -18,14 +18,16 @@
 
 use super::{
     budget::Brief,
-    disk::{Grant, Length, read},
+    disk::{Grant, Length, evaluate_read},
 };
 use crate::{
     bridge::read_atomically,
     descriptor::Applied,
-    host::{
-        Host,
-        shard::{replica::Replica, write::access_times::Uses},
+    host::shard::{
+        ShardTurn,
+        context::{LoopContext, RouteChange},
+        replica::Replica,
+        write::access_times::Uses,
     },
     limits,
 };
@@ -34,7 +36,7 @@ use std::sync::{
     atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering, fence},
 };
 use strata_base::{
-    FeatureLevel, Hlc, ShardId,
+    FeatureLevel, Hlc,
     planted::{Mistake, planted},
 };
 use strata_engine::tablet::{Reach, Tablet};
@@ -48,15 +50,15 @@ use strata_raft_group::Role;
 /// The right to read a shard without asking anybody, as long as it lasts. The host prolongs and ends it; connections read by it.
 pub struct ReadLease {
     tablet: Arc<dyn Tablet>,
-    pub(in crate::host) generation: u64,
+    pub(in crate::host::shard) generation: u64,
     /// What is known of the shard, but for what changes and is kept below.
     facts: Facts,
     /// The feature level in effect.
     level: AtomicU32,
     /// The host's monotonic time until which it lasts, in milliseconds; 0 once it is ended.
-    pub(in crate::host) until_ms: AtomicU64,
+    pub(in crate::host::shard) until_ms: AtomicU64,
     /// What turns the host's monotonic time into that of the cluster, in milliseconds.
-    pub(in crate::host) ahead_ms: AtomicU64,
+    pub(super) ahead_ms: AtomicU64,
     /// The HLC of the last applied entry, or of an earlier one.
     applied: AtomicU64,
     /// The shard's keys as of that entry or a later one, and those of them with a time to live.
@@ -67,7 +69,7 @@ pub struct ReadLease {
     /// Seeds the random numbers of commands, each with the next.
     draws: AtomicU64,
     /// Whether somebody read, or wanted to, since the host looked last.
-    pub(in crate::host) is_wanted: AtomicBool,
+    pub(in crate::host::shard) is_wanted: AtomicBool,
     /// Where reads are noted of values that nobody had used for a while.
     uses: Option<Arc<Uses>>,
 }
@@ -141,7 +143,7 @@ impl ReadLease {
     fn read_memory(&self, call: &Call, hlc: Hlc, facts: Facts) -> (Result<Option<Reply>, ReadError>, bool) {
         read_atomically(&*self.tablet, Reach::Memory, |reader| {
             let brief = Brief::new(reader, self.records_at_once);
-            (read(&brief, call, (hlc, facts), self.uses.as_ref()), brief.lacked_records())
+            (evaluate_read(&brief, call, (hlc, facts), self.uses.as_ref()), brief.lacked_records())
         })
     }
 
@@ -151,89 +153,71 @@ impl ReadLease {
     }
 }
 
-impl<T> Host<T> {
-    /// A leader that begins to serve has a lease, which a proof must make last.
-    pub(in crate::host) fn open_lease(&mut self, replica: &mut Replica<T>) {
-        let (Some(tablet), true) = (replica.tablet.clone(), self.settings.leases) else { return };
-        let lease = Arc::new(self.new_lease(replica, tablet));
-        self.routes.set_lease(replica.shard, Some(lease.clone()));
-        self.routes_changed = true;
-        replica.lease = Some(lease);
+impl<T> ShardTurn<'_, T> {
+    /// By the tick: readers know what time it is, and leases that are read by are prolonged in time.
+    pub(in crate::host::shard) fn keep_leases(&mut self) {
+        let ahead_ms = self.cx.ahead_ms();
+        for replica in self.replicas.values() {
+            if let Some(lease) = &replica.lease {
+                lease.ahead_ms.store(ahead_ms, Ordering::Relaxed);
+                let ends_soon =
+                    lease.until_ms.load(Ordering::Relaxed) < self.cx.env.now.monotonic_ms + self.cx.env.settings.lease_millis() / 2;
+                if ends_soon && lease.is_wanted.swap(false, Ordering::Relaxed) {
+                    // A transfer, or a term too new: readers ask the host meanwhile.
+                    let _ = self.cx.begin_lease_proof(replica);
+                }
+            }
+        }
     }
+}
 
+impl<T> LoopContext<'_, T> {
     /// A lease that does not last yet.
-    pub(in crate::host) fn new_lease(&mut self, replica: &Replica<T>, tablet: Arc<dyn Tablet>) -> ReadLease {
+    pub(super) fn new_lease(&mut self, replica: &Replica<T>, tablet: Arc<dyn Tablet>) -> ReadLease {
         ReadLease {
             tablet,
             generation: replica.generation,
             facts: self.facts(replica, 0),
-            level: AtomicU32::new(self.routes.catalog().feature_level.0),
+            level: AtomicU32::new(self.node.routes.catalog().feature_level.0),
             until_ms: AtomicU64::new(0),
             ahead_ms: AtomicU64::new(self.ahead_ms()),
             applied: AtomicU64::new(replica.applied.hlc.as_u64()),
             counts: Mutex::new(replica.applied.counts),
-            records_at_once: self.settings.records_at_once,
-            script_clock: self.settings.script_clock,
-            draws: AtomicU64::new(self.draws.u64(..)),
+            records_at_once: self.env.settings.records_at_once,
+            script_clock: self.env.settings.script_clock,
+            draws: AtomicU64::new(self.env.rng.u64(..)),
             is_wanted: AtomicBool::new(false),
             uses: replica.uses.clone(),
         }
     }
 
-    /// Ends the lease for the rest of this term.
-    pub(in crate::host) fn close_lease(&mut self, replica: &mut Replica<T>) {
-        if let Some(lease) = replica.lease.take() {
-            lease.end();
-            self.routes.set_lease(replica.shard, None);
-            self.routes_changed = true;
-        }
-    }
-
-    /// By the tick: readers know what time it is, and leases that are read by are prolonged in time.
-    pub(in crate::host) fn keep_leases(&mut self) {
-        let ahead_ms = self.ahead_ms();
-        let shards: Vec<ShardId> = self.replicas.values().filter(|replica| replica.lease.is_some()).map(|replica| replica.shard).collect();
-        for shard in shards {
-            let Some(replica) = self.replicas.remove(&shard) else { continue };
-            if let Some(lease) = &replica.lease {
-                lease.ahead_ms.store(ahead_ms, Ordering::Relaxed);
-                let ends_soon = lease.until_ms.load(Ordering::Relaxed) < self.now.monotonic_ms + self.settings.lease_millis() / 2;
-                if ends_soon && lease.is_wanted.swap(false, Ordering::Relaxed) {
-                    // A transfer, or a term too new: readers ask the host meanwhile.
-                    let _ = self.begin_lease_proof(&replica);
-                }
-            }
-            self.replicas.insert(shard, replica);
-        }
-    }
-
-    pub(in crate::host) fn ahead_ms(&mut self) -> u64 {
-        self.now_ms().wrapping_sub(self.now.monotonic_ms)
+    pub(super) fn ahead_ms(&self) -> u64 {
+        self.node.now_ms.wrapping_sub(self.env.now.monotonic_ms)
     }
 }
 
 impl<T> Replica<T> {
     /// A quorum was in this term, and pledged for longer than until then.
-    pub(in crate::host) fn prolong_lease(&self, until_ms: u64) {
+    pub(super) fn prolong_lease(&self, until_ms: u64) {
         if let Some(lease) = &self.lease {
             lease.until_ms.fetch_max(until_ms, Ordering::SeqCst);
         }
     }
 
     /// The members changed: what was proven was proven by others.
-    pub(in crate::host) fn suspend_lease(&self) {
+    pub(crate) fn suspend_lease(&self) {
         if let Some(lease) = &self.lease {
             lease.end();
         }
     }
 
     /// The feature level has risen.
-    pub(in crate::host) fn tell_level(&self, level: FeatureLevel) {
+    pub(crate) fn tell_level(&self, level: FeatureLevel) {
         self.lease.iter().chain(&self.follower_lease).for_each(|lease| lease.level.store(level.0, Ordering::Relaxed));
     }
 
     /// More was applied.
-    pub(in crate::host) fn tell_lease(&self) {
+    pub(crate) fn tell_lease(&self) {
         for lease in self.lease.iter().chain(&self.follower_lease) {
             let Applied { hlc, counts, .. } = self.applied;
             *lease.counts.lock().unwrap_or_else(PoisonError::into_inner) = counts;
@@ -242,7 +226,7 @@ impl<T> Replica<T> {
     }
 
     /// Whether this member follows in the term; if so it helps nobody to lead in a later one until then.
-    pub(in crate::host) fn pledge(&mut self, term: u64, until_ms: u64) -> bool {
+    pub(super) fn pledge(&mut self, term: u64, until_ms: u64) -> bool {
         let follows = self.group.term() == term && matches!(self.group.role(), Role::Follower(_));
         if follows {
             self.pledge_until(until_ms);
@@ -250,14 +234,30 @@ impl<T> Replica<T> {
         follows
     }
 
-    pub(in crate::host) fn pledge_until(&mut self, until_ms: u64) {
+    pub(crate) fn pledge_until(&mut self, until_ms: u64) {
         self.pledged_until_ms = self.pledged_until_ms.max(until_ms);
         self.group.set_pledged(!planted(Mistake::PledgeIgnored));
     }
 
     /// By the tick: a pledge ends.
-    pub(in crate::host) fn watch_pledge(&mut self, now_ms: u64) {
+    pub(crate) fn watch_pledge(&mut self, now_ms: u64) {
         self.group.set_pledged(now_ms < self.pledged_until_ms && !planted(Mistake::PledgeIgnored));
+    }
+
+    /// A leader that begins to serve has a lease, which a proof must make last.
+    pub(crate) fn open_lease(&mut self, cx: &mut LoopContext<'_, T>) {
+        let (Some(tablet), true) = (self.tablet.clone(), cx.env.settings.leases) else { return };
+        let lease = Arc::new(cx.new_lease(self, tablet));
+        cx.shared.route_changes.push(RouteChange::Lease(self.shard, Some(lease.clone())));
+        self.lease = Some(lease);
+    }
+
+    /// Ends the lease for the rest of this term.
+    pub(crate) fn close_lease(&mut self, cx: &mut LoopContext<'_, T>) {
+        if let Some(lease) = self.lease.take() {
+            lease.end();
+            cx.shared.route_changes.push(RouteChange::Lease(self.shard, None));
+        }
     }
 }
 
@@ -266,12 +266,16 @@ mod tests {
     use super::*;
     use crate::{
         bridge::{TabletReader, apply_effect},
-        host::{ColdDone, ColdRead, Command, ReplyRoom},
-        limits,
+        host::{
+            Command, ReplyRoom,
+            shard::read::disk::{ColdDone, ColdRead},
+        },
     };
     use std::cell::Cell;
+    use strata_base::ShardId;
     use strata_engine::tablet::MemoryTablet;
-    use strata_kv::{Counts, Overlay, View, command};
+    use strata_kv::command;
+    use strata_kv::{Counts, Overlay, View};
 
     const UNTIL_MS: u64 = 100;
 

@@ -15,23 +15,15 @@
 //! - An answer repeats the term: one from before a restart of the asking process names an earlier term, and proves nothing.
 
 use crate::{
-    host::{Host, PeerMessage, shard::replica::Replica},
+    host::{
+        LeadTerm, PeerMessage,
+        shard::{ShardTurn, context::LoopContext, replica::Replica},
+    },
     limits,
 };
 use std::collections::BTreeMap;
 use strata_base::{PeerId, ShardId, StoreId};
 use strata_raft_group::{LeadClaim, Refusal};
-
-/// A shard's leadership, as one voter is asked about it, or has confirmed it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LeadTerm {
-    /// The shard.
-    pub shard: ShardId,
-    /// The voter.
-    pub peer: PeerId,
-    /// The leader's term.
-    pub term: u64,
-}
 
 /// What one shard has to prove.
 struct Asked {
@@ -55,7 +47,7 @@ struct ProofRound {
 
 /// All proofs under way.
 #[derive(Default)]
-pub(in crate::host) struct Proofs {
+pub(crate) struct Proofs {
     /// The last round.
     number: u64,
     /// The turn in which it began.
@@ -67,63 +59,37 @@ pub(in crate::host) struct Proofs {
     quickest: Option<StoreId>,
 }
 
-impl<T> Host<T> {
-    /// Begins to prove that this node leads the shard at a moment after now, together with all others of this turn. The number of the proof.
-    pub(in crate::host) fn begin_proof(&mut self, replica: &Replica<T>) -> Result<u64, Refusal> {
-        self.ask_for(replica, false)
-    }
-
-    /// The same for a lease that would end soon.
-    pub(in crate::host) fn begin_lease_proof(&mut self, replica: &Replica<T>) -> Result<u64, Refusal> {
-        self.ask_for(replica, true)
-    }
-
-    fn ask_for(&mut self, replica: &Replica<T>, is_for_lease: bool) -> Result<u64, Refusal> {
-        let claim = replica.group.lead()?;
-        let proofs = &mut self.proofs;
-        if proofs.turn != self.turns {
-            (proofs.turn, proofs.number) = (self.turns, proofs.number + 1);
-        }
-        let round = proofs.rounds.entry(proofs.number).or_default();
-        round.sent_tick = self.tick;
-        let own = replica.group.peer();
-        let begun_ms = self.now.monotonic_ms;
-        let fresh = || Asked { claim, begun_ms, is_for_lease: false, confirmed_by: vec![own], is_sent: false };
-        round.asked.entry(replica.shard).or_insert_with(fresh).is_for_lease |= is_for_lease;
-        proofs.has_fresh = true;
-        Ok(proofs.number)
-    }
-
+impl<T> ShardTurn<'_, T> {
     /// Asks as many voters as make a quorum about the shards that began a proof in this turn. A shard of one voter has its proof already.
-    pub(in crate::host) fn ask_for_proofs(&mut self) {
-        if std::mem::take(&mut self.proofs.has_fresh) {
-            let number = self.proofs.number;
+    pub(crate) fn ask_for_proofs(&mut self) {
+        if std::mem::take(&mut self.cx.shared.proofs.has_fresh) {
+            let number = self.cx.shared.proofs.number;
             self.ask_round(number, false);
         }
     }
 
     /// Asks everybody again about rounds that have waited too long, and forgets those that nobody waits for any more.
-    pub(in crate::host) fn repeat_proofs(&mut self) {
-        let is_late = |round: &&ProofRound| round.sent_tick + limits::PROOF_TICKS <= self.tick;
-        let late: Vec<u64> = self.proofs.rounds.iter().filter(|(_, round)| is_late(round)).map(|(number, _)| *number).collect();
+    pub(in crate::host::shard) fn repeat_proofs(&mut self) {
+        let is_late = |round: &&ProofRound| round.sent_tick + limits::PROOF_TICKS <= self.cx.env.tick;
+        let late: Vec<u64> = self.cx.shared.proofs.rounds.iter().filter(|(_, round)| is_late(round)).map(|(number, _)| *number).collect();
         for number in late {
             self.ask_round(number, true);
         }
     }
 
     fn ask_round(&mut self, number: u64, is_again: bool) {
-        let Some(mut round) = self.proofs.rounds.remove(&number) else { return };
-        round.sent_tick = self.tick;
+        let Some(mut round) = self.cx.shared.proofs.rounds.remove(&number) else { return };
+        round.sent_tick = self.cx.env.tick;
         let mut questions: BTreeMap<StoreId, Vec<LeadTerm>> = BTreeMap::new();
         round.asked.retain(|shard, asked| {
             let is_due = is_again || !std::mem::replace(&mut asked.is_sent, true);
             !is_due || self.ask_shard(number, *shard, asked, is_again, &mut questions)
         });
         for (to, leads) in questions {
-            self.queue_message(to, PeerMessage::Confirm { round: number, leads });
+            self.cx.env.queue_message(to, PeerMessage::Confirm { round: number, leads });
         }
         if !round.asked.is_empty() {
-            self.proofs.rounds.insert(number, round);
+            self.cx.shared.proofs.rounds.insert(number, round);
         }
     }
 
@@ -144,7 +110,7 @@ impl<T> Host<T> {
         let configuration = replica.group.configuration();
         let mut others: Vec<(PeerId, StoreId)> = descriptor.stores.clone();
         others.retain(|(peer, _)| configuration.is_voter(*peer) && !asked.confirmed_by.contains(peer));
-        others.sort_by_key(|(_, store)| (self.proofs.quickest != Some(*store), !self.is_heard(*store)));
+        others.sort_by_key(|(_, store)| (self.cx.shared.proofs.quickest != Some(*store), !self.cx.node.is_heard(*store, self.cx.env.tick)));
         let mut expected = asked.confirmed_by.clone();
         for (peer, store) in others {
             if !is_again && configuration.is_quorum(&expected) {
@@ -162,7 +128,7 @@ impl<T> Host<T> {
         let closing = replica.closing.as_mut().filter(|closing| closing.proof == number && !closing.is_confirmed);
         let barrier = replica.barriers.iter_mut().find(|barrier| barrier.proof == number && barrier.granted.is_none());
         let is_leading = replica.group.is_leader() && replica.group.term() == asked.claim.term;
-        let helps_lease = asked.is_for_lease && self.now.monotonic_ms < asked.begun_ms + self.settings.lease_millis();
+        let helps_lease = asked.is_for_lease && self.cx.env.now.monotonic_ms < asked.begun_ms + self.cx.env.settings.lease_millis();
         if !is_leading || (closing.is_none() && barrier.is_none() && !helps_lease) {
             return true;
         }
@@ -175,28 +141,28 @@ impl<T> Host<T> {
         if let Some(barrier) = barrier {
             barrier.granted = Some(asked.claim.committed);
         }
-        replica.prolong_lease(asked.begun_ms + self.settings.lease_millis());
-        self.touch(shard);
+        replica.prolong_lease(asked.begun_ms + self.cx.env.settings.lease_millis());
+        self.cx.touch(shard);
         true
     }
 
     /// Another node asks whether voters here know of a later leader than itself. Those that do not pledge to elect none for a while.
-    pub(in crate::host) fn on_confirm(&mut self, from: StoreId, round: u64, mut leads: Vec<LeadTerm>) {
-        let until_ms = self.now.monotonic_ms + self.settings.pledge_millis;
+    pub(crate) fn on_confirm(&mut self, from: StoreId, round: u64, mut leads: Vec<LeadTerm>) {
+        let until_ms = self.cx.env.now.monotonic_ms + self.cx.env.settings.pledge_millis;
         leads.retain(|lead| {
             let replica =
                 self.replicas.get_mut(&lead.shard).filter(|replica| replica.stopped.is_none() && replica.group.peer() == lead.peer);
             replica.is_some_and(|replica| replica.pledge(lead.term, until_ms))
         });
         if !leads.is_empty() {
-            self.queue_message(from, PeerMessage::Confirmed { round, leads });
+            self.cx.env.queue_message(from, PeerMessage::Confirmed { round, leads });
         }
     }
 
     /// Another node's voters know of none.
-    pub(in crate::host) fn on_confirmed(&mut self, from: StoreId, number: u64, leads: &[LeadTerm]) {
-        let Some(mut round) = self.proofs.rounds.remove(&number) else { return };
-        self.proofs.quickest = Some(from);
+    pub(crate) fn on_confirmed(&mut self, from: StoreId, number: u64, leads: &[LeadTerm]) {
+        let Some(mut round) = self.cx.shared.proofs.rounds.remove(&number) else { return };
+        self.cx.shared.proofs.quickest = Some(from);
         for lead in leads {
             let Some(asked) = round.asked.get_mut(&lead.shard).filter(|asked| asked.claim.term == lead.term) else { continue };
             if !asked.confirmed_by.contains(&lead.peer) {
@@ -207,7 +173,35 @@ impl<T> Host<T> {
             }
         }
         if !round.asked.is_empty() {
-            self.proofs.rounds.insert(number, round);
+            self.cx.shared.proofs.rounds.insert(number, round);
         }
+    }
+}
+
+impl<T> LoopContext<'_, T> {
+    /// Begins to prove that this node leads the shard at a moment after now, together with all others of this turn. The number of the proof.
+    pub(crate) fn begin_proof(&mut self, replica: &Replica<T>) -> Result<u64, Refusal> {
+        self.ask_for(replica, false)
+    }
+
+    /// The same for a lease that would end soon.
+    pub(super) fn begin_lease_proof(&mut self, replica: &Replica<T>) -> Result<u64, Refusal> {
+        self.ask_for(replica, true)
+    }
+
+    fn ask_for(&mut self, replica: &Replica<T>, is_for_lease: bool) -> Result<u64, Refusal> {
+        let claim = replica.group.lead()?;
+        let proofs = &mut self.shared.proofs;
+        if proofs.turn != self.env.turns {
+            (proofs.turn, proofs.number) = (self.env.turns, proofs.number + 1);
+        }
+        let round = proofs.rounds.entry(proofs.number).or_default();
+        round.sent_tick = self.env.tick;
+        let own = replica.group.peer();
+        let begun_ms = self.env.now.monotonic_ms;
+        let fresh = || Asked { claim, begun_ms, is_for_lease: false, confirmed_by: vec![own], is_sent: false };
+        round.asked.entry(replica.shard).or_insert_with(fresh).is_for_lease |= is_for_lease;
+        proofs.has_fresh = true;
+        Ok(proofs.number)
     }
 }

@@ -4,7 +4,7 @@
 
 use super::maintenance::Upkeep;
 use crate::{
-    host::{Host, shard::replica::Replica},
+    host::shard::{context::LoopContext, replica::Replica},
     limits,
 };
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use strata_base::Hlc;
 
 /// Keys of a shard whose values are used again.
 #[derive(Debug)]
-pub(in crate::host) struct Uses {
+pub(crate) struct Uses {
     /// For so long a use need not be noted again, in milliseconds.
     rest_ms: AtomicU64,
     keys: Mutex<Vec<Bytes>>,
@@ -24,11 +24,11 @@ pub(in crate::host) struct Uses {
 
 impl Uses {
     /// What [`strata_kv::Facts::unused_before_ms`] is at a time.
-    pub(in crate::host) fn unused_before_ms(uses: Option<&Arc<Uses>>, now: Hlc) -> u64 {
+    pub(crate) fn unused_before_ms(uses: Option<&Arc<Uses>>, now: Hlc) -> u64 {
         uses.map_or(0, |uses| now.millis().saturating_sub(uses.rest_ms.load(Ordering::Relaxed)))
     }
 
-    pub(in crate::host) fn note(&self, used: Vec<Bytes>) {
+    pub(crate) fn note(&self, used: Vec<Bytes>) {
         if used.is_empty() {
             return;
         }
@@ -43,9 +43,9 @@ impl Uses {
     }
 }
 
-impl<T> Host<T> {
+impl<T> LoopContext<'_, T> {
     /// By the tick, where values move into the bucket.
-    pub(in crate::host) fn note_uses(&mut self, replica: &mut Replica<T>) {
+    pub(crate) fn note_uses(&mut self, replica: &mut Replica<T>) {
         let Some(cold_after_ms) = self.cold_after_ms(replica.shard) else { return };
         let uses = replica.uses.get_or_insert_with(|| Arc::new(Uses { rest_ms: AtomicU64::new(0), keys: Mutex::default() }));
         uses.rest_ms.store(cold_after_ms / limits::FREEZE_LOOKS, Ordering::Relaxed);
@@ -53,7 +53,7 @@ impl<T> Host<T> {
         keys.sort_unstable();
         keys.dedup();
         if !keys.is_empty() && replica.is_serving() {
-            self.keep_up(replica, &Upkeep::NoteUses(Arc::new(keys)));
+            replica.keep_up(self, &Upkeep::NoteUses(Arc::new(keys)));
         }
     }
 }

@@ -10,8 +10,11 @@
 use super::evaluate::size;
 use crate::{
     host::{
-        Host, NotDone, Outcome,
-        shard::replica::{Queued, Replica},
+        NotDone, Outcome,
+        shard::{
+            context::LoopContext,
+            replica::{Queued, Replica},
+        },
     },
     limits,
 };
@@ -22,7 +25,7 @@ use strata_kv::{Effect, Family, Reply, record::Keyspace};
 
 /// The order in which clients began to wait: by what their nodes say, so that a command that is asked again keeps its place; then by arrival here.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::host) struct WaitingPlace {
+pub(crate) struct WaitingPlace {
     since_ms: u64,
     arrival: u64,
 }
@@ -34,7 +37,7 @@ struct WaitingCommand<T> {
 }
 
 /// The commands of a shard that wait.
-pub(in crate::host) struct Waiting<T> {
+pub(crate) struct Waiting<T> {
     arrivals: u64,
     commands: BTreeMap<WaitingPlace, WaitingCommand<T>>,
     by_key: BTreeMap<Bytes, BTreeSet<WaitingPlace>>,
@@ -88,62 +91,62 @@ impl<T> Waiting<T> {
     }
 
     /// All of them.
-    pub(in crate::host) fn take_all(&mut self) -> Vec<Queued<T>> {
+    pub(crate) fn take_all(&mut self) -> Vec<Queued<T>> {
         self.by_key.clear();
         std::mem::take(&mut self.commands).into_values().map(|command| command.queued).collect()
     }
 }
 
-impl<T> Host<T> {
+impl<T> Replica<T> {
     /// There is nothing for a command: it waits for its keys, as long as it says.
-    pub(in crate::host) fn let_wait(&mut self, replica: &mut Replica<T>, queued: Queued<T>) {
-        if replica.waiting.commands.len() >= limits::WAITING_COMMANDS_MAX {
-            return self.refuse(queued.command.token, NotDone::Busy);
+    pub(super) fn let_wait(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>) {
+        if self.waiting.commands.len() >= limits::WAITING_COMMANDS_MAX {
+            return cx.env.refuse(queued.command.token, NotDone::Busy);
         }
         // One that was woken in vain waits for the rest of its time.
         let until_ms = queued.waiting_until_ms.unwrap_or_else(|| {
             let patience = queued.command.call.patience().unwrap_or_default().as_millis();
-            let until_ms = self.now.monotonic_ms + u64::try_from(patience).unwrap_or(u64::MAX).clamp(1, limits::WAITING_MILLIS_MAX);
+            let until_ms = cx.env.now.monotonic_ms + u64::try_from(patience).unwrap_or(u64::MAX).clamp(1, limits::WAITING_MILLIS_MAX);
             // It may have waited long for its turn, and there must be time left for what it takes.
             until_ms.min(queued.deadline_ms.saturating_sub(limits::WAITING_MILLIS_MAX / 2))
         });
-        let slots = replica.slots();
-        replica.waiting.put(Queued { waiting_until_ms: Some(until_ms), woken_by: None, misses: 0, ..queued }, slots, until_ms);
+        let slots = self.slots();
+        self.waiting.put(Queued { waiting_until_ms: Some(until_ms), woken_by: None, misses: 0, ..queued }, slots, until_ms);
     }
 
     /// Puts the first ones that wait for what these effects write in front of the queue.
-    pub(in crate::host) fn wake(replica: &mut Replica<T>, effects: &[Effect]) {
-        if replica.waiting.by_key.is_empty() {
+    pub(super) fn wake(&mut self, effects: &[Effect]) {
+        if self.waiting.by_key.is_empty() {
             return;
         }
         for effect in effects {
             if let Effect::Put { family: Family::Meta, key, .. } = effect {
-                Self::wake_next(replica, key, WaitingPlace::default());
+                self.wake_next(key, WaitingPlace::default());
             }
         }
     }
 
     /// A command that was woken took nothing: it is the turn of the next one.
-    pub(in crate::host) fn pass_on(replica: &mut Replica<T>, woken: Option<(Bytes, WaitingPlace)>) {
+    pub(super) fn pass_on(&mut self, woken: Option<(Bytes, WaitingPlace)>) {
         if let Some((key, place)) = woken {
-            Self::wake_next(replica, &key, WaitingPlace { arrival: place.arrival + 1, ..place });
+            self.wake_next(&key, WaitingPlace { arrival: place.arrival + 1, ..place });
         }
     }
 
-    fn wake_next(replica: &mut Replica<T>, key: &Bytes, from: WaitingPlace) {
-        if let Some(queued) = replica.waiting.wake(key, from) {
-            replica.queue_bytes += size(&queued);
+    fn wake_next(&mut self, key: &Bytes, from: WaitingPlace) {
+        if let Some(queued) = self.waiting.wake(key, from) {
+            self.queue_bytes += size(&queued);
             // In front of the queue are those that were woken, in the order in which they began to wait.
             let is_before = |other: &Queued<T>| other.woken_by.is_some() && other.waiting_place < queued.waiting_place;
-            let place = replica.queue.iter().take_while(|other| is_before(other)).count();
-            replica.queue.insert(place, queued);
+            let place = self.queue.iter().take_while(|other| is_before(other)).count();
+            self.queue.insert(place, queued);
         }
     }
 
     /// Answers those whose time is over: there was nothing.
-    pub(in crate::host) fn end_waiting(&mut self, replica: &mut Replica<T>) {
-        for queued in replica.waiting.overdue(self.now.monotonic_ms) {
-            self.done(queued.command.token, Outcome::Reply(Reply::NullArray));
+    pub(super) fn end_waiting(&mut self, cx: &mut LoopContext<'_, T>) {
+        for queued in self.waiting.overdue(cx.env.now.monotonic_ms) {
+            cx.env.done(queued.command.token, Outcome::Reply(Reply::NullArray));
         }
     }
 }

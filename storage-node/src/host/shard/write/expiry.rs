@@ -8,7 +8,7 @@ use super::{
     prefetch::Purpose,
 };
 use crate::{
-    host::{Host, shard::replica::Replica},
+    host::shard::{ShardTurn, context::LoopContext, replica::Replica},
     limits,
 };
 use bytes::Bytes;
@@ -17,7 +17,7 @@ use strata_kv::expiry::{Work, cost_of_entry};
 
 /// The progress of expiry in a shard that this node leads.
 #[derive(Debug, Default)]
-pub(in crate::host) struct Expiry {
+pub(crate) struct Expiry {
     /// The expiry index is empty before this key, once the proposed steps are applied.
     cursor: Bytes,
     /// Whether something may be due.
@@ -34,12 +34,12 @@ pub(in crate::host) struct Expiry {
 
 impl Expiry {
     /// Starts from the beginning of the index again, because proposed steps may be lost.
-    pub(in crate::host) fn rewind(&mut self) {
+    pub(crate) fn rewind(&mut self) {
         (self.cursor, self.last_index) = (Bytes::new(), 0);
     }
 
     /// Follows a batch that is written to the tablet.
-    pub(in crate::host) fn apply(&mut self, changes: &[TabletChange]) {
+    pub(crate) fn apply(&mut self, changes: &[TabletChange]) {
         if self.is_active {
             let cost =
                 |change: &TabletChange| if let TabletChange::Put(TabletFamily::Due, _, value) = change { cost_of_entry(value) } else { 0 };
@@ -49,7 +49,7 @@ impl Expiry {
     }
 
     /// Whether the next step may begin, given the applied index.
-    pub(in crate::host) fn may_step(&self, applied: u64) -> bool {
+    pub(crate) fn may_step(&self, applied: u64) -> bool {
         self.is_active && applied >= self.last_index && (self.steps_left > 0 || self.owed_records >= limits::EXPIRY_STEP_RECORDS)
     }
 
@@ -64,46 +64,48 @@ impl Expiry {
     }
 }
 
-impl<T> Host<T> {
+impl<T> ShardTurn<'_, T> {
     /// The steps that each shard may take in this tick: the node's base rate, divided among the shards that have a backlog.
-    pub(in crate::host) fn expiry_steps_per_shard(&self) -> usize {
+    pub(in crate::host::shard) fn expiry_steps_per_shard(&self) -> usize {
         let busy = self.replicas.values().filter(|replica| replica.expiry.is_active).count();
         limits::EXPIRY_STEPS_PER_TICK.div_ceil(busy.max(1)).max(limits::EXPIRY_STEPS_PER_TICK_MIN)
     }
+}
 
+impl<T> Replica<T> {
     /// At each tick.
-    pub(in crate::host) fn tick_expiry(&self, replica: &mut Replica<T>, steps: usize) {
-        replica.expiry.steps_left = steps;
-        replica.expiry.is_active |= self.tick >= replica.expiry.next_look_tick;
+    pub(crate) fn tick_expiry(&mut self, cx: &LoopContext<'_, T>, steps: usize) {
+        self.expiry.steps_left = steps;
+        self.expiry.is_active |= cx.env.tick >= self.expiry.next_look_tick;
     }
 
     /// Takes the next step, if the rate allows one.
-    pub(in crate::host) fn expire_due(&mut self, replica: &mut Replica<T>) {
-        if !replica.expiry.may_step(replica.applied.index) || replica.prefetches.is_running(Purpose::Expiry) {
+    pub(crate) fn expire_due(&mut self, cx: &mut LoopContext<'_, T>) {
+        if !self.expiry.may_step(self.applied.index) || self.prefetches.is_running(Purpose::Expiry) {
             return;
         }
-        let records = replica.expiry.owed_records.clamp(limits::EXPIRY_STEP_RECORDS, limits::EXPIRY_STEP_RECORDS_MAX);
-        let work = Work { from: replica.expiry.cursor.clone(), horizon_ms: 0, ..Work::of(records) };
-        let has_more = match self.keep_up(replica, &Upkeep::Due(work)) {
+        let records = self.expiry.owed_records.clamp(limits::EXPIRY_STEP_RECORDS, limits::EXPIRY_STEP_RECORDS_MAX);
+        let work = Work { from: self.expiry.cursor.clone(), horizon_ms: 0, ..Work::of(records) };
+        let has_more = match self.keep_up(cx, &Upkeep::Due(work)) {
             Some(Kept::Due(step)) => {
-                replica.expiry.charge(records);
-                self.settings.node.into_iter().for_each(|node| node.count_expired(step.removed as u64));
-                replica.expiry.last_index = replica.last_place.map_or(0, |place| place.index);
+                self.expiry.charge(records);
+                cx.env.settings.node.into_iter().for_each(|node| node.count_expired(step.removed as u64));
+                self.expiry.last_index = self.last_place.map_or(0, |place| place.index);
                 // Later commands add entries from the last proposed time on. That is earlier than this step's if it proposed nothing.
-                replica.expiry.cursor = step.resume_at.min(Bytes::copy_from_slice(&replica.hlc.millis().to_be_bytes()));
-                step.next_due_ms.is_some_and(|due_ms| due_ms <= self.now_ms())
+                self.expiry.cursor = step.resume_at.min(Bytes::copy_from_slice(&self.hlc.millis().to_be_bytes()));
+                step.next_due_ms.is_some_and(|due_ms| due_ms <= cx.node.now_ms)
             }
-            None if replica.prefetches.is_running(Purpose::Expiry) => {
-                replica.expiry.charge(limits::EXPIRY_STEP_RECORDS);
+            None if self.prefetches.is_running(Purpose::Expiry) => {
+                self.expiry.charge(limits::EXPIRY_STEP_RECORDS);
                 true
             }
             // A restore may take long to fetch the file that the step needs. Any other obstacle passes soon.
-            None => replica.is_serving() && replica.attachment().is_none(),
+            None => self.is_serving() && self.attachment().is_none(),
             Some(_) => false,
         };
         if !has_more {
-            replica.expiry.rest(self.tick);
-            replica.prefetches.release(Purpose::Expiry);
+            self.expiry.rest(cx.env.tick);
+            self.prefetches.release(Purpose::Expiry);
         }
     }
 }

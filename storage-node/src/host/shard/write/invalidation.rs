@@ -5,8 +5,12 @@
 
 use crate::{
     host::{
-        Host, NotDone, Outcome,
-        shard::replica::{Queued, Reading, Replica},
+        NotDone, Outcome,
+        shard::{
+            context::LoopContext,
+            read::barrier::Reading,
+            replica::{Queued, Replica},
+        },
     },
     limits,
 };
@@ -14,7 +18,7 @@ use strata_engine::tablet::{TabletChange, TabletFamily};
 use strata_kv::changes::ChangeLog;
 
 /// What a leader keeps while nodes ask for its changes.
-pub(in crate::host) struct Changes<T> {
+pub(crate) struct Changes<T> {
     log: Option<ChangeLog>,
     /// When the last question came, in monotonic milliseconds.
     asked_ms: u64,
@@ -30,18 +34,18 @@ impl<T> Default for Changes<T> {
 
 impl<T> Changes<T> {
     /// A node asks.
-    pub(in crate::host) fn ask(&mut self, question: Queued<T>, now_ms: u64) {
+    pub(crate) fn ask(&mut self, question: Queued<T>, now_ms: u64) {
         self.asked_ms = now_ms;
         self.questions.push((now_ms, question));
     }
 
     /// Whether a question waits.
-    pub(in crate::host) fn is_asked(&self) -> bool {
+    pub(crate) fn is_asked(&self) -> bool {
         !self.questions.is_empty()
     }
 
     /// Follows a batch that is written to the tablet.
-    pub(in crate::host) fn apply(&mut self, changes: &[TabletChange]) {
+    pub(crate) fn apply(&mut self, changes: &[TabletChange]) {
         let Some(log) = &mut self.log else { return };
         for change in changes {
             match change {
@@ -53,36 +57,36 @@ impl<T> Changes<T> {
     }
 }
 
-impl<T> Host<T> {
+impl<T> Replica<T> {
     /// Answers the questions that have waited enough.
-    pub(in crate::host) fn tell_changes(&mut self, replica: &mut Replica<T>) {
-        let now_ms = self.now.monotonic_ms;
-        if !replica.changes.is_asked() {
-            replica.changes.log.take_if(|_| now_ms > replica.changes.asked_ms + limits::COMMAND_DEADLINE_MILLIS);
+    pub(crate) fn tell_changes(&mut self, cx: &mut LoopContext<'_, T>) {
+        let now_ms = cx.env.now.monotonic_ms;
+        if !self.changes.is_asked() {
+            self.changes.log.take_if(|_| now_ms > self.changes.asked_ms + limits::COMMAND_DEADLINE_MILLIS);
             return;
         }
-        if !replica.is_serving() {
-            return self.refuse_questions(replica, NotDone::Busy);
+        if !self.is_serving() {
+            return self.refuse_questions(cx, NotDone::Busy);
         }
-        let Changes { log, questions, .. } = &mut replica.changes;
-        let log = log.get_or_insert_with(|| ChangeLog::new(self.draws.u64(..)));
+        let Changes { log, questions, .. } = &mut self.changes;
+        let log = log.get_or_insert_with(|| ChangeLog::new(cx.env.rng.u64(..)));
         let is_due = |(since_ms, question): &mut (u64, Queued<T>)| {
             !log.has_nothing_for(&question.command.call) || now_ms >= *since_ms + limits::CHANGES_WAIT_MILLIS
         };
         for (_, Queued { command, deadline_ms, .. }) in questions.extract_if(.., is_due) {
             let reply = log.answer(&command.call);
             if log.continues(&command.call) && !log.has_nothing_for(&command.call) {
-                self.done(command.token, Outcome::Reply(reply));
+                cx.env.done(command.token, Outcome::Reply(reply));
             } else {
-                replica.readings.push(Reading::Evaluated { token: command.token, reply, after: None, deadline_ms });
+                self.readings.push(Reading::Evaluated { token: command.token, reply, after: None, deadline_ms });
             }
         }
     }
 
     /// Refuses the questions that wait, and forgets the changes.
-    pub(in crate::host) fn refuse_questions(&mut self, replica: &mut Replica<T>, why: NotDone) {
-        for (_, question) in std::mem::take(&mut replica.changes).questions {
-            self.refuse(question.command.token, why);
+    pub(crate) fn refuse_questions(&mut self, cx: &mut LoopContext<'_, T>, why: NotDone) {
+        for (_, question) in std::mem::take(&mut self.changes).questions {
+            cx.env.refuse(question.command.token, why);
         }
     }
 }

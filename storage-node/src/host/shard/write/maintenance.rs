@@ -2,7 +2,7 @@
 //! like a command, as a round of its own, and replicated like one.
 
 use super::prefetch::Purpose;
-use crate::host::{Host, shard::replica::Replica};
+use crate::host::shard::{context::LoopContext, replica::Replica};
 use bytes::Bytes;
 use std::sync::Arc;
 use strata_kv::{
@@ -12,7 +12,7 @@ use strata_kv::{
 
 /// A step; cheap to clone.
 #[derive(Clone, Debug)]
-pub(in crate::host) enum Upkeep {
+pub(crate) enum Upkeep {
     /// Remove what is due.
     Due(expiry::Work),
     /// Put stubs in the place of values that lie in this segment.
@@ -31,7 +31,7 @@ pub(in crate::host) enum Upkeep {
 
 /// What a step came to.
 #[derive(Clone, Debug)]
-pub(in crate::host) enum Kept {
+pub(crate) enum Kept {
     Due(expiry::Step),
     /// So many values.
     Frozen(usize),
@@ -39,7 +39,7 @@ pub(in crate::host) enum Kept {
 }
 
 impl Upkeep {
-    pub(in crate::host) fn purpose(&self) -> Purpose {
+    pub(super) fn purpose(&self) -> Purpose {
         match self {
             Upkeep::Due(_) => Purpose::Expiry,
             Upkeep::Freeze(_) => Purpose::Freeze,
@@ -50,7 +50,7 @@ impl Upkeep {
         }
     }
 
-    pub(in crate::host) fn evaluate(&self, view: &mut View<'_>) -> Result<Kept, Failure> {
+    pub(crate) fn evaluate(&self, view: &mut View<'_>) -> Result<Kept, Failure> {
         match self {
             Upkeep::Due(work) => expiry::remove_due(view, work.clone()).map(Kept::Due),
             Upkeep::Freeze(step) => tiering::freeze(view, step.0, &step.1, &step.2).map(Kept::Frozen),
@@ -63,45 +63,45 @@ impl Upkeep {
     }
 }
 
-impl<T> Host<T> {
+impl<T> Replica<T> {
     /// Evaluates and proposes a step. None where that is not possible now: the shard does not serve, or a record must be read from the disk first.
-    pub(in crate::host) fn keep_up(&mut self, replica: &mut Replica<T>, upkeep: &Upkeep) -> Option<Kept> {
-        let tablet = replica.tablet.clone().filter(|_| replica.is_serving())?;
+    pub(crate) fn keep_up(&mut self, cx: &mut LoopContext<'_, T>, upkeep: &Upkeep) -> Option<Kept> {
+        let tablet = self.tablet.clone().filter(|_| self.is_serving())?;
         let purpose = upkeep.purpose();
-        if !self.may_step(replica) || !self.may_propose() || replica.prefetches.is_running(purpose) {
+        if !self.may_step(cx) || !cx.may_propose() || self.prefetches.is_running(purpose) {
             return None;
         }
-        let reader = replica.prefetches.reader(purpose, &*tablet);
-        let hlc = replica.hlc.next(self.now_ms());
-        let round = replica.overlay.begin_round();
-        let facts = Facts { notifications: self.notifications, ..self.facts(replica, 0) };
-        let mut view = View::with_facts(&reader, &mut replica.overlay, hlc, facts);
+        let reader = self.prefetches.reader(purpose, &*tablet);
+        let hlc = self.hlc.next(cx.node.now_ms);
+        let round = self.overlay.begin_round();
+        let facts = Facts { notifications: cx.node.notifications, ..cx.facts(self, 0) };
+        let mut view = View::with_facts(&reader, &mut self.overlay, hlc, facts);
         let kept = upkeep.evaluate(&mut view).inspect_err(|_| view.undo());
         let evaluation = view.finish();
         drop(reader);
         // The records of an expiry step serve the next steps, too.
         if purpose != Purpose::Expiry {
-            replica.prefetches.release(purpose);
+            self.prefetches.release(purpose);
         }
         let kept = match kept {
             Ok(kept) => kept,
             Err(Failure::Read(ReadError::Cold)) => {
-                self.prefetch_step(replica, upkeep);
+                cx.prefetch_step(self, upkeep);
                 return None;
             }
             Err(Failure::Read(ReadError::Absent)) => return None,
             // It is more than one entry may have, and will be: nobody tries again.
             Err(Failure::Reply(_)) => return Some(Kept::Done),
             Err(Failure::Read(error)) => {
-                self.stop(replica, format!("cannot look after its keys: {error}"));
+                self.stop(cx, format!("cannot look after its keys: {error}"));
                 return None;
             }
         };
         if !evaluation.effects.is_empty() {
-            replica.hlc = evaluation.hlc;
-            self.propose_upkeep(replica, round, hlc, evaluation);
+            self.hlc = evaluation.hlc;
+            self.propose_upkeep(cx, round, hlc, evaluation);
         }
         // Where it could not be proposed, nothing more is evaluated until the overlay is empty.
-        (!replica.must_drain).then_some(kept)
+        (!self.must_drain).then_some(kept)
     }
 }

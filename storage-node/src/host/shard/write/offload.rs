@@ -11,9 +11,10 @@
 use super::{blocking::WaitingPlace, evaluate::RoundResult, staging::Staged};
 use crate::{
     host::{
-        Host, NotDone,
-        event::{Command, Effect},
+        Command, Effect, NotDone,
         shard::{
+            ShardTurn,
+            context::LoopContext,
             read::disk::{ColdRead, Grant, KeptMoment, Length},
             replica::{Queued, Replica},
         },
@@ -28,7 +29,7 @@ use strata_kv::{Evaluation, Facts, Failure, Overlay, Read, ReadError, Reply, Vie
 
 /// What the queue of a shard waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::host) struct Aside {
+pub(crate) struct Aside {
     /// The HLC of the command, which no other has.
     hlc: Hlc,
     /// Until when it is waited for, in monotonic milliseconds.
@@ -41,7 +42,7 @@ pub(in crate::host) struct Aside {
 
 /// Keeps long writes that follow each other from holding a shard for ever.
 #[derive(Debug, Default)]
-pub(in crate::host) struct Pause {
+pub(crate) struct Pause {
     /// In how many ticks in a row the shard was held.
     held_ticks: u64,
     /// The queue waits until this tick.
@@ -55,29 +56,29 @@ impl Pause {
     }
 
     /// A long write is next: whether it has to wait.
-    pub(in crate::host) fn begin_if_due(&mut self, tick: u64) -> bool {
+    pub(super) fn begin_if_due(&mut self, tick: u64) -> bool {
         if self.held_ticks >= limits::ASIDE_TICKS_MAX {
             *self = Pause { held_ticks: 0, until_tick: tick + limits::ASIDE_PAUSE_TICKS };
         }
         self.lasts(tick)
     }
 
-    pub(in crate::host) fn lasts(&self, tick: u64) -> bool {
+    pub(super) fn lasts(&self, tick: u64) -> bool {
         tick < self.until_tick
     }
 }
 
 /// A write that was evaluated aside.
 pub struct Evaluated<T> {
-    pub(in crate::host) shard: ShardId,
-    pub(in crate::host) hlc: Hlc,
-    pub(in crate::host) deadline_ms: u64,
-    pub(in crate::host) command: Command<T>,
-    pub(in crate::host) found: Result<Found, ReadError>,
+    pub(in crate::host::shard) shard: ShardId,
+    pub(in crate::host::shard) hlc: Hlc,
+    pub(in crate::host::shard) deadline_ms: u64,
+    pub(in crate::host::shard) command: Command<T>,
+    pub(in crate::host::shard) found: Result<Found, ReadError>,
 }
 
 /// What its evaluation came to.
-pub(in crate::host) struct Found {
+pub(crate) struct Found {
     reply: Reply,
     evaluation: Evaluation,
     /// The entries that must be applied before that of the evaluation, if it is too large for one.
@@ -85,7 +86,7 @@ pub(in crate::host) struct Found {
 }
 
 /// Evaluates a write over one moment.
-pub(in crate::host) fn evaluate(reader: &dyn Read, call: &Call, (hlc, facts): (Hlc, Facts)) -> Result<Found, ReadError> {
+pub(crate) fn evaluate(reader: &dyn Read, call: &Call, (hlc, facts): (Hlc, Facts)) -> Result<Found, ReadError> {
     let mut empty = Overlay::default();
     let mut view = View::with_facts(reader, &mut empty, hlc, facts);
     let reply = match call.try_evaluate(&mut view) {
@@ -100,70 +101,69 @@ pub(in crate::host) fn evaluate(reader: &dyn Read, call: &Call, (hlc, facts): (H
     })
 }
 
-impl<T> Host<T> {
-    /// Has a write evaluated aside. Everything before it is applied.
-    pub(in crate::host) fn evaluate_aside(&mut self, replica: &mut Replica<T>, queued: Queued<T>, (hlc, facts): (Hlc, Facts)) {
-        let Some(tablet) = replica.tablet.clone() else { return self.refuse(queued.command.token, NotDone::Stopped) };
-        let Ok(moment) = tablet.clone().moment(Access::Random) else { return self.refuse(queued.command.token, NotDone::Busy) };
-        let moment = Some(KeptMoment::new(moment, self.moments.clone()));
-        let (Queued { waiting_place, waiting_until_ms, .. }, woken_by) = (&queued, queued.woken_by.clone());
-        let until_ms = queued.deadline_ms + limits::ASIDE_GRACE_MILLIS;
-        replica.aside = Some(Aside { hlc, until_ms, waiting_place: *waiting_place, waiting_until_ms: *waiting_until_ms, woken_by });
-        let grant = Grant { tablet, generation: replica.generation, hlc, facts, length: Length::Short, moment, uses: None };
-        self.effects.push(Effect::Read(Box::new(ColdRead::of_moment(grant, queued))));
-    }
-
-    /// A write that was evaluated aside for too long is waited for no more: what comes back later finds nobody, and had no effect.
-    pub(in crate::host) fn end_aside(&mut self, replica: &mut Replica<T>) {
-        replica.pause.count(replica.aside.is_some() || replica.must_drain);
-        if replica.aside.take_if(|aside| aside.until_ms <= self.now.monotonic_ms).is_some() {
-            self.touch(replica.shard);
-        }
-    }
-
+impl<T> ShardTurn<'_, T> {
     /// A write was evaluated aside: it is proposed, unless somebody else may have led meanwhile.
-    pub(in crate::host) fn on_evaluated(&mut self, evaluated: Evaluated<T>) {
+    pub(in crate::host::shard) fn on_evaluated(&mut self, evaluated: Evaluated<T>) {
         let Evaluated { shard, hlc, deadline_ms, command, found } = evaluated;
-        let now_ms = self.now.monotonic_ms;
+        let now_ms = self.cx.env.now.monotonic_ms;
         // Once the queue has gone on, others have written what this one has not seen.
         let is_awaited =
-            |replica: &mut Box<Replica<T>>| replica.aside.as_ref().is_some_and(|aside| aside.hlc == hlc && now_ms < aside.until_ms);
-        let Some(mut replica) =
-            self.replicas.extract_if(.., |of, replica| *of == shard && is_awaited(replica)).next().map(|(_, replica)| replica)
-        else {
-            return self.refuse(command.token, NotDone::NotLeader(None));
+            |replica: &&mut Box<Replica<T>>| replica.aside.as_ref().is_some_and(|aside| aside.hlc == hlc && now_ms < aside.until_ms);
+        let Some(replica) = self.replicas.get_mut(&shard).filter(is_awaited) else {
+            return self.cx.env.refuse(command.token, NotDone::NotLeader(None));
         };
         let aside = replica.aside.take().expect("the replica was chosen for having one");
         let Aside { waiting_place, waiting_until_ms, woken_by, .. } = aside.clone();
-        let queued = Queued { waiting_place, waiting_until_ms, woken_by, ..Queued::new(command, deadline_ms, self.draws.u64(..)) };
+        let queued = Queued { waiting_place, waiting_until_ms, woken_by, ..Queued::new(command, deadline_ms, self.cx.env.rng.u64(..)) };
         match found {
-            _ if !replica.is_serving() => self.refuse(queued.command.token, NotDone::NotLeader(None)),
+            _ if !replica.is_serving() => self.cx.env.refuse(queued.command.token, NotDone::NotLeader(None)),
             Ok(Found { reply, evaluation, parts }) if parts.is_empty() => {
-                self.propose_evaluated(&mut replica, (hlc, queued, reply), evaluation)
+                replica.propose_evaluated(&mut self.cx, (hlc, queued, reply), evaluation)
             }
             Ok(Found { reply, evaluation, parts }) => {
                 (replica.aside, replica.staged) = (Some(aside), Some(Box::new(Staged { queued, parts, reply, evaluation })));
             }
-            Err(error @ (ReadError::Frozen(_) | ReadError::Absent)) => self.refuse_until_fetched(&mut replica, queued, error),
-            Err(ReadError::Cold | ReadError::Long) => self.refuse(queued.command.token, NotDone::Deadline),
+            Err(error @ (ReadError::Frozen(_) | ReadError::Absent)) => replica.refuse_until_fetched(&mut self.cx, queued, error),
+            Err(ReadError::Cold | ReadError::Long) => self.cx.env.refuse(queued.command.token, NotDone::Deadline),
             Err(error) => {
-                self.stop(&mut replica, format!("cannot evaluate: {error}"));
-                self.refuse(queued.command.token, NotDone::Stopped);
+                replica.stop(&mut self.cx, format!("cannot evaluate: {error}"));
+                self.cx.env.refuse(queued.command.token, NotDone::Stopped);
             }
         }
-        self.replicas.insert(shard, replica);
-        self.touch(shard);
+        self.cx.touch(shard);
+    }
+}
+
+impl<T> Replica<T> {
+    /// Has a write evaluated aside. Everything before it is applied.
+    pub(super) fn evaluate_aside(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, (hlc, facts): (Hlc, Facts)) {
+        let Some(tablet) = self.tablet.clone() else { return cx.env.refuse(queued.command.token, NotDone::Stopped) };
+        let Ok(moment) = tablet.clone().moment(Access::Random) else { return cx.env.refuse(queued.command.token, NotDone::Busy) };
+        let moment = Some(KeptMoment::new(moment, cx.shared.moments.clone()));
+        let (Queued { waiting_place, waiting_until_ms, .. }, woken_by) = (&queued, queued.woken_by.clone());
+        let until_ms = queued.deadline_ms + limits::ASIDE_GRACE_MILLIS;
+        self.aside = Some(Aside { hlc, until_ms, waiting_place: *waiting_place, waiting_until_ms: *waiting_until_ms, woken_by });
+        let grant = Grant { tablet, generation: self.generation, hlc, facts, length: Length::Short, moment, uses: None };
+        cx.env.effects.push(Effect::Read(Box::new(ColdRead::of_moment(grant, queued))));
+    }
+
+    /// A write that was evaluated aside for too long is waited for no more: what comes back later finds nobody, and had no effect.
+    pub(super) fn end_aside(&mut self, cx: &mut LoopContext<'_, T>) {
+        self.pause.count(self.aside.is_some() || self.must_drain);
+        if self.aside.take_if(|aside| aside.until_ms <= cx.env.now.monotonic_ms).is_some() {
+            cx.touch(self.shard);
+        }
     }
 
     /// Proposes a write that was evaluated over another overlay, as a round of its own.
-    pub(in crate::host) fn propose_evaluated(&mut self, replica: &mut Replica<T>, done: (Hlc, Queued<T>, Reply), evaluation: Evaluation) {
-        let round = replica.overlay.begin_round();
-        replica.overlay.mark();
-        evaluation.effects.iter().for_each(|effect| replica.overlay.record(effect));
-        replica.overlay.commit();
+    pub(super) fn propose_evaluated(&mut self, cx: &mut LoopContext<'_, T>, done: (Hlc, Queued<T>, Reply), evaluation: Evaluation) {
+        let round = self.overlay.begin_round();
+        self.overlay.mark();
+        evaluation.effects.iter().for_each(|effect| self.overlay.record(effect));
+        self.overlay.commit();
         let mut result = RoundResult::new();
-        self.conclude(replica, &mut result, done, evaluation);
-        self.end_round(replica, round, result);
+        self.conclude(cx, &mut result, done, evaluation);
+        self.end_round(cx, round, result);
     }
 }
 

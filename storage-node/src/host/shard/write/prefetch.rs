@@ -12,26 +12,29 @@
 //! - The readers do not see the overlay, so they may read other records than the real evaluation needs. A command that still misses after
 //!   [`limits::PREFETCH_ATTEMPTS_MAX`] attempts is evaluated on another thread, like a long one.
 
+mod job;
+
+pub use job::{PrefetchJob, Prefetched};
+
 use super::maintenance::Upkeep;
 use crate::{
     bridge::ViewReader,
-    host::{Host, event::Effect, shard::replica::Replica},
+    host::{
+        Effect,
+        shard::{ShardTurn, context::LoopContext, replica::Replica},
+    },
     limits,
 };
 use bytes::Bytes;
+use job::{Address, Reads};
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::planted::{Mistake, planted};
 use strata_engine::tablet::{ReadSet, Tablet, TabletChange};
 use strata_kv::record::Keyspace;
 
-mod job;
-
-use job::{Address, Reads};
-pub use job::{PrefetchJob, Prefetched};
-
 /// The work that a prefetch is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::host) enum Purpose {
+pub(crate) enum Purpose {
     Commands,
     Expiry,
     Freeze,
@@ -43,7 +46,7 @@ pub(in crate::host) enum Purpose {
 
 /// The prefetches of a leader, at most one for each purpose.
 #[derive(Debug, Default)]
-pub(in crate::host) struct Prefetches(BTreeMap<Purpose, Prefetch>);
+pub(crate) struct Prefetches(BTreeMap<Purpose, Prefetch>);
 
 #[derive(Debug)]
 struct Prefetch {
@@ -70,17 +73,17 @@ impl Prefetch {
 
 impl Prefetches {
     /// Whether readers are still at work for this purpose.
-    pub(in crate::host) fn is_running(&self, purpose: Purpose) -> bool {
+    pub(super) fn is_running(&self, purpose: Purpose) -> bool {
         self.0.get(&purpose).is_some_and(|prefetch| prefetch.jobs_left > 0)
     }
 
     /// Whether a journal has reached its bound. The queue then waits for that prefetch, up to [`limits::PREFETCH_HOLD_MILLIS_MAX`].
-    pub(in crate::host) fn is_journal_full(&self) -> bool {
+    pub(super) fn is_journal_full(&self) -> bool {
         self.0.values().any(Prefetch::is_journal_full)
     }
 
     /// Reads the prefetched records, and what the tablet has in memory.
-    pub(in crate::host) fn reader<'a>(&'a self, purpose: Purpose, tablet: &'a dyn Tablet) -> ViewReader<'a> {
+    pub(super) fn reader<'a>(&'a self, purpose: Purpose, tablet: &'a dyn Tablet) -> ViewReader<'a> {
         match self.0.get(&purpose).filter(|prefetch| prefetch.jobs_left == 0) {
             Some(prefetch) => ViewReader(Box::new(prefetch.read_set.over(tablet.in_memory()))),
             None => ViewReader(tablet.in_memory()),
@@ -88,7 +91,7 @@ impl Prefetches {
     }
 
     /// Follows a batch that is written to the tablet.
-    pub(in crate::host) fn apply(&mut self, changes: &[TabletChange]) {
+    pub(crate) fn apply(&mut self, changes: &[TabletChange]) {
         self.0.retain(|_, prefetch| {
             prefetch.applied_bytes += changes.iter().map(TabletChange::size).sum::<usize>();
             if prefetch.jobs_left > 0 {
@@ -104,12 +107,12 @@ impl Prefetches {
     }
 
     /// Drops the prefetch of work that is done.
-    pub(in crate::host) fn release(&mut self, purpose: Purpose) {
+    pub(super) fn release(&mut self, purpose: Purpose) {
         self.0.remove(&purpose);
     }
 
     /// Drops prefetches whose jobs were lost, whose records nobody came for, or that have held the queue for too long.
-    pub(in crate::host) fn drop_overdue(&mut self, now_ms: u64) {
+    pub(super) fn drop_overdue(&mut self, now_ms: u64) {
         for prefetch in self.0.values_mut().filter(|prefetch| prefetch.is_journal_full()) {
             prefetch.until_ms = prefetch.until_ms.min(now_ms + limits::PREFETCH_HOLD_MILLIS_MAX);
         }
@@ -133,9 +136,25 @@ impl Prefetches {
     }
 }
 
-impl<T> Host<T> {
+impl<T> ShardTurn<'_, T> {
+    pub(crate) fn on_prefetched(&mut self, prefetched: Prefetched) {
+        let Address { shard, purpose, .. } = prefetched.address;
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        if let Some(prefetch) = replica.prefetches.receive(prefetched) {
+            prefetch.until_ms = self.cx.env.now.monotonic_ms + limits::COMMAND_DEADLINE_MILLIS;
+            if let Some(step) = prefetch.step.take() {
+                replica.keep_up(&mut self.cx, &step);
+            } else if purpose == Purpose::Thaw {
+                replica.settle_thaws(&mut self.cx);
+            }
+            self.cx.touch(shard);
+        }
+    }
+}
+
+impl<T> LoopContext<'_, T> {
     /// Prefetches for the first command in the queue, which lacks a record, and for the commands behind it.
-    pub(in crate::host) fn prefetch_queue(&mut self, replica: &mut Replica<T>) {
+    pub(super) fn prefetch_queue(&mut self, replica: &mut Replica<T>) {
         let Some(head) = replica.queue.front() else { return };
         let (call, is_first_attempt) = (&head.command.call, head.misses <= 1);
         // A dry run reads one record after the other. The keys of a large MSET or DEL are known, so they are read side by side instead.
@@ -148,7 +167,7 @@ impl<T> Host<T> {
             // Only a command that has proved to need it gets more than the shard's share of memory.
             let head_bytes = if is_first_attempt { self.prefetch_bytes() } else { limits::PREFETCH_BYTES_MAX };
             let (count, until_ms) =
-                (replica.queue.len().min(limits::PREFETCH_COMMANDS_MAX), self.now.monotonic_ms + limits::PREFETCH_JOB_MILLIS);
+                (replica.queue.len().min(limits::PREFETCH_COMMANDS_MAX), self.env.now.monotonic_ms + limits::PREFETCH_JOB_MILLIS);
             let mut calls = replica.queue.iter().take(count).map(|queued| (queued.command.call.clone(), queued.random));
             let per_job = count.div_ceil(limits::PREFETCH_JOBS_MAX);
             let job = |nth| Reads::Commands {
@@ -161,13 +180,13 @@ impl<T> Host<T> {
         self.prefetch(replica, Purpose::Commands, jobs, None);
     }
 
-    /// The bytes that one prefetch may copy. Its replica is taken out of the host.
+    /// The bytes that one prefetch may copy.
     fn prefetch_bytes(&self) -> usize {
-        (limits::PREFETCH_NODE_BYTES / (self.replicas.len() + 1)).clamp(limits::PREFETCH_BYTES_MIN, limits::PREFETCH_BYTES_MAX)
+        (limits::PREFETCH_NODE_BYTES / self.replica_count.max(1)).clamp(limits::PREFETCH_BYTES_MIN, limits::PREFETCH_BYTES_MAX)
     }
 
     /// Prefetches for an upkeep step that lacks a record.
-    pub(in crate::host) fn prefetch_step(&mut self, replica: &mut Replica<T>, step: &Upkeep) {
+    pub(super) fn prefetch_step(&mut self, replica: &mut Replica<T>, step: &Upkeep) {
         let jobs = match step {
             Upkeep::Due(work) => {
                 // One prefetch serves several steps.
@@ -183,7 +202,7 @@ impl<T> Host<T> {
 
     fn prefetch(&mut self, replica: &mut Replica<T>, purpose: Purpose, jobs: Vec<Reads>, step: Option<Upkeep>) {
         let Some(tablet) = replica.tablet.clone() else { return };
-        let (identity, now_ms) = (Arc::new(()), self.now.monotonic_ms);
+        let (identity, now_ms) = (Arc::new(()), self.env.now.monotonic_ms);
         let address = Address { shard: replica.shard, purpose, prefetch: Arc::downgrade(&identity) };
         let patience_ms = if purpose == Purpose::Commands { limits::COMMAND_DEADLINE_MILLIS } else { limits::PREFETCH_STEP_MILLIS_MAX };
         let (read_set, journal, until_ms) = (ReadSet::default(), Vec::new(), now_ms + patience_ms);
@@ -191,28 +210,13 @@ impl<T> Host<T> {
         replica.prefetches.0.insert(purpose, prefetch);
 
         let lookahead_ms = if purpose == Purpose::Expiry { limits::EXPIRY_LOOKAHEAD_MILLIS } else { 0 };
-        let hlc = replica.hlc.next(self.now_ms() + lookahead_ms);
+        let hlc = replica.hlc.next(self.node.now_ms + lookahead_ms);
         let facts = if purpose == Purpose::Commands { self.facts_on_loop(replica, 0) } else { self.facts(replica, 0) };
         let bytes_max = self.prefetch_bytes() / jobs.len();
         for reads in jobs {
             let job = PrefetchJob { address: address.clone(), tablet: tablet.clone(), hlc, facts, reads, bytes_max };
-            self.effects.push(Effect::Prefetch(Box::new(job)));
+            self.env.effects.push(Effect::Prefetch(Box::new(job)));
         }
-    }
-
-    pub(in crate::host) fn on_prefetched(&mut self, prefetched: Prefetched) {
-        let Address { shard, purpose, .. } = prefetched.address;
-        let Some(mut replica) = self.replicas.remove(&shard) else { return };
-        if let Some(prefetch) = replica.prefetches.receive(prefetched) {
-            prefetch.until_ms = self.now.monotonic_ms + limits::COMMAND_DEADLINE_MILLIS;
-            if let Some(step) = prefetch.step.take() {
-                self.keep_up(&mut replica, &step);
-            } else if purpose == Purpose::Thaw {
-                self.settle_thaws(&mut replica);
-            }
-            self.touch(shard);
-        }
-        self.replicas.insert(shard, replica);
     }
 }
 

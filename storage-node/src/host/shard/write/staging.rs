@@ -5,8 +5,11 @@
 
 use crate::{
     host::{
-        Host, NotDone,
-        shard::replica::{Queued, Replica},
+        NotDone,
+        shard::{
+            context::LoopContext,
+            replica::{Queued, Replica},
+        },
     },
     limits,
 };
@@ -15,53 +18,53 @@ use strata_base::planted::{Mistake, planted};
 use strata_kv::{Effect, Evaluation, Reply};
 
 /// A write whose staged entries are on their way.
-pub(in crate::host) struct Staged<T> {
-    pub(in crate::host) queued: Queued<T>,
+pub(crate) struct Staged<T> {
+    pub(crate) queued: Queued<T>,
     /// The effects of the entries that are not proposed yet.
-    pub(in crate::host) parts: VecDeque<Vec<Effect>>,
-    pub(in crate::host) reply: Reply,
+    pub(super) parts: VecDeque<Vec<Effect>>,
+    pub(crate) reply: Reply,
     /// What is left for the last entry.
-    pub(in crate::host) evaluation: Evaluation,
+    pub(crate) evaluation: Evaluation,
 }
 
-impl<T> Host<T> {
+impl<T> Replica<T> {
     /// Proposes what may be proposed of a staged write.
-    pub(in crate::host) fn stage(&mut self, replica: &mut Replica<T>) {
-        let Some(mut staged) = replica.staged.take() else { return };
-        let is_wanted = |replica: &Replica<T>| replica.aside.is_some() && replica.transfer.is_none() && !replica.must_drain;
-        let is_in_time = self.now.monotonic_ms < staged.queued.deadline_ms && self.may_propose();
+    pub(crate) fn stage(&mut self, cx: &mut LoopContext<'_, T>) {
+        let Some(mut staged) = self.staged.take() else { return };
+        let is_wanted = |leader: &Replica<T>| leader.aside.is_some() && leader.transfer.is_none() && !leader.must_drain;
+        let is_in_time = cx.env.now.monotonic_ms < staged.queued.deadline_ms && cx.may_propose();
         while is_in_time
-            && is_wanted(replica)
-            && replica.pending.len() < limits::STAGED_ENTRIES_IN_FLIGHT
+            && is_wanted(self)
+            && self.pending.len() < limits::STAGED_ENTRIES_IN_FLIGHT
             && let Some(effects) = staged.parts.pop_front()
         {
             // Every entry has an HLC of its own, behind the ids of the command: no successor gives these out again.
-            replica.hlc = replica.hlc.max(staged.evaluation.hlc).next(self.now_ms());
-            let (round, hlc) = (replica.overlay.begin_round(), replica.hlc);
-            self.propose_upkeep(replica, round, hlc, Evaluation { effects, ..Evaluation::default() });
+            self.hlc = self.hlc.max(staged.evaluation.hlc).next(cx.node.now_ms);
+            let (round, hlc) = (self.overlay.begin_round(), self.hlc);
+            self.propose_upkeep(cx, round, hlc, Evaluation { effects, ..Evaluation::default() });
         }
         // The rows are not in the overlay, so the tablet must have them before any command may follow.
-        let is_ready = staged.parts.is_empty() && (replica.pending.is_empty() || planted(Mistake::StagedUnapplied));
-        if !is_in_time || !is_wanted(replica) {
-            replica.staged = Some(staged);
-            self.abandon_staged(replica, if is_in_time { NotDone::Busy } else { NotDone::Deadline });
+        let is_ready = staged.parts.is_empty() && (self.pending.is_empty() || planted(Mistake::StagedUnapplied));
+        if !is_in_time || !is_wanted(self) {
+            self.staged = Some(staged);
+            self.abandon_staged(cx, if is_in_time { NotDone::Busy } else { NotDone::Deadline });
         } else if is_ready {
             let Staged { queued, reply, evaluation, .. } = *staged;
-            let hlc = replica.hlc.next(self.now_ms());
-            replica.aside = None;
-            self.propose_evaluated(replica, (hlc, queued, reply), Evaluation { hlc, ..evaluation });
+            let hlc = self.hlc.next(cx.node.now_ms);
+            self.aside = None;
+            self.propose_evaluated(cx, (hlc, queued, reply), Evaluation { hlc, ..evaluation });
         } else {
-            replica.staged = Some(staged);
+            self.staged = Some(staged);
         }
     }
 
     /// Gives up a staged write, if there is one.
-    pub(in crate::host) fn abandon_staged(&mut self, replica: &mut Replica<T>, why: NotDone) {
-        let Some(staged) = replica.staged.take() else { return };
+    pub(crate) fn abandon_staged(&mut self, cx: &mut LoopContext<'_, T>, why: NotDone) {
+        let Some(staged) = self.staged.take() else { return };
         // Expiry would not see the rows that are still on their way, and delete their guard.
-        (replica.aside, replica.must_drain) = (None, true);
-        Self::pass_on(replica, staged.queued.woken());
-        self.refuse(staged.queued.command.token, why);
-        self.touch(replica.shard);
+        (self.aside, self.must_drain) = (None, true);
+        self.pass_on(staged.queued.woken());
+        cx.env.refuse(staged.queued.command.token, why);
+        cx.touch(self.shard);
     }
 }

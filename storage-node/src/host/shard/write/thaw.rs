@@ -10,9 +10,13 @@
 use super::maintenance::Upkeep;
 use crate::{
     host::{
-        Host, NotDone,
-        archive::log::Feed,
-        shard::replica::{Queued, Replica},
+        NotDone,
+        shard::{
+            ShardTurn,
+            archive_feed::Feed,
+            context::LoopContext,
+            replica::{Queued, Replica},
+        },
     },
     limits,
 };
@@ -33,7 +37,7 @@ use strata_kv::{
 
 /// A value on its way home.
 #[derive(Debug)]
-pub(in crate::host) enum Thawing {
+pub(crate) enum Thawing {
     /// It was asked for.
     Asked(Wanted),
     /// It is here, and the shard must agree.
@@ -57,68 +61,70 @@ pub fn opened(wanted: &Wanted, answered: &Answered) -> Option<Frame> {
     if let Ok(Response::Bytes { bytes, .. }) = answered { wanted.open(bytes.clone()) } else { None }
 }
 
-impl<T> Host<T> {
-    /// Refuses a command that needs a value or a file from the bucket; its router repeats it.
-    pub(in crate::host) fn refuse_until_fetched(&mut self, replica: &mut Replica<T>, queued: Queued<T>, lacks: ReadError) {
-        // What its connection has sent behind it must not pass it.
-        queued.command.room.halt();
-        let ReadError::Frozen(wanted) = lacks else { return self.refuse(queued.command.token, NotDone::Loading) };
-        self.refuse(queued.command.token, NotDone::Frozen);
-        self.begin_thaw(replica, *wanted);
-    }
-
-    /// A command in the queue needs a value from the bucket.
-    pub(in crate::host) fn begin_thaw(&mut self, replica: &mut Replica<T>, wanted: Wanted) {
-        let Some(settings) = self.tier.as_ref().map(|tier| &tier.settings) else { return };
-        if replica.thaws.len() >= limits::THAWS_MAX || replica.thaws.contains_key(&wanted.stub) {
-            return;
-        }
-        let Some(call) = request_of(&wanted, &settings.place, &settings.layout) else { return };
-        let stub = wanted.stub;
-        replica.thaws.insert(stub, Thawing::Asked(wanted));
-        self.feed.push(Feed::FetchFrame { shard: replica.shard, stub, call });
-    }
-
+impl<T> ShardTurn<'_, T> {
     /// The bucket answered. Where it has failed, whoever needs the value asks again.
-    pub(in crate::host) fn on_thawed(&mut self, shard: ShardId, stub: Stub, answered: &Answered) {
-        let Some(mut replica) = self.replicas.remove(&shard) else { return };
+    pub(crate) fn on_thawed(&mut self, shard: ShardId, stub: Stub, answered: &Answered) {
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
         if let Some(Thawing::Asked(wanted)) = replica.thaws.remove(&stub)
             && let Some(frame) = opened(&wanted, answered)
         {
             replica.thaws.insert(stub, Thawing::Here(Upkeep::Thaw(Arc::new((wanted, frame)))));
-            self.settle_thaws(&mut replica);
+            replica.settle_thaws(&mut self.cx);
         }
-        self.replicas.insert(shard, replica);
-        self.touch(shard);
+        self.cx.touch(shard);
+    }
+
+    /// A client has read a value from the bucket.
+    pub(crate) fn on_frozen_read(&mut self, shard: ShardId, value: Arc<(Wanted, Frame)>) {
+        // A disk that is nearly full is for writes, and so is a log that nobody can archive.
+        if self.cx.node.has_less_than(2 * self.cx.node.disk.reserve_bytes)
+            || self.cx.shared.is_archive_full(&self.cx.env.settings, self.cx.archive)
+        {
+            return;
+        }
+        let since_ms = self.cx.node.now_ms.saturating_sub(self.cx.cold_after_ms(shard).unwrap_or(u64::MAX));
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        // Where it is not possible now, the next read costs another request.
+        if replica.overlay.bytes() <= limits::THAWED_BYTES_AT_ONCE {
+            replica.keep_up(&mut self.cx, &Upkeep::NoteRead(value, since_ms));
+        }
+        self.cx.touch(shard);
+    }
+}
+
+impl<T> Replica<T> {
+    /// Refuses a command that needs a value or a file from the bucket; its router repeats it.
+    pub(super) fn refuse_until_fetched(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, lacks: ReadError) {
+        // What its connection has sent behind it must not pass it.
+        queued.command.room.halt();
+        let ReadError::Frozen(wanted) = lacks else { return cx.env.refuse(queued.command.token, NotDone::Loading) };
+        cx.env.refuse(queued.command.token, NotDone::Frozen);
+        self.begin_thaw(cx, *wanted);
+    }
+
+    /// A command in the queue needs a value from the bucket.
+    fn begin_thaw(&mut self, cx: &mut LoopContext<'_, T>, wanted: Wanted) {
+        let Some(settings) = &cx.env.settings.tier else { return };
+        if self.thaws.len() >= limits::THAWS_MAX || self.thaws.contains_key(&wanted.stub) {
+            return;
+        }
+        let Some(call) = request_of(&wanted, &settings.place, &settings.layout) else { return };
+        let stub = wanted.stub;
+        self.thaws.insert(stub, Thawing::Asked(wanted));
+        cx.shared.feed.push(Feed::FetchFrame { shard: self.shard, stub, call });
     }
 
     /// Proposes what is here, now or at the next tick.
-    pub(in crate::host) fn settle_thaws(&mut self, replica: &mut Replica<T>) {
-        let here = replica
+    pub(crate) fn settle_thaws(&mut self, cx: &mut LoopContext<'_, T>) {
+        let here = self
             .thaws
             .iter()
             .filter_map(|(stub, thawing)| if let Thawing::Here(step) = thawing { Some((*stub, step.clone())) } else { None });
         for (stub, step) in here.collect::<Vec<_>>() {
-            if replica.overlay.bytes() > limits::THAWED_BYTES_AT_ONCE || self.keep_up(replica, &step).is_none() {
+            if self.overlay.bytes() > limits::THAWED_BYTES_AT_ONCE || self.keep_up(cx, &step).is_none() {
                 return;
             }
-            replica.thaws.remove(&stub);
+            self.thaws.remove(&stub);
         }
-    }
-
-    /// A client has read a value from the bucket.
-    pub(in crate::host) fn on_frozen_read(&mut self, shard: ShardId, value: Arc<(Wanted, Frame)>) {
-        // A disk that is nearly full is for writes, and so is a log that nobody can archive.
-        if self.has_less_than(2 * self.disk.reserve_bytes) || self.is_archive_full() {
-            return;
-        }
-        let since_ms = self.now_ms().saturating_sub(self.cold_after_ms(shard).unwrap_or(u64::MAX));
-        let Some(mut replica) = self.replicas.remove(&shard) else { return };
-        // Where it is not possible now, the next read costs another request.
-        if replica.overlay.bytes() <= limits::THAWED_BYTES_AT_ONCE {
-            self.keep_up(&mut replica, &Upkeep::NoteRead(value, since_ms));
-        }
-        self.replicas.insert(shard, replica);
-        self.touch(shard);
     }
 }

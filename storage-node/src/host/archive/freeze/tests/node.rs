@@ -6,9 +6,10 @@ use crate::{
     descriptor::Descriptor,
     host::{
         Effect, Event, FilesWork, Host, TierSettings,
-        archive::log::{Machine, Tier},
-        pack, request_of,
-        shard::start::tests::host_with_voters,
+        archive::{Archiver, object_calls::Machine},
+        pack,
+        shard::{ReplicaStatus, request_of},
+        testing::{add_bucket, host_with_voters},
     },
 };
 use bytes::Bytes;
@@ -22,7 +23,7 @@ use strata_engine::{
     EngineError,
     identity::Membership,
     objects::{ErrorClass, MemoryObjects, ObjectError, Range, Request, Response, SimulatedObjects},
-    tablet::{MomentReader, Tablet, TabletFamily, TabletMoment, TabletRead, TabletVisitor},
+    tablet::{MemoryTabletStore, MomentReader, Tablet, TabletFamily, TabletMoment, TabletRead, TabletVisitor},
     tier::{
         Call, CallId, Place,
         archive::WhenFull,
@@ -87,29 +88,35 @@ impl Node {
         let first = ClusterDocument::decode(text.as_bytes()).expect("it is a fixture");
         let (cluster, incarnation) = (first.cluster.clone(), first.incarnation);
         let mut host = host_with_voters(1);
-        let life = LifeId(host.life);
+        let life = LifeId(host.control.state_mut().life);
         let members = [Member { peer: PeerId(1), store: StoreId(1), role: MemberRole::Voter }];
         for shard in 2..=shards {
-            assert_eq!(host.create_shard(None, Descriptor::create(ShardId(shard), TableId(0), SlotRange::ALL, &members), None), Ok(()));
+            assert_eq!(
+                host.shards().create_shard(None, Descriptor::create(ShardId(shard), TableId(0), SlotRange::ALL, &members), None),
+                Ok(())
+            );
         }
-        host.stores.identity.membership = Some(Membership { cluster, incarnation });
-        host.tier = Some(Tier::new(TierSettings {
-            place: place(),
-            layout: layout(),
-            flush_interval_ms: 1_000,
-            local_log_bound_bytes: 1 << 30,
-            when_full: WhenFull::RefuseWrites,
-            checkpoint_interval_ms: None,
-            checkpoint_log_objects: u64::MAX,
-            part_bytes: PART_BYTES,
-            cold_after_ms,
-            read_only: false,
-        }));
+        host.control.state_mut().identity.membership = Some(Membership { cluster, incarnation });
+        add_bucket(
+            &mut host,
+            TierSettings {
+                place: place(),
+                layout: layout(),
+                flush_interval_ms: 1_000,
+                local_log_bound_bytes: 1 << 30,
+                when_full: WhenFull::RefuseWrites,
+                checkpoint_interval_ms: None,
+                checkpoint_log_objects: u64::MAX,
+                part_bytes: PART_BYTES,
+                cold_after_ms,
+                read_only: false,
+            },
+        );
         let (namespace_uid, kv_cluster_uid, document) = (String::new(), String::new(), text.to_owned());
         let claim = ArchiveClaim { namespace_uid, kv_cluster_uid, may_continue: true, gone: None, retire: Vec::new(), document };
-        assert_eq!(host.open_archive(claim), Answer::Done);
-        host.note_registered(&[life]);
-        host.is_time_known = true;
+        assert_eq!(host.with_control(|control, cx| control.order_archive(cx, claim)), Answer::Done);
+        host.with_archiver(|archiver, cx| archiver.note_registered(cx, &[life]));
+        host.control.state_mut().is_time_known = true;
         let mut node = Node {
             host,
             ticks: 0,
@@ -125,8 +132,16 @@ impl Node {
         node
     }
 
+    fn status(&self, shard: u64) -> ReplicaStatus<'_> {
+        self.host.shards.status(ShardId(shard)).expect("it was created")
+    }
+
+    pub(super) fn problem(&self) -> Option<&str> {
+        self.host.view().ask_archiver(self.host.control.state(), Archiver::freezing_problem)
+    }
+
     fn tablet(&self, shard: u64) -> Arc<dyn Tablet> {
-        self.host.replicas[&ShardId(shard)].tablet.clone().expect("it was created")
+        self.status(shard).tablet.cloned().expect("it was created")
     }
 
     /// Evaluates something in the past, and writes its effects into the tablet.
@@ -191,7 +206,7 @@ impl Node {
 
     /// What the last complete walk through a shard reported.
     pub(super) fn frozen(&self, shard: u64) -> Option<Frozen> {
-        self.host.report_frozen(&self.host.replicas[&ShardId(shard)])
+        self.host.archiver.as_ref()?.report_frozen(self.status(shard))
     }
 
     /// The shard of each segment that was stored, in order.
@@ -220,7 +235,7 @@ impl Node {
     fn tick(&mut self) {
         self.ticks += 1;
         // Nobody answers the volume check, so the shards are declared to match it.
-        self.host.replicas.values_mut().for_each(|replica| replica.compared_ends = 1);
+        (1..=self.host.shards.statuses().count() as u64).for_each(|shard| self.host.shards.note_compared(ShardId(shard), 1));
         let asked = std::mem::take(&mut self.asked);
         let lengths: Vec<u64> = asked.iter().filter_map(|call| ranged_bytes(&call.request)).collect();
         self.reads_at_once = (self.reads_at_once.0.max(lengths.len()), self.reads_at_once.1.max(lengths.iter().sum()));
@@ -237,7 +252,7 @@ impl Node {
     }
 
     fn machine_of(&self, id: CallId) -> Option<Machine> {
-        self.host.tier.as_ref()?.calls.machine_of(id)
+        self.host.archiver.as_ref()?.calls.machine_of(id)
     }
 
     /// Runs turns until nothing follows. Disks and threads take no time.
@@ -249,10 +264,10 @@ impl Node {
                     Effect::WriteLog { batch, number } => {
                         let sizes = batch.replicas.iter().flat_map(|replica| &replica.entries).map(|entry| entry.data.len());
                         self.entry_bytes_max = sizes.fold(self.entry_bytes_max, usize::max);
-                        self.host.stores.log.write(batch).expect("memory takes it");
+                        self.host.env.log.write(batch).expect("memory takes it");
                         events.push(Event::LogWritten { number, micros: 1 });
                     }
-                    Effect::Make(making) => events.push(Event::Made(Box::new(making.perform(&*self.host.stores.tablets)))),
+                    Effect::Make(making) => events.push(Event::Made(Box::new(making.perform(&MemoryTabletStore::default())))),
                     Effect::Files(FilesWork::Pack { shard, attempt, moment, search }) => {
                         let (sender, receiver) = sync_channel(1);
                         let moment: Box<dyn TabletMoment> = Box::new(CountingMoment(moment, self.starts.clone()));

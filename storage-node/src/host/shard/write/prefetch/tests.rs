@@ -1,10 +1,10 @@
 use super::*;
 use crate::{
     clock::Moment,
-    host::{Command, Event, Outcome, ReplyRoom, shard::start::tests::host_with_voters},
+    host::{Command, Event, Host, Outcome, ReplyRoom, testing::host_with_voters},
 };
 use strata_base::ShardId;
-use strata_engine::tablet::TabletFamily;
+use strata_engine::tablet::{RocksSettings, RocksTabletStore, TabletFamily};
 use strata_kv::{Reply, command::parse, record::meta_key};
 
 const SHARD: ShardId = ShardId(1);
@@ -31,7 +31,7 @@ impl Leader {
     }
 
     fn tablet(&self) -> Arc<dyn Tablet> {
-        self.host.replicas[&SHARD].tablet.clone().expect("it has a tablet")
+        self.host.shards.replicas[&SHARD].tablet.clone().expect("it has a tablet")
     }
 
     fn take(&mut self, event: Event<()>) {
@@ -40,7 +40,7 @@ impl Leader {
             for effect in self.host.turn(Moment { monotonic_ms: now_ms, wall_ms: now_ms }, std::mem::take(&mut events)) {
                 match effect {
                     Effect::WriteLog { batch, number } => {
-                        self.host.stores.log.write(batch).expect("memory takes it");
+                        self.host.env.log.write(batch).expect("memory takes it");
                         events.push(Event::LogWritten { number, micros: 1 });
                     }
                     Effect::Prefetch(job) => self.jobs.push(*job),
@@ -101,11 +101,11 @@ impl Leader {
     }
 
     fn keys(&self) -> u64 {
-        self.host.replicas[&SHARD].applied.counts.of(0).keys
+        self.host.shards.replicas[&SHARD].applied.counts.of(0).keys
     }
 
     fn is_expiry_prefetching(&self) -> bool {
-        self.host.replicas[&SHARD].prefetches.is_running(Purpose::Expiry)
+        self.host.shards.replicas[&SHARD].prefetches.is_running(Purpose::Expiry)
     }
 }
 
@@ -218,7 +218,7 @@ fn a_key_that_is_rewritten_between_two_expiry_steps_of_one_prefetch_stays() {
         leader.tick();
         leader.finish_prefetches();
     }
-    assert!(leader.host.replicas[&SHARD].prefetches.0.contains_key(&Purpose::Expiry), "its records wait for the next tick");
+    assert!(leader.host.shards.replicas[&SHARD].prefetches.0.contains_key(&Purpose::Expiry), "its records wait for the next tick");
     leader.run((0..count).map(|number| format!("SET key{number} new")));
     leader.tick();
     leader.finish_prefetches();
@@ -259,7 +259,6 @@ fn expiry_keeps_up_with_clients_that_write_faster_than_the_base_rate() {
 #[cfg(all(feature = "disk", target_os = "linux"))]
 mod on_disk {
     use super::*;
-    use strata_engine::tablet::{RocksSettings, RocksTabletStore};
 
     /// Bytes that this thread has read by system calls. Reading the counter adds about a hundred.
     fn bytes_read() -> u64 {
@@ -283,7 +282,7 @@ mod on_disk {
         let tablet = store.create_sorted(SHARD, 1, |writer| {
             keys.iter().try_for_each(|key| writer.put(TabletFamily::Meta, key, &record)).map(|()| Vec::new())
         });
-        leader.host.replicas.get_mut(&SHARD).expect("it is there").tablet = Some(tablet.expect("it is written"));
+        leader.host.shards.replicas.get_mut(&SHARD).expect("it is there").tablet = Some(tablet.expect("it is written"));
 
         let start = bytes_read();
         // Every second key is new.

@@ -1,0 +1,100 @@
+//! What the archiver tells the operator in reports, and other nodes in gossip.
+
+use super::{
+    Archiver,
+    context::{ArchiveContext, ArchiveView},
+    publish::ARCHIVE_MISSING,
+    rollback_check,
+};
+use crate::host::HeardSighting;
+use std::collections::BTreeMap;
+use strata_base::{ShardId, StoreId};
+use strata_engine::tier::{layout::LifeId, retention::Horizon};
+use strata_node_api::{ArchiveReport, ObjectProblem, ShardArchive, ShardReport};
+
+/// The archiver's part of [`PeerMessage::Gossip`], which describes the fields.
+#[derive(Clone, Default)]
+pub(crate) struct ArchiveGossip {
+    pub(crate) registered: Option<Vec<LifeId>>,
+    pub(crate) sighting: Option<HeardSighting>,
+    pub(crate) horizon: Horizon,
+    pub(crate) log_objects: u64,
+}
+
+impl Archiver {
+    /// Adds what the archiver knows to the reports of replicas, and returns its own.
+    pub(crate) fn report<T>(&self, cx: &ArchiveView<'_, T>, shards: &mut [ShardReport]) -> Option<ArchiveReport> {
+        let (report, mut archives) = self.report_archive(cx, cx.node.clock.peek_ms(cx.env.now));
+        for shard in shards {
+            let Some(replica) = cx.shards.status(shard.shard) else { continue };
+            shard.archive = archives.remove(&shard.shard);
+            shard.checkpoint = self.report_checkpoint(cx, shard.shard);
+            shard.checkpointing = self.report_checkpointing(cx, shard.shard);
+            shard.frozen = self.report_frozen(replica);
+            shard.needs_source = self.report_source_need(cx, replica);
+        }
+        report
+    }
+
+    fn report_archive<T>(&self, cx: &ArchiveView<'_, T>, now_ms: u64) -> (Option<ArchiveReport>, BTreeMap<ShardId, ShardArchive>) {
+        let Some(open) = self.open.as_ref() else { return (None, BTreeMap::new()) };
+        let status = open.archive.status(now_ms);
+        let problem = status.problem.as_ref().map(|problem| ObjectProblem {
+            class: if problem.error.is_not_found() { ARCHIVE_MISSING } else { problem.error.class.name() }.to_owned(),
+            message: problem.error.message.clone(),
+            millis: now_ms.saturating_sub(problem.since_ms),
+            attempts: problem.attempts,
+        });
+        let report = ArchiveReport {
+            is_published: cx.node.identity.is_published,
+            is_registered: open.is_registered,
+            is_unchecked: !open.archive.has_checked_access(),
+            claim: open.publication.claim_state(),
+            refuses_writes: self.state.refuses_writes,
+            objects: status.objects,
+            floor_millis: open.retaining.horizon.floor_ms,
+            backups: open.retaining.recorded(),
+            removed: open.retaining.removed(),
+            problem: self
+                .state
+                .behind_until_ms
+                .map(rollback_check::problem)
+                .or(problem)
+                .or_else(|| open.publication.problem(cx.env.now.monotonic_ms)),
+        };
+        let shards = status.shards.into_iter().map(|shard| {
+            let gaps = shard.gaps.iter().map(|gap| (gap.after.index + 1, gap.last)).collect();
+            let is_compared = cx.shards.status(shard.shard).is_some_and(|replica| replica.compared_ends > 0);
+            let archive = ShardArchive {
+                archived: shard.archived.index,
+                recovery_latest_millis: if is_compared { shard.recovery_latest_ms } else { 0 },
+                lag_millis: shard.lag_ms,
+                bytes_at_risk: shard.bytes_at_risk,
+                gaps,
+            };
+            (shard.shard, archive)
+        });
+        (Some(report), shards.collect())
+    }
+
+    /// What other nodes are told. This node hears its own number of log objects as they do.
+    pub(crate) fn tell_gossip<T>(&mut self, cx: &mut ArchiveContext<'_, T>) -> ArchiveGossip {
+        let Some(open) = &self.open else { return ArchiveGossip::default() };
+        let (registered, sighting) = (open.publication.lives.clone(), open.publication.sighting_told(cx.env.now.monotonic_ms));
+        let log_objects = open.log_objects();
+        self.note_log_objects(cx.node.identity.store, log_objects);
+        ArchiveGossip { registered, sighting, horizon: self.horizon(), log_objects }
+    }
+
+    pub(crate) fn hear_gossip<T>(&mut self, cx: &mut ArchiveContext<'_, T>, from: StoreId, life: LifeId, gossip: ArchiveGossip) {
+        self.note_log_objects(from, gossip.log_objects);
+        self.note_horizon(gossip.horizon);
+        self.lives.insert(from, life);
+        if let Some(lives) = gossip.registered {
+            self.note_registered(cx, &lives);
+        }
+        if let Some(sighting) = gossip.sighting {
+            self.note_sighting(cx, sighting);
+        }
+    }
+}

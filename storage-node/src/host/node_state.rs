@@ -1,0 +1,135 @@
+//! What control knows of the node and its cluster. Control alone changes it; the shard loop and the archiver read it.
+
+use super::HostSettings;
+use crate::{
+    clock::{ClusterClock, Moment},
+    limits,
+    routes::RouteTable,
+};
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+use strata_base::{
+    IncarnationId, ShardId, StoreId, TableId,
+    planted::{Mistake, planted},
+};
+use strata_engine::identity::Identity;
+use strata_kv::notifications::Notifications;
+use strata_node_api::{DiskReport, NodeAddress};
+
+/// The state that control publishes.
+pub(crate) struct NodeState {
+    /// Which disk this is, and whose.
+    pub(super) identity: Identity,
+    /// The boot id of this process.
+    pub(super) life: u64,
+    /// The directory, as the operator last told it.
+    pub(super) nodes: Vec<NodeAddress>,
+    /// When each other node was last heard, in ticks.
+    pub(super) heard: BTreeMap<StoreId, u64>,
+    /// Who leads what, with the catalog in effect.
+    pub(super) routes: RouteTable,
+    pub(super) clock: ClusterClock,
+    /// The cluster's time in this turn, in milliseconds since the Unix epoch.
+    pub(super) now_ms: u64,
+    /// Whether the clocks of a majority were heard since the start. Until then the time is one node's guess, and nothing is evaluated by it.
+    pub(super) is_time_known: bool,
+    /// Whether the process shuts down.
+    pub(super) is_leaving: bool,
+    /// Until when the node is ordered to lead nothing, in monotonic milliseconds.
+    pub(super) evicted_until_ms: u64,
+    /// What clients want to hear of changes to keys.
+    pub(super) notifications: Notifications,
+    /// How many bytes a second may be copied to other nodes and to the bucket; none before an order says so.
+    pub(super) copy_bytes_per_second: Option<u64>,
+    pub(super) disk: DiskReport,
+    /// The size of the entries that were appended since the disk was measured, in bytes. The shard loop adds to it.
+    pub(super) written_since_look: AtomicU64,
+}
+
+impl NodeState {
+    /// The state of a process that has just started on a disk.
+    pub(super) fn new(identity: Identity, life: u64, disk: DiskReport, now: Moment) -> NodeState {
+        let nodes: Vec<NodeAddress> = serde_json::from_value(identity.directory.clone()).unwrap_or_default();
+        let mut routes = RouteTable::default();
+        routes.set_nodes(&nodes);
+        routes.set_catalog(Arc::new(serde_json::from_value(identity.catalog.clone()).unwrap_or_default()));
+        NodeState {
+            identity,
+            life,
+            nodes,
+            heard: BTreeMap::new(),
+            routes,
+            clock: ClusterClock::new(now),
+            now_ms: now.wall_ms,
+            is_time_known: false,
+            is_leaving: false,
+            evicted_until_ms: 0,
+            notifications: Notifications::NONE,
+            copy_bytes_per_second: None,
+            disk,
+            written_since_look: AtomicU64::new(0),
+        }
+    }
+
+    /// The other nodes in the directory.
+    pub(super) fn others(&self) -> impl Iterator<Item = StoreId> {
+        self.nodes.iter().map(|node| node.store).filter(|store| *store != self.identity.store)
+    }
+
+    /// Whether a node was heard of late.
+    pub(super) fn is_heard(&self, store: StoreId, now_tick: u64) -> bool {
+        self.heard.get(&store).is_some_and(|tick| now_tick - tick <= limits::UNHEARD_TICKS)
+    }
+
+    /// Whether a time of this node may be given to anything that stays: its own wall clock alone may be hours off.
+    pub(super) fn knows_time(&self) -> bool {
+        self.is_time_known || planted(Mistake::TimeUnheard)
+    }
+
+    pub(super) fn is_evicted(&self, now: Moment) -> bool {
+        self.is_leaving || self.evicted_until_ms > now.monotonic_ms
+    }
+
+    pub(super) fn incarnation(&self) -> Option<IncarnationId> {
+        self.identity.membership.as_ref().map(|membership| membership.incarnation)
+    }
+
+    /// The table of a shard, also where its replica has no descriptor.
+    pub(super) fn table_of(&self, shard: ShardId) -> TableId {
+        self.incarnation().and_then(|incarnation| shard.table_in(incarnation)).unwrap_or(TableId::DEFAULT)
+    }
+
+    /// Whether a shard's table is gone for good.
+    pub(super) fn is_dropped(&self, shard: ShardId) -> bool {
+        self.routes.catalog().has_dropped(self.table_of(shard))
+    }
+
+    /// Whether what grows data is refused. The disk is looked at about once a second, and later while it is busy: what was written since then counts
+    /// as gone three times, for the log, for the tablets' files, and for their compaction.
+    pub(super) fn is_disk_full(&self) -> bool {
+        self.has_less_than(self.disk.reserve_bytes)
+    }
+
+    /// Whether nothing at all is written any more: what is left of the reserve is for what other nodes lead, and for compactions.
+    pub(super) fn is_reserve_spent(&self) -> bool {
+        self.has_less_than(self.disk.reserve_bytes / 2)
+    }
+
+    pub(super) fn has_less_than(&self, bytes: u64) -> bool {
+        const TIMES_WRITTEN: u64 = 3;
+        let free = self.disk.free_bytes.saturating_sub(TIMES_WRITTEN * self.written_since_look.load(Ordering::Relaxed));
+        self.disk.total_bytes > 0 && free < bytes
+    }
+
+    /// How much unarchived log this node may keep, in bytes.
+    pub(super) fn log_bound(&self, settings: &HostSettings) -> Option<u64> {
+        let declared = settings.archive()?.local_log_bound_bytes;
+        let half = if self.disk.total_bytes > 0 { self.disk.total_bytes / 2 } else { u64::MAX };
+        Some(declared.min(half))
+    }
+}

@@ -1,0 +1,207 @@
+//! What hosts say to each other. `shell/peer/wire.rs` encodes it.
+
+use crate::routes::Route;
+use bytes::Bytes;
+use std::sync::Arc;
+use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId};
+use strata_engine::tier::{Cut, layout::LifeId, ownership::Sighting, retention::Horizon};
+use strata_kv::pubsub::Publication;
+use strata_node_api::{Catalog, Checkpointing};
+
+/// A message between two nodes about one shard, or about all.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PeerMessage {
+    /// A message of Raft.
+    Raft {
+        /// The shard.
+        shard: ShardId,
+        /// The sending member.
+        from: PeerId,
+        /// The receiving member.
+        to: PeerId,
+        /// For the receiving group.
+        bytes: Bytes,
+    },
+    /// The receiving member was removed from the shard, as of this epoch of its descriptor.
+    Gone {
+        /// The shard.
+        shard: ShardId,
+        /// The receiving member.
+        peer: PeerId,
+        /// The epoch of the sender's descriptor.
+        epoch: Epoch,
+    },
+    /// What the sender leads, and what its wall clock shows.
+    Gossip {
+        /// Milliseconds since the Unix epoch.
+        wall_ms: u64,
+        /// What it leads.
+        routes: Vec<Route>,
+        /// The life of its process.
+        life: LifeId,
+        /// From the leader of the first shard: the lives that the cluster document names which was last seen in the bucket.
+        registered: Option<Vec<LifeId>>,
+        /// From the leader of the first shard, while it watches whether the owner of the path lives: what it saw, for whoever leads next.
+        sighting: Option<HeardSighting>,
+        /// Which moments can still be restored from the archive.
+        horizon: Horizon,
+        /// How many log objects its process has uploaded.
+        log_objects: u64,
+    },
+    /// The time that the sender's shards live in, and how far the shards are that it leads. Sent beside the gossip.
+    Standing {
+        /// Milliseconds since the Unix epoch; none while the sender only guesses it by its own wall clock.
+        time_ms: Option<u64>,
+        /// What it leads.
+        led: Vec<Led>,
+    },
+    /// The sender leads these shards in these terms, as far as it knows: are the named voters still there?
+    Confirm {
+        /// The sender's number for this round.
+        round: u64,
+        /// Shards, each with the voter that is asked.
+        leads: Vec<LeadTerm>,
+    },
+    /// These voters are.
+    Confirmed {
+        /// The asking node's number.
+        round: u64,
+        /// Those of the round that are in just that term.
+        leads: Vec<LeadTerm>,
+    },
+    /// The sender follows these shards, which clients read there: how far are they committed?
+    AskCommitted {
+        /// The sender's number for this question.
+        round: u64,
+        /// The shards.
+        shards: Vec<ShardId>,
+    },
+    /// So far, says their leader, which surely led when it was asked.
+    Committed {
+        /// The asking node's number.
+        round: u64,
+        /// Those of the question that the sender leads.
+        led: Vec<Led>,
+    },
+    /// A shard is archived this far, says its leader.
+    Archived {
+        /// The shard.
+        shard: ShardId,
+        /// The last index of the contiguous prefix.
+        index: u64,
+        /// Its HLC.
+        hlc: Hlc,
+    },
+    /// The archive ended like this before new lives were registered, says the leader of the first shard.
+    ArchiveEnds {
+        /// Of shards, the last archived entry that was found.
+        ends: Vec<(ShardId, Cut)>,
+    },
+    /// The volumes were rolled back: they lack what the archive holds.
+    VolumesBehind {
+        /// When the last archived entry was written, in milliseconds since the Unix epoch.
+        archived_until_ms: u64,
+    },
+    /// The leader of a shard wants a checkpoint of the receiver's tablet.
+    CheckpointAsk {
+        /// The shard.
+        shard: ShardId,
+        /// The number of its document.
+        number: u64,
+        /// It shall hold all entries up to this one.
+        min_index: u64,
+    },
+    /// How far that checkpoint is.
+    CheckpointAnswer {
+        /// The shard.
+        shard: ShardId,
+        /// The number of its document.
+        number: u64,
+        /// What the keeper says.
+        answer: KeeperAnswer,
+    },
+    /// Somebody published something: it is for the connections of the receiver, and no matter of its host.
+    Published(Publication),
+    /// Likewise, for the connections of a named table.
+    PublishedIn {
+        /// The table's name.
+        table: Bytes,
+        /// What was published.
+        publication: Publication,
+    },
+    /// What the sender knows of tables.
+    Tables {
+        /// The version of its catalog.
+        version: u64,
+        /// Shards of closing tables that are closed.
+        closed: Vec<ShardId>,
+    },
+    /// A catalog that is in effect, for a node that has an older one.
+    Catalog {
+        /// The sender's incarnation.
+        incarnation: IncarnationId,
+        /// All of it.
+        catalog: Arc<Catalog>,
+    },
+}
+
+/// How far a shard is, as its leader tells the other nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Led {
+    /// The shard.
+    pub shard: ShardId,
+    /// The leader's term.
+    pub term: u64,
+    /// The last entry known to be committed.
+    pub committed: u64,
+}
+
+/// A beat that another node saw to stand, by durations, since clocks differ.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HeardSighting {
+    /// Whose beat.
+    pub incarnation: IncarnationId,
+    /// What it says; `None` where there is none.
+    pub beat: Option<Bytes>,
+    /// For how long it was seen to stand, in milliseconds.
+    pub stood_ms: u64,
+    /// How long ago it was last seen, in milliseconds, when this was sent.
+    pub age_ms: u64,
+}
+
+impl HeardSighting {
+    /// What is told of a sighting at `now_ms`, in milliseconds of the clock that it was made by.
+    pub fn told(sighting: &Sighting, now_ms: u64) -> HeardSighting {
+        let Sighting { incarnation, beat, first_ms, last_ms } = sighting.clone();
+        HeardSighting { incarnation, beat, stood_ms: last_ms.saturating_sub(first_ms), age_ms: now_ms.saturating_sub(last_ms) }
+    }
+
+    /// The sighting by the clock of whoever hears of it at `now_ms`.
+    pub fn heard(self, now_ms: u64) -> Sighting {
+        let HeardSighting { incarnation, beat, stood_ms, age_ms } = self;
+        let last_ms = now_ms.saturating_sub(age_ms);
+        Sighting { incarnation, beat, first_ms: last_ms.saturating_sub(stood_ms), last_ms }
+    }
+}
+
+/// A shard's leadership, as one voter is asked about it, or has confirmed it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeadTerm {
+    /// The shard.
+    pub shard: ShardId,
+    /// The voter.
+    pub peer: PeerId,
+    /// The leader's term.
+    pub term: u64,
+}
+
+/// What a keeper answers to [`PeerMessage::CheckpointAsk`]. It is silent while it lacks entries, or may not write to its store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum KeeperAnswer {
+    /// It uploads, or waits for its turn.
+    Working(Checkpointing),
+    /// All files of this document are in the bucket.
+    Offer(Bytes),
+    /// It no longer has the tablet of the last checkpoint.
+    Declined,
+}

@@ -1,0 +1,97 @@
+//! Commands, and the results of work on other threads, on their way to the replicas that they concern.
+
+use super::{
+    ShardTurn,
+    read::{barrier::Reading, disk::ColdReturn},
+    replica::{Queued, Replica},
+    write::evaluate::size,
+};
+use crate::{
+    host::{Command, NotDone},
+    limits,
+};
+use std::sync::Arc;
+use strata_base::{ShardId, StoreId};
+use strata_engine::tablet::{Tablet, TabletDigest};
+use strata_kv::{changes, command::Run};
+
+impl<T> ShardTurn<'_, T> {
+    pub(crate) fn on_command(&mut self, command: Command<T>) {
+        let shard = command.shard;
+        let deadline_ms = self.cx.env.now.monotonic_ms + limits::COMMAND_DEADLINE_MILLIS;
+        let Some(replica) = self.replicas.get_mut(&shard).filter(|replica| replica.stopped.is_some() || replica.group.is_leader()) else {
+            let hint = self.hint(shard);
+            return self.cx.env.refuse(command.token, NotDone::NotLeader(hint));
+        };
+        if replica.stopped.is_some() {
+            return self.cx.env.refuse(command.token, NotDone::Stopped);
+        }
+        if replica.queue_bytes > limits::QUEUE_BYTES_MAX || replica.queue.len() + replica.readings.len() >= limits::QUEUE_COMMANDS_MAX {
+            return self.cx.env.refuse(command.token, NotDone::Busy);
+        }
+        // Only the queue hands out the tickets of WATCH.
+        let is_plain_read =
+            !command.call.spec.is_write() && command.call.patience().is_none() && !matches!(command.call.spec.run, Run::Watch(_));
+        let is_beside = command.is_beside_queue && is_plain_read;
+        let queued = Queued::new(command, deadline_ms, self.cx.env.rng.u64(..));
+        if changes::is_read(&queued.command.call) {
+            replica.changes.ask(queued, self.cx.env.now.monotonic_ms);
+        } else if is_beside {
+            replica.readings.push(Reading::Beside(queued));
+        } else {
+            replica.queue_bytes += size(&queued);
+            replica.queue.push_back(queued);
+        }
+        self.cx.touch(shard);
+    }
+
+    fn hint(&self, shard: ShardId) -> Option<StoreId> {
+        match self.replicas.get(&shard) {
+            Some(replica) => replica.leader_store(self.cx.node.identity.store),
+            None => self.cx.node.routes.by_shard(shard).and_then(|route| route.leader),
+        }
+    }
+
+    pub(crate) fn on_cold_returned(&mut self, returned: ColdReturn<T>) {
+        match returned {
+            ColdReturn::Queue(command) => self.on_command(command),
+            ColdReturn::Evaluated(evaluated) => self.on_evaluated(*evaluated),
+            ColdReturn::Failed { shard, generation, token, reason } => {
+                let replica = self.replicas.get_mut(&shard).filter(|replica| replica.generation == generation);
+                if let Some(replica) = replica {
+                    replica.stopped.get_or_insert(format!("cannot read: {reason}"));
+                    self.cx.touch(shard);
+                }
+                self.cx.env.refuse(token, NotDone::Stopped);
+            }
+        }
+    }
+
+    /// A replica whose tablet cannot be read in whole stops, though nobody asked it for just that: as a leader it could give no other member a
+    /// snapshot, ever.
+    pub(crate) fn on_tablet_damaged(&mut self, shard: ShardId, tablet: &Arc<dyn Tablet>, reason: String) {
+        let replica = self.replicas.get_mut(&shard);
+        let is_it = |replica: &&mut Box<Replica<T>>| replica.tablet.as_ref().is_some_and(|current| Arc::ptr_eq(current, tablet));
+        if let Some(replica) = replica.filter(is_it) {
+            replica.stopped.get_or_insert(reason);
+            self.cx.touch(shard);
+        }
+    }
+
+    /// The digest of what was held at an entry is there; perhaps another comparison has begun meanwhile, even one of the same number, where its order came
+    /// again late.
+    pub(crate) fn on_digested(&mut self, shard: ShardId, index: u64, result: Result<TabletDigest, String>) {
+        self.cx.shared.digests = self.cx.shared.digests.saturating_sub(1);
+        if let Some(compared) = self.replicas.get_mut(&shard).and_then(|replica| replica.compared.as_mut()) {
+            compared.note_digest(index, result);
+        }
+    }
+
+    pub(crate) fn on_log_written(&mut self, number: u64) {
+        self.cx.note_durable(number);
+        for replica in self.replicas.values_mut().filter(|replica| !replica.in_flight.is_empty() || !replica.queue.is_empty()) {
+            replica.release_in_flight(&mut self.cx);
+            self.cx.touch(replica.shard);
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! Keeps the Raft log short: flushes tablets, and cuts the log behind what is flushed and what nobody else needs.
+
+use crate::{
+    host::{
+        Effect,
+        shard::{ShardTurn, context::LoopContext, replica::Replica},
+    },
+    limits,
+};
+use std::sync::Arc;
+use strata_base::{
+    ShardId,
+    planted::{Mistake, planted},
+};
+use strata_engine::log::{LogState, ReplicaBatch};
+
+impl<T> ShardTurn<'_, T> {
+    /// Flushes tablets whose entries keep the log long, and cuts the log behind flushed tablets.
+    pub(crate) fn look_at_sizes(&mut self) {
+        let count = self.replicas.len().max(1) as u64;
+        let share = (self.cx.env.settings.log_bytes / (2 * count)).min(limits::UNFLUSHED_BYTES_MAX);
+        let is_over_budget = self.cx.node.disk.log_bytes > self.cx.env.settings.log_bytes + self.bound_copies();
+        for replica in self.replicas.values_mut() {
+            let bound = replica.cut_bound(&self.cx, is_over_budget);
+            // What was deleted takes its room until the deletion itself is flushed.
+            let ticks_max =
+                if self.cx.env.tick < replica.shrinks_until_tick { limits::SHRINKING_FLUSH_TICKS_MAX } else { limits::FLUSH_TICKS_MAX };
+            let is_late = replica.unflushed_bytes > 0 && self.cx.env.tick - replica.flush_tick >= ticks_max;
+            // Another shard may hold the log over its budget for hours, and then these flushes free little.
+            let frees_log =
+                is_over_budget && replica.flushed < bound && self.cx.env.tick - replica.flush_tick >= limits::OVER_BUDGET_FLUSH_TICKS;
+            if replica.unflushed_bytes > share || is_late || frees_log {
+                replica.begin_flush(&mut self.cx);
+            }
+            replica.cut_log(&mut self.cx, bound);
+        }
+        self.cx.write_log();
+        self.cx.env.effects.push(Effect::PurgeLog);
+    }
+
+    pub(crate) fn on_flushed(&mut self, shard: ShardId, generation: u64, applied: Option<u64>) {
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        if replica.generation == generation {
+            replica.is_flushing = false;
+            match applied {
+                Some(_) if planted(Mistake::FlushCountsLater) => replica.flushed = replica.applied.index,
+                Some(applied) => replica.flushed = replica.flushed.max(applied),
+                None => replica.stop(&mut self.cx, "its tablet could not be flushed".to_owned()),
+            }
+        }
+        self.cx.touch(shard);
+    }
+
+    pub(crate) fn on_purged(&mut self, late: &[ShardId]) {
+        self.measure_log();
+        for shard in late {
+            let Some(replica) = self.replicas.get_mut(shard) else { continue };
+            let bound = replica.cut_bound(&self.cx, true);
+            // What others need of the log is not freed by a flush.
+            if replica.flushed < bound {
+                replica.begin_flush(&mut self.cx);
+            }
+            replica.cut_log(&mut self.cx, bound);
+        }
+        self.cx.write_log();
+    }
+
+    /// Flushes what is in memory only, so that the next process has less to replay.
+    pub(crate) fn flush_tablets(&mut self) {
+        for replica in self.replicas.values_mut() {
+            if replica.flushed < replica.applied.index {
+                replica.begin_flush(&mut self.cx);
+            }
+        }
+    }
+}
+
+impl<T> Replica<T> {
+    fn begin_flush(&mut self, cx: &mut LoopContext<'_, T>) {
+        if let Some(tablet) = &self.tablet
+            && !self.is_flushing
+            && self.stopped.is_none()
+        {
+            self.is_flushing = true;
+            self.flush_tick = cx.env.tick;
+            self.unflushed_bytes = 0;
+            let (shard, generation, applied) = (self.shard, self.generation, self.applied.index);
+            cx.env.effects.push(Effect::Flush { shard, generation, applied, tablet: Arc::clone(tablet) });
+        }
+    }
+
+    /// Up to where the log may be cut once the tablet has flushed so much: nobody else needs it. Members that lag a little are waited for, unless the log is
+    /// over its budget, or nears it while this shard holds its oldest files: then they get a snapshot. Those that are sent one are waited for in any case.
+    fn cut_bound(&self, cx: &LoopContext<'_, T>, is_over_budget: bool) -> u64 {
+        if self.keeps_log_while_fetching(cx) {
+            return 0;
+        }
+        let mut bound = self.applied.index.min(self.group.persisted_index()).min(self.copies.keeps_after());
+        if !is_over_budget {
+            let slowest = self.group.progress().iter().filter(|member| member.is_active).map(|member| member.matched).min();
+            bound = bound.min(self.applied.index.saturating_sub(limits::LOG_ENTRIES_KEPT)).min(slowest.unwrap_or(u64::MAX));
+        }
+        if !planted(Mistake::CutBeforeArchive) {
+            bound = bound.min(cx.archive_bound(self));
+        }
+        bound
+    }
+
+    /// Cuts what is flushed, up to a bound.
+    fn cut_log(&mut self, cx: &mut LoopContext<'_, T>, bound: u64) {
+        let cut_to = self.flushed.min(bound);
+        if self.tablet.is_none() || cut_to <= self.group.truncated().0 {
+            return;
+        }
+        assert!(cut_to <= self.flushed, "the log is never cut past what the tablet has flushed");
+        if !self.group.truncate(cut_to) {
+            return self.watch_log(cx);
+        }
+        let states = vec![(LogState::Replica, self.record().encode())];
+        cx.append(ReplicaBatch { shard: self.shard, cut_before: Some(cut_to + 1), states, ..ReplicaBatch::default() }, false);
+    }
+
+    /// A replica that lacks files can send no snapshot, so it keeps its log for members that are away, within the bounds that copies have.
+    fn keeps_log_while_fetching(&self, cx: &LoopContext<'_, T>) -> bool {
+        let entries = self.applied.index.saturating_sub(self.group.truncated().0);
+        self.attachment().is_some()
+            && cx.node.disk.log_bytes <= cx.node.disk.free_bytes / limits::COPY_LOG_DISK_SHARE
+            // At this bound the node would refuse writes.
+            && cx.node.log_bound(&cx.env.settings).is_some_and(|bound| cx.node.disk.log_bytes < bound / 2)
+            && entries <= (limits::COPY_LOG_ENTRIES_MAX / cx.replica_count.max(1)) as u64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{
+        clock::Moment,
+        host::{Effect, Event, Host, testing::host_with_voters},
+    };
+    use strata_engine::tablet::MemoryTabletStore;
+
+    /// Runs one tick and all that follows from it, and returns the number of flushes. The log stays far over its budget.
+    fn tick_over_budget(host: &mut Host<()>, tick: u64) -> usize {
+        let (mut events, mut flushes) = (vec![Event::Tick], 0);
+        host.control.state_mut().disk.log_bytes = 10 * host.env.settings.log_bytes;
+        while !events.is_empty() {
+            for effect in host.turn(Moment { monotonic_ms: tick * 50, wall_ms: tick * 50 }, std::mem::take(&mut events)) {
+                match effect {
+                    Effect::WriteLog { batch, number } => {
+                        host.env.log.write(batch).expect("memory takes it");
+                        events.push(Event::LogWritten { number, micros: 1 });
+                    }
+                    Effect::Make(making) => events.push(Event::Made(Box::new(making.perform(&MemoryTabletStore::default())))),
+                    // The flush covers no entry, as if each were followed by new writes.
+                    Effect::Flush { shard, generation, .. } => {
+                        flushes += 1;
+                        host.shards().on_flushed(shard, generation, Some(0));
+                    }
+                    _ => {}
+                }
+            }
+        }
+        flushes
+    }
+
+    #[test]
+    fn a_log_that_stays_over_its_budget_flushes_a_tablet_every_ten_seconds() {
+        let mut host = host_with_voters(1);
+        let flushes_in_a_minute: usize = (1..=1_200).map(|tick| tick_over_budget(&mut host, tick)).sum();
+        assert_eq!(flushes_in_a_minute, 6);
+    }
+}

@@ -1,0 +1,104 @@
+//! Raft's messages from other nodes, and what they say about members that were added or removed.
+
+use crate::{
+    host::{
+        PeerMessage,
+        shard::{ShardTurn, replica::Replica},
+    },
+    routes::Route,
+};
+use bytes::Bytes;
+use strata_base::{
+    Epoch, PeerId, ShardId, StoreId,
+    planted::{Mistake, planted},
+};
+use strata_raft_group::{RaftGroup, Start, peek};
+
+impl<T> ShardTurn<'_, T> {
+    pub(crate) fn on_raft_message(&mut self, from_store: StoreId, shard: ShardId, from: PeerId, to: PeerId, bytes: &Bytes) {
+        if !self.replicas.contains_key(&shard) && peek::is_from_leader(bytes) {
+            self.await_snapshot(shard, to);
+        }
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        if replica.group.peer() < to && peek::is_from_leader(bytes) {
+            // A store has one member of a shard, and ids rise: ours was removed, and another one put in its place.
+            replica.is_removed = true;
+        }
+        if replica.group.peer() != to || replica.stopped.is_some() {
+            return;
+        }
+        let epoch = replica.descriptor.as_ref().map(|descriptor| descriptor.epoch);
+        if replica.descriptor.as_ref().is_none_or(|descriptor| descriptor.store_of(from).is_none()) {
+            // A member that was added after the last entry applied here may lead already, or ask for the vote that it needs.
+            if !planted(Mistake::StrangersUnanswered) {
+                replica.correspondents.insert(from, from_store);
+            }
+            if let Some(epoch) = epoch.filter(|_| replica.group.is_settled())
+                && peek::is_vote_request(bytes)
+            {
+                // Or it was removed, and does not know: it can tell by the epoch.
+                self.cx.env.queue_message(from_store, PeerMessage::Gone { shard, peer: from, epoch });
+            }
+        }
+        replica.last_heard_tick = self.cx.env.tick;
+        if !replica.held.is_empty() && peek::is_append(bytes) && replica.is_full() {
+            // Its leader sees by the next heartbeat what is missing, and sends it again.
+            return;
+        }
+        replica.group.receive(bytes);
+        self.cx.touch(shard);
+    }
+
+    /// A leader speaks to a member that is not here: it was added, and its snapshot will come. Ids are never used again, so one that was
+    /// removed stays away.
+    fn await_snapshot(&mut self, shard: ShardId, peer: PeerId) {
+        if self.gone.get(&shard).is_some_and(|gone| *gone >= peer)
+            || self.cx.node.identity.membership.is_none()
+            || self.cx.node.is_dropped(shard)
+        {
+            return;
+        }
+        // What is being restored here has its files in the place where the snapshot's would go.
+        if self.cx.archive.restoring.contains(&shard) && !planted(Mistake::SnapshotAmidRestore) {
+            return;
+        }
+        // It was ordered, and will be here soon.
+        if self.creations.contains_key(&shard) {
+            return;
+        }
+        let (settings, log) = (self.cx.raft_settings(), self.cx.log_reader(shard));
+        let group = RaftGroup::new(settings, Start::awaiting_snapshot(peer), log).expect("a member without state is consistent");
+        self.replicas.insert(shard, Box::new(Replica::new(shard, group)));
+    }
+
+    /// The leader of a shard tells which stores have its members, and others go: those that applied their removal, and those that missed it and know
+    /// nobody any more who is left. Not before: while a majority of those that stay has not heard that the change ended, the next election may need
+    /// the vote of a member that leaves. So leaders tell where they are settled ([`RaftGroup::is_settled`]).
+    pub(crate) fn notice_removal(&mut self, route: &Route) {
+        let own = self.cx.node.identity.store;
+        let Some(replica) = self.replicas.get_mut(&route.shard) else { return };
+        let is_news = replica.descriptor.as_ref().is_some_and(|descriptor| descriptor.epoch <= route.epoch);
+        if is_news && !route.stores.contains(&own) {
+            replica.is_removed = !planted(Mistake::RemovedStays);
+        }
+    }
+
+    pub(crate) fn on_gone(&mut self, shard: ShardId, peer: PeerId, epoch: Epoch) {
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        if replica.group.peer() == peer && replica.descriptor.as_ref().is_some_and(|descriptor| descriptor.epoch < epoch) {
+            replica.is_removed = !planted(Mistake::RemovedStays);
+            self.cx.touch(shard);
+        }
+    }
+
+    pub(crate) fn on_unreachable(&mut self, store: StoreId) {
+        for replica in self.replicas.values_mut() {
+            let peer =
+                replica.descriptor.as_ref().and_then(|known| known.stores.iter().find(|(_, at)| *at == store).map(|(peer, _)| *peer));
+            if let Some(peer) = peer {
+                replica.group.unreachable(peer);
+                self.cx.touch(replica.shard);
+            }
+        }
+    }
+}

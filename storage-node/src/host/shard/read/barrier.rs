@@ -1,0 +1,161 @@
+//! Read barriers: reads without a lease wait for one [read index](super::read_index) together, and then until that index is applied.
+
+use super::disk::ColdRead;
+use crate::{
+    bridge::ViewReader,
+    host::{
+        Effect, Outcome,
+        shard::{
+            ShardTurn,
+            context::LoopContext,
+            replica::{Queued, Replica},
+        },
+    },
+    limits,
+};
+use strata_base::{
+    ShardId,
+    planted::{Mistake, planted},
+};
+use strata_kv::Reply;
+use strata_raft_group::Place;
+
+/// A command that waits for a read barrier.
+pub(crate) enum Reading<T> {
+    /// To be evaluated against the tablet once the barrier was passed.
+    Beside(Queued<T>),
+    /// Evaluated already, without effects; may be answered once the barrier was passed and `after` is applied.
+    Evaluated { token: T, reply: Reply, after: Option<Place>, deadline_ms: u64 },
+    /// To be read by others, from the moment that was kept for it, once the barrier was passed.
+    Kept(Box<ColdRead<T>>),
+}
+
+impl<T> Reading<T> {
+    pub(crate) fn deadline_ms(&self) -> u64 {
+        match self {
+            Reading::Beside(queued) => queued.deadline_ms,
+            Reading::Evaluated { deadline_ms, .. } => *deadline_ms,
+            Reading::Kept(read) => read.deadline_ms(),
+        }
+    }
+
+    pub(crate) fn into_token(self) -> T {
+        match self {
+            Reading::Beside(queued) => queued.command.token,
+            Reading::Evaluated { token, .. } => token,
+            Reading::Kept(read) => read.into_token(),
+        }
+    }
+}
+
+/// Readings under one barrier.
+pub(crate) struct Barrier<T> {
+    /// The proof of leadership that grants it.
+    pub(crate) proof: u64,
+    /// The index to apply first, once it was granted.
+    pub(crate) granted: Option<u64>,
+    pub(crate) readings: Vec<Reading<T>>,
+}
+
+/// Barriers that the shards of this node asked for in one turn: their messages, and the answers to them, travel together. While they are under
+/// way, the reads of all shards gather for the next round.
+#[derive(Debug, Default)]
+pub(crate) struct BarrierRound {
+    /// Shards whose barrier is not known to be granted.
+    pub(crate) members: Vec<ShardId>,
+    /// Shards with reads that wait for the next round.
+    pub(crate) held: Vec<ShardId>,
+    /// When it began.
+    pub(crate) begun_ms: u64,
+    turn: u64,
+}
+
+impl BarrierRound {
+    /// Whether a shard may join in this turn, or begin the next round.
+    fn takes_members(&self, turn: u64) -> bool {
+        self.members.is_empty() || self.turn == turn
+    }
+
+    /// A barrier of this shard is under way.
+    pub(crate) fn join(&mut self, shard: ShardId, turn: u64, now_ms: u64) {
+        if self.members.is_empty() {
+            (self.turn, self.begun_ms) = (turn, now_ms);
+        }
+        self.members.push(shard);
+    }
+}
+
+impl<T> ShardTurn<'_, T> {
+    /// Lets shards ask for their barriers once those of the last round were granted, or have taken too long to wait for.
+    pub(crate) fn release_held_reads(&mut self) {
+        if self.cx.shared.barrier_round.members.is_empty() {
+            return self.cx.shared.touched.append(&mut self.cx.shared.barrier_round.held);
+        }
+        let replicas = &self.replicas;
+        self.cx.shared.barrier_round.members.retain(|shard| replicas.get(shard).is_some_and(|replica| replica.has_barrier_under_way()));
+        if self.cx.env.now.monotonic_ms >= self.cx.shared.barrier_round.begun_ms + limits::BARRIER_ROUND_MILLIS_MAX {
+            self.cx.shared.barrier_round.members.clear();
+        }
+        if self.cx.shared.barrier_round.members.is_empty() {
+            self.cx.shared.touched.append(&mut self.cx.shared.barrier_round.held);
+        }
+    }
+}
+
+impl<T> Replica<T> {
+    /// Asks for one barrier for all reads that came since the last, together with the other shards that wait for one.
+    pub(crate) fn raise_barrier(&mut self, cx: &mut LoopContext<'_, T>) {
+        if self.readings.is_empty() || self.has_barrier_under_way() || !self.is_serving() {
+            return;
+        }
+        if !cx.shared.barrier_round.takes_members(cx.env.turns) {
+            return cx.shared.barrier_round.held.push(self.shard);
+        }
+        // A transfer or a term too new: the next turn tries again, the deadline ends it.
+        let Ok(proof) = cx.begin_proof(self) else { return };
+        let readings = std::mem::take(&mut self.readings);
+        if planted(Mistake::ReadWithoutProof) {
+            let granted = Some(self.applied.index);
+            return self.barriers.push_back(Barrier { proof, granted, readings });
+        }
+        self.barriers.push_back(Barrier { proof, granted: None, readings });
+        cx.shared.barrier_round.join(self.shard, cx.env.turns, cx.env.now.monotonic_ms);
+    }
+
+    /// Answers reads whose barrier was passed.
+    pub(crate) fn answer_readings(&mut self, cx: &mut LoopContext<'_, T>) {
+        let applied = self.applied.index;
+        if !self.barriers.iter().any(|barrier| barrier.granted.is_some_and(|index| index <= applied)) {
+            return;
+        }
+        let Some(tablet) = self.tablet.clone() else { return };
+        let in_memory = ViewReader(tablet.in_memory());
+        let now_ms = cx.node.now_ms;
+        let mut has_answered = false;
+        for mut barrier in std::mem::take(&mut self.barriers) {
+            if barrier.granted.is_none_or(|index| index > applied) {
+                self.barriers.push_back(barrier);
+                continue;
+            }
+            for reading in std::mem::take(&mut barrier.readings) {
+                if matches!(&reading, Reading::Evaluated { after: Some(place), .. } if place.index > applied) {
+                    barrier.readings.push(reading);
+                    continue;
+                }
+                has_answered = true;
+                match reading {
+                    Reading::Evaluated { token, reply, .. } => cx.env.done(token, Outcome::Reply(reply)),
+                    Reading::Beside(queued) => self.read_beside(cx, (&tablet, &in_memory), now_ms, queued),
+                    Reading::Kept(read) => cx.env.effects.push(Effect::Read(read)),
+                }
+            }
+            if !barrier.readings.is_empty() {
+                self.barriers.push_back(barrier);
+            }
+        }
+        // Without progress another look would be the same look, for ever: a passed barrier may still wait for an entry.
+        if has_answered && (!self.readings.is_empty() || !self.queue.is_empty()) {
+            cx.touch(self.shard);
+        }
+    }
+}
