@@ -45,18 +45,65 @@ pub(crate) struct Closing {
     ends_version: u64,
 }
 
+/// How far a replica's shard is archived.
+#[derive(Default)]
+pub(super) struct ArchiveProgress {
+    /// Up to where the shard is known to be archived.
+    archived: Position,
+    /// Up to where the log need not be kept for the archive, by policy.
+    released: u64,
+    closing: Option<Closing>,
+    /// With which version of the archive's end its log was compared while it leads; 0: with none.
+    compared_ends: u64,
+    /// The last promise that was confirmed in this term.
+    closed: Hlc,
+}
+
+impl ArchiveProgress {
+    pub(super) fn at(archived: Position) -> ArchiveProgress {
+        ArchiveProgress { archived, ..ArchiveProgress::default() }
+    }
+
+    /// Forgets what holds only within one term as the leader.
+    pub(super) fn lose_lead(&mut self) {
+        (self.closing, self.closed, self.compared_ends) = (None, Hlc::ZERO, 0);
+    }
+
+    /// The promise that waits for this round of read indexes.
+    pub(super) fn awaiting(&mut self, proof: u64) -> Option<&mut Closing> {
+        self.closing.as_mut().filter(|closing| closing.proof == proof && !closing.is_confirmed)
+    }
+
+    /// The archive needs the log behind this index.
+    pub(super) fn needed_after(&self) -> u64 {
+        self.archived.index.max(self.released)
+    }
+
+    pub(super) fn archived(&self) -> Position {
+        self.archived
+    }
+
+    pub(super) fn closed(&self) -> Hlc {
+        self.closed
+    }
+
+    pub(super) fn compared_ends(&self) -> u64 {
+        self.compared_ends
+    }
+}
+
 impl<T> ShardLoop<T> {
     /// The archive has given up the log up to an index, by policy.
     pub(crate) fn release_log(&mut self, shard: ShardId, index: u64) {
         if let Some(replica) = self.replicas.get_mut(&shard) {
-            replica.released = replica.released.max(index);
+            replica.archive.released = replica.archive.released.max(index);
         }
     }
 
     /// The log of a led shard holds what this version of the archive's end names.
     pub(crate) fn note_compared(&mut self, shard: ShardId, version: u64) {
         if let Some(replica) = self.replicas.get_mut(&shard) {
-            replica.compared_ends = version;
+            replica.archive.compared_ends = version;
         }
     }
 }
@@ -65,8 +112,10 @@ impl<T> ShardTurn<'_, T> {
     /// The shard is archived this far: its log may be cut, and the other members shall know.
     pub(crate) fn note_archived(&mut self, shard: ShardId, position: Position) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        replica.is_recorded &= replica.status().is_archived_at_all() || position.index == replica.archived.index;
-        replica.archived = position;
+        if !replica.status().is_archived_at_all() && position.index != replica.archive.archived.index {
+            replica.raft.outdate_record();
+        }
+        replica.archive.archived = position;
         let own = self.cx.node.identity.store;
         let members = replica.descriptor.iter().flat_map(|descriptor| &descriptor.stores).map(|(_, store)| *store);
         let others: Vec<_> = members.filter(|store| *store != own).collect();
@@ -77,19 +126,21 @@ impl<T> ShardTurn<'_, T> {
 
     /// Repeats to the other members how far the led shards are archived: what was said once may be lost.
     pub(crate) fn repeat_archived(&mut self) {
-        let led = self.replicas.values().filter(|replica| replica.is_serving() && replica.archived.index > 0);
-        let known: Vec<(ShardId, Position)> = led.map(|replica| (replica.shard, replica.archived)).collect();
+        let led = self.replicas.values().filter(|replica| replica.is_serving() && replica.archive.archived.index > 0);
+        let known: Vec<(ShardId, Position)> = led.map(|replica| (replica.shard, replica.archive.archived)).collect();
         known.into_iter().for_each(|(shard, position)| self.note_archived(shard, position));
     }
 
     /// The leader says how far its shard is archived.
     pub(crate) fn on_archived(&mut self, shard: ShardId, position: Position) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        if position.index > replica.archived.index {
+        if position.index > replica.archive.archived.index {
             // A log that a snapshot began: while its record says less than where it begins, a leader that starts from there finds a gap that is none. The
             // next batch writes it anew.
-            replica.is_recorded &= replica.archived.index >= replica.group.truncated().0 && replica.status().is_archived_at_all();
-            replica.archived = position;
+            if replica.archive.archived.index < replica.group.truncated().0 || !replica.status().is_archived_at_all() {
+                replica.raft.outdate_record();
+            }
+            replica.archive.archived = position;
         }
         self.cx.shared.feed.push(Feed::Log(ArchiveEvent::Hint { shard, fork_epoch: 0, archived: position }));
     }
@@ -97,11 +148,11 @@ impl<T> ShardTurn<'_, T> {
     /// Returns a promise that was confirmed, with the version of the archive's end that was known when it began. Without one, asks for the next.
     pub(crate) fn take_promise(&mut self, shard: ShardId, ends_version: u64) -> Option<(ArchiveEvent, u64)> {
         // An offloaded write will have an earlier HLC than now.
-        let replica = self.replicas.get_mut(&shard).filter(|replica| replica.aside.is_none())?;
-        match replica.closing {
+        let replica = self.replicas.get_mut(&shard).filter(|replica| !replica.writes.has_offloaded())?;
+        match replica.archive.closing {
             Some(closing) if closing.is_confirmed && closing.after <= replica.applied.index => {
-                (replica.closing, replica.closed) = (None, replica.closed.max(closing.hlc));
-                let pending_bytes = replica.overlay.bytes() as u64;
+                (replica.archive.closing, replica.archive.closed) = (None, replica.archive.closed.max(closing.hlc));
+                let pending_bytes = replica.writes.pending_bytes() as u64;
                 return Some((ArchiveEvent::Closed { shard, hlc: closing.hlc, pending_bytes }, closing.ends_version));
             }
             Some(closing) if self.cx.env.tick < closing.until_tick => {}
@@ -123,10 +174,10 @@ impl<T> LoopContext<'_, T> {
     fn begin_closing(&mut self, replica: &mut Replica<T>, ends_version: u64) {
         let (until_tick, now_ms) = (self.env.tick + limits::CLOSE_TICKS, self.node.now_ms);
         if let Ok(proof) = self.begin_proof(replica) {
-            replica.hlc = replica.hlc.max(Hlc::from_millis(now_ms));
-            let after = replica.last_place.map_or(0, |place| place.index);
+            let hlc = replica.writes.raise_hlc(Hlc::from_millis(now_ms));
+            let after = replica.writes.last_proposed();
             let is_confirmed = planted(Mistake::PromiseWithoutProof);
-            replica.closing = Some(Closing { proof, hlc: replica.hlc, after, until_tick, is_confirmed, ends_version });
+            replica.archive.closing = Some(Closing { proof, hlc, after, until_tick, is_confirmed, ends_version });
         }
         self.touch(replica.shard);
     }
@@ -139,30 +190,4 @@ pub(crate) fn archived_entry(committed: &Committed, hlc: Hlc) -> Entry {
         Payload::Empty | Payload::Change { .. } => bytes::Bytes::new(),
     };
     Entry { index: committed.index, term: committed.term, hlc, payload }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{descriptor::ReplicaRecord, host::testing::host_over};
-    use strata_base::PeerId;
-    use strata_engine::log::LogState;
-
-    #[test]
-    fn a_log_that_a_snapshot_began_writes_down_how_far_it_is_archived() {
-        let here = ReplicaRecord::Here {
-            peer: PeerId(1),
-            generation: 0,
-            truncated_index: 100,
-            truncated_term: 1,
-            archived_index: 0,
-            archived_hlc: Hlc::ZERO,
-        };
-        let (mut host, shard) = host_over(vec![(LogState::Replica, here.encode())]);
-        for (archived, is_written_anew) in [(50, true), (150, true), (200, false)] {
-            host.shards.replicas.get_mut(&shard).expect("it is here").is_recorded = true;
-            host.shards().on_archived(shard, Position { index: archived, hlc: Hlc::from_millis(1) });
-            assert_eq!(host.shards.replicas[&shard].is_recorded, !is_written_anew, "archived up to {archived}, and it begins behind 100");
-        }
-    }
 }

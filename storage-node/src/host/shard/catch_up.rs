@@ -4,22 +4,31 @@ use super::{ShardLoop, replica::Replica};
 use crate::{host::Led, limits};
 use strata_raft_group::Role;
 
+/// How far one replica is with that.
+#[derive(Default)]
+pub(super) struct CatchUp {
+    /// Up to where its shard was committed when its leader was first heard after the start.
+    awaited_index: Option<u64>,
+    /// Whether it has applied that much, or leads.
+    has_caught_up: bool,
+}
+
 impl<T> ShardLoop<T> {
     /// The leaders of shards say how far these are: who has applied that much has caught up.
     pub(crate) fn hear_led(&mut self, led: &[Led]) {
         for Led { shard, term, committed } in led {
             let Some(replica) = self.replicas.get_mut(shard) else { continue };
             let follows = matches!(replica.group.role(), Role::Follower(Some(_))) && replica.group.term() == *term;
-            if follows && !replica.has_caught_up {
-                replica.awaited_index.get_or_insert(*committed);
+            if follows && !replica.catch_up.has_caught_up {
+                replica.catch_up.awaited_index.get_or_insert(*committed);
             }
         }
     }
 
     pub(crate) fn note_caught_up(&mut self) {
         for replica in self.replicas.values_mut() {
-            let reaches_it = replica.awaited_index.is_some_and(|awaited| awaited <= replica.applied.index);
-            replica.has_caught_up |= replica.is_serving() || reaches_it;
+            let reaches_it = replica.catch_up.awaited_index.is_some_and(|awaited| awaited <= replica.applied.index);
+            replica.catch_up.has_caught_up |= replica.is_serving() || reaches_it;
         }
     }
 
@@ -35,5 +44,5 @@ fn is_awaited<T>(replica: &Replica<T>, uptime_ms: u64) -> bool {
     let is_voter = replica.group.configuration().is_voter(replica.group.peer());
     let is_leaderless = matches!(replica.group.role(), Role::Follower(None) | Role::Candidate);
     let is_given_up = is_leaderless && uptime_ms >= limits::LEADERLESS_MILLIS;
-    replica.stopped.is_none() && is_voter && !replica.has_caught_up && !is_given_up
+    replica.stopped.is_none() && is_voter && !replica.catch_up.has_caught_up && !is_given_up
 }

@@ -3,8 +3,8 @@
 use super::{
     ShardTurn,
     read::{barrier::Reading, disk::ColdReturn},
-    replica::{Queued, Replica},
-    write::evaluate::size,
+    replica::Replica,
+    write::queue::Queued,
 };
 use crate::{
     host::{Command, NotDone},
@@ -26,7 +26,7 @@ impl<T> ShardTurn<'_, T> {
         if replica.stopped.is_some() {
             return self.cx.env.refuse(command.token, NotDone::Stopped);
         }
-        if replica.queue_bytes > limits::QUEUE_BYTES_MAX || replica.queue.len() + replica.readings.len() >= limits::QUEUE_COMMANDS_MAX {
+        if !replica.has_room() {
             return self.cx.env.refuse(command.token, NotDone::Busy);
         }
         // Only the queue hands out the tickets of WATCH.
@@ -35,12 +35,11 @@ impl<T> ShardTurn<'_, T> {
         let is_beside = command.is_beside_queue && is_plain_read;
         let queued = Queued::new(command, deadline_ms, self.cx.env.rng.u64(..));
         if changes::is_read(&queued.command.call) {
-            replica.changes.ask(queued, self.cx.env.now.monotonic_ms);
+            replica.ask_for_changes(queued, self.cx.env.now.monotonic_ms);
         } else if is_beside {
-            replica.readings.push(Reading::Beside(queued));
+            replica.reads.push(Reading::Beside(queued));
         } else {
-            replica.queue_bytes += size(&queued);
-            replica.queue.push_back(queued);
+            replica.writes.push(queued);
         }
         self.cx.touch(shard);
     }
@@ -89,7 +88,7 @@ impl<T> ShardTurn<'_, T> {
 
     pub(crate) fn on_log_written(&mut self, number: u64) {
         self.cx.note_durable(number);
-        for replica in self.replicas.values_mut().filter(|replica| !replica.in_flight.is_empty() || !replica.queue.is_empty()) {
+        for replica in self.replicas.values_mut().filter(|replica| replica.raft.awaits_disk() || replica.writes.has_queued()) {
             replica.release_in_flight(&mut self.cx);
             self.cx.touch(replica.shard);
         }

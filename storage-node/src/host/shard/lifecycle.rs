@@ -2,15 +2,15 @@
 
 use super::{
     ShardTurn,
-    archive_feed::Feed,
+    archive_feed::{ArchiveProgress, Feed},
     context::RouteChange,
     open_tablet::{Inherited, Made, Making, Origins},
-    raft::snapshot::State,
+    raft::{RaftState, snapshot::State},
     replica::Replica,
 };
 use crate::{
     descriptor::{APPLIED_KEY, Applied, DESCRIPTOR_KEY, Descriptor, ReplicaRecord},
-    host::{Effect, HostEvent, NotDone, Outcome, event::refused},
+    host::{Effect, HostEvent, NotDone, event::refused},
 };
 use bytes::Bytes;
 use std::sync::Arc;
@@ -121,14 +121,14 @@ impl<T> ShardTurn<'_, T> {
         let group = RaftGroup::new(settings, start, log).expect("a fresh member is consistent");
         let mut replica = Replica::new(shard, group);
         replica.applied = applied;
-        replica.flushed = applied.index;
+        replica.raft = RaftState::recorded(applied.index);
         replica.last_write = applied.index;
-        replica.hlc = applied.hlc;
-        replica.archived = Position { index: applied.index, hlc: applied.hlc };
+        replica.writes.raise_hlc(applied.hlc);
+        replica.archive = ArchiveProgress::at(Position { index: applied.index, hlc: applied.hlc });
         replica.tablet = Some(self.cx.cached(replica.shard, tablet));
         replica.generation = FIRST_GENERATION;
         replica.descriptor = Some(descriptor);
-        replica.is_recorded = true;
+
         let states = vec![(LogState::Replica, replica.record().encode()), (LogState::HardState, hard_state.encode())];
         self.cx.append(ReplicaBatch { shard, states, ..ReplicaBatch::default() }, true);
         self.cx.write_log();
@@ -152,11 +152,7 @@ impl<T> ShardTurn<'_, T> {
         replica.close_lease(&mut self.cx);
         self.cx.shared.route_changes.push(RouteChange::FollowerLease(shard, None));
         replica.refuse_waiting(&mut self.cx, NotDone::NotLeader(None));
-        for pending in std::mem::take(&mut replica.pending).into_values() {
-            for (token, _) in pending.replies {
-                self.cx.env.done(token, Outcome::Unknown("this replica was removed from its shard"));
-            }
-        }
+        replica.give_up_pending(&mut self.cx, u64::MAX, "this replica was removed from its shard");
         let peer = replica.group.peer();
         self.cx.env.note(HostEvent::ReplicaRemoved { shard, peer });
         self.gone.insert(shard, peer);

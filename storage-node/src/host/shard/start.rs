@@ -2,8 +2,12 @@
 
 use super::{
     ShardTurn,
+    archive_feed::ArchiveProgress,
     context::LoopContext,
-    raft::snapshot::{State, read_state},
+    raft::{
+        RaftState,
+        snapshot::{State, read_state},
+    },
     replica::Replica,
 };
 use crate::{descriptor::ReplicaRecord, host::HostEvent};
@@ -31,7 +35,7 @@ impl<T> ShardTurn<'_, T> {
                         tablets.forget_after(shard, generation)?;
                     }
                     let mut replica = self.cx.open_replica(tablets, shard, peer, generation, (truncated_index, truncated_term))?;
-                    replica.archived = Position { index: archived_index, hlc: archived_hlc };
+                    replica.archive = ArchiveProgress::at(Position { index: archived_index, hlc: archived_hlc });
                     // What it pledged before it stopped is forgotten.
                     if !planted(Mistake::PledgeForgotten) {
                         replica.pledge_until(self.cx.env.now.monotonic_ms + self.cx.env.settings.pledge_millis);
@@ -91,14 +95,14 @@ impl<T> LoopContext<'_, T> {
         };
         let start = Start { configuration: descriptor.configuration(), applied: (applied.index, applied.term), ..empty };
         let mut replica = self.begin_replica(shard, start);
-        replica.is_recorded = true;
+        replica.raft = RaftState::recorded(applied.index);
         replica.generation = generation;
         replica.tablet = Some(self.cached(replica.shard, tablet));
-        replica.flushed = applied.index;
+
         replica.applied = applied;
         replica.last_write = applied.index;
         replica.agreed = agreed;
-        replica.hlc = applied.hlc;
+        replica.writes.raise_hlc(applied.hlc);
         replica.descriptor = Some(descriptor);
         Ok(replica)
     }
@@ -106,7 +110,7 @@ impl<T> LoopContext<'_, T> {
     /// The others of the shard go on; this one waits to be replaced.
     fn stopped_replica(&mut self, shard: ShardId, peer: PeerId, generation: u64, reason: String) -> Replica<T> {
         let mut replica = self.begin_replica(shard, Start::awaiting_snapshot(peer));
-        replica.is_recorded = true;
+        replica.raft = RaftState::recorded(0);
         replica.generation = generation;
         replica.stopped = Some(reason);
         replica

@@ -156,7 +156,7 @@ impl<T> ShardLoop<T> {
     }
 
     pub(crate) fn count_flushing(&self) -> usize {
-        self.replicas.values().filter(|replica| replica.is_flushing).count()
+        self.replicas.values().filter(|replica| replica.raft.is_flushing()).count()
     }
 
     /// The routes and commit indexes of the led shards. One that was just elected, or has changed its members, first has an entry committed.
@@ -181,17 +181,17 @@ impl<T> Replica<T> {
             generation: self.generation,
             stopped: self.stopped.as_deref(),
             term: self.group.term(),
-            has_lease: self.lease.is_some(),
+            has_lease: self.reads.has_lease(),
             truncated: self.group.truncated().0,
             persisted: self.group.persisted_index(),
             last_index: self.group.last_index(),
-            proposed: self.last_place.map_or(0, |place| place.index),
+            proposed: self.writes.last_proposed(),
             applied: &self.applied,
             last_write: self.last_write,
             agreed: &self.agreed,
-            archived: self.archived,
-            closed: self.closed,
-            compared_ends: self.compared_ends,
+            archived: self.archive.archived(),
+            closed: self.archive.closed(),
+            compared_ends: self.archive.compared_ends(),
             lead: self.lead,
         }
     }
@@ -222,8 +222,8 @@ impl<T> Replica<T> {
             matched: member.matched,
             in_snapshot: member.in_snapshot,
             is_active: member.is_active,
-            behind_millis: self.lags.behind(env.tick, member.peer).map(millis),
-            copied: self.copies.copied(member.peer, env.now.monotonic_ms).filter(|_| member.in_snapshot),
+            behind_millis: self.raft.lags().behind(env.tick, member.peer).map(millis),
+            copied: self.raft.copies().copied(member.peer, env.now.monotonic_ms).filter(|_| member.in_snapshot),
         });
         let counts = self.applied.counts.total();
         ShardReport {
@@ -235,13 +235,13 @@ impl<T> Replica<T> {
             role,
             term: self.group.term(),
             leader,
-            leaderless_millis: self.leaderless_since.map(|since| millis(env.tick - since)),
+            leaderless_millis: self.raft.leaderless_since().map(|since| millis(env.tick - since)),
             members: descriptor.map(|descriptor| descriptor.members()).unwrap_or_default(),
             is_joint: self.group.configuration().is_joint(),
             last_index: self.group.last_index(),
             committed: self.group.committed(),
             applied: self.applied.index,
-            flushed: self.flushed,
+            flushed: self.raft.flushed(),
             first_index: self.group.truncated().0 + 1,
             hlc: self.applied.hlc,
             keys: counts.keys,

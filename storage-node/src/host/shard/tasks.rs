@@ -2,17 +2,14 @@
 
 use super::{
     ShardLoop, ShardTurn,
-    replica::Transfer,
     write::maintenance::{Kept, Upkeep},
 };
 use crate::{
     agreement::{Agreement, AgreementKind, Comparison},
     host::event::{no_such_shard, refused},
-    limits,
 };
 use bytes::Bytes;
 use strata_base::{FeatureLevel, Hlc, PeerId, ShardId};
-use strata_kv::Evaluation;
 use strata_node_api::{Answer, RefusalClass};
 
 impl<T> ShardLoop<T> {
@@ -24,7 +21,6 @@ impl<T> ShardLoop<T> {
 
 impl<T> ShardTurn<'_, T> {
     pub(crate) fn order_transfer(&mut self, shard: ShardId, to: PeerId) -> Answer {
-        let until_tick = self.cx.env.tick + limits::TRANSFER_TICKS;
         let Some(replica) = self.replicas.get_mut(&shard) else { return no_such_shard(shard) };
         if replica.group.peer() == to && replica.group.is_leader() {
             return Answer::Done;
@@ -38,7 +34,7 @@ impl<T> ShardTurn<'_, T> {
         if !member.is_active || member.in_snapshot || member.matched < replica.group.truncated().0 {
             return refused(RefusalClass::NotReady, format!("peer {to} has not caught up with shard {shard}"));
         }
-        replica.transfer = Some(Transfer { to, until_tick, is_begun: false });
+        replica.begin_transfer(to, self.cx.env.tick);
         self.cx.touch(shard);
         Answer::Accepted
     }
@@ -71,8 +67,8 @@ impl<T> ShardTurn<'_, T> {
     fn propose_beside(&mut self, shard: ShardId, encode: impl FnOnce(Hlc) -> Bytes) -> bool {
         let may_propose = self.cx.may_propose();
         let Some(replica) = self.replicas.get_mut(&shard).filter(|_| may_propose) else { return false };
-        let hlc = replica.proposed_hlc.max(replica.applied.hlc);
-        let is_taken = replica.transfer.is_none() && replica.group.propose(encode(hlc)).is_ok();
+        let hlc = replica.writes.proposed_hlc().max(replica.applied.hlc);
+        let is_taken = !replica.raft.is_transferring() && replica.group.propose(encode(hlc)).is_ok();
         self.cx.touch(shard);
         is_taken
     }
@@ -80,28 +76,21 @@ impl<T> ShardTurn<'_, T> {
     /// Proposes a *stamp*: an entry with a fresh HLC and no effects. Returns its index.
     pub(crate) fn stamp(&mut self, shard: ShardId) -> Option<u64> {
         let replica = self.replicas.get_mut(&shard)?;
-        let may_stamp = replica.may_step(&self.cx) && self.cx.may_propose();
-        if may_stamp {
-            replica.hlc = replica.hlc.next(self.cx.node.now_ms);
-            let round = replica.overlay.begin_round();
-            replica.propose_upkeep(&mut self.cx, round, replica.hlc, Evaluation::default());
-        }
-        let index = replica.last_place.filter(|_| may_stamp && !replica.must_drain).map(|place| place.index);
         self.cx.touch(shard);
-        index
+        replica.propose_stamp(&mut self.cx)
     }
 
     /// Evaluates and proposes a maintenance step. Returns its result and the last proposed index; none if the shard cannot take it now.
     pub(crate) fn maintain(&mut self, shard: ShardId, step: &Upkeep) -> Option<(Kept, u64)> {
         let replica = self.replicas.get_mut(&shard)?;
         self.cx.touch(shard);
-        Some((replica.keep_up(&mut self.cx, step)?, replica.last_place.map_or(0, |place| place.index)))
+        Some((replica.keep_up(&mut self.cx, step)?, replica.writes.last_proposed()))
     }
 
     /// Whether any led shard is being handed over, or has a member that could take it.
     pub(crate) fn has_successor(&self) -> bool {
         let mut led = self.replicas.values().filter(|replica| replica.has_other_voters());
-        led.any(|replica| replica.transfer.is_some() || replica.best_successor(&self.cx, |_| true).is_some())
+        led.any(|replica| replica.raft.is_transferring() || replica.best_successor(&self.cx, |_| true).is_some())
     }
 
     /// Lets every replica run in this turn, since something that all waited for has happened.

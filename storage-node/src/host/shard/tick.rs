@@ -31,11 +31,11 @@ impl<T> ShardTurn<'_, T> {
                 replica.settle_thaws(&mut self.cx);
                 self.cx.note_uses(replica);
             }
-            if replica.stopped.is_none() && (gives_way || replica.held_ticks > limits::HELD_TICKS_MAX) {
+            if replica.stopped.is_none() && (gives_way || replica.raft.is_stuck()) {
                 replica.give_way(&mut self.cx);
             }
             replica.tick_expiry(&self.cx, expiry_steps);
-            if replica.is_removed {
+            if replica.raft.is_removed() {
                 self.remove_replica(shard);
             }
             self.cx.touch(shard);

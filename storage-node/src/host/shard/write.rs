@@ -9,5 +9,143 @@ pub(super) mod invalidation;
 pub(super) mod maintenance;
 pub(super) mod offload;
 pub(super) mod prefetch;
+pub(super) mod queue;
 pub(super) mod staging;
 pub(super) mod thaw;
+
+use blocking::Waiting;
+use expiry::Expiry;
+use invalidation::Changes;
+use offload::{Aside, Pause};
+use prefetch::Prefetches;
+use queue::{Pending, Queued, size};
+use staging::Staged;
+use std::collections::{BTreeMap, VecDeque};
+use strata_base::{
+    Hlc,
+    planted::{Mistake, planted},
+};
+use strata_engine::tablet::TabletChange;
+use strata_kv::{Overlay, record::Stub, watches::Tickets};
+use strata_raft_group::Place;
+use thaw::Thawing;
+
+/// What a replica remembers for writes.
+///
+/// `overlay` is empty unless the replica leads. `pending` is keyed by index, and an entry of another term at that index proves that ours was
+/// overwritten.
+pub(super) struct WriteState<T> {
+    /// The last that was handed out, or promised to the archive.
+    hlc: Hlc,
+    /// That of the last entry of commands proposed here.
+    proposed_hlc: Hlc,
+    overlay: Overlay,
+    queue: VecDeque<Queued<T>>,
+    queue_bytes: usize,
+    /// Commands that wait until one of their keys is written.
+    waiting: Waiting<T>,
+    pending: BTreeMap<u64, Pending<T>>,
+    last_place: Option<Place>,
+    /// Nothing is evaluated until what is proposed is applied and the overlay can be cleared: a round was refused after its evaluation, or the next in the
+    /// queue is a long read, which sees the tablet alone.
+    must_drain: bool,
+    /// What the queue waits for, if a write is evaluated aside.
+    aside: Option<Aside>,
+    pause: Pause,
+    /// That write, once it is evaluated, if it takes several entries.
+    staged: Option<Box<Staged<T>>>,
+    /// Absent keys that clients watch. Empty unless it leads.
+    tickets: Tickets,
+    /// The keys that it has changed, for caching clients. Empty unless it leads.
+    changes: Changes<T>,
+    /// Records that were not in memory, for its queue and its upkeep steps. Empty unless it leads.
+    prefetches: Prefetches,
+    expiry: Expiry,
+    /// Values that come home from the bucket, since a command needs them.
+    thaws: BTreeMap<Stub, Thawing>,
+}
+
+impl<T> WriteState<T> {
+    pub(super) fn new() -> WriteState<T> {
+        WriteState {
+            hlc: Hlc::ZERO,
+            proposed_hlc: Hlc::ZERO,
+            overlay: Overlay::default(),
+            queue: VecDeque::new(),
+            queue_bytes: 0,
+            waiting: Waiting::default(),
+            pending: BTreeMap::new(),
+            last_place: None,
+            must_drain: false,
+            aside: None,
+            pause: Pause::default(),
+            staged: None,
+            tickets: Tickets::default(),
+            changes: Changes::default(),
+            prefetches: Prefetches::default(),
+            expiry: Expiry::default(),
+            thaws: BTreeMap::new(),
+        }
+    }
+
+    /// Puts a command at the end of the queue.
+    pub(super) fn push(&mut self, queued: Queued<T>) {
+        self.queue_bytes += size(&queued);
+        self.queue.push_back(queued);
+    }
+
+    /// No later command gets an HLC up to this one. Returns the highest that is taken.
+    pub(super) fn raise_hlc(&mut self, hlc: Hlc) -> Hlc {
+        self.hlc = self.hlc.max(hlc);
+        self.hlc
+    }
+
+    /// These changes are about to be written to the tablet.
+    pub(super) fn observe(&mut self, changes: &[TabletChange]) {
+        self.prefetches.apply(changes);
+        self.expiry.apply(changes);
+        self.changes.apply(changes);
+    }
+
+    /// Forgets what holds only within one term as the leader. Proposed entries may still commit.
+    pub(super) fn lose_lead(&mut self) {
+        if !planted(Mistake::OverlayKept) {
+            self.overlay.clear();
+        }
+        (self.tickets, self.prefetches) = Default::default();
+        (self.last_place, self.must_drain, self.aside) = (None, false, None);
+        self.expiry.rewind();
+        self.thaws.clear();
+    }
+
+    /// An offloaded write will be refused when it comes back.
+    pub(super) fn forget_offloaded(&mut self) {
+        self.aside = None;
+    }
+
+    pub(super) fn has_offloaded(&self) -> bool {
+        self.aside.is_some()
+    }
+
+    pub(super) fn has_queued(&self) -> bool {
+        !self.queue.is_empty()
+    }
+
+    pub(super) fn has_pending(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
+    /// The size of the effects that are proposed and not applied.
+    pub(super) fn pending_bytes(&self) -> usize {
+        self.overlay.bytes()
+    }
+
+    pub(super) fn proposed_hlc(&self) -> Hlc {
+        self.proposed_hlc
+    }
+
+    /// The index of the last entry of commands that was proposed in this term, or 0.
+    pub(super) fn last_proposed(&self) -> u64 {
+        self.last_place.map_or(0, |place| place.index)
+    }
+}

@@ -6,17 +6,14 @@ use crate::{
     bridge::apply_effect,
     descriptor::{APPLIED_KEY, Applied, DESCRIPTOR_KEY},
     host::{
-        HostEvent, Outcome,
+        HostEvent,
         shard::{archive_feed::archived_entry, context::LoopContext, replica::Replica},
     },
     limits,
 };
 use bytes::Bytes;
 use std::vec::IntoIter;
-use strata_base::{
-    Epoch,
-    planted::{Mistake, planted},
-};
+use strata_base::Epoch;
 use strata_engine::tablet::{TabletChange, TabletFamily};
 use strata_kv::record::split_segment_key;
 use strata_node_api::MemberChange;
@@ -25,21 +22,21 @@ use strata_raft_group::{Committed, Payload};
 impl<T> Replica<T> {
     /// Applies entries in order, or holds them while the tablet's disk is behind: the event loop would wait for it otherwise.
     pub(crate) fn apply(&mut self, cx: &mut LoopContext<'_, T>, committed: Vec<Committed>) {
-        if self.held.is_empty() && !self.is_stalled() {
+        if self.raft.held.is_empty() && !self.is_stalled() {
             self.apply_now(cx, committed);
         } else {
-            self.held.push_back(committed);
+            self.raft.held.push_back(committed);
         }
     }
 
     /// By the tick: applies what was held, as much as a tick has time for.
     pub(crate) fn apply_held(&mut self, cx: &mut LoopContext<'_, T>) {
-        self.held_ticks = if self.held.is_empty() { 0 } else { self.held_ticks + 1 };
+        self.raft.held_ticks = if self.raft.held.is_empty() { 0 } else { self.raft.held_ticks + 1 };
         let mut bytes = 0;
         while bytes < limits::HELD_BYTES_PER_TICK
             && !self.is_stalled()
             && self.stopped.is_none()
-            && let Some(committed) = self.held.pop_front()
+            && let Some(committed) = self.raft.held.pop_front()
         {
             bytes += committed.iter().map(Committed::bytes).sum::<usize>();
             self.apply_now(cx, committed);
@@ -74,13 +71,11 @@ impl<T> Replica<T> {
             archived.extend(for_archive.map(|entry| strata_engine::tier::Entry { hlc: applied.hlc, ..entry }));
         }
         if changes.iter().any(frees_space) {
-            self.shrinks_until_tick = cx.env.tick + limits::FLUSH_TICKS_MAX;
+            self.raft.shrinks_until_tick = cx.env.tick + limits::FLUSH_TICKS_MAX;
         }
         changes.push(TabletChange::Put(TabletFamily::System, Bytes::from_static(APPLIED_KEY), applied.encode()));
         let Some(tablet) = &self.tablet else { return self.stop(cx, "it has entries to apply and no tablet".to_owned()) };
-        self.prefetches.apply(&changes);
-        self.expiry.apply(&changes);
-        self.changes.apply(&changes);
+        self.writes.observe(&changes);
         if let Err(error) = tablet.write(changes) {
             return self.stop(cx, error.to_string());
         }
@@ -93,33 +88,7 @@ impl<T> Replica<T> {
             cx.begin_comparison(self, comparison.number);
         }
         cx.tell_committed(self, archived);
-        for (index, term) in places {
-            self.resolve(cx, index, term);
-        }
-        for pending in self.take_overtaken() {
-            cx.refuse_pending(pending);
-        }
-        let is_awaited = self.staged.is_some() || self.changes.is_asked();
-        if is_awaited || (self.must_drain && self.pending.is_empty()) || self.expiry.may_step(applied.index) {
-            cx.touch(self.shard);
-        }
-    }
-
-    /// An entry is applied: the commands it carries are done, those it overwrote are not.
-    fn resolve(&mut self, cx: &mut LoopContext<'_, T>, index: u64, term: u64) {
-        let Some(pending) = self.pending.remove(&index) else { return };
-        if pending.term != term && !planted(Mistake::IndexWithoutTerm) {
-            return cx.refuse_pending(pending);
-        }
-        if self.is_serving() {
-            self.overlay.applied(pending.round);
-        }
-        if !pending.told.is_empty() {
-            cx.tell_subscribers(self.shard, pending.told);
-        }
-        for (token, reply) in pending.replies {
-            cx.env.done(token, Outcome::Reply(reply));
-        }
+        self.answer_applied(cx, &places);
     }
 
     /// The replica can go on no more. The others of its shard can.
@@ -137,6 +106,16 @@ impl<T> Replica<T> {
             let (shard, term, members) = (self.shard, self.group.term(), descriptor.members());
             cx.env.note(HostEvent::MembersChanged { shard, term, members });
         }
+    }
+
+    /// Whether its tablet would keep a writer waiting.
+    fn is_stalled(&self) -> bool {
+        self.tablet.as_ref().is_some_and(|tablet| tablet.is_stalled())
+    }
+
+    /// Whether so much waits for the tablet's disk that no more is taken.
+    pub(crate) fn is_full(&self) -> bool {
+        self.raft.held.iter().flatten().map(Committed::bytes).sum::<usize>() > limits::HELD_BYTES_MAX
     }
 }
 
@@ -172,7 +151,7 @@ fn apply_entry<T>(
     match payload {
         Payload::Empty => {}
         Payload::Normal(bytes) => {
-            replica.unflushed_bytes += bytes.len() as u64;
+            replica.raft.unflushed_bytes += bytes.len() as u64;
             let entry = LogEntry::decode(bytes).map_err(|error| format!("cannot apply entry {index}: {error}"))?;
             applied.hlc = applied.hlc.max(entry.hlc());
             match entry {

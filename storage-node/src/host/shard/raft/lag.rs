@@ -33,7 +33,7 @@ struct Lag {
 
 impl Lags {
     /// Looks at the members at a tick, in the leader's term.
-    pub(crate) fn look(&mut self, tick: u64, term: u64, committed: u64, progress: &[MemberProgress]) {
+    pub(super) fn look(&mut self, tick: u64, term: u64, committed: u64, progress: &[MemberProgress]) {
         if self.term != term {
             *self = Lags { term, members: BTreeMap::new() };
         }

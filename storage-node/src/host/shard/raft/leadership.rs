@@ -6,19 +6,25 @@ use crate::{
         shard::{
             archive_feed::Feed,
             context::{LoopContext, RouteChange},
-            replica::{Lead, Replica, Transfer},
-            write::prefetch::Prefetches,
+            replica::{Lead, Replica},
         },
     },
     limits,
     routes::Route,
 };
 use strata_base::{
-    Hlc, PeerId, StoreId,
+    PeerId, StoreId,
     planted::{Mistake, planted},
 };
-use strata_kv::watches::Tickets;
 use strata_raft_group::Role;
+
+/// A planned transfer of leadership.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Transfer {
+    pub(crate) to: PeerId,
+    pub(crate) until_tick: u64,
+    is_begun: bool,
+}
 
 impl<T> Replica<T> {
     /// Notices that leadership came or went.
@@ -40,7 +46,7 @@ impl<T> Replica<T> {
             // Everything that an earlier leader wrote is applied now, and with it the highest HLC of the log.
             self.lead = Lead::Serving(term);
             if !planted(Mistake::HlcOfOwn) {
-                self.hlc = self.hlc.max(self.applied.hlc);
+                self.writes.raise_hlc(self.applied.hlc);
             }
             cx.shared.feed.extend(cx.archive.first.is_some().then(|| Feed::Log(self.status().lead_event(cx.archive))));
             self.open_lease(cx);
@@ -51,26 +57,18 @@ impl<T> Replica<T> {
 
     fn lose_lead(&mut self, cx: &mut LoopContext<'_, T>) {
         self.close_lease(cx);
-        if !planted(Mistake::OverlayKept) {
-            self.overlay.clear();
-        }
-        self.tickets = Tickets::default();
-        self.prefetches = Prefetches::default();
-        self.expiry.rewind();
-        self.transfer = None;
-        self.last_place = None;
-        self.thaws.clear();
-        (self.closing, self.closed, self.compared_ends) = (None, Hlc::ZERO, 0);
+        self.raft.transfer = None;
+        self.archive.lose_lead();
         cx.shared.feed.push(Feed::Follow(self.shard));
         let hint = self.leader_store(cx.node.identity.store);
         self.refuse_waiting(cx, NotDone::NotLeader(hint));
-        (self.must_drain, self.aside) = (false, None);
+        self.writes.lose_lead();
     }
 
     /// A closed shard answers nothing: routers hold its commands until they know of its successor.
     fn refuse_if_closed(&mut self, cx: &mut LoopContext<'_, T>) {
         if self.is_closed() {
-            self.aside = None;
+            self.writes.forget_offloaded();
             self.close_lease(cx);
             self.refuse_waiting(cx, NotDone::NotLeader(None));
         }
@@ -78,16 +76,8 @@ impl<T> Replica<T> {
 
     /// Refuses everything that waits and certainly had no effect.
     pub(crate) fn refuse_waiting(&mut self, cx: &mut LoopContext<'_, T>, why: NotDone) {
-        self.abandon_staged(cx, why);
-        self.refuse_questions(cx, why);
-        self.queue_bytes = 0;
-        for queued in std::mem::take(&mut self.queue).into_iter().chain(self.waiting.take_all()) {
-            cx.env.refuse(queued.command.token, why);
-        }
-        let under_barriers = std::mem::take(&mut self.barriers).into_iter().flat_map(|barrier| barrier.readings);
-        for reading in std::mem::take(&mut self.readings).into_iter().chain(under_barriers) {
-            cx.env.refuse(reading.into_token(), why);
-        }
+        self.refuse_queued(cx, why);
+        self.refuse_reads(cx, why);
     }
 
     /// Gives leadership away where this node shall not lead, and where its clock is off and that of another member is not: where none of them is right,
@@ -95,10 +85,10 @@ impl<T> Replica<T> {
     pub(crate) fn give_way(&mut self, cx: &mut LoopContext<'_, T>) {
         let may_take = |store| cx.node.is_evicted(cx.env.now) || cx.node.clock.is_right_at(cx.env.now, store);
         if self.group.is_leader()
-            && self.transfer.is_none()
+            && self.raft.transfer.is_none()
             && let Some(to) = self.best_successor(cx, may_take)
         {
-            self.transfer = Some(Transfer { to, until_tick: cx.env.tick + limits::TRANSFER_TICKS, is_begun: false });
+            self.begin_transfer(to, cx.env.tick);
         }
     }
 
@@ -116,13 +106,14 @@ impl<T> Replica<T> {
 
     /// A planned transfer stops evaluating, applies what is appended, then transfers: nobody's outcome is unknown because of it.
     pub(crate) fn step_transfer(&mut self, cx: &mut LoopContext<'_, T>) {
-        let Some(transfer) = &mut self.transfer else { return };
+        let is_stuck = self.raft.is_stuck();
+        let Some(transfer) = &mut self.raft.transfer else { return };
         if !self.group.is_leader() || cx.env.tick > transfer.until_tick {
-            self.transfer = None;
-            if !self.queue.is_empty() {
+            self.raft.transfer = None;
+            if self.writes.has_queued() {
                 cx.touch(self.shard);
             }
-        } else if !transfer.is_begun && (self.pending.is_empty() || self.held_ticks > limits::HELD_TICKS_MAX) {
+        } else if !transfer.is_begun && (!self.writes.has_pending() || is_stuck) {
             transfer.is_begun = true;
             let to = transfer.to;
             // Its successor is bound by no pledge.
@@ -145,12 +136,12 @@ impl<T> Replica<T> {
         let Some(epoch) = self.descriptor.as_ref().map(|descriptor| descriptor.epoch) else { return };
         // Looked at in every turn, and almost never news. What others tell meanwhile is newer than this, or agrees with it.
         let standing = Some((epoch, self.group.term(), self.leader_store(cx.node.identity.store)));
-        if self.routed == standing {
+        if self.raft.routed == standing {
             return;
         }
-        self.routed = standing;
+        self.raft.routed = standing;
         let leader = self.leader_store(cx.node.identity.store);
-        cx.env.note_leader(&mut self.told_leader, (self.shard, self.group.term()), self.group.role(), leader);
+        cx.env.note_leader(&mut self.raft.told_leader, (self.shard, self.group.term()), self.group.role(), leader);
         cx.shared.route_changes.extend(self.route(cx.node.identity.store).map(RouteChange::Learned));
     }
 
@@ -174,5 +165,20 @@ impl<T> Replica<T> {
             Role::Follower(Some(peer)) => self.descriptor.as_ref()?.store_of(peer),
             Role::Follower(None) | Role::Candidate => None,
         }
+    }
+
+    /// Notes at every tick whether it knows a leader, and as the leader who keeps up.
+    pub(crate) fn look_around(&mut self, tick: u64) {
+        self.raft.leaderless_since = match self.group.role() {
+            Role::Leader | Role::Follower(Some(_)) => None,
+            Role::Follower(None) | Role::Candidate => self.raft.leaderless_since.or(Some(tick)),
+        };
+        if self.group.is_leader() {
+            self.raft.lags.look(tick, self.group.term(), self.group.committed(), &self.group.progress());
+        }
+    }
+
+    pub(crate) fn begin_transfer(&mut self, to: PeerId, tick: u64) {
+        self.raft.transfer = Some(Transfer { to, until_tick: tick + limits::TRANSFER_TICKS, is_begun: false });
     }
 }

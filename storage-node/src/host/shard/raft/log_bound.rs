@@ -48,14 +48,14 @@ impl<T> LoopContext<'_, T> {
         match &self.env.settings.tier {
             _ if !self.keeps_log_for_archive(replica) => u64::MAX,
             Some(tier) if tier.when_full == WhenFull::DropAndRecordGap && self.shared.is_log_at_bound => u64::MAX,
-            _ => replica.archived.index.max(replica.released),
+            _ => replica.archive.needed_after(),
         }
     }
 
     /// How many flushed entries of a replica the log holds because they are not archived.
     fn unarchived_entries(&self, replica: &Replica<T>) -> u64 {
-        let released = replica.archived.index.max(replica.released).max(replica.group.truncated().0);
-        if self.keeps_log_for_archive(replica) { replica.flushed.saturating_sub(released) } else { 0 }
+        let released = replica.archive.needed_after().max(replica.group.truncated().0);
+        if self.keeps_log_for_archive(replica) { replica.raft.flushed.saturating_sub(released) } else { 0 }
     }
 
     /// Whether the node keeps the log of this replica until it is archived.
@@ -71,14 +71,16 @@ mod tests {
         descriptor::ReplicaRecord,
         host::{
             Host, TierSettings,
+            shard::archive_feed::ArchiveProgress,
             testing::{add_bucket, host_over},
         },
     };
     use strata_base::{Hlc, PeerId, ShardId};
     use strata_engine::{
         log::LogState,
-        tier::{Place, layout::Layout, limits::PART_BYTES},
+        tier::{Place, archive::Position, layout::Layout, limits::PART_BYTES},
     };
+    use strata_raft_group::Start;
 
     const GIB: u64 = 1 << 30;
 
@@ -104,7 +106,7 @@ mod tests {
             },
         );
         (host.control.state_mut().disk.total_bytes, host.control.state_mut().disk.log_bytes) = (10 * GIB, log_bytes);
-        host.shards.replicas.get_mut(&shard).expect("it is here").flushed = 100;
+        host.shards.replicas.get_mut(&shard).expect("it is here").raft.flushed = 100;
         host.shards().measure_log();
         (host, shard)
     }
@@ -128,7 +130,8 @@ mod tests {
         for (log_bytes, is_full) in [(5 * GIB - 1, false), (5 * GIB, true)] {
             let (mut host, shard) = host(WhenFull::RefuseWrites, log_bytes);
             assert_eq!((host.is_archive_full(), archive_bound(&mut host, shard)), (is_full, 10));
-            host.shards.replicas.get_mut(&shard).expect("it is here").archived.index = 100;
+            host.shards.replicas.get_mut(&shard).expect("it is here").archive =
+                ArchiveProgress::at(Position { index: 100, hlc: Hlc::ZERO });
             host.shards().measure_log();
             assert!(!host.is_archive_full(), "the store is back: the log is about to be cut");
         }
@@ -147,7 +150,8 @@ mod tests {
     #[test]
     fn a_node_that_has_only_just_got_a_bucket_keeps_no_log_for_it_and_refuses_no_write() {
         let (mut host, shard) = host(WhenFull::RefuseWrites, 5 * GIB);
-        host.shards.replicas.get_mut(&shard).expect("it is here").archived.index = strata_raft_group::Start::ORIGIN;
+        host.shards.replicas.get_mut(&shard).expect("it is here").archive =
+            ArchiveProgress::at(Position { index: Start::ORIGIN, hlc: Hlc::ZERO });
         host.shards().measure_log();
         assert_eq!((host.is_archive_full(), archive_bound(&mut host, shard)), (false, u64::MAX));
     }
@@ -174,7 +178,7 @@ mod tests {
     fn what_is_kept_for_copies_is_not_kept_for_the_archive() {
         let (mut host, shard) = host(WhenFull::RefuseWrites, 5 * GIB);
         assert!(host.is_archive_full());
-        let copies = &mut host.shards.replicas.get_mut(&shard).expect("it is here").copies;
+        let copies = &mut host.shards.replicas.get_mut(&shard).expect("it is here").raft.copies;
         copies.begin(PeerId(9), 5, 0);
         copies.appended(1_000, || 4 * GIB);
         host.shards().measure_log();

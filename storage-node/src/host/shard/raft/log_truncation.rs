@@ -23,13 +23,17 @@ impl<T> ShardTurn<'_, T> {
         for replica in self.replicas.values_mut() {
             let bound = replica.cut_bound(&self.cx, is_over_budget);
             // What was deleted takes its room until the deletion itself is flushed.
-            let ticks_max =
-                if self.cx.env.tick < replica.shrinks_until_tick { limits::SHRINKING_FLUSH_TICKS_MAX } else { limits::FLUSH_TICKS_MAX };
-            let is_late = replica.unflushed_bytes > 0 && self.cx.env.tick - replica.flush_tick >= ticks_max;
+            let ticks_max = if self.cx.env.tick < replica.raft.shrinks_until_tick {
+                limits::SHRINKING_FLUSH_TICKS_MAX
+            } else {
+                limits::FLUSH_TICKS_MAX
+            };
+            let is_late = replica.raft.unflushed_bytes > 0 && self.cx.env.tick - replica.raft.flush_tick >= ticks_max;
             // Another shard may hold the log over its budget for hours, and then these flushes free little.
-            let frees_log =
-                is_over_budget && replica.flushed < bound && self.cx.env.tick - replica.flush_tick >= limits::OVER_BUDGET_FLUSH_TICKS;
-            if replica.unflushed_bytes > share || is_late || frees_log {
+            let frees_log = is_over_budget
+                && replica.raft.flushed < bound
+                && self.cx.env.tick - replica.raft.flush_tick >= limits::OVER_BUDGET_FLUSH_TICKS;
+            if replica.raft.unflushed_bytes > share || is_late || frees_log {
                 replica.begin_flush(&mut self.cx);
             }
             replica.cut_log(&mut self.cx, bound);
@@ -41,10 +45,10 @@ impl<T> ShardTurn<'_, T> {
     pub(crate) fn on_flushed(&mut self, shard: ShardId, generation: u64, applied: Option<u64>) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         if replica.generation == generation {
-            replica.is_flushing = false;
+            replica.raft.is_flushing = false;
             match applied {
-                Some(_) if planted(Mistake::FlushCountsLater) => replica.flushed = replica.applied.index,
-                Some(applied) => replica.flushed = replica.flushed.max(applied),
+                Some(_) if planted(Mistake::FlushCountsLater) => replica.raft.flushed = replica.applied.index,
+                Some(applied) => replica.raft.flushed = replica.raft.flushed.max(applied),
                 None => replica.stop(&mut self.cx, "its tablet could not be flushed".to_owned()),
             }
         }
@@ -57,7 +61,7 @@ impl<T> ShardTurn<'_, T> {
             let Some(replica) = self.replicas.get_mut(shard) else { continue };
             let bound = replica.cut_bound(&self.cx, true);
             // What others need of the log is not freed by a flush.
-            if replica.flushed < bound {
+            if replica.raft.flushed < bound {
                 replica.begin_flush(&mut self.cx);
             }
             replica.cut_log(&mut self.cx, bound);
@@ -68,7 +72,7 @@ impl<T> ShardTurn<'_, T> {
     /// Flushes what is in memory only, so that the next process has less to replay.
     pub(crate) fn flush_tablets(&mut self) {
         for replica in self.replicas.values_mut() {
-            if replica.flushed < replica.applied.index {
+            if replica.raft.flushed < replica.applied.index {
                 replica.begin_flush(&mut self.cx);
             }
         }
@@ -78,12 +82,12 @@ impl<T> ShardTurn<'_, T> {
 impl<T> Replica<T> {
     fn begin_flush(&mut self, cx: &mut LoopContext<'_, T>) {
         if let Some(tablet) = &self.tablet
-            && !self.is_flushing
+            && !self.raft.is_flushing
             && self.stopped.is_none()
         {
-            self.is_flushing = true;
-            self.flush_tick = cx.env.tick;
-            self.unflushed_bytes = 0;
+            self.raft.is_flushing = true;
+            self.raft.flush_tick = cx.env.tick;
+            self.raft.unflushed_bytes = 0;
             let (shard, generation, applied) = (self.shard, self.generation, self.applied.index);
             cx.env.effects.push(Effect::Flush { shard, generation, applied, tablet: Arc::clone(tablet) });
         }
@@ -95,7 +99,7 @@ impl<T> Replica<T> {
         if self.keeps_log_while_fetching(cx) {
             return 0;
         }
-        let mut bound = self.applied.index.min(self.group.persisted_index()).min(self.copies.keeps_after());
+        let mut bound = self.applied.index.min(self.group.persisted_index()).min(self.raft.copies.keeps_after());
         if !is_over_budget {
             let slowest = self.group.progress().iter().filter(|member| member.is_active).map(|member| member.matched).min();
             bound = bound.min(self.applied.index.saturating_sub(limits::LOG_ENTRIES_KEPT)).min(slowest.unwrap_or(u64::MAX));
@@ -108,11 +112,11 @@ impl<T> Replica<T> {
 
     /// Cuts what is flushed, up to a bound.
     fn cut_log(&mut self, cx: &mut LoopContext<'_, T>, bound: u64) {
-        let cut_to = self.flushed.min(bound);
+        let cut_to = self.raft.flushed.min(bound);
         if self.tablet.is_none() || cut_to <= self.group.truncated().0 {
             return;
         }
-        assert!(cut_to <= self.flushed, "the log is never cut past what the tablet has flushed");
+        assert!(cut_to <= self.raft.flushed, "the log is never cut past what the tablet has flushed");
         if !self.group.truncate(cut_to) {
             return self.watch_log(cx);
         }

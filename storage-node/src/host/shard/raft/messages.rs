@@ -22,7 +22,7 @@ impl<T> ShardTurn<'_, T> {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         if replica.group.peer() < to && peek::is_from_leader(bytes) {
             // A store has one member of a shard, and ids rise: ours was removed, and another one put in its place.
-            replica.is_removed = true;
+            replica.raft.is_removed = true;
         }
         if replica.group.peer() != to || replica.stopped.is_some() {
             return;
@@ -31,7 +31,7 @@ impl<T> ShardTurn<'_, T> {
         if replica.descriptor.as_ref().is_none_or(|descriptor| descriptor.store_of(from).is_none()) {
             // A member that was added after the last entry applied here may lead already, or ask for the vote that it needs.
             if !planted(Mistake::StrangersUnanswered) {
-                replica.correspondents.insert(from, from_store);
+                replica.raft.correspondents.insert(from, from_store);
             }
             if let Some(epoch) = epoch.filter(|_| replica.group.is_settled())
                 && peek::is_vote_request(bytes)
@@ -40,8 +40,8 @@ impl<T> ShardTurn<'_, T> {
                 self.cx.env.queue_message(from_store, PeerMessage::Gone { shard, peer: from, epoch });
             }
         }
-        replica.last_heard_tick = self.cx.env.tick;
-        if !replica.held.is_empty() && peek::is_append(bytes) && replica.is_full() {
+
+        if !replica.raft.held.is_empty() && peek::is_append(bytes) && replica.is_full() {
             // Its leader sees by the next heartbeat what is missing, and sends it again.
             return;
         }
@@ -79,14 +79,14 @@ impl<T> ShardTurn<'_, T> {
         let Some(replica) = self.replicas.get_mut(&route.shard) else { return };
         let is_news = replica.descriptor.as_ref().is_some_and(|descriptor| descriptor.epoch <= route.epoch);
         if is_news && !route.stores.contains(&own) {
-            replica.is_removed = !planted(Mistake::RemovedStays);
+            replica.raft.is_removed = !planted(Mistake::RemovedStays);
         }
     }
 
     pub(crate) fn on_gone(&mut self, shard: ShardId, peer: PeerId, epoch: Epoch) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         if replica.group.peer() == peer && replica.descriptor.as_ref().is_some_and(|descriptor| descriptor.epoch < epoch) {
-            replica.is_removed = !planted(Mistake::RemovedStays);
+            replica.raft.is_removed = !planted(Mistake::RemovedStays);
             self.cx.touch(shard);
         }
     }

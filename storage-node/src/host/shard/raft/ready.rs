@@ -4,10 +4,7 @@ use crate::{
     bridge::to_stored,
     host::{
         Effect, PeerMessage,
-        shard::{
-            context::LoopContext,
-            replica::{InFlight, Replica},
-        },
+        shard::{context::LoopContext, replica::Replica},
     },
 };
 use bytes::Bytes;
@@ -19,10 +16,18 @@ use strata_base::{
 use strata_engine::log::{LogState, ReplicaBatch};
 use strata_raft_group::{Message, Ready};
 
+/// A ready that waits for the disk.
+pub(super) struct InFlight {
+    pub(super) ready: u64,
+    /// The append that makes it durable; `None` where nothing of its own needs to be.
+    pub(crate) write: Option<u64>,
+    pub(super) messages: Vec<Message>,
+}
+
 impl<T> Replica<T> {
     /// Takes everything that the group has to say.
     pub(crate) fn take_readies(&mut self, cx: &mut LoopContext<'_, T>) {
-        while self.installing.is_none() && self.group.has_ready() && self.stopped.is_none() {
+        while self.raft.installing.is_none() && self.group.has_ready() && self.stopped.is_none() {
             let mut ready = self.group.ready();
             self.watch_log(cx);
             if self.stopped.is_some() {
@@ -57,21 +62,21 @@ impl<T> Replica<T> {
         let has_install = cx.shared.appends.ends_with_cut(self.shard);
         if ready.append.is_empty() && !has_install {
             // A commit index alone is never worth an append: after a crash it is at least what the tablet has applied.
-            self.lazy_hard_state = ready.append.hard_state.or(self.lazy_hard_state.take());
-            self.in_flight.push_back(InFlight { ready: ready.number, write: None, messages: ready.after_persist });
+            self.raft.lazy_hard_state = ready.append.hard_state.or(self.raft.lazy_hard_state.take());
+            self.raft.in_flight.push_back(InFlight { ready: ready.number, write: None, messages: ready.after_persist });
             self.release_in_flight(cx);
             return;
         }
         let mut batch = ReplicaBatch { shard: self.shard, ..ReplicaBatch::default() };
         batch.entries = ready.append.entries.into_iter().map(to_stored).collect();
-        self.copies.appended(batch.entries.len(), || batch.entries.iter().map(|entry| entry.data.len() as u64).sum());
-        let hard_state = ready.append.hard_state.or(self.lazy_hard_state.take());
+        self.raft.copies.appended(batch.entries.len(), || batch.entries.iter().map(|entry| entry.data.len() as u64).sum());
+        let hard_state = ready.append.hard_state.or(self.raft.lazy_hard_state.take());
         if let Some(hard_state) = hard_state.filter(|_| !planted(Mistake::HardStateForgotten)) {
             batch.states.push((LogState::HardState, hard_state.encode()));
         }
-        self.lazy_hard_state = None;
-        if !self.is_recorded {
-            self.is_recorded = true;
+        self.raft.lazy_hard_state = None;
+        if !self.raft.is_recorded {
+            self.raft.is_recorded = true;
             batch.states.push((LogState::Replica, self.record().encode()));
         }
         cx.append(batch, (ready.append.must_sync && !planted(Mistake::AppendUnsynced)) || has_install);
@@ -79,13 +84,13 @@ impl<T> Replica<T> {
         if planted(Mistake::SendBeforeSync) {
             self.send_messages(cx, std::mem::take(&mut ready.after_persist));
         }
-        self.in_flight.push_back(InFlight { ready: ready.number, write, messages: ready.after_persist });
+        self.raft.in_flight.push_back(InFlight { ready: ready.number, write, messages: ready.after_persist });
     }
 
     /// Tells the group which readies are durable, and sends what waited for that.
     pub(crate) fn release_in_flight(&mut self, cx: &mut LoopContext<'_, T>) {
         let done = cx.shared.appends.durable();
-        while let Some(in_flight) = self.in_flight.pop_front_if(|front| front.write.is_none_or(|write| write <= done)) {
+        while let Some(in_flight) = self.raft.in_flight.pop_front_if(|front| front.write.is_none_or(|write| write <= done)) {
             self.group.persisted(in_flight.ready);
             self.send_messages(cx, in_flight.messages);
         }
@@ -97,7 +102,7 @@ impl<T> Replica<T> {
             let bytes = Bytes::from(message.bytes);
             if let (Some(holds), Some(tablet)) = (message.snapshot, &self.tablet) {
                 let (shard, from_peer, tablet) = (self.shard, self.group.peer(), Arc::clone(tablet));
-                self.copies.begin(message.to, holds, cx.env.now.monotonic_ms);
+                self.raft.copies.begin(message.to, holds, cx.env.now.monotonic_ms);
                 let (generation, begun_ms, to_peer) = (self.generation, cx.env.now.monotonic_ms, message.to);
                 cx.env.effects.push(Effect::SendSnapshot { to, shard, from_peer, to_peer, bytes, tablet, generation, begun_ms });
             } else {
@@ -110,6 +115,35 @@ impl<T> Replica<T> {
     pub(super) fn store_of(&self, peer: u64) -> Option<StoreId> {
         let peer = strata_base::PeerId(peer);
         let known = self.descriptor.as_ref().and_then(|descriptor| descriptor.store_of(peer));
-        known.or_else(|| self.correspondents.get(&peer).copied())
+        known.or_else(|| self.raft.correspondents.get(&peer).copied())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{descriptor::ReplicaRecord, host::testing::host_over};
+    use strata_base::{Hlc, PeerId};
+    use strata_engine::tier::archive::Position;
+
+    #[test]
+    fn a_log_that_a_snapshot_began_writes_down_how_far_it_is_archived() {
+        let here = ReplicaRecord::Here {
+            peer: PeerId(1),
+            generation: 0,
+            truncated_index: 100,
+            truncated_term: 1,
+            archived_index: 0,
+            archived_hlc: Hlc::ZERO,
+        };
+        let (mut host, shard) = host_over(vec![(LogState::Replica, here.encode())]);
+        for (archived, is_written_anew) in [(50, true), (150, true), (200, false)] {
+            host.shards.replicas.get_mut(&shard).expect("it is here").raft.is_recorded = true;
+            host.shards().on_archived(shard, Position { index: archived, hlc: Hlc::from_millis(1) });
+            assert_eq!(
+                host.shards.replicas[&shard].raft.is_recorded, !is_written_anew,
+                "archived up to {archived}, and it begins behind 100"
+            );
+        }
     }
 }

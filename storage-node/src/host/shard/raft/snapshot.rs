@@ -4,12 +4,12 @@ use crate::{
     agreement::{Agreed, AgreementKind},
     descriptor::{APPLIED_KEY, Applied, DESCRIPTOR_KEY, Descriptor},
     host::{
-        Effect, HostEvent, Outcome,
+        Effect, HostEvent,
         shard::{
             ShardTurn,
             context::LoopContext,
             open_tablet::{Made, Making},
-            replica::{Installing, Replica},
+            replica::Replica,
         },
     },
 };
@@ -25,6 +25,15 @@ use strata_engine::{
 };
 use strata_raft_group::{Ready, SnapshotInstall};
 
+/// A snapshot that Raft took, and whose tablet is being made.
+pub(super) struct Installing {
+    pub(super) install: SnapshotInstall,
+    /// The generation that it becomes.
+    pub(crate) generation: u64,
+    /// What the group says besides, to be done behind it.
+    pub(super) ready: Ready,
+}
+
 impl<T> ShardTurn<'_, T> {
     /// A snapshot is here, whole. Its tablet says which entry it holds; the message may say an earlier one, since files are taken after it.
     pub(crate) fn on_snapshot_arrived(&mut self, shard: ShardId, from: PeerId, to: PeerId, bytes: &Bytes, tablet: Arc<dyn Tablet>) {
@@ -38,14 +47,14 @@ impl<T> ShardTurn<'_, T> {
         }
         // Raft may refuse it, and have taken another one in this very turn.
         if replica.group.receive_snapshot(bytes, (applied.index, applied.term), &descriptor.configuration()) {
-            replica.arrived = Some(tablet);
+            replica.raft.arrived = Some(tablet);
         }
         self.cx.touch(shard);
     }
 
     /// A transfer has ended. One that was begun before this replica led anew says nothing of the one that is under way.
     pub(crate) fn on_snapshot_sent(&mut self, shard: ShardId, to: PeerId, begun_ms: u64, succeeded: bool) {
-        let Some(replica) = self.replicas.get_mut(&shard).filter(|replica| replica.copies.is_newest(to, begun_ms)) else { return };
+        let Some(replica) = self.replicas.get_mut(&shard).filter(|replica| replica.raft.copies.is_newest(to, begun_ms)) else { return };
         replica.group.snapshot_sent(to, succeeded);
         let receiver = replica.descriptor.as_ref().and_then(|descriptor| descriptor.store_of(to));
         self.cx.touch(shard);
@@ -57,7 +66,7 @@ impl<T> ShardTurn<'_, T> {
     /// The tablet of a snapshot was made, unless its replica was removed meanwhile.
     pub(in crate::host::shard) fn finish_install(&mut self, made: Made) {
         let Some(replica) = self.replicas.get_mut(&made.shard) else { return };
-        let installing = replica.installing.take_if(|installing| installing.generation == made.generation);
+        let installing = replica.raft.installing.take_if(|installing| installing.generation == made.generation);
         if let Some(installing) = installing.filter(|_| replica.stopped.is_none()) {
             match made.result {
                 Ok(found) => {
@@ -72,7 +81,7 @@ impl<T> ShardTurn<'_, T> {
 
     pub(crate) fn on_snapshot_progress(&mut self, shard: ShardId, to: PeerId, done_bytes: u64, total_bytes: u64) {
         if let Some(replica) = self.replicas.get_mut(&shard) {
-            replica.copies.sent(to, done_bytes, total_bytes);
+            replica.raft.copies.sent(to, done_bytes, total_bytes);
         }
     }
 }
@@ -80,13 +89,13 @@ impl<T> ShardTurn<'_, T> {
 impl<T> Replica<T> {
     /// Raft took the snapshot: its tablet is made, as the next generation. `ready` is what the group has to say besides, once it is there.
     pub(super) fn begin_install(&mut self, cx: &mut LoopContext<'_, T>, install: SnapshotInstall, ready: Ready) {
-        let Some(arrived) = self.arrived.take() else {
+        let Some(arrived) = self.raft.arrived.take() else {
             return self.stop(cx, "Raft took a snapshot that never arrived".to_owned());
         };
         let generation = 1 + self.generation.max(cx.shared.generations_gone.get(&self.shard).copied().unwrap_or(0));
         // The snapshot holds what waits to be applied.
-        self.held.clear();
-        self.installing = Some(Box::new(Installing { install, generation, ready }));
+        self.raft.held.clear();
+        self.raft.installing = Some(Box::new(Installing { install, generation, ready }));
         cx.env.effects.push(Effect::Make(Box::new(Making::received(self.shard, generation, arrived))));
     }
 
@@ -104,32 +113,27 @@ impl<T> Replica<T> {
         let closes = self.tablet.replace(cx.cached(self.shard, tablet));
         self.generation = generation;
         self.applied = if planted(Mistake::SnapshotWithoutHlc) { Applied { hlc: self.applied.hlc, ..applied } } else { applied };
-        self.flushed = applied.index;
-        self.is_flushing = false;
-        self.unflushed_bytes = 0;
-        self.hlc = self.hlc.max(applied.hlc);
+        self.raft.flushed = applied.index;
+        self.raft.is_flushing = false;
+        self.raft.unflushed_bytes = 0;
+        self.writes.raise_hlc(applied.hlc);
         self.descriptor = Some(descriptor);
         self.agreed = agreed;
         self.last_write = applied.index;
-        self.correspondents.clear();
-        self.is_recorded = true;
+        self.raft.correspondents.clear();
+        self.raft.is_recorded = true;
         cx.env.note(HostEvent::SnapshotInstalled { shard: self.shard, term: install.term, index: install.index });
         let states = vec![(LogState::Replica, self.record().encode())];
         let (drop_after, cut_before) = (Some(install.index), Some(install.index + 1));
         cx.append(ReplicaBatch { shard: self.shard, drop_after, cut_before, entries: Vec::new(), states }, true);
 
         cx.shared.appends.after_next(Effect::RetainTablet { shard: self.shard, keep: Some(generation), closes });
-        self.end_covered(cx, install.index);
+        self.give_up_pending(cx, install.index, "a snapshot replaced the log that would tell");
     }
 
-    /// Entries that the snapshot covers: whether ours were among them nobody can say.
-    fn end_covered(&mut self, cx: &mut LoopContext<'_, T>, index: u64) {
-        let later = self.pending.split_off(&(index + 1));
-        for pending in std::mem::replace(&mut self.pending, later).into_values() {
-            for (token, _) in pending.replies {
-                cx.env.done(token, Outcome::Unknown("a snapshot replaced the log that would tell"));
-            }
-        }
+    /// The last generation of its tablet that has files, or may have some soon.
+    pub(crate) fn last_generation(&self) -> u64 {
+        self.raft.installing.as_ref().map_or(self.generation, |installing| installing.generation)
     }
 }
 

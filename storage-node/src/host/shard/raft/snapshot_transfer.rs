@@ -10,6 +10,7 @@
 //! the log may take a quarter of the free disk beside its budget, and so many entries as there is memory for. Where writes fill even that, the log behind the
 //! copy with the longest one is given up: the copy arrives in vain, a new one follows, and the node says which rate would suffice.
 
+use super::RaftState;
 use crate::{
     host::{
         HostEvent,
@@ -138,7 +139,7 @@ impl<T> ShardLoop<T> {
     /// The copies that were outrun and have not arrived since, each in a sentence with its remedy.
     pub(crate) fn outrun_copies(&self) -> impl Iterator<Item = String> {
         let copies =
-            self.replicas.values().flat_map(|replica| replica.copies.members.iter().map(|(peer, copy)| (replica.shard, peer, copy)));
+            self.replicas.values().flat_map(|replica| replica.raft.copies.members.iter().map(|(peer, copy)| (replica.shard, peer, copy)));
         copies.filter_map(|(shard, peer, copy)| match copy.fate {
             Fate::Kept => None,
             Fate::Outrun { sufficient } => Some(outrun(shard, *peer, sufficient)),
@@ -153,12 +154,13 @@ impl<T> ShardTurn<'_, T> {
         let room = if is_known { self.cx.node.disk.free_bytes / limits::COPY_LOG_DISK_SHARE } else { u64::MAX };
         loop {
             let kept = self.copies_log_bytes();
-            let entries: usize = self.replicas.values().map(|replica| replica.copies.log_entries()).sum();
-            let longest = self.replicas.values_mut().max_by_key(|replica| (replica.copies.log_bytes(), replica.copies.log_entries()));
+            let entries: usize = self.replicas.values().map(|replica| replica.raft.copies.log_entries()).sum();
+            let longest =
+                self.replicas.values_mut().max_by_key(|replica| (replica.raft.copies.log_bytes(), replica.raft.copies.log_entries()));
             let is_long = kept > room || entries > limits::COPY_LOG_ENTRIES_MAX;
             let Some(replica) = longest.filter(|_| is_long) else { return kept };
             let shard = replica.shard;
-            let outrun = replica.copies.outrun(self.cx.env.now.monotonic_ms);
+            let outrun = replica.raft.copies.outrun(self.cx.env.now.monotonic_ms);
             for (peer, sufficient) in outrun {
                 self.cx.env.note(HostEvent::CopyOutrun { shard, peer, sufficient });
             }
@@ -167,17 +169,17 @@ impl<T> ShardTurn<'_, T> {
 
     /// How much log is kept for copies, in bytes.
     pub(super) fn copies_log_bytes(&self) -> u64 {
-        self.replicas.values().map(|replica| replica.copies.log_bytes()).sum()
+        self.replicas.values().map(|replica| replica.raft.copies.log_bytes()).sum()
     }
 }
 
 impl<T> LoopContext<'_, T> {
     /// By the tick: forgets the copies of a replica that are of no use any more.
     pub(crate) fn watch_copies(&self, replica: &mut Replica<T>) {
-        if replica.copies.members.is_empty() {
+        if replica.raft.copies.members.is_empty() {
             return;
         }
-        let Replica { copies, lags, descriptor, group, .. } = replica;
+        let Replica { raft: RaftState { copies, lags, .. }, descriptor, group, .. } = replica;
         let mut progress = group.progress();
         let is_heard =
             |peer| descriptor.as_ref().and_then(|known| known.store_of(peer)).is_some_and(|store| self.node.is_heard(store, self.env.tick));
@@ -216,20 +218,23 @@ mod tests {
         (host.control.state_mut().disk.total_bytes, host.control.state_mut().disk.free_bytes, host.env.now.monotonic_ms) =
             (100 << 30, 40 << 30, 100_000);
         let replica = host.shards.replicas.values_mut().next().expect("it is there");
-        replica.copies.begin(COPY, 700, 0);
-        replica.copies.sent(COPY, 1 << 30, 50 << 30);
-        replica.copies.appended(1_000, || 10 << 30);
+        replica.raft.copies.begin(COPY, 700, 0);
+        replica.raft.copies.sent(COPY, 1 << 30, 50 << 30);
+        replica.raft.copies.appended(1_000, || 10 << 30);
         assert_eq!(host.shards().bound_copies(), 10 << 30, "a quarter of what is free");
         host.control.state_mut().disk.free_bytes -= 1 << 20;
         assert_eq!(host.shards().bound_copies(), 0);
         let problems: Vec<String> = host.shards.outrun_copies().collect();
         assert!(matches!(&problems[..], [problem] if problem.contains("spec.balance.rate to at least 513Mi")), "{problems:?}");
         let replica = host.shards.replicas.values_mut().next().expect("it is there");
-        replica.copies.begin(COPY, 900, 100_000);
-        assert_eq!((replica.copies.keeps_after(), host.shards.outrun_copies().count()), (900, 0), "the next one is another one");
+        replica.raft.copies.begin(COPY, 900, 100_000);
+        assert_eq!((replica.raft.copies.keeps_after(), host.shards.outrun_copies().count()), (900, 0), "the next one is another one");
         let replica = host.shards.replicas.values_mut().next().expect("it is there");
-        assert!(!replica.copies.is_newest(COPY, 0) && replica.copies.is_newest(COPY, 100_000), "the end of the first says nothing of it");
-        replica.copies.appended(limits::COPY_LOG_ENTRIES_MAX + 1, || 1);
+        assert!(
+            !replica.raft.copies.is_newest(COPY, 0) && replica.raft.copies.is_newest(COPY, 100_000),
+            "the end of the first says nothing of it"
+        );
+        replica.raft.copies.appended(limits::COPY_LOG_ENTRIES_MAX + 1, || 1);
         assert_eq!(
             (host.shards().bound_copies(), host.shards.outrun_copies().count()),
             (0, 1),

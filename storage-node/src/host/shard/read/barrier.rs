@@ -4,12 +4,8 @@ use super::disk::ColdRead;
 use crate::{
     bridge::ViewReader,
     host::{
-        Effect, Outcome,
-        shard::{
-            ShardTurn,
-            context::LoopContext,
-            replica::{Queued, Replica},
-        },
+        Effect, NotDone, Outcome,
+        shard::{ShardTurn, context::LoopContext, replica::Replica, write::queue::Queued},
     },
     limits,
 };
@@ -31,7 +27,7 @@ pub(crate) enum Reading<T> {
 }
 
 impl<T> Reading<T> {
-    pub(crate) fn deadline_ms(&self) -> u64 {
+    fn deadline_ms(&self) -> u64 {
         match self {
             Reading::Beside(queued) => queued.deadline_ms,
             Reading::Evaluated { deadline_ms, .. } => *deadline_ms,
@@ -39,7 +35,7 @@ impl<T> Reading<T> {
         }
     }
 
-    pub(crate) fn into_token(self) -> T {
+    fn into_token(self) -> T {
         match self {
             Reading::Beside(queued) => queued.command.token,
             Reading::Evaluated { token, .. } => token,
@@ -53,8 +49,8 @@ pub(crate) struct Barrier<T> {
     /// The proof of leadership that grants it.
     pub(crate) proof: u64,
     /// The index to apply first, once it was granted.
-    pub(crate) granted: Option<u64>,
-    pub(crate) readings: Vec<Reading<T>>,
+    pub(super) granted: Option<u64>,
+    pub(super) readings: Vec<Reading<T>>,
 }
 
 /// Barriers that the shards of this node asked for in one turn: their messages, and the answers to them, travel together. While they are under
@@ -105,7 +101,7 @@ impl<T> ShardTurn<'_, T> {
 impl<T> Replica<T> {
     /// Asks for one barrier for all reads that came since the last, together with the other shards that wait for one.
     pub(crate) fn raise_barrier(&mut self, cx: &mut LoopContext<'_, T>) {
-        if self.readings.is_empty() || self.has_barrier_under_way() || !self.is_serving() {
+        if self.reads.readings.is_empty() || self.has_barrier_under_way() || !self.is_serving() {
             return;
         }
         if !cx.shared.barrier_round.takes_members(cx.env.turns) {
@@ -113,28 +109,28 @@ impl<T> Replica<T> {
         }
         // A transfer or a term too new: the next turn tries again, the deadline ends it.
         let Ok(proof) = cx.begin_proof(self) else { return };
-        let readings = std::mem::take(&mut self.readings);
+        let readings = std::mem::take(&mut self.reads.readings);
         if planted(Mistake::ReadWithoutProof) {
             let granted = Some(self.applied.index);
-            return self.barriers.push_back(Barrier { proof, granted, readings });
+            return self.reads.barriers.push_back(Barrier { proof, granted, readings });
         }
-        self.barriers.push_back(Barrier { proof, granted: None, readings });
+        self.reads.barriers.push_back(Barrier { proof, granted: None, readings });
         cx.shared.barrier_round.join(self.shard, cx.env.turns, cx.env.now.monotonic_ms);
     }
 
     /// Answers reads whose barrier was passed.
     pub(crate) fn answer_readings(&mut self, cx: &mut LoopContext<'_, T>) {
         let applied = self.applied.index;
-        if !self.barriers.iter().any(|barrier| barrier.granted.is_some_and(|index| index <= applied)) {
+        if !self.reads.barriers.iter().any(|barrier| barrier.granted.is_some_and(|index| index <= applied)) {
             return;
         }
         let Some(tablet) = self.tablet.clone() else { return };
         let in_memory = ViewReader(tablet.in_memory());
         let now_ms = cx.node.now_ms;
         let mut has_answered = false;
-        for mut barrier in std::mem::take(&mut self.barriers) {
+        for mut barrier in std::mem::take(&mut self.reads.barriers) {
             if barrier.granted.is_none_or(|index| index > applied) {
-                self.barriers.push_back(barrier);
+                self.reads.barriers.push_back(barrier);
                 continue;
             }
             for reading in std::mem::take(&mut barrier.readings) {
@@ -150,12 +146,32 @@ impl<T> Replica<T> {
                 }
             }
             if !barrier.readings.is_empty() {
-                self.barriers.push_back(barrier);
+                self.reads.barriers.push_back(barrier);
             }
         }
         // Without progress another look would be the same look, for ever: a passed barrier may still wait for an entry.
-        if has_answered && (!self.readings.is_empty() || !self.queue.is_empty()) {
+        if has_answered && (!self.reads.readings.is_empty() || self.writes.has_queued()) {
             cx.touch(self.shard);
+        }
+    }
+
+    /// Whether it waits for a barrier that it asked for.
+    fn has_barrier_under_way(&self) -> bool {
+        self.reads.barriers.iter().any(|barrier| barrier.granted.is_none())
+    }
+
+    pub(crate) fn refuse_reads(&mut self, cx: &mut LoopContext<'_, T>, why: NotDone) {
+        let under_barriers = std::mem::take(&mut self.reads.barriers).into_iter().flat_map(|barrier| barrier.readings);
+        for reading in std::mem::take(&mut self.reads.readings).into_iter().chain(under_barriers) {
+            cx.env.refuse(reading.into_token(), why);
+        }
+    }
+
+    pub(crate) fn refuse_overdue_reads(&mut self, cx: &mut LoopContext<'_, T>) {
+        let now_ms = cx.env.now.monotonic_ms;
+        let lists = std::iter::once(&mut self.reads.readings).chain(self.reads.barriers.iter_mut().map(|barrier| &mut barrier.readings));
+        for reading in lists.flat_map(|list| list.extract_if(.., |reading| reading.deadline_ms() <= now_ms)) {
+            cx.env.refuse(reading.into_token(), NotDone::Deadline);
         }
     }
 }

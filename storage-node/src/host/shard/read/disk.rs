@@ -12,11 +12,11 @@ use crate::{
         Command, Effect, NotDone, Outcome,
         shard::{
             context::LoopContext,
-            replica::{Queued, Replica},
+            replica::Replica,
             write::{
                 access_times::Uses,
-                evaluate::size,
                 offload::{self, Evaluated},
+                queue::Queued,
             },
         },
     },
@@ -258,7 +258,7 @@ impl<T> ColdRead<T> {
     }
 
     /// Until when, in monotonic milliseconds.
-    pub(in crate::host::shard) fn deadline_ms(&self) -> u64 {
+    pub(super) fn deadline_ms(&self) -> u64 {
         self.deadline_ms
     }
 }
@@ -379,7 +379,7 @@ impl<T> Replica<T> {
             return cx.env.refuse(queued.command.token, NotDone::Busy);
         }
         let hlc = self.applied.hlc.max(Hlc::from_millis(now_ms));
-        let log_archived = LogArchived { applied: self.applied.index, archived: self.archived.index };
+        let log_archived = LogArchived { applied: self.applied.index, archived: self.archive.archived().index };
         let random = cx.env.rng.u64(..);
         let facts = cx.facts(self, random);
         let log_archived = cx.env.settings.archive().is_some().then_some(log_archived);
@@ -393,8 +393,7 @@ impl<T> Replica<T> {
             }
             Ok(None) => {
                 // In the queue its expiry becomes part of the log before anybody hears of it.
-                self.queue_bytes += size(&queued);
-                self.queue.push_back(queued);
+                self.writes.push(queued);
             }
             Err(error @ (ReadError::Cold | ReadError::Long | ReadError::Frozen(_) | ReadError::Absent)) => {
                 let (tablet, length) = (tablet.clone(), Length::after(&error, brief.lacked_records()));
@@ -421,7 +420,7 @@ impl<T> Replica<T> {
         // The moment's own thread reads, and cannot begin again. What has keys is bounded by their size, and does not wait behind walks over all keys.
         let length = if matches!(queued.command.call.spec.run, Run::Keyed { .. }) { Length::Short } else { Length::Long };
         let grant = Grant { tablet, generation: self.generation, hlc: facts.applied, facts, length, moment, uses };
-        self.readings.push(Reading::Kept(Box::new(ColdRead::of_moment(grant, queued))));
+        self.reads.readings.push(Reading::Kept(Box::new(ColdRead::of_moment(grant, queued))));
     }
 }
 

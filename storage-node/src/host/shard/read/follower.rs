@@ -64,10 +64,10 @@ impl<T> ShardTurn<'_, T> {
         let mut questions: BTreeMap<StoreId, Vec<ShardId>> = BTreeMap::new();
         for (&shard, replica) in self.replicas.iter_mut() {
             replica.open_follower_lease(&mut self.cx);
-            if let Some(lease) = &replica.follower_lease {
+            if let Some(lease) = &replica.reads.follower_lease {
                 let ends_soon = lease.until_ms.load(Ordering::Relaxed) < now_ms + staleness_ms / 2;
                 // One that waits for what it asked about has more to do than to ask.
-                let leader = replica.leader_store(self.cx.node.identity.store).filter(|_| ends_soon && replica.awaited.is_none());
+                let leader = replica.leader_store(self.cx.node.identity.store).filter(|_| ends_soon && replica.reads.awaited.is_none());
                 if let Some(leader) = leader.filter(|_| lease.is_wanted.swap(false, Ordering::Relaxed)) {
                     questions.entry(leader).or_default().push(shard);
                 }
@@ -88,7 +88,7 @@ impl<T> ShardTurn<'_, T> {
     /// A follower asks how far shards are. Those are told that this node surely leads now; the lease of the others is prolonged for the next question.
     pub(crate) fn on_ask_committed(&mut self, from: StoreId, round: u64, shards: Vec<ShardId>) {
         let is_led = |replica: &&Replica<T>| {
-            let lease = replica.lease.as_ref();
+            let lease = replica.reads.lease.as_ref();
             lease.is_some_and(|lease| {
                 lease.is_wanted.store(true, Ordering::Relaxed);
                 self.cx.env.now.monotonic_ms < lease.until_ms.load(Ordering::SeqCst) || planted(Mistake::FollowersUnproven)
@@ -108,7 +108,7 @@ impl<T> ShardTurn<'_, T> {
         let Some(asked_ms) = self.cx.shared.follower_reads.asked_ms.get(&round).copied() else { return };
         for Led { shard, committed, .. } in led {
             let Some(replica) = self.replicas.get_mut(shard) else { continue };
-            replica.awaited = Some(Awaited { index: *committed, until_ms: asked_ms + self.cx.env.settings.staleness_millis });
+            replica.reads.awaited = Some(Awaited { index: *committed, until_ms: asked_ms + self.cx.env.settings.staleness_millis });
             replica.settle_follower_read();
         }
     }
@@ -120,8 +120,8 @@ impl<T> Replica<T> {
         let applied = self.applied.index;
         let is_there = |awaited: &mut Awaited| awaited.index <= applied || planted(Mistake::FollowersUnproven);
         // A snapshot brought another tablet: what was applied there says nothing of the one that is read.
-        let lease = self.follower_lease.as_ref().filter(|lease| lease.generation == self.generation);
-        if let (Some(awaited), Some(lease)) = (self.awaited.take_if(is_there), lease) {
+        let lease = self.reads.follower_lease.as_ref().filter(|lease| lease.generation == self.generation);
+        if let (Some(awaited), Some(lease)) = (self.reads.awaited.take_if(is_there), lease) {
             lease.until_ms.fetch_max(awaited.until_ms, Ordering::SeqCst);
         }
     }
@@ -130,13 +130,13 @@ impl<T> Replica<T> {
     fn open_follower_lease(&mut self, cx: &mut LoopContext<'_, T>) {
         let follows = !self.group.is_leader() && self.stopped.is_none() && !self.is_closed();
         let generation = self.tablet.is_some().then_some(self.generation).filter(|_| follows);
-        let known = self.follower_lease.as_ref().map(|lease| lease.generation);
+        let known = self.reads.follower_lease.as_ref().map(|lease| lease.generation);
         if generation != known {
             let lease = self.tablet.clone().filter(|_| follows).map(|tablet| Arc::new(cx.new_lease(self, tablet)));
             cx.shared.route_changes.push(RouteChange::FollowerLease(self.shard, lease.clone()));
-            (self.follower_lease, self.awaited) = (lease, None);
+            (self.reads.follower_lease, self.reads.awaited) = (lease, None);
         }
-        if let Some(lease) = &self.follower_lease {
+        if let Some(lease) = &self.reads.follower_lease {
             lease.ahead_ms.store(cx.ahead_ms(), Ordering::Relaxed);
         }
     }

@@ -158,7 +158,7 @@ impl<T> ShardTurn<'_, T> {
     pub(in crate::host::shard) fn keep_leases(&mut self) {
         let ahead_ms = self.cx.ahead_ms();
         for replica in self.replicas.values() {
-            if let Some(lease) = &replica.lease {
+            if let Some(lease) = &replica.reads.lease {
                 lease.ahead_ms.store(ahead_ms, Ordering::Relaxed);
                 let ends_soon =
                     lease.until_ms.load(Ordering::Relaxed) < self.cx.env.now.monotonic_ms + self.cx.env.settings.lease_millis() / 2;
@@ -199,26 +199,26 @@ impl<T> LoopContext<'_, T> {
 impl<T> Replica<T> {
     /// A quorum was in this term, and pledged for longer than until then.
     pub(super) fn prolong_lease(&self, until_ms: u64) {
-        if let Some(lease) = &self.lease {
+        if let Some(lease) = &self.reads.lease {
             lease.until_ms.fetch_max(until_ms, Ordering::SeqCst);
         }
     }
 
     /// The members changed: what was proven was proven by others.
     pub(crate) fn suspend_lease(&self) {
-        if let Some(lease) = &self.lease {
+        if let Some(lease) = &self.reads.lease {
             lease.end();
         }
     }
 
     /// The feature level has risen.
     pub(crate) fn tell_level(&self, level: FeatureLevel) {
-        self.lease.iter().chain(&self.follower_lease).for_each(|lease| lease.level.store(level.0, Ordering::Relaxed));
+        self.reads.lease.iter().chain(&self.reads.follower_lease).for_each(|lease| lease.level.store(level.0, Ordering::Relaxed));
     }
 
     /// More was applied.
     pub(crate) fn tell_lease(&self) {
-        for lease in self.lease.iter().chain(&self.follower_lease) {
+        for lease in self.reads.lease.iter().chain(&self.reads.follower_lease) {
             let Applied { hlc, counts, .. } = self.applied;
             *lease.counts.lock().unwrap_or_else(PoisonError::into_inner) = counts;
             lease.applied.store(hlc.as_u64(), Ordering::Release);
@@ -235,13 +235,13 @@ impl<T> Replica<T> {
     }
 
     pub(crate) fn pledge_until(&mut self, until_ms: u64) {
-        self.pledged_until_ms = self.pledged_until_ms.max(until_ms);
+        self.reads.pledged_until_ms = self.reads.pledged_until_ms.max(until_ms);
         self.group.set_pledged(!planted(Mistake::PledgeIgnored));
     }
 
     /// By the tick: a pledge ends.
     pub(crate) fn watch_pledge(&mut self, now_ms: u64) {
-        self.group.set_pledged(now_ms < self.pledged_until_ms && !planted(Mistake::PledgeIgnored));
+        self.group.set_pledged(now_ms < self.reads.pledged_until_ms && !planted(Mistake::PledgeIgnored));
     }
 
     /// A leader that begins to serve has a lease, which a proof must make last.
@@ -249,12 +249,12 @@ impl<T> Replica<T> {
         let (Some(tablet), true) = (self.tablet.clone(), cx.env.settings.leases) else { return };
         let lease = Arc::new(cx.new_lease(self, tablet));
         cx.shared.route_changes.push(RouteChange::Lease(self.shard, Some(lease.clone())));
-        self.lease = Some(lease);
+        self.reads.lease = Some(lease);
     }
 
     /// Ends the lease for the rest of this term.
     pub(crate) fn close_lease(&mut self, cx: &mut LoopContext<'_, T>) {
-        if let Some(lease) = self.lease.take() {
+        if let Some(lease) = self.reads.lease.take() {
             lease.end();
             cx.shared.route_changes.push(RouteChange::Lease(self.shard, None));
         }

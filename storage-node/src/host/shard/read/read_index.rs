@@ -125,8 +125,8 @@ impl<T> ShardTurn<'_, T> {
     /// Whether nothing more is to be asked about a shard: its proof is there and was told, or nobody waits for it.
     fn settle_proof(&mut self, number: u64, shard: ShardId, asked: &Asked) -> bool {
         let Some(replica) = self.replicas.get_mut(&shard) else { return true };
-        let closing = replica.closing.as_mut().filter(|closing| closing.proof == number && !closing.is_confirmed);
-        let barrier = replica.barriers.iter_mut().find(|barrier| barrier.proof == number && barrier.granted.is_none());
+        let closing = replica.archive.awaiting(number);
+        let barrier = replica.reads.barriers.iter_mut().find(|barrier| barrier.proof == number && barrier.granted.is_none());
         let is_leading = replica.group.is_leader() && replica.group.term() == asked.claim.term;
         let helps_lease = asked.is_for_lease && self.cx.env.now.monotonic_ms < asked.begun_ms + self.cx.env.settings.lease_millis();
         if !is_leading || (closing.is_none() && barrier.is_none() && !helps_lease) {

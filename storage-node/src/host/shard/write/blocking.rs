@@ -7,14 +7,11 @@
 //! A write wakes the first of those that wait for a key, and no other: many may wait for one list. What that one takes is a write, which wakes the next; where it takes nothing, or only
 //! reads, it passes the word on.
 
-use super::evaluate::size;
+use super::queue::{Queued, size};
 use crate::{
     host::{
         NotDone, Outcome,
-        shard::{
-            context::LoopContext,
-            replica::{Queued, Replica},
-        },
+        shard::{context::LoopContext, replica::Replica},
     },
     limits,
 };
@@ -91,7 +88,7 @@ impl<T> Waiting<T> {
     }
 
     /// All of them.
-    pub(crate) fn take_all(&mut self) -> Vec<Queued<T>> {
+    pub(super) fn take_all(&mut self) -> Vec<Queued<T>> {
         self.by_key.clear();
         std::mem::take(&mut self.commands).into_values().map(|command| command.queued).collect()
     }
@@ -100,7 +97,7 @@ impl<T> Waiting<T> {
 impl<T> Replica<T> {
     /// There is nothing for a command: it waits for its keys, as long as it says.
     pub(super) fn let_wait(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>) {
-        if self.waiting.commands.len() >= limits::WAITING_COMMANDS_MAX {
+        if self.writes.waiting.commands.len() >= limits::WAITING_COMMANDS_MAX {
             return cx.env.refuse(queued.command.token, NotDone::Busy);
         }
         // One that was woken in vain waits for the rest of its time.
@@ -111,12 +108,12 @@ impl<T> Replica<T> {
             until_ms.min(queued.deadline_ms.saturating_sub(limits::WAITING_MILLIS_MAX / 2))
         });
         let slots = self.slots();
-        self.waiting.put(Queued { waiting_until_ms: Some(until_ms), woken_by: None, misses: 0, ..queued }, slots, until_ms);
+        self.writes.waiting.put(Queued { waiting_until_ms: Some(until_ms), woken_by: None, misses: 0, ..queued }, slots, until_ms);
     }
 
     /// Puts the first ones that wait for what these effects write in front of the queue.
     pub(super) fn wake(&mut self, effects: &[Effect]) {
-        if self.waiting.by_key.is_empty() {
+        if self.writes.waiting.by_key.is_empty() {
             return;
         }
         for effect in effects {
@@ -134,18 +131,18 @@ impl<T> Replica<T> {
     }
 
     fn wake_next(&mut self, key: &Bytes, from: WaitingPlace) {
-        if let Some(queued) = self.waiting.wake(key, from) {
-            self.queue_bytes += size(&queued);
+        if let Some(queued) = self.writes.waiting.wake(key, from) {
+            self.writes.queue_bytes += size(&queued);
             // In front of the queue are those that were woken, in the order in which they began to wait.
             let is_before = |other: &Queued<T>| other.woken_by.is_some() && other.waiting_place < queued.waiting_place;
-            let place = self.queue.iter().take_while(|other| is_before(other)).count();
-            self.queue.insert(place, queued);
+            let place = self.writes.queue.iter().take_while(|other| is_before(other)).count();
+            self.writes.queue.insert(place, queued);
         }
     }
 
     /// Answers those whose time is over: there was nothing.
     pub(super) fn end_waiting(&mut self, cx: &mut LoopContext<'_, T>) {
-        for queued in self.waiting.overdue(cx.env.now.monotonic_ms) {
+        for queued in self.writes.waiting.overdue(cx.env.now.monotonic_ms) {
             cx.env.done(queued.command.token, Outcome::Reply(Reply::NullArray));
         }
     }

@@ -1,18 +1,21 @@
 //! The leader evaluates its queue of commands in rounds, and proposes one entry for each round.
 
-use super::{access_times::Uses, prefetch::Purpose};
+use super::{
+    access_times::Uses,
+    prefetch::Purpose,
+    queue::{Pending, Queued, size},
+};
 use crate::{
     host::{
         NotDone, Outcome,
         shard::{
             context::LoopContext,
             read::{barrier::Reading, budget::Brief},
-            replica::{Pending, Queued, Replica},
+            replica::Replica,
         },
     },
     limits,
 };
-use bytes::Bytes;
 use std::ops::ControlFlow;
 use strata_base::{
     Hlc,
@@ -65,7 +68,7 @@ impl<T> LoopContext<'_, T> {
         }
     }
 
-    pub(crate) fn refuse_pending(&mut self, pending: Pending<T>) {
+    pub(super) fn refuse_pending(&mut self, pending: Pending<T>) {
         for (token, _) in pending.replies {
             self.env.refuse(token, NotDone::NotLeader(None));
         }
@@ -75,21 +78,21 @@ impl<T> LoopContext<'_, T> {
 impl<T> Replica<T> {
     /// Evaluates what is queued, one entry per round.
     pub(crate) fn evaluate_queue(&mut self, cx: &mut LoopContext<'_, T>) {
-        if self.must_drain && self.pending.is_empty() {
-            self.overlay.clear();
-            self.must_drain = false;
+        if self.writes.must_drain && self.writes.pending.is_empty() {
+            self.writes.overlay.clear();
+            self.writes.must_drain = false;
         }
-        if self.queue.is_empty() {
-            return self.prefetches.release(Purpose::Commands);
+        if self.writes.queue.is_empty() {
+            return self.writes.prefetches.release(Purpose::Commands);
         }
         if !self.may_evaluate(cx) {
             return;
         }
-        let round = self.overlay.begin_round();
+        let round = self.writes.overlay.begin_round();
         let Some(result) = self.evaluate_round(cx) else { return };
         self.end_round(cx, round, result);
-        if self.queue.is_empty() {
-            self.prefetches.release(Purpose::Commands);
+        if self.writes.queue.is_empty() {
+            self.writes.prefetches.release(Purpose::Commands);
         } else {
             cx.touch(self.shard);
         }
@@ -100,34 +103,34 @@ impl<T> Replica<T> {
         if result.needs_entry() {
             return self.propose_round(cx, round, result);
         }
-        let after = self.last_place.filter(|place| self.pending.contains_key(&place.index));
+        let after = self.writes.last_place.filter(|place| self.writes.pending.contains_key(&place.index));
         for (mut token, reply, deadline_ms) in result.idle {
             (cx.env.on_stage)(&mut token, "read_index");
             if planted(Mistake::IdleAtOnce) {
                 cx.env.done(token, Outcome::Reply(reply));
                 continue;
             }
-            self.readings.push(Reading::Evaluated { token, reply, after, deadline_ms });
+            self.reads.push(Reading::Evaluated { token, reply, after, deadline_ms });
         }
     }
 
     /// Whether a round of commands may begin now.
     fn may_evaluate(&self, cx: &LoopContext<'_, T>) -> bool {
-        let awaits_prefetch = self.prefetches.is_running(Purpose::Commands) || self.prefetches.is_journal_full();
-        self.may_step(cx) && cx.shared.rounds.may_begin() && !awaits_prefetch && !self.pause.lasts(cx.env.tick)
+        let awaits_prefetch = self.writes.prefetches.is_running(Purpose::Commands) || self.writes.prefetches.is_journal_full();
+        self.may_step(cx) && cx.shared.rounds.may_begin() && !awaits_prefetch && !self.writes.pause.lasts(cx.env.tick)
     }
 
     /// Whether anything may be evaluated now. What the leader does by itself does not wait for others to share its append: they may never leave it room.
-    pub(crate) fn may_step(&self, cx: &LoopContext<'_, T>) -> bool {
-        let is_held = self.transfer.is_some()
-            || (self.aside.is_some() && !planted(Mistake::AsideOvertaken))
-            || self.must_drain
-            || self.overlay.bytes() > limits::OVERLAY_BYTES_MAX;
+    pub(super) fn may_step(&self, cx: &LoopContext<'_, T>) -> bool {
+        let is_held = self.raft.is_transferring()
+            || (self.writes.aside.is_some() && !planted(Mistake::AsideOvertaken))
+            || self.writes.must_drain
+            || self.writes.overlay.bytes() > limits::OVERLAY_BYTES_MAX;
         self.is_serving() && cx.node.knows_time() && !is_held && !self.is_closed()
     }
 
     /// Proposes the effects of a step that the leader takes by itself.
-    pub(crate) fn propose_upkeep(&mut self, cx: &mut LoopContext<'_, T>, round: u64, hlc: Hlc, evaluation: Evaluation) {
+    pub(super) fn propose_upkeep(&mut self, cx: &mut LoopContext<'_, T>, round: u64, hlc: Hlc, evaluation: Evaluation) {
         let mut result = RoundResult::new();
         result.add_effects(hlc, evaluation.effects);
         result.told = evaluation.told;
@@ -140,17 +143,17 @@ impl<T> Replica<T> {
         let refusals = cx.refusals();
         let mut result = RoundResult::new();
         while result.bytes < limits::ENTRY_BYTES_MAX
-            && let Some(mut queued) = self.queue.pop_front()
+            && let Some(mut queued) = self.writes.queue.pop_front()
         {
             (cx.env.on_stage)(&mut queued.command.token, "evaluate");
-            self.queue_bytes -= size(&queued);
+            self.writes.queue_bytes -= size(&queued);
             if let Some(why) = queued.command.room.refusal() {
                 self.pass_on(queued.woken());
                 cx.env.refuse(queued.command.token, why);
                 continue;
             }
             let shares_hlc = planted(Mistake::OneHlcForRound) && result.needs_entry();
-            let hlc = if shares_hlc { self.hlc } else { self.hlc.next(now_ms) };
+            let hlc = if shares_hlc { self.writes.hlc } else { self.writes.hlc.next(now_ms) };
             let refusal = refusals.of(queued.command.call.spec);
             if let Some(error) = refusal.clone().filter(|_| !planted(Mistake::RefusedAndDone)) {
                 cx.env.done(queued.command.token, Outcome::Reply(Reply::Error(error)));
@@ -195,7 +198,7 @@ impl<T> Replica<T> {
         (hlc, facts): (Hlc, Facts),
     ) -> Result<(Reply, Evaluation), ReadError> {
         let call = &queued.command.call;
-        if !self.tickets.hold_for(call, facts.slots) {
+        if !self.writes.tickets.hold_for(call, facts.slots) {
             return Ok((Reply::NullArray, Evaluation::default()));
         }
         // What has waited for its keys is short, and keeps its place among others that wait.
@@ -204,9 +207,9 @@ impl<T> Replica<T> {
             true => cx.env.settings.write_records_at_once,
             false => cx.env.settings.records_at_once,
         };
-        let reader = self.prefetches.reader(Purpose::Commands, tablet);
+        let reader = self.writes.prefetches.reader(Purpose::Commands, tablet);
         let brief = Brief::new(&reader, records_max);
-        let mut view = View::with_facts(&brief, &mut self.overlay, hlc, facts);
+        let mut view = View::with_facts(&brief, &mut self.writes.overlay, hlc, facts);
         let reply = match call.try_evaluate(&mut view) {
             Ok(reply) => reply,
             Err(Failure::Reply(error))
@@ -232,12 +235,12 @@ impl<T> Replica<T> {
     ) {
         let ((hlc, mut queued, mut reply), is_idle) = (done, evaluation.effects.is_empty());
         cx.count_lookups(&evaluation);
-        self.tickets.note(&evaluation.effects);
-        self.tickets.hand_out(&queued.command.call, self.slots(), &mut reply, || cx.env.rng.u64(..));
+        self.writes.tickets.note(&evaluation.effects);
+        self.writes.tickets.hand_out(&queued.command.call, self.slots(), &mut reply, || cx.env.rng.u64(..));
         let woken = queued.woken();
         if evaluation.waits && queued.command.call.patience().is_some() {
             if !is_idle {
-                self.hlc = evaluation.hlc;
+                self.writes.hlc = evaluation.hlc;
                 result.told.extend(evaluation.told);
                 result.add_effects(hlc, evaluation.effects);
             }
@@ -255,7 +258,7 @@ impl<T> Replica<T> {
         if is_idle && !evaluation.needs_tick {
             return result.idle.push((queued.command.token, reply, queued.deadline_ms));
         }
-        self.hlc = evaluation.hlc;
+        self.writes.hlc = evaluation.hlc;
         result.told.extend(evaluation.told);
         self.wake(&evaluation.effects);
         result.add(hlc, evaluation.effects, queued, reply);
@@ -268,24 +271,24 @@ impl<T> Replica<T> {
             cx.env.refuse(queued.command.token, NotDone::Busy);
             return ControlFlow::Continue(());
         }
-        if is_long && queued.command.call.spec.is_write() && self.pause.begin_if_due(cx.env.tick) {
-            self.queue_bytes += size(&queued);
-            self.queue.push_front(queued);
+        if is_long && queued.command.call.spec.is_write() && self.writes.pause.begin_if_due(cx.env.tick) {
+            self.writes.queue_bytes += size(&queued);
+            self.writes.queue.push_front(queued);
             return ControlFlow::Break(());
         }
-        if is_long && self.overlay.is_empty() && queued.command.call.spec.is_write() {
+        if is_long && self.writes.overlay.is_empty() && queued.command.call.spec.is_write() {
             self.evaluate_aside(cx, queued, (hlc, facts));
             return ControlFlow::Break(());
         }
-        if is_long && self.overlay.is_empty() {
+        if is_long && self.writes.overlay.is_empty() {
             self.pass_on(queued.woken());
             self.read_this_moment(cx, queued, facts);
             return ControlFlow::Continue(());
         }
-        self.queue_bytes += size(&queued);
-        self.queue.push_front(Queued { misses: queued.misses.saturating_add(u8::from(!is_long)), ..queued });
+        self.writes.queue_bytes += size(&queued);
+        self.writes.queue.push_front(Queued { misses: queued.misses.saturating_add(u8::from(!is_long)), ..queued });
         if is_long {
-            self.must_drain = true;
+            self.writes.must_drain = true;
         } else {
             cx.prefetch_queue(self);
         }
@@ -293,7 +296,7 @@ impl<T> Replica<T> {
     }
 
     fn propose_round(&mut self, cx: &mut LoopContext<'_, T>, round: u64, mut result: RoundResult<T>) {
-        let entry = Entry { origin: 0, hlc: self.hlc, effects: std::mem::take(&mut result.effects) };
+        let entry = Entry { origin: 0, hlc: self.writes.hlc, effects: std::mem::take(&mut result.effects) };
         match self.group.propose(entry.encode()) {
             Ok(place) => {
                 // The entry was proposed after these commands came: its commit is a read barrier for them, too.
@@ -304,56 +307,21 @@ impl<T> Replica<T> {
                 if planted(Mistake::AnswerBeforeCommit) {
                     replies.drain(..).for_each(|(token, reply)| cx.env.done(token, Outcome::Reply(reply)));
                 }
-                self.last_place = Some(place);
-                self.proposed_hlc = self.hlc;
+                self.writes.last_place = Some(place);
+                self.writes.proposed_hlc = self.writes.hlc;
                 let told = std::mem::take(&mut result.told);
                 let pending = Pending { term: place.term, round, replies, told, deadline_ms: result.deadline_ms };
                 // An entry of an earlier term at this index was overwritten by the one just proposed.
-                if let Some(overwritten) = self.pending.insert(place.index, pending) {
+                if let Some(overwritten) = self.writes.pending.insert(place.index, pending) {
                     cx.refuse_pending(overwritten);
                 }
             }
             Err(_) => {
                 // Nothing was appended. The overlay shows effects that will never be: evaluate no more until it can be cleared.
-                self.must_drain = true;
-                self.expiry.rewind();
+                self.writes.must_drain = true;
+                self.writes.expiry.rewind();
                 cx.refuse_round(result);
             }
         }
     }
-
-    /// Ends what waited too long. What may have been appended has an unknown outcome.
-    pub(crate) fn end_overdue(&mut self, cx: &mut LoopContext<'_, T>) {
-        self.end_waiting(cx);
-        self.end_aside(cx);
-        let now = cx.env.now.monotonic_ms;
-        self.prefetches.drop_overdue(now);
-        self.tickets.age(now);
-        while let Some(queued) = self.queue.pop_front_if(|front| front.deadline_ms <= now) {
-            self.queue_bytes -= size(&queued);
-            cx.env.refuse(queued.command.token, NotDone::Deadline);
-        }
-        let lists = std::iter::once(&mut self.readings).chain(self.barriers.iter_mut().map(|barrier| &mut barrier.readings));
-        let mut overdue = Vec::new();
-        for list in lists {
-            overdue.extend(list.extract_if(.., |reading| reading.deadline_ms() <= now));
-        }
-        overdue.into_iter().for_each(|reading| cx.env.refuse(reading.into_token(), NotDone::Deadline));
-        let mut unknown = Vec::new();
-        for pending in self.pending.values_mut().filter(|pending| pending.deadline_ms <= now) {
-            unknown.append(&mut pending.replies);
-        }
-        for (token, _) in unknown {
-            if planted(Mistake::DeadlineAsRefusal) {
-                cx.env.refuse(token, NotDone::Deadline);
-                continue;
-            }
-            cx.env.done(token, Outcome::Unknown("no quorum confirmed it within 5 s"));
-        }
-    }
-}
-
-pub(crate) fn size<T>(queued: &Queued<T>) -> usize {
-    const OVERHEAD: usize = 128;
-    OVERHEAD + queued.command.call.arguments.iter().map(Bytes::len).sum::<usize>()
 }

@@ -34,7 +34,7 @@ pub(crate) struct Expiry {
 
 impl Expiry {
     /// Starts from the beginning of the index again, because proposed steps may be lost.
-    pub(crate) fn rewind(&mut self) {
+    pub(super) fn rewind(&mut self) {
         (self.cursor, self.last_index) = (Bytes::new(), 0);
     }
 
@@ -49,7 +49,7 @@ impl Expiry {
     }
 
     /// Whether the next step may begin, given the applied index.
-    pub(crate) fn may_step(&self, applied: u64) -> bool {
+    pub(super) fn may_step(&self, applied: u64) -> bool {
         self.is_active && applied >= self.last_index && (self.steps_left > 0 || self.owed_records >= limits::EXPIRY_STEP_RECORDS)
     }
 
@@ -67,7 +67,7 @@ impl Expiry {
 impl<T> ShardTurn<'_, T> {
     /// The steps that each shard may take in this tick: the node's base rate, divided among the shards that have a backlog.
     pub(in crate::host::shard) fn expiry_steps_per_shard(&self) -> usize {
-        let busy = self.replicas.values().filter(|replica| replica.expiry.is_active).count();
+        let busy = self.replicas.values().filter(|replica| replica.writes.expiry.is_active).count();
         limits::EXPIRY_STEPS_PER_TICK.div_ceil(busy.max(1)).max(limits::EXPIRY_STEPS_PER_TICK_MIN)
     }
 }
@@ -75,28 +75,28 @@ impl<T> ShardTurn<'_, T> {
 impl<T> Replica<T> {
     /// At each tick.
     pub(crate) fn tick_expiry(&mut self, cx: &LoopContext<'_, T>, steps: usize) {
-        self.expiry.steps_left = steps;
-        self.expiry.is_active |= cx.env.tick >= self.expiry.next_look_tick;
+        self.writes.expiry.steps_left = steps;
+        self.writes.expiry.is_active |= cx.env.tick >= self.writes.expiry.next_look_tick;
     }
 
     /// Takes the next step, if the rate allows one.
     pub(crate) fn expire_due(&mut self, cx: &mut LoopContext<'_, T>) {
-        if !self.expiry.may_step(self.applied.index) || self.prefetches.is_running(Purpose::Expiry) {
+        if !self.writes.expiry.may_step(self.applied.index) || self.writes.prefetches.is_running(Purpose::Expiry) {
             return;
         }
-        let records = self.expiry.owed_records.clamp(limits::EXPIRY_STEP_RECORDS, limits::EXPIRY_STEP_RECORDS_MAX);
-        let work = Work { from: self.expiry.cursor.clone(), horizon_ms: 0, ..Work::of(records) };
+        let records = self.writes.expiry.owed_records.clamp(limits::EXPIRY_STEP_RECORDS, limits::EXPIRY_STEP_RECORDS_MAX);
+        let work = Work { from: self.writes.expiry.cursor.clone(), horizon_ms: 0, ..Work::of(records) };
         let has_more = match self.keep_up(cx, &Upkeep::Due(work)) {
             Some(Kept::Due(step)) => {
-                self.expiry.charge(records);
+                self.writes.expiry.charge(records);
                 cx.env.settings.node.into_iter().for_each(|node| node.count_expired(step.removed as u64));
-                self.expiry.last_index = self.last_place.map_or(0, |place| place.index);
+                self.writes.expiry.last_index = self.writes.last_place.map_or(0, |place| place.index);
                 // Later commands add entries from the last proposed time on. That is earlier than this step's if it proposed nothing.
-                self.expiry.cursor = step.resume_at.min(Bytes::copy_from_slice(&self.hlc.millis().to_be_bytes()));
+                self.writes.expiry.cursor = step.resume_at.min(Bytes::copy_from_slice(&self.writes.hlc.millis().to_be_bytes()));
                 step.next_due_ms.is_some_and(|due_ms| due_ms <= cx.node.now_ms)
             }
-            None if self.prefetches.is_running(Purpose::Expiry) => {
-                self.expiry.charge(limits::EXPIRY_STEP_RECORDS);
+            None if self.writes.prefetches.is_running(Purpose::Expiry) => {
+                self.writes.expiry.charge(limits::EXPIRY_STEP_RECORDS);
                 true
             }
             // A restore may take long to fetch the file that the step needs. Any other obstacle passes soon.
@@ -104,8 +104,8 @@ impl<T> Replica<T> {
             Some(_) => false,
         };
         if !has_more {
-            self.expiry.rest(cx.env.tick);
-            self.prefetches.release(Purpose::Expiry);
+            self.writes.expiry.rest(cx.env.tick);
+            self.writes.prefetches.release(Purpose::Expiry);
         }
     }
 }

@@ -3,14 +3,11 @@
 //! It keeps a log only while somebody asks. A question waits until there is a change, or for a moment. An answer that names no key says that a cache
 //! is still good, so it passes a read barrier first.
 
+use super::queue::Queued;
 use crate::{
     host::{
         NotDone, Outcome,
-        shard::{
-            context::LoopContext,
-            read::barrier::Reading,
-            replica::{Queued, Replica},
-        },
+        shard::{context::LoopContext, read::barrier::Reading, replica::Replica},
     },
     limits,
 };
@@ -34,13 +31,13 @@ impl<T> Default for Changes<T> {
 
 impl<T> Changes<T> {
     /// A node asks.
-    pub(crate) fn ask(&mut self, question: Queued<T>, now_ms: u64) {
+    fn ask(&mut self, question: Queued<T>, now_ms: u64) {
         self.asked_ms = now_ms;
         self.questions.push((now_ms, question));
     }
 
     /// Whether a question waits.
-    pub(crate) fn is_asked(&self) -> bool {
+    pub(super) fn is_asked(&self) -> bool {
         !self.questions.is_empty()
     }
 
@@ -61,14 +58,14 @@ impl<T> Replica<T> {
     /// Answers the questions that have waited enough.
     pub(crate) fn tell_changes(&mut self, cx: &mut LoopContext<'_, T>) {
         let now_ms = cx.env.now.monotonic_ms;
-        if !self.changes.is_asked() {
-            self.changes.log.take_if(|_| now_ms > self.changes.asked_ms + limits::COMMAND_DEADLINE_MILLIS);
+        if !self.writes.changes.is_asked() {
+            self.writes.changes.log.take_if(|_| now_ms > self.writes.changes.asked_ms + limits::COMMAND_DEADLINE_MILLIS);
             return;
         }
         if !self.is_serving() {
             return self.refuse_questions(cx, NotDone::Busy);
         }
-        let Changes { log, questions, .. } = &mut self.changes;
+        let Changes { log, questions, .. } = &mut self.writes.changes;
         let log = log.get_or_insert_with(|| ChangeLog::new(cx.env.rng.u64(..)));
         let is_due = |(since_ms, question): &mut (u64, Queued<T>)| {
             !log.has_nothing_for(&question.command.call) || now_ms >= *since_ms + limits::CHANGES_WAIT_MILLIS
@@ -78,15 +75,19 @@ impl<T> Replica<T> {
             if log.continues(&command.call) && !log.has_nothing_for(&command.call) {
                 cx.env.done(command.token, Outcome::Reply(reply));
             } else {
-                self.readings.push(Reading::Evaluated { token: command.token, reply, after: None, deadline_ms });
+                self.reads.push(Reading::Evaluated { token: command.token, reply, after: None, deadline_ms });
             }
         }
     }
 
     /// Refuses the questions that wait, and forgets the changes.
-    pub(crate) fn refuse_questions(&mut self, cx: &mut LoopContext<'_, T>, why: NotDone) {
-        for (_, question) in std::mem::take(&mut self.changes).questions {
+    pub(super) fn refuse_questions(&mut self, cx: &mut LoopContext<'_, T>, why: NotDone) {
+        for (_, question) in std::mem::take(&mut self.writes.changes).questions {
             cx.env.refuse(question.command.token, why);
         }
+    }
+
+    pub(crate) fn ask_for_changes(&mut self, question: Queued<T>, now_ms: u64) {
+        self.writes.changes.ask(question, now_ms);
     }
 }

@@ -6,7 +6,7 @@ use crate::host::shard::{context::LoopContext, replica::Replica};
 use bytes::Bytes;
 use std::sync::Arc;
 use strata_kv::{
-    Facts, Failure, ReadError, View, expiry,
+    Evaluation, Facts, Failure, ReadError, View, expiry,
     tiering::{self, Frame, Segment, Uploaded, Wanted},
 };
 
@@ -68,20 +68,20 @@ impl<T> Replica<T> {
     pub(crate) fn keep_up(&mut self, cx: &mut LoopContext<'_, T>, upkeep: &Upkeep) -> Option<Kept> {
         let tablet = self.tablet.clone().filter(|_| self.is_serving())?;
         let purpose = upkeep.purpose();
-        if !self.may_step(cx) || !cx.may_propose() || self.prefetches.is_running(purpose) {
+        if !self.may_step(cx) || !cx.may_propose() || self.writes.prefetches.is_running(purpose) {
             return None;
         }
-        let reader = self.prefetches.reader(purpose, &*tablet);
-        let hlc = self.hlc.next(cx.node.now_ms);
-        let round = self.overlay.begin_round();
+        let reader = self.writes.prefetches.reader(purpose, &*tablet);
+        let hlc = self.writes.hlc.next(cx.node.now_ms);
+        let round = self.writes.overlay.begin_round();
         let facts = Facts { notifications: cx.node.notifications, ..cx.facts(self, 0) };
-        let mut view = View::with_facts(&reader, &mut self.overlay, hlc, facts);
+        let mut view = View::with_facts(&reader, &mut self.writes.overlay, hlc, facts);
         let kept = upkeep.evaluate(&mut view).inspect_err(|_| view.undo());
         let evaluation = view.finish();
         drop(reader);
         // The records of an expiry step serve the next steps, too.
         if purpose != Purpose::Expiry {
-            self.prefetches.release(purpose);
+            self.writes.prefetches.release(purpose);
         }
         let kept = match kept {
             Ok(kept) => kept,
@@ -98,10 +98,21 @@ impl<T> Replica<T> {
             }
         };
         if !evaluation.effects.is_empty() {
-            self.hlc = evaluation.hlc;
+            self.writes.hlc = evaluation.hlc;
             self.propose_upkeep(cx, round, hlc, evaluation);
         }
         // Where it could not be proposed, nothing more is evaluated until the overlay is empty.
-        (!self.must_drain).then_some(kept)
+        (!self.writes.must_drain).then_some(kept)
+    }
+
+    /// Proposes an entry with a fresh HLC and no effects, and returns its index.
+    pub(crate) fn propose_stamp(&mut self, cx: &mut LoopContext<'_, T>) -> Option<u64> {
+        if !self.may_step(cx) || !cx.may_propose() {
+            return None;
+        }
+        self.writes.hlc = self.writes.hlc.next(cx.node.now_ms);
+        let round = self.writes.overlay.begin_round();
+        self.propose_upkeep(cx, round, self.writes.hlc, Evaluation::default());
+        (!self.writes.must_drain).then(|| self.writes.last_proposed())
     }
 }

@@ -8,7 +8,7 @@
 //! Nothing else of the shard is evaluated meanwhile, and no promise is made about its clock. So what comes back is what the host itself would have found. If the leader has
 //! changed since, or the time is over, it is dropped: it had no effect.
 
-use super::{blocking::WaitingPlace, evaluate::RoundResult, staging::Staged};
+use super::{blocking::WaitingPlace, evaluate::RoundResult, queue::Queued, staging::Staged};
 use crate::{
     host::{
         Command, Effect, NotDone,
@@ -16,7 +16,7 @@ use crate::{
             ShardTurn,
             context::LoopContext,
             read::disk::{ColdRead, Grant, KeptMoment, Length},
-            replica::{Queued, Replica},
+            replica::Replica,
         },
     },
     limits,
@@ -108,11 +108,11 @@ impl<T> ShardTurn<'_, T> {
         let now_ms = self.cx.env.now.monotonic_ms;
         // Once the queue has gone on, others have written what this one has not seen.
         let is_awaited =
-            |replica: &&mut Box<Replica<T>>| replica.aside.as_ref().is_some_and(|aside| aside.hlc == hlc && now_ms < aside.until_ms);
+            |replica: &&mut Box<Replica<T>>| replica.writes.aside.as_ref().is_some_and(|aside| aside.hlc == hlc && now_ms < aside.until_ms);
         let Some(replica) = self.replicas.get_mut(&shard).filter(is_awaited) else {
             return self.cx.env.refuse(command.token, NotDone::NotLeader(None));
         };
-        let aside = replica.aside.take().expect("the replica was chosen for having one");
+        let aside = replica.writes.aside.take().expect("the replica was chosen for having one");
         let Aside { waiting_place, waiting_until_ms, woken_by, .. } = aside.clone();
         let queued = Queued { waiting_place, waiting_until_ms, woken_by, ..Queued::new(command, deadline_ms, self.cx.env.rng.u64(..)) };
         match found {
@@ -121,7 +121,7 @@ impl<T> ShardTurn<'_, T> {
                 replica.propose_evaluated(&mut self.cx, (hlc, queued, reply), evaluation)
             }
             Ok(Found { reply, evaluation, parts }) => {
-                (replica.aside, replica.staged) = (Some(aside), Some(Box::new(Staged { queued, parts, reply, evaluation })));
+                (replica.writes.aside, replica.writes.staged) = (Some(aside), Some(Box::new(Staged { queued, parts, reply, evaluation })));
             }
             Err(error @ (ReadError::Frozen(_) | ReadError::Absent)) => replica.refuse_until_fetched(&mut self.cx, queued, error),
             Err(ReadError::Cold | ReadError::Long) => self.cx.env.refuse(queued.command.token, NotDone::Deadline),
@@ -142,25 +142,25 @@ impl<T> Replica<T> {
         let moment = Some(KeptMoment::new(moment, cx.shared.moments.clone()));
         let (Queued { waiting_place, waiting_until_ms, .. }, woken_by) = (&queued, queued.woken_by.clone());
         let until_ms = queued.deadline_ms + limits::ASIDE_GRACE_MILLIS;
-        self.aside = Some(Aside { hlc, until_ms, waiting_place: *waiting_place, waiting_until_ms: *waiting_until_ms, woken_by });
+        self.writes.aside = Some(Aside { hlc, until_ms, waiting_place: *waiting_place, waiting_until_ms: *waiting_until_ms, woken_by });
         let grant = Grant { tablet, generation: self.generation, hlc, facts, length: Length::Short, moment, uses: None };
         cx.env.effects.push(Effect::Read(Box::new(ColdRead::of_moment(grant, queued))));
     }
 
     /// A write that was evaluated aside for too long is waited for no more: what comes back later finds nobody, and had no effect.
     pub(super) fn end_aside(&mut self, cx: &mut LoopContext<'_, T>) {
-        self.pause.count(self.aside.is_some() || self.must_drain);
-        if self.aside.take_if(|aside| aside.until_ms <= cx.env.now.monotonic_ms).is_some() {
+        self.writes.pause.count(self.writes.aside.is_some() || self.writes.must_drain);
+        if self.writes.aside.take_if(|aside| aside.until_ms <= cx.env.now.monotonic_ms).is_some() {
             cx.touch(self.shard);
         }
     }
 
     /// Proposes a write that was evaluated over another overlay, as a round of its own.
     pub(super) fn propose_evaluated(&mut self, cx: &mut LoopContext<'_, T>, done: (Hlc, Queued<T>, Reply), evaluation: Evaluation) {
-        let round = self.overlay.begin_round();
-        self.overlay.mark();
-        evaluation.effects.iter().for_each(|effect| self.overlay.record(effect));
-        self.overlay.commit();
+        let round = self.writes.overlay.begin_round();
+        self.writes.overlay.mark();
+        evaluation.effects.iter().for_each(|effect| self.writes.overlay.record(effect));
+        self.writes.overlay.commit();
         let mut result = RoundResult::new();
         self.conclude(cx, &mut result, done, evaluation);
         self.end_round(cx, round, result);

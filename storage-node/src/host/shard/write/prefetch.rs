@@ -140,7 +140,7 @@ impl<T> ShardTurn<'_, T> {
     pub(crate) fn on_prefetched(&mut self, prefetched: Prefetched) {
         let Address { shard, purpose, .. } = prefetched.address;
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        if let Some(prefetch) = replica.prefetches.receive(prefetched) {
+        if let Some(prefetch) = replica.writes.prefetches.receive(prefetched) {
             prefetch.until_ms = self.cx.env.now.monotonic_ms + limits::COMMAND_DEADLINE_MILLIS;
             if let Some(step) = prefetch.step.take() {
                 replica.keep_up(&mut self.cx, &step);
@@ -155,7 +155,7 @@ impl<T> ShardTurn<'_, T> {
 impl<T> LoopContext<'_, T> {
     /// Prefetches for the first command in the queue, which lacks a record, and for the commands behind it.
     pub(super) fn prefetch_queue(&mut self, replica: &mut Replica<T>) {
-        let Some(head) = replica.queue.front() else { return };
+        let Some(head) = replica.writes.queue.front() else { return };
         let (call, is_first_attempt) = (&head.command.call, head.misses <= 1);
         // A dry run reads one record after the other. The keys of a large MSET or DEL are known, so they are read side by side instead.
         let jobs = if is_first_attempt && call.key_positions().nth(limits::PREFETCH_SERIAL_KEYS_MAX).is_some() {
@@ -167,8 +167,8 @@ impl<T> LoopContext<'_, T> {
             // Only a command that has proved to need it gets more than the shard's share of memory.
             let head_bytes = if is_first_attempt { self.prefetch_bytes() } else { limits::PREFETCH_BYTES_MAX };
             let (count, until_ms) =
-                (replica.queue.len().min(limits::PREFETCH_COMMANDS_MAX), self.env.now.monotonic_ms + limits::PREFETCH_JOB_MILLIS);
-            let mut calls = replica.queue.iter().take(count).map(|queued| (queued.command.call.clone(), queued.random));
+                (replica.writes.queue.len().min(limits::PREFETCH_COMMANDS_MAX), self.env.now.monotonic_ms + limits::PREFETCH_JOB_MILLIS);
+            let mut calls = replica.writes.queue.iter().take(count).map(|queued| (queued.command.call.clone(), queued.random));
             let per_job = count.div_ceil(limits::PREFETCH_JOBS_MAX);
             let job = |nth| Reads::Commands {
                 calls: calls.by_ref().take(per_job).collect(),
@@ -207,10 +207,10 @@ impl<T> LoopContext<'_, T> {
         let patience_ms = if purpose == Purpose::Commands { limits::COMMAND_DEADLINE_MILLIS } else { limits::PREFETCH_STEP_MILLIS_MAX };
         let (read_set, journal, until_ms) = (ReadSet::default(), Vec::new(), now_ms + patience_ms);
         let prefetch = Prefetch { identity, jobs_left: jobs.len(), until_ms, read_set, journal, applied_bytes: 0, step };
-        replica.prefetches.0.insert(purpose, prefetch);
+        replica.writes.prefetches.0.insert(purpose, prefetch);
 
         let lookahead_ms = if purpose == Purpose::Expiry { limits::EXPIRY_LOOKAHEAD_MILLIS } else { 0 };
-        let hlc = replica.hlc.next(self.node.now_ms + lookahead_ms);
+        let hlc = replica.writes.hlc.next(self.node.now_ms + lookahead_ms);
         let facts = if purpose == Purpose::Commands { self.facts_on_loop(replica, 0) } else { self.facts(replica, 0) };
         let bytes_max = self.prefetch_bytes() / jobs.len();
         for reads in jobs {

@@ -3,13 +3,11 @@
 //! The shard's queue waits meanwhile, as for any write that is evaluated [aside](super::offload), and reads go on. Until the last entry is proposed the
 //! write has certainly no effect. If it is given up, by its deadline or with the leadership, the expiry step reclaims its rows.
 
+use super::queue::Queued;
 use crate::{
     host::{
         NotDone,
-        shard::{
-            context::LoopContext,
-            replica::{Queued, Replica},
-        },
+        shard::{context::LoopContext, replica::Replica},
     },
     limits,
 };
@@ -30,39 +28,39 @@ pub(crate) struct Staged<T> {
 impl<T> Replica<T> {
     /// Proposes what may be proposed of a staged write.
     pub(crate) fn stage(&mut self, cx: &mut LoopContext<'_, T>) {
-        let Some(mut staged) = self.staged.take() else { return };
-        let is_wanted = |leader: &Replica<T>| leader.aside.is_some() && leader.transfer.is_none() && !leader.must_drain;
+        let Some(mut staged) = self.writes.staged.take() else { return };
+        let is_wanted = |leader: &Replica<T>| leader.writes.aside.is_some() && !leader.raft.is_transferring() && !leader.writes.must_drain;
         let is_in_time = cx.env.now.monotonic_ms < staged.queued.deadline_ms && cx.may_propose();
         while is_in_time
             && is_wanted(self)
-            && self.pending.len() < limits::STAGED_ENTRIES_IN_FLIGHT
+            && self.writes.pending.len() < limits::STAGED_ENTRIES_IN_FLIGHT
             && let Some(effects) = staged.parts.pop_front()
         {
             // Every entry has an HLC of its own, behind the ids of the command: no successor gives these out again.
-            self.hlc = self.hlc.max(staged.evaluation.hlc).next(cx.node.now_ms);
-            let (round, hlc) = (self.overlay.begin_round(), self.hlc);
+            self.writes.hlc = self.writes.hlc.max(staged.evaluation.hlc).next(cx.node.now_ms);
+            let (round, hlc) = (self.writes.overlay.begin_round(), self.writes.hlc);
             self.propose_upkeep(cx, round, hlc, Evaluation { effects, ..Evaluation::default() });
         }
         // The rows are not in the overlay, so the tablet must have them before any command may follow.
-        let is_ready = staged.parts.is_empty() && (self.pending.is_empty() || planted(Mistake::StagedUnapplied));
+        let is_ready = staged.parts.is_empty() && (self.writes.pending.is_empty() || planted(Mistake::StagedUnapplied));
         if !is_in_time || !is_wanted(self) {
-            self.staged = Some(staged);
+            self.writes.staged = Some(staged);
             self.abandon_staged(cx, if is_in_time { NotDone::Busy } else { NotDone::Deadline });
         } else if is_ready {
             let Staged { queued, reply, evaluation, .. } = *staged;
-            let hlc = self.hlc.next(cx.node.now_ms);
-            self.aside = None;
+            let hlc = self.writes.hlc.next(cx.node.now_ms);
+            self.writes.aside = None;
             self.propose_evaluated(cx, (hlc, queued, reply), Evaluation { hlc, ..evaluation });
         } else {
-            self.staged = Some(staged);
+            self.writes.staged = Some(staged);
         }
     }
 
     /// Gives up a staged write, if there is one.
-    pub(crate) fn abandon_staged(&mut self, cx: &mut LoopContext<'_, T>, why: NotDone) {
-        let Some(staged) = self.staged.take() else { return };
+    pub(super) fn abandon_staged(&mut self, cx: &mut LoopContext<'_, T>, why: NotDone) {
+        let Some(staged) = self.writes.staged.take() else { return };
         // Expiry would not see the rows that are still on their way, and delete their guard.
-        (self.aside, self.must_drain) = (None, true);
+        (self.writes.aside, self.writes.must_drain) = (None, true);
         self.pass_on(staged.queued.woken());
         cx.env.refuse(staged.queued.command.token, why);
         cx.touch(self.shard);

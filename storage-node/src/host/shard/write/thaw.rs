@@ -7,16 +7,11 @@
 //!
 //! No queue waits for the bucket, and no other client.
 
-use super::maintenance::Upkeep;
+use super::{maintenance::Upkeep, queue::Queued};
 use crate::{
     host::{
         NotDone,
-        shard::{
-            ShardTurn,
-            archive_feed::Feed,
-            context::LoopContext,
-            replica::{Queued, Replica},
-        },
+        shard::{ShardTurn, archive_feed::Feed, context::LoopContext, replica::Replica},
     },
     limits,
 };
@@ -65,10 +60,10 @@ impl<T> ShardTurn<'_, T> {
     /// The bucket answered. Where it has failed, whoever needs the value asks again.
     pub(crate) fn on_thawed(&mut self, shard: ShardId, stub: Stub, answered: &Answered) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        if let Some(Thawing::Asked(wanted)) = replica.thaws.remove(&stub)
+        if let Some(Thawing::Asked(wanted)) = replica.writes.thaws.remove(&stub)
             && let Some(frame) = opened(&wanted, answered)
         {
-            replica.thaws.insert(stub, Thawing::Here(Upkeep::Thaw(Arc::new((wanted, frame)))));
+            replica.writes.thaws.insert(stub, Thawing::Here(Upkeep::Thaw(Arc::new((wanted, frame)))));
             replica.settle_thaws(&mut self.cx);
         }
         self.cx.touch(shard);
@@ -85,7 +80,7 @@ impl<T> ShardTurn<'_, T> {
         let since_ms = self.cx.node.now_ms.saturating_sub(self.cx.cold_after_ms(shard).unwrap_or(u64::MAX));
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         // Where it is not possible now, the next read costs another request.
-        if replica.overlay.bytes() <= limits::THAWED_BYTES_AT_ONCE {
+        if replica.writes.overlay.bytes() <= limits::THAWED_BYTES_AT_ONCE {
             replica.keep_up(&mut self.cx, &Upkeep::NoteRead(value, since_ms));
         }
         self.cx.touch(shard);
@@ -105,26 +100,27 @@ impl<T> Replica<T> {
     /// A command in the queue needs a value from the bucket.
     fn begin_thaw(&mut self, cx: &mut LoopContext<'_, T>, wanted: Wanted) {
         let Some(settings) = &cx.env.settings.tier else { return };
-        if self.thaws.len() >= limits::THAWS_MAX || self.thaws.contains_key(&wanted.stub) {
+        if self.writes.thaws.len() >= limits::THAWS_MAX || self.writes.thaws.contains_key(&wanted.stub) {
             return;
         }
         let Some(call) = request_of(&wanted, &settings.place, &settings.layout) else { return };
         let stub = wanted.stub;
-        self.thaws.insert(stub, Thawing::Asked(wanted));
+        self.writes.thaws.insert(stub, Thawing::Asked(wanted));
         cx.shared.feed.push(Feed::FetchFrame { shard: self.shard, stub, call });
     }
 
     /// Proposes what is here, now or at the next tick.
     pub(crate) fn settle_thaws(&mut self, cx: &mut LoopContext<'_, T>) {
         let here = self
+            .writes
             .thaws
             .iter()
             .filter_map(|(stub, thawing)| if let Thawing::Here(step) = thawing { Some((*stub, step.clone())) } else { None });
         for (stub, step) in here.collect::<Vec<_>>() {
-            if self.overlay.bytes() > limits::THAWED_BYTES_AT_ONCE || self.keep_up(cx, &step).is_none() {
+            if self.writes.overlay.bytes() > limits::THAWED_BYTES_AT_ONCE || self.keep_up(cx, &step).is_none() {
                 return;
             }
-            self.thaws.remove(&stub);
+            self.writes.thaws.remove(&stub);
         }
     }
 }

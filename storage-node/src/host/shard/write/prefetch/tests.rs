@@ -105,7 +105,7 @@ impl Leader {
     }
 
     fn is_expiry_prefetching(&self) -> bool {
-        self.host.shards.replicas[&SHARD].prefetches.is_running(Purpose::Expiry)
+        self.host.shards.replicas[&SHARD].writes.prefetches.is_running(Purpose::Expiry)
     }
 }
 
@@ -218,7 +218,7 @@ fn a_key_that_is_rewritten_between_two_expiry_steps_of_one_prefetch_stays() {
         leader.tick();
         leader.finish_prefetches();
     }
-    assert!(leader.host.shards.replicas[&SHARD].prefetches.0.contains_key(&Purpose::Expiry), "its records wait for the next tick");
+    assert!(leader.host.shards.replicas[&SHARD].writes.prefetches.0.contains_key(&Purpose::Expiry), "its records wait for the next tick");
     leader.run((0..count).map(|number| format!("SET key{number} new")));
     leader.tick();
     leader.finish_prefetches();

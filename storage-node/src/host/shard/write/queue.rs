@@ -1,0 +1,164 @@
+//! The life of a leader's commands around their evaluation: they wait in the queue, and then for the fate of their entry.
+
+use super::blocking::WaitingPlace;
+use crate::{
+    descriptor::Applied,
+    host::{
+        Command, NotDone, Outcome,
+        shard::{context::LoopContext, replica::Replica},
+    },
+    limits,
+};
+use bytes::Bytes;
+use strata_base::planted::{Mistake, planted};
+use strata_kv::{Reply, Round, pubsub::Publication};
+
+/// A command that waits for evaluation.
+pub(crate) struct Queued<T> {
+    pub(crate) command: Command<T>,
+    pub(crate) deadline_ms: u64,
+    /// Its place among those that wait for their keys, if it has waited.
+    pub(super) waiting_place: Option<WaitingPlace>,
+    /// Until when it waits, in monotonic milliseconds.
+    pub(super) waiting_until_ms: Option<u64>,
+    /// The key that it was woken for, since it was written.
+    pub(super) woken_by: Option<Bytes>,
+    /// Its random number, drawn once so that a prefetch reads the same records as the evaluation.
+    pub(crate) random: u64,
+    /// How often it has lacked a record since it was last evaluated.
+    pub(super) misses: u8,
+}
+
+impl<T> Queued<T> {
+    pub(crate) fn new(command: Command<T>, deadline_ms: u64, random: u64) -> Queued<T> {
+        Queued { command, deadline_ms, waiting_place: None, waiting_until_ms: None, woken_by: None, random, misses: 0 }
+    }
+
+    /// The key that it was woken for, and its place among those that wait.
+    pub(super) fn woken(&self) -> Option<(Bytes, WaitingPlace)> {
+        Some((self.woken_by.clone()?, self.waiting_place?))
+    }
+}
+
+/// A reply that waits for the fate of an entry.
+pub(crate) struct Pending<T> {
+    pub(crate) term: u64,
+    pub(crate) round: Round,
+    pub(super) replies: Vec<(T, Reply)>,
+    pub(crate) told: Vec<Publication>,
+    pub(crate) deadline_ms: u64,
+}
+
+pub(super) fn size<T>(queued: &Queued<T>) -> usize {
+    const OVERHEAD: usize = 128;
+    OVERHEAD + queued.command.call.arguments.iter().map(Bytes::len).sum::<usize>()
+}
+
+impl<T> Replica<T> {
+    /// Whether it may take another command.
+    pub(crate) fn has_room(&self) -> bool {
+        self.writes.queue_bytes <= limits::QUEUE_BYTES_MAX
+            && self.writes.queue.len() + self.reads.count_waiting() < limits::QUEUE_COMMANDS_MAX
+    }
+
+    /// The entries with these indexes and terms are applied.
+    pub(crate) fn answer_applied(&mut self, cx: &mut LoopContext<'_, T>, places: &[(u64, u64)]) {
+        for (index, term) in places {
+            self.resolve(cx, *index, *term);
+        }
+        for pending in self.take_overtaken() {
+            cx.refuse_pending(pending);
+        }
+        let is_awaited = self.writes.staged.is_some() || self.writes.changes.is_asked();
+        if is_awaited || (self.writes.must_drain && self.writes.pending.is_empty()) || self.writes.expiry.may_step(self.applied.index) {
+            cx.touch(self.shard);
+        }
+    }
+
+    /// An entry is applied: the commands it carries are done, those it overwrote are not.
+    fn resolve(&mut self, cx: &mut LoopContext<'_, T>, index: u64, term: u64) {
+        let Some(pending) = self.writes.pending.remove(&index) else { return };
+        if pending.term != term && !planted(Mistake::IndexWithoutTerm) {
+            return cx.refuse_pending(pending);
+        }
+        if self.is_serving() {
+            self.writes.overlay.applied(pending.round);
+        }
+        if !pending.told.is_empty() {
+            cx.tell_subscribers(self.shard, pending.told);
+        }
+        for (token, reply) in pending.replies {
+            cx.env.done(token, Outcome::Reply(reply));
+        }
+    }
+
+    /// What waits for an entry behind the one applied last, and of an older term: none of it can commit any more, since whoever leads from now on holds
+    /// the applied one, and behind it nothing older. It may wait for ever, as long as nothing else is appended.
+    fn take_overtaken(&mut self) -> Vec<Pending<T>> {
+        let Applied { index, term, .. } = self.applied;
+        self.writes.pending.extract_if(index + 1.., |_, pending| pending.term < term).map(|(_, pending)| pending).collect()
+    }
+
+    /// Nobody can tell any more whether the proposed entries up to an index are done.
+    pub(crate) fn give_up_pending(&mut self, cx: &mut LoopContext<'_, T>, until: u64, reason: &'static str) {
+        for (token, _) in self.writes.pending.extract_if(..=until, |_, _| true).flat_map(|(_, pending)| pending.replies) {
+            cx.env.done(token, Outcome::Unknown(reason));
+        }
+    }
+
+    /// Refuses the commands that are not proposed yet.
+    pub(crate) fn refuse_queued(&mut self, cx: &mut LoopContext<'_, T>, why: NotDone) {
+        self.abandon_staged(cx, why);
+        self.refuse_questions(cx, why);
+        self.writes.queue_bytes = 0;
+        for queued in std::mem::take(&mut self.writes.queue).into_iter().chain(self.writes.waiting.take_all()) {
+            cx.env.refuse(queued.command.token, why);
+        }
+    }
+
+    /// Ends what waited too long. What may have been appended has an unknown outcome.
+    pub(crate) fn end_overdue(&mut self, cx: &mut LoopContext<'_, T>) {
+        self.end_waiting(cx);
+        self.end_aside(cx);
+        let now = cx.env.now.monotonic_ms;
+        self.writes.prefetches.drop_overdue(now);
+        self.writes.tickets.age(now);
+        while let Some(queued) = self.writes.queue.pop_front_if(|front| front.deadline_ms <= now) {
+            self.writes.queue_bytes -= size(&queued);
+            cx.env.refuse(queued.command.token, NotDone::Deadline);
+        }
+        self.refuse_overdue_reads(cx);
+        let mut unknown = Vec::new();
+        for pending in self.writes.pending.values_mut().filter(|pending| pending.deadline_ms <= now) {
+            unknown.append(&mut pending.replies);
+        }
+        for (token, _) in unknown {
+            if planted(Mistake::DeadlineAsRefusal) {
+                cx.env.refuse(token, NotDone::Deadline);
+                continue;
+            }
+            cx.env.done(token, Outcome::Unknown("no quorum confirmed it within 5 s"));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{descriptor::ReplicaRecord, host::testing::host_over};
+    use strata_base::PeerId;
+    use strata_engine::log::LogState;
+
+    #[test]
+    fn what_waits_behind_a_later_term_can_never_commit() {
+        let (truncated_index, truncated_term, archived_index, archived_hlc) = Default::default();
+        let here = ReplicaRecord::Here { peer: PeerId(1), generation: 0, truncated_index, truncated_term, archived_index, archived_hlc };
+        let (mut host, shard) = host_over(vec![(LogState::Replica, here.encode())]);
+        let replica = host.shards.replicas.get_mut(&shard).expect("it is there");
+        replica.applied = Applied { index: 7, term: 5, ..Applied::default() };
+        let pending = |term| Pending { term, round: Round::default(), replies: Vec::new(), told: Vec::new(), deadline_ms: 0 };
+        replica.writes.pending = [(6, 4), (8, 4), (9, 5), (10, 4)].map(|(index, term)| (index, pending(term))).into();
+        assert_eq!(replica.take_overtaken().iter().map(|pending| pending.term).collect::<Vec<_>>(), [4, 4]);
+        assert_eq!(replica.writes.pending.keys().collect::<Vec<_>>(), [&6, &9], "one may be done, one may commit");
+    }
+}
