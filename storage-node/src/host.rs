@@ -41,8 +41,8 @@ pub use files::{FilesDone, FilesWork, digest, pack, replay, seal, supply_file};
 pub use peer_message::{HeardSighting, KeeperAnswer, LeadTerm, Led, PeerMessage};
 pub use settings::{HostSettings, Stores, TierSettings};
 pub use shard::{
-    ChangeContext, ColdDone, ColdRead, ColdReturn, FIRST_GENERATION, Grant, Leased, Made, Making, PrefetchJob, Prefetched, ReadLease,
-    opened, request_of,
+    ChangeContext, DiskRead, DiskReadDone, DiskReadReturn, FIRST_GENERATION, Grant, Leased, Made, Making, PrefetchJob, Prefetched,
+    ReadLease, opened, request_of,
 };
 
 use crate::{clock::Moment, limits};
@@ -171,7 +171,7 @@ impl<T> Host<T> {
             Event::SnapshotSent { shard, to, begun_ms, succeeded } => self.shards().on_snapshot_sent(shard, to, begun_ms, succeeded),
             Event::Made(made) => self.shards().on_made(*made),
             Event::Prefetched(prefetched) => self.shards().on_prefetched(*prefetched),
-            Event::ColdReturned(returned) => self.shards().on_cold_returned(returned),
+            Event::DiskReadReturned(returned) => self.shards().on_disk_read_returned(returned),
             Event::FrozenRead { shard, value } => self.shards().on_frozen_read(shard, value),
             Event::TabletDamaged { shard, tablet, reason } => self.shards().on_tablet_damaged(shard, &tablet, reason),
 
@@ -229,7 +229,7 @@ impl<T> Host<T> {
         self.shards().tick_reads();
         self.with_control(Control::watch_departure);
         self.with_control(Control::watch_readiness);
-        self.env.tell_news();
+        self.env.write_event_log();
         if tick.is_multiple_of(limits::TIER_TICKS) {
             self.with_archiver(|archiver, _| archiver.schedule_tick());
         }
@@ -240,7 +240,7 @@ impl<T> Host<T> {
             self.with_control(Control::gossip);
         }
         if tick.is_multiple_of(limits::MAINTENANCE_TICKS) {
-            self.shards().look_at_sizes();
+            self.shards().truncate_logs();
         }
     }
 
@@ -249,8 +249,8 @@ impl<T> Host<T> {
         loop {
             while self.shards().run_touched() {}
             self.deliver();
-            self.with_archiver(Archiver::run_tier);
-            self.shards().ask_for_proofs();
+            self.with_archiver(Archiver::run);
+            self.shards().send_read_indexes();
             self.shards().release_held_reads();
             if self.shards.is_settled() {
                 return;
@@ -260,8 +260,8 @@ impl<T> Host<T> {
 
     /// Carries news upwards: from the shard loop to the archiver and control, and from the archiver to control.
     fn deliver(&mut self) {
-        self.shards.drain_route_changes().into_iter().for_each(|change| self.control.on_route_change(change));
-        for feed in self.shards.drain_feed() {
+        self.shards.take_route_changes().into_iter().for_each(|change| self.control.on_route_change(change));
+        for feed in self.shards.take_feed() {
             self.with_archiver(|archiver, cx| archiver.on_feed(cx, feed));
         }
         self.with_control(Control::watch_publication);

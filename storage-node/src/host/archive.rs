@@ -40,7 +40,7 @@ use super::{
 };
 use backfill::Backfill;
 use freeze::Freezing;
-use object_calls::{Machine, ObjectCalls};
+use object_calls::{ObjectCalls, Requester};
 use open::Open;
 use restore::Restore;
 use std::collections::BTreeMap;
@@ -105,7 +105,7 @@ impl Archiver {
                 self.abandon_checkpoint(cx, shard);
             }
             Feed::Created(shard) => self.note_created(cx, shard),
-            Feed::FetchFrame { shard, stub, call } => self.call(cx, Machine::Thaw(shard, stub), call),
+            Feed::FetchFrame { shard, stub, call } => self.call(cx, Requester::Thaw(shard, stub), call),
         }
     }
 
@@ -129,7 +129,7 @@ impl Archiver {
     }
 
     /// Everything the archiver has to do at the end of a turn.
-    pub(super) fn run_tier<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+    pub(super) fn run<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
         let is_tick = std::mem::take(&mut self.is_tick_due);
         let told = std::mem::take(&mut self.inbox);
         told.into_iter().for_each(|event| self.step_archive(cx, event));

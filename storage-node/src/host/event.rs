@@ -2,7 +2,7 @@
 
 use super::{
     Command, FilesDone, FilesWork, HostEvent, Outcome, PeerMessage,
-    shard::{ColdRead, ColdReturn, Made, Making, PrefetchJob, Prefetched},
+    shard::{DiskRead, DiskReadReturn, Made, Making, PrefetchJob, Prefetched},
 };
 use crate::routes::RouteTable;
 use bytes::Bytes;
@@ -129,7 +129,7 @@ pub enum Event<T> {
     /// Records were read, as [`Effect::Prefetch`] asked.
     Prefetched(Box<Prefetched>),
     /// A read from the disk has no reply.
-    ColdReturned(ColdReturn<T>),
+    DiskReadReturned(DiskReadReturn<T>),
     /// A client has read a value from the bucket.
     FrozenRead {
         /// Whose.
@@ -232,8 +232,8 @@ pub enum Effect<T> {
         /// What.
         outcome: Outcome,
     },
-    /// Read from the disk, and answer the client; what has no reply comes back as [`Event::ColdReturned`].
-    Read(Box<ColdRead<T>>),
+    /// Read from the disk, and answer the client; what has no reply comes back as [`Event::DiskReadReturned`].
+    Read(Box<DiskRead<T>>),
     /// Read records from the disk for the host; comes back as [`Event::Prefetched`].
     Prefetch(Box<PrefetchJob>),
     /// Tell clients that listen, on all nodes, what became of keys.

@@ -239,7 +239,7 @@ impl<T> Env<T> {
     }
 
     /// By the tick: tells what happened since the last one.
-    pub(super) fn tell_news(&mut self) {
+    pub(super) fn write_event_log(&mut self) {
         let (micros, syncs) = self.event_log.slow_syncs;
         if syncs > 0 && self.tick >= self.event_log.next_slow_tick {
             self.event_log.next_slow_tick = self.tick + limits::SLOW_SYNC_TICKS;

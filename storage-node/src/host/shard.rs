@@ -42,11 +42,11 @@ pub use open_tablet::{Made, Making};
 pub use raft::membership::ChangeContext;
 pub(super) use read::disk::evaluate_read;
 pub use read::{
-    disk::{ColdDone, ColdRead, ColdReturn, Grant},
+    disk::{DiskRead, DiskReadDone, DiskReadReturn, Grant},
     lease::{Leased, ReadLease},
 };
 pub(super) use status::{AgreedCatalog, ReplicaStatus};
-pub(super) use write::maintenance::{Kept, Upkeep};
+pub(super) use write::maintenance::{Kept, Maintenance};
 pub use write::{
     prefetch::{PrefetchJob, Prefetched},
     thaw::{opened, request_of},
@@ -91,7 +91,7 @@ impl<T> ShardLoop<T> {
     }
 
     pub(super) fn wants(&self) -> Wants {
-        Wants { reads: self.shared.barrier_round.members.is_empty(), writes: self.shared.rounds.may_begin() }
+        Wants { reads: self.shared.barrier_round.members.is_empty(), writes: self.shared.group_commit.may_begin() }
     }
 
     /// Whether no replica has anything left to do in this turn.
@@ -100,12 +100,12 @@ impl<T> ShardLoop<T> {
     }
 
     /// Takes what is queued for the archiver.
-    pub(super) fn drain_feed(&mut self) -> Vec<Feed> {
+    pub(super) fn take_feed(&mut self) -> Vec<Feed> {
         std::mem::take(&mut self.shared.feed)
     }
 
     /// Takes what is queued for control.
-    pub(super) fn drain_route_changes(&mut self) -> Vec<RouteChange> {
+    pub(super) fn take_route_changes(&mut self) -> Vec<RouteChange> {
         std::mem::take(&mut self.shared.route_changes)
     }
 }

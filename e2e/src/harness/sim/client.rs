@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use strata_base::{Hlc, ShardId};
 use strata_kv::{ErrorReply, Overlay, Reply, View, command, slot::slot_of};
 use strata_node::bridge::TabletReader;
-use strata_node::host::{ColdRead, Command, Event, Leased, NotDone, Outcome, ReplyRoom};
+use strata_node::host::{Command, DiskRead, Event, Leased, NotDone, Outcome, ReplyRoom};
 use strata_node::pipeline::PipelineOrder;
 
 /// Commands twice are told apart from their originals by this bit; nobody waits for their outcome.
@@ -362,7 +362,7 @@ impl Simulation {
                 }
                 Leased::Disk(grant) => {
                     self.check_lease(node, command.shard);
-                    match ColdRead::by_lease(Command { grant: Some(grant), ..command }, || now_ms) {
+                    match DiskRead::by_lease(Command { grant: Some(grant), ..command }, || now_ms) {
                         Ok(read) => self.begin_cold_read(node, Box::new(read)),
                         Err(command) => others.push(command),
                     }

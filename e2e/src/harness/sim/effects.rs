@@ -13,7 +13,7 @@ use strata_engine::{
     log::LogStore,
     tablet::{Tablet, TabletStore},
 };
-use strata_node::host::{ColdDone, ColdRead, Effect, Event, Making, Outcome, PeerMessage};
+use strata_node::host::{DiskRead, DiskReadDone, Effect, Event, Making, Outcome, PeerMessage};
 
 impl Simulation {
     /// Something arrives at a node, which will take it soon, together with whatever else arrives until then.
@@ -120,7 +120,7 @@ impl Simulation {
     }
 
     /// A thread of the node reads from the disk.
-    pub(super) fn begin_cold_read(&mut self, node: usize, read: Box<ColdRead<Token>>) {
+    pub(super) fn begin_cold_read(&mut self, node: usize, read: Box<DiskRead<Token>>) {
         let (life, delay) = (self.nodes[node].life, self.cold_read_delay(node));
         self.queue.after(delay, Action::ReadCold { node, life, read });
     }
@@ -132,18 +132,18 @@ impl Simulation {
     }
 
     /// The disk has read; the reply goes past the host.
-    pub(super) fn read_cold(&mut self, node: usize, read: ColdRead<Token>) {
+    pub(super) fn read_cold(&mut self, node: usize, read: DiskRead<Token>) {
         let now_ms = self.nodes[node].moment(self.queue.now()).monotonic_ms;
         match read.perform(move || now_ms) {
-            ColdDone::Answered { token, reply } => {
+            DiskReadDone::Answered { token, reply } => {
                 let outcome = Outcome::Reply(reply);
                 self.trace.note((token, format!("{outcome:?}")));
                 self.command_done(token, &outcome);
             }
-            ColdDone::Refused { token, why } => self.command_done(token, &Outcome::NotDone(why)),
-            ColdDone::Long(read) => self.read_cold(node, *read),
-            ColdDone::Frozen(read, wanted) => self.begin_frozen_read(node, read, wanted),
-            ColdDone::Returned(returned) => self.arrive(node, Event::ColdReturned(returned)),
+            DiskReadDone::Refused { token, why } => self.command_done(token, &Outcome::NotDone(why)),
+            DiskReadDone::Long(read) => self.read_cold(node, *read),
+            DiskReadDone::Frozen(read, wanted) => self.begin_frozen_read(node, read, wanted),
+            DiskReadDone::Returned(returned) => self.arrive(node, Event::DiskReadReturned(returned)),
         }
     }
 

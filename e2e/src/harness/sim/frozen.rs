@@ -19,18 +19,18 @@ use strata_kv::{
 };
 use strata_node::{
     bridge::TabletReader,
-    host::{ColdRead, Event, NotDone, Outcome, opened, request_of},
+    host::{DiskRead, Event, NotDone, Outcome, opened, request_of},
 };
 
 impl Simulation {
     /// A read needs values from the bucket.
-    pub(super) fn begin_frozen_read(&mut self, node: usize, read: Box<ColdRead<Token>>, wanted: Vec<Wanted>) {
+    pub(super) fn begin_frozen_read(&mut self, node: usize, read: Box<DiskRead<Token>>, wanted: Vec<Wanted>) {
         let (life, delay) = (self.nodes[node].life, self.draws.store.u64(MILLI..40 * MILLI));
         self.queue.after(delay, Action::ReadFrozen { node, life, read, wanted });
     }
 
     /// The store has answered: the read goes on, or is refused where a value did not come, or came damaged.
-    pub(super) fn read_frozen(&mut self, node: usize, mut read: ColdRead<Token>, wanted: Vec<Wanted>) {
+    pub(super) fn read_frozen(&mut self, node: usize, mut read: DiskRead<Token>, wanted: Vec<Wanted>) {
         let now_ms = self.queue.now() / MILLI;
         let shard = read.shard();
         for wanted in wanted {

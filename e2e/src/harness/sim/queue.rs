@@ -10,7 +10,7 @@ use std::{
 use strata_base::{PeerId, ShardId, StoreId};
 use strata_engine::{tablet::Tablet, tier::Call};
 use strata_kv::tiering::Wanted;
-use strata_node::host::{ColdRead, Event, Making, PeerMessage, PrefetchJob};
+use strata_node::host::{DiskRead, Event, Making, PeerMessage, PrefetchJob};
 use strata_node_api::Order;
 
 /// What names a command that a client waits for.
@@ -82,13 +82,13 @@ pub(super) enum Action {
     ReadCold {
         node: usize,
         life: u64,
-        read: Box<ColdRead<Token>>,
+        read: Box<DiskRead<Token>>,
     },
     /// The store has answered what a read needs.
     ReadFrozen {
         node: usize,
         life: u64,
-        read: Box<ColdRead<Token>>,
+        read: Box<DiskRead<Token>>,
         wanted: Vec<Wanted>,
     },
     Prefetch {

@@ -13,7 +13,7 @@
 use super::{
     Archiver,
     context::{ArchiveContext, ArchiveView},
-    object_calls::Machine,
+    object_calls::Requester,
     restore::problem_of,
 };
 use crate::{
@@ -157,7 +157,7 @@ impl Archiver {
         let work = |supply| Effect::Files(FilesWork::Supply { attempt, tablet: tablet.clone(), name: name.clone(), supply });
         for effect in transfer.fetch.step(now_ms, event) {
             match effect {
-                FetchEffect::Call(call) => self.call(cx, Machine::Backfill(attempt), call),
+                FetchEffect::Call(call) => self.call(cx, Requester::Backfill(attempt), call),
                 FetchEffect::WriteFile { offset, bytes, .. } => cx.env.effects.push(work(Supply::Part(offset, bytes))),
                 FetchEffect::FinishFile { .. } => cx.env.effects.push(work(Supply::Finish)),
                 FetchEffect::Failed { key, error } => {

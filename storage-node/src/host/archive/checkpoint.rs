@@ -13,7 +13,7 @@ use super::{
     Archiver,
     context::{ArchiveContext, ArchiveView},
     log_growth::LogGrowth,
-    object_calls::Machine,
+    object_calls::Requester,
     restore::problem_of,
 };
 use crate::{
@@ -356,7 +356,7 @@ impl Archiver {
         };
         for effect in effects {
             match effect {
-                CheckpointEffect::Call(call) => self.call(cx, Machine::Checkpoint(shard, attempt), call),
+                CheckpointEffect::Call(call) => self.call(cx, Requester::Checkpoint(shard, attempt), call),
                 CheckpointEffect::Written(document) => return self.checkpoint_written(shard, &document),
                 CheckpointEffect::ReadFile { .. } | CheckpointEffect::Propose { .. } | CheckpointEffect::Failed(_) => {
                     unreachable!("the keeper has uploaded the files")

@@ -31,12 +31,12 @@ pub use packed::{Look, Packed, pack};
 use super::{
     Archiver,
     context::{ArchiveContext, ArchiveView},
-    object_calls::Machine,
+    object_calls::Requester,
 };
 use crate::{
     host::{
         Effect, FilesWork,
-        shard::{ReplicaStatus, Upkeep},
+        shard::{Maintenance, ReplicaStatus},
     },
     limits,
 };
@@ -230,7 +230,7 @@ impl Archiver {
         while let Some(action) = self.poll_walk(cx, shard) {
             let freezing = &mut self.freezing;
             match action {
-                Action::Call(call) => self.call(cx, Machine::Freeze(attempt), call),
+                Action::Call(call) => self.call(cx, Requester::Freeze(attempt), call),
                 Action::Look(look) => return self.begin_look(cx, shard, attempt, look),
                 Action::Propose(step) => return self.propose_step(cx, shard, &step),
                 Action::Yield => return freezing.suspend(shard, now_ms),
@@ -299,7 +299,7 @@ impl Archiver {
     }
 
     /// Where the shard cannot take the step now, the walk asks for it again.
-    fn propose_step<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, step: &Upkeep) {
+    fn propose_step<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, step: &Maintenance) {
         if let Some((kept, index)) = cx.tasks(&self.state).maintain(shard, step)
             && let Some(walk) = self.freezing.shards.get_mut(&shard).and_then(|led| led.walk.as_mut())
         {

@@ -1,6 +1,6 @@
 //! The log archive: feeds it the committed entries of led shards, from memory or from the Raft log, and tells replicas what is archived.
 
-use super::{Archiver, context::ArchiveContext, object_calls::Machine};
+use super::{Archiver, context::ArchiveContext, object_calls::Requester};
 use crate::{agreement::LogEntry, limits};
 use strata_base::{Hlc, ShardId};
 use strata_engine::tier::{
@@ -23,7 +23,7 @@ impl Archiver {
         let Some(open) = self.open() else { return };
         for effect in open.archive.step(now_ms, event) {
             match effect {
-                ArchiveEffect::Call(call) => self.call(cx, Machine::Archive, call),
+                ArchiveEffect::Call(call) => self.call(cx, Requester::Archive, call),
                 ArchiveEffect::ReadLog { shard, from, to, bytes_max } => {
                     if let Some(open) = self.open() {
                         open.wanted.push(LogWanted { shard, from, to, bytes_max });

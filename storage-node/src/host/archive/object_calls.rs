@@ -23,17 +23,17 @@ use strata_kv::record::Stub;
 #[derive(Default)]
 pub(crate) struct ObjectCalls {
     /// By the host's id: the machine that asked, and its own id.
-    under_way: BTreeMap<CallId, (Machine, CallId)>,
+    under_way: BTreeMap<CallId, (Requester, CallId)>,
     next: u64,
     /// Requests that wait for a permit, oldest first.
-    waiting: VecDeque<(Machine, Call)>,
+    waiting: VecDeque<(Requester, Call)>,
     /// Writes that were not sent. Their machines hear of it at the end of the turn.
-    refused: Vec<(Machine, CallId)>,
+    refused: Vec<(Requester, CallId)>,
 }
 
 impl ObjectCalls {
     #[cfg(test)]
-    pub(super) fn machine_of(&self, id: CallId) -> Option<Machine> {
+    pub(super) fn machine_of(&self, id: CallId) -> Option<Requester> {
         self.under_way.get(&id).map(|(machine, _)| *machine)
     }
 
@@ -42,16 +42,16 @@ impl ObjectCalls {
     }
 }
 
-impl Machine {
+impl Requester {
     /// Whether the log archive depends on it. These machines never wait behind others, and check the store themselves.
     fn keeps_archive(self) -> bool {
-        matches!(self, Machine::Archive | Machine::Claim | Machine::Publish)
+        matches!(self, Requester::Archive | Requester::Claim | Requester::Publish)
     }
 }
 
 /// Which machine asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Machine {
+pub(crate) enum Requester {
     Archive,
     Claim,
     Publish,
@@ -68,7 +68,7 @@ pub(crate) enum Machine {
 
 impl Archiver {
     /// Asks the store in a machine's name.
-    pub(super) fn call<T>(&mut self, cx: &mut ArchiveContext<'_, T>, machine: Machine, call: Call) {
+    pub(super) fn call<T>(&mut self, cx: &mut ArchiveContext<'_, T>, machine: Requester, call: Call) {
         if machine.keeps_archive() {
             return self.send_call(cx, machine, call);
         }
@@ -89,7 +89,7 @@ impl Archiver {
         }
     }
 
-    fn send_call<T>(&mut self, cx: &mut ArchiveContext<'_, T>, machine: Machine, call: Call) {
+    fn send_call<T>(&mut self, cx: &mut ArchiveContext<'_, T>, machine: Requester, call: Call) {
         let calls = &mut self.calls;
         calls.next += 1;
         let id = CallId(calls.next);
@@ -99,7 +99,7 @@ impl Archiver {
 
     pub(crate) fn on_answered<T>(&mut self, cx: &mut ArchiveContext<'_, T>, id: CallId, answered: Answered) {
         let Some((machine, id)) = self.calls.under_way.remove(&id) else { return };
-        self.answer_machine(cx, machine, id, answered);
+        self.answer_requester(cx, machine, id, answered);
         self.send_waiting_calls(cx);
     }
 
@@ -111,25 +111,25 @@ impl Archiver {
         // No machine may take the refusal of a write for the absence of its object.
         error.class = ErrorClass::AccessDenied;
         for (machine, id) in std::mem::take(&mut self.calls.refused) {
-            self.answer_machine(cx, machine, id, Err(error.clone()));
+            self.answer_requester(cx, machine, id, Err(error.clone()));
         }
     }
 
     /// Hands an answer to the machine that asked; `id` is the machine's own.
-    fn answer_machine<T>(&mut self, cx: &mut ArchiveContext<'_, T>, machine: Machine, id: CallId, answered: Answered) {
+    fn answer_requester<T>(&mut self, cx: &mut ArchiveContext<'_, T>, machine: Requester, id: CallId, answered: Answered) {
         match machine {
-            Machine::Archive => self.step_archive(cx, ArchiveEvent::Answered { id, answered }),
-            Machine::Claim => self.step_claim(cx, TakeoverEvent::Answered { id, answered }),
-            Machine::Publish => self.document_answered(cx, id, answered),
-            Machine::Ends(attempt) => self.step_ends(cx, attempt, EndsEvent::Answered { id, answered }),
-            Machine::Checkpoint(shard, attempt) => self.step_checkpoint(cx, shard, attempt, CheckpointEvent::Answered { id, answered }),
-            Machine::Upload(shard, attempt) => self.step_upload(cx, shard, attempt, CheckpointEvent::Answered { id, answered }),
-            Machine::Plan(attempt) => self.step_plan(cx, attempt, PlannerEvent::Answered { id, answered }),
-            Machine::Fetch(attempt) => self.step_fetch(cx, attempt, FetchEvent::Answered { id, answered }),
-            Machine::Backfill(attempt) => self.step_backfill(cx, attempt, FetchEvent::Answered { id, answered }),
-            Machine::Freeze(attempt) => self.on_segment(cx, attempt, id, answered),
-            Machine::Retention(attempt) => self.step_retention(cx, attempt, RetentionEvent::Answered { id, answered }),
-            Machine::Thaw(shard, stub) => cx.tasks(&self.state).on_thawed(shard, stub, &answered),
+            Requester::Archive => self.step_archive(cx, ArchiveEvent::Answered { id, answered }),
+            Requester::Claim => self.step_claim(cx, TakeoverEvent::Answered { id, answered }),
+            Requester::Publish => self.document_answered(cx, id, answered),
+            Requester::Ends(attempt) => self.step_ends(cx, attempt, EndsEvent::Answered { id, answered }),
+            Requester::Checkpoint(shard, attempt) => self.step_checkpoint(cx, shard, attempt, CheckpointEvent::Answered { id, answered }),
+            Requester::Upload(shard, attempt) => self.step_upload(cx, shard, attempt, CheckpointEvent::Answered { id, answered }),
+            Requester::Plan(attempt) => self.step_plan(cx, attempt, PlannerEvent::Answered { id, answered }),
+            Requester::Fetch(attempt) => self.step_fetch(cx, attempt, FetchEvent::Answered { id, answered }),
+            Requester::Backfill(attempt) => self.step_backfill(cx, attempt, FetchEvent::Answered { id, answered }),
+            Requester::Freeze(attempt) => self.on_segment(cx, attempt, id, answered),
+            Requester::Retention(attempt) => self.step_retention(cx, attempt, RetentionEvent::Answered { id, answered }),
+            Requester::Thaw(shard, stub) => cx.tasks(&self.state).on_thawed(shard, stub, &answered),
         }
     }
 }

@@ -19,7 +19,7 @@
 use super::{
     Archiver,
     context::{ArchiveContext, ArchiveView},
-    object_calls::Machine,
+    object_calls::Requester,
     rollback_check::VolumeCheck,
 };
 use crate::{agreement::AgreementKind, host::HeardSighting, limits};
@@ -242,7 +242,7 @@ impl Archiver {
         let Some(takeover) = self.open().and_then(|open| open.publication.takeover.as_mut()) else { return };
         for effect in takeover.step(now_ms, event) {
             match effect {
-                TakeoverEffect::Call(call) => self.call(cx, Machine::Claim, call),
+                TakeoverEffect::Call(call) => self.call(cx, Requester::Claim, call),
                 TakeoverEffect::Taken(_) => {
                     if let Some(open) = self.open() {
                         open.publication.state = ClaimState::Taken;
@@ -297,7 +297,7 @@ impl Archiver {
         if let Some(open) = &mut self.open {
             open.publication.asked = Some(id);
         }
-        self.call(cx, Machine::Publish, Call { id, place, request });
+        self.call(cx, Requester::Publish, Call { id, place, request });
     }
 
     /// What lies at a number among the children: nothing, this one, or another, which a damaged one may be, too.

@@ -15,7 +15,7 @@
 use super::{
     Archiver,
     context::{ArchiveContext, ArchiveView},
-    object_calls::Machine,
+    object_calls::Requester,
 };
 use crate::{
     descriptor::Applied,
@@ -150,7 +150,7 @@ impl Archiver {
         let Some(planner) = &mut restore.planner else { return };
         let calls = planner.step(now_ms, event);
         let finished = planner.finished().cloned();
-        calls.into_iter().for_each(|call| self.call(cx, Machine::Plan(attempt), call));
+        calls.into_iter().for_each(|call| self.call(cx, Requester::Plan(attempt), call));
         let Some(restore) = self.restoring(attempt) else { return };
         match finished {
             None => {}
@@ -171,7 +171,7 @@ impl Archiver {
         let Some(fetch) = self.restoring(attempt).and_then(|restore| restore.fetch.as_mut()) else { return };
         for effect in fetch.step(now_ms, event) {
             match effect {
-                FetchEffect::Call(call) => self.call(cx, Machine::Fetch(attempt), call),
+                FetchEffect::Call(call) => self.call(cx, Requester::Fetch(attempt), call),
                 FetchEffect::WriteFile { object, offset, bytes } => {
                     cx.env.effects.push(Effect::Files(FilesWork::WriteFetched { object, offset, bytes }));
                 }

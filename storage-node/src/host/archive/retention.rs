@@ -9,7 +9,7 @@
 
 mod backups;
 
-use super::{Archiver, context::ArchiveContext, object_calls::Machine};
+use super::{Archiver, context::ArchiveContext, object_calls::Requester};
 use crate::host::event::refused;
 use backups::BackupOrders;
 use std::{collections::BTreeMap, sync::Arc};
@@ -188,7 +188,7 @@ impl Archiver {
                 calls
             }
         };
-        calls.into_iter().for_each(|call| self.call(cx, Machine::Retention(attempt), call));
+        calls.into_iter().for_each(|call| self.call(cx, Requester::Retention(attempt), call));
     }
 
     /// Why old objects stay in the bucket, while this node is to remove them.

@@ -21,7 +21,7 @@
 use super::{
     Archiver,
     context::{ArchiveContext, ArchiveView},
-    object_calls::Machine,
+    object_calls::Requester,
     publish::Stage,
 };
 use crate::{
@@ -151,7 +151,7 @@ impl Archiver {
         if let Some(open) = self.open() {
             open.publication.note_problem(now_ms, problem);
         }
-        calls.into_iter().for_each(|call| self.call(cx, Machine::Ends(attempt), call));
+        calls.into_iter().for_each(|call| self.call(cx, Requester::Ends(attempt), call));
         match ends {
             Some(entries) if has_newer => {
                 // As something new in any case, so that a quorum is asked again.

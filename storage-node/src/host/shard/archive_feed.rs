@@ -173,7 +173,7 @@ impl<T> LoopContext<'_, T> {
     /// Asks the shard's quorum whether this node still leads it. If it does, whatever has an HLC up to now was evaluated here, before now.
     fn begin_closing(&mut self, replica: &mut Replica<T>, ends_version: u64) {
         let (until_tick, now_ms) = (self.env.tick + limits::CLOSE_TICKS, self.node.now_ms);
-        if let Ok(proof) = self.begin_proof(replica) {
+        if let Ok(proof) = self.begin_read_index(replica) {
             let hlc = replica.writes.raise_hlc(Hlc::from_millis(now_ms));
             let after = replica.writes.last_proposed();
             let is_confirmed = planted(Mistake::PromiseWithoutProof);

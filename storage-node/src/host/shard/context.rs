@@ -2,8 +2,8 @@
 
 use super::{
     archive_feed::Feed,
-    raft::{append::Appends, group_commit::Rounds},
-    read::{barrier::BarrierRound, follower::FollowerReads, lease::ReadLease, read_index::Proofs},
+    raft::{append::Appends, group_commit::GroupCommit},
+    read::{barrier::BarrierRound, follower::FollowerReads, lease::ReadLease, read_index::ReadIndexes},
 };
 use crate::{
     bridge::LogReader,
@@ -33,8 +33,8 @@ pub(super) struct Shared<T> {
     /// Replicas that may have something to do in this turn.
     pub(super) touched: Vec<ShardId>,
     pub(super) appends: Appends<T>,
-    pub(super) rounds: Rounds,
-    pub(super) proofs: Proofs,
+    pub(super) group_commit: GroupCommit,
+    pub(super) read_indexes: ReadIndexes,
     pub(super) barrier_round: BarrierRound,
     pub(super) follower_reads: FollowerReads,
     /// Whether the log that waits for the archive had reached its bound at the last tick or purge.
@@ -65,8 +65,8 @@ impl<T> Shared<T> {
         Shared {
             touched: Vec::new(),
             appends: Appends::new(),
-            rounds: Rounds::default(),
-            proofs: Proofs::default(),
+            group_commit: GroupCommit::default(),
+            read_indexes: ReadIndexes::default(),
             barrier_round: BarrierRound::default(),
             follower_reads: FollowerReads::of_life(life),
             is_log_at_bound: false,

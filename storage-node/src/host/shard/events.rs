@@ -2,7 +2,7 @@
 
 use super::{
     ShardTurn,
-    read::{barrier::Reading, disk::ColdReturn},
+    read::{barrier::Reading, disk::DiskReadReturn},
     replica::Replica,
     write::queue::Queued,
 };
@@ -51,11 +51,11 @@ impl<T> ShardTurn<'_, T> {
         }
     }
 
-    pub(crate) fn on_cold_returned(&mut self, returned: ColdReturn<T>) {
+    pub(crate) fn on_disk_read_returned(&mut self, returned: DiskReadReturn<T>) {
         match returned {
-            ColdReturn::Queue(command) => self.on_command(command),
-            ColdReturn::Evaluated(evaluated) => self.on_evaluated(*evaluated),
-            ColdReturn::Failed { shard, generation, token, reason } => {
+            DiskReadReturn::Queue(command) => self.on_command(command),
+            DiskReadReturn::Evaluated(evaluated) => self.on_evaluated(*evaluated),
+            DiskReadReturn::Failed { shard, generation, token, reason } => {
                 let replica = self.replicas.get_mut(&shard).filter(|replica| replica.generation == generation);
                 if let Some(replica) = replica {
                     replica.stopped.get_or_insert(format!("cannot read: {reason}"));

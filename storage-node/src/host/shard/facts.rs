@@ -33,7 +33,7 @@ impl<T> LoopContext<'_, T> {
     }
 
     /// The same for a command that has left the event loop.
-    pub(super) fn facts_aside(&self, on_loop: Facts) -> Facts {
+    pub(super) fn facts_offloaded(&self, on_loop: Facts) -> Facts {
         Facts { script_steps_max: u64::MAX, staging: Staging::Here { bytes_max: self.env.settings.staged_bytes_max }, ..on_loop }
     }
 

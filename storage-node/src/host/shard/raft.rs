@@ -18,7 +18,7 @@ use lag::Lags;
 use leadership::Transfer;
 use ready::InFlight;
 use snapshot::Installing;
-use snapshot_transfer::Copies;
+use snapshot_transfer::SnapshotTransfers;
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
@@ -52,7 +52,7 @@ pub(super) struct RaftState {
     /// One that it took: until its tablet is there, the group is not asked for more.
     installing: Option<Box<Installing>>,
     /// Where it leads: which members are sent its files.
-    copies: Copies,
+    copies: SnapshotTransfers,
     transfer: Option<Transfer>,
     /// The tick since which it has known of no leader; none where it knows one.
     leaderless_since: Option<u64>,
@@ -112,7 +112,7 @@ impl RaftState {
         &self.lags
     }
 
-    pub(super) fn copies(&self) -> &Copies {
+    pub(super) fn copies(&self) -> &SnapshotTransfers {
         &self.copies
     }
 }

@@ -168,7 +168,7 @@ impl<T> ShardLoop<T> {
 
     /// The reports of all replicas, without what only the archiver knows.
     pub(crate) fn reports(&self, env: &Env<T>, node: &NodeState) -> Vec<ShardReport> {
-        self.replicas.values().map(|replica| replica.report_replica(env, node)).collect()
+        self.replicas.values().map(|replica| replica.report(env, node)).collect()
     }
 }
 
@@ -196,7 +196,7 @@ impl<T> Replica<T> {
         }
     }
 
-    fn report_replica(&self, env: &Env<T>, node: &NodeState) -> ShardReport {
+    fn report(&self, env: &Env<T>, node: &NodeState) -> ShardReport {
         let descriptor = self.descriptor.as_ref();
         let own = self.group.peer();
         let raft_role = match self.group.role() {

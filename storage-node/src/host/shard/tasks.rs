@@ -2,7 +2,7 @@
 
 use super::{
     ShardLoop, ShardTurn,
-    write::maintenance::{Kept, Upkeep},
+    write::maintenance::{Kept, Maintenance},
 };
 use crate::{
     agreement::{Agreement, AgreementKind, Comparison},
@@ -81,10 +81,10 @@ impl<T> ShardTurn<'_, T> {
     }
 
     /// Evaluates and proposes a maintenance step. Returns its result and the last proposed index; none if the shard cannot take it now.
-    pub(crate) fn maintain(&mut self, shard: ShardId, step: &Upkeep) -> Option<(Kept, u64)> {
+    pub(crate) fn maintain(&mut self, shard: ShardId, step: &Maintenance) -> Option<(Kept, u64)> {
         let replica = self.replicas.get_mut(&shard)?;
         self.cx.touch(shard);
-        Some((replica.keep_up(&mut self.cx, step)?, replica.writes.last_proposed()))
+        Some((replica.run_maintenance(&mut self.cx, step)?, replica.writes.last_proposed()))
     }
 
     /// Whether any led shard is being handed over, or has a member that could take it.

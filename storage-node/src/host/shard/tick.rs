@@ -46,6 +46,6 @@ impl<T> ShardTurn<'_, T> {
     pub(crate) fn tick_reads(&mut self) {
         self.keep_leases();
         self.keep_follower_reads();
-        self.repeat_proofs();
+        self.repeat_read_indexes();
     }
 }

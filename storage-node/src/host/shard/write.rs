@@ -16,7 +16,7 @@ pub(super) mod thaw;
 use blocking::Waiting;
 use expiry::Expiry;
 use invalidation::Changes;
-use offload::{Aside, Pause};
+use offload::{Offloaded, Pause};
 use prefetch::Prefetches;
 use queue::{Pending, Queued, size};
 use staging::Staged;
@@ -50,7 +50,7 @@ pub(super) struct WriteState<T> {
     /// queue is a long read, which sees the tablet alone.
     must_drain: bool,
     /// What the queue waits for, if a write is evaluated aside.
-    aside: Option<Aside>,
+    offloaded: Option<Offloaded>,
     pause: Pause,
     /// That write, once it is evaluated, if it takes several entries.
     staged: Option<Box<Staged<T>>>,
@@ -77,7 +77,7 @@ impl<T> WriteState<T> {
             pending: BTreeMap::new(),
             last_place: None,
             must_drain: false,
-            aside: None,
+            offloaded: None,
             pause: Pause::default(),
             staged: None,
             tickets: Tickets::default(),
@@ -113,18 +113,18 @@ impl<T> WriteState<T> {
             self.overlay.clear();
         }
         (self.tickets, self.prefetches) = Default::default();
-        (self.last_place, self.must_drain, self.aside) = (None, false, None);
+        (self.last_place, self.must_drain, self.offloaded) = (None, false, None);
         self.expiry.rewind();
         self.thaws.clear();
     }
 
     /// An offloaded write will be refused when it comes back.
     pub(super) fn forget_offloaded(&mut self) {
-        self.aside = None;
+        self.offloaded = None;
     }
 
     pub(super) fn has_offloaded(&self) -> bool {
-        self.aside.is_some()
+        self.offloaded.is_some()
     }
 
     pub(super) fn has_queued(&self) -> bool {

@@ -12,7 +12,7 @@ use super::{
     threads::{Input, Token},
 };
 use crate::{
-    host::{ColdDone, ColdRead, ColdReturn, Event, NotDone, Outcome, PrefetchJob, Prefetched},
+    host::{DiskRead, DiskReadDone, DiskReadReturn, Event, NotDone, Outcome, PrefetchJob, Prefetched},
     limits,
     shell::s3::cold_values::{Segments, Thawed, UNAVAILABLE},
 };
@@ -26,8 +26,8 @@ use strata_kv::{ErrorReply, Reply};
 /// Threads that wait for the disk. They end with it.
 pub struct Readers {
     /// A queue for each group of readers, so that many cores do not meet at one.
-    reads: Vec<Sender<Box<ColdRead<Token>>>>,
-    walks: Sender<Box<ColdRead<Token>>>,
+    reads: Vec<Sender<Box<DiskRead<Token>>>>,
+    walks: Sender<Box<DiskRead<Token>>>,
     prefetches: Sender<Box<PrefetchJob>>,
 }
 
@@ -49,7 +49,7 @@ impl Readers {
     }
 
     /// Reads, and tells who waits; refused where too many wait. What comes back is for the host.
-    pub fn read(&self, read: ColdRead<Token>) -> Option<ColdReturn<Token>> {
+    pub fn read(&self, read: DiskRead<Token>) -> Option<DiskReadReturn<Token>> {
         let threads = if read.is_long() { &self.walks } else { &self.reads[per_cpu::stripe() % self.reads.len()] };
         match threads.try_send(Box::new(read)).err()?.into_inner().refuse() {
             Ok(returned) => Some(returned),
@@ -99,28 +99,28 @@ struct Around {
     clock: SystemClock,
     segments: Option<Segments>,
     /// Where reads go that turn out to be long; none for the threads there.
-    walks: Option<Sender<Box<ColdRead<Token>>>>,
+    walks: Option<Sender<Box<DiskRead<Token>>>>,
 }
 
 impl Around {
-    fn reader(self) -> impl Fn(Box<ColdRead<Token>>) + Clone {
+    fn reader(self) -> impl Fn(Box<DiskRead<Token>>) + Clone {
         move |read| perform(*read, &self)
     }
 }
 
-fn perform(mut read: ColdRead<Token>, around: &Around) {
+fn perform(mut read: DiskRead<Token>, around: &Around) {
     let Around { host, clock, .. } = around;
     let clock = *clock;
     read.token().enter("read_disk");
     match read.perform(move || clock.monotonic_ms()) {
-        ColdDone::Answered { token, reply } => drop(token.send(Outcome::Reply(reply))),
-        ColdDone::Refused { token, why } => drop(token.send(Outcome::NotDone(why))),
-        ColdDone::Long(read) => {
+        DiskReadDone::Answered { token, reply } => drop(token.send(Outcome::Reply(reply))),
+        DiskReadDone::Refused { token, why } => drop(token.send(Outcome::NotDone(why))),
+        DiskReadDone::Long(read) => {
             if let Some(Err(full)) = around.walks.as_ref().map(|walks| walks.try_send(read)) {
                 drop(full.into_inner().into_token().send(Outcome::NotDone(NotDone::Busy)));
             }
         }
-        ColdDone::Frozen(mut read, wanted) => match &around.segments {
+        DiskReadDone::Frozen(mut read, wanted) => match &around.segments {
             Some(segments) => {
                 let around = around.clone();
                 read.token().enter("read_bucket");
@@ -129,19 +129,19 @@ fn perform(mut read: ColdRead<Token>, around: &Around) {
             }
             None => drop(read.into_token().send(Outcome::Reply(Reply::Error(UNAVAILABLE)))),
         },
-        ColdDone::Returned(returned) => host.give(Input::Event(Event::ColdReturned(returned)), Kind::Urgent),
+        DiskReadDone::Returned(returned) => host.give(Input::Event(Event::DiskReadReturned(returned)), Kind::Urgent),
     }
 }
 
 /// Reads on with values from the bucket, and tells the host that somebody uses them.
-fn go_on(read: ColdRead<Token>, found: Result<Vec<Thawed>, ErrorReply>, around: &Around) {
+fn go_on(read: DiskRead<Token>, found: Result<Vec<Thawed>, ErrorReply>, around: &Around) {
     let found = match found {
         Ok(found) => found,
         // A client that went away takes no reply.
         Err(error) => return drop(read.into_token().send(Outcome::Reply(Reply::Error(error)))),
     };
     let shard = read.shard();
-    let with = |read: ColdRead<Token>, value: &Thawed| read.with_frame(value.0.stub, Arc::new(value.1.clone()));
+    let with = |read: DiskRead<Token>, value: &Thawed| read.with_frame(value.0.stub, Arc::new(value.1.clone()));
     perform(found.iter().fold(read, with), around);
     for value in found {
         // A host that is busy hears of the next one.

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     host::{
-        ColdRead, Command, Effect, Event, FilesWork, Host, HostEvent, HostSettings, Leased, Making, NotDone, Outcome, PrefetchJob,
+        Command, DiskRead, Effect, Event, FilesWork, Host, HostEvent, HostSettings, Leased, Making, NotDone, Outcome, PrefetchJob,
         ReadLease, Stores, Wants,
     },
     limits,
@@ -113,7 +113,7 @@ impl HostHandle {
     /// Commands, in their order; where the queue is full, they had no effect. Those that a lease granted their read go past the host.
     pub fn submit(&self, mut commands: Vec<Command<Token>>) {
         commands.iter_mut().for_each(|command| command.token.enter("queue"));
-        let granted = |command: Command<Token>| match ColdRead::by_lease(command, || self.clock.monotonic_ms()) {
+        let granted = |command: Command<Token>| match DiskRead::by_lease(command, || self.clock.monotonic_ms()) {
             Ok(read) => {
                 // A read by a lease never comes back.
                 drop(self.readers.read(read));
@@ -415,7 +415,7 @@ impl Looper {
             Effect::Read(read) => {
                 if let Some(returned) = self.handle.readers.read(*read) {
                     // Where the inbox is full, too, the host waits for it in vain, and not for long.
-                    let _ = self.handle.offer(Input::Event(Event::ColdReturned(returned)));
+                    let _ = self.handle.offer(Input::Event(Event::DiskReadReturned(returned)));
                 }
             }
             Effect::Prefetch(job) => self.handle.prefetch(job),

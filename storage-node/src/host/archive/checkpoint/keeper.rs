@@ -10,7 +10,7 @@ use crate::{
     descriptor::Applied,
     host::{
         Effect, FilesWork, KeeperAnswer, PeerMessage,
-        archive::{Archiver, context::ArchiveContext, object_calls::Machine, restore::problem_of},
+        archive::{Archiver, context::ArchiveContext, object_calls::Requester, restore::problem_of},
         shard::ReplicaStatus,
     },
     limits,
@@ -253,7 +253,7 @@ impl Archiver {
         let (number, leader) = (job.number, job.asked.0);
         for effect in effects {
             match effect {
-                CheckpointEffect::Call(call) => self.call(cx, Machine::Upload(shard, attempt), call),
+                CheckpointEffect::Call(call) => self.call(cx, Requester::Upload(shard, attempt), call),
                 CheckpointEffect::ReadFile { name, offset, length } => {
                     cx.env.effects.push(Effect::Files(FilesWork::ReadCheckpoint { shard, attempt, name, offset, length }));
                 }
@@ -283,7 +283,7 @@ impl Archiver {
         let (attempt, ended) = (job.attempt(), std::mem::replace(&mut job.stage, next));
         let Some(attempt) = attempt else { return };
         if let Stage::Uploading { machine, .. } = ended {
-            machine.abort().into_iter().for_each(|call| self.call(cx, Machine::Upload(shard, attempt), call));
+            machine.abort().into_iter().for_each(|call| self.call(cx, Requester::Upload(shard, attempt), call));
         }
         cx.env.effects.push(Effect::Files(FilesWork::DropCheckpoint { shard, attempt }));
     }

@@ -16,7 +16,7 @@ use super::{
     upload::{Upload, describe},
 };
 use crate::{
-    host::shard::{Kept, Upkeep},
+    host::shard::{Kept, Maintenance},
     limits,
 };
 use bytes::Bytes;
@@ -74,7 +74,7 @@ pub(super) enum Action {
     /// Ask the store. The answer goes to [`Walk::on_answered`].
     Call(Call),
     /// Propose a step. The walk asks again until [`Walk::on_proposed`] is called.
-    Propose(Upkeep),
+    Propose(Maintenance),
     /// End the turn.
     Yield,
     /// End the turn, and pause: the batch has failed.
@@ -97,7 +97,7 @@ enum Stage {
         batch: Box<Packed>,
     },
     Proposing {
-        steps: VecDeque<Upkeep>,
+        steps: VecDeque<Maintenance>,
         then: Then,
     },
     Removing(Removal),
@@ -205,7 +205,7 @@ impl Walk {
                 }
                 Stage::Proposing { steps, then } if steps.is_empty() => match *then {
                     Then::NextBatch => return Some(self.end_turn(Action::Yield)),
-                    Then::Detach => proposing(&self.census.unneeded(), Upkeep::Detach, Then::Remove),
+                    Then::Detach => proposing(&self.census.unneeded(), Maintenance::Detach, Then::Remove),
                     Then::Remove => Removal::new(&self.census.segments, context).map_or(Stage::Over, Stage::Removing),
                     Then::Finish => Stage::Over,
                 },
@@ -218,7 +218,7 @@ impl Walk {
                 }
                 Stage::Removing(removal) => match removal.next_request(context) {
                     Some(request) => return Some(context.call(request)),
-                    None => proposing(&removal.removed, Upkeep::Forget, Then::Finish),
+                    None => proposing(&removal.removed, Maintenance::Forget, Then::Finish),
                 },
                 Stage::Failed => return Some(self.end_turn(Action::GiveUp)),
                 // The next walk must see what this one has done.
@@ -287,7 +287,7 @@ impl Walk {
     }
 
     /// Moves the position behind a batch whose values are in the bucket.
-    fn pass(&mut self, batch: Packed, steps: VecDeque<Upkeep>) -> Stage {
+    fn pass(&mut self, batch: Packed, steps: VecDeque<Maintenance>) -> Stage {
         if batch.next.is_none() || !planted(Mistake::SegmentDetachedInUse) {
             self.census.add_passed(batch.live);
         }
@@ -335,13 +335,13 @@ impl Walk {
         };
         self.proposed_index = index;
         let records = match steps.pop_front() {
-            Some(Upkeep::Freeze(step)) => {
+            Some(Maintenance::Freeze(step)) => {
                 if let Kept::Frozen(keys) = kept {
                     self.census.add_frozen(step.0, &step.2, keys);
                 }
                 step.2.len()
             }
-            Some(Upkeep::Detach(rows) | Upkeep::Forget(rows)) => rows.len(),
+            Some(Maintenance::Detach(rows) | Maintenance::Forget(rows)) => rows.len(),
             _ => 0,
         };
         pacer.spend(records as u64 * limits::FREEZE_RECORD_COST_BYTES);
@@ -349,10 +349,10 @@ impl Walk {
 }
 
 /// The steps that put stubs in the place of a segment's values. They go in the order of keys, so that each reads few blocks.
-fn steps(number: u32, segment: &Segment, mut values: Vec<Uploaded>, sizes: Sizes) -> VecDeque<Upkeep> {
+fn steps(number: u32, segment: &Segment, mut values: Vec<Uploaded>, sizes: Sizes) -> VecDeque<Maintenance> {
     values.sort_by(|one, other| one.meta_key.cmp(&other.meta_key));
     let (mut steps, mut step, mut key_bytes) = (VecDeque::new(), Vec::new(), 0);
-    let freeze = |values| Upkeep::Freeze(Arc::new((number, segment.clone(), values)));
+    let freeze = |values| Maintenance::Freeze(Arc::new((number, segment.clone(), values)));
     for mut value in values {
         if step.len() >= sizes.step_values || key_bytes >= limits::FREEZE_STEP_KEY_BYTES_MAX {
             steps.push_back(freeze(take(&mut step)));
@@ -366,7 +366,7 @@ fn steps(number: u32, segment: &Segment, mut values: Vec<Uploaded>, sizes: Sizes
     steps
 }
 
-fn proposing(rows: &[(u32, Segment)], step: impl Fn(Arc<[(u32, Segment)]>) -> Upkeep, then: Then) -> Stage {
+fn proposing(rows: &[(u32, Segment)], step: impl Fn(Arc<[(u32, Segment)]>) -> Maintenance, then: Then) -> Stage {
     Stage::Proposing { steps: rows.chunks(limits::DETACHED_AT_ONCE).map(|rows| step(rows.into())).collect(), then }
 }
 

@@ -50,7 +50,7 @@ impl<T> LoopContext<'_, T> {
             return;
         }
         self.shared.appends.sent += 1;
-        self.shared.rounds.write(self.shared.appends.sent);
+        self.shared.group_commit.write(self.shared.appends.sent);
         let batch = std::mem::take(&mut self.shared.appends.batch);
         let bytes = batch.replicas.iter().flat_map(|replica| &replica.entries).map(|entry| entry.data.len() as u64).sum();
         self.node.written_since_look.fetch_add(bytes, Ordering::Relaxed);
@@ -75,7 +75,7 @@ impl<T> LoopContext<'_, T> {
     pub(crate) fn note_durable(&mut self, number: u64) {
         let Appends { durable, after_write, .. } = &mut self.shared.appends;
         *durable = number.max(*durable);
-        self.shared.rounds.written(*durable);
+        self.shared.group_commit.written(*durable);
         self.env.effects.extend(after_write.extract_if(.., |(write, _)| *write <= *durable).map(|(_, effect)| effect));
     }
 }

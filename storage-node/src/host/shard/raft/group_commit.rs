@@ -16,14 +16,14 @@ struct Load {
 
 /// Rounds that the log does not hold yet.
 #[derive(Debug, Default)]
-pub(crate) struct Rounds {
+pub(crate) struct GroupCommit {
     /// What the next append carries.
     gathered: Load,
     /// Appends under way that carry something, in order, by their numbers.
     under_way: VecDeque<(u64, Load)>,
 }
 
-impl Rounds {
+impl GroupCommit {
     /// An entry of so many commands goes with the next append, to so many voters.
     pub(crate) fn gather(&mut self, commands: usize, voters: usize) {
         // One that nobody waits for is an entry all the same.
@@ -64,7 +64,7 @@ mod tests {
 
     /// Whether another round may begin beside these, each of which is an append of entries of so many commands for so many voters.
     fn may_begin_beside(rounds: &[&[(usize, usize)]]) -> bool {
-        let mut all = Rounds::default();
+        let mut all = GroupCommit::default();
         for (number, entries) in (1..).zip(rounds) {
             entries.iter().for_each(|(commands, voters)| all.gather(*commands, *voters));
             all.write(number);
@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn what_is_durable_is_waited_for_no_more() {
-        let mut rounds = Rounds::default();
+        let mut rounds = GroupCommit::default();
         for number in [2, 5] {
             rounds.gather(MANY, 3);
             rounds.write(number);

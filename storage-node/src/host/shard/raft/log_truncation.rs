@@ -16,7 +16,7 @@ use strata_engine::log::{LogState, ReplicaBatch};
 
 impl<T> ShardTurn<'_, T> {
     /// Flushes tablets whose entries keep the log long, and cuts the log behind flushed tablets.
-    pub(crate) fn look_at_sizes(&mut self) {
+    pub(crate) fn truncate_logs(&mut self) {
         let count = self.replicas.len().max(1) as u64;
         let share = (self.cx.env.settings.log_bytes / (2 * count)).min(limits::UNFLUSHED_BYTES_MAX);
         let is_over_budget = self.cx.node.disk.log_bytes > self.cx.env.settings.log_bytes + self.bound_copies();

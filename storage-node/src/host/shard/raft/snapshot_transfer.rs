@@ -29,7 +29,7 @@ use strata_raft_group::MemberProgress;
 
 /// The copies that a leader sends. Whoever begins to lead knows of none.
 #[derive(Debug, Default)]
-pub(crate) struct Copies {
+pub(crate) struct SnapshotTransfers {
     members: BTreeMap<PeerId, Copy>,
 }
 
@@ -57,7 +57,7 @@ enum Fate {
     Outrun { sufficient: Option<u64> },
 }
 
-impl Copies {
+impl SnapshotTransfers {
     /// A copy is begun, of files that hold this entry at least.
     pub(super) fn begin(&mut self, peer: PeerId, holds: u64, now_ms: u64) {
         self.members.insert(peer, Copy { holds, begun_ms: now_ms, log_entries: 0, log_bytes: 0, sent: (0, 0), fate: Fate::Kept });
@@ -201,7 +201,7 @@ mod tests {
 
     #[test]
     fn entries_are_kept_until_the_copy_has_arrived_and_keeps_up() {
-        let mut copies = Copies::default();
+        let mut copies = SnapshotTransfers::default();
         assert_eq!(copies.keeps_after(), u64::MAX);
         copies.begin(COPY, 700, 0);
         for (progress, keeps_up) in [(member(0, true), true), (member(0, false), true), (member(700, false), false)] {

@@ -1,6 +1,6 @@
 //! Read barriers: reads without a lease wait for one [read index](super::read_index) together, and then until that index is applied.
 
-use super::disk::ColdRead;
+use super::disk::DiskRead;
 use crate::{
     bridge::ViewReader,
     host::{
@@ -23,7 +23,7 @@ pub(crate) enum Reading<T> {
     /// Evaluated already, without effects; may be answered once the barrier was passed and `after` is applied.
     Evaluated { token: T, reply: Reply, after: Option<Place>, deadline_ms: u64 },
     /// To be read by others, from the moment that was kept for it, once the barrier was passed.
-    Kept(Box<ColdRead<T>>),
+    Kept(Box<DiskRead<T>>),
 }
 
 impl<T> Reading<T> {
@@ -108,7 +108,7 @@ impl<T> Replica<T> {
             return cx.shared.barrier_round.held.push(self.shard);
         }
         // A transfer or a term too new: the next turn tries again, the deadline ends it.
-        let Ok(proof) = cx.begin_proof(self) else { return };
+        let Ok(proof) = cx.begin_read_index(self) else { return };
         let readings = std::mem::take(&mut self.reads.readings);
         if planted(Mistake::ReadWithoutProof) {
             let granted = Some(self.applied.index);

@@ -6,17 +6,17 @@ use std::{cell::Cell, ops::ControlFlow};
 use strata_kv::{Family, Read, ReadError, Visitor};
 
 /// Reads so many records, and then says [`ReadError::Cold`]: evaluate again where nobody waits.
-pub(crate) struct Brief<'a> {
+pub(crate) struct ReadBudget<'a> {
     reader: &'a dyn Read,
     /// Records that were asked for, and how many are allowed.
     records: Cell<usize>,
     records_max: usize,
 }
 
-impl<'a> Brief<'a> {
+impl<'a> ReadBudget<'a> {
     /// A reader of at most so many records; a scan counts as one more.
-    pub(crate) fn new(reader: &'a dyn Read, records_max: usize) -> Brief<'a> {
-        Brief { reader, records: Cell::new(0), records_max }
+    pub(crate) fn new(reader: &'a dyn Read, records_max: usize) -> ReadBudget<'a> {
+        ReadBudget { reader, records: Cell::new(0), records_max }
     }
 
     /// Whether more records were asked for than are allowed: reading them all takes long, wherever they are.
@@ -47,7 +47,7 @@ impl<'a> Brief<'a> {
     }
 }
 
-impl Read for Brief<'_> {
+impl Read for ReadBudget<'_> {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
         self.take_record()?;
         let value = self.reader.get(family, key)?;
@@ -88,18 +88,18 @@ mod tests {
 
     #[test]
     fn what_needs_more_records_is_cut() {
-        let brief = Brief::new(&Endless, 1);
-        assert!(matches!(brief.get(Family::Meta, b"key"), Ok(Some(_))));
-        assert!(!brief.lacked_records());
-        assert!(matches!(brief.get(Family::Meta, b"key"), Err(ReadError::Cold)));
-        assert!(brief.lacked_records());
+        let budget = ReadBudget::new(&Endless, 1);
+        assert!(matches!(budget.get(Family::Meta, b"key"), Ok(Some(_))));
+        assert!(!budget.lacked_records());
+        assert!(matches!(budget.get(Family::Meta, b"key"), Err(ReadError::Cold)));
+        assert!(budget.lacked_records());
     }
 
     #[test]
     fn a_scan_counts_its_records_and_itself() {
         let visited = |records: usize, wanted: usize| {
-            let (mut count, brief) = (0, Brief::new(&Endless, records));
-            let scanned = brief.scan(Family::Data, b"a", b"b", &mut |_, _| {
+            let (mut count, budget) = (0, ReadBudget::new(&Endless, records));
+            let scanned = budget.scan(Family::Data, b"a", b"b", &mut |_, _| {
                 count += 1;
                 if count == wanted { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             });

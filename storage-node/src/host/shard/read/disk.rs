@@ -5,7 +5,7 @@
 //! before it is applied; then the host keeps that moment of the tablet for it, and the queue goes on. It sees the time of the last applied entry, so that it
 //! takes nothing for expired of which the log does not know.
 
-use super::{barrier::Reading, budget::Brief};
+use super::{barrier::Reading, budget::ReadBudget};
 use crate::{
     bridge::{ViewReader, read_atomically},
     host::{
@@ -91,7 +91,7 @@ impl std::fmt::Debug for Grant {
 }
 
 /// A command that was granted its read, and needs the disk.
-pub struct ColdRead<T> {
+pub struct DiskRead<T> {
     grant: Grant,
     deadline_ms: u64,
     command: Command<T>,
@@ -100,7 +100,7 @@ pub struct ColdRead<T> {
 }
 
 /// What became of a cold read.
-pub enum ColdDone<T> {
+pub enum DiskReadDone<T> {
     /// It has its reply.
     Answered {
         /// Whose.
@@ -116,15 +116,15 @@ pub enum ColdDone<T> {
         why: NotDone,
     },
     /// It has turned out to be long, and begins again among the long ones.
-    Long(Box<ColdRead<T>>),
+    Long(Box<DiskRead<T>>),
     /// It needs values from the bucket, and goes on with them.
-    Frozen(Box<ColdRead<T>>, Vec<Wanted>),
+    Frozen(Box<DiskRead<T>>, Vec<Wanted>),
     /// The host must see to it.
-    Returned(ColdReturn<T>),
+    Returned(DiskReadReturn<T>),
 }
 
 /// A cold read that could not be answered from the disk.
-pub enum ColdReturn<T> {
+pub enum DiskReadReturn<T> {
     /// The key is expired by the clock only, which is for the queue to say.
     Queue(Command<T>),
     /// It is a write, and this is what it came to.
@@ -142,34 +142,34 @@ pub enum ColdReturn<T> {
     },
 }
 
-impl<T> ColdRead<T> {
+impl<T> DiskRead<T> {
     /// A command that a lease granted its read; back where none did, or where it may not pass the queue any more. `clock` shows the
     /// host's monotonic time, in milliseconds.
-    pub fn by_lease(mut command: Command<T>, clock: impl FnOnce() -> u64) -> Result<ColdRead<T>, Command<T>> {
+    pub fn by_lease(mut command: Command<T>, clock: impl FnOnce() -> u64) -> Result<DiskRead<T>, Command<T>> {
         match command.grant.take() {
             Some(grant) if command.is_beside_queue => {
-                Ok(ColdRead { grant: *grant, deadline_ms: clock() + limits::COMMAND_DEADLINE_MILLIS, command, frames: Vec::new() })
+                Ok(DiskRead { grant: *grant, deadline_ms: clock() + limits::COMMAND_DEADLINE_MILLIS, command, frames: Vec::new() })
             }
             _ => Err(command),
         }
     }
 
     /// A command that is to see one moment only.
-    pub(in crate::host::shard) fn of_moment(grant: Grant, queued: Queued<T>) -> ColdRead<T> {
-        ColdRead { grant, deadline_ms: queued.deadline_ms, command: queued.command, frames: Vec::new() }
+    pub(in crate::host::shard) fn of_moment(grant: Grant, queued: Queued<T>) -> DiskRead<T> {
+        DiskRead { grant, deadline_ms: queued.deadline_ms, command: queued.command, frames: Vec::new() }
     }
 
     /// Reads one moment of the tablet, not before the read was granted. Waits for the disk. `clock` shows the host's monotonic time, in milliseconds.
-    pub fn perform(self, clock: impl Fn() -> u64 + Send + 'static) -> ColdDone<T> {
-        let ColdRead { grant: Grant { tablet, generation, hlc, facts, moment, length, uses }, deadline_ms, command, frames } = self;
+    pub fn perform(self, clock: impl Fn() -> u64 + Send + 'static) -> DiskReadDone<T> {
+        let DiskRead { grant: Grant { tablet, generation, hlc, facts, moment, length, uses }, deadline_ms, command, frames } = self;
         if moment.is_some() && command.call.spec.is_write() && (command.room.is_spent() || deadline_ms <= clock()) {
-            return ColdDone::Returned(unevaluated(command, hlc, deadline_ms));
+            return DiskReadDone::Returned(unevaluated(command, hlc, deadline_ms));
         }
         if command.room.is_spent() {
-            return ColdDone::Refused { token: command.token, why: NotDone::Busy };
+            return DiskReadDone::Refused { token: command.token, why: NotDone::Busy };
         }
         if deadline_ms <= clock() {
-            return ColdDone::Refused { token: command.token, why: NotDone::Deadline };
+            return DiskReadDone::Refused { token: command.token, why: NotDone::Deadline };
         }
         let moment = match moment {
             Some(kept) if command.call.spec.is_write() => {
@@ -177,16 +177,16 @@ impl<T> ColdRead<T> {
                     offload::evaluate(&InTime { reader, clock, deadline_ms, left: Cell::new(0) }, call, (hlc, facts))
                 });
                 let evaluated = Evaluated { shard: command.shard, hlc, deadline_ms, command, found };
-                return ColdDone::Returned(ColdReturn::Evaluated(Box::new(evaluated)));
+                return DiskReadDone::Returned(DiskReadReturn::Evaluated(Box::new(evaluated)));
             }
             moment => moment,
         };
         let (fetched, is_kept, by) = (frames.clone(), moment.is_some(), uses.clone());
         let in_time = move |reader: &dyn Read, call: &Call| {
             let reader = InTime { reader, clock: &clock, deadline_ms, left: Cell::new(0) };
-            let brief = Brief::new(&reader, if length == Length::Unknown { limits::READER_RECORDS_MAX } else { usize::MAX });
-            let found = evaluate_read(&WithFrames { tablet: &brief, frames: &fetched }, call, (hlc, facts), by.as_ref());
-            found.map_err(|error| if brief.lacked_records() { ReadError::Long } else { error })
+            let budget = ReadBudget::new(&reader, if length == Length::Unknown { limits::READER_RECORDS_MAX } else { usize::MAX });
+            let found = evaluate_read(&WithFrames { tablet: &budget, frames: &fetched }, call, (hlc, facts), by.as_ref());
+            found.map_err(|error| if budget.lacked_records() { ReadError::Long } else { error })
         };
         let found = match moment {
             Some(kept) => read_moment(kept, command.call.clone(), in_time),
@@ -199,40 +199,40 @@ impl<T> ColdRead<T> {
         match found {
             Err(ReadError::Long) if length == Length::Unknown => {
                 let grant = Grant { tablet, generation, hlc, facts, moment: None, length: Length::Long, uses };
-                ColdDone::Long(Box::new(ColdRead { grant, deadline_ms, command, frames }))
+                DiskReadDone::Long(Box::new(DiskRead { grant, deadline_ms, command, frames }))
             }
-            Err(ReadError::Cold | ReadError::Long) => ColdDone::Refused { token: command.token, why: NotDone::Deadline },
-            Err(ReadError::Absent) => ColdDone::Refused { token: command.token, why: NotDone::Loading },
+            Err(ReadError::Cold | ReadError::Long) => DiskReadDone::Refused { token: command.token, why: NotDone::Deadline },
+            Err(ReadError::Absent) => DiskReadDone::Refused { token: command.token, why: NotDone::Loading },
             // What has seen its one moment cannot see it again: it comes anew.
-            Err(ReadError::Frozen(_)) if is_kept => ColdDone::Refused { token: command.token, why: NotDone::Frozen },
+            Err(ReadError::Frozen(_)) if is_kept => DiskReadDone::Refused { token: command.token, why: NotDone::Frozen },
             Err(ReadError::Frozen(first)) => {
                 let all = wanted_by(&ViewReader(tablet.snapshot()), &command.call, hlc, facts);
                 let wanted = all.into_iter().filter(|wanted| frames.iter().all(|(stub, _)| *stub != wanted.stub)).collect::<Vec<_>>();
                 let wanted = if wanted.is_empty() { vec![*first] } else { wanted };
                 let grant = Grant { tablet, generation, hlc, facts, moment: None, length, uses };
-                ColdDone::Frozen(Box::new(ColdRead { grant, deadline_ms, command, frames }), wanted)
+                DiskReadDone::Frozen(Box::new(DiskRead { grant, deadline_ms, command, frames }), wanted)
             }
             Ok(Some(reply)) => {
                 command.room.take(&reply);
-                ColdDone::Answered { token: command.token, reply }
+                DiskReadDone::Answered { token: command.token, reply }
             }
-            Ok(None) => ColdDone::Returned(ColdReturn::Queue(Command { is_beside_queue: false, ..command })),
+            Ok(None) => DiskReadDone::Returned(DiskReadReturn::Queue(Command { is_beside_queue: false, ..command })),
             Err(error) => {
                 let (shard, token, reason) = (command.shard, command.token, error.to_string());
-                ColdDone::Returned(ColdReturn::Failed { shard, generation, token, reason })
+                DiskReadDone::Returned(DiskReadReturn::Failed { shard, generation, token, reason })
             }
         }
     }
 
     /// Nobody has room for it. A write goes back to the host, whose queue waits for it; whoever waits for anything else is told.
-    pub fn refuse(self) -> Result<ColdReturn<T>, T> {
-        let ColdRead { grant: Grant { hlc, moment, .. }, deadline_ms, command, .. } = self;
+    pub fn refuse(self) -> Result<DiskReadReturn<T>, T> {
+        let DiskRead { grant: Grant { hlc, moment, .. }, deadline_ms, command, .. } = self;
         let is_aside = moment.is_some() && command.call.spec.is_write();
         if is_aside { Ok(unevaluated(command, hlc, deadline_ms)) } else { Err(command.token) }
     }
 
     /// The same read, with a value that was fetched from the bucket.
-    pub fn with_frame(mut self, stub: Stub, frame: Arc<Frame>) -> ColdRead<T> {
+    pub fn with_frame(mut self, stub: Stub, frame: Arc<Frame>) -> DiskRead<T> {
         self.frames.push((stub, frame));
         self
     }
@@ -264,9 +264,9 @@ impl<T> ColdRead<T> {
 }
 
 /// A write that was to be evaluated aside, and was not.
-fn unevaluated<T>(command: Command<T>, hlc: Hlc, deadline_ms: u64) -> ColdReturn<T> {
+fn unevaluated<T>(command: Command<T>, hlc: Hlc, deadline_ms: u64) -> DiskReadReturn<T> {
     let evaluated = Evaluated { shard: command.shard, hlc, deadline_ms, command, found: Err(ReadError::Cold) };
-    ColdReturn::Evaluated(Box::new(evaluated))
+    DiskReadReturn::Evaluated(Box::new(evaluated))
 }
 
 /// Reads until a deadline, and then says [`ReadError::Cold`]: whoever asked has given up, and may have asked again.
@@ -385,8 +385,8 @@ impl<T> Replica<T> {
         let log_archived = cx.env.settings.archive().is_some().then_some(log_archived);
         let facts =
             Facts { log_archived, script_steps_max: limits::SCRIPT_STEPS_AT_ONCE, script_clock: cx.env.settings.script_clock, ..facts };
-        let brief = Brief::new(in_memory, cx.env.settings.records_at_once);
-        match evaluate_read(&brief, &queued.command.call, (hlc, facts), self.uses.as_ref()) {
+        let budget = ReadBudget::new(in_memory, cx.env.settings.records_at_once);
+        match evaluate_read(&budget, &queued.command.call, (hlc, facts), self.uses.as_ref()) {
             Ok(Some(reply)) => {
                 queued.command.room.take(&reply);
                 cx.env.done(queued.command.token, Outcome::Reply(reply));
@@ -396,11 +396,11 @@ impl<T> Replica<T> {
                 self.writes.push(queued);
             }
             Err(error @ (ReadError::Cold | ReadError::Long | ReadError::Frozen(_) | ReadError::Absent)) => {
-                let (tablet, length) = (tablet.clone(), Length::after(&error, brief.lacked_records()));
+                let (tablet, length) = (tablet.clone(), Length::after(&error, budget.lacked_records()));
                 let facts = Facts { script_steps_max: u64::MAX, ..facts };
                 let uses = self.uses.clone();
                 let grant = Grant { tablet, generation: self.generation, hlc, facts, length, moment: None, uses };
-                let read = ColdRead { grant, deadline_ms: queued.deadline_ms, command: queued.command, frames: Vec::new() };
+                let read = DiskRead { grant, deadline_ms: queued.deadline_ms, command: queued.command, frames: Vec::new() };
                 cx.env.effects.push(Effect::Read(Box::new(read)));
             }
             Err(error) => {
@@ -420,7 +420,7 @@ impl<T> Replica<T> {
         // The moment's own thread reads, and cannot begin again. What has keys is bounded by their size, and does not wait behind walks over all keys.
         let length = if matches!(queued.command.call.spec.run, Run::Keyed { .. }) { Length::Short } else { Length::Long };
         let grant = Grant { tablet, generation: self.generation, hlc: facts.applied, facts, length, moment, uses };
-        self.reads.readings.push(Reading::Kept(Box::new(ColdRead::of_moment(grant, queued))));
+        self.reads.readings.push(Reading::Kept(Box::new(DiskRead::of_moment(grant, queued))));
     }
 }
 

@@ -17,7 +17,7 @@
 //! What is read is what this leader has applied, and everything acknowledged is applied before its acknowledgement.
 
 use super::{
-    budget::Brief,
+    budget::ReadBudget,
     disk::{Grant, Length, evaluate_read},
 };
 use crate::{
@@ -142,8 +142,8 @@ impl ReadLease {
     /// Evaluates over one moment of what memory holds. Also whether it visits too many records.
     fn read_memory(&self, call: &Call, hlc: Hlc, facts: Facts) -> (Result<Option<Reply>, ReadError>, bool) {
         read_atomically(&*self.tablet, Reach::Memory, |reader| {
-            let brief = Brief::new(reader, self.records_at_once);
-            (evaluate_read(&brief, call, (hlc, facts), self.uses.as_ref()), brief.lacked_records())
+            let budget = ReadBudget::new(reader, self.records_at_once);
+            (evaluate_read(&budget, call, (hlc, facts), self.uses.as_ref()), budget.lacked_records())
         })
     }
 
@@ -164,7 +164,7 @@ impl<T> ShardTurn<'_, T> {
                     lease.until_ms.load(Ordering::Relaxed) < self.cx.env.now.monotonic_ms + self.cx.env.settings.lease_millis() / 2;
                 if ends_soon && lease.is_wanted.swap(false, Ordering::Relaxed) {
                     // A transfer, or a term too new: readers ask the host meanwhile.
-                    let _ = self.cx.begin_lease_proof(replica);
+                    let _ = self.cx.renew_lease(replica);
                 }
             }
         }
@@ -268,7 +268,7 @@ mod tests {
         bridge::{TabletReader, apply_effect},
         host::{
             Command, ReplyRoom,
-            shard::read::disk::{ColdDone, ColdRead},
+            shard::read::disk::{DiskRead, DiskReadDone},
         },
     };
     use std::cell::Cell;
@@ -364,10 +364,10 @@ mod tests {
             room: ReplyRoom::default(),
             token: (),
         };
-        let read = ColdRead::by_lease(command(true), || 0).expect("it may pass the queue");
-        let ColdDone::Answered { reply, .. } = read.perform(|| UNTIL_MS + 1) else { panic!("the disk answers, also after the lease") };
+        let read = DiskRead::by_lease(command(true), || 0).expect("it may pass the queue");
+        let DiskReadDone::Answered { reply, .. } = read.perform(|| UNTIL_MS + 1) else { panic!("the disk answers, also after the lease") };
         assert_eq!(reply, Reply::bulk(cold.clone()));
-        let queued = ColdRead::by_lease(command(false), || 0).err().expect("it may not pass a write that follows");
+        let queued = DiskRead::by_lease(command(false), || 0).err().expect("it may not pass a write that follows");
         assert!(queued.grant.is_none() && !queued.is_beside_queue);
     }
 }

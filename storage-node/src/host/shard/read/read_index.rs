@@ -39,7 +39,7 @@ struct Asked {
 
 /// Proofs that began in one turn.
 #[derive(Default)]
-struct ProofRound {
+struct ReadIndexRound {
     asked: BTreeMap<ShardId, Asked>,
     /// When it was last sent, in ticks.
     sent_tick: u64,
@@ -47,12 +47,12 @@ struct ProofRound {
 
 /// All proofs under way.
 #[derive(Default)]
-pub(crate) struct Proofs {
+pub(crate) struct ReadIndexes {
     /// The last round.
     number: u64,
     /// The turn in which it began.
     turn: u64,
-    rounds: BTreeMap<u64, ProofRound>,
+    rounds: BTreeMap<u64, ReadIndexRound>,
     /// Whether the last round has shards that nobody was asked about yet.
     has_fresh: bool,
     /// Who answered last.
@@ -61,24 +61,25 @@ pub(crate) struct Proofs {
 
 impl<T> ShardTurn<'_, T> {
     /// Asks as many voters as make a quorum about the shards that began a proof in this turn. A shard of one voter has its proof already.
-    pub(crate) fn ask_for_proofs(&mut self) {
-        if std::mem::take(&mut self.cx.shared.proofs.has_fresh) {
-            let number = self.cx.shared.proofs.number;
+    pub(crate) fn send_read_indexes(&mut self) {
+        if std::mem::take(&mut self.cx.shared.read_indexes.has_fresh) {
+            let number = self.cx.shared.read_indexes.number;
             self.ask_round(number, false);
         }
     }
 
     /// Asks everybody again about rounds that have waited too long, and forgets those that nobody waits for any more.
-    pub(in crate::host::shard) fn repeat_proofs(&mut self) {
-        let is_late = |round: &&ProofRound| round.sent_tick + limits::PROOF_TICKS <= self.cx.env.tick;
-        let late: Vec<u64> = self.cx.shared.proofs.rounds.iter().filter(|(_, round)| is_late(round)).map(|(number, _)| *number).collect();
+    pub(in crate::host::shard) fn repeat_read_indexes(&mut self) {
+        let is_late = |round: &&ReadIndexRound| round.sent_tick + limits::PROOF_TICKS <= self.cx.env.tick;
+        let late: Vec<u64> =
+            self.cx.shared.read_indexes.rounds.iter().filter(|(_, round)| is_late(round)).map(|(number, _)| *number).collect();
         for number in late {
             self.ask_round(number, true);
         }
     }
 
     fn ask_round(&mut self, number: u64, is_again: bool) {
-        let Some(mut round) = self.cx.shared.proofs.rounds.remove(&number) else { return };
+        let Some(mut round) = self.cx.shared.read_indexes.rounds.remove(&number) else { return };
         round.sent_tick = self.cx.env.tick;
         let mut questions: BTreeMap<StoreId, Vec<LeadTerm>> = BTreeMap::new();
         round.asked.retain(|shard, asked| {
@@ -89,7 +90,7 @@ impl<T> ShardTurn<'_, T> {
             self.cx.env.queue_message(to, PeerMessage::Confirm { round: number, leads });
         }
         if !round.asked.is_empty() {
-            self.cx.shared.proofs.rounds.insert(number, round);
+            self.cx.shared.read_indexes.rounds.insert(number, round);
         }
     }
 
@@ -102,7 +103,7 @@ impl<T> ShardTurn<'_, T> {
         is_again: bool,
         questions: &mut BTreeMap<StoreId, Vec<LeadTerm>>,
     ) -> bool {
-        if self.settle_proof(number, shard, asked) {
+        if self.settle_read_index(number, shard, asked) {
             return false;
         }
         let Some(replica) = self.replicas.get(&shard) else { return false };
@@ -110,7 +111,9 @@ impl<T> ShardTurn<'_, T> {
         let configuration = replica.group.configuration();
         let mut others: Vec<(PeerId, StoreId)> = descriptor.stores.clone();
         others.retain(|(peer, _)| configuration.is_voter(*peer) && !asked.confirmed_by.contains(peer));
-        others.sort_by_key(|(_, store)| (self.cx.shared.proofs.quickest != Some(*store), !self.cx.node.is_heard(*store, self.cx.env.tick)));
+        others.sort_by_key(|(_, store)| {
+            (self.cx.shared.read_indexes.quickest != Some(*store), !self.cx.node.is_heard(*store, self.cx.env.tick))
+        });
         let mut expected = asked.confirmed_by.clone();
         for (peer, store) in others {
             if !is_again && configuration.is_quorum(&expected) {
@@ -123,7 +126,7 @@ impl<T> ShardTurn<'_, T> {
     }
 
     /// Whether nothing more is to be asked about a shard: its proof is there and was told, or nobody waits for it.
-    fn settle_proof(&mut self, number: u64, shard: ShardId, asked: &Asked) -> bool {
+    fn settle_read_index(&mut self, number: u64, shard: ShardId, asked: &Asked) -> bool {
         let Some(replica) = self.replicas.get_mut(&shard) else { return true };
         let closing = replica.archive.awaiting(number);
         let barrier = replica.reads.barriers.iter_mut().find(|barrier| barrier.proof == number && barrier.granted.is_none());
@@ -161,47 +164,47 @@ impl<T> ShardTurn<'_, T> {
 
     /// Another node's voters know of none.
     pub(crate) fn on_confirmed(&mut self, from: StoreId, number: u64, leads: &[LeadTerm]) {
-        let Some(mut round) = self.cx.shared.proofs.rounds.remove(&number) else { return };
-        self.cx.shared.proofs.quickest = Some(from);
+        let Some(mut round) = self.cx.shared.read_indexes.rounds.remove(&number) else { return };
+        self.cx.shared.read_indexes.quickest = Some(from);
         for lead in leads {
             let Some(asked) = round.asked.get_mut(&lead.shard).filter(|asked| asked.claim.term == lead.term) else { continue };
             if !asked.confirmed_by.contains(&lead.peer) {
                 asked.confirmed_by.push(lead.peer);
             }
-            if self.settle_proof(number, lead.shard, asked) {
+            if self.settle_read_index(number, lead.shard, asked) {
                 round.asked.remove(&lead.shard);
             }
         }
         if !round.asked.is_empty() {
-            self.cx.shared.proofs.rounds.insert(number, round);
+            self.cx.shared.read_indexes.rounds.insert(number, round);
         }
     }
 }
 
 impl<T> LoopContext<'_, T> {
     /// Begins to prove that this node leads the shard at a moment after now, together with all others of this turn. The number of the proof.
-    pub(crate) fn begin_proof(&mut self, replica: &Replica<T>) -> Result<u64, Refusal> {
+    pub(crate) fn begin_read_index(&mut self, replica: &Replica<T>) -> Result<u64, Refusal> {
         self.ask_for(replica, false)
     }
 
     /// The same for a lease that would end soon.
-    pub(super) fn begin_lease_proof(&mut self, replica: &Replica<T>) -> Result<u64, Refusal> {
+    pub(super) fn renew_lease(&mut self, replica: &Replica<T>) -> Result<u64, Refusal> {
         self.ask_for(replica, true)
     }
 
     fn ask_for(&mut self, replica: &Replica<T>, is_for_lease: bool) -> Result<u64, Refusal> {
         let claim = replica.group.lead()?;
-        let proofs = &mut self.shared.proofs;
-        if proofs.turn != self.env.turns {
-            (proofs.turn, proofs.number) = (self.env.turns, proofs.number + 1);
+        let read_indexes = &mut self.shared.read_indexes;
+        if read_indexes.turn != self.env.turns {
+            (read_indexes.turn, read_indexes.number) = (self.env.turns, read_indexes.number + 1);
         }
-        let round = proofs.rounds.entry(proofs.number).or_default();
+        let round = read_indexes.rounds.entry(read_indexes.number).or_default();
         round.sent_tick = self.env.tick;
         let own = replica.group.peer();
         let begun_ms = self.env.now.monotonic_ms;
         let fresh = || Asked { claim, begun_ms, is_for_lease: false, confirmed_by: vec![own], is_sent: false };
         round.asked.entry(replica.shard).or_insert_with(fresh).is_for_lease |= is_for_lease;
-        proofs.has_fresh = true;
-        Ok(proofs.number)
+        read_indexes.has_fresh = true;
+        Ok(read_indexes.number)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Whoever answers a read adds its key here, on whatever thread; by the tick the keys become one short entry. What is lost on the way is noted at the next read.
 
-use super::maintenance::Upkeep;
+use super::maintenance::Maintenance;
 use crate::{
     host::shard::{context::LoopContext, replica::Replica},
     limits,
@@ -53,7 +53,7 @@ impl<T> LoopContext<'_, T> {
         keys.sort_unstable();
         keys.dedup();
         if !keys.is_empty() && replica.is_serving() {
-            replica.keep_up(self, &Upkeep::NoteUses(Arc::new(keys)));
+            replica.run_maintenance(self, &Maintenance::NoteUses(Arc::new(keys)));
         }
     }
 }

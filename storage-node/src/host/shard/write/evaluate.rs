@@ -10,7 +10,7 @@ use crate::{
         NotDone, Outcome,
         shard::{
             context::LoopContext,
-            read::{barrier::Reading, budget::Brief},
+            read::{barrier::Reading, budget::ReadBudget},
             replica::Replica,
         },
     },
@@ -117,20 +117,20 @@ impl<T> Replica<T> {
     /// Whether a round of commands may begin now.
     fn may_evaluate(&self, cx: &LoopContext<'_, T>) -> bool {
         let awaits_prefetch = self.writes.prefetches.is_running(Purpose::Commands) || self.writes.prefetches.is_journal_full();
-        self.may_step(cx) && cx.shared.rounds.may_begin() && !awaits_prefetch && !self.writes.pause.lasts(cx.env.tick)
+        self.may_step(cx) && cx.shared.group_commit.may_begin() && !awaits_prefetch && !self.writes.pause.lasts(cx.env.tick)
     }
 
     /// Whether anything may be evaluated now. What the leader does by itself does not wait for others to share its append: they may never leave it room.
     pub(super) fn may_step(&self, cx: &LoopContext<'_, T>) -> bool {
         let is_held = self.raft.is_transferring()
-            || (self.writes.aside.is_some() && !planted(Mistake::AsideOvertaken))
+            || (self.writes.offloaded.is_some() && !planted(Mistake::AsideOvertaken))
             || self.writes.must_drain
             || self.writes.overlay.bytes() > limits::OVERLAY_BYTES_MAX;
         self.is_serving() && cx.node.knows_time() && !is_held && !self.is_closed()
     }
 
     /// Proposes the effects of a step that the leader takes by itself.
-    pub(super) fn propose_upkeep(&mut self, cx: &mut LoopContext<'_, T>, round: u64, hlc: Hlc, evaluation: Evaluation) {
+    pub(super) fn propose_maintenance(&mut self, cx: &mut LoopContext<'_, T>, round: u64, hlc: Hlc, evaluation: Evaluation) {
         let mut result = RoundResult::new();
         result.add_effects(hlc, evaluation.effects);
         result.told = evaluation.told;
@@ -166,7 +166,7 @@ impl<T> Replica<T> {
                 Ok(evaluated) => evaluated,
                 Err(error @ (ReadError::Cold | ReadError::Long)) => {
                     let is_long = error == ReadError::Long || (queued.misses >= limits::PREFETCH_ATTEMPTS_MAX && cx.may_keep_moment());
-                    match self.postpone(cx, queued, (hlc, cx.facts_aside(facts)), is_long) {
+                    match self.postpone(cx, queued, (hlc, cx.facts_offloaded(facts)), is_long) {
                         ControlFlow::Continue(()) => continue,
                         ControlFlow::Break(()) => break,
                     }
@@ -208,8 +208,8 @@ impl<T> Replica<T> {
             false => cx.env.settings.records_at_once,
         };
         let reader = self.writes.prefetches.reader(Purpose::Commands, tablet);
-        let brief = Brief::new(&reader, records_max);
-        let mut view = View::with_facts(&brief, &mut self.writes.overlay, hlc, facts);
+        let budget = ReadBudget::new(&reader, records_max);
+        let mut view = View::with_facts(&budget, &mut self.writes.overlay, hlc, facts);
         let reply = match call.try_evaluate(&mut view) {
             Ok(reply) => reply,
             Err(Failure::Reply(error))
@@ -219,7 +219,7 @@ impl<T> Replica<T> {
                 Reply::NullArray
             }
             Err(Failure::Reply(error)) => Reply::Error(error),
-            Err(Failure::Read(ReadError::Cold)) if brief.lacked_records() => return Err(ReadError::Long),
+            Err(Failure::Read(ReadError::Cold)) if budget.lacked_records() => return Err(ReadError::Long),
             Err(Failure::Read(error)) => return Err(error),
         };
         Ok((reply, view.finish()))
@@ -277,7 +277,7 @@ impl<T> Replica<T> {
             return ControlFlow::Break(());
         }
         if is_long && self.writes.overlay.is_empty() && queued.command.call.spec.is_write() {
-            self.evaluate_aside(cx, queued, (hlc, facts));
+            self.offload(cx, queued, (hlc, facts));
             return ControlFlow::Break(());
         }
         if is_long && self.writes.overlay.is_empty() {
@@ -303,7 +303,7 @@ impl<T> Replica<T> {
                 let idle = std::mem::take(&mut result.idle).into_iter().map(|(token, reply, _)| (token, reply));
                 let mut replies: Vec<_> = std::mem::take(&mut result.replies).into_iter().chain(idle).collect();
                 replies.iter_mut().for_each(|(token, _)| (cx.env.on_stage)(token, "replicate"));
-                cx.shared.rounds.gather(replies.len(), self.group.configuration().voters.len());
+                cx.shared.group_commit.gather(replies.len(), self.group.configuration().voters.len());
                 if planted(Mistake::AnswerBeforeCommit) {
                     replies.drain(..).for_each(|(token, reply)| cx.env.done(token, Outcome::Reply(reply)));
                 }

@@ -4,7 +4,7 @@
 //! applies to an idle node. On top of it, every new entry that clients add to the expiry index pays for its own removal, so expiry keeps up with them.
 
 use super::{
-    maintenance::{Kept, Upkeep},
+    maintenance::{Kept, Maintenance},
     prefetch::Purpose,
 };
 use crate::{
@@ -86,7 +86,7 @@ impl<T> Replica<T> {
         }
         let records = self.writes.expiry.owed_records.clamp(limits::EXPIRY_STEP_RECORDS, limits::EXPIRY_STEP_RECORDS_MAX);
         let work = Work { from: self.writes.expiry.cursor.clone(), horizon_ms: 0, ..Work::of(records) };
-        let has_more = match self.keep_up(cx, &Upkeep::Due(work)) {
+        let has_more = match self.run_maintenance(cx, &Maintenance::Due(work)) {
             Some(Kept::Due(step)) => {
                 self.writes.expiry.charge(records);
                 cx.env.settings.node.into_iter().for_each(|node| node.count_expired(step.removed as u64));

@@ -12,7 +12,7 @@ use strata_kv::{
 
 /// A step; cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) enum Upkeep {
+pub(crate) enum Maintenance {
     /// Remove what is due.
     Due(expiry::Work),
     /// Put stubs in the place of values that lie in this segment.
@@ -38,36 +38,36 @@ pub(crate) enum Kept {
     Done,
 }
 
-impl Upkeep {
+impl Maintenance {
     pub(super) fn purpose(&self) -> Purpose {
         match self {
-            Upkeep::Due(_) => Purpose::Expiry,
-            Upkeep::Freeze(_) => Purpose::Freeze,
-            Upkeep::Detach(_) | Upkeep::Forget(_) => Purpose::RemoveSegments,
-            Upkeep::Thaw(_) => Purpose::Thaw,
-            Upkeep::NoteRead(..) => Purpose::NoteRead,
-            Upkeep::NoteUses(_) => Purpose::NoteUses,
+            Maintenance::Due(_) => Purpose::Expiry,
+            Maintenance::Freeze(_) => Purpose::Freeze,
+            Maintenance::Detach(_) | Maintenance::Forget(_) => Purpose::RemoveSegments,
+            Maintenance::Thaw(_) => Purpose::Thaw,
+            Maintenance::NoteRead(..) => Purpose::NoteRead,
+            Maintenance::NoteUses(_) => Purpose::NoteUses,
         }
     }
 
     pub(crate) fn evaluate(&self, view: &mut View<'_>) -> Result<Kept, Failure> {
         match self {
-            Upkeep::Due(work) => expiry::remove_due(view, work.clone()).map(Kept::Due),
-            Upkeep::Freeze(step) => tiering::freeze(view, step.0, &step.1, &step.2).map(Kept::Frozen),
-            Upkeep::Detach(unneeded) => tiering::detach(view, unneeded).map(|()| Kept::Done),
-            Upkeep::Forget(removed) => tiering::forget(view, removed).map(|()| Kept::Done),
-            Upkeep::Thaw(value) => tiering::thaw(view, &value.0, &value.1).map(|_| Kept::Done),
-            Upkeep::NoteUses(meta_keys) => tiering::note_uses(view, meta_keys).map(|()| Kept::Done),
-            Upkeep::NoteRead(value, since_ms) => tiering::note_read(view, &value.0, &value.1, *since_ms).map(|()| Kept::Done),
+            Maintenance::Due(work) => expiry::remove_due(view, work.clone()).map(Kept::Due),
+            Maintenance::Freeze(step) => tiering::freeze(view, step.0, &step.1, &step.2).map(Kept::Frozen),
+            Maintenance::Detach(unneeded) => tiering::detach(view, unneeded).map(|()| Kept::Done),
+            Maintenance::Forget(removed) => tiering::forget(view, removed).map(|()| Kept::Done),
+            Maintenance::Thaw(value) => tiering::thaw(view, &value.0, &value.1).map(|_| Kept::Done),
+            Maintenance::NoteUses(meta_keys) => tiering::note_uses(view, meta_keys).map(|()| Kept::Done),
+            Maintenance::NoteRead(value, since_ms) => tiering::note_read(view, &value.0, &value.1, *since_ms).map(|()| Kept::Done),
         }
     }
 }
 
 impl<T> Replica<T> {
     /// Evaluates and proposes a step. None where that is not possible now: the shard does not serve, or a record must be read from the disk first.
-    pub(crate) fn keep_up(&mut self, cx: &mut LoopContext<'_, T>, upkeep: &Upkeep) -> Option<Kept> {
+    pub(crate) fn run_maintenance(&mut self, cx: &mut LoopContext<'_, T>, step: &Maintenance) -> Option<Kept> {
         let tablet = self.tablet.clone().filter(|_| self.is_serving())?;
-        let purpose = upkeep.purpose();
+        let purpose = step.purpose();
         if !self.may_step(cx) || !cx.may_propose() || self.writes.prefetches.is_running(purpose) {
             return None;
         }
@@ -76,7 +76,7 @@ impl<T> Replica<T> {
         let round = self.writes.overlay.begin_round();
         let facts = Facts { notifications: cx.node.notifications, ..cx.facts(self, 0) };
         let mut view = View::with_facts(&reader, &mut self.writes.overlay, hlc, facts);
-        let kept = upkeep.evaluate(&mut view).inspect_err(|_| view.undo());
+        let kept = step.evaluate(&mut view).inspect_err(|_| view.undo());
         let evaluation = view.finish();
         drop(reader);
         // The records of an expiry step serve the next steps, too.
@@ -86,7 +86,7 @@ impl<T> Replica<T> {
         let kept = match kept {
             Ok(kept) => kept,
             Err(Failure::Read(ReadError::Cold)) => {
-                cx.prefetch_step(self, upkeep);
+                cx.prefetch_step(self, step);
                 return None;
             }
             Err(Failure::Read(ReadError::Absent)) => return None,
@@ -99,7 +99,7 @@ impl<T> Replica<T> {
         };
         if !evaluation.effects.is_empty() {
             self.writes.hlc = evaluation.hlc;
-            self.propose_upkeep(cx, round, hlc, evaluation);
+            self.propose_maintenance(cx, round, hlc, evaluation);
         }
         // Where it could not be proposed, nothing more is evaluated until the overlay is empty.
         (!self.writes.must_drain).then_some(kept)
@@ -112,7 +112,7 @@ impl<T> Replica<T> {
         }
         self.writes.hlc = self.writes.hlc.next(cx.node.now_ms);
         let round = self.writes.overlay.begin_round();
-        self.propose_upkeep(cx, round, self.writes.hlc, Evaluation::default());
+        self.propose_maintenance(cx, round, self.writes.hlc, Evaluation::default());
         (!self.writes.must_drain).then(|| self.writes.last_proposed())
     }
 }

@@ -15,7 +15,7 @@ use crate::{
         shard::{
             ShardTurn,
             context::LoopContext,
-            read::disk::{ColdRead, Grant, KeptMoment, Length},
+            read::disk::{DiskRead, Grant, KeptMoment, Length},
             replica::Replica,
         },
     },
@@ -29,7 +29,7 @@ use strata_kv::{Evaluation, Facts, Failure, Overlay, Read, ReadError, Reply, Vie
 
 /// What the queue of a shard waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Aside {
+pub(crate) struct Offloaded {
     /// The HLC of the command, which no other has.
     hlc: Hlc,
     /// Until when it is waited for, in monotonic milliseconds.
@@ -107,13 +107,14 @@ impl<T> ShardTurn<'_, T> {
         let Evaluated { shard, hlc, deadline_ms, command, found } = evaluated;
         let now_ms = self.cx.env.now.monotonic_ms;
         // Once the queue has gone on, others have written what this one has not seen.
-        let is_awaited =
-            |replica: &&mut Box<Replica<T>>| replica.writes.aside.as_ref().is_some_and(|aside| aside.hlc == hlc && now_ms < aside.until_ms);
+        let is_awaited = |replica: &&mut Box<Replica<T>>| {
+            replica.writes.offloaded.as_ref().is_some_and(|offloaded| offloaded.hlc == hlc && now_ms < offloaded.until_ms)
+        };
         let Some(replica) = self.replicas.get_mut(&shard).filter(is_awaited) else {
             return self.cx.env.refuse(command.token, NotDone::NotLeader(None));
         };
-        let aside = replica.writes.aside.take().expect("the replica was chosen for having one");
-        let Aside { waiting_place, waiting_until_ms, woken_by, .. } = aside.clone();
+        let offloaded = replica.writes.offloaded.take().expect("the replica was chosen for having one");
+        let Offloaded { waiting_place, waiting_until_ms, woken_by, .. } = offloaded.clone();
         let queued = Queued { waiting_place, waiting_until_ms, woken_by, ..Queued::new(command, deadline_ms, self.cx.env.rng.u64(..)) };
         match found {
             _ if !replica.is_serving() => self.cx.env.refuse(queued.command.token, NotDone::NotLeader(None)),
@@ -121,7 +122,8 @@ impl<T> ShardTurn<'_, T> {
                 replica.propose_evaluated(&mut self.cx, (hlc, queued, reply), evaluation)
             }
             Ok(Found { reply, evaluation, parts }) => {
-                (replica.writes.aside, replica.writes.staged) = (Some(aside), Some(Box::new(Staged { queued, parts, reply, evaluation })));
+                (replica.writes.offloaded, replica.writes.staged) =
+                    (Some(offloaded), Some(Box::new(Staged { queued, parts, reply, evaluation })));
             }
             Err(error @ (ReadError::Frozen(_) | ReadError::Absent)) => replica.refuse_until_fetched(&mut self.cx, queued, error),
             Err(ReadError::Cold | ReadError::Long) => self.cx.env.refuse(queued.command.token, NotDone::Deadline),
@@ -136,21 +138,22 @@ impl<T> ShardTurn<'_, T> {
 
 impl<T> Replica<T> {
     /// Has a write evaluated aside. Everything before it is applied.
-    pub(super) fn evaluate_aside(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, (hlc, facts): (Hlc, Facts)) {
+    pub(super) fn offload(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, (hlc, facts): (Hlc, Facts)) {
         let Some(tablet) = self.tablet.clone() else { return cx.env.refuse(queued.command.token, NotDone::Stopped) };
         let Ok(moment) = tablet.clone().moment(Access::Random) else { return cx.env.refuse(queued.command.token, NotDone::Busy) };
         let moment = Some(KeptMoment::new(moment, cx.shared.moments.clone()));
         let (Queued { waiting_place, waiting_until_ms, .. }, woken_by) = (&queued, queued.woken_by.clone());
         let until_ms = queued.deadline_ms + limits::ASIDE_GRACE_MILLIS;
-        self.writes.aside = Some(Aside { hlc, until_ms, waiting_place: *waiting_place, waiting_until_ms: *waiting_until_ms, woken_by });
+        self.writes.offloaded =
+            Some(Offloaded { hlc, until_ms, waiting_place: *waiting_place, waiting_until_ms: *waiting_until_ms, woken_by });
         let grant = Grant { tablet, generation: self.generation, hlc, facts, length: Length::Short, moment, uses: None };
-        cx.env.effects.push(Effect::Read(Box::new(ColdRead::of_moment(grant, queued))));
+        cx.env.effects.push(Effect::Read(Box::new(DiskRead::of_moment(grant, queued))));
     }
 
     /// A write that was evaluated aside for too long is waited for no more: what comes back later finds nobody, and had no effect.
-    pub(super) fn end_aside(&mut self, cx: &mut LoopContext<'_, T>) {
-        self.writes.pause.count(self.writes.aside.is_some() || self.writes.must_drain);
-        if self.writes.aside.take_if(|aside| aside.until_ms <= cx.env.now.monotonic_ms).is_some() {
+    pub(super) fn end_overdue_offload(&mut self, cx: &mut LoopContext<'_, T>) {
+        self.writes.pause.count(self.writes.offloaded.is_some() || self.writes.must_drain);
+        if self.writes.offloaded.take_if(|offloaded| offloaded.until_ms <= cx.env.now.monotonic_ms).is_some() {
             cx.touch(self.shard);
         }
     }

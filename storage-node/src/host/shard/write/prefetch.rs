@@ -16,7 +16,7 @@ mod job;
 
 pub use job::{PrefetchJob, Prefetched};
 
-use super::maintenance::Upkeep;
+use super::maintenance::Maintenance;
 use crate::{
     bridge::ViewReader,
     host::{
@@ -62,7 +62,7 @@ struct Prefetch {
     /// Bytes applied since it began or, once all jobs have returned, since then. Journal and read set keep these bytes alive.
     applied_bytes: usize,
     /// A step that nobody retries, to be run when the jobs have returned.
-    step: Option<Upkeep>,
+    step: Option<Maintenance>,
 }
 
 impl Prefetch {
@@ -143,7 +143,7 @@ impl<T> ShardTurn<'_, T> {
         if let Some(prefetch) = replica.writes.prefetches.receive(prefetched) {
             prefetch.until_ms = self.cx.env.now.monotonic_ms + limits::COMMAND_DEADLINE_MILLIS;
             if let Some(step) = prefetch.step.take() {
-                replica.keep_up(&mut self.cx, &step);
+                replica.run_maintenance(&mut self.cx, &step);
             } else if purpose == Purpose::Thaw {
                 replica.settle_thaws(&mut self.cx);
             }
@@ -186,9 +186,9 @@ impl<T> LoopContext<'_, T> {
     }
 
     /// Prefetches for an upkeep step that lacks a record.
-    pub(super) fn prefetch_step(&mut self, replica: &mut Replica<T>, step: &Upkeep) {
+    pub(super) fn prefetch_step(&mut self, replica: &mut Replica<T>, step: &Maintenance) {
         let jobs = match step {
-            Upkeep::Due(work) => {
+            Maintenance::Due(work) => {
                 // One prefetch serves several steps.
                 let records_max = limits::EXPIRY_PREFETCH_RECORDS.max(work.records_max);
                 let work = strata_kv::expiry::Work { records_max, ..work.clone() };
@@ -196,11 +196,11 @@ impl<T> LoopContext<'_, T> {
             }
             step => vec![Reads::Step(step.clone())],
         };
-        let is_retried = !matches!(step, Upkeep::NoteRead(..) | Upkeep::NoteUses(_));
+        let is_retried = !matches!(step, Maintenance::NoteRead(..) | Maintenance::NoteUses(_));
         self.prefetch(replica, step.purpose(), jobs, (!is_retried).then(|| step.clone()));
     }
 
-    fn prefetch(&mut self, replica: &mut Replica<T>, purpose: Purpose, jobs: Vec<Reads>, step: Option<Upkeep>) {
+    fn prefetch(&mut self, replica: &mut Replica<T>, purpose: Purpose, jobs: Vec<Reads>, step: Option<Maintenance>) {
         let Some(tablet) = replica.tablet.clone() else { return };
         let (identity, now_ms) = (Arc::new(()), self.env.now.monotonic_ms);
         let address = Address { shard: replica.shard, purpose, prefetch: Arc::downgrade(&identity) };

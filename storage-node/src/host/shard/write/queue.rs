@@ -119,7 +119,7 @@ impl<T> Replica<T> {
     /// Ends what waited too long. What may have been appended has an unknown outcome.
     pub(crate) fn end_overdue(&mut self, cx: &mut LoopContext<'_, T>) {
         self.end_waiting(cx);
-        self.end_aside(cx);
+        self.end_overdue_offload(cx);
         let now = cx.env.now.monotonic_ms;
         self.writes.prefetches.drop_overdue(now);
         self.writes.tickets.age(now);

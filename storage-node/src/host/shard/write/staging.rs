@@ -29,7 +29,8 @@ impl<T> Replica<T> {
     /// Proposes what may be proposed of a staged write.
     pub(crate) fn stage(&mut self, cx: &mut LoopContext<'_, T>) {
         let Some(mut staged) = self.writes.staged.take() else { return };
-        let is_wanted = |leader: &Replica<T>| leader.writes.aside.is_some() && !leader.raft.is_transferring() && !leader.writes.must_drain;
+        let is_wanted =
+            |leader: &Replica<T>| leader.writes.offloaded.is_some() && !leader.raft.is_transferring() && !leader.writes.must_drain;
         let is_in_time = cx.env.now.monotonic_ms < staged.queued.deadline_ms && cx.may_propose();
         while is_in_time
             && is_wanted(self)
@@ -39,7 +40,7 @@ impl<T> Replica<T> {
             // Every entry has an HLC of its own, behind the ids of the command: no successor gives these out again.
             self.writes.hlc = self.writes.hlc.max(staged.evaluation.hlc).next(cx.node.now_ms);
             let (round, hlc) = (self.writes.overlay.begin_round(), self.writes.hlc);
-            self.propose_upkeep(cx, round, hlc, Evaluation { effects, ..Evaluation::default() });
+            self.propose_maintenance(cx, round, hlc, Evaluation { effects, ..Evaluation::default() });
         }
         // The rows are not in the overlay, so the tablet must have them before any command may follow.
         let is_ready = staged.parts.is_empty() && (self.writes.pending.is_empty() || planted(Mistake::StagedUnapplied));
@@ -49,7 +50,7 @@ impl<T> Replica<T> {
         } else if is_ready {
             let Staged { queued, reply, evaluation, .. } = *staged;
             let hlc = self.writes.hlc.next(cx.node.now_ms);
-            self.writes.aside = None;
+            self.writes.offloaded = None;
             self.propose_evaluated(cx, (hlc, queued, reply), Evaluation { hlc, ..evaluation });
         } else {
             self.writes.staged = Some(staged);
@@ -60,7 +61,7 @@ impl<T> Replica<T> {
     pub(super) fn abandon_staged(&mut self, cx: &mut LoopContext<'_, T>, why: NotDone) {
         let Some(staged) = self.writes.staged.take() else { return };
         // Expiry would not see the rows that are still on their way, and delete their guard.
-        (self.writes.aside, self.writes.must_drain) = (None, true);
+        (self.writes.offloaded, self.writes.must_drain) = (None, true);
         self.pass_on(staged.queued.woken());
         cx.env.refuse(staged.queued.command.token, why);
         cx.touch(self.shard);

@@ -7,7 +7,7 @@
 //!
 //! No queue waits for the bucket, and no other client.
 
-use super::{maintenance::Upkeep, queue::Queued};
+use super::{maintenance::Maintenance, queue::Queued};
 use crate::{
     host::{
         NotDone,
@@ -36,7 +36,7 @@ pub(crate) enum Thawing {
     /// It was asked for.
     Asked(Wanted),
     /// It is here, and the shard must agree.
-    Here(Upkeep),
+    Here(Maintenance),
 }
 
 /// The request for what a stub names, of a node whose archive lies at `place` and `layout`. None where the name of the segment makes no sense.
@@ -63,7 +63,7 @@ impl<T> ShardTurn<'_, T> {
         if let Some(Thawing::Asked(wanted)) = replica.writes.thaws.remove(&stub)
             && let Some(frame) = opened(&wanted, answered)
         {
-            replica.writes.thaws.insert(stub, Thawing::Here(Upkeep::Thaw(Arc::new((wanted, frame)))));
+            replica.writes.thaws.insert(stub, Thawing::Here(Maintenance::Thaw(Arc::new((wanted, frame)))));
             replica.settle_thaws(&mut self.cx);
         }
         self.cx.touch(shard);
@@ -81,7 +81,7 @@ impl<T> ShardTurn<'_, T> {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         // Where it is not possible now, the next read costs another request.
         if replica.writes.overlay.bytes() <= limits::THAWED_BYTES_AT_ONCE {
-            replica.keep_up(&mut self.cx, &Upkeep::NoteRead(value, since_ms));
+            replica.run_maintenance(&mut self.cx, &Maintenance::NoteRead(value, since_ms));
         }
         self.cx.touch(shard);
     }
@@ -117,7 +117,7 @@ impl<T> Replica<T> {
             .iter()
             .filter_map(|(stub, thawing)| if let Thawing::Here(step) = thawing { Some((*stub, step.clone())) } else { None });
         for (stub, step) in here.collect::<Vec<_>>() {
-            if self.writes.overlay.bytes() > limits::THAWED_BYTES_AT_ONCE || self.keep_up(cx, &step).is_none() {
+            if self.writes.overlay.bytes() > limits::THAWED_BYTES_AT_ONCE || self.run_maintenance(cx, &step).is_none() {
                 return;
             }
             self.writes.thaws.remove(&stub);

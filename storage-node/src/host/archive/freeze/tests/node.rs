@@ -6,7 +6,7 @@ use crate::{
     descriptor::Descriptor,
     host::{
         Effect, Event, FilesWork, Host, TierSettings,
-        archive::{Archiver, object_calls::Machine},
+        archive::{Archiver, object_calls::Requester},
         pack,
         shard::{ReplicaStatus, request_of},
         testing::{add_bucket, host_with_voters},
@@ -251,7 +251,7 @@ impl Node {
         self.settle(events);
     }
 
-    fn machine_of(&self, id: CallId) -> Option<Machine> {
+    fn machine_of(&self, id: CallId) -> Option<Requester> {
         self.host.archiver.as_ref()?.calls.machine_of(id)
     }
 
@@ -275,7 +275,7 @@ impl Node {
                         events.push(Event::Files(Box::new(receiver.recv().expect("memory is read at once"))));
                     }
                     Effect::Call(call) if call.request.key().contains("/seg/") => self.asked.push(call),
-                    Effect::Call(Call { id, request, .. }) if self.machine_of(id) == Some(Machine::Archive) => {
+                    Effect::Call(Call { id, request, .. }) if self.machine_of(id) == Some(Requester::Archive) => {
                         events.push(Event::Answered { id, answered: self.bucket.answer(0, request).result });
                     }
                     _ => {}

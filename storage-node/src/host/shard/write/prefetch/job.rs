@@ -3,7 +3,7 @@
 use super::Purpose;
 use crate::{
     bridge::ViewReader,
-    host::shard::{read::budget::Brief, write::maintenance::Upkeep},
+    host::shard::{read::budget::ReadBudget, write::maintenance::Maintenance},
     limits,
 };
 use bytes::Bytes;
@@ -36,7 +36,7 @@ pub(super) enum Reads {
     /// A share of the next expiry steps.
     Expiry(expiry::Work),
     /// Any other step. Whoever makes one bounds its size, so it is read whole.
-    Step(Upkeep),
+    Step(Maintenance),
 }
 
 /// One reader thread's part of a prefetch.
@@ -63,7 +63,7 @@ impl PrefetchJob {
         let snapshot = self.tablet.snapshot();
         let recorder = Recorder::new(&*snapshot, self.bytes_max);
         let is_wanted = || self.address.prefetch.strong_count() > 0;
-        let dry_run = |step: &Upkeep| {
+        let dry_run = |step: &Maintenance| {
             let (reader, mut overlay) = (While::new(&recorder, &is_wanted), Overlay::default());
             drop(step.evaluate(&mut View::with_facts(&reader, &mut overlay, self.hlc, self.facts)));
         };
@@ -79,7 +79,7 @@ impl PrefetchJob {
                 // The first due entry must be read whatever the scan of the index took, or no step could begin.
                 let reserve_bytes = if work.share.nth == 0 { 2 * strata_kv::limits::DUE_BYTES_MAX } else { 0 };
                 recorder.set_limit(self.bytes_max + reserve_bytes);
-                dry_run(&Upkeep::Due(work.clone()));
+                dry_run(&Maintenance::Due(work.clone()));
             }
             Reads::Step(step) => {
                 recorder.set_limit(usize::MAX);
@@ -112,8 +112,8 @@ impl PrefetchJob {
             }
             // One record more than the event loop allows, which then sees for itself that the command is long.
             let records_max = 1 + if call.spec.is_write() { limits::WRITE_RECORDS_AT_ONCE } else { limits::RECORDS_AT_ONCE };
-            let brief = Brief::new(reader, records_max);
-            let mut view = View::with_facts(&brief, &mut overlay, hlc, Facts { random: *random, ..self.facts });
+            let budget = ReadBudget::new(reader, records_max);
+            let mut view = View::with_facts(&budget, &mut overlay, hlc, Facts { random: *random, ..self.facts });
             drop(call.try_evaluate(&mut view));
             hlc = view.finish().hlc.next(0);
         }

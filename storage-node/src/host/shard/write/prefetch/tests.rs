@@ -46,8 +46,8 @@ impl Leader {
                     Effect::Prefetch(job) => self.jobs.push(*job),
                     Effect::Read(read) => {
                         self.offloaded += 1;
-                        let crate::host::ColdDone::Returned(returned) = read.perform(move || now_ms) else { panic!("it is a write") };
-                        events.push(Event::ColdReturned(returned));
+                        let crate::host::DiskReadDone::Returned(returned) = read.perform(move || now_ms) else { panic!("it is a write") };
+                        events.push(Event::DiskReadReturned(returned));
                     }
                     Effect::Done { outcome: Outcome::Reply(reply), .. } => self.replies.push(reply),
                     Effect::Done { outcome, .. } => panic!("a command failed: {outcome:?}"),
