@@ -3,11 +3,7 @@
 use super::{
     access::ClientAccess, blocked_keys::BlockedKeys, cluster_settings::Shared, latencies::Latencies, local_node::Local, registry::Clients,
 };
-use crate::shell::runtime::{
-    clock::SystemClock,
-    per_cpu::Counter,
-    threads::{HostHandle, disk_bytes},
-};
+use crate::shell::runtime::{clock::SystemClock, per_cpu::Counter, resources::disk_bytes, threads::HostHandle};
 use bytes::Bytes;
 use std::{
     ops::Deref,

@@ -1,6 +1,6 @@
 //! The thread that starts the compactions which RocksDB would not start by itself: of tombstones, and of files with whole Bloom filters.
 
-use super::{clock::SystemClock, threads::disk_bytes};
+use super::{clock::SystemClock, resources::disk_bytes};
 use crate::limits;
 use std::{
     path::{Path, PathBuf},

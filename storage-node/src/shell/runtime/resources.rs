@@ -1,6 +1,5 @@
 //! Asks the operating system how much memory, disk and file descriptors this process has.
 
-use super::threads::disk_bytes;
 use crate::sizing::Machine;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::{
@@ -63,6 +62,13 @@ fn limit_files(root: &Path, mount: &str, groups: &str) -> Option<Vec<PathBuf>> {
     let below_mount = Path::new(group).strip_prefix(mounted_group).ok()?;
     let top = root.join(mount_point.trim_start_matches('/'));
     Some(below_mount.ancestors().flat_map(|group| names.iter().map(|name| top.join(group).join(name)).collect::<Vec<_>>()).collect())
+}
+
+/// The size of the file system of a folder, and what is free of it, in bytes. Blocks that only root may take count for neither, as `df` has it.
+pub fn disk_bytes(folder: &Path) -> Option<(u64, u64)> {
+    let disk = rustix::fs::statvfs(folder).ok()?;
+    let used = disk.f_blocks.saturating_sub(disk.f_bfree);
+    Some(((used + disk.f_bavail) * disk.f_frsize, disk.f_bavail * disk.f_frsize))
 }
 
 #[cfg(test)]

@@ -1,18 +1,20 @@
-//! The driver: the threads around a host. One runs its turns, one writes the log, one does the slow work of tablets, two that of files; many read
+//! The threads around a host. One runs its turns, one writes the log, one does the slow work of tablets, two that of files; many read
 //! what is not in memory.
 
 use super::{
     clock::SystemClock,
     files::FilesWorker,
     inbox::{Inbox, Kind},
+    log_writer::LogWriter,
     rate_limit::Pace,
     readers::Readers,
     slowest_turn::SlowestTurn,
+    workers::{Slow, SlowWorker, look_at_disk},
 };
 use crate::{
     host::{
-        Command, DiskRead, Effect, Event, FilesWork, Host, HostEvent, HostSettings, Leased, Making, NotDone, Outcome, PrefetchJob,
-        ReadLease, Stores, Wants,
+        Command, DiskRead, Effect, Event, FilesWork, Host, HostEvent, HostSettings, Leased, NotDone, Outcome, PrefetchJob, ReadLease,
+        Stores, Wants,
     },
     limits,
     routes::RouteTable,
@@ -26,21 +28,17 @@ use crate::{
     },
 };
 use arc_swap::{ArcSwap, Guard};
-use crossbeam_channel::{Receiver, Sender};
+use crossbeam_channel::Sender;
 use std::{
     collections::{BTreeMap, VecDeque},
     future::pending,
-    path::{Path, PathBuf},
+    path::PathBuf,
     sync::{Arc, Mutex, PoisonError},
     thread::{Builder, JoinHandle},
     time::Duration,
 };
-use strata_base::{ShardId, StoreId};
-use strata_engine::{
-    EngineError,
-    log::{LogBatch, LogStore},
-    tablet::{Tablet, TabletStore},
-};
+use strata_base::StoreId;
+use strata_engine::{EngineError, log::LogBatch, tablet::Tablet};
 use strata_kv::command::Call;
 use strata_node_api::{Answer, Order, Report};
 use tokio::sync::{oneshot, watch};
@@ -292,14 +290,6 @@ struct Looper {
     taken: VecDeque<Input>,
 }
 
-/// Work that takes long.
-enum Slow {
-    Flush { shard: ShardId, generation: u64, applied: u64, tablet: Arc<dyn Tablet> },
-    Retain { shard: ShardId, keep: Option<u64>, closes: Option<Arc<dyn Tablet>> },
-    Make(Box<Making>),
-    Purge,
-}
-
 impl Looper {
     /// Events that one turn takes at most, so that ticks are never late by much.
     const EVENTS_PER_TURN: usize = 1_024;
@@ -482,86 +472,5 @@ fn write_line(event: &HostEvent) {
         tracing::warn!(shard, term, store, "{event}");
     } else {
         tracing::info!(shard, term, store, "{event}");
-    }
-}
-
-struct LogWriter {
-    log: Arc<dyn LogStore>,
-    handle: HostHandle,
-    clock: SystemClock,
-    fatal: Fatal,
-}
-
-impl LogWriter {
-    /// Writes batches; those that gathered during one fsync share the next.
-    fn run(self, batches: &Receiver<(LogBatch, u64)>) {
-        while let Ok((mut batch, mut number)) = batches.recv() {
-            while let Ok((more, last)) = batches.try_recv() {
-                batch.replicas.extend(more.replicas);
-                batch.sync |= more.sync;
-                number = last;
-            }
-            let _append = tracing::trace_span!("append", number, shards = batch.replicas.len(), sync = batch.sync).entered();
-            let begun = self.clock.micros();
-            if let Err(error) = self.log.write(batch) {
-                return self.fatal.raise(format!("cannot write to the Raft log, exiting: {error}"));
-            }
-            self.handle.give(Input::Event(Event::LogWritten { number, micros: self.clock.micros() - begun }));
-        }
-    }
-}
-
-struct SlowWorker {
-    log: Arc<dyn LogStore>,
-    tablets: Arc<dyn TabletStore>,
-    handle: HostHandle,
-    data_dir: PathBuf,
-}
-
-impl SlowWorker {
-    fn run(self, work: &Receiver<Slow>) {
-        while let Ok(slow) = work.recv() {
-            match slow {
-                Slow::Flush { shard, generation, applied, tablet } => {
-                    let flushed = tablet.flush();
-                    if let Err(error) = &flushed {
-                        tracing::error!(%shard, %error, "cannot flush tablet");
-                    }
-                    let applied = flushed.is_ok().then_some(applied);
-                    self.handle.give(Input::Event(Event::Flushed { shard, generation, applied }));
-                }
-                Slow::Retain { shard, keep, closes } => {
-                    drop(closes);
-                    if let Err(error) = self.tablets.retain(shard, keep) {
-                        tracing::warn!(%shard, %error, "cannot remove old tablet");
-                    }
-                }
-                Slow::Make(making) => self.handle.give(Input::Event(Event::Made(Box::new(making.perform(&*self.tablets))))),
-                Slow::Purge => self.purge(),
-            }
-        }
-    }
-
-    fn purge(&self) {
-        match self.log.purge() {
-            Ok(late) => self.handle.give(Input::Event(Event::Purged { late, disk_bytes: self.log.disk_bytes() })),
-            Err(error) => tracing::warn!(%error, "cannot purge the Raft log"),
-        }
-        look_at_disk(&self.handle, &self.data_dir);
-        snapshot::sweep(&self.data_dir.join(snapshot::INCOMING), self.handle.clock.now().wall_ms);
-    }
-}
-
-/// The size of the file system of a folder, and what is free of it, in bytes. Blocks that only root may take count for neither, as `df` has it.
-pub fn disk_bytes(folder: &Path) -> Option<(u64, u64)> {
-    let disk = rustix::fs::statvfs(folder).ok()?;
-    let used = disk.f_blocks.saturating_sub(disk.f_bfree);
-    Some(((used + disk.f_bavail) * disk.f_frsize, disk.f_bavail * disk.f_frsize))
-}
-
-/// Tells the host how much room there is.
-fn look_at_disk(host: &HostHandle, data_dir: &Path) {
-    if let Some((total_bytes, free_bytes)) = disk_bytes(data_dir) {
-        host.give(Input::Event(Event::Disk { total_bytes, free_bytes }));
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::{
     limits,
-    shell::{proto::SnapshotHead, runtime::threads::disk_bytes},
+    shell::{proto::SnapshotHead, runtime::resources::disk_bytes},
 };
 use std::{
     fs, io,

@@ -6,7 +6,10 @@ use crate::{
     limits,
     shell::{
         proto::{FilePiece, FilesFound, SnapshotFile, SnapshotHead, SnapshotPiece, snapshot_piece::Kind},
-        runtime::threads::{HostHandle, Input, disk_bytes},
+        runtime::{
+            resources::disk_bytes,
+            threads::{HostHandle, Input},
+        },
     },
 };
 use std::{

@@ -1,0 +1,76 @@
+//! The worker that flushes, opens and removes tablets, purges the Raft log, and measures the disk.
+
+use super::{
+    resources::disk_bytes,
+    threads::{HostHandle, Input},
+};
+use crate::{
+    host::{Event, Making},
+    shell::peer::snapshot,
+};
+use crossbeam_channel::Receiver;
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+use strata_base::ShardId;
+use strata_engine::{
+    log::LogStore,
+    tablet::{Tablet, TabletStore},
+};
+
+/// Work that takes long.
+pub(super) enum Slow {
+    Flush { shard: ShardId, generation: u64, applied: u64, tablet: Arc<dyn Tablet> },
+    Retain { shard: ShardId, keep: Option<u64>, closes: Option<Arc<dyn Tablet>> },
+    Make(Box<Making>),
+    Purge,
+}
+
+pub(super) struct SlowWorker {
+    pub(super) log: Arc<dyn LogStore>,
+    pub(super) tablets: Arc<dyn TabletStore>,
+    pub(super) handle: HostHandle,
+    pub(super) data_dir: PathBuf,
+}
+
+impl SlowWorker {
+    pub(super) fn run(self, work: &Receiver<Slow>) {
+        while let Ok(slow) = work.recv() {
+            match slow {
+                Slow::Flush { shard, generation, applied, tablet } => {
+                    let flushed = tablet.flush();
+                    if let Err(error) = &flushed {
+                        tracing::error!(%shard, %error, "cannot flush tablet");
+                    }
+                    let applied = flushed.is_ok().then_some(applied);
+                    self.handle.give(Input::Event(Event::Flushed { shard, generation, applied }));
+                }
+                Slow::Retain { shard, keep, closes } => {
+                    drop(closes);
+                    if let Err(error) = self.tablets.retain(shard, keep) {
+                        tracing::warn!(%shard, %error, "cannot remove old tablet");
+                    }
+                }
+                Slow::Make(making) => self.handle.give(Input::Event(Event::Made(Box::new(making.perform(&*self.tablets))))),
+                Slow::Purge => self.purge(),
+            }
+        }
+    }
+
+    fn purge(&self) {
+        match self.log.purge() {
+            Ok(late) => self.handle.give(Input::Event(Event::Purged { late, disk_bytes: self.log.disk_bytes() })),
+            Err(error) => tracing::warn!(%error, "cannot purge the Raft log"),
+        }
+        look_at_disk(&self.handle, &self.data_dir);
+        snapshot::sweep(&self.data_dir.join(snapshot::INCOMING), self.handle.clock.now().wall_ms);
+    }
+}
+
+/// Tells the host how much room there is.
+pub(super) fn look_at_disk(host: &HostHandle, data_dir: &Path) {
+    if let Some((total_bytes, free_bytes)) = disk_bytes(data_dir) {
+        host.give(Input::Event(Event::Disk { total_bytes, free_bytes }));
+    }
+}
