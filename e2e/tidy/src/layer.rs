@@ -2,7 +2,7 @@
 
 use crate::Finding;
 use crate::repository::File;
-use crate::rust::{blank_words, line_of, words};
+use crate::rust::{blank_words, bracketed, line_of, test_modules, words};
 
 /// The modules of a crate, from the bottom up. Modules of one layer do not import each other.
 #[derive(Debug)]
@@ -29,6 +29,34 @@ pub const OPERATOR: Layers = Layers {
         &["controllers", "lease"],
     ],
 };
+
+/// Folders of the node, each with the modules that its files must not name. Their tests may build a whole host.
+pub const NODE: &[(&str, &[&str])] = &[
+    ("storage-node/src/host/shard", &["archive", "control", "Host"]),
+    ("storage-node/src/host/archive", &["control", "Host"]),
+    ("storage-node/src/host/control", &["Host"]),
+    ("storage-node/src/host", &["shell", "cli"]),
+    ("storage-node/src/shell", &["cli"]),
+];
+
+/// Places where a path within the crate has a segment that is banned in the file's folder.
+pub fn banned_imports(file: &File, rules: &[(&str, &[&str])]) -> Vec<Finding> {
+    let is_within =
+        |folder: &str| file.path.strip_prefix(folder).is_some_and(|rest| rest.starts_with(['/', '.']) && !rest.contains("tests"));
+    let banned: Vec<&str> = rules.iter().filter(|(folder, _)| is_within(folder)).flat_map(|(_, names)| names.iter().copied()).collect();
+    let code = blank_words(&file.text);
+    let tests = test_modules(&code);
+    let mut findings = Vec::new();
+    for at in words(&code, "crate").chain(words(&code, "super")).filter(|at| !tests.iter().any(|module| module.contains(at))) {
+        let end = at + code[at..].find(|letter: char| !letter.is_alphanumeric() && !"_:".contains(letter)).unwrap_or(0);
+        let tree = &code[at..if code[end..].starts_with('{') { bracketed(&code, end).end } else { end }];
+        for name in banned.iter().filter(|name| words(tree, name).next().is_some()) {
+            let instead = "a published state, or a queue that the host delivers (ARCHITECTURE.md)";
+            findings.push(Finding::new(&file.path, line_of(&code, at), format!("an import of `{name}`"), instead));
+        }
+    }
+    findings
+}
 
 impl Layers {
     fn layer_of(&self, module: &str) -> Option<usize> {
@@ -91,6 +119,14 @@ mod tests {
         let text = "//! See [`crate::act`].\nuse crate::{decide::restore, view::{self, observe}};\nuse super::act;\npub(crate) fn f() {}\n";
         assert_eq!(banned("operator/src/decide/begin.rs", text), [""; 0]);
         assert_eq!(banned("operator/src/controllers.rs", "use crate::{act, decide, observe};"), [""; 0]);
+    }
+
+    #[test]
+    fn the_shard_loop_may_read_the_state_of_the_archive_and_not_name_the_archiver() {
+        let count = |text| banned_imports(&File::new("storage-node/src/host/shard/raft/apply.rs", text), NODE).len();
+        assert_eq!(count("use crate::host::archive_state::ArchiveState;\nuse strata_engine::tier::archive::Position;\n"), 0);
+        assert_eq!(count("use crate::{\n    host::{archive::Archiver, Effect},\n    limits,\n};\n"), 1);
+        assert_eq!(count("fn f() { crate::shell::now(); }\n"), 1);
     }
 
     #[test]

@@ -42,5 +42,6 @@ pub mod reference;
 pub mod repository;
 pub mod rust;
 pub mod size;
+pub mod sprawl;
 
 pub use finding::Finding;

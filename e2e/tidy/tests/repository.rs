@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use cargo_metadata::MetadataCommand;
 use strata_tidy::dependency::Graph;
 use strata_tidy::repository::{File, Repository, root};
-use strata_tidy::{Finding, absence, book, company, dependency, layer, link, manner, place, reference, size};
+use strata_tidy::{Finding, absence, book, company, dependency, layer, link, manner, place, reference, size, sprawl};
 
 static REPOSITORY: LazyLock<Repository> = LazyLock::new(Repository::load);
 static GRAPH: LazyLock<Graph> = LazyLock::new(|| {
@@ -58,6 +58,16 @@ fn only_one_module_names_each_engine() {
 #[test]
 fn imports_of_the_operator_run_one_way() {
     check(REPOSITORY.rust().flat_map(|file| layer::upward_imports(file, &layer::OPERATOR)));
+}
+
+#[test]
+fn imports_of_the_node_run_one_way() {
+    check(REPOSITORY.rust().flat_map(|file| layer::banned_imports(file, layer::NODE)));
+}
+
+#[test]
+fn folders_and_types_of_the_node_have_few_files() {
+    check(sprawl::sprawling(REPOSITORY.rust().filter(|file| file.path.starts_with("storage-node/src/"))));
 }
 
 #[test]

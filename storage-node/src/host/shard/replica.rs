@@ -7,6 +7,7 @@ use super::{
     context::LoopContext,
     raft::RaftState,
     read::ReadState,
+    status::ReplicaStatus,
     write::{WriteState, access_times::Uses},
 };
 use crate::{
@@ -84,6 +85,30 @@ impl<T> Replica<T> {
             reads: ReadState::new(),
             archive: ArchiveProgress::default(),
             catch_up: CatchUp::default(),
+        }
+    }
+
+    /// What the other machines see of it.
+    pub(super) fn status(&self) -> ReplicaStatus<'_> {
+        ReplicaStatus {
+            shard: self.shard,
+            descriptor: self.descriptor.as_ref(),
+            tablet: self.tablet.as_ref(),
+            generation: self.generation,
+            stopped: self.stopped.as_deref(),
+            term: self.group.term(),
+            has_lease: self.reads.has_lease(),
+            truncated: self.group.truncated().0,
+            persisted: self.group.persisted_index(),
+            last_index: self.group.last_index(),
+            proposed: self.writes.last_proposed(),
+            applied: &self.applied,
+            last_write: self.last_write,
+            agreed: &self.agreed,
+            archived: self.archive.archived(),
+            closed: self.archive.closed(),
+            compared_ends: self.archive.compared_ends(),
+            lead: self.lead,
         }
     }
 

@@ -54,7 +54,7 @@ pub(crate) struct ReplicaStatus<'a> {
     pub(crate) closed: Hlc,
     /// With which version of the archive's end its log was compared while it leads; 0: with none.
     pub(crate) compared_ends: u64,
-    lead: Lead,
+    pub(super) lead: Lead,
 }
 
 impl<'a> ReplicaStatus<'a> {
@@ -168,93 +168,68 @@ impl<T> ShardLoop<T> {
 
     /// The reports of all replicas, without what only the archiver knows.
     pub(crate) fn reports(&self, env: &Env<T>, node: &NodeState) -> Vec<ShardReport> {
-        self.replicas.values().map(|replica| replica.report(env, node)).collect()
+        self.replicas.values().map(|replica| report(replica, env, node)).collect()
     }
 }
 
-impl<T> Replica<T> {
-    pub(super) fn status(&self) -> ReplicaStatus<'_> {
-        ReplicaStatus {
-            shard: self.shard,
-            descriptor: self.descriptor.as_ref(),
-            tablet: self.tablet.as_ref(),
-            generation: self.generation,
-            stopped: self.stopped.as_deref(),
-            term: self.group.term(),
-            has_lease: self.reads.has_lease(),
-            truncated: self.group.truncated().0,
-            persisted: self.group.persisted_index(),
-            last_index: self.group.last_index(),
-            proposed: self.writes.last_proposed(),
-            applied: &self.applied,
-            last_write: self.last_write,
-            agreed: &self.agreed,
-            archived: self.archive.archived(),
-            closed: self.archive.closed(),
-            compared_ends: self.archive.compared_ends(),
-            lead: self.lead,
-        }
-    }
-
-    fn report(&self, env: &Env<T>, node: &NodeState) -> ShardReport {
-        let descriptor = self.descriptor.as_ref();
-        let own = self.group.peer();
-        let raft_role = match self.group.role() {
-            // Whoever stopped leads nobody, whatever its group still says.
-            Role::Leader | Role::Candidate if self.stopped.is_some() => Role::Follower(None),
-            role => role,
-        };
-        let role = match (self.lead, raft_role) {
-            (Lead::Serving(_), Role::Leader) => ShardRole::Leader,
-            (_, Role::Leader) => ShardRole::LeaderElect,
-            (_, Role::Candidate) => ShardRole::Candidate,
-            (_, Role::Follower(_)) if self.group.configuration().is_voter(own) => ShardRole::Follower,
-            (_, Role::Follower(_)) => ShardRole::Learner,
-        };
-        let leader = match raft_role {
-            Role::Leader => Some(own),
-            Role::Follower(leader) => leader,
-            Role::Candidate => None,
-        };
-        let millis = |ticks: u64| ticks * env.settings.tick_millis;
-        let progress = self.group.progress().into_iter().map(|member| Progress {
-            peer: member.peer,
-            matched: member.matched,
-            in_snapshot: member.in_snapshot,
-            is_active: member.is_active,
-            behind_millis: self.raft.lags().behind(env.tick, member.peer).map(millis),
-            copied: self.raft.copies().copied(member.peer, env.now.monotonic_ms).filter(|_| member.in_snapshot),
-        });
-        let counts = self.applied.counts.total();
-        ShardReport {
-            shard: self.shard,
-            table: descriptor.map_or(node.table_of(self.shard), |descriptor| descriptor.table),
-            slots: self.slots(),
-            shard_epoch: descriptor.map_or(Epoch(0), |descriptor| descriptor.epoch),
-            peer: own,
-            role,
-            term: self.group.term(),
-            leader,
-            leaderless_millis: self.raft.leaderless_since().map(|since| millis(env.tick - since)),
-            members: descriptor.map(|descriptor| descriptor.members()).unwrap_or_default(),
-            is_joint: self.group.configuration().is_joint(),
-            last_index: self.group.last_index(),
-            committed: self.group.committed(),
-            applied: self.applied.index,
-            flushed: self.raft.flushed(),
-            first_index: self.group.truncated().0 + 1,
-            hlc: self.applied.hlc,
-            keys: counts.keys,
-            expires: counts.expires,
-            file_bytes: self.tablet.as_ref().map_or(0, |tablet| tablet.file_bytes()),
-            progress: progress.collect(),
-            archive: None,
-            checkpoint: None,
-            checkpointing: None,
-            comparison: self.compared.as_ref().map(Compared::report),
-            stopped: self.stopped.clone(),
-            frozen: None,
-            needs_source: None,
-        }
+fn report<T>(replica: &Replica<T>, env: &Env<T>, node: &NodeState) -> ShardReport {
+    let descriptor = replica.descriptor.as_ref();
+    let own = replica.group.peer();
+    let raft_role = match replica.group.role() {
+        // Whoever stopped leads nobody, whatever its group still says.
+        Role::Leader | Role::Candidate if replica.stopped.is_some() => Role::Follower(None),
+        role => role,
+    };
+    let role = match (replica.lead, raft_role) {
+        (Lead::Serving(_), Role::Leader) => ShardRole::Leader,
+        (_, Role::Leader) => ShardRole::LeaderElect,
+        (_, Role::Candidate) => ShardRole::Candidate,
+        (_, Role::Follower(_)) if replica.group.configuration().is_voter(own) => ShardRole::Follower,
+        (_, Role::Follower(_)) => ShardRole::Learner,
+    };
+    let leader = match raft_role {
+        Role::Leader => Some(own),
+        Role::Follower(leader) => leader,
+        Role::Candidate => None,
+    };
+    let millis = |ticks: u64| ticks * env.settings.tick_millis;
+    let progress = replica.group.progress().into_iter().map(|member| Progress {
+        peer: member.peer,
+        matched: member.matched,
+        in_snapshot: member.in_snapshot,
+        is_active: member.is_active,
+        behind_millis: replica.raft.lags().behind(env.tick, member.peer).map(millis),
+        copied: replica.raft.copies().copied(member.peer, env.now.monotonic_ms).filter(|_| member.in_snapshot),
+    });
+    let counts = replica.applied.counts.total();
+    ShardReport {
+        shard: replica.shard,
+        table: descriptor.map_or(node.table_of(replica.shard), |descriptor| descriptor.table),
+        slots: replica.slots(),
+        shard_epoch: descriptor.map_or(Epoch(0), |descriptor| descriptor.epoch),
+        peer: own,
+        role,
+        term: replica.group.term(),
+        leader,
+        leaderless_millis: replica.raft.leaderless_since().map(|since| millis(env.tick - since)),
+        members: descriptor.map(|descriptor| descriptor.members()).unwrap_or_default(),
+        is_joint: replica.group.configuration().is_joint(),
+        last_index: replica.group.last_index(),
+        committed: replica.group.committed(),
+        applied: replica.applied.index,
+        flushed: replica.raft.flushed(),
+        first_index: replica.group.truncated().0 + 1,
+        hlc: replica.applied.hlc,
+        keys: counts.keys,
+        expires: counts.expires,
+        file_bytes: replica.tablet.as_ref().map_or(0, |tablet| tablet.file_bytes()),
+        progress: progress.collect(),
+        archive: None,
+        checkpoint: None,
+        checkpointing: None,
+        comparison: replica.compared.as_ref().map(Compared::report),
+        stopped: replica.stopped.clone(),
+        frozen: None,
+        needs_source: None,
     }
 }

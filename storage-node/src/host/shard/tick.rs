@@ -1,6 +1,6 @@
 //! What each replica does at a tick: time for its Raft group, deadlines, and giving leadership away.
 
-use super::ShardTurn;
+use super::{ShardTurn, write::expiry::expiry_steps_per_shard};
 use crate::limits;
 use strata_base::ShardId;
 
@@ -9,7 +9,7 @@ impl<T> ShardTurn<'_, T> {
         let may_campaign = self.cx.node.clock.may_lead(self.cx.env.now) && !self.cx.node.is_leaving;
         let gives_way = !may_campaign || self.cx.node.is_evicted(self.cx.env.now) || !self.cx.node.clock.is_wall_right(self.cx.env.now);
         self.measure_log();
-        let expiry_steps = self.expiry_steps_per_shard();
+        let expiry_steps = expiry_steps_per_shard(self.replicas.values().map(Box::as_ref));
         let shards: Vec<ShardId> = self.replicas.keys().copied().collect();
         for shard in shards {
             let Some(replica) = self.replicas.get_mut(&shard) else { continue };

@@ -8,7 +8,7 @@ use super::{
     prefetch::Purpose,
 };
 use crate::{
-    host::shard::{ShardTurn, context::LoopContext, replica::Replica},
+    host::shard::{context::LoopContext, replica::Replica},
     limits,
 };
 use bytes::Bytes;
@@ -64,12 +64,10 @@ impl Expiry {
     }
 }
 
-impl<T> ShardTurn<'_, T> {
-    /// The steps that each shard may take in this tick: the node's base rate, divided among the shards that have a backlog.
-    pub(in crate::host::shard) fn expiry_steps_per_shard(&self) -> usize {
-        let busy = self.replicas.values().filter(|replica| replica.writes.expiry.is_active).count();
-        limits::EXPIRY_STEPS_PER_TICK.div_ceil(busy.max(1)).max(limits::EXPIRY_STEPS_PER_TICK_MIN)
-    }
+/// The steps that each shard may take in this tick: the node's base rate, divided among the shards that have a backlog.
+pub(crate) fn expiry_steps_per_shard<'a, T: 'a>(replicas: impl Iterator<Item = &'a Replica<T>>) -> usize {
+    let busy = replicas.filter(|replica| replica.writes.expiry.is_active).count();
+    limits::EXPIRY_STEPS_PER_TICK.div_ceil(busy.max(1)).max(limits::EXPIRY_STEPS_PER_TICK_MIN)
 }
 
 impl<T> Replica<T> {
