@@ -18,7 +18,7 @@ pub(super) const ORDERS: Target = Target {
     sources: &[
         "storage-node/node-api/src/order.rs",
         "storage-node/src/shell/admin/api.rs",
-        "storage-node/src/host/control/tables.rs",
+        "storage-node/src/host/shard/status.rs",
         "storage-node/src/host/archive/catalog_document.rs",
     ],
     play: steady_json::<Order>,

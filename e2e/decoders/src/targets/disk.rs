@@ -57,7 +57,7 @@ pub(super) const REPLICA_RECORDS: Target = Target {
 pub(super) const IDENTITIES: Target = Target {
     name: "identities",
     from: "the file STORE",
-    sources: &["storage-node/engine/src/identity.rs", "storage-node/src/host.rs", "storage-node/src/host/archive/log.rs"],
+    sources: &["storage-node/engine/src/identity.rs", "storage-node/src/host/node_state.rs", "storage-node/src/host/control/orders.rs"],
     play: |bytes| steady(bytes, |bytes| Identity::decode(&bytes).ok(), |identity| Bytes::from(identity.encode())),
     samples: identity_samples,
 };

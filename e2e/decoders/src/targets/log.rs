@@ -84,7 +84,7 @@ pub(super) const HARD_STATES: Target = Target {
 pub(super) const MEMBER_CHANGES: Target = Target {
     name: "member_changes",
     from: "the log of a shard",
-    sources: &["storage-node/src/host/control/orders.rs"],
+    sources: &["storage-node/src/host/shard/raft/membership.rs"],
     play: member_changes,
     samples: || vec![("replacement", change_context().encode().to_vec())],
 };
