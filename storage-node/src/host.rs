@@ -3,7 +3,7 @@
 //! ```text
 //!                  orders, gossip
 //!                        ▼
-//!        ┌─────────── control ───────────┐        ▼ tasks
+//!        ┌─────────── control ───────────┐
 //!        ▼                               ▼
 //!   shard loop ◄────── tasks ─────── archiver ◄─► bucket
 //!        ▲     ─────── feed ───────►

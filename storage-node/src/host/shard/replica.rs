@@ -45,9 +45,7 @@ pub(super) struct Replica<T> {
     pub(super) applied: Applied,
     /// Why it stopped for ever, if it did.
     pub(super) stopped: Option<String>,
-
     pub(super) lead: Lead,
-
     /// Where readers say which values are used again.
     pub(super) uses: Option<Arc<Uses>>,
     /// The last entry applied that holds commands; too late rather than too early.
@@ -75,7 +73,6 @@ impl<T> Replica<T> {
             applied: Applied::default(),
             stopped: None,
             lead: Lead::Not,
-
             uses: None,
             last_write: 0,
             agreed: BTreeMap::new(),
