@@ -1,6 +1,7 @@
 //! The price of work outside Lua's interpreter, in steps. A step is one instruction, or about ten nanoseconds of other work.
 //!
 //! Prices follow from arguments and results alone, never from the state of the heap, so that a script takes the same steps on every thread.
+//! Only the top level of a library differs: it costs nothing where the thread has kept the function.
 
 use crate::{errors::go_on_if, shared::Shared};
 use mlua::{Lua, Result};

@@ -27,6 +27,9 @@ use std::{
 const KEPT_BYTES_MAX: usize = 4 << 20;
 /// What a brief run may allocate, in bytes, beside the garbage that Lua lets grow as large as the state.
 const BRIEF_BYTES_MAX: usize = 1 << 20;
+/// Maximum number of functions that a state keeps. Each takes one of the 8,000 references that mlua has, and the arguments of a call need them too.
+const KEPT_FUNCTIONS_MAX: usize = 256;
+
 /// The most scripts that a state remembers compiled, and the longest of them in bytes.
 const CHUNKS_MAX: usize = 256;
 const CHUNK_BYTES_MAX: usize = 64 << 10;
@@ -255,10 +258,12 @@ impl State {
         let callback = find(&registered).ok_or(Ended::NoFunction);
         // Older releases took libraries that draw random numbers or change a setting at their top level.
         if known.is_none() && code.len() <= CHUNK_BYTES_MAX && self.shared.settings() == before {
-            if self.stateless.len() >= CHUNKS_MAX {
+            registered.retain(|(_, callback)| callback.info().num_upvalues == 0);
+            registered.truncate(KEPT_FUNCTIONS_MAX);
+            let kept: usize = self.stateless.values().map(Vec::len).sum();
+            if self.stateless.len() >= CHUNKS_MAX || kept + registered.len() > KEPT_FUNCTIONS_MAX {
                 self.stateless.clear();
             }
-            registered.retain(|(_, callback)| callback.info().num_upvalues == 0);
             registered.iter_mut().for_each(|(function, _)| (function.description, function.flags) = (None, Vec::new()));
             self.stateless.insert(code.to_vec(), registered);
         }

@@ -171,6 +171,16 @@ fn a_function_without_upvalues_needs_no_new_run_of_its_library_and_sees_nothing_
 }
 
 #[test]
+fn many_versions_of_a_large_library_do_not_use_up_the_state() {
+    for version in 0..120 {
+        let code = format!("for i = 1, 100 do redis.register_function('f' .. i, function() return {version} end) end");
+        let (entry, budget) = (Entry::Function(b"f1"), Budget::of_steps(STEPS_MAX));
+        let script = Script { code: code.as_bytes(), entry, keys: &[], arguments: &[], budget, seed: 0, kill_switch: None };
+        assert_eq!(run(&script, &mut |_, _| Err(Abandon)).result, Ok(Value::Integer(version)));
+    }
+}
+
+#[test]
 fn a_brief_run_gets_little_memory() {
     let (budget, code) = (Budget::of_steps(STEPS_MAX), "return #('x'):rep(1e7)");
     assert_eq!(result_within(Budget { is_brief: true, ..budget }, code), Err(Ended::Memory));
