@@ -16,10 +16,6 @@ pub const STEPS_BETWEEN: u32 = 100;
 /// The clock takes a system call, so it is read once in so many steps while instructions are cheap.
 const STEPS_BETWEEN_READINGS: u64 = 1_000;
 
-/// A brief run starts its clock after this many steps, so a short script never reads it. Lua counts instructions across runs, and may charge
-/// the shortest script with [`STEPS_BETWEEN`].
-const STEPS_BEFORE_CLOCK: u64 = 2 * STEPS_BETWEEN as u64;
-
 /// One instruction may pass over all of the state. Above this size, in bytes, the clock is read whenever instructions are counted.
 const LARGE_STATE_BYTES: usize = 4 << 20;
 
@@ -37,9 +33,7 @@ const TIME_FOR_CALLS: Duration = Duration::from_millis(10);
 pub(crate) struct Shared {
     pub steps: Cell<u64>,
     steps_max: Cell<u64>,
-    clock: Cell<Option<CpuClock>>,
-    /// The first reading of the clock in this run.
-    started: Cell<Option<Duration>>,
+    deadline: Cell<Option<(CpuClock, Duration)>>,
     /// The number of steps at which the clock is read next.
     next_reading: Cell<u64>,
     large_state_bytes: Cell<usize>,
@@ -57,10 +51,9 @@ impl Shared {
         *self.stopped.borrow_mut() = None;
         self.steps.set(0);
         self.steps_max.set(budget.steps);
-        self.clock.set(budget.clock);
-        // A run that is not brief has so much memory that its first instructions may take seconds.
-        self.started.set(budget.clock.filter(|_| !budget.is_brief).map(|clock| clock()));
-        self.next_reading.set(STEPS_BEFORE_CLOCK);
+        let time = TIME_FOR_CALLS + Duration::from_nanos(budget.steps.saturating_mul(NANOS_PER_STEP));
+        self.deadline.set(budget.clock.map(|clock| (clock, clock() + time)));
+        self.next_reading.set(STEPS_BETWEEN_READINGS);
         self.large_state_bytes.set(if budget.is_brief { BRIEF_LARGE_STATE_BYTES } else { LARGE_STATE_BYTES });
         self.is_resp3.set(false);
         self.random.set(crate::random::seeded(seed));
@@ -85,10 +78,7 @@ impl Shared {
             self.stop(Ended::Killed);
             return true;
         }
-        let Some(now) = self.clock.get().map(|clock| clock()) else { return false };
-        let started = self.started.get().unwrap_or(now);
-        self.started.set(Some(started));
-        now > started + TIME_FOR_CALLS + Duration::from_nanos(self.steps_max.get().saturating_mul(NANOS_PER_STEP))
+        self.deadline.get().is_some_and(|(clock, deadline)| clock() > deadline)
     }
 
     /// All that a script can change here.

@@ -113,13 +113,11 @@ fn a_script_of_few_and_slow_instructions_is_ended_by_the_clock() {
 }
 
 #[test]
-fn a_brief_run_reads_the_clock_only_once_it_goes_on() {
+fn the_first_instructions_of_a_brief_run_count_for_its_time() {
     static SECONDS: AtomicU64 = AtomicU64::new(0);
     let racing = || Duration::from_secs(SECONDS.fetch_add(1, Ordering::Relaxed));
     let budget = Budget { steps: STEPS_MAX, clock: Some(racing), is_brief: true };
-    (0..100).for_each(|_| assert_eq!(result_within(budget, "return 'short'"), text("short")));
-    assert_eq!(SECONDS.load(Ordering::Relaxed), 0);
-    assert_eq!(result_within(budget, "for i = 1, 1500 do end"), Err(Ended::Steps));
+    assert_eq!(result_within(budget, "local s = '0123456789' for i = 1, 15 do s = s .. s end for i = 1, 60 do end"), Err(Ended::Steps));
 }
 
 #[test]
