@@ -106,6 +106,24 @@ fn a_long_pipeline_of_calls_into_a_large_library_is_done_in_order() -> Result<()
 }
 
 #[test]
+fn no_function_runs_behind_commands_that_had_no_room_for_their_replies() -> Result<(), Failure> {
+    let library = "#!lua name=l\nredis.register_function('f', function(keys) return redis.call('set', keys[1], 1) end)";
+    play("no_function_runs_behind_commands_that_had_no_room_for_their_replies", Options::one_node(1), async |scene| {
+        scene.cluster.bootstrap().await?;
+        let mut client = Socket::connect(scene.cluster.ports(0).plain).await?;
+        ask(&mut client, &["SET", "large", &"x".repeat(1 << 20)], "+OK ").await?;
+        let mut pipeline = redis::pipe();
+        pipeline.cmd("FUNCTION").arg(&["LOAD", library]);
+        for _ in 0..300 {
+            pipeline.get("large");
+        }
+        client.say(&pipeline.set("dropped", 1).cmd("FCALL").arg(&["f", "1", "called"]).get_packed_pipeline()).await?;
+        client.hear_out().await?;
+        ask(&mut Socket::connect(scene.cluster.ports(0).plain).await?, &["EXISTS", "dropped", "called"], ":0 ").await
+    })
+}
+
+#[test]
 fn users_hold_in_the_whole_cluster() -> Result<(), Failure> {
     play("users_hold_in_the_whole_cluster", Options::three_nodes(2), async |scene| {
         scene.cluster.bootstrap().await?;

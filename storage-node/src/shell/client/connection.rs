@@ -209,6 +209,9 @@ impl Connection {
                 Some(refused) => refused,
                 None => break,
             };
+            if self.session.is_closing {
+                break;
+            }
             let call = match call.map_err(Reply::Error).and_then(|call| self.take(call, &pipeline.batch.routes)) {
                 Ok(call) => call,
                 Err(reply) => {
@@ -238,6 +241,7 @@ impl Connection {
         let mut call = self.resolve_script(call, pipeline);
         if script::needs_libraries(&call) {
             match self.resolve_function(call, pipeline, output).await? {
+                _ if self.session.is_closing => return Ok(ControlFlow::Break(())),
                 Ok(resolved) => call = resolved,
                 Err(refusal) => {
                     pipeline.waiting.push(Waiting::Known(refusal));
@@ -405,7 +409,7 @@ impl Connection {
     }
 
     /// Answers everything that was read, in its order; nothing is in a queue then. Replies that are many or large are sent while the rest is
-    /// waited for.
+    /// waited for. If the session is closing afterwards, replies were dropped: the client would take any later one for the first of these.
     async fn answer(&mut self, pipeline: &mut Pipeline, output: &mut BytesMut) -> io::Result<()> {
         let (waiting, mut batch) = pipeline.end(self.router.routes());
         self.router.submit(&mut batch);
