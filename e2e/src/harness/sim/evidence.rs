@@ -125,5 +125,7 @@ impl Simulation {
 fn first_checkpoint(store: &MemoryObjects, incarnation: IncarnationId, shard: ShardId) -> u64 {
     let read = |number| store.peek(&layout().key(Name::Cluster(incarnation, number)));
     let newest = (0..).map_while(read).last().and_then(|bytes| ClusterDocument::decode(&bytes).ok());
-    newest.map_or(0, |newest| newest.first_checkpoint(shard))
+    // The last checkpoint of a replaced table may arrive after retention has removed the table.
+    let is_gone = |newest: &ClusterDocument| newest.shard(shard).is_none() && newest.has_ended(shard, newest.floor_ms());
+    newest.map_or(0, |newest| if is_gone(&newest) { u64::MAX } else { newest.first_checkpoint(shard) })
 }
