@@ -35,6 +35,7 @@ mod library_cache;
 pub mod payload;
 mod remembered;
 pub(crate) mod running;
+mod time;
 mod values;
 
 pub use functions::{CALL_TO_READ, CALL_TO_WRITE, libraries_call, needs_libraries, with_libraries, with_library};
@@ -43,6 +44,7 @@ pub use library_cache::{CachedLibrary, Checked, FIND_LIBRARY, LibraryCache, Libr
 pub use remembered::{RecentScripts, Scripts};
 pub use running::RunningScript;
 pub use strata_lua::{CpuClock, STACK_BYTES, sha1_hex};
+pub(crate) use time::ScriptTime;
 
 /// What a script says of itself in its first line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -163,6 +165,9 @@ impl Run<'_> {
     /// Runs it; `name` is what errors call it.
     fn evaluate(&self, view: &mut View<'_>, name: impl FnOnce() -> String) -> Result<Reply, Failure> {
         let budget = view.script_budget();
+        if budget.is_brief && budget.clock.is_some_and(|clock| !view.script_time.may_begin(clock)) {
+            return Err(ReadError::Long.into());
+        }
         let is_killed = view.node().filter(|_| !budget.is_brief).map(|(node, table)| node.begin_script(table, self.fcall()));
         let Run { code, entry, keys, arguments, .. } = *self;
         let script = Script { code, entry, keys, arguments, budget, seed: view.random() as u32, kill_switch: is_killed.as_ref() };

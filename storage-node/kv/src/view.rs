@@ -81,6 +81,7 @@ pub struct View<'a> {
     waits: bool,
     /// The instructions that its scripts have taken.
     script_steps: u64,
+    pub(crate) script_time: crate::script::ScriptTime,
     used: Vec<Bytes>,
     /// Keys that the call under evaluation wrote, where somebody wants to hear of it.
     written: Vec<Written>,
@@ -135,6 +136,7 @@ impl<'a> View<'a> {
             needs_tick: Cell::new(false),
             waits: false,
             script_steps: 0,
+            script_time: Default::default(),
             used: Vec::new(),
             written: Vec::new(),
             told: Vec::new(),
