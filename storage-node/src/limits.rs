@@ -239,9 +239,6 @@ pub const UNHEARD_TICKS: u64 = 60;
 /// lost its quorum must not keep clients from all others.
 pub const LEADERLESS_MILLIS: u64 = 30_000;
 
-/// Minimum time from the start of a node without replicas until it is ready, in milliseconds. By then leaders have said whether it should have some.
-pub const FIRST_GOSSIP_MILLIS: u64 = 2_000;
-
 /// Ticks that a node which shall end waits for a member that could take over what it leads, where there is none: longer than a leader takes to notice that
 /// all others are gone.
 pub const SUCCESSOR_TICKS: u64 = 12;
@@ -348,7 +345,7 @@ pub const FREEZE_PASS_MILLIS_MIN: u64 = 3_600_000;
 /// Longest such time, in milliseconds.
 pub const FREEZE_PASS_MILLIS_MAX: u64 = 24 * 3_600_000;
 
-/// Maximum unused budget that walks save up, in milliseconds of their pace: more than the time between two ticks of the tier.
+/// Maximum unused budget that walks save up, in milliseconds of their pace: more than the time between two ticks of the archiver.
 pub const FREEZE_BURST_MILLIS: u64 = 200;
 
 /// Budget of one look, in milliseconds of the pace. Each look starts a thread, so there are only a few a second.

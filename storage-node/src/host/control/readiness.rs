@@ -9,7 +9,7 @@ use super::{
     context::{ControlContext, ControlView},
 };
 use crate::limits;
-use strata_base::ShardId;
+use strata_base::{ShardId, SlotRange};
 
 impl Control {
     /// Why the node is not ready, if it is not.
@@ -41,9 +41,10 @@ impl Control {
     /// leaders tells. The wait is long enough for the operator to close the disruption budget.
     fn may_lack_replica<T>(&self, cx: &ControlView<'_, T>) -> bool {
         let has_data = |shard: &ShardId| cx.shards.status(*shard).is_some_and(|replica| replica.tablet.is_some());
-        let uptime_ms = cx.env.uptime_ms();
-        let awaits_gossip = uptime_ms < limits::FIRST_GOSSIP_MILLIS && cx.shards.statuses().all(|replica| replica.tablet.is_none());
-        awaits_gossip || (uptime_ms < limits::LEADERLESS_MILLIS && !self.state.routes.founded_with(self.state.identity.store).all(has_data))
+        let (uptime_ms, routes) = (cx.env.uptime_ms(), &self.state.routes);
+        let knows_shards = || routes.table(b"").is_some_and(|table| (0..=SlotRange::ALL.last()).all(|slot| table.by_slot(slot).is_some()));
+        let awaits_gossip = cx.shards.statuses().all(|replica| replica.tablet.is_none()) && !knows_shards();
+        uptime_ms < limits::LEADERLESS_MILLIS && (awaits_gossip || !routes.founded_with(self.state.identity.store).all(has_data))
     }
 }
 
