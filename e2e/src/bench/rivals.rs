@@ -78,7 +78,11 @@ impl RivalsSettings {
         }
         let program = self.baseline.as_ref().and_then(|program| program.canonicalize().ok());
         program.ok_or_else(|| {
-            Failure::Lacking("the server `baseline` has no program: pass the path of a strata-node as --baseline".to_owned())
+            let cause = self
+                .baseline
+                .as_ref()
+                .map_or("the server `baseline` has no program".to_owned(), |path| format!("there is no file {}", path.display()));
+            Failure::Lacking(format!("{cause}: pass the path of a strata-node as --baseline"))
         })
     }
 }
