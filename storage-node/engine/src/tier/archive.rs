@@ -124,6 +124,15 @@ pub enum ArchiveEvent {
         /// In the order of their indexes.
         entries: Vec<Entry>,
     },
+    /// Like [`ArchiveEvent::Committed`], for entries that are only in the log.
+    Skipped {
+        /// The shard.
+        shard: ShardId,
+        /// The last of them.
+        last: Position,
+        /// Their size.
+        bytes: u64,
+    },
     /// The answer to [`ArchiveEffect::ReadLog`].
     LogRead {
         /// The shard.
@@ -315,6 +324,7 @@ impl Archive {
                     lane.commit(entries, room);
                 }
             }
+            ArchiveEvent::Skipped { shard, last, bytes } => self.lanes.get_mut(&shard).into_iter().for_each(|lane| lane.skip(last, bytes)),
             ArchiveEvent::LogRead { shard, from, entries } => {
                 if let Some(lane) = self.lanes.get_mut(&shard)
                     && let Some(above) = lane.log_read(from, entries)

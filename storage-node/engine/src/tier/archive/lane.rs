@@ -143,6 +143,14 @@ impl Lane {
         }
     }
 
+    /// The entries up to `last` were committed, and must be read from the log.
+    pub(super) fn skip(&mut self, last: Position, bytes: u64) {
+        if last.index > self.end() {
+            let unread = self.unread.unwrap_or(Unread { from: self.end() + 1, to: 0, bytes: 0, above: self.last_hlc.max(self.closed) });
+            (self.unread, self.last_hlc) = (Some(Unread { to: last.index, bytes: unread.bytes + bytes, ..unread }), last.hlc);
+        }
+    }
+
     fn push(&mut self, entry: Entry, above: Hlc) {
         self.buffered_bytes += entry.size();
         self.buffer.push_back(Waiting { entry, above });
@@ -293,10 +301,9 @@ impl Lane {
         if self.broken.is_some_and(|broken| !broken.is_first) {
             return self.archived.hlc;
         }
-        in_flight
-            .or_else(|| self.buffer.front().map(|waiting| waiting.above))
-            .or_else(|| self.unread.map(|unread| unread.above))
-            .unwrap_or(self.closed.max(self.archived.hlc))
+        // An object of an earlier term may hold later entries than those that wait.
+        let waiting = self.buffer.front().map(|waiting| waiting.above).or(self.unread.map(|unread| unread.above));
+        in_flight.into_iter().chain(waiting).min().unwrap_or(self.closed.max(self.archived.hlc))
     }
 
     pub(super) fn buffered_bytes(&self) -> u64 {

@@ -511,3 +511,17 @@ fn an_absent_owner_revokes_the_right_to_write_and_an_outage_does_not() {
     bench.run(60_000);
     assert!(!bench.archive.may_write() && !bench.archive.has_found_life() && bench.archive.has_lost_path());
 }
+
+#[test]
+fn skipped_entries_are_read_from_the_log() {
+    let mut bench = Bench::healthy();
+    let entries: Vec<Entry> =
+        (1..=6).map(|index| Entry { index, term: 1, hlc: Hlc::from_millis(index), payload: "write".into() }).collect();
+    bench.commit(SHARD, entries[..2].to_vec());
+    bench.log.entry(SHARD).or_default().extend_from_slice(&entries[2..5]);
+    bench.give(ArchiveEvent::Skipped { shard: SHARD, last: Position { index: 5, hlc: entries[4].hlc }, bytes: 3 * entries[4].size() });
+    bench.commit(SHARD, entries[5..].to_vec());
+    assert_eq!(bench.shard().bytes_at_risk, entries.iter().map(Entry::size).sum::<u64>());
+    bench.run(3_000);
+    assert_eq!(bench.archived(SHARD), entries);
+}
