@@ -11,7 +11,7 @@ pub mod stored;
 
 pub use memory::MemoryLogStore;
 #[cfg(feature = "disk")]
-pub use raft_engine::RaftEngineLogStore;
+pub use raft_engine::{Compression, RaftEngineLogStore};
 
 /// An entry as it is stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

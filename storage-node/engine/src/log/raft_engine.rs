@@ -34,14 +34,28 @@ pub struct RaftEngineLogStore<F: FileSystem = DefaultFileSystem> {
     is_poisoned: AtomicBool,
 }
 
+/// Which batches are compressed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Compression {
+    /// Those of 8 KiB or more.
+    Usual,
+    /// Those of 256 KiB or more, which gather where the disk is the limit.
+    OnlyLarge,
+}
+
 impl RaftEngineLogStore {
     /// Opens the log in `folder`, which is created where it is missing. Files that were cut are removed before the log exceeds `budget_bytes`.
     pub fn open(folder: &Path, budget_bytes: u64) -> Result<RaftEngineLogStore, EngineError> {
+        RaftEngineLogStore::open_with(folder, budget_bytes, Compression::Usual)
+    }
+
+    /// Likewise, with a choice between disk and CPU time. It may differ from one start to the next.
+    pub fn open_with(folder: &Path, budget_bytes: u64, compression: Compression) -> Result<RaftEngineLogStore, EngineError> {
         let file_bytes = (budget_bytes / 8).clamp(1 << 20, 128 << 20);
         // raft-engine counts every file as full, and removes none until those of appended entries exceed the threshold. The budget must also hold
         // the file that exceeds it, and the usual two of rewritten entries. Otherwise the node is over budget, and flushes in vain, until that file is begun.
         let purge_bytes = budget_bytes.saturating_sub(3 * file_bytes);
-        let opened = RaftEngineLogStore::open_on(DefaultFileSystem, folder, file_bytes, purge_bytes)?;
+        let opened = RaftEngineLogStore::open_on(DefaultFileSystem, folder, file_bytes, purge_bytes, compression)?;
         // The names of the first files are theirs only with the folder, and raft-engine leaves them to chance.
         let folders = [Some(folder), folder.parent().filter(|parent| !parent.as_os_str().is_empty())];
         let synced = folders.into_iter().flatten().try_for_each(|folder| File::open(folder)?.sync_all());
@@ -54,13 +68,19 @@ impl<F: FileSystem> RaftEngineLogStore<F> {
     /// A replica that is none, for what must be written although there is nothing to write.
     const NOBODY: u64 = u64::MAX;
 
-    fn open_on(file_system: F, folder: &Path, file_bytes: u64, purge_bytes: u64) -> Result<RaftEngineLogStore<F>, EngineError> {
+    fn open_on(
+        file_system: F,
+        folder: &Path,
+        file_bytes: u64,
+        purge_bytes: u64,
+        compression: Compression,
+    ) -> Result<RaftEngineLogStore<F>, EngineError> {
         let config = Config {
             dir: folder.to_string_lossy().into_owned(),
             // A torn write at the end is what a crash leaves; anything else is damage, and must not be passed over.
             recovery_mode: RecoveryMode::TolerateTailCorruption,
             recovery_threads: 2,
-            batch_compression_threshold: ReadableSize::kb(8),
+            batch_compression_threshold: ReadableSize::kb(if compression == Compression::Usual { 8 } else { 256 }),
             target_file_size: ReadableSize(file_bytes),
             purge_threshold: ReadableSize(purge_bytes.max(4 * file_bytes)),
             purge_rewrite_threshold: Some(ReadableSize(file_bytes)),

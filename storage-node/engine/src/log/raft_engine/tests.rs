@@ -65,7 +65,8 @@ impl Real {
     /// Ends in order, and opens again.
     fn restart(&mut self) {
         self.log = None;
-        let opened = RaftEngineLogStore::open_on(self.disk.clone(), self.folder.path(), FILE_BYTES, PURGE_BYTES);
+        let opened =
+            RaftEngineLogStore::open_on(self.disk.clone(), self.folder.path(), FILE_BYTES, PURGE_BYTES, crate::log::Compression::Usual);
         self.log = Some(opened.expect("what a crash leaves can be opened"));
     }
 

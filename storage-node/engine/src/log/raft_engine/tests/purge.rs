@@ -9,7 +9,8 @@ const BUSY: ShardId = ShardId(2);
 const QUIET: ShardId = ShardId(3);
 
 fn open(disk: &ForgetfulDisk, folder: &TempDir, file_bytes: u64) -> RaftEngineLogStore<ForgetfulDisk> {
-    RaftEngineLogStore::open_on(disk.clone(), folder.path(), file_bytes, 4 * file_bytes).expect("the log opens")
+    RaftEngineLogStore::open_on(disk.clone(), folder.path(), file_bytes, 4 * file_bytes, crate::log::Compression::Usual)
+        .expect("the log opens")
 }
 
 /// Gives `SHARD` three entries and `QUIET` ten, in batches of their own, and then fills so many files that the next purge rewrites them.
