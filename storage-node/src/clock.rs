@@ -25,7 +25,7 @@ pub struct Moment {
 type Heard = BTreeMap<StoreId, (i64, u64)>;
 
 /// The time of a node's shards.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct ClusterClock {
     origin: Moment,
     /// What is added to monotonic time, less the origin's wall time, in milliseconds.
@@ -40,6 +40,8 @@ pub struct ClusterClock {
     wall_wrong_since: Option<u64>,
     /// Whether more than half of the nodes had a part in this time. Before, it is a guess by wall clocks, and told to nobody.
     is_agreed: bool,
+    /// How often it was stepped.
+    steps: u64,
 }
 
 /// Slewing changes time by at most one part in this many.
@@ -66,6 +68,7 @@ impl ClusterClock {
             times: Heard::new(),
             wall_wrong_since: None,
             is_agreed: false,
+            steps: 0,
         }
     }
 
@@ -140,7 +143,13 @@ impl ClusterClock {
     pub fn step(&mut self, now: Moment) {
         if !self.is_in_time(now) {
             (self.offset_ms, self.slewed_at, self.last_ms) = (self.agreed(now), now.monotonic_ms, 0);
+            self.steps += 1;
         }
+    }
+
+    /// Whether it was stepped since it was `earlier`.
+    pub fn was_stepped_since(&self, earlier: &ClusterClock) -> bool {
+        self.steps != earlier.steps
     }
 
     /// Whether more than half of the nodes, this one among them, had a part in this time. It is taken from whoever tells it; where nobody does, since all
@@ -178,6 +187,28 @@ impl ClusterClock {
 
     fn wall_median(&self, now: Moment) -> i64 {
         median(fresh(&self.walls, now).chain([self.own_wall(now)]).collect())
+    }
+}
+
+/// The time of a machine that hears control's clock now and then. In between it slews by itself, and it goes back only by a step.
+#[derive(Debug)]
+pub struct FollowingClock(ClusterClock);
+
+impl FollowingClock {
+    /// Begins with control's clock.
+    pub fn new(clock: &ClusterClock) -> FollowingClock {
+        FollowingClock(clock.clone())
+    }
+
+    /// Goes on with a newer copy of it.
+    pub fn follow(&mut self, clock: &ClusterClock) {
+        let shown_ms = if clock.was_stepped_since(&self.0) { 0 } else { self.0.last_ms };
+        self.0 = ClusterClock { last_ms: clock.last_ms.max(shown_ms), ..clock.clone() };
+    }
+
+    /// Milliseconds since the Unix epoch.
+    pub fn now_ms(&mut self, now: Moment) -> u64 {
+        self.0.now_ms(now)
     }
 }
 
@@ -327,6 +358,20 @@ mod tests {
             let ahead = clock.now_ms(at(millis)) - at(millis).wall_ms;
             assert!(ahead <= limits::CLOCK_SKEW_MILLIS_MAX as u64, "{ahead} ms ahead after {millis} ms");
         }
+    }
+
+    #[test]
+    fn a_following_clock_goes_back_only_by_a_step() {
+        let mut control = ClusterClock::new(START);
+        let mut following = FollowingClock::new(&control);
+        [1, 2].into_iter().for_each(|store| control.hear(START, StoreId(store), later(0, -60_000).wall_ms));
+        let now = later(1_000, 0);
+        assert_eq!((following.now_ms(now), control.now_ms(now)), (now.wall_ms, now.wall_ms - 100));
+        following.follow(&control);
+        assert_eq!(following.now_ms(now), now.wall_ms);
+        control.step(now);
+        following.follow(&control);
+        assert_eq!(following.now_ms(now), now.wall_ms - 60_000);
     }
 
     #[test]

@@ -154,6 +154,9 @@ pub struct Limits {
     /// Memory that the node may use, page cache included, in bytes; at least 128 MiB. The sizes below follow from it unless they are set. Default: the
     /// cgroup's memory limit, else a quarter of the machine's memory.
     pub memory_bytes: Option<u64>,
+    /// Number of shard loops, from 1 to 64: the threads that evaluate and apply writes. Default: half of the CPUs, but at most one for each 256 MiB of
+    /// memory.
+    pub loops: Option<usize>,
     /// Size of the block cache and the record cache together, which all shards share, in bytes. Default: 35% of the memory.
     pub block_cache_bytes: Option<u64>,
     /// Total size of RocksDB's memtables, in bytes. Default: 12% of the memory, at most 4 GiB.
@@ -206,6 +209,7 @@ impl Default for Limits {
             client_idle_seconds: 0,
             client_keepalive_seconds: KEEPALIVE_SECONDS,
             memory_bytes: None,
+            loops: None,
             block_cache_bytes: None,
             write_buffer_bytes: None,
             direct_io: false,
@@ -291,6 +295,9 @@ impl Config {
         if self.limits.connections == 0 {
             return Err("limits.connections is 0: no client could connect; choose at least 1".to_owned());
         }
+        if let Some(loops) = self.limits.loops.filter(|loops| !(1..=crate::limits::LOOPS_MAX).contains(loops)) {
+            return Err(format!("limits.loops is {loops}: choose between 1 and {}, or remove it", crate::limits::LOOPS_MAX));
+        }
         if self.limits.client_write_millis == 0 {
             return Err("limits.client_write_millis is 0: no client could be answered; choose at least 1".to_owned());
         }
@@ -328,6 +335,7 @@ const OVERRIDES: &[(&str, &str)] = &[
     ("LIMITS_CLIENT_IDLE_SECONDS", "limits.client_idle_seconds"),
     ("LIMITS_CLIENT_KEEPALIVE_SECONDS", "limits.client_keepalive_seconds"),
     ("LIMITS_MEMORY_BYTES", "limits.memory_bytes"),
+    ("LIMITS_LOOPS", "limits.loops"),
     ("LIMITS_BLOCK_CACHE_BYTES", "limits.block_cache_bytes"),
     ("LIMITS_WRITE_BUFFER_BYTES", "limits.write_buffer_bytes"),
     ("LIMITS_DIRECT_IO", "limits.direct_io"),
@@ -363,7 +371,7 @@ const OVERRIDES: &[(&str, &str)] = &[
 ];
 
 /// What the names of keys that hold numbers end with.
-const NUMBERS: &[&str] = &["_bytes", "_millis", "_seconds", "_one_in", "connections"];
+const NUMBERS: &[&str] = &["_bytes", "_millis", "_seconds", "_one_in", "connections", "loops"];
 
 /// The keys that hold `true` or `false`.
 const SWITCHES: &[&str] = &[

@@ -235,6 +235,32 @@ pub const TRACED_UPLOADS_MAX: usize = 64;
 /// Ticks without a word from a node until it counts as unheard.
 pub const UNHEARD_TICKS: u64 = 60;
 
+/// Maximum number of shard loops of a node.
+pub const LOOPS_MAX: usize = 64;
+
+/// Minimum memory for each shard loop that a node starts of its own accord, in bytes. A small container may see all cores of a large machine,
+/// and each thread has its own heap and its own Lua state.
+pub const MEMORY_BYTES_PER_LOOP: u64 = 256 << 20;
+
+/// The number of shard loops that share one stream to another node. Messages that share an envelope cost less.
+pub const LOOPS_PER_PEER_STREAM: usize = 4;
+
+/// Maximum number of shard loops with which the Raft log compresses ordinary batches. The log's one thread takes about a sixth of the loops'
+/// time, so with more of them it would limit the node.
+pub const COMPRESSING_LOOPS_MAX: usize = 5;
+
+/// Maximum number of streams of one kind to another node. Each takes a file descriptor on both.
+pub const PEER_STREAMS_MAX: usize = 8;
+
+/// Maximum age of a machine's state that control still gossips, in ticks.
+pub const STALE_STATE_TICKS: u64 = 10;
+
+/// Maximum time that a shard loop or the archiver may be silent before `/healthz` fails, in milliseconds.
+pub const MACHINE_SILENCE_MILLIS_MAX: u64 = 10_000;
+
+/// Maximum size of the committed entries that wait in the archiver's mailbox, for all loops together. Beyond it the archiver reads the Raft log.
+pub const FEED_BYTES_MAX: usize = 128 << 20;
+
 /// How long after its start a node waits for replicas whose shard has no leader before it is ready, in milliseconds: far beyond an election. A shard that
 /// lost its quorum must not keep clients from all others.
 pub const LEADERLESS_MILLIS: u64 = 30_000;

@@ -1,6 +1,6 @@
 //! Who leads what, as far as a node knows.
 
-use crate::host::ReadLease;
+use crate::{descriptor::Descriptor, host::ReadLease};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,6 +31,17 @@ pub struct Route {
     pub stores: Vec<StoreId>,
 }
 
+impl Route {
+    /// The route of a shard in a term.
+    pub fn of(descriptor: &Descriptor, term: u64, leader: Option<StoreId>) -> Route {
+        let Descriptor { shard, table, slots, epoch, .. } = *descriptor;
+        Route { shard, table, slots, epoch, term, leader, stores: descriptor.stores.iter().map(|(_, store)| *store).collect() }
+    }
+}
+
+/// The leases by which a node reads, by shard.
+pub type Leases = BTreeMap<ShardId, Arc<ReadLease>>;
+
 /// Everything a node knows of who leads what. Read by connections, replaced as a whole.
 #[derive(Clone, Debug, Default)]
 pub struct RouteTable {
@@ -38,8 +49,8 @@ pub struct RouteTable {
     /// The shards by their table and their last slot, sorted: every command searches it.
     by_last_slot: Vec<(TableId, u16, ShardId)>,
     nodes: BTreeMap<StoreId, NodeAddress>,
-    leases: BTreeMap<ShardId, Arc<ReadLease>>,
-    follower_leases: BTreeMap<ShardId, Arc<ReadLease>>,
+    leases: Leases,
+    follower_leases: Leases,
     catalog: Arc<Catalog>,
     /// Shards of closing tables whose leaders have said that they are closed.
     closed: BTreeSet<ShardId>,
@@ -85,20 +96,10 @@ impl RouteTable {
         self.by_last_slot.sort_unstable();
     }
 
-    /// This node may read the shard by a lease, or may no longer.
-    pub fn set_lease(&mut self, shard: ShardId, lease: Option<Arc<ReadLease>>) {
-        match lease {
-            Some(lease) => drop(self.leases.insert(shard, lease)),
-            None => drop(self.leases.remove(&shard)),
-        }
-    }
-
-    /// This node may read a shard that it follows, or may no longer.
-    pub fn set_follower_lease(&mut self, shard: ShardId, lease: Option<Arc<ReadLease>>) {
-        match lease {
-            Some(lease) => drop(self.follower_leases.insert(shard, lease)),
-            None => drop(self.follower_leases.remove(&shard)),
-        }
+    /// The same routes, with the leases of the shards that this node leads and follows.
+    #[must_use]
+    pub fn with_leases(self, leases: Leases, follower_leases: Leases) -> RouteTable {
+        RouteTable { leases, follower_leases, ..self }
     }
 
     /// By what this node may read a shard that it follows; what it reads may be older than what the leader has.

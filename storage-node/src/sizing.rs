@@ -3,11 +3,14 @@
 //! ```text
 //! --memory or limits.memory_bytes, else the cgroup's limit, else a quarter of the machine
 //!     ─► block cache, memtables, log budget          (strata_node_api::sizing), unless the configuration states them
+//! the CPUs
+//!     ─► shard loops: half
 //! the limit on open files
 //!     ─► clients: up to half ─► peers and log: a quarter, up to 4,096 ─► tablets: the rest
 //! ```
 
 use crate::config::{Config, STANDALONE};
+use crate::limits::{LOOPS_MAX, MEMORY_BYTES_PER_LOOP};
 use strata_node_api::sizing::{Budgets, MEMORY_BYTES_MIN, is_far_too_small};
 
 const MIB: u64 = 1 << 20;
@@ -27,6 +30,8 @@ const UNKNOWN_MEMORY_BYTES: u64 = 512 * MIB;
 /// The resources of this process, as far as the system tells.
 #[derive(Clone, Copy, Debug)]
 pub struct Machine {
+    /// The number of CPUs that the process may use, by its affinity and its control group's quota.
+    pub cpus: usize,
     /// Physical memory, in bytes.
     pub memory_bytes: Option<u64>,
     /// Memory limit of the control group, in bytes.
@@ -55,6 +60,8 @@ impl Machine {
 /// The sizes that a node runs with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sizes {
+    /// The number of shard loops.
+    pub loops: usize,
     /// The memory from which sizes follow that the configuration does not state, in bytes.
     pub memory_bytes: u64,
     /// Where that number comes from, for the log.
@@ -110,7 +117,9 @@ impl Sizes {
         let wanted = limits.connections as u64;
         let (connections, tablet_files) = divide_files(wanted, machine.open_files, &mut warnings)?;
         let system_memory_bytes = machine.ceiling().map(|(bytes, _)| bytes);
-        Ok(Sizes { memory_bytes, memory_source, system_memory_bytes, budgets, connections, tablet_files, warnings })
+        // Connections, the log and compactions need the other half of the CPUs.
+        let loops = limits.loops.unwrap_or((machine.cpus / 2).min((memory_bytes / MEMORY_BYTES_PER_LOOP) as usize).clamp(1, LOOPS_MAX));
+        Ok(Sizes { loops, memory_bytes, memory_source, system_memory_bytes, budgets, connections, tablet_files, warnings })
     }
 
     /// The record cache's part of the block cache's budget, in bytes. RocksDB gets the rest, so a stated size bounds both together.
@@ -126,6 +135,7 @@ impl Sizes {
             block_cache = %shown(self.budgets.block_cache_bytes),
             write_buffer = %shown(self.budgets.write_buffer_bytes),
             log = %shown(self.budgets.log_bytes),
+            loops = self.loops,
             connections = self.connections,
             tablet_files = self.tablet_files,
             "sizes chosen"

@@ -53,6 +53,7 @@ pub(super) async fn get_cold(ground: &Ground) -> Result<(), Failure> {
         block_cache_bytes: CACHE_BYTES,
         write_buffer_bytes: BUFFER_BYTES,
         direct_io: true,
+        loops: Vec::new(),
         ..Settings::default()
     };
     let cluster = found(&ground.wish, Options { settings, ..Options::one_node(ground.wish.shards) }).await?;

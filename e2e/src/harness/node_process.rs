@@ -65,6 +65,8 @@ pub struct Settings {
     pub write_buffer_bytes: u64,
     /// Whether tablets are read and written past the page cache.
     pub direct_io: bool,
+    /// The numbers of shard loops of the nodes, in turn; without any, nodes choose.
+    pub loops: Vec<usize>,
     /// What is to stay free of the disk, in bytes.
     pub disk_reserve_bytes: u64,
     /// The file with the password of clients; none where all are let in.
@@ -94,6 +96,8 @@ impl Default for Settings {
             block_cache_bytes: 16 << 20,
             write_buffer_bytes: 16 << 20,
             direct_io: false,
+            // However few cores the machine has. With five, a node opens several streams to each other one.
+            loops: vec![2, 5, 1],
             disk_reserve_bytes: 16 << 20,
             password_file: None,
             loopback: Ipv4Addr::LOCALHOST.into(),
@@ -161,6 +165,7 @@ pub struct NodeProcess {
     binary: PathBuf,
     directory: PathBuf,
     ports: NodePorts,
+    loops: Option<usize>,
     group: Option<u32>,
     clock: Option<WallClock>,
     ward: Option<Ward>,
@@ -207,7 +212,7 @@ impl NodeProcess {
         );
         let auth = settings.password_file.as_ref().map(|file| format!("\n[auth]\npassword_file = {file:?}\n")).unwrap_or_default();
         let text = text + &auth + &settings.archive.as_ref().map(ArchiveSettings::sections).unwrap_or_default();
-        let node = NodeProcess { binary: binary.to_owned(), directory, ports, group: None, clock: None, ward: None };
+        let node = NodeProcess { binary: binary.to_owned(), directory, ports, loops: None, group: None, clock: None, ward: None };
         std::fs::create_dir_all(node.data()).map_err(Failure::of(format!("create {}", node.data().display())))?;
         std::fs::write(node.config(), text).map_err(Failure::of(format!("write {}", node.config().display())))?;
         Ok(node)
@@ -217,6 +222,12 @@ impl NodeProcess {
     #[must_use]
     pub fn in_group(self, group: Option<u32>) -> NodeProcess {
         NodeProcess { group, ..self }
+    }
+
+    /// The same node, with so many shard loops.
+    #[must_use]
+    pub fn with_loops(self, loops: Option<usize>) -> NodeProcess {
+        NodeProcess { loops, ..self }
     }
 
     /// The same node, whose process goes by a wall clock of its own.
@@ -238,7 +249,9 @@ impl NodeProcess {
     /// Starts the process. It must not run.
     pub fn start(&mut self) -> Result<(), Failure> {
         assert!(self.ward.is_none(), "{} runs already", self.directory.display());
-        let environment = self.clock.iter().flat_map(WallClock::environment);
+        // Older builds ignore the variable, and would refuse the key.
+        let loops = self.loops.map(|loops| ("STRATA_LIMITS_LOOPS", loops.to_string().into()));
+        let environment = self.clock.iter().flat_map(WallClock::environment).chain(loops);
         let arguments = [Path::new("--config"), &self.config()];
         self.ward = Some(Ward::start_in_group(&self.binary, arguments, &self.log(), self.group, environment)?);
         Ok(())

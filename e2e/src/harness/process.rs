@@ -131,7 +131,7 @@ impl ProcessCluster {
             let node =
                 NodeProcess::prepare(&binary, folder.clone(), NodePorts::take(&mut ports), (&cluster, &zone), tls, &options.settings)?;
             let clock = options.clocks.clone().map(|library| WallClock::right(library, &folder)).transpose()?;
-            nodes.push(node.in_group(group).by_clock(clock));
+            nodes.push(node.in_group(group).by_clock(clock).with_loops(options.settings.loops.iter().cycle().nth(index).copied()));
             mounted.push(certificates);
         }
         let identity = ClusterIdentity { cluster, incarnation: IncarnationId(seed | 1), epoch: Epoch(1) };

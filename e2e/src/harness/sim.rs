@@ -3,7 +3,7 @@
 //! ```text
 //!            ┌────────────── queue: (time, sequence, action) ──────────────┐
 //!            ▼                                                             │
-//!   clients, hand, schedule ─► node: inbox ──► Host::turn ──► effects ──► disk, network
+//!   clients, hand, schedule ─► inboxes ───► Machine::turn ──► effects ──► disk, network
 //!                                                               │
 //!                                                               └──► history, tallies, what replicas held at which entry
 //! ```
@@ -44,6 +44,7 @@ mod journal;
 mod kubernetes;
 mod limits;
 mod lives;
+mod machines;
 mod mixture;
 mod network;
 mod node;
@@ -508,7 +509,8 @@ impl Simulation {
         self.trace.note(self.queue.now());
         match action {
             Action::Tick { node, life } if self.lives(node, life) => self.tick(node, life),
-            Action::Turn { node, life } if self.lives(node, life) => self.take_turn(node),
+            Action::Turn { node, life, machine } if self.lives(node, life) => self.take_turn(node, machine),
+            Action::Mail { node, life, to, mail } if self.lives(node, life) => self.deliver_mail(node, to, mail),
             Action::Deliver { to, from, messages } => self.deliver(to, from, messages),
             Action::Arrive { node, life, event } if self.lives(node, life) => self.arrive(node, event),
             Action::WriteLog { node, life } if self.lives(node, life) => self.log_written(node),

@@ -189,6 +189,18 @@ mistakes! {
     SwitchUnfenced = "switch-unfenced",
     /// Clients reach a table before the bucket knows of it.
     SwitchUnpublished = "switch-unpublished",
+    /// A shard loop proposes a task that was made for another term.
+    TaskOfOtherTerm = "task-of-other-term",
+    /// Control passes an order on without storing its epoch.
+    EpochUnstored = "epoch-unstored",
+    /// The archiver is not told that its mailbox has dropped entries.
+    FeedGap = "feed-gap",
+    /// Shard loops begin before they know the states of control and the archiver.
+    StartWithoutStates = "start-without-states",
+    /// Control steps the clock without asking the shard loops.
+    StepUnannounced = "step-unannounced",
+    /// A node counts as healthy while one of its machines hangs.
+    SilentLoopHidden = "silent-loop-hidden",
 }
 
 #[cfg(feature = "planted")]

@@ -50,7 +50,7 @@ use std::{
 use strata_base::StoreId;
 use strata_engine::{
     identity::Identity,
-    log::RaftEngineLogStore,
+    log::{Compression, RaftEngineLogStore},
     tablet::{RocksSettings, RocksTabletStore},
     tier::{Place, archive::WhenFull, layout::Layout, limits::PART_BYTES},
 };
@@ -194,7 +194,7 @@ impl Node {
     pub fn start(config: &Config, sizes: Sizes, disk: Disk, certificates: Option<Arc<Certificates>>) -> Result<Node, Failure> {
         let Disk { identity, is_scratch, clock, lock } = disk;
         let access = Arc::new(ClientAccess::load(config)?);
-        let peers = Peers::new(identity.store, certificates, tokio::runtime::Handle::current());
+        let peers = Peers::new(identity.store, certificates, tokio::runtime::Handle::current(), sizes.loops);
         let tablets = open_tablets(config, &sizes, clock)?;
         let (clients, local) = (Arc::new(Clients::new(peers.clone())), Local::leaked());
         let (host, fatal) = start_host(config, &sizes, (identity, is_scratch, clock), (&peers, &clients, local), tablets.clone())?;
@@ -401,9 +401,12 @@ fn start_host(
     tablets: Arc<RocksTabletStore>,
 ) -> Result<(HostHandle, oneshot::Receiver<String>), Failure> {
     let log_bytes = sizes.budgets.log_bytes;
-    let log = Arc::new(RaftEngineLogStore::open(&config.data_dir.join(LOG_FOLDER), log_bytes)?);
+    let compression = if sizes.loops <= limits::COMPRESSING_LOOPS_MAX { Compression::Usual } else { Compression::OnlyLarge };
+    let log = Arc::new(RaftEngineLogStore::open_with(&config.data_dir.join(LOG_FOLDER), log_bytes, compression)?);
     let (fatal, ended) = Fatal::channel();
     let settings = HostSettings {
+        loops: sizes.loops,
+        feed_bytes_max: limits::FEED_BYTES_MAX.min(sizes.memory_bytes as usize / 16) / sizes.loops,
         seed: seed(clock),
         tick_millis: config.raft.tick_millis,
         log_bytes,
@@ -429,7 +432,7 @@ fn start_host(
     let (objects, cold_objects) = (stores(), stores());
     let (peers, clients) = (peers.clone(), clients.clone());
     let around = Surroundings { clock, peers, clients, data_dir: config.data_dir.clone(), objects, cold_objects, fatal };
-    let (host, _threads) = threads::start(settings, Stores { log, tablets, identity }, around)?;
+    let host = threads::start(settings, Stores { log, tablets, identity }, around)?;
     Ok((host, ended))
 }
 

@@ -1,15 +1,27 @@
-//! What the shard loop must know of the archive. The archiver alone changes it.
+//! What the shard loops and control must know of the archive. The archiver alone changes it.
 
+use super::{HeardSighting, PeerMessage};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, LazyLock},
+    sync::Arc,
 };
 use strata_base::ShardId;
-use strata_engine::tier::documents::ClusterDocument;
+use strata_engine::tier::{documents::ClusterDocument, layout::LifeId, retention::Horizon};
 
 /// The state that the archiver publishes.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct ArchiveState {
+    /// Grows with each mail of the archiver, from 1 on.
+    pub(super) version: u64,
+    /// When it was sent, in monotonic milliseconds.
+    pub(super) sent_ms: u64,
+    /// The version of what this node was told of the archive's end; 0 where it was told nothing.
+    pub(super) ends_version: u64,
+    /// The last agreed catalog that a restore would find: its version, and when its tables changed by the cluster document.
+    pub(super) catalog_in_bucket: Option<(u64, u64)>,
+    pub(super) gossip: ArchiveGossip,
+    /// What other nodes are told of the archive's end.
+    pub(super) news: Option<PeerMessage>,
     /// `cluster/0`, once the archive is open.
     pub(super) first: Option<Arc<ClusterDocument>>,
     /// Whether this process has learned that a cluster document is in the bucket.
@@ -24,10 +36,21 @@ pub(crate) struct ArchiveState {
     pub(super) restoring: BTreeSet<ShardId>,
 }
 
-/// The state of a node without a bucket.
-pub(super) static NO_ARCHIVE: LazyLock<ArchiveState> = LazyLock::new(ArchiveState::default);
+/// The archiver's part of [`PeerMessage::Gossip`], which describes the fields.
+#[derive(Clone, Default)]
+pub(crate) struct ArchiveGossip {
+    pub(crate) registered: Option<Vec<LifeId>>,
+    pub(crate) sighting: Option<HeardSighting>,
+    pub(crate) horizon: Horizon,
+    pub(crate) log_objects: u64,
+}
 
 impl ArchiveState {
+    /// Whether the cluster was restored from another incarnation.
+    pub(super) fn has_parent(&self) -> bool {
+        self.first.as_ref().is_some_and(|first| first.parent.is_some())
+    }
+
     /// Whether these volumes are known to lack what the archive holds.
     pub(super) fn is_behind(&self) -> bool {
         self.behind_until_ms.is_some()

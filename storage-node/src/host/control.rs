@@ -3,37 +3,49 @@
 //! It alone changes the [`NodeState`], and so it alone stores the identity.
 
 mod context;
+mod events;
 mod gossip;
+mod health;
 mod orders;
 mod readiness;
 mod report;
-mod shutdown;
 mod tables;
 mod time;
 
-pub(super) use context::{ControlContext, ControlView};
-pub use shutdown::Departure;
+pub(super) use context::ControlContext;
 
-use super::{Effect, node_state::NodeState, shard::RouteChange};
-use shutdown::Leaving;
-use std::sync::Arc;
-use strata_kv::notifications::Notifications;
-use tables::Tables;
+use super::{
+    Effect, MachineId, Placement,
+    mail::message::{RouteChange, Task},
+    node_state::NodeState,
+    shard::AgreedCatalog,
+};
+use crate::routes::Leases;
+use std::{collections::BTreeMap, sync::Arc};
+use strata_base::ShardId;
+use strata_engine::identity::Identity;
 
 /// The control machine of a node.
 pub(crate) struct Control {
     state: NodeState,
+    leases: Leases,
+    follower_leases: Leases,
     /// Whether connections have older routes.
     routes_changed: bool,
-    tables: Tables,
+    agreed_catalog: AgreedCatalog,
     /// Whether all replicas had caught up with their leaders at some moment since the start.
     was_ready: bool,
-    leaving: Option<Leaving>,
+    /// The first version of the state that announces the coming step of the clock.
+    step_version: u64,
+    /// When the last mail of each other machine was read, in ticks.
+    mail_ticks: BTreeMap<MachineId, u64>,
 }
 
 impl Control {
     pub(super) fn new(state: NodeState) -> Control {
-        Control { state, routes_changed: true, tables: Tables::default(), was_ready: false, leaving: None }
+        let mail_ticks = state.placement.machines().filter(|id| *id != MachineId::Control).map(|id| (id, 0)).collect();
+        let (leases, follower_leases, agreed_catalog) = Default::default();
+        Control { state, leases, follower_leases, routes_changed: true, agreed_catalog, was_ready: false, step_version: 0, mail_ticks }
     }
 
     pub(super) fn state(&self) -> &NodeState {
@@ -45,53 +57,54 @@ impl Control {
         &mut self.state
     }
 
+    /// The state for the mail of this turn.
+    pub(super) fn next_state(&mut self) -> Arc<NodeState> {
+        self.state.version += 1;
+        Arc::new(self.state.clone())
+    }
+
     pub(super) fn on_route_change(&mut self, change: RouteChange) {
-        match change {
-            RouteChange::Learned(route) => self.routes_changed |= self.state.routes.learn(&route),
-            RouteChange::Lease(shard, lease) => {
-                self.state.routes.set_lease(shard, lease);
-                self.routes_changed = true;
-            }
-            RouteChange::FollowerLease(shard, lease) => {
-                self.state.routes.set_follower_lease(shard, lease);
-                self.routes_changed = true;
-            }
-        }
+        let (leases, shard, lease) = match change {
+            RouteChange::Learned(route) => return self.routes_changed |= self.state.routes.learn(&route),
+            RouteChange::Lease(shard, lease) => (&mut self.leases, shard, lease),
+            RouteChange::FollowerLease(shard, lease) => (&mut self.follower_leases, shard, lease),
+        };
+        match lease {
+            Some(lease) => leases.insert(shard, lease),
+            None => leases.remove(&shard),
+        };
+        self.routes_changed = true;
     }
 
     /// Gives connections the routes, if these have changed.
     pub(super) fn publish_routes<T>(&mut self, cx: &mut ControlContext<'_, T>) {
         if std::mem::take(&mut self.routes_changed) {
-            cx.env.effects.push(Effect::Publish(Arc::new(self.state.routes.clone())));
+            let routes = self.state.routes.clone().with_leases(self.leases.clone(), self.follower_leases.clone());
+            cx.env.effects.push(Effect::Publish(Arc::new(routes)));
         }
     }
 
-    /// Stores that the cluster is in its bucket, once the archiver has seen that.
-    pub(super) fn watch_publication<T>(&mut self, cx: &mut ControlContext<'_, T>) {
-        if cx.archive().is_published && !self.state.identity.is_published {
-            self.state.identity.is_published = true;
-            cx.env.effects.push(Effect::StoreIdentity(self.state.identity.clone()));
-            // Restored shards have waited for this.
-            cx.tasks(&self.state).touch_all();
+    /// Changes the identity. Mail leaves at the end of the turn, so no other machine acts on a change before it is durable.
+    fn store_identity<T>(&mut self, cx: &mut ControlContext<'_, T>, change: impl FnOnce(&mut Identity)) {
+        change(Arc::make_mut(&mut self.state.identity));
+        cx.env.effects.push(Effect::StoreIdentity(Identity::clone(&self.state.identity)));
+        cx.env.post.announce_state();
+    }
+
+    /// Chooses the loop of a shard that may get a replica here, unless it has one.
+    fn place<T>(&mut self, cx: &mut ControlContext<'_, T>, shard: ShardId) {
+        if self.state.placement.has(shard) {
+            return;
         }
+        let has_left = |shard| self.state.is_dropped(shard) || (cx.shards.was_removed(shard) && !cx.shards.has_begun(shard));
+        let mut placement = Placement::clone(&self.state.placement);
+        placement.add(shard, |shard| (!has_left(shard)).then(|| self.state.table_of(shard)));
+        self.state.placement = Arc::new(placement);
+        cx.env.effects.push(Effect::Place(self.state.placement.clone()));
     }
 
-    pub(super) fn set_notifications(&mut self, notifications: Notifications) {
-        self.state.notifications = notifications;
-    }
-
-    pub(super) fn on_disk(&mut self, total_bytes: u64, free_bytes: u64) {
-        (self.state.disk.total_bytes, self.state.disk.free_bytes) = (total_bytes, free_bytes);
-        *self.state.written_since_look.get_mut() = 0;
-    }
-
-    pub(super) fn on_log_size(&mut self, bytes: u64) {
-        self.state.disk.log_bytes = bytes;
-    }
-
-    pub(super) fn on_fsync(&mut self, micros: u64) {
-        self.state.disk.fsyncs += 1;
-        // An exponential mean over about sixteen appends is steady enough for a report.
-        self.state.disk.fsync_micros = (self.state.disk.fsync_micros * 15 + micros) / 16;
+    /// Gives a task to the loop of a shard.
+    fn give<T>(&self, cx: &mut ControlContext<'_, T>, shard: ShardId, task: Task) {
+        cx.env.post.task(self.state.placement.loop_of(shard), shard, task);
     }
 }

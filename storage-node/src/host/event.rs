@@ -1,7 +1,7 @@
 //! What a host is told, and what it asks for.
 
 use super::{
-    Command, FilesDone, FilesWork, HostEvent, Outcome, PeerMessage,
+    Command, FilesDone, FilesWork, HostEvent, MachineId, Mail, Outcome, PeerMessage, Placement,
     shard::{DiskRead, DiskReadReturn, Made, Making, PrefetchJob, Prefetched},
 };
 use crate::routes::RouteTable;
@@ -35,6 +35,15 @@ impl Wants {
     pub const ALL: Wants = Wants { reads: true, writes: true };
 }
 
+/// Names an append to the Raft log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct AppendId {
+    /// The number of the loop that made it.
+    pub shard_loop: usize,
+    /// Grows by one with each append of that loop.
+    pub number: u64,
+}
+
 /// Something happened.
 pub enum Event<T> {
     /// One tick went by.
@@ -50,10 +59,10 @@ pub enum Event<T> {
     },
     /// Messages could not be sent.
     Unreachable(StoreId),
-    /// An append is durable.
-    LogWritten {
-        /// Its number.
-        number: u64,
+    /// This append of a shard loop is durable, and so are its earlier ones.
+    LogWritten(AppendId),
+    /// The log was written once, for any number of loops.
+    Synced {
         /// How long the disk took, in microseconds.
         micros: u64,
     },
@@ -167,9 +176,18 @@ pub enum Effect<T> {
     WriteLog {
         /// What.
         batch: LogBatch,
-        /// Grows by one.
-        number: u64,
+        /// Which append it is.
+        id: AppendId,
     },
+    /// Put mail into the mailbox of another machine.
+    Post {
+        /// The receiver.
+        to: MachineId,
+        /// What it is told.
+        mail: Mail,
+    },
+    /// Events shall be dispatched by this from now on.
+    Place(Arc<Placement>),
     /// Send messages; they may be lost.
     Send {
         /// The receiver.

@@ -307,7 +307,7 @@ mod tests {
     fn a_slow_disk_is_told_once_in_a_while() {
         let mut host = host_with_voters(1);
         let lines = (1..=2 * limits::SLOW_SYNC_TICKS).flat_map(|nth| {
-            host.env.note_sync(limits::SLOW_SYNC_MICROS + nth);
+            host.env().note_sync(limits::SLOW_SYNC_MICROS + nth);
             tick(&mut host, 50 * nth)
         });
         let slow: Vec<String> = lines.filter(|line| line.starts_with("slow disk")).collect();

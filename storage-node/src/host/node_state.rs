@@ -1,6 +1,6 @@
-//! What control knows of the node and its cluster. Control alone changes it; the shard loop and the archiver read it.
+//! What control knows of the node and its cluster. Control alone changes it; the shard loops and the archiver have copies.
 
-use super::HostSettings;
+use super::{HostSettings, Placement, shard::Usage};
 use crate::{
     clock::{ClusterClock, Moment},
     limits,
@@ -10,69 +10,92 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicU64, AtomicUsize, Ordering},
     },
 };
 use strata_base::{
     IncarnationId, ShardId, StoreId, TableId,
     planted::{Mistake, planted},
 };
-use strata_engine::identity::Identity;
-use strata_kv::notifications::Notifications;
+use strata_engine::{identity::Identity, tablet::RecordCache};
 use strata_node_api::{DiskReport, NodeAddress};
 
 /// The state that control publishes.
+#[derive(Clone)]
 pub(crate) struct NodeState {
+    /// Grows with each mail of control, from 1 on.
+    pub(super) version: u64,
+    /// The number of control's ticks so far.
+    pub(super) tick: u64,
     /// Which disk this is, and whose.
-    pub(super) identity: Identity,
+    pub(super) identity: Arc<Identity>,
     /// The boot id of this process.
     pub(super) life: u64,
     /// The directory, as the operator last told it.
     pub(super) nodes: Vec<NodeAddress>,
-    /// When each other node was last heard, in ticks.
+    /// When each other node was last heard, in control's ticks.
     pub(super) heard: BTreeMap<StoreId, u64>,
-    /// Who leads what, with the catalog in effect.
+    /// Who leads what, with the catalog in effect. It has no leases, which would keep tablets open.
     pub(super) routes: RouteTable,
     pub(super) clock: ClusterClock,
-    /// The cluster's time in this turn, in milliseconds since the Unix epoch.
-    pub(super) now_ms: u64,
+    /// Whether control is about to step the clock. Meanwhile no replica begins to serve.
+    pub(super) is_stepping: bool,
     /// Whether the clocks of a majority were heard since the start. Until then the time is one node's guess, and nothing is evaluated by it.
     pub(super) is_time_known: bool,
     /// Whether the process shuts down.
     pub(super) is_leaving: bool,
     /// Until when the node is ordered to lead nothing, in monotonic milliseconds.
     pub(super) evicted_until_ms: u64,
-    /// What clients want to hear of changes to keys.
-    pub(super) notifications: Notifications,
+    pub(super) placement: Arc<Placement>,
+    /// What each loop takes of the node's budgets.
+    pub(super) usage: Vec<Usage>,
     /// How many bytes a second may be copied to other nodes and to the bucket; none before an order says so.
     pub(super) copy_bytes_per_second: Option<u64>,
     pub(super) disk: DiskReport,
-    /// The size of the entries that were appended since the disk was measured, in bytes. The shard loop adds to it.
-    pub(super) written_since_look: AtomicU64,
+    /// [`Common::written_bytes`] when the disk was measured.
+    pub(super) written_at_look: u64,
+    pub(super) common: Arc<Common>,
+}
+
+/// The only memory that the loops of a node change in common.
+pub(crate) struct Common {
+    pub(super) record_cache: Arc<RecordCache>,
+    /// The size of all entries that were appended.
+    pub(super) written_bytes: AtomicU64,
+    /// The number of tablets that are being digested.
+    pub(super) digests: AtomicUsize,
+    /// Counts the snapshots of tablets that are kept for long commands.
+    pub(super) moments: Arc<()>,
 }
 
 impl NodeState {
     /// The state of a process that has just started on a disk.
-    pub(super) fn new(identity: Identity, life: u64, disk: DiskReport, now: Moment) -> NodeState {
+    pub(super) fn new(settings: &HostSettings, identity: Identity, life: u64, now: Moment) -> NodeState {
         let nodes: Vec<NodeAddress> = serde_json::from_value(identity.directory.clone()).unwrap_or_default();
         let mut routes = RouteTable::default();
         routes.set_nodes(&nodes);
         routes.set_catalog(Arc::new(serde_json::from_value(identity.catalog.clone()).unwrap_or_default()));
+        let record_cache = Arc::new(RecordCache::new(settings.record_cache_bytes, settings.seed));
+        let (written_bytes, digests, moments) = Default::default();
         NodeState {
-            identity,
+            version: 0,
+            tick: 0,
+            identity: Arc::new(identity),
             life,
             nodes,
             heard: BTreeMap::new(),
             routes,
             clock: ClusterClock::new(now),
-            now_ms: now.wall_ms,
+            is_stepping: false,
             is_time_known: false,
             is_leaving: false,
             evicted_until_ms: 0,
-            notifications: Notifications::NONE,
+            placement: Arc::new(Placement::new(settings, Vec::new())),
+            usage: vec![Usage::default(); settings.loops],
             copy_bytes_per_second: None,
-            disk,
-            written_since_look: AtomicU64::new(0),
+            disk: DiskReport { reserve_bytes: settings.disk_reserve_bytes, ..DiskReport::default() },
+            written_at_look: 0,
+            common: Arc::new(Common { record_cache, written_bytes, digests, moments }),
         }
     }
 
@@ -82,8 +105,8 @@ impl NodeState {
     }
 
     /// Whether a node was heard of late.
-    pub(super) fn is_heard(&self, store: StoreId, now_tick: u64) -> bool {
-        self.heard.get(&store).is_some_and(|tick| now_tick - tick <= limits::UNHEARD_TICKS)
+    pub(super) fn is_heard(&self, store: StoreId) -> bool {
+        self.heard.get(&store).is_some_and(|tick| self.tick - tick <= limits::UNHEARD_TICKS)
     }
 
     /// Whether a time of this node may be given to anything that stays: its own wall clock alone may be hours off.
@@ -122,7 +145,8 @@ impl NodeState {
 
     pub(super) fn has_less_than(&self, bytes: u64) -> bool {
         const TIMES_WRITTEN: u64 = 3;
-        let free = self.disk.free_bytes.saturating_sub(TIMES_WRITTEN * self.written_since_look.load(Ordering::Relaxed));
+        let written = self.common.written_bytes.load(Ordering::Relaxed).saturating_sub(self.written_at_look);
+        let free = self.disk.free_bytes.saturating_sub(TIMES_WRITTEN * written);
         self.disk.total_bytes > 0 && free < bytes
     }
 

@@ -9,7 +9,12 @@ use strata_engine::{
 };
 
 /// What a host needs to begin.
+#[derive(Clone)]
 pub struct HostSettings {
+    /// The number of shard loops; at least 1.
+    pub loops: usize,
+    /// Maximum size of the entries of one loop that wait in the archiver's mailbox, in bytes.
+    pub feed_bytes_max: usize,
     /// Where its random numbers come from.
     pub seed: u64,
     /// The length of a tick, in milliseconds.

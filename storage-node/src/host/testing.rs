@@ -1,6 +1,13 @@
 //! Hosts over stores in memory, for the tests of all three machines.
 
-use super::{Effect, Event, Host, HostSettings, Stores, TierSettings, archive::Archiver};
+use super::{
+    Effect, Event, Host, HostSettings, Machine, MachineId, Placement, Stores, TierSettings,
+    archive::{ArchiveContext, ArchiveView, Archiver},
+    env::Env,
+    machine::{Core, Working},
+    node_state::NodeState,
+    shard::{ShardLoop, ShardTurn},
+};
 use crate::{clock::Moment, descriptor::Descriptor};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -10,7 +17,7 @@ use strata_engine::{
     log::{LogBatch, LogState, LogStore, MemoryLogStore, ReplicaBatch},
     tablet::MemoryTabletStore,
 };
-use strata_node_api::{Member, MemberRole};
+use strata_node_api::{ArchiveClaim, Member, MemberRole};
 
 /// A host that starts on a disk with one shard, of which the log holds these records.
 pub(super) fn host_over(states: Vec<(LogState, Bytes)>) -> (Host<()>, ShardId) {
@@ -21,7 +28,14 @@ pub(super) fn host_over(states: Vec<(LogState, Bytes)>) -> (Host<()>, ShardId) {
 }
 
 pub(super) fn host_over_log(log: Arc<MemoryLogStore>) -> Host<()> {
-    let settings = HostSettings {
+    let stores = Stores { log, tablets: Arc::new(MemoryTabletStore::default()), identity: Identity::new(StoreId(1)) };
+    Host::new(settings(), stores, Moment::default()).expect("it starts")
+}
+
+pub(super) fn settings() -> HostSettings {
+    HostSettings {
+        loops: 1,
+        feed_bytes_max: usize::MAX,
         seed: 1,
         tick_millis: 50,
         log_bytes: 1 << 20,
@@ -40,21 +54,19 @@ pub(super) fn host_over_log(log: Arc<MemoryLogStore>) -> Host<()> {
         script_clock: None,
         zone: "default".to_owned(),
         tier: None,
-    };
-    let tablets = Arc::new(MemoryTabletStore::default());
-    let stores = Stores { log, tablets, identity: Identity::new(StoreId(1)) };
-    Host::new(settings, stores, Moment::default()).expect("it starts")
+    }
 }
 
 /// A host that belongs to a cluster, with one shard of so many voters; the others never say a word.
 pub(super) fn host_with_voters(voters: u64) -> Host<()> {
     let mut host = host_over_log(Arc::default());
-    host.control.state_mut().identity.membership = Some(Membership { cluster: "shop".to_owned(), incarnation: IncarnationId(1) });
+    host.join(Membership { cluster: "shop".to_owned(), incarnation: IncarnationId(1) });
     let members: Vec<Member> =
         (1..=voters).map(|number| Member { peer: PeerId(number), store: StoreId(number), role: MemberRole::Voter }).collect();
     let descriptor = Descriptor::create(ShardId(1), TableId(0), SlotRange::ALL, &members);
+    host.state_mut().placement = Arc::new(Placement::new(&settings(), vec![ShardId(1)]));
     assert_eq!(host.shards().create_shard(Some(1), descriptor, None), Ok(()));
-    for effect in std::mem::take(&mut host.env.effects) {
+    for effect in std::mem::take(&mut host.env().effects) {
         if let Effect::Make(making) = effect {
             let made = making.perform(&MemoryTabletStore::default());
             host.shards().on_made(made);
@@ -70,7 +82,7 @@ pub(super) fn tick(host: &mut Host<()>, millis: u64) -> Vec<String> {
         let effects = host.turn(Moment { monotonic_ms: millis, wall_ms: millis }, events.drain(..));
         for effect in effects {
             match effect {
-                Effect::WriteLog { number, .. } => events.push(Event::LogWritten { number, micros: 1 }),
+                Effect::WriteLog { id, .. } => events.push(Event::LogWritten(id)),
                 Effect::Log(event) => lines.push(event.to_string()),
                 _ => {}
             }
@@ -80,6 +92,70 @@ pub(super) fn tick(host: &mut Host<()>, millis: u64) -> Vec<String> {
 }
 
 /// Gives a running host a bucket.
-pub(super) fn add_bucket(host: &mut Host<()>, settings: TierSettings) {
-    (host.env.settings.tier, host.archiver) = (Some(settings.clone()), Some(Archiver::new(settings)));
+pub(super) fn add_bucket(host: &mut Host<()>, tier: TierSettings) {
+    host.machines.values_mut().for_each(|machine| machine.env.settings.tier = Some(tier.clone()));
+    let env = Env::new(host.env().settings.clone(), host.env().log.clone(), host.env().now);
+    host.state_mut().placement = Arc::new(Placement::new(&env.settings, vec![ShardId(1)]));
+    let archiver = Machine::open(MachineId::Archiver, env, Arc::new(host.state_mut().clone()), &MemoryTabletStore::default());
+    host.machines.insert(MachineId::Archiver, archiver.expect("it opens nothing"));
+    host.share_state();
+    host.exchange_states(Moment::default());
+}
+
+/// Ways into the machines of a host with one loop.
+impl Host<()> {
+    /// Control's state. The others see a change with its next mail, and in [`Host::shards`].
+    pub(super) fn state_mut(&mut self) -> &mut NodeState {
+        let Core::Control(control) = &mut self.machine(MachineId::Control).core else { unreachable!() };
+        control.state_mut()
+    }
+
+    pub(super) fn join(&mut self, membership: Membership) {
+        Arc::make_mut(&mut self.state_mut().identity).membership = Some(membership);
+    }
+
+    pub(super) fn env(&mut self) -> &mut Env<()> {
+        &mut self.machine(MachineId::Loop(0)).env
+    }
+
+    pub(super) fn first_loop(&self) -> &ShardLoop<()> {
+        let Core::Loop(shards) = &self.machines[&MachineId::Loop(0)].core else { unreachable!() };
+        shards
+    }
+
+    pub(super) fn first_loop_mut(&mut self) -> &mut ShardLoop<()> {
+        let Core::Loop(shards) = &mut self.machine(MachineId::Loop(0)).core else { unreachable!() };
+        shards
+    }
+
+    pub(super) fn shards(&mut self) -> ShardTurn<'_, ()> {
+        self.share_state();
+        let Working::Loop(shards) = self.machine(MachineId::Loop(0)).working() else { unreachable!() };
+        shards
+    }
+
+    pub(super) fn is_archive_full(&self) -> bool {
+        self.machines.values().any(Machine::is_archive_full)
+    }
+
+    pub(super) fn archiver(&self) -> (&Archiver, ArchiveView<'_, ()>) {
+        let Machine { core: Core::Archiver(archiver), env, node, loops, .. } = &self.machines[&MachineId::Archiver] else { unreachable!() };
+        (archiver, ArchiveView { env, node, shards: loops })
+    }
+
+    pub(super) fn archiver_mut(&mut self) -> (&mut Archiver, ArchiveContext<'_, ()>) {
+        let Working::Archiver(archiver, cx) = self.machine(MachineId::Archiver).working() else { unreachable!() };
+        (archiver, cx)
+    }
+
+    pub(super) fn open_archive(&mut self, claim: ArchiveClaim) {
+        let Working::Control(control, mut cx) = self.machine(MachineId::Control).working() else { unreachable!() };
+        assert_eq!(control.order_archive(&mut cx, None, claim), Ok(()));
+        self.exchange_states(Moment::default());
+    }
+
+    fn share_state(&mut self) {
+        let state = Arc::new(self.state_mut().clone());
+        self.machines.values_mut().for_each(|machine| machine.node = state.clone());
+    }
 }

@@ -8,6 +8,7 @@ const UNLIMITED: u64 = 9_223_372_036_854_771_712;
 
 fn machine(cgroup_bytes: u64) -> Machine {
     Machine {
+        cpus: 2,
         memory_bytes: Some(16 * GIB),
         cgroup_bytes: Some(cgroup_bytes),
         volume_bytes: Some(100 * GIB),
@@ -128,5 +129,12 @@ fn sizes_are_read_as_redis_docker_and_kubernetes_users_write_them() {
     }
     for text in ["", "GiB", "-1GiB", "2 lots", "1.2.3g", "50%"] {
         assert!(parse_size(text).is_err(), "{text}");
+    }
+}
+
+#[test]
+fn loops_are_half_of_the_cpus_as_far_as_the_memory_goes_unless_they_are_stated() {
+    for (cpus, memory, limits, loops) in [(1, 8 * GIB, "", 1), (16, 8 * GIB, "", 8), (96, GIB / 2, "", 2), (2, GIB, "loops = 12", 12)] {
+        assert_eq!(choose(limits, Machine { cpus, ..machine(memory) }).map(|sizes| sizes.loops), Ok(loops), "{cpus} CPUs");
     }
 }

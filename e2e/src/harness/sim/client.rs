@@ -436,7 +436,7 @@ impl Simulation {
     pub(super) fn look_at_patience(&mut self) {
         let now = self.queue.now();
         let late = self.crowd.pending.iter().find(|(_, pending)| {
-            let awake_since = pending.since.max(self.nodes[pending.node].stalled_until);
+            let awake_since = pending.since.max(self.nodes[pending.node].any_stalled_until());
             now > awake_since + PATIENCE
         });
         if let Some((token, pending)) = late {

@@ -13,66 +13,23 @@ use strata_engine::{
     log::LogStore,
     tablet::{Tablet, TabletStore},
 };
-use strata_node::host::{DiskRead, DiskReadDone, Effect, Event, Making, Outcome, PeerMessage};
+use strata_node::host::{DiskRead, DiskReadDone, Effect, Event, Making, Outcome, PeerMessage, merge_appends};
 
 impl Simulation {
-    /// Something arrives at a node, which will take it soon, together with whatever else arrives until then.
-    pub(super) fn arrive(&mut self, node: usize, event: Event<Token>) {
-        let event = match event {
-            Event::Commands(commands) => Event::Commands(self.read_by_leases(node, commands)),
-            event => event,
-        };
-        let delay = self.draws.nodes.u64(10..MILLI);
-        let at = &mut self.nodes[node];
-        at.inbox.push(event);
-        if !at.is_turn_due {
-            at.is_turn_due = true;
-            let life = at.life;
-            self.queue.after(delay, Action::Turn { node, life });
-        }
-    }
-
     /// Something comes back to a node later, if it lives as long.
     pub(super) fn arrive_after(&mut self, delay: u64, node: usize, event: Event<Token>) {
         let life = self.nodes[node].life;
         self.queue.after(delay, Action::Arrive { node, life, event });
     }
 
-    /// A node takes what has arrived.
-    pub(super) fn take_turn(&mut self, node: usize) {
-        let now = self.queue.now();
-        let at = &mut self.nodes[node];
-        let free_at = at.stalled_until.max(at.busy_until);
-        if free_at > now {
-            return self.queue.at(free_at, Action::Turn { node, life: at.life });
-        }
-        at.is_turn_due = false;
-        let (moment, events) = (at.moment(now), std::mem::take(&mut at.inbox));
-        // A machine whose disk is slow is slow in all it does.
-        let event_micros = if at.slow_until > now { 500 } else { 10 };
-        at.busy_until = now + events.len() as u64 * event_micros;
-        let Some(host) = &mut at.host else { return };
-        let effects = host.turn(moment, events);
-        self.trace.note((node, effects.len()));
-        let life = at.life;
-        for effect in effects {
-            let step = Step::of_effect(&effect);
-            if self.lives(node, life) {
-                self.step(node, step.as_slice(), |simulation| simulation.execute(node, effect));
-            }
-        }
-    }
-
-    fn execute(&mut self, node: usize, effect: Effect<Token>) {
+    pub(super) fn execute(&mut self, node: usize, effect: Effect<Token>) {
         let life = self.nodes[node].life;
         match effect {
-            Effect::WriteLog { batch, number } => {
-                let slowness = self.slowness(node);
-                let latency = slowness * if batch.sync { self.draws.disks.u64(200..4 * MILLI) } else { self.draws.disks.u64(10..100) };
-                let at = &mut self.nodes[node];
-                at.writes.push_back((number, batch));
-                at.disk_free_at = at.disk_free_at.max(self.queue.now()) + latency;
-                self.queue.at(at.disk_free_at, Action::WriteLog { node, life });
+            Effect::Post { to, mail } => self.post(node, to, mail),
+            Effect::Place(placement) => self.nodes[node].placement = Some(placement),
+            Effect::WriteLog { batch, id } => {
+                self.nodes[node].writes.push_back((id, batch));
+                self.begin_write(node);
             }
             Effect::Send { to, messages } => self.send(node, to, messages),
             Effect::SendSnapshot { to, shard, from_peer, to_peer, bytes, tablet, begun_ms, .. } => {
@@ -108,6 +65,7 @@ impl Simulation {
             }
             Effect::Answer { ticket, answer } => {
                 self.trace.note((ticket, format!("{answer:?}")));
+                self.check_epoch(node, ticket, &answer);
                 self.order_answered(node, ticket, answer);
             }
             Effect::Call(call) => self.ask_store(node, call),
@@ -192,7 +150,7 @@ impl Simulation {
         }
     }
 
-    /// The disk has written the oldest append.
+    /// The disk has done the write that is under way.
     pub(super) fn log_written(&mut self, node: usize) {
         let now = self.queue.now();
         let at = &mut self.nodes[node];
@@ -202,33 +160,44 @@ impl Simulation {
         if at.next_append_fails.is_some() && !at.writes.is_empty() {
             return self.append_fails(node);
         }
-        let Some((_, batch)) = at.writes.front() else { return };
-        let steps = Step::of_batch(batch, at.disk.log.as_ref());
-        self.step(node, &steps, |simulation| simulation.write_log(node));
+        let steps: Vec<Step> =
+            at.writes.iter().take(at.writing).flat_map(|(_, batch)| Step::of_batch(batch, at.disk.log.as_ref())).collect();
+        self.step(node, &steps, |simulation| simulation.end_write(node, false));
     }
 
-    fn write_log(&mut self, node: usize) {
+    /// An idle disk begins one write of all appends that wait, whichever loops made them.
+    fn begin_write(&mut self, node: usize) {
         let at = &mut self.nodes[node];
-        let Some((number, mut batch)) = at.writes.pop_front() else { return };
-        if self.planted == Some(Planted::ForgetfulLog) {
-            batch.sync = false;
+        if at.writing > 0 || at.writes.is_empty() {
+            return;
         }
-        let written = at.disk.log.write(batch);
-        self.trace.note((node, number));
-        match written {
-            Ok(()) => self.arrive(node, Event::LogWritten { number, micros: 500 }),
-            Err(error) => self.breaks(Check::Host.says(error.to_string())),
-        }
+        at.writing = at.writes.len();
+        let (life, micros) = (at.life, if at.writes.iter().any(|(_, batch)| batch.sync) { 200..4 * MILLI } else { 10..100 });
+        let latency = self.slowness(node) * self.draws.disks.u64(micros);
+        self.queue.after(latency, Action::WriteLog { node, life });
     }
 
-    /// The oldest append fails. Perhaps it is on the disk all the same, or a part of what is under way: the process ends, and reads what there is.
+    /// Ends the write that is under way, and tells its loops that it is durable. With `is_lost` that is a lie.
+    fn end_write(&mut self, node: usize, is_lost: bool) {
+        let at = &mut self.nodes[node];
+        let (mut batch, last) = merge_appends(at.writes.drain(..std::mem::take(&mut at.writing)));
+        batch.sync &= self.planted != Some(Planted::ForgetfulLog);
+        if !is_lost && let Err(error) = at.disk.log.write(batch) {
+            return self.breaks(Check::Host.says(error.to_string()));
+        }
+        self.trace.note((node, &last));
+        last.into_iter().for_each(|id| self.arrive(node, Event::LogWritten(id)));
+        self.begin_write(node);
+    }
+
+    /// The write fails. Perhaps it is on the disk all the same, or a part of what is under way: the process ends, and reads what there is.
     fn append_fails(&mut self, node: usize) {
         let Some(micros) = self.nodes[node].next_append_fails.take() else { return };
         self.tell(format!("  the append of node {node} fails"));
         if self.planted != Some(Planted::FailedAppendBelieved) {
             self.crash_for(node, micros);
-        } else if let Some((number, _)) = self.nodes[node].writes.pop_front() {
-            self.arrive(node, Event::LogWritten { number, micros: 500 });
+        } else {
+            self.end_write(node, true);
         }
     }
 
@@ -337,7 +306,6 @@ impl Simulation {
         if let Err(error) = at.start(&self.options, tier, seed, now) {
             return self.breaks(Check::Host.says(format!("node {node} does not start: {error}")));
         }
-        at.disk_free_at = now;
         let (life, disk) = (at.life, at.disk_event(now));
         self.journal.tell(now, &format!("node {node} starts"));
         self.arrive(node, disk);

@@ -78,6 +78,8 @@ impl Simulation {
                 self.nodes[node].stalled_until = now + micros;
                 true
             }
+            Fault::StallMachine { node, machine, micros } => self.hold_machine(node, machine, micros, false),
+            Fault::DelayMail { node, machine, micros } => self.hold_machine(node, machine, micros, true),
             Fault::SkewClock { node, millis } => std::mem::replace(&mut self.nodes[node].skew_ms, millis) != millis,
             Fault::SetClocks { ref millis } => self.set_clocks(millis),
             Fault::MendClocks => self.mend_clocks(),
@@ -189,6 +191,7 @@ impl Simulation {
             let event = self.nodes[node].disk_event(now);
             self.arrive_after(MILLI, node, event);
             self.nodes[node].stalled_until = now;
+            self.nodes[node].threads.values_mut().for_each(|thread| thread.stalled_until = now);
             if !self.nodes[node].unflushed.is_empty() {
                 self.crash(node);
             }

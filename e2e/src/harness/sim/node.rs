@@ -2,13 +2,14 @@
 
 use super::{
     files::Files,
+    machines::Thread,
     options::{CommandBound, Options},
     queue::{MILLI, Token},
     steps::Doom,
 };
 use fastrand::Rng;
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
 };
 use strata_base::{FeatureLevel, ShardId, StoreId};
@@ -20,7 +21,7 @@ use strata_engine::{
 };
 use strata_node::{
     clock::Moment,
-    host::{Event, Host, HostSettings, Stores, TierSettings},
+    host::{AppendId, Event, Host, HostSettings, MachineId, Placement, Stores, TierSettings},
     limits,
     routes::RouteTable,
 };
@@ -64,18 +65,19 @@ pub(super) struct Node {
     pub(super) host: Option<Host<Token>>,
     /// Grows at every crash and at every start.
     pub(super) life: u64,
-    pub(super) inbox: Vec<Event<Token>>,
-    pub(super) is_turn_due: bool,
+    pub(super) threads: BTreeMap<MachineId, Thread>,
+    /// By what events are dispatched; none while the process is gone.
+    pub(super) placement: Option<Arc<Placement>>,
+    /// The epochs of the orders that this process has got, by their tickets.
+    pub(super) ordered: BTreeMap<u64, strata_base::Epoch>,
     /// Appends handed to the disk and not yet written.
-    pub(super) writes: VecDeque<(u64, LogBatch)>,
-    /// When the disk has written all of them, in microseconds.
-    pub(super) disk_free_at: u64,
+    pub(super) writes: VecDeque<(AppendId, LogBatch)>,
+    /// How many of them it writes now, with one sync.
+    pub(super) writing: usize,
     /// What its wall clock shows less the true time, in milliseconds.
     pub(super) skew_ms: i64,
     /// Until when it does nothing at all, in microseconds.
     pub(super) stalled_until: u64,
-    /// Until when its last turn takes, in microseconds.
-    pub(super) busy_until: u64,
     /// Until when its disk is slow, in microseconds.
     pub(super) slow_until: u64,
     /// Until when its disk is full but for the reserve, in microseconds.
@@ -101,13 +103,13 @@ impl Node {
             disk: Disk::empty(store),
             host: None,
             life: 0,
-            inbox: Vec::new(),
-            is_turn_due: false,
+            threads: BTreeMap::new(),
+            placement: None,
+            ordered: BTreeMap::new(),
             writes: VecDeque::new(),
-            disk_free_at: 0,
+            writing: 0,
             skew_ms: 0,
             stalled_until: 0,
-            busy_until: 0,
             slow_until: 0,
             full_until: 0,
             next_append_fails: None,
@@ -122,6 +124,11 @@ impl Node {
 
     pub(super) fn store(&self) -> StoreId {
         self.disk.identity.store
+    }
+
+    /// Until when the node, or any of its machines, takes no turn.
+    pub(super) fn any_stalled_until(&self) -> u64 {
+        self.threads.values().map(|thread| thread.stalled_until).fold(self.stalled_until, u64::max)
     }
 
     /// What its clocks show.
@@ -148,6 +155,9 @@ impl Node {
         // Where bounds are felt many writes need more than one look, and are evaluated aside.
         let write_records = options.command_bound.map_or(limits::WRITE_RECORDS_AT_ONCE, |bound| bound.records);
         let settings = HostSettings {
+            // The next start of the same disk has the next number.
+            loops: options.loops.iter().cycle().nth((self.store().0 % 64 + self.life / 2) as usize).copied().unwrap_or(1),
+            feed_bytes_max: options.feed_bytes.unwrap_or(limits::FEED_BYTES_MAX),
             seed,
             tick_millis: TICK_MILLIS,
             log_bytes: options.log_bytes,
@@ -176,7 +186,9 @@ impl Node {
         self.routes = Arc::default();
         self.disk.log.purge_beyond(options.log_bytes);
         let stores = Stores { log: self.disk.log.clone(), tablets: self.disk.tablets.clone(), identity: self.disk.identity.clone() };
-        self.host = Some(Host::new(settings, stores, self.moment(now))?);
+        let (host, mut rng) = (Host::new(settings, stores, self.moment(now))?, Rng::with_seed(!seed));
+        self.threads = host.placement().machines().map(|machine| (machine, Thread::new(rng.fork()))).collect();
+        (self.placement, self.host) = (Some(host.placement()), Some(host));
         self.life += 1;
         Ok(())
     }
@@ -185,9 +197,8 @@ impl Node {
     pub(super) fn crash(&mut self, draws: &mut Rng, is_forgetful: bool) {
         self.host = None;
         self.life += 1;
-        self.inbox.clear();
-        self.is_turn_due = false;
-        self.stalled_until = 0;
+        (self.threads, self.placement, self.ordered) = Default::default();
+        (self.stalled_until, self.writing) = (0, 0);
         self.unflushed.clear();
         self.disk.files.crash();
         let written = draws.usize(..=self.writes.len());

@@ -312,7 +312,7 @@ impl Simulation {
         let now = self.queue.now();
         let is_silent = self.operators.as_ref().is_some_and(|operators| self.draws.operator.u64(..1_000) < operators.trouble.silent);
         let at: &Node = &self.nodes[node];
-        let answers = !is_silent && at.stalled_until <= now && self.is_reached(node);
+        let answers = !is_silent && at.any_stalled_until() <= now && self.is_reached(node);
         let trust = trust();
         let report = at.host.as_ref().map(|host| Report { trust, ..host.report() });
         let Some(pass) = self.pass_of(process) else { return };

@@ -88,6 +88,12 @@ pub struct Options {
     /// The budget of each node's record cache, in bytes. Without one, every read meets the faults of its tablet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub record_cache_bytes: Option<u64>,
+    /// The numbers of shard loops that nodes start with, in turn; without any, one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub loops: Vec<usize>,
+    /// How many bytes of entries the archiver's mailbox keeps, where that is less than in a real node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub feed_bytes: Option<usize>,
     /// When the archive is added to the manifest, in microseconds, where the cluster begins without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adds_archive_micros: Option<u64>,
@@ -290,6 +296,8 @@ impl Options {
             has_table: false,
             starts_at_newest_level: false,
             record_cache_bytes: None,
+            loops: Vec::new(),
+            feed_bytes: None,
             adds_archive_micros: None,
         };
         options.part_bytes = draw_part_bytes(draws).filter(|_| has_bucket);

@@ -147,7 +147,7 @@ impl Planted {
             StaleOfferCovers,
             AddedFromEmpty,
         ];
-        matches!(self, Planted::PromisesTooMuch | Planted::CopyArchives)
+        matches!(self, Planted::PromisesTooMuch | Planted::CopyArchives | Planted::Rule(Mistake::FeedGap | Mistake::TaskOfOtherTerm))
             || self.needs_table()
             || self.rule().is_some_and(|rule| of_tier.contains(&rule))
     }

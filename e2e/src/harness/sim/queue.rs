@@ -10,7 +10,7 @@ use std::{
 use strata_base::{PeerId, ShardId, StoreId};
 use strata_engine::{tablet::Tablet, tier::Call};
 use strata_kv::tiering::Wanted;
-use strata_node::host::{DiskRead, Event, Making, PeerMessage, PrefetchJob};
+use strata_node::host::{DiskRead, Event, MachineId, Mail, Making, PeerMessage, PrefetchJob};
 use strata_node_api::Order;
 
 /// What names a command that a client waits for.
@@ -29,10 +29,18 @@ pub(super) enum Action {
         node: usize,
         life: u64,
     },
-    /// A node takes what has arrived.
+    /// A machine takes what has arrived.
     Turn {
         node: usize,
         life: u64,
+        machine: MachineId,
+    },
+    /// Mail reaches a machine of the same node.
+    Mail {
+        node: usize,
+        life: u64,
+        to: MachineId,
+        mail: Mail,
     },
     /// Messages come out of the network.
     Deliver {

@@ -6,6 +6,7 @@
 use super::{
     Check, Played, Simulation, Violation, added_archive, damage,
     limits::{FAULTS_MAX, LOSSES_MAX, SEEDS_MAX},
+    machines::{self, LOOPS_MAX},
     operator_faults,
     options::{ArchiveBound, CommandBound, LONG_PLEDGE_MILLIS, Options},
     planted::Planted,
@@ -111,6 +112,8 @@ impl Run {
         // No cache, one that keeps evicting, and one that holds everything.
         options.record_cache_bytes = [None, Some(4 << 10), Some(1 << 20)][(seed / 3 % 3) as usize];
         options.adds_archive_micros = added_archive::draw(&options, planted, &mut root);
+        faults.extend(machines::draw(&mut options, &mut root.fork()));
+        faults.extend(scenes::late_mail(&options, &faults, &mut root.fork()));
         faults.sort_by_key(|timed| timed.at_micros);
         Run { about: format!("drawn from seed {seed}"), planted, expects: None, seed: draws, seeds: 1, options, faults, losses }
     }
@@ -212,6 +215,7 @@ impl Run {
         self.options.check()?;
         let within = |is_within: bool, sentence: &str| if is_within { Ok(()) } else { Err(sentence.to_owned()) };
         within((1..=SEEDS_MAX).contains(&self.seeds), &format!("seeds is not between 1 and {SEEDS_MAX}"))?;
+        within(self.options.loops.iter().all(|loops| (1..=LOOPS_MAX).contains(loops)), &format!("loops is not between 1 and {LOOPS_MAX}"))?;
         within(self.faults() <= FAULTS_MAX, &format!("it has more than {FAULTS_MAX} faults"))?;
         within(self.losses.len() <= LOSSES_MAX, &format!("it has more than {LOSSES_MAX} losses"))?;
         within(self.losses.is_empty() || self.options.store.is_some(), "everything is lost and there is no store to restore from")?;

@@ -45,6 +45,26 @@ pub(super) fn stage(options: &Options, swarm: &Swarm, faults: &mut Vec<TimedFaul
     faults.extend(played);
 }
 
+/// The first loop of each node gets no mail while all shards lose their leaders and elect new ones. So a task that was made in one term
+/// arrives in another, and a node that has started with a wrong clock leads before its loop knows the time.
+pub(super) fn late_mail(options: &Options, others: &[TimedFault], draws: &mut Rng) -> Vec<TimedFault> {
+    const LENGTH: u64 = 3_500 * MILLI;
+    let skewed = others.iter().find_map(|timed| match timed.fault {
+        Fault::SkewClock { node, millis } if millis > 60_000 && timed.at_micros > LENGTH => {
+            Some((timed.at_micros + 1, Fault::Crash { node, micros: MILLI }))
+        }
+        _ => None,
+    });
+    let checkpoint = options.store.map(|_| (moment(options, LENGTH, draws), Fault::Checkpoint { shard: 0 }));
+    let Some((begin, first)) = skewed.or(checkpoint).filter(|(begin, _)| begin + LENGTH < options.trouble_micros && draws.u8(..SHARE) == 0)
+    else {
+        return Vec::new();
+    };
+    let delays = (0..options.nodes).map(|node| at(begin + MILLI + 1, Fault::DelayMail { node, machine: 0, micros: LENGTH }));
+    let cuts = (0..options.nodes).map(|node| at(begin + 700 * MILLI, Fault::Isolate { whom: Victim::Node(node) }));
+    delays.chain(cuts).chain([at(begin, first), at(begin + 2 * SECOND, Fault::MendCuts)]).collect()
+}
+
 /// Leaves out what breaks within some time; messages arrive meanwhile.
 fn quiet(faults: &mut Vec<TimedFault>, within: Range<u64>) {
     faults.retain(|fault| !within.contains(&fault.at_micros));

@@ -51,6 +51,10 @@ pub enum Fault {
     SlowDisk { node: usize, micros: u64 },
     /// A process does nothing at all for a while.
     Stall { node: usize, micros: u64 },
+    /// One machine of a node takes no turn. They are counted round and round: the shard loops, control, the archiver.
+    StallMachine { node: usize, machine: usize, micros: u64 },
+    /// One machine of a node, counted likewise, works on while its mail is late.
+    DelayMail { node: usize, machine: usize, micros: u64 },
     /// The wall clock of a node is off by `millis`.
     SkewClock { node: usize, millis: i64 },
     /// The wall clock of every node is set, each to be off by so much.
@@ -333,6 +337,8 @@ impl Fault {
             Fault::Crash { node, .. }
             | Fault::SlowDisk { node, .. }
             | Fault::Stall { node, .. }
+            | Fault::StallMachine { node, .. }
+            | Fault::DelayMail { node, .. }
             | Fault::SkewClock { node, .. }
             | Fault::EvictLeaders { node, .. }
             | Fault::FailAppend { node, .. }
@@ -414,6 +420,8 @@ impl fmt::Display for Fault {
             Fault::Lose { loss, doubling } => write!(out, "{loss} of 1000 messages are lost, {doubling} of 1000 batches come twice"),
             Fault::Delay { micros } => write!(out, "messages take up to {}, some 20 times that", ms(micros)),
             Fault::SlowDisk { node, micros } => write!(out, "the disk of node {node} is slow for {}", ms(micros)),
+            Fault::StallMachine { node, machine, micros } => write!(out, "machine {machine} of node {node} is stuck for {}", ms(micros)),
+            Fault::DelayMail { node, machine, micros } => write!(out, "machine {machine} of node {node} gets no mail for {}", ms(micros)),
             Fault::Stall { node, micros } => write!(out, "node {node} is stuck for {}", ms(micros)),
             Fault::SkewClock { node, millis } => write!(out, "the wall clock of node {node} is off by {millis} ms"),
             Fault::SetClocks { millis } => write!(out, "the wall clocks are set at once, and are off by {millis:?} ms"),

@@ -67,6 +67,7 @@ impl Simulation {
             steps_per_crash: 1 << rng.u32(2..7),
             rng,
             is_ordering: false,
+            inbox: Vec::new(),
             looked_at: BTreeSet::new(),
             compared: 0,
         };
@@ -113,6 +114,7 @@ struct ScratchCopy<'a> {
     steps_per_crash: u32,
     /// Whether an order waits for its answer.
     is_ordering: bool,
+    inbox: Vec<Event<Token>>,
     /// The shards whose tablets were looked at since the process started.
     looked_at: BTreeSet<ShardId>,
     /// How often a tablet could be compared with its parent.
@@ -127,10 +129,10 @@ impl ScratchCopy<'_> {
         self.start()?;
         let (deadline, mut tick_at, mut end) = (self.now + RESTORED_BOUND, self.now, None);
         while end.is_none_or(|end| self.now < end) {
-            if self.node.inbox.is_empty() || self.now >= tick_at {
+            if self.inbox.is_empty() || self.now >= tick_at {
                 self.now = self.now.max(tick_at);
                 tick_at = self.now + self.node.tick_micros();
-                self.node.inbox.push(Event::Tick);
+                self.inbox.push(Event::Tick);
             }
             let waits_for = self.direct()?;
             self.turn()?;
@@ -145,7 +147,7 @@ impl ScratchCopy<'_> {
     fn start(&mut self) -> Result<(), Violation> {
         let tier = TierSettings { read_only: self.mistaken_claim.is_none(), ..bucket::settings(self.options) };
         self.node.start(self.options, Some(tier), self.rng.u64(..), self.now).map_err(failed)?;
-        self.node.inbox.push(self.node.disk_event(self.now));
+        self.inbox.push(self.node.disk_event(self.now));
         let (zone, peer, client_host) = Default::default();
         let address = NodeAddress { store: STORE, zone, peer, client_host, plain_port: 0, cluster_port: 0 };
         let settings = founding::Settings { patience_ms: u64::MAX, ..founding::Settings::default() };
@@ -157,6 +159,7 @@ impl ScratchCopy<'_> {
 
     fn restart(&mut self) -> Result<(), Violation> {
         self.node.crash(&mut self.rng, false);
+        self.inbox.clear();
         self.start()
     }
 
@@ -185,13 +188,13 @@ impl ScratchCopy<'_> {
         let epoch = self.node.disk.identity.epoch;
         let order = order.map(|order| Order { epoch, cluster: STANDALONE.to_owned(), incarnation: INCARNATION, store: STORE, order });
         self.is_ordering = order.is_some();
-        self.node.inbox.extend(order.map(|order| Event::Order { order: Box::new(order), ticket: 0 }));
+        self.inbox.extend(order.map(|order| Event::Order { order: Box::new(order), ticket: 0 }));
         Ok(None)
     }
 
     fn turn(&mut self) -> Result<(), Violation> {
         self.now += MILLI;
-        let (moment, events) = (self.node.moment(self.now), std::mem::take(&mut self.node.inbox));
+        let (moment, events) = (self.node.moment(self.now), std::mem::take(&mut self.inbox));
         let effects = self.node.host.as_mut().map(|host| host.turn(moment, events)).unwrap_or_default();
         self.look_at_new_replicas()?;
         for effect in effects {
@@ -202,7 +205,7 @@ impl ScratchCopy<'_> {
                 return self.restart();
             }
             let event = self.execute(effect)?;
-            self.node.inbox.extend(event);
+            self.inbox.extend(event);
         }
         Ok(())
     }
@@ -217,9 +220,9 @@ impl ScratchCopy<'_> {
             Effect::Call(call) => {
                 Some(Event::Answered { id: call.id, answered: self.source.answer(self.now / MILLI, call.request).result })
             }
-            Effect::WriteLog { batch, number } => {
+            Effect::WriteLog { batch, id } => {
                 disk.log.write(batch).map_err(failed)?;
-                Some(Event::LogWritten { number, micros: 500 })
+                Some(Event::LogWritten(id))
             }
             Effect::PurgeLog => Some(Event::Purged { late: disk.log.purge().map_err(failed)?, disk_bytes: disk.log.disk_bytes() }),
             Effect::Flush { shard, generation, applied, tablet } => {

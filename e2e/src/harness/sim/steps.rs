@@ -90,6 +90,8 @@ impl Step {
             | Effect::Call(_) => None,
             // Nothing of it stays.
             Effect::Send { .. }
+            | Effect::Post { .. }
+            | Effect::Place(_)
             | Effect::Done { .. }
             | Effect::Read(_)
             | Effect::Prefetch(_)

@@ -1,19 +1,11 @@
 //! Carries reports from the host to the [`Founder`], and its orders back.
 
-use crate::{
-    cli::run::Failure,
-    config::STANDALONE,
-    limits,
-    shell::runtime::threads::{HostHandle, Input},
-};
+use crate::{cli::run::Failure, config::STANDALONE, limits, shell::runtime::threads::HostHandle};
 use std::time::Duration;
 use strata_base::{Epoch, FeatureLevel, IncarnationId};
 use strata_founding::{Founder, Step};
 use strata_node_api::{Answer, Catalog, Order, OrderKind, RefusalClass};
-use tokio::{
-    sync::oneshot,
-    time::{Interval, MissedTickBehavior, interval, timeout},
-};
+use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
 
 /// How long a new feature level may take until it is in effect.
 const RAISED: Duration = Duration::from_secs(30);
@@ -105,10 +97,11 @@ impl Director {
     }
 
     async fn ask(&self, order: OrderKind) -> Result<Answer, Failure> {
-        let (sender, answer) = oneshot::channel();
         let order =
             Order { epoch: self.epoch, cluster: STANDALONE.to_owned(), incarnation: self.incarnation, store: self.host.store, order };
-        self.host.give(Input::Order(Box::new(order), sender));
+        let Some(answer) = self.host.order(order) else {
+            return Ok(Answer::Refused { class: RefusalClass::NotReady, message: "the node is busy".to_owned() });
+        };
         Ok(answer.await?)
     }
 }

@@ -124,8 +124,10 @@ impl Archiver {
     /// By the tick, and when a file has arrived: begins the transfers that are due, and gives time to all.
     pub(crate) fn run_backfill<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
         let (now_ms, has_space) = (cx.env.now.monotonic_ms, !cx.node.is_disk_full());
-        let running = cx.shards.statuses().filter(|replica| replica.stopped.is_none());
-        let attached: Vec<(ShardId, &Attachment)> = running.filter_map(|replica| Some((replica.shard, replica.attachment()?))).collect();
+        let running = cx.shards.statuses().filter(|replica| !replica.is_stopped && replica.lacks_files);
+        let tablets: Vec<(ShardId, Arc<dyn Tablet>)> = running.filter_map(|replica| Some((replica.shard, replica.tablet()?))).collect();
+        let attached: Vec<(ShardId, &Attachment)> =
+            tablets.iter().filter_map(|(shard, tablet)| Some((*shard, tablet.attachment()?))).collect();
         let attachment_of = |shard: ShardId| attached.iter().find(|(of, _)| *of == shard).map(|(_, attachment)| *attachment);
         // A replica may have been removed, or replaced by a snapshot.
         self.backfill.transfers.retain(|_, transfer| attachment_of(transfer.shard).is_some());
@@ -152,7 +154,7 @@ impl Archiver {
     pub(super) fn step_backfill<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, event: FetchEvent) {
         let now_ms = cx.env.now.monotonic_ms;
         let Some(transfer) = self.backfill.transfers.get_mut(&attempt) else { return };
-        let Some(tablet) = cx.shards.status(transfer.shard).and_then(|replica| replica.tablet.cloned()) else { return };
+        let Some(tablet) = cx.shards.status(transfer.shard).and_then(ReplicaStatus::tablet) else { return };
         let name = transfer.file.name.clone();
         let work = |supply| Effect::Files(FilesWork::Supply { attempt, tablet: tablet.clone(), name: name.clone(), supply });
         for effect in transfer.fetch.step(now_ms, event) {
@@ -187,9 +189,9 @@ impl Archiver {
     }
 
     /// What a replica still needs the source of its restore for.
-    pub(super) fn report_source_need<T>(&self, cx: &ArchiveView<'_, T>, replica: ReplicaStatus<'_>) -> Option<SourceNeed> {
+    pub(super) fn report_source_need<T>(&self, cx: &ArchiveView<'_, T>, replica: &ReplicaStatus) -> Option<SourceNeed> {
         let shard = replica.shard;
-        if let Some(attachment) = replica.attachment() {
+        if let Some(attachment) = replica.tablet().as_ref().and_then(|tablet| tablet.attachment()) {
             let problem = self.backfill.problem(shard).map(problem_of);
             return Some(SourceNeed::Files { absent_bytes: attachment.absent_bytes(), total_bytes: attachment.total_bytes(), problem });
         }

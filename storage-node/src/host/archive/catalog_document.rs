@@ -1,15 +1,7 @@
 //! Between the catalog, which says what is, and cluster documents, which also say since and until when.
 
-use super::{
-    Archiver,
-    context::{ArchiveContext, ArchiveView},
-    restore::cut_of,
-};
-use crate::limits;
-use strata_base::{
-    Epoch, Hlc, ShardId, TableId,
-    planted::{Mistake, planted},
-};
+use super::{Archiver, context::ArchiveContext, restore::cut_of};
+use strata_base::{Epoch, Hlc, ShardId, TableId};
 use strata_engine::tier::{
     Cut,
     documents::{ClusterDocument, Lifetime, MemberDocument, ShardDocument, TableDocument},
@@ -99,22 +91,16 @@ pub fn first_catalog(first: &ClusterDocument) -> Catalog {
 }
 
 impl Archiver {
-    /// Whether a restore would find the tables and the feature level of a catalog.
-    pub(crate) fn is_in_bucket<T>(&self, cx: &ArchiveView<'_, T>, first: ShardId, catalog: &Catalog) -> bool {
-        let now = cx.node.routes.catalog();
-        if (&catalog.tables, catalog.feature_level) == (&now.tables, now.feature_level) || planted(Mistake::SwitchUnpublished) {
-            return true;
-        }
-        self.published_document(cx, first).is_some_and(|published| agrees(&published, catalog))
-    }
-
-    /// The old table took writes for as long as the bucket did not take the document, and restores to that time are to have them.
-    pub(crate) fn note_delay<T>(&mut self, cx: &mut ArchiveContext<'_, T>, first: ShardId, next: &Catalog) {
-        let serving = |catalog: &Catalog| catalog.in_state(TableState::Serving).map(|table| table.id).collect::<Vec<_>>();
-        let published = self.published_document(&cx.view(), first).filter(|_| serving(next) != serving(cx.node.routes.catalog()));
-        if let Some(said_ms) = published.map(|document| document.tables_changed_ms(u64::MAX)) {
-            let now_ms = cx.node.now_ms;
-            self.postponed = (now_ms > said_ms + limits::SWITCH_DELAY_MILLIS_MAX).then_some((said_ms, now_ms));
+    /// Tells control once a restore would find the catalog that waits to take effect.
+    pub(super) fn watch_catalog<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let Some(first) = cx.shards.first_shard_led() else { return };
+        let agreed = self.catalog.read(cx.shards.status(first), cx.node);
+        let known = cx.node.routes.catalog().version.max(self.state.catalog_in_bucket.map_or(0, |(version, _)| version));
+        if agreed.version > known
+            && let Some(published) = self.published_document(&cx.view(), first).filter(|published| agrees(published, &agreed))
+        {
+            self.state.catalog_in_bucket = Some((agreed.version, published.tables_changed_ms(u64::MAX)));
+            cx.env.post.announce_state();
         }
     }
 
@@ -124,7 +110,7 @@ impl Archiver {
             postpone(next, said_ms, true_ms);
         }
         if cx.node.knows_time() {
-            follow(next, &self.catalog.read(cx.shards.status(first), cx.node), cx.node.now_ms);
+            follow(next, &self.catalog.read(cx.shards.status(first), cx.node), cx.env.now_ms);
         }
     }
 }

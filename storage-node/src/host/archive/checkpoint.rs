@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     agreement::AgreementKind,
-    host::{KeeperAnswer, PeerMessage, shard::ReplicaStatus},
+    host::{KeeperAnswer, PeerMessage, mail::message::Proposal, shard::ReplicaStatus},
     limits,
 };
 use bytes::Bytes;
@@ -135,7 +135,7 @@ impl Archiver {
             open.checkpoints.growth.look(cx.shards.statuses().map(|replica| (replica.shard, replica.checkpoint_number())));
         }
         // A checkpoint of volumes that were rolled back would replace one that is needed.
-        let led = cx.shards.statuses().filter(|replica| replica.is_serving() && replica.compared_ends > 0);
+        let led = cx.shards.statuses().filter(|replica| replica.is_serving() && self.compared.contains_key(&replica.shard));
         let led: Vec<ShardId> = led.map(|replica| replica.shard).collect();
         for shard in led {
             if is_time_to_look {
@@ -173,7 +173,7 @@ impl Archiver {
             self.force_checkpoint(shard, written.at.index + 1);
         }
         let Some(interval_ms) = self.settings.checkpoint_interval_ms else { return };
-        let (now_ms, started_ms) = (cx.node.now_ms, cx.env.started.wall_ms);
+        let (now_ms, started_ms) = (cx.env.now_ms, cx.env.started.wall_ms);
         let last_ms = self.report_checkpoint(&cx.view(), shard).map_or(started_ms, |known| known.covers_millis);
         if now_ms.saturating_sub(last_ms) >= interval_ms {
             self.want_checkpoint(shard, last_ms + 1);
@@ -200,12 +200,8 @@ impl Archiver {
         let parts = written.map_or(0, |written| written.bytes / settings.part_bytes);
         let is_due = checkpoints.growth.objects_since_checkpoint(shard) > settings.checkpoint_log_objects.max(parts);
         let is_coming = checkpoints.runs.contains_key(&shard) || checkpoints.forced.contains_key(&shard);
-        if is_due
-            && !is_coming
-            && settings.checkpoint_interval_ms.is_some()
-            && let Some(index) = cx.tasks(&self.state).stamp(shard)
-        {
-            self.force_checkpoint(shard, index);
+        if is_due && !is_coming && settings.checkpoint_interval_ms.is_some() {
+            cx.propose(shard, Proposal::Stamp);
         }
     }
 
@@ -219,7 +215,7 @@ impl Archiver {
     }
 
     fn begin_checkpoint<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) {
-        let (own, now_ms, monotonic_ms) = (cx.node.identity.store, cx.node.now_ms, cx.env.now.monotonic_ms);
+        let (own, now_ms, monotonic_ms) = (cx.node.identity.store, cx.env.now_ms, cx.env.now.monotonic_ms);
         let covered = self.report_checkpoint(&cx.view(), shard).map_or(0, |known| known.covers_millis);
         let (Some(replica), Some(open)) = (cx.shards.status(shard), &mut self.open) else { return };
         let checkpoints = &mut open.checkpoints;
@@ -244,7 +240,9 @@ impl Archiver {
             // The last one covers the moment as soon as the quorum has confirmed that nothing was written up to it.
             return;
         }
-        if replica.tablet.is_none_or(|tablet| tablet.attachment().is_some()) {
+        // A checkpoint covers the moment of the status. One that is older than the wanted moment would only call for a second checkpoint.
+        let is_status_old = checkpoints.wanted.get(&shard).is_some_and(|wanted| replica.as_of_ms < *wanted && *wanted <= now_ms);
+        if replica.lacks_files || is_status_old {
             return;
         }
         let keeper = replica.checkpoint_document().and_then(|last| keeper_of(replica, &last)).unwrap_or(own);
@@ -252,7 +250,7 @@ impl Archiver {
         // Followers may have applied writes that a leader with a slow disk has only proposed.
         let min_index = replica.proposed.max(replica.applied.index);
         let asking = Asking { keeper, min_index, ask_ms: 0, trusted_ms: monotonic_ms, progress };
-        checkpoints.runs.insert(shard, Run { number: next_number(replica), covers_ms: now_ms, stage: Stage::Asking(asking) });
+        checkpoints.runs.insert(shard, Run { number: next_number(replica), covers_ms: replica.as_of_ms, stage: Stage::Asking(asking) });
     }
 
     /// Repeats the request, since messages are lost and keepers restart.
@@ -324,13 +322,19 @@ impl Archiver {
             // An earlier leader's document of this number came first.
             Some(agreed) if agreed.number >= number => self.end_checkpoint(shard),
             _ if proposed_ms.is_none_or(|at| now_ms.saturating_sub(at) >= limits::COMMAND_DEADLINE_MILLIS) => {
-                let proposed_ms =
-                    cx.tasks(&self.state).propose_agreement(shard, AgreementKind::Checkpoint, number, document.clone()).then_some(now_ms);
+                cx.propose(shard, Proposal::Document { kind: AgreementKind::Checkpoint, number, document: document.clone() });
                 if let Some(run) = self.run_of(shard) {
-                    run.stage = Stage::Agreeing { document, proposed_ms };
+                    run.stage = Stage::Agreeing { document, proposed_ms: Some(now_ms) };
                 }
             }
             _ => {}
+        }
+    }
+
+    /// The shard did not take the document: the next tick tries again.
+    pub(super) fn propose_checkpoint_again(&mut self, shard: ShardId) {
+        if let Some(Run { stage: Stage::Agreeing { proposed_ms, .. }, .. }) = self.run_of(shard) {
+            *proposed_ms = None;
         }
     }
 
@@ -411,7 +415,7 @@ impl Archiver {
     /// The age of the oldest state that the checkpoints of led shards hold, and the interval that should bound it; both in milliseconds.
     pub(crate) fn checkpoint_age<T>(&self, cx: &ArchiveView<'_, T>) -> Option<(u64, u64)> {
         let interval_ms = self.open.as_ref().map(|_| &self.settings)?.checkpoint_interval_ms.unwrap_or(0);
-        let covers_ms = |replica: ReplicaStatus<'_>| match self.report_checkpoint(cx, replica.shard) {
+        let covers_ms = |replica: &ReplicaStatus| match self.report_checkpoint(cx, replica.shard) {
             Some(report) => report.covers_millis,
             None => replica.checkpoint_document().map_or(cx.env.started.wall_ms, |document| document.at.hlc.millis()),
         };

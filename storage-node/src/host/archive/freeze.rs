@@ -36,7 +36,8 @@ use super::{
 use crate::{
     host::{
         Effect, FilesWork,
-        shard::{Maintenance, ReplicaStatus},
+        mail::message::Proposal,
+        shard::{Kept, Maintenance, ReplicaStatus},
     },
     limits,
 };
@@ -62,7 +63,7 @@ pub(crate) struct Freezing {
     pacer: Pacer,
     /// Set by each tick and by each walk that yields. Many short walks therefore begin one a tick, and long ones follow each other at once.
     may_begin_turn: bool,
-    /// The host's turn in which the walks last advanced.
+    /// The archiver's turn in which the walks last advanced.
     advanced_in: u64,
 }
 
@@ -77,6 +78,8 @@ struct Turn {
 struct LedShard {
     term: u64,
     timetable: Timetable,
+    /// Names the last step that was given to the shard.
+    step_attempt: u64,
     /// The unfinished walk, running or waiting for its next turn.
     walk: Option<Walk>,
     /// Segment numbers below this one are taken, even if their rows are not applied yet.
@@ -152,13 +155,16 @@ impl Archiver {
         let is_restored = self.open.as_ref().is_some_and(|open| open.first.parent.is_some());
         let is_added = self.open.as_ref().is_some_and(|open| open.first.added_at().is_some());
         let freezing = &mut self.freezing;
-        freezing.shards.retain(|shard, led| cx.shards.status(*shard).and_then(serving_term) == Some(led.term));
+        freezing
+            .shards
+            .retain(|shard, led| cx.shards.status(*shard).and_then(|replica| serving_term(replica, &self.compared)) == Some(led.term));
         freezing.turns.retain(|turn| freezing.shards.contains_key(&turn.shard));
         // Nothing leaves the volumes before the shard can be restored.
         let archived = cx.shards.statuses().filter(|replica| !is_added || replica.is_archived_at_all());
-        for (shard, term) in archived.filter_map(|replica| Some((replica.shard, serving_term(replica)?))) {
+        for (shard, term) in archived.filter_map(|replica| Some((replica.shard, serving_term(replica, &self.compared)?))) {
             let timetable = Timetable::new(now_ms, policy, is_restored);
-            let new = || LedShard { term, timetable, walk: None, number_min: 0, workload_bytes: 0, last: Outcome::default() };
+            let new =
+                || LedShard { term, timetable, step_attempt: 0, walk: None, number_min: 0, workload_bytes: 0, last: Outcome::default() };
             freezing.shards.entry(shard).or_insert_with(new);
         }
         self.state.cold_ages_ms = freezing.shards.iter().map(|(shard, led)| (*shard, led.timetable.age_ms())).collect();
@@ -173,7 +179,7 @@ impl Archiver {
         self.advance_walks(cx, policy);
     }
 
-    /// At the end of each turn of the host: lets the walks advance, once.
+    /// At the end of each turn of the archiver: lets the walks advance, once.
     pub(super) fn continue_freezing<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
         let has_work =
             |freezing: &Freezing| (freezing.may_begin_turn || !freezing.turns.is_empty()) && freezing.advanced_in != cx.env.turns;
@@ -213,7 +219,7 @@ impl Archiver {
         let waiting = freezing.shards.iter().filter(|(shard, _)| freezing.turns.iter().all(|turn| turn.shard != **shard));
         let shard = longest_overdue(waiting.map(|(shard, led)| (*shard, &led.timetable)), policy, now_ms)?;
         let led = freezing.shards.get_mut(&shard)?;
-        let workload_bytes = cx.shards.status(shard)?.tablet?.file_bytes() + led.last.sparse.1;
+        let workload_bytes = cx.shards.status(shard)?.tablet()?.file_bytes() + led.last.sparse.1;
         led.workload_bytes = if led.walk.is_some() { led.workload_bytes.max(workload_bytes) } else { workload_bytes };
         let walk =
             led.walk.get_or_insert_with(|| Walk::new(led.timetable.begin(policy, now_ms), led.last.sparse.0.clone(), led.number_min));
@@ -232,7 +238,7 @@ impl Archiver {
             match action {
                 Action::Call(call) => self.call(cx, Requester::Freeze(attempt), call),
                 Action::Look(look) => return self.begin_look(cx, shard, attempt, look),
-                Action::Propose(step) => return self.propose_step(cx, shard, &step),
+                Action::Propose(step) => return self.propose_step(cx, shard, step),
                 Action::Yield => return freezing.suspend(shard, now_ms),
                 Action::GiveUp => {
                     return freezing.suspend(shard, now_ms + limits::FREEZE_RESUME_MILLIS);
@@ -243,11 +249,11 @@ impl Archiver {
     }
 
     fn poll_walk<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) -> Option<Action> {
-        let unix_ms = cx.node.now_ms;
+        let unix_ms = cx.env.now_ms;
         let replica = cx.shards.status(shard)?;
         let (open, reads) = (self.open.as_ref()?, self.freezing.reads());
         // The next tick forgets the walk of a term that has ended.
-        let led = self.freezing.shards.get_mut(&shard).filter(|led| serving_term(replica) == Some(led.term))?;
+        let led = self.freezing.shards.get_mut(&shard).filter(|led| serving_term(replica, &self.compared) == Some(led.term))?;
         led.walk.as_mut()?.poll(&mut Context {
             shard,
             incarnation: open.first.incarnation,
@@ -256,7 +262,6 @@ impl Archiver {
             sizes: Sizes::of(self.settings.part_bytes),
             horizon: &open.retaining.horizon,
             archived: replica.archived.hlc,
-            applied: replica.applied.index,
             now_ms: cx.env.now.monotonic_ms,
             unix_ms,
             reads,
@@ -266,7 +271,7 @@ impl Archiver {
     }
 
     fn begin_look<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, attempt: u64, search: Box<Look>) {
-        let Some(tablet) = cx.shards.status(shard).and_then(|replica| replica.tablet.cloned()) else {
+        let Some(tablet) = cx.shards.status(shard).and_then(ReplicaStatus::tablet) else {
             return;
         };
         match tablet.moment(Access::Sequential) {
@@ -298,31 +303,38 @@ impl Archiver {
         }
     }
 
-    /// Where the shard cannot take the step now, the walk asks for it again.
-    fn propose_step<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, step: &Maintenance) {
-        if let Some((kept, index)) = cx.tasks(&self.state).maintain(shard, step)
-            && let Some(walk) = self.freezing.shards.get_mut(&shard).and_then(|led| led.walk.as_mut())
-        {
-            walk.on_proposed(kept, index, &mut self.freezing.pacer);
+    fn propose_step<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, step: Maintenance) {
+        let attempt = self.next_attempt();
+        if let Some(led) = self.freezing.shards.get_mut(&shard) {
+            led.step_attempt = attempt;
+            cx.propose(shard, Proposal::Step { attempt, step });
+        }
+    }
+
+    /// A step is applied.
+    pub(super) fn on_stepped(&mut self, shard: ShardId, attempt: u64, kept: Kept) {
+        let led = self.freezing.shards.get_mut(&shard).filter(|led| led.step_attempt == attempt);
+        if let Some(walk) = led.and_then(|led| led.walk.as_mut()) {
+            walk.on_stepped(kept, &mut self.freezing.pacer);
         }
     }
 
     /// Why values of a shard that this node leads do not move into the bucket.
     pub(crate) fn freezing_problem<T>(&self, cx: &ArchiveView<'_, T>) -> Option<&str> {
-        let is_led = |shard: &ShardId| cx.shards.status(*shard).is_some_and(|replica| serving_term(replica).is_some());
+        let is_led = |shard: &ShardId| cx.shards.status(*shard).is_some_and(|replica| serving_term(replica, &self.compared).is_some());
         let mut shards = self.freezing.shards.iter().filter(|(shard, _)| is_led(shard));
         shards.find_map(|(_, led)| led.walk.as_ref().and_then(|walk| walk.failure.as_deref()).or(led.last.problem.as_deref()))
     }
 
     /// What of a led shard lay in the bucket when it was last looked through.
-    pub(super) fn report_frozen(&self, replica: ReplicaStatus<'_>) -> Option<Frozen> {
+    pub(super) fn report_frozen(&self, replica: &ReplicaStatus) -> Option<Frozen> {
         let frozen = self.freezing.shards.get(&replica.shard)?.last.frozen;
         frozen.filter(|_| replica.is_serving())
     }
 }
 
 /// In which term a replica may move values into the bucket, if it may.
-fn serving_term(replica: ReplicaStatus<'_>) -> Option<u64> {
+fn serving_term(replica: &ReplicaStatus, compared: &BTreeMap<ShardId, u64>) -> Option<u64> {
     // Volumes that were rolled back freeze nothing: what the archive has is newer.
-    replica.serving_term().filter(|_| replica.compared_ends > 0 && replica.attachment().is_none())
+    replica.serving_term().filter(|_| compared.contains_key(&replica.shard) && !replica.lacks_files)
 }

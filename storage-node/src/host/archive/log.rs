@@ -1,7 +1,7 @@
 //! The log archive: feeds it the committed entries of led shards, from memory or from the Raft log, and tells replicas what is archived.
 
 use super::{Archiver, context::ArchiveContext, object_calls::Requester};
-use crate::{agreement::LogEntry, limits};
+use crate::{agreement::LogEntry, host::mail::message::Task, limits};
 use strata_base::{Hlc, ShardId};
 use strata_engine::tier::{
     Entry,
@@ -19,7 +19,7 @@ pub(super) struct LogWanted {
 
 impl Archiver {
     pub(super) fn step_archive<T>(&mut self, cx: &mut ArchiveContext<'_, T>, event: ArchiveEvent) {
-        let now_ms = cx.node.now_ms;
+        let now_ms = cx.env.now_ms;
         let Some(open) = self.open() else { return };
         for effect in open.archive.step(now_ms, event) {
             match effect {
@@ -29,26 +29,13 @@ impl Archiver {
                         open.wanted.push(LogWanted { shard, from, to, bytes_max });
                     }
                 }
-                ArchiveEffect::Archived { shard, position, .. } => cx.tasks(&self.state).note_archived(shard, position),
+                ArchiveEffect::Archived { shard, position, .. } => cx.give(shard, Task::Archived(position)),
                 ArchiveEffect::NeedCheckpoint { shard, above } => self.force_checkpoint(shard, above),
-                ArchiveEffect::Released { shard, index } => cx.shards.release_log(shard, index),
-                ArchiveEffect::Pressure(pressure) => self.state.refuses_writes = pressure == Pressure::RefuseWrites,
-            }
-        }
-    }
-
-    /// Promises the archive what was given to it, for every shard whose leadership was confirmed since. What is promised is a time, and no later write is
-    /// before it.
-    pub(super) fn close_lanes<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
-        if !cx.node.knows_time() {
-            return;
-        }
-
-        let shards: Vec<ShardId> = cx.shards.statuses().filter(|replica| replica.is_serving()).map(|replica| replica.shard).collect();
-        for shard in shards {
-            if let Some((closed, ends_version)) = cx.tasks(&self.state).take_promise(shard, self.ends_version()) {
-                self.step_archive(cx, closed);
-                self.compare_with_archive(cx, shard, ends_version);
+                ArchiveEffect::Released { shard, index } => cx.give(shard, Task::Released(index)),
+                ArchiveEffect::Pressure(pressure) => {
+                    self.state.refuses_writes = pressure == Pressure::RefuseWrites;
+                    cx.env.post.publish_state();
+                }
             }
         }
     }
@@ -61,6 +48,9 @@ impl Archiver {
                 return;
             }
             let wanted = open.wanted.remove(0);
+            if cx.shards.status(wanted.shard).is_none() {
+                continue;
+            }
             match self.read_committed(cx, wanted) {
                 Some(entries) => self.step_archive(cx, ArchiveEvent::LogRead { shard: wanted.shard, from: wanted.from, entries }),
                 None => return self.open().into_iter().for_each(|open| open.wanted.push(wanted)),
@@ -81,7 +71,7 @@ impl Archiver {
             return None;
         }
         let stored = cx.env.log.entries(shard, from, to + 1, bytes_max).ok()?;
-        let mut hlc = self.hlc_before(cx, shard, from);
+        let mut hlc = self.hlc_before(cx, shard, from)?;
         let mut entries = Vec::with_capacity(stored.len());
         for entry in stored {
             let payload = crate::bridge::commands_of(&entry);
@@ -95,21 +85,23 @@ impl Archiver {
         Some(Ok(entries))
     }
 
-    /// The HLC of the entry before an index: remembered, or found by looking back in the log.
-    fn hlc_before<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, index: u64) -> Hlc {
+    /// The HLC of the entry before an index: remembered, or found by looking back in the log. None where that was cut since the status.
+    fn hlc_before<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, index: u64) -> Option<Hlc> {
         let remembered = self.open().and_then(|open| open.read_to.get(&shard).copied()).filter(|last| last.index + 1 == index);
         if let Some(last) = remembered {
-            return last.hlc;
+            return Some(last.hlc);
         }
-        let Some(replica) = cx.shards.status(shard) else { return Hlc::ZERO };
+        let replica = cx.shards.status(shard)?;
         let (archived, first) = (replica.archived, replica.truncated + 1);
         for at in (first.max(archived.index + 1)..index).rev() {
-            let Ok(stored) = cx.env.log.entries(shard, at, at + 1, u64::MAX) else { break };
+            let Ok(stored) = cx.env.log.entries(shard, at, at + 1, u64::MAX) else {
+                return cx.env.log.bounds(shard).is_some_and(|(first, _)| first <= at).then_some(archived.hlc);
+            };
             let payload = stored.first().map(crate::bridge::commands_of).unwrap_or_default();
             if let Ok(decoded) = LogEntry::decode(payload) {
-                return archived.hlc.max(decoded.hlc());
+                return Some(archived.hlc.max(decoded.hlc()));
             }
         }
-        archived.hlc
+        Some(archived.hlc)
     }
 }

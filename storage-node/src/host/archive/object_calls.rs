@@ -1,7 +1,10 @@
 //! Requests of all machines to the object store: who waits for which answer, who may write, and whose turn it is.
 
 use super::{Archiver, context::ArchiveContext};
-use crate::{host::Effect, limits};
+use crate::{
+    host::{Effect, mail::message::Task},
+    limits,
+};
 use std::collections::{BTreeMap, VecDeque};
 use strata_base::ShardId;
 use strata_engine::{
@@ -129,7 +132,7 @@ impl Archiver {
             Requester::Backfill(attempt) => self.step_backfill(cx, attempt, FetchEvent::Answered { id, answered }),
             Requester::Freeze(attempt) => self.on_segment(cx, attempt, id, answered),
             Requester::Retention(attempt) => self.step_retention(cx, attempt, RetentionEvent::Answered { id, answered }),
-            Requester::Thaw(shard, stub) => cx.tasks(&self.state).on_thawed(shard, stub, &answered),
+            Requester::Thaw(shard, stub) => cx.give(shard, Task::Thawed(stub, Box::new(answered))),
         }
     }
 }

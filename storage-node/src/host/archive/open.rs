@@ -11,10 +11,10 @@ use strata_base::{
 };
 use strata_engine::tier::{
     archive::{Archive, ArchiveSettings, Position},
-    documents::{ClusterDocument, Document},
+    documents::ClusterDocument,
     layout::LifeId,
 };
-use strata_node_api::{Answer, ArchiveClaim, ClaimState, RefusalClass};
+use strata_node_api::{ArchiveClaim, ClaimState};
 
 /// An archive that was opened by order.
 pub(crate) struct Open {
@@ -67,29 +67,10 @@ impl Open {
 }
 
 impl Archiver {
-    /// Opens the archive, by order or because an earlier life was ordered to. Returns `cluster/0`, unless nothing has changed.
-    pub(crate) fn open_archive<T>(
-        &mut self,
-        cx: &mut ArchiveContext<'_, T>,
-        claim: ArchiveClaim,
-    ) -> Result<Option<Arc<ClusterDocument>>, Answer> {
-        let refused = |message: String| Err(Answer::Refused { class: RefusalClass::Invalid, message });
-        let Some(membership) = &cx.node.identity.membership else {
-            return refused("this store belongs to no cluster yet: order it to join first".to_owned());
-        };
-
-        if self.settings.read_only {
-            return refused("this node is a scratch copy, and writes to no bucket".to_owned());
-        }
-        let first = match ClusterDocument::decode(claim.document.as_bytes()) {
-            Ok(first) => Arc::new(first),
-            Err(error) => return refused(format!("claim.document is no cluster document: {error}")),
-        };
-        if (&first.cluster, first.incarnation, first.number) != (&membership.cluster, membership.incarnation, 0) {
-            return refused("claim.document is not cluster/0 of this cluster and incarnation: plan again".to_owned());
-        }
+    /// Opens the archive, by order or because an earlier life was ordered to.
+    pub(super) fn open_archive<T>(&mut self, cx: &mut ArchiveContext<'_, T>, claim: ArchiveClaim, first: Arc<ClusterDocument>) {
         if self.open.as_ref().is_some_and(|open| open.claim == claim) {
-            return Ok(None);
+            return;
         }
 
         let settings = ArchiveSettings {
@@ -110,9 +91,12 @@ impl Archiver {
             }
             _ => {
                 (self.state.first, self.state.refuses_writes, self.state.behind_until_ms) = (Some(first.clone()), false, None);
+                // What was queued for another archive would come before the leaders that are told below.
+                self.inbox.clear();
+                self.compared.clear();
                 self.open = Some(Open {
                     claim,
-                    first: first.clone(),
+                    first,
                     archive: Archive::new(settings),
                     publication: Publication::default(),
                     checkpoints: Checkpoints::default(),
@@ -127,7 +111,6 @@ impl Archiver {
                 cx.shards.statuses().filter(|replica| replica.is_serving()).for_each(|replica| self.tell(replica.lead_event(&self.state)));
             }
         }
-        Ok(Some(first))
     }
 
     pub(crate) fn open(&mut self) -> Option<&mut Open> {

@@ -22,7 +22,11 @@ use super::{
     object_calls::Requester,
     rollback_check::VolumeCheck,
 };
-use crate::{agreement::AgreementKind, host::HeardSighting, limits};
+use crate::{
+    agreement::AgreementKind,
+    host::{HeardSighting, mail::message::Proposal, node_state::NodeState},
+    limits,
+};
 use bytes::Bytes;
 use std::sync::Arc;
 use strata_base::{
@@ -195,13 +199,18 @@ impl Archiver {
         }
     }
 
+    /// Whether a cluster document was ever seen in the bucket. Control may have yet to store that.
+    fn is_published(&self, node: &NodeState) -> bool {
+        self.state.is_published || node.identity.is_published
+    }
+
     fn tell_beat(&mut self, leads: bool) {
         self.tell(ArchiveEvent::LeadsBeat(leads));
     }
 
     /// Claims the path; where this incarnation was published, only once the store was found to hold its latest documents.
     fn begin_claim<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
-        let (now_ms, is_published) = (cx.env.now.monotonic_ms, cx.node.identity.is_published && !planted(Mistake::StoreTrusted));
+        let (now_ms, is_published) = (cx.env.now.monotonic_ms, self.is_published(cx.node) && !planted(Mistake::StoreTrusted));
         let agreed =
             cx.shards.first_replica().and_then(|first| first.agreed.get(&AgreementKind::Cluster)).map_or(0, |agreed| agreed.number);
         if let Some(open) = self.open.as_mut().filter(|open| is_published && !open.publication.is_present) {
@@ -238,7 +247,7 @@ impl Archiver {
 
     pub(super) fn step_claim<T>(&mut self, cx: &mut ArchiveContext<'_, T>, event: TakeoverEvent) {
         let now_ms = cx.env.now.monotonic_ms;
-        let is_published = cx.node.identity.is_published;
+        let is_published = self.is_published(cx.node);
         let Some(takeover) = self.open().and_then(|open| open.publication.takeover.as_mut()) else { return };
         for effect in takeover.step(now_ms, event) {
             match effect {
@@ -455,7 +464,9 @@ impl Archiver {
             open.is_registered = true;
             self.tell(ArchiveEvent::Registered);
         }
-        self.state.is_published = true;
+        if !std::mem::replace(&mut self.state.is_published, true) {
+            cx.env.post.announce_state();
+        }
     }
 
     fn propose_document<T>(&mut self, cx: &mut ArchiveContext<'_, T>, first: ShardId, number: u64, document: Bytes) {
@@ -466,7 +477,7 @@ impl Archiver {
             return;
         }
         open.publication.proposed_ms = Some(now_ms);
-        cx.tasks(&self.state).propose_agreement(first, AgreementKind::Cluster, number, document);
+        cx.propose(first, Proposal::Document { kind: AgreementKind::Cluster, number, document });
     }
 
     /// The document that the first shard agreed on last, once it reads back.
@@ -477,7 +488,7 @@ impl Archiver {
 
     /// Whether a store has nothing to upload any more. The directory alone may lack a node that the operator does not see at the moment.
     fn has_left<T>(&self, cx: &ArchiveView<'_, T>, store: StoreId) -> bool {
-        cx.node.routes.node(store).is_none() && !cx.node.routes.may_have_member(store) && !cx.node.is_heard(store, cx.env.tick)
+        cx.node.routes.node(store).is_none() && !cx.node.routes.may_have_member(store) && !cx.node.is_heard(store)
     }
 
     /// The document that should follow, if anything changed.
@@ -492,11 +503,11 @@ impl Archiver {
             .nodes
             .iter()
             .map(|node| node.store)
-            .filter(|store| cx.node.is_heard(*store, cx.env.tick))
+            .filter(|store| cx.node.is_heard(*store))
             .filter_map(|store| Some((store, *self.lives.get(&store)?)));
         next.register(known.chain([own]).map(|(store, life)| LifeDocument { life, store }), |store| self.has_left(&cx.view(), store));
         for shard in &mut next.shards {
-            let descriptor = cx.shards.status(shard.shard).and_then(|replica| replica.descriptor);
+            let descriptor = cx.shards.status(shard.shard).and_then(|replica| replica.descriptor.as_ref());
             if let Some(descriptor) = descriptor.filter(|descriptor| descriptor.epoch > shard.epoch) {
                 shard.epoch = descriptor.epoch;
                 let members = descriptor.members().into_iter();
@@ -532,14 +543,14 @@ mod tests {
         identity::Membership,
         tier::{Place, archive::WhenFull, layout::Layout},
     };
-    use strata_node_api::{Answer, ArchiveClaim};
+    use strata_node_api::ArchiveClaim;
 
     #[test]
     fn a_document_that_arrives_between_two_terms_as_leader_is_no_sign_of_old_volumes() {
         let text = include_str!("../../../engine/testdata/format/v1/cluster.json");
         let ClusterDocument { cluster, incarnation, .. } = ClusterDocument::decode(text.as_bytes()).expect("it is a fixture");
         let mut host = host_with_voters(3);
-        host.control.state_mut().identity.membership = Some(Membership { cluster, incarnation });
+        host.join(Membership { cluster, incarnation });
         add_bucket(
             &mut host,
             TierSettings {
@@ -557,15 +568,14 @@ mod tests {
         );
         let (namespace_uid, kv_cluster_uid, document) = (String::new(), String::new(), text.to_owned());
         let claim = ArchiveClaim { namespace_uid, kv_cluster_uid, may_continue: true, gone: None, retire: Vec::new(), document };
-        assert_eq!(host.with_control(|control, cx| control.order_archive(cx, claim)), Answer::Done);
+        host.open_archive(claim);
 
         // It asked as the leader, and is a follower now.
-        let publication = &mut host.archiver.as_mut().and_then(Archiver::open).expect("it was opened").publication;
+        let publication = &mut host.archiver_mut().0.open().expect("it was opened").publication;
         (publication.stage, publication.asked) = (Stage::Looking(0), Some(CallId(7)));
-        host.with_archiver(|archiver, cx| {
-            archiver.document_answered(cx, CallId(7), Ok(Response::Bytes { bytes: text.into(), size: text.len() as u64 }))
-        });
-        let publication = &host.archiver.as_mut().and_then(Archiver::open).expect("it was opened").publication;
+        let (archiver, mut cx) = host.archiver_mut();
+        archiver.document_answered(&mut cx, CallId(7), Ok(Response::Bytes { bytes: text.into(), size: text.len() as u64 }));
+        let publication = &host.archiver_mut().0.open().expect("it was opened").publication;
         assert!(publication.check.is_none() && publication.may_ask(0), "{:?} at {:?}", publication.check, publication.stage);
     }
 }

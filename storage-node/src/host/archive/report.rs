@@ -6,34 +6,41 @@ use super::{
     publish::ARCHIVE_MISSING,
     rollback_check,
 };
-use crate::host::HeardSighting;
+use crate::host::{
+    archive_state::ArchiveGossip,
+    machine::report::{ArchiverPart, ShardPart},
+};
 use std::collections::BTreeMap;
 use strata_base::{ShardId, StoreId};
-use strata_engine::tier::{layout::LifeId, retention::Horizon};
-use strata_node_api::{ArchiveReport, ObjectProblem, ShardArchive, ShardReport};
-
-/// The archiver's part of [`PeerMessage::Gossip`], which describes the fields.
-#[derive(Clone, Default)]
-pub(crate) struct ArchiveGossip {
-    pub(crate) registered: Option<Vec<LifeId>>,
-    pub(crate) sighting: Option<HeardSighting>,
-    pub(crate) horizon: Horizon,
-    pub(crate) log_objects: u64,
-}
+use strata_engine::tier::layout::LifeId;
+use strata_node_api::{ArchiveReport, ObjectProblem, Problem, ProblemClass, ShardArchive};
 
 impl Archiver {
-    /// Adds what the archiver knows to the reports of replicas, and returns its own.
-    pub(crate) fn report<T>(&self, cx: &ArchiveView<'_, T>, shards: &mut [ShardReport]) -> Option<ArchiveReport> {
-        let (report, mut archives) = self.report_archive(cx, cx.node.clock.peek_ms(cx.env.now));
-        for shard in shards {
-            let Some(replica) = cx.shards.status(shard.shard) else { continue };
-            shard.archive = archives.remove(&shard.shard);
-            shard.checkpoint = self.report_checkpoint(cx, shard.shard);
-            shard.checkpointing = self.report_checkpointing(cx, shard.shard);
-            shard.frozen = self.report_frozen(replica);
-            shard.needs_source = self.report_source_need(cx, replica);
-        }
-        report
+    pub(crate) fn report<T>(&self, cx: &ArchiveView<'_, T>) -> ArchiverPart {
+        let (archive, mut archives) = self.report_archive(cx, cx.env.now_ms);
+        let shards = cx.shards.statuses().map(|replica| {
+            let part = ShardPart {
+                serving_term: replica.serving_term(),
+                archive: archives.remove(&replica.shard),
+                checkpoint: self.report_checkpoint(cx, replica.shard),
+                checkpointing: self.report_checkpointing(cx, replica.shard),
+                frozen: self.report_frozen(replica),
+                needs_source: self.report_source_need(cx, replica),
+            };
+            (replica.shard, part)
+        });
+        let problems = [
+            archive
+                .as_ref()
+                .and_then(|archive| archive.problem.as_ref())
+                .map(|problem| format!("cannot archive: {}: {}", problem.class, problem.message)),
+            self.freezing_problem(cx).map(|reason| format!("cannot move cold values to the bucket: {reason}")),
+            self.retention_problem().map(|reason| format!("cannot delete old objects from the bucket: {reason}")),
+        ];
+        let problems = problems.into_iter().flatten().map(|message| Problem { class: ProblemClass::ArchiveFailing, message }).collect();
+        let mut restore = self.report_restore(cx);
+        let load = self.loading(cx).and_then(|table| Some((table, restore.take()?)));
+        ArchiverPart { archive, restore, load, shards: shards.collect(), problems }
     }
 
     fn report_archive<T>(&self, cx: &ArchiveView<'_, T>, now_ms: u64) -> (Option<ArchiveReport>, BTreeMap<ShardId, ShardArchive>) {
@@ -64,7 +71,7 @@ impl Archiver {
         };
         let shards = status.shards.into_iter().map(|shard| {
             let gaps = shard.gaps.iter().map(|gap| (gap.after.index + 1, gap.last)).collect();
-            let is_compared = cx.shards.status(shard.shard).is_some_and(|replica| replica.compared_ends > 0);
+            let is_compared = self.compared.contains_key(&shard.shard);
             let archive = ShardArchive {
                 archived: shard.archived.index,
                 recovery_latest_millis: if is_compared { shard.recovery_latest_ms } else { 0 },
@@ -77,12 +84,11 @@ impl Archiver {
         (Some(report), shards.collect())
     }
 
-    /// What other nodes are told. This node hears its own number of log objects as they do.
-    pub(crate) fn tell_gossip<T>(&mut self, cx: &mut ArchiveContext<'_, T>) -> ArchiveGossip {
+    /// What other nodes are told.  
+    pub(super) fn gossip<T>(&self, cx: &ArchiveView<'_, T>) -> ArchiveGossip {
         let Some(open) = &self.open else { return ArchiveGossip::default() };
         let (registered, sighting) = (open.publication.lives.clone(), open.publication.sighting_told(cx.env.now.monotonic_ms));
         let log_objects = open.log_objects();
-        self.note_log_objects(cx.node.identity.store, log_objects);
         ArchiveGossip { registered, sighting, horizon: self.horizon(), log_objects }
     }
 

@@ -18,10 +18,11 @@ use super::{
     object_calls::Requester,
 };
 use crate::{
-    descriptor::Applied,
+    descriptor::{Applied, Descriptor},
     host::{
         Effect, FilesDone, FilesWork,
         event::refused,
+        mail::message::Task,
         shard::{Origins, Restored},
     },
 };
@@ -53,6 +54,8 @@ pub(crate) struct Restore {
     order: RestoreOrder,
     attempt: u64,
     started_ms: u64,
+    /// The first version of the archiver's state that reserves its shards; none once every loop has seen that.
+    reserving_version: Option<u64>,
     state: RestoreState,
     planner: Option<Planner>,
     plan: Option<Plan>,
@@ -113,6 +116,7 @@ impl Archiver {
         self.restore = Some(Restore {
             attempt,
             started_ms: now_ms,
+            reserving_version: Some(self.state.version + 1),
             state: RestoreState::Planning,
             planner: Some(Planner::outlined(place, layout, target, options, order.outline.as_deref().and_then(Outline::from_text))),
             plan: None,
@@ -125,8 +129,20 @@ impl Archiver {
             created: BTreeSet::new(),
             order,
         });
-        self.step_plan(cx, attempt, PlannerEvent::Tick);
         Answer::Accepted
+    }
+
+    /// A snapshot would put its files where the restore builds its tablets. So nothing begins until every loop refuses snapshots of these
+    /// shards, and a shard is left out that has got a replica until then.
+    pub(super) fn begin_planning<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let Some(restore) = &mut self.restore else { return };
+        if restore.reserving_version.take_if(|version| cx.shards.all().iter().all(|status| status.archive_version >= *version)).is_none() {
+            return;
+        }
+        restore.wanted.retain(|_, wanted| !cx.shards.has_begun(wanted.shard));
+        self.state.restoring = restore.wanted.values().map(|wanted| wanted.shard).collect();
+        self.restore.take_if(|restore| restore.wanted.is_empty());
+        self.run_restore(cx);
     }
 
     fn restoring(&mut self, attempt: u64) -> Option<&mut Restore> {
@@ -135,7 +151,7 @@ impl Archiver {
 
     /// Time for a restore under way.
     pub(super) fn run_restore<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
-        let Some(restore) = self.restore.as_ref() else { return };
+        let Some(restore) = self.restore.as_ref().filter(|restore| restore.reserving_version.is_none()) else { return };
         let attempt = restore.attempt;
         match restore.state {
             RestoreState::Planning => self.step_plan(cx, attempt, PlannerEvent::Tick),
@@ -230,7 +246,7 @@ impl Archiver {
     pub(super) fn on_fetched_files<T>(&mut self, cx: &mut ArchiveContext<'_, T>, done: FilesDone) {
         let done = match done {
             FilesDone::Built { shard, result: Ok((tablet, _)) } if cx.node.is_dropped(shard) => {
-                return cx.tasks(&self.state).discard_built(shard, Some(tablet));
+                return cx.give(shard, Task::Discard(Some(tablet)));
             }
             FilesDone::Replayed { shard, .. } | FilesDone::Sealed { shard, .. } if cx.node.is_dropped(shard) => return,
             done => done,
@@ -310,8 +326,19 @@ impl Archiver {
         self.step_fetch(cx, attempt, FetchEvent::Tick);
     }
 
-    /// The tablet of a new shard that was restored up to this origin.
-    pub(crate) fn take_restored(&self, shard: ShardId, origin: &ShardOrigin) -> Result<Restored, Answer> {
+    /// Has a loop create a replica, from the tablet that was restored up to its origin.
+    pub(super) fn create_restored<T>(
+        &self,
+        cx: &mut ArchiveContext<'_, T>,
+        ticket: Option<u64>,
+        descriptor: Descriptor,
+        origin: Option<ShardOrigin>,
+    ) {
+        let restored = origin.map(|origin| self.take_restored(descriptor.shard, &origin).map(Box::new));
+        cx.give(descriptor.shard, Task::Create { ticket, descriptor: Box::new(descriptor), restored });
+    }
+
+    fn take_restored(&self, shard: ShardId, origin: &ShardOrigin) -> Result<Restored, Answer> {
         let not_ready = |message: String| Answer::Refused { class: RefusalClass::NotReady, message };
         let restore = self.restore.as_ref().ok_or_else(|| nothing_restored(shard))?;
         let wanted = restore.wanted.get(&origin.shard).filter(|wanted| wanted.shard == shard && wanted.origin == *origin);
@@ -351,8 +378,8 @@ impl Archiver {
         let Some(mut restore) = self.restore.take() else { return };
         self.state.restoring.clear();
         for (parent, RestoreShard { shard, .. }) in restore.wanted {
-            if !restore.created.contains(&shard) && !cx.shards.has_begun(shard) {
-                cx.tasks(&self.state).discard_built(shard, restore.tablets.remove(&parent).map(|(tablet, _)| tablet));
+            if !restore.created.contains(&shard) {
+                cx.give(shard, Task::Discard(restore.tablets.remove(&parent).map(|(tablet, _)| tablet)));
             }
         }
     }

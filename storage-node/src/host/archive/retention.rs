@@ -95,7 +95,7 @@ impl Archiver {
             return refused(RefusalClass::NotLeader, "this node does not lead the first shard");
         }
         // Whoever orders may have another clock.
-        let before_ms = before_ms.min(cx.node.now_ms.saturating_sub(retention_ms));
+        let before_ms = before_ms.min(cx.env.now_ms.saturating_sub(retention_ms));
         let Some(open) = self.open() else { return refused(RefusalClass::NotReady, "no archive is open: order it first") };
         let retaining = &mut open.retaining;
         if retaining.pinned != keep || before_ms < retaining.wanted_ms {

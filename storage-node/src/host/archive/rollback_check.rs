@@ -186,18 +186,19 @@ impl Archiver {
         ends.map_or(0, |ends| ends.version)
     }
 
-    /// Compares the log of a shard with the archive's end. A quorum has confirmed that this node led when it knew this version of it.
-    pub(super) fn compare_with_archive<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, version: u64) {
+    /// Compares the log of a shard with the archive's end. A quorum has confirmed that this node led in `term` when it knew this version of it.
+    pub(super) fn compare_with_archive<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, term: u64, version: u64) {
+        let is_new = self.compared.get(&shard).copied().unwrap_or(0) < version;
+        let Some(replica) = cx.shards.status(shard).filter(|replica| is_new && replica.serving_term() == Some(term)) else { return };
         let newer_until_ms = self.newer_until_ms(cx, shard);
         let ends = self.open.as_ref().and_then(|open| open.ends.as_ref());
         let Some(ends) = ends.filter(|ends| ends.version == version) else { return };
-        let Some(replica) = cx.shards.status(shard).filter(|replica| replica.compared_ends < version) else { return };
         if let Some(until_ms) = newer_until_ms {
             return self.volumes_are_behind(cx, until_ms);
         }
         match ends.entries.get(&shard).map_or(Some(true), |end| self.holds(&cx.view(), replica, *end)) {
             Some(true) => {
-                cx.shards.note_compared(shard, version);
+                self.compared.insert(shard, version);
                 self.tell(ArchiveEvent::Compared { shard });
             }
             Some(false) => {
@@ -209,7 +210,7 @@ impl Archiver {
     }
 
     /// Whether a log holds an archived entry, or once did; `None` while that is not on disk or cannot be read.
-    fn holds<T>(&self, cx: &ArchiveView<'_, T>, replica: ReplicaStatus<'_>, end: Cut) -> Option<bool> {
+    fn holds<T>(&self, cx: &ArchiveView<'_, T>, replica: &ReplicaStatus, end: Cut) -> Option<bool> {
         if end.index <= replica.truncated {
             return Some(true);
         }
@@ -233,6 +234,7 @@ impl Archiver {
             return;
         }
         self.state.behind_until_ms = Some(archived_until_ms);
+        cx.env.post.publish_state();
         self.tell(ArchiveEvent::Halt);
         let shards: Vec<ShardId> = cx.shards.statuses().map(|replica| replica.shard).collect();
         for shard in shards {

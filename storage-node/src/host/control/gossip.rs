@@ -2,10 +2,8 @@
 
 use super::{Control, context::ControlContext};
 use crate::{
-    host::{
-        Led, PeerMessage,
-        archive::{ArchiveGossip, Archiver},
-    },
+    host::{Led, MachineId, PeerMessage, archive_state::ArchiveGossip, mail::message::Task, shard::Loops},
+    limits,
     routes::Route,
 };
 use strata_base::StoreId;
@@ -13,12 +11,16 @@ use strata_engine::tier::layout::LifeId;
 
 impl Control {
     pub(crate) fn gossip<T>(&mut self, cx: &mut ControlContext<'_, T>) {
-        let (routes, led) = cx.shards.settled_leaders(self.state.identity.store);
+        let (routes, led) = self.settled_leaders(cx.shards);
         let (time_ms, wall_ms, life) = (self.state.clock.told_ms(cx.env.now), cx.env.now.wall_ms, LifeId(self.state.life));
-        let news = cx.archiver.as_deref().and_then(Archiver::archive_news);
-        let archive = cx.with_archiver(&self.state, Archiver::tell_gossip).unwrap_or_default();
+        let (mut news, mut archive) = (cx.archive.news.as_ref(), cx.archive.gossip.clone());
+        archive.sighting.iter_mut().for_each(|sighting| sighting.age_ms += cx.env.now.monotonic_ms - cx.archive.sent_ms);
+        if self.silent_ticks(MachineId::Archiver) > limits::STALE_STATE_TICKS {
+            // It may no longer speak for the leader of the first shard.
+            (news, archive.registered, archive.sighting) = (None, None, None);
+        }
         for store in self.state.others() {
-            if let Some(news) = &news {
+            if let Some(news) = news {
                 cx.env.queue_message(store, news.clone());
             }
             let (routes, ArchiveGossip { registered, sighting, horizon, log_objects }) = (routes.clone(), archive.clone());
@@ -27,21 +29,35 @@ impl Control {
         }
     }
 
+    /// The routes and commit indexes of the led shards, but for those of loops that hang.
+    fn settled_leaders(&self, loops: &Loops) -> (Vec<Route>, Vec<Led>) {
+        let own = Some(self.state.identity.store);
+        let working = loops.all().iter().filter(|status| self.silent_ticks(MachineId::Loop(status.number)) <= limits::STALE_STATE_TICKS);
+        let settled =
+            working.flat_map(|status| status.replicas.values()).filter_map(|replica| replica.descriptor.as_ref().zip(replica.settled));
+        settled.map(|(descriptor, led)| (Route::of(descriptor, led.term, own), led)).unzip()
+    }
+
     /// A node has sent anything at all.
     pub(crate) fn note_heard(&mut self, from: StoreId, tick: u64) {
-        self.state.heard.insert(from, tick);
+        let heard = self.state.heard.entry(from).or_default();
+        *heard = tick.max(*heard);
     }
 
     pub(crate) fn on_gossip<T>(&mut self, cx: &mut ControlContext<'_, T>, from: StoreId, wall_ms: u64, routes: &[Route]) {
         self.state.clock.hear(cx.env.now, from, wall_ms);
         for route in routes {
             self.routes_changed |= self.state.routes.learn(route);
-            cx.tasks(&self.state).notice_removal(route);
+            if !route.stores.contains(&self.state.identity.store) && cx.shards.status(route.shard).is_some() {
+                self.give(cx, route.shard, Task::Removed(route.epoch));
+            }
         }
     }
 
     pub(crate) fn on_standing<T>(&mut self, cx: &mut ControlContext<'_, T>, from: StoreId, time_ms: Option<u64>, led: &[Led]) {
         self.state.clock.hear_time(cx.env.now, from, time_ms);
-        cx.shards.hear_led(led);
+        for led in led.iter().filter(|led| !self.was_ready && self.state.placement.has(led.shard)) {
+            self.give(cx, led.shard, Task::Led(*led));
+        }
     }
 }

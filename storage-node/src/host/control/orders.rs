@@ -4,63 +4,77 @@ use super::{Control, context::ControlContext};
 use crate::{
     descriptor::Descriptor,
     host::{
-        Effect,
-        archive::{ArchiveContext, Archiver, first_catalog, nothing_restored},
+        Effect, TierSettings,
+        archive::{first_catalog, nothing_restored},
         event::refused,
+        mail::message::{ArchiveTask, Task},
     },
     limits,
 };
+use std::sync::Arc;
 use strata_base::planted::{Mistake, planted};
-use strata_engine::identity::Membership;
+use strata_engine::{
+    identity::Membership,
+    tier::documents::{ClusterDocument, Document},
+};
 use strata_node_api::{Answer, ArchiveClaim, NodeAddress, Order, OrderKind, RefusalClass, ShardOrigin};
 
 impl Control {
-    pub(crate) fn on_order<T>(&mut self, cx: &mut ControlContext<'_, T>, order: Order, ticket: u64) {
-        if let Some(answer) = self.check_order(&order) {
-            return cx.env.effects.push(Effect::Answer { ticket, answer });
+    pub(super) fn on_order<T>(&mut self, cx: &mut ControlContext<'_, T>, order: Order, ticket: u64) {
+        if let Some(refusal) = self.check_order(&order) {
+            return cx.env.answer(ticket, refusal);
         }
-        if order.epoch > self.state.identity.epoch {
-            self.state.identity.epoch = order.epoch;
-            cx.env.effects.push(Effect::StoreIdentity(self.state.identity.clone()));
+        if order.epoch > self.state.identity.epoch && planted(Mistake::EpochUnstored) {
+            Arc::make_mut(&mut self.state.identity).epoch = order.epoch;
+        } else if order.epoch > self.state.identity.epoch {
+            self.store_identity(cx, |identity| identity.epoch = order.epoch);
         }
-        let answer = match order.order {
-            OrderKind::Join => self.join(cx, order.cluster, order.incarnation),
+        if let Some(answer) = self.obey(cx, order, ticket) {
+            cx.env.answer(ticket, answer);
+        }
+    }
+
+    /// Returns the answer; none where the order was passed on to a machine that answers it.
+    fn obey<T>(&mut self, cx: &mut ControlContext<'_, T>, order: Order, ticket: u64) -> Option<Answer> {
+        match order.order {
+            OrderKind::Join => return Some(self.join(cx, order.cluster, order.incarnation)),
             OrderKind::Directory { nodes, copy_bytes_per_second } => {
                 self.pace_copies(cx, copy_bytes_per_second);
-                self.set_directory(cx, nodes)
+                return Some(self.set_directory(cx, nodes));
             }
-            OrderKind::CreateShard { shard, table, slots, members, origin } => {
-                match self.create_replica(cx, Some(ticket), Descriptor::create(shard, table, slots, &members), origin) {
-                    Ok(()) => return,
-                    Err(answer) => answer,
-                }
-            }
-            OrderKind::TransferLeader { shard, to } => cx.tasks(&self.state).order_transfer(shard, to),
             OrderKind::EvictLeaders { for_millis } => {
                 self.state.evicted_until_ms = cx.env.now.monotonic_ms + for_millis.min(limits::EVICTION_MILLIS_MAX);
-                Answer::Done
+                return Some(Answer::Done);
             }
-            OrderKind::ChangeMembers { shard, shard_epoch, changes } => cx.tasks(&self.state).change_members(shard, shard_epoch, &changes),
-            OrderKind::OpenArchive { claim } => self.order_archive(cx, claim),
-            OrderKind::Restore { restore } => {
-                cx.with_archiver(&self.state, |archiver, cx| archiver.order_restore(cx, restore)).unwrap_or_else(|| no_bucket("store"))
+            OrderKind::ChangeCatalog { catalog } => return self.order_catalog(cx, ticket, &catalog),
+            OrderKind::OpenArchive { claim } => return self.order_archive(cx, Some(ticket), claim).err(),
+
+            OrderKind::CreateShard { shard, table, slots, members, origin } => {
+                self.create_replica(cx, ticket, Descriptor::create(shard, table, slots, &members), origin)
             }
-            OrderKind::Checkpoint { shard, not_before_millis } => {
-                self.order_open_archive(cx, |archiver, cx| archiver.order_checkpoint(cx, shard, not_before_millis))
+            OrderKind::TransferLeader { shard, to } => self.give(cx, shard, Task::Transfer { ticket, to }),
+            OrderKind::ChangeMembers { shard, shard_epoch, changes } => {
+                self.give(cx, shard, Task::ChangeMembers { ticket, shard_epoch, changes })
             }
-            OrderKind::RecordBackup { backup, checkpoints } => {
-                self.order_open_archive(cx, |archiver, cx| archiver.order_record(cx, backup, checkpoints))
+            OrderKind::Compare { shard, comparison } => self.give(cx, shard, Task::Compare { ticket, comparison }),
+
+            OrderKind::Restore { .. } if !cx.has_archiver() => return Some(no_bucket("store")),
+            OrderKind::Restore { ref restore } => {
+                let own = self.state.identity.store;
+                restore.shards.iter().filter(|shard| shard.stores.contains(&own)).for_each(|shard| self.place(cx, shard.shard));
+                cx.env.post.archive_task(ArchiveTask::Order { ticket, order: order.order });
             }
-            OrderKind::ReleaseBackup { backup, grace_millis } => {
-                self.order_open_archive(cx, |archiver, cx| archiver.order_release(cx, backup, grace_millis))
+            OrderKind::Checkpoint { .. }
+            | OrderKind::RecordBackup { .. }
+            | OrderKind::ReleaseBackup { .. }
+            | OrderKind::TrimArchive { .. } => {
+                if !cx.has_archiver() {
+                    return Some(refused(RefusalClass::NotReady, "no archive is open: order it first"));
+                }
+                cx.env.post.archive_task(ArchiveTask::Order { ticket, order: order.order });
             }
-            OrderKind::TrimArchive { before_millis, keep, retention_millis } => {
-                self.order_open_archive(cx, |archiver, cx| archiver.order_trim(cx, before_millis, keep, retention_millis))
-            }
-            OrderKind::Compare { shard, comparison } => cx.tasks(&self.state).order_comparison(shard, comparison),
-            OrderKind::ChangeCatalog { catalog } => self.order_catalog(cx, &catalog),
-        };
-        cx.env.effects.push(Effect::Answer { ticket, answer });
+        }
+        None
     }
 
     /// Why an order must not be obeyed, whatever it asks.
@@ -91,16 +105,14 @@ impl Control {
 
     pub(crate) fn join<T>(&mut self, cx: &mut ControlContext<'_, T>, cluster: String, incarnation: strata_base::IncarnationId) -> Answer {
         if self.state.identity.membership.is_none() {
-            self.state.identity.membership = Some(Membership { cluster, incarnation });
-            cx.env.effects.push(Effect::StoreIdentity(self.state.identity.clone()));
+            self.store_identity(cx, |identity| identity.membership = Some(Membership { cluster, incarnation }));
         }
         Answer::Done
     }
 
     fn set_directory<T>(&mut self, cx: &mut ControlContext<'_, T>, nodes: Vec<NodeAddress>) -> Answer {
         if nodes != self.state.nodes {
-            self.state.identity.directory = serde_json::to_value(&nodes).expect("addresses are plain data");
-            cx.env.effects.push(Effect::StoreIdentity(self.state.identity.clone()));
+            self.store_identity(cx, |identity| identity.directory = serde_json::to_value(&nodes).expect("addresses are plain data"));
             self.state.routes.set_nodes(&nodes);
             self.routes_changed = true;
             self.state.nodes = nodes;
@@ -116,51 +128,54 @@ impl Control {
         }
     }
 
-    /// Has the shard loop create a replica. With an origin, it begins with the tablet that the archiver has restored.
-    pub(super) fn create_replica<T>(
+    /// Has a loop create a replica. With an origin, it begins with the tablet that the archiver has restored.
+    fn create_replica<T>(&mut self, cx: &mut ControlContext<'_, T>, ticket: u64, descriptor: Descriptor, origin: Option<ShardOrigin>) {
+        let shard = descriptor.shard;
+        self.place(cx, shard);
+        if let Some(origin) = origin.filter(|_| cx.has_archiver()) {
+            return cx.env.post.archive_task(ArchiveTask::Create { ticket, descriptor, origin });
+        }
+        let restored = origin.map(|_| Err(nothing_restored(shard)));
+        self.give(cx, shard, Task::Create { ticket: Some(ticket), descriptor: Box::new(descriptor), restored });
+    }
+
+    /// Stores the claim for the next start, and has the archiver open the archive.
+    pub(crate) fn order_archive<T>(
         &mut self,
         cx: &mut ControlContext<'_, T>,
         ticket: Option<u64>,
-        descriptor: Descriptor,
-        origin: Option<ShardOrigin>,
+        claim: ArchiveClaim,
     ) -> Result<(), Answer> {
-        let restored = origin.map(|origin| {
-            cx.archiver.as_deref().ok_or_else(|| nothing_restored(descriptor.shard))?.take_restored(descriptor.shard, &origin)
-        });
-        cx.tasks(&self.state).create_shard(ticket, descriptor, restored)
-    }
-
-    /// Passes on an order that needs an open archive.
-    fn order_open_archive<T>(
-        &mut self,
-        cx: &mut ControlContext<'_, T>,
-        obey: impl FnOnce(&mut Archiver, &mut ArchiveContext<'_, T>) -> Answer,
-    ) -> Answer {
-        cx.with_archiver(&self.state, obey).unwrap_or_else(|| refused(RefusalClass::NotReady, "no archive is open: order it first"))
-    }
-
-    /// Has the archiver open the archive, and stores the claim for the next start.
-    pub(crate) fn order_archive<T>(&mut self, cx: &mut ControlContext<'_, T>, claim: ArchiveClaim) -> Answer {
-        let value = serde_json::to_value(&claim).expect("a claim is plain data");
-        let first = match cx.with_archiver(&self.state, |archiver, cx| archiver.open_archive(cx, claim)) {
-            Some(Ok(Some(first))) => first,
-            Some(Ok(None)) => return Answer::Done,
-            Some(Err(refusal)) => return refusal,
-            None => return no_bucket("bucket"),
-        };
+        let settings = cx.env.settings.tier.as_ref().ok_or_else(|| no_bucket("bucket"))?;
+        let first = self.check_claim(settings, &claim).map_err(|message| refused(RefusalClass::Invalid, message))?;
         self.adopt_catalog(cx, first_catalog(&first).into());
+        let value = serde_json::to_value(&claim).expect("a claim is plain data");
         if self.state.identity.archive != value {
-            self.state.identity.archive = value;
-            cx.env.effects.push(Effect::StoreIdentity(self.state.identity.clone()));
+            self.store_identity(cx, |identity| identity.archive = value);
         }
-        Answer::Done
+        cx.env.post.archive_task(ArchiveTask::Open { ticket, claim, first: Arc::new(first) });
+        Ok(())
+    }
+
+    /// The document of a claim that this node may make.
+    fn check_claim(&self, settings: &TierSettings, claim: &ArchiveClaim) -> Result<ClusterDocument, String> {
+        let membership = self.state.identity.membership.as_ref().ok_or("this store belongs to no cluster yet: order it to join first")?;
+        if settings.read_only {
+            return Err("this node is a scratch copy, and writes to no bucket".to_owned());
+        }
+        let first = ClusterDocument::decode(claim.document.as_bytes())
+            .map_err(|error| format!("claim.document is no cluster document: {error}"))?;
+        if (&first.cluster, first.incarnation, first.number) != (&membership.cluster, membership.incarnation, 0) {
+            return Err("claim.document is not cluster/0 of this cluster and incarnation: plan again".to_owned());
+        }
+        Ok(first)
     }
 
     /// Opens the archive that an earlier life was ordered to open.
     pub(crate) fn reopen_archive<T>(&mut self, cx: &mut ControlContext<'_, T>) {
         if let Ok(claim) = serde_json::from_value::<ArchiveClaim>(self.state.identity.archive.clone()) {
             // What was taken once is taken again, unless the configuration lost its section: then reports show no archive.
-            let _ = self.order_archive(cx, claim);
+            let _ = self.order_archive(cx, None, claim);
         }
     }
 }

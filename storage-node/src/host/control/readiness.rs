@@ -4,23 +4,20 @@
 //! is no reason to send clients of all others away, on all nodes at once. While it is not ready Kubernetes evicts no other node, so an empty store,
 //! which may be what a machine's replacement came with, is not.
 
-use super::{
-    Control,
-    context::{ControlContext, ControlView},
-};
-use crate::limits;
+use super::{Control, context::ControlContext};
+use crate::{host::shard::Loops, limits};
 use strata_base::{ShardId, SlotRange};
 
 impl Control {
     /// Why the node is not ready, if it is not.
-    pub(crate) fn unready<T>(&self, cx: &ControlView<'_, T>) -> Option<String> {
-        if self.leaving.is_some() {
+    pub(crate) fn unready(&self, shards: &Loops) -> Option<String> {
+        if self.state.is_leaving {
             return Some("the node is shutting down".to_owned());
         }
         if self.state.identity.membership.is_none() {
             return Some("the store is empty and waits for the operator".to_owned());
         }
-        let behind = cx.shards.count_behind(cx.env.uptime_ms());
+        let behind = shards.statuses().filter(|replica| replica.is_behind).count();
         (!self.was_ready).then(|| match behind {
             0 => "the node waits for its replicas".to_owned(),
             _ => format!("{behind} replicas have not caught up with their leaders since the node started"),
@@ -32,18 +29,17 @@ impl Control {
         if self.was_ready {
             return;
         }
-        cx.shards.note_caught_up();
-        let has_caught_up = cx.shards.count_behind(cx.env.uptime_ms()) == 0;
-        self.was_ready = self.state.identity.membership.is_some() && has_caught_up && !self.may_lack_replica(&cx.view());
+        let has_caught_up = cx.shards.statuses().all(|replica| !replica.is_behind);
+        self.was_ready = self.state.identity.membership.is_some() && has_caught_up && !self.may_lack_replica(cx);
     }
 
     /// Whether a shard may count on a voter here that was never created, because the node was down while the cluster began. Only the gossip of
     /// leaders tells. The wait is long enough for the operator to close the disruption budget.
-    fn may_lack_replica<T>(&self, cx: &ControlView<'_, T>) -> bool {
-        let has_data = |shard: &ShardId| cx.shards.status(*shard).is_some_and(|replica| replica.tablet.is_some());
+    fn may_lack_replica<T>(&self, cx: &ControlContext<'_, T>) -> bool {
+        let has_data = |shard: &ShardId| cx.shards.status(*shard).is_some_and(|replica| replica.descriptor.is_some());
         let (uptime_ms, routes) = (cx.env.uptime_ms(), &self.state.routes);
         let knows_shards = || routes.table(b"").is_some_and(|table| (0..=SlotRange::ALL.last()).all(|slot| table.by_slot(slot).is_some()));
-        let awaits_gossip = cx.shards.statuses().all(|replica| replica.tablet.is_none()) && !knows_shards();
+        let awaits_gossip = cx.shards.statuses().all(|replica| replica.descriptor.is_none()) && !knows_shards();
         uptime_ms < limits::LEADERLESS_MILLIS && (awaits_gossip || !routes.founded_with(self.state.identity.store).all(has_data))
     }
 }
@@ -63,7 +59,7 @@ mod tests {
     fn a_first_member_that_never_got_its_replica_is_not_ready() {
         let mut host = host_with_voters(1);
         let (shard, stores) = (ShardId(2), vec![StoreId(1), StoreId(2)]);
-        host.control.state_mut().routes.learn(&Route {
+        host.state_mut().routes.learn(&Route {
             shard,
             table: TableId::DEFAULT,
             slots: SlotRange::ALL,
@@ -89,7 +85,8 @@ mod tests {
             tick(&mut host, millis);
             assert_eq!(host.unready(), None);
         }
-        host.turn(host.env.now, [Event::Leave]);
+        let now = host.env().now;
+        host.turn(now, [Event::Leave]);
         assert_eq!(host.unready().as_deref(), Some("the node is shutting down"));
     }
 

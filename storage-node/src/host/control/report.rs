@@ -1,13 +1,13 @@
-//! What a host says of itself.
+//! What control says in a report.
 
-use super::{Control, context::ControlView};
-use crate::{host::archive::Archiver, limits};
+use super::Control;
+use crate::{host::env::Env, limits};
 use strata_base::FeatureLevel;
-use strata_node_api::{ArchiveReport, Heard, Problem, ProblemClass, Report, Trust};
+use strata_node_api::{Heard, Problem, ProblemClass, Report, Trust};
 
 impl Control {
-    /// Everything as of now.
-    pub(crate) fn report<T>(&self, cx: &ControlView<'_, T>) -> Report {
+    /// A report without the parts of the other machines.
+    pub(crate) fn report<T>(&self, env: &Env<T>) -> Report {
         let identity = &self.state.identity;
         let state = match &identity.membership {
             None => strata_node_api::NodeState::Empty,
@@ -15,10 +15,7 @@ impl Control {
                 strata_node_api::NodeState::Member { cluster: membership.cluster.clone(), incarnation: membership.incarnation }
             }
         };
-        let mut shards = cx.shards.reports(cx.env, &self.state);
-        let archive = cx.ask_archiver(&self.state, |archiver, cx| archiver.report(cx, &mut shards));
-        shards.sort_by_key(|shard| (shard.table, shard.slots, shard.shard));
-        let ago = |tick: u64| (cx.env.tick - tick) * cx.env.settings.tick_millis;
+        let ago = |tick: u64| (env.tick - tick) * env.settings.tick_millis;
         Report {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             newest_level: FeatureLevel::NEWEST,
@@ -28,35 +25,35 @@ impl Control {
             life: self.state.life,
             state,
             epoch: identity.epoch,
-            zone: cx.env.settings.zone.clone(),
-            uptime_millis: cx.env.now.monotonic_ms - cx.env.started.monotonic_ms,
-            evicted_millis: match self.leaving {
+            zone: env.settings.zone.clone(),
+            uptime_millis: env.now.monotonic_ms - env.started.monotonic_ms,
+            evicted_millis: match self.state.is_leaving {
                 // Nobody shall give it leaders any more.
-                Some(_) => limits::EVICTION_MILLIS_MAX,
-                None => self.state.evicted_until_ms.saturating_sub(cx.env.now.monotonic_ms),
+                true => limits::EVICTION_MILLIS_MAX,
+                false => self.state.evicted_until_ms.saturating_sub(env.now.monotonic_ms),
             },
-            clock_offset_millis: self.state.clock.skew_ms(cx.env.now),
-            time_millis: self.state.clock.told_ms(cx.env.now),
+            clock_offset_millis: self.state.clock.skew_ms(env.now),
+            time_millis: self.state.clock.told_ms(env.now),
             disk: self.state.disk,
-            shards,
+            shards: Vec::new(),
             heard: self.state.heard.iter().map(|(store, tick)| Heard { store: *store, millis_ago: ago(*tick) }).collect(),
-            problems: self.problems(cx, archive.as_ref()),
-            archive,
-            restore: cx.ask_archiver(&self.state, Archiver::report_restore).filter(|_| !self.is_loading(cx)),
+            problems: self.problems(env),
+            archive: None,
+            restore: None,
             // The shell knows it.
             trust: Trust::default(),
-            tables: self.report_tables(cx),
+            tables: self.report_tables(),
         }
     }
 
-    fn clock_problem<T>(&self, cx: &ControlView<'_, T>) -> Option<String> {
-        let (skew, bound) = (self.state.clock.skew_ms(cx.env.now), limits::CLOCK_SKEW_MILLIS_MAX);
-        if !self.state.clock.is_wall_right(cx.env.now) {
+    fn clock_problem<T>(&self, env: &Env<T>) -> Option<String> {
+        let (skew, bound) = (self.state.clock.skew_ms(env.now), limits::CLOCK_SKEW_MILLIS_MAX);
+        if !self.state.clock.is_wall_right(env.now) {
             return Some(format!(
                 "the clock is {skew} ms off the clocks of a majority of nodes, more than the allowed {bound} ms: fix time synchronization"
             ));
         }
-        (!self.state.clock.is_in_time(cx.env.now)).then(|| {
+        (!self.state.clock.is_in_time(env.now)).then(|| {
             format!(
                 "the time of its shards is more than {bound} ms off that of the other nodes, so it hands over its leaders and then sets it: \
                  if this repeats, check the machine's clock source"
@@ -64,7 +61,7 @@ impl Control {
         })
     }
 
-    fn problems<T>(&self, cx: &ControlView<'_, T>, archive: Option<&ArchiveReport>) -> Vec<Problem> {
+    fn problems<T>(&self, env: &Env<T>) -> Vec<Problem> {
         let mut problems = Vec::new();
         let mut add = |class, message| problems.push(Problem { class, message });
         if self.state.is_disk_full() {
@@ -74,23 +71,8 @@ impl Control {
                 format!("free disk space is {free} bytes, below the reserve of {reserve}: grow the volume or delete data"),
             );
         }
-        if let Some(message) = self.clock_problem(cx) {
+        if let Some(message) = self.clock_problem(env) {
             add(ProblemClass::ClockSkew, message);
-        }
-        if let Some(problem) = archive.and_then(|archive| archive.problem.as_ref()) {
-            add(ProblemClass::ArchiveFailing, format!("cannot archive: {}: {}", problem.class, problem.message));
-        }
-        if let Some(reason) = cx.ask_archiver(&self.state, Archiver::freezing_problem) {
-            add(ProblemClass::ArchiveFailing, format!("cannot move cold values to the bucket: {reason}"));
-        }
-        if let Some(reason) = cx.archiver.and_then(Archiver::retention_problem) {
-            add(ProblemClass::ArchiveFailing, format!("cannot delete old objects from the bucket: {reason}"));
-        }
-        cx.shards.outrun_copies().for_each(|sentence| add(ProblemClass::CopyTooSlow, sentence));
-        for replica in cx.shards.statuses() {
-            if let Some(reason) = &replica.stopped {
-                add(ProblemClass::ReplicaStopped, format!("the replica of shard {} stopped: {reason}", replica.shard));
-            }
         }
         problems
     }

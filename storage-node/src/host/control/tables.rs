@@ -13,84 +13,102 @@
 
 mod staging;
 
-use super::{
-    Control,
-    context::{ControlContext, ControlView},
-};
+use super::{Control, context::ControlContext};
 use crate::{
-    agreement::AgreementKind,
-    host::{Effect, HostEvent, PeerMessage, archive::Archiver, event::refused, shard::AgreedCatalog},
+    host::{
+        HostEvent, PeerMessage,
+        event::refused,
+        mail::message::{ArchiveTask, Proposal, Task},
+    },
     limits,
 };
-use bytes::Bytes;
-use std::{collections::BTreeMap, sync::Arc};
-use strata_base::{IncarnationId, ShardId, StoreId};
+use std::sync::Arc;
+use strata_base::{
+    IncarnationId, ShardId, StoreId,
+    planted::{Mistake, planted},
+};
 use strata_node_api::{Answer, Catalog, RefusalClass, TableState, TablesReport};
 
-/// What a node remembers of tables beside its routes.
-#[derive(Default)]
-pub(crate) struct Tables {
-    agreed: AgreedCatalog,
-    /// The term in which this node proposed to close each shard.
-    closing: BTreeMap<ShardId, u64>,
-}
-
 impl Control {
-    /// The order to agree on the next version.
-    pub(super) fn order_catalog<T>(&mut self, cx: &mut ControlContext<'_, T>, next: &Catalog) -> Answer {
-        let Some(first) = cx.shards.first_shard_led() else {
-            return refused(RefusalClass::NotLeader, "this node does not lead the first shard");
+    /// The order to agree on the next version. Returns the answer, unless the loop of the first shard gives it.
+    pub(super) fn order_catalog<T>(&mut self, cx: &mut ControlContext<'_, T>, ticket: u64, next: &Catalog) -> Option<Answer> {
+        let Some(first) = cx.shards.first_shard_led().and_then(|first| cx.shards.status(first)) else {
+            return Some(refused(RefusalClass::NotLeader, "this node does not lead the first shard"));
         };
-        if cx.archiver.is_some() && (cx.archive().first.is_none() || !self.state.identity.is_published) {
-            return refused(RefusalClass::NotReady, "the archive is not open yet");
+        if cx.has_archiver() && (cx.archive.first.is_none() || !self.state.identity.is_published) {
+            return Some(refused(RefusalClass::NotReady, "the archive is not open yet"));
         }
-        let agreed = self.tables.agreed.read(cx.shards.status(first), &self.state);
+        let agreed = self.agreed_catalog.read(Some(first), &self.state);
         if *agreed == *next {
-            return Answer::Done;
+            return Some(Answer::Done);
         }
         // Each version takes effect before the next one is agreed, so the bucket sees every step of every table.
         if next.version != agreed.version + 1 || agreed.version != self.state.routes.catalog().version {
-            return refused(RefusalClass::Conflict, format!("version {} of the catalog is agreed: read the report again", agreed.version));
+            return Some(refused(
+                RefusalClass::Conflict,
+                format!("version {} of the catalog is agreed: read the report again", agreed.version),
+            ));
         }
         if let Err(sentence) = agreed.check_next(next) {
-            return refused(RefusalClass::Invalid, sentence);
+            return Some(refused(RefusalClass::Invalid, sentence));
         }
-        let number = self.tables.agreed.number().map_or(0, |number| number + 1);
-        let text = serde_json::to_vec(next).expect("a catalog is plain data");
-        match cx.tasks(&self.state).propose_agreement(first, AgreementKind::Catalog, number, text.into()) {
-            true => Answer::Accepted,
-            false => refused(RefusalClass::NotReady, "the first shard takes no entries now"),
-        }
+        let number = self.agreed_catalog.number().map_or(0, |number| number + 1);
+        let document = serde_json::to_vec(next).expect("a catalog is plain data").into();
+        self.give(cx, first.shard, Task::Propose { term: first.term, proposal: Proposal::Catalog { ticket, number, document } });
+        None
     }
 
-    /// By the tick: the agreed version takes effect, and the one in effect is acted on.
-    pub(crate) fn run_tables<T>(&mut self, cx: &mut ControlContext<'_, T>) {
+    /// In each turn: the agreed version takes effect, and closed shards become known.
+    pub(super) fn run_tables<T>(&mut self, cx: &mut ControlContext<'_, T>) {
         self.record_agreed_level(cx);
         if let Some(first) = cx.shards.first_shard_led() {
-            let agreed = self.tables.agreed.read(cx.shards.status(first), &self.state);
+            let agreed = self.agreed_catalog.read(cx.shards.status(first), &self.state);
             if agreed.version > self.state.routes.catalog().version
-                && cx.with_archiver(&self.state, |archiver, cx| archiver.is_in_bucket(&cx.view(), first, &agreed)).unwrap_or(true)
+                && agreed.feature_level.check().is_ok()
+                && self.is_in_bucket(cx, &agreed)
             {
-                cx.with_archiver(&self.state, |archiver, cx| archiver.note_delay(cx, first, &agreed));
+                self.note_delay(cx, &agreed);
                 self.adopt_catalog(cx, agreed);
                 self.gossip_tables(cx);
             }
         }
-        self.close_shards(cx);
-        if cx.env.tick.is_multiple_of(limits::GOSSIP_TICKS) && self.state.routes.catalog().version > 0 {
+        self.tell_closed(cx);
+    }
+
+    /// With the gossip: goes on with staged tables, and repeats what may have been lost.
+    pub(super) fn repeat_tables<T>(&mut self, cx: &mut ControlContext<'_, T>) {
+        if self.state.routes.catalog().version > 0 {
             self.create_staged(cx);
-            cx.tasks(&self.state).remove_dropped();
             self.gossip_tables(cx);
+        }
+    }
+
+    /// Whether a restore would find the tables and the feature level of a catalog.
+    fn is_in_bucket<T>(&self, cx: &ControlContext<'_, T>, next: &Catalog) -> bool {
+        let now = self.state.routes.catalog();
+        let needs_document = cx.has_archiver() && (&next.tables, next.feature_level) != (&now.tables, now.feature_level);
+        !needs_document
+            || cx.archive.catalog_in_bucket.is_some_and(|(version, _)| version == next.version)
+            || planted(Mistake::SwitchUnpublished)
+    }
+
+    /// The old table took writes for as long as the bucket did not take the document, and restores to that time are to have them.
+    fn note_delay<T>(&self, cx: &mut ControlContext<'_, T>, next: &Catalog) {
+        let serving = |catalog: &Catalog| catalog.in_state(TableState::Serving).map(|table| table.id).collect::<Vec<_>>();
+        if let Some((_, said_ms)) = cx.archive.catalog_in_bucket
+            && serving(next) != serving(self.state.routes.catalog())
+            && cx.env.now_ms > said_ms + limits::SWITCH_DELAY_MILLIS_MAX
+        {
+            cx.env.post.archive_task(ArchiveTask::Postpone { said_ms, true_ms: cx.env.now_ms });
         }
     }
 
     /// An older build cannot read the agreement on a higher level, so it must refuse this volume even before that level is in effect.
     fn record_agreed_level<T>(&mut self, cx: &mut ControlContext<'_, T>) {
         let Some(first) = cx.shards.first_replica().map(|first| first.shard) else { return };
-        let level = self.tables.agreed.read(cx.shards.status(first), &self.state).feature_level;
+        let level = self.agreed_catalog.read(cx.shards.status(first), &self.state).feature_level;
         if level.0 > self.state.identity.format {
-            self.state.identity.format = level.0;
-            cx.env.effects.push(Effect::StoreIdentity(self.state.identity.clone()));
+            self.store_identity(cx, |identity| identity.format = level.0);
         }
     }
 
@@ -100,34 +118,28 @@ impl Control {
         if catalog.version <= before.version || catalog.feature_level.check().is_err() {
             return;
         }
-        if let Some(table) = before.loading().filter(|table| catalog.loading().is_none_or(|now| now.id != table.id)) {
-            self.end_load(cx, table);
+        if let Some(table) = before.loading().filter(|table| catalog.loading().is_none_or(|now| now.id != table.id))
+            && cx.has_archiver()
+        {
+            cx.env.post.archive_task(ArchiveTask::EndLoad(table.clone()));
         }
-        self.state.identity.format = self.state.identity.format.max(catalog.feature_level.0);
-        self.state.identity.catalog = serde_json::to_value(&*catalog).expect("a catalog is plain data");
-        cx.env.effects.push(Effect::StoreIdentity(self.state.identity.clone()));
+        self.store_identity(cx, |identity| {
+            identity.format = identity.format.max(catalog.feature_level.0);
+            identity.catalog = serde_json::to_value(&*catalog).expect("a catalog is plain data");
+        });
         cx.env.note(HostEvent::CatalogChanged(catalog.clone()));
-        cx.shards.raise_level(catalog.feature_level);
         self.state.routes.set_catalog(catalog);
         self.routes_changed = true;
-        self.tables.closing.clear();
-        self.close_shards(cx);
     }
 
-    /// Proposes the last entry of each led shard of a closing table, and tells all nodes of those that have applied it.
-    fn close_shards<T>(&mut self, cx: &mut ControlContext<'_, T>) {
+    /// Tells all nodes of the led shards that have applied their last entry.
+    fn tell_closed<T>(&mut self, cx: &mut ControlContext<'_, T>) {
         let (catalog, mut has_news) = (self.state.routes.catalog().clone(), false);
         for shard in catalog.in_state(TableState::Closing).flat_map(|table| table.shard_ids()) {
-            let Some(replica) = cx.shards.status(shard).filter(|replica| replica.is_serving()) else { continue };
-            let term = replica.term;
             // Only the leader tells, once its lease has ended: a follower may have applied the entry before it.
-            if replica.is_closed() {
-                has_news |= !replica.has_lease && self.state.routes.learn_closed(shard);
-            } else if self.tables.closing.get(&shard) != Some(&term)
-                && cx.tasks(&self.state).propose_agreement(shard, AgreementKind::Closed, 0, Bytes::new())
-            {
-                self.tables.closing.insert(shard, term);
-            }
+            let is_closed =
+                cx.shards.status(shard).is_some_and(|replica| replica.is_serving() && replica.is_closed() && !replica.has_lease);
+            has_news |= is_closed && self.state.routes.learn_closed(shard);
         }
         if has_news {
             self.routes_changed = true;
@@ -164,9 +176,12 @@ impl Control {
         }
     }
 
-    pub(super) fn report_tables<T>(&self, cx: &ControlView<'_, T>) -> Option<TablesReport> {
+    pub(super) fn report_tables(&self) -> Option<TablesReport> {
         let catalog = self.state.routes.catalog();
-        let load = cx.ask_archiver(&self.state, Archiver::report_restore).filter(|_| self.is_loading(cx));
-        (catalog.version > 0).then(|| TablesReport { catalog: Catalog::clone(catalog), closed: self.state.routes.closed().clone(), load })
+        (catalog.version > 0).then(|| TablesReport {
+            catalog: Catalog::clone(catalog),
+            closed: self.state.routes.closed().clone(),
+            load: None,
+        })
     }
 }

@@ -4,30 +4,23 @@
 //! - A leader promises that it has given all writes up to an HLC only after a quorum has confirmed that it still led at that HLC. Neither a clock
 //!   nor recent messages would tell a leader that slept.
 
-use super::{ShardLoop, ShardTurn, context::LoopContext, replica::Replica};
-use crate::{host::PeerMessage, limits};
+use super::{
+    ShardTurn,
+    context::LoopContext,
+    replica::Replica,
+    status::first_checkpoint::is_archived_at_all,
+    write::maintenance::{Kept, Maintenance},
+};
+use crate::{
+    host::{PeerMessage, mail::message::Feed},
+    limits,
+};
 use strata_base::{
     Hlc, ShardId,
     planted::{Mistake, planted},
 };
-use strata_engine::tier::{
-    Call, Entry,
-    archive::{ArchiveEvent, Position},
-};
-use strata_kv::record::Stub;
+use strata_engine::tier::{Entry, archive::Position};
 use strata_raft_group::{Committed, Payload};
-
-/// What replicas tell the archiver, in order.
-pub(crate) enum Feed {
-    /// News for the log archive.
-    Log(ArchiveEvent),
-    /// The replica leads no more.
-    Follow(ShardId),
-    /// An ordered replica exists now.
-    Created(ShardId),
-    /// A command needs a cold value.
-    FetchFrame { shard: ShardId, stub: Stub, call: Call },
-}
 
 /// A promise to the archive that waits for its confirmation.
 #[derive(Clone, Copy, Debug)]
@@ -53,10 +46,19 @@ pub(super) struct ArchiveProgress {
     /// Up to where the log need not be kept for the archive, by policy.
     released: u64,
     closing: Option<Closing>,
-    /// With which version of the archive's end its log was compared while it leads; 0: with none.
-    compared_ends: u64,
+    /// The step that the archiver has asked for, with its attempt.
+    step: Option<(u64, WalkStep)>,
     /// The last promise that was confirmed in this term.
     closed: Hlc,
+}
+
+enum WalkStep {
+    Waiting(Maintenance),
+    /// Its entry, if it has one, is at or before `index`.
+    Proposed {
+        kept: Kept,
+        index: u64,
+    },
 }
 
 impl ArchiveProgress {
@@ -66,7 +68,7 @@ impl ArchiveProgress {
 
     /// Forgets what holds only within one term as the leader.
     pub(super) fn lose_lead(&mut self) {
-        (self.closing, self.closed, self.compared_ends) = (None, Hlc::ZERO, 0);
+        (self.closing, self.closed, self.step) = (None, Hlc::ZERO, None);
     }
 
     /// The promise that waits for this round of read indexes.
@@ -79,6 +81,15 @@ impl ArchiveProgress {
         self.archived.index.max(self.released)
     }
 
+    /// The archive has given up the log up to an index, by policy.
+    pub(super) fn release(&mut self, index: u64) {
+        self.released = self.released.max(index);
+    }
+
+    pub(super) fn begin_step(&mut self, attempt: u64, step: Maintenance) {
+        self.step = Some((attempt, WalkStep::Waiting(step)));
+    }
+
     pub(super) fn archived(&self) -> Position {
         self.archived
     }
@@ -86,33 +97,32 @@ impl ArchiveProgress {
     pub(super) fn closed(&self) -> Hlc {
         self.closed
     }
-
-    pub(super) fn compared_ends(&self) -> u64 {
-        self.compared_ends
-    }
 }
 
-impl<T> ShardLoop<T> {
-    /// The archive has given up the log up to an index, by policy.
-    pub(crate) fn release_log(&mut self, shard: ShardId, index: u64) {
-        if let Some(replica) = self.replicas.get_mut(&shard) {
-            replica.archive.released = replica.archive.released.max(index);
-        }
+/// Takes the archiver's step as far as it goes now, and tells when it is applied.
+pub(super) fn advance_step<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>) {
+    let Some((attempt, mut step)) = replica.archive.step.take() else { return };
+    if let WalkStep::Waiting(maintenance) = &step
+        && let Some(kept) = replica.run_maintenance(cx, maintenance)
+    {
+        step = WalkStep::Proposed { kept, index: replica.writes.last_proposed() };
+        cx.touch(replica.shard);
     }
-
-    /// The log of a led shard holds what this version of the archive's end names.
-    pub(crate) fn note_compared(&mut self, shard: ShardId, version: u64) {
-        if let Some(replica) = self.replicas.get_mut(&shard) {
-            replica.archive.compared_ends = version;
+    match step {
+        WalkStep::Proposed { kept, index } if index <= replica.applied.index => {
+            cx.feed(Feed::Stepped { shard: replica.shard, attempt, kept })
         }
+        step => replica.archive.step = Some((attempt, step)),
     }
 }
 
 impl<T> ShardTurn<'_, T> {
     /// The shard is archived this far: its log may be cut, and the other members shall know.
     pub(crate) fn note_archived(&mut self, shard: ShardId, position: Position) {
-        let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        if !replica.status().is_archived_at_all() && position.index != replica.archive.archived.index {
+        let Some(replica) = self.replicas.get_mut(&shard).filter(|replica| replica.archive.archived.index <= position.index) else {
+            return;
+        };
+        if !is_archived_at_all(replica.archive.archived) && position.index != replica.archive.archived.index {
             replica.raft.outdate_record();
         }
         replica.archive.archived = position;
@@ -137,28 +147,30 @@ impl<T> ShardTurn<'_, T> {
         if position.index > replica.archive.archived.index {
             // A log that a snapshot began: while its record says less than where it begins, a leader that starts from there finds a gap that is none. The
             // next batch writes it anew.
-            if replica.archive.archived.index < replica.group.truncated().0 || !replica.status().is_archived_at_all() {
+            if replica.archive.archived.index < replica.group.truncated().0 || !is_archived_at_all(replica.archive.archived) {
                 replica.raft.outdate_record();
             }
             replica.archive.archived = position;
         }
-        self.cx.shared.feed.push(Feed::Log(ArchiveEvent::Hint { shard, fork_epoch: 0, archived: position }));
+        if replica.is_serving() {
+            self.cx.feed(Feed::Hint { shard, archived: position });
+        }
     }
 
-    /// Returns a promise that was confirmed, with the version of the archive's end that was known when it began. Without one, asks for the next.
-    pub(crate) fn take_promise(&mut self, shard: ShardId, ends_version: u64) -> Option<(ArchiveEvent, u64)> {
+    /// Gives the archive the promises that were confirmed, and asks for the next ones. What is promised is a time, and no later write is before it.
+    pub(super) fn close_lanes(&mut self) {
         // An offloaded write will have an earlier HLC than now.
-        let replica = self.replicas.get_mut(&shard).filter(|replica| !replica.writes.has_offloaded())?;
-        match replica.archive.closing {
-            Some(closing) if closing.is_confirmed && closing.after <= replica.applied.index => {
-                (replica.archive.closing, replica.archive.closed) = (None, replica.archive.closed.max(closing.hlc));
-                let pending_bytes = replica.writes.pending_bytes() as u64;
-                return Some((ArchiveEvent::Closed { shard, hlc: closing.hlc, pending_bytes }, closing.ends_version));
+        for replica in self.replicas.values_mut().filter(|replica| replica.is_serving() && !replica.writes.has_offloaded()) {
+            match replica.archive.closing {
+                Some(Closing { is_confirmed: true, after, hlc, ends_version, .. }) if after <= replica.applied.index => {
+                    (replica.archive.closing, replica.archive.closed) = (None, replica.archive.closed.max(hlc));
+                    let (term, pending_bytes) = (replica.applied.term, replica.writes.pending_bytes() as u64);
+                    self.cx.feed(Feed::Closed { shard: replica.shard, term, hlc, pending_bytes, ends_version });
+                }
+                Some(closing) if self.cx.env.tick < closing.until_tick => {}
+                _ => self.cx.begin_closing(replica),
             }
-            Some(closing) if self.cx.env.tick < closing.until_tick => {}
-            _ => self.cx.begin_closing(replica, ends_version),
         }
-        None
     }
 }
 
@@ -166,13 +178,13 @@ impl<T> LoopContext<'_, T> {
     /// What the archive shall know of entries that a leader applied.
     pub(super) fn tell_committed(&mut self, replica: &Replica<T>, entries: Vec<Entry>) {
         if replica.is_serving() && !entries.is_empty() {
-            self.shared.feed.push(Feed::Log(ArchiveEvent::Committed { shard: replica.shard, entries }));
+            self.feed(Feed::Committed { shard: replica.shard, entries });
         }
     }
 
     /// Asks the shard's quorum whether this node still leads it. If it does, whatever has an HLC up to now was evaluated here, before now.
-    fn begin_closing(&mut self, replica: &mut Replica<T>, ends_version: u64) {
-        let (until_tick, now_ms) = (self.env.tick + limits::CLOSE_TICKS, self.node.now_ms);
+    fn begin_closing(&mut self, replica: &mut Replica<T>) {
+        let (until_tick, now_ms, ends_version) = (self.env.tick + limits::CLOSE_TICKS, self.env.now_ms, self.archive.ends_version);
         if let Ok(proof) = self.begin_read_index(replica) {
             let hlc = replica.writes.raise_hlc(Hlc::from_millis(now_ms));
             let after = replica.writes.last_proposed();

@@ -1,6 +1,6 @@
 //! Whether the replicas have caught up with their leaders since the node started. Control makes its readiness of that.
 
-use super::{ShardLoop, replica::Replica};
+use super::replica::Replica;
 use crate::{host::Led, limits};
 use strata_raft_group::Role;
 
@@ -13,34 +13,21 @@ pub(super) struct CatchUp {
     has_caught_up: bool,
 }
 
-impl<T> ShardLoop<T> {
-    /// The leaders of shards say how far these are: who has applied that much has caught up.
-    pub(crate) fn hear_led(&mut self, led: &[Led]) {
-        for Led { shard, term, committed } in led {
-            let Some(replica) = self.replicas.get_mut(shard) else { continue };
-            let follows = matches!(replica.group.role(), Role::Follower(Some(_))) && replica.group.term() == *term;
-            if follows && !replica.catch_up.has_caught_up {
-                replica.catch_up.awaited_index.get_or_insert(*committed);
-            }
-        }
+/// The leader says how far the shard is: who has applied that much has caught up.
+pub(super) fn hear_led<T>(replica: &mut Replica<T>, led: Led) {
+    if matches!(replica.group.role(), Role::Follower(Some(_))) && replica.group.term() == led.term {
+        replica.catch_up.awaited_index.get_or_insert(led.committed);
     }
+}
 
-    pub(crate) fn note_caught_up(&mut self) {
-        for replica in self.replicas.values_mut() {
-            let reaches_it = replica.catch_up.awaited_index.is_some_and(|awaited| awaited <= replica.applied.index);
-            replica.catch_up.has_caught_up |= replica.is_serving() || reaches_it;
-        }
-    }
-
-    /// The number of replicas that keep the node from being ready.
-    pub(crate) fn count_behind(&self, uptime_ms: u64) -> usize {
-        self.replicas.values().filter(|replica| is_awaited(replica, uptime_ms)).count()
-    }
+pub(super) fn note_caught_up<T>(replica: &mut Replica<T>) {
+    let reaches_it = replica.catch_up.awaited_index.is_some_and(|awaited| awaited <= replica.applied.index);
+    replica.catch_up.has_caught_up |= replica.is_serving() || reaches_it;
 }
 
 /// Whether the node is not ready before this replica has caught up. One that stopped never will, a learner counts for nothing, and a shard that has had
 /// no leader for long may have lost its quorum.
-fn is_awaited<T>(replica: &Replica<T>, uptime_ms: u64) -> bool {
+pub(super) fn is_awaited<T>(replica: &Replica<T>, uptime_ms: u64) -> bool {
     let is_voter = replica.group.configuration().is_voter(replica.group.peer());
     let is_leaderless = matches!(replica.group.role(), Role::Follower(None) | Role::Candidate);
     let is_given_up = is_leaderless && uptime_ms >= limits::LEADERLESS_MILLIS;

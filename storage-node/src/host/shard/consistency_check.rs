@@ -13,6 +13,7 @@ use crate::{
     host::{Effect, FilesWork},
     limits,
 };
+use std::sync::atomic::Ordering;
 use strata_engine::tablet::{Access, TabletDigest};
 use strata_node_api::{ComparisonReport, ComparisonState};
 
@@ -35,16 +36,15 @@ impl<T> LoopContext<'_, T> {
     }
 
     fn begin_digest(&mut self, replica: &Replica<T>) -> Result<(), String> {
-        if self.shared.digests >= limits::DIGESTS_MAX {
-            let digests = self.shared.digests;
-            return Err(format!("it digests {digests} tablets already, some perhaps for nobody any more: ask again when that has ended"));
-        }
         if replica.attachment().is_some() {
             return Err("its restore still fetches files: ask again when that has ended".to_owned());
         }
         let tablet = replica.tablet.clone().ok_or("it has no tablet: wait until its leader has sent one")?;
         let moment = tablet.moment(Access::Sequential).map_err(|error| error.to_string())?;
-        self.shared.digests += 1;
+        let one_more = |digests| (digests < limits::DIGESTS_MAX).then_some(digests + 1);
+        if let Err(digests) = self.node.common.digests.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more) {
+            return Err(format!("it digests {digests} tablets already, some perhaps for nobody any more: ask again when that has ended"));
+        }
         self.env.effects.push(Effect::Files(FilesWork::Digest { shard: replica.shard, index: replica.applied.index, moment }));
         Ok(())
     }
@@ -78,8 +78,10 @@ mod tests {
     use super::*;
     use crate::{descriptor::ReplicaRecord, host::testing::host_over};
     use strata_base::PeerId;
-    use strata_engine::tablet::Tablet;
-    use strata_engine::{log::LogState, tablet::MemoryTablet};
+    use strata_engine::{
+        log::LogState,
+        tablet::{MemoryTablet, Tablet},
+    };
 
     #[test]
     fn a_digest_of_another_entry_is_not_taken_for_that_of_the_last_comparison() {
@@ -87,11 +89,11 @@ mod tests {
         let here = ReplicaRecord::Here { peer: PeerId(1), generation: 0, truncated_index, truncated_term, archived_index, archived_hlc };
         let (mut host, shard) = host_over(vec![(LogState::Replica, here.encode())]);
         let compared = Compared { number: 1, at: Applied { index: 9, ..Applied::default() }, found: None };
-        host.shards.replicas.get_mut(&shard).expect("it is there").compared = Some(compared);
+        host.first_loop_mut().replicas.get_mut(&shard).expect("it is there").compared = Some(compared);
         let digest = || TabletDigest::of(&*MemoryTablet::default().snapshot()).map_err(|error| error.to_string());
         for (index, is_taken) in [(5, false), (9, true)] {
             host.shards().on_digested(shard, index, digest());
-            let found = host.shards.replicas[&shard].compared.as_ref().and_then(|known| known.found.as_ref());
+            let found = host.first_loop().replicas[&shard].compared.as_ref().and_then(|known| known.found.as_ref());
             assert_eq!(found.is_some(), is_taken, "the digest of entry {index}");
         }
     }

@@ -1,20 +1,20 @@
 //! What a replica may use besides itself. It cannot reach another replica.
 
 use super::{
-    archive_feed::Feed,
+    lifecycle::shutdown::Shutdown,
     raft::{append::Appends, group_commit::GroupCommit},
-    read::{barrier::BarrierRound, follower::FollowerReads, lease::ReadLease, read_index::ReadIndexes},
+    read::{barrier::BarrierRound, follower::FollowerReads, read_index::ReadIndexes},
+    status::Usage,
 };
 use crate::{
     bridge::LogReader,
-    host::{Effect, HostSettings, archive_state::ArchiveState, env::Env, node_state::NodeState},
-    routes::Route,
+    host::{Effect, archive_state::ArchiveState, env::Env, mail::message::Feed, node_state::NodeState},
 };
 use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
-use strata_base::{ShardId, TableId};
-use strata_engine::tablet::{CachedTablet, RecordCache, Tablet};
-use strata_kv::{pubsub::Publication, record::Prefix};
+use strata_base::{ShardId, StoreId, TableId};
+use strata_engine::tablet::{CachedTablet, Tablet};
+use strata_kv::{notifications::Notifications, pubsub::Publication, record::Prefix};
 use strata_node_api::TableState;
 use strata_raft_group::Settings;
 
@@ -30,6 +30,8 @@ pub(super) struct LoopContext<'a, T> {
 
 /// The state that all replicas of a loop share.
 pub(super) struct Shared<T> {
+    /// Which loop it is.
+    pub(super) number: usize,
     /// Replicas that may have something to do in this turn.
     pub(super) touched: Vec<ShardId>,
     pub(super) appends: Appends<T>,
@@ -37,45 +39,38 @@ pub(super) struct Shared<T> {
     pub(super) read_indexes: ReadIndexes,
     pub(super) barrier_round: BarrierRound,
     pub(super) follower_reads: FollowerReads,
-    /// Whether the log that waits for the archive had reached its bound at the last tick or purge.
+    /// Whether the log that waits for the archive had reached its bound at the last tick.
     pub(super) is_log_at_bound: bool,
     /// The last generation of tablets that this process has removed, and whose files may still be there.
     pub(super) generations_gone: BTreeMap<ShardId, u64>,
-    /// The number of tablets that are being digested.
-    pub(super) digests: usize,
-    /// Counts the snapshots of tablets that are kept for long commands.
-    pub(super) moments: Arc<()>,
-    pub(super) feed: Vec<Feed>,
-    pub(super) route_changes: Vec<RouteChange>,
-    record_cache: Arc<RecordCache>,
-}
-
-/// What the loop tells control, for the routes that connections read.
-pub(crate) enum RouteChange {
-    /// A replica knows of another leader, term or epoch.
-    Learned(Route),
-    /// The lease of a leader began or ended.
-    Lease(ShardId, Option<Arc<ReadLease>>),
-    /// The lease of a follower began or ended.
-    FollowerLease(ShardId, Option<Arc<ReadLease>>),
+    /// What clients want to hear of changes to keys.
+    pub(super) notifications: Notifications,
+    /// What the other loops take of the node's budgets.
+    pub(super) others: Usage,
+    /// When each other node was last heard, in monotonic milliseconds.
+    pub(super) heard: BTreeMap<StoreId, u64>,
+    /// The term in which the last entry of each shard of a closing table was proposed.
+    pub(super) closing: BTreeMap<ShardId, u64>,
+    pub(super) shutdown: Shutdown,
 }
 
 impl<T> Shared<T> {
-    pub(super) fn new(settings: &HostSettings, life: u64) -> Shared<T> {
+    pub(super) fn new(number: usize, loops: usize, life: u64) -> Shared<T> {
         Shared {
+            number,
             touched: Vec::new(),
             appends: Appends::new(),
-            group_commit: GroupCommit::default(),
+            group_commit: GroupCommit::new(loops),
             read_indexes: ReadIndexes::default(),
             barrier_round: BarrierRound::default(),
             follower_reads: FollowerReads::of_life(life),
             is_log_at_bound: false,
             generations_gone: BTreeMap::new(),
-            digests: 0,
-            moments: Arc::default(),
-            feed: Vec::new(),
-            route_changes: Vec::new(),
-            record_cache: Arc::new(RecordCache::new(settings.record_cache_bytes, settings.seed)),
+            notifications: Notifications::NONE,
+            others: Usage::default(),
+            heard: BTreeMap::new(),
+            closing: BTreeMap::new(),
+            shutdown: Shutdown::default(),
         }
     }
 }
@@ -85,13 +80,20 @@ impl<T> LoopContext<'_, T> {
         self.shared.touched.push(shard);
     }
 
+    /// Tells the archiver, if the node has one.
+    pub(super) fn feed(&mut self, feed: Feed) {
+        if self.env.settings.tier.is_some() {
+            self.env.post.feed(feed);
+        }
+    }
+
     /// Puts a tablet behind the record cache, as it becomes a replica's. From then on only that replica writes to it.
     pub(super) fn cached(&self, shard: ShardId, tablet: Arc<dyn Tablet>) -> Arc<dyn Tablet> {
-        Arc::new(CachedTablet::new(shard, tablet, self.shared.record_cache.clone(), Prefix::BYTES))
+        Arc::new(CachedTablet::new(shard, tablet, self.node.common.record_cache.clone(), Prefix::BYTES))
     }
 
     pub(super) fn log_reader(&self, shard: ShardId) -> LogReader {
-        LogReader { log: self.env.log.clone(), shard }
+        self.env.log.reader(shard)
     }
 
     pub(super) fn raft_settings(&mut self) -> Settings {
@@ -112,8 +114,7 @@ impl<T> LoopContext<'_, T> {
 
     /// Whether a shard must not serve yet: it continues a parent, and `cluster/0`, which says up to where, was not seen in the bucket.
     pub(super) fn awaits_publication(&self) -> bool {
-        let is_child = self.archive.first.as_ref().is_some_and(|first| first.parent.is_some());
-        is_child && !self.node.identity.is_published
+        self.archive.has_parent() && !self.node.identity.is_published
     }
 
     /// After which time the values of a shard are old, in milliseconds, where they move at all.

@@ -1,4 +1,4 @@
-//! Commands, and the results of work on other threads, on their way to the replicas that they concern.
+//! Commands, messages and the results of work on other threads, on their way to the replicas that they concern.
 
 use super::{
     ShardTurn,
@@ -7,15 +7,63 @@ use super::{
     write::queue::Queued,
 };
 use crate::{
-    host::{Command, NotDone},
+    host::{Command, Event, FilesDone, NotDone, PeerMessage},
     limits,
 };
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 use strata_base::{ShardId, StoreId};
-use strata_engine::tablet::{Tablet, TabletDigest};
+use strata_engine::{
+    tablet::{Tablet, TabletDigest},
+    tier::archive::Position,
+};
 use strata_kv::{changes, command::Run};
 
 impl<T> ShardTurn<'_, T> {
+    pub(super) fn on_event(&mut self, event: Event<T>) {
+        let has_states = self.cx.node.version > 0 && (self.cx.archive.version > 0 || self.cx.env.settings.tier.is_none());
+        assert!(has_states, "a loop neither serves nor cuts its log before it knows the states of control and the archiver");
+        match event {
+            Event::Tick => self.on_tick(),
+            Event::Commands(commands) => commands.into_iter().for_each(|command| self.on_command(command)),
+            Event::Messages { from, messages } => {
+                self.cx.shared.heard.insert(from, self.cx.env.now.monotonic_ms);
+                messages.into_iter().for_each(|message| self.on_message(from, message));
+            }
+            Event::LogWritten(append) => self.on_log_written(append.number),
+            Event::Unreachable(store) => self.on_unreachable(store),
+            Event::Flushed { shard, generation, applied } => self.on_flushed(shard, generation, applied),
+            Event::SnapshotArrived { shard, from, to, bytes, tablet } => self.on_snapshot_arrived(shard, from, to, &bytes, tablet),
+            Event::SnapshotOnItsWay { shard, to, done_bytes, total_bytes } => self.on_snapshot_progress(shard, to, done_bytes, total_bytes),
+            Event::SnapshotSent { shard, to, begun_ms, succeeded } => self.on_snapshot_sent(shard, to, begun_ms, succeeded),
+            Event::Made(made) => self.on_made(*made),
+            Event::Prefetched(prefetched) => self.on_prefetched(*prefetched),
+            Event::DiskReadReturned(returned) => self.on_disk_read_returned(returned),
+            Event::FrozenRead { shard, value } => self.on_frozen_read(shard, value),
+            Event::TabletDamaged { shard, tablet, reason } => self.on_tablet_damaged(shard, &tablet, reason),
+            Event::Files(done) => {
+                if let FilesDone::Digested { shard, index, result } = *done {
+                    self.on_digested(shard, index, result);
+                }
+            }
+            Event::Notifications(notifications) => self.cx.shared.notifications = notifications,
+            Event::FlushTablets => self.flush_tablets(),
+            _ => unreachable!("the placement gives a shard loop no other event"),
+        }
+    }
+
+    fn on_message(&mut self, store: StoreId, message: PeerMessage) {
+        match message {
+            PeerMessage::Raft { shard, from, to, bytes } => self.on_raft_message(store, shard, from, to, &bytes),
+            PeerMessage::Gone { shard, peer, epoch } => self.on_gone(shard, peer, epoch),
+            PeerMessage::Confirm { round, leads } => self.on_confirm(store, round, leads),
+            PeerMessage::Confirmed { round, leads } => self.on_confirmed(store, round, &leads),
+            PeerMessage::AskCommitted { round, shards } => self.on_ask_committed(store, round, shards),
+            PeerMessage::Committed { round, led } => self.on_committed(round, &led),
+            PeerMessage::Archived { shard, index, hlc } => self.on_archived(shard, Position { index, hlc }),
+            _ => unreachable!("the placement gives a shard loop no other message"),
+        }
+    }
+
     pub(crate) fn on_command(&mut self, command: Command<T>) {
         let shard = command.shard;
         let deadline_ms = self.cx.env.now.monotonic_ms + limits::COMMAND_DEADLINE_MILLIS;
@@ -80,7 +128,7 @@ impl<T> ShardTurn<'_, T> {
     /// The digest of what was held at an entry is there; perhaps another comparison has begun meanwhile, even one of the same number, where its order came
     /// again late.
     pub(crate) fn on_digested(&mut self, shard: ShardId, index: u64, result: Result<TabletDigest, String>) {
-        self.cx.shared.digests = self.cx.shared.digests.saturating_sub(1);
+        self.cx.node.common.digests.fetch_sub(1, Ordering::Relaxed);
         if let Some(compared) = self.replicas.get_mut(&shard).and_then(|replica| replica.compared.as_mut()) {
             compared.note_digest(index, result);
         }

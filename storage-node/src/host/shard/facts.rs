@@ -25,7 +25,7 @@ impl<T> LoopContext<'_, T> {
             effect_bytes_max: self.env.settings.effect_bytes_max,
             staging: Staging::Elsewhere,
             layout: self.env.settings.layout,
-            notifications: self.node.notifications,
+            notifications: self.shared.notifications,
             script_steps_max: limits::SCRIPT_STEPS_AT_ONCE,
             script_clock: self.env.settings.script_clock,
             ..self.facts(replica, random)

@@ -1,16 +1,22 @@
-//! How a replica begins on an order, and how it is removed.
+//! How a replica begins on an order, and how it is closed and removed.
+
+pub(super) mod shutdown;
 
 use super::{
     ShardTurn,
-    archive_feed::{ArchiveProgress, Feed},
-    context::RouteChange,
+    archive_feed::ArchiveProgress,
     open_tablet::{Inherited, Made, Making, Origins},
     raft::{RaftState, snapshot::State},
     replica::Replica,
 };
 use crate::{
+    agreement::AgreementKind,
     descriptor::{APPLIED_KEY, Applied, DESCRIPTOR_KEY, Descriptor, ReplicaRecord},
-    host::{Effect, HostEvent, NotDone, event::refused},
+    host::{
+        Effect, HostEvent, NotDone,
+        event::refused,
+        mail::message::{Feed, RouteChange},
+    },
 };
 use bytes::Bytes;
 use std::sync::Arc;
@@ -24,7 +30,7 @@ use strata_engine::{
     tier::archive::Position,
 };
 use strata_kv::AllCounts;
-use strata_node_api::{Answer, RefusalClass};
+use strata_node_api::{Answer, RefusalClass, TableState};
 use strata_raft_group::{HardState, RaftGroup, Start};
 
 /// A replica that was ordered, and whose tablet is being made.
@@ -55,7 +61,7 @@ impl<T> ShardTurn<'_, T> {
         &mut self,
         ticket: Option<u64>,
         descriptor: Descriptor,
-        restored: Option<Result<Restored, Answer>>,
+        restored: Option<Result<Box<Restored>, Answer>>,
     ) -> Result<(), Answer> {
         let (own, shard) = (self.cx.node.identity.store, descriptor.shard);
         let Some(peer) = descriptor.stores.iter().find(|(_, store)| *store == own).map(|(peer, _)| *peer) else {
@@ -134,14 +140,24 @@ impl<T> ShardTurn<'_, T> {
         self.cx.write_log();
         replica.learn_own_route(&mut self.cx);
         self.replicas.insert(shard, Box::new(replica));
-        self.cx.shared.feed.push(Feed::Created(shard));
+        self.cx.feed(Feed::Created(shard));
         self.cx.touch(shard);
+    }
+
+    /// Proposes the last entry of each led shard of a closing table, once in each term.
+    pub(super) fn close_shards(&mut self) {
+        for shard in self.cx.node.routes.catalog().in_state(TableState::Closing).flat_map(|table| table.shard_ids()) {
+            let Some(replica) = self.replicas.get(&shard).filter(|replica| replica.is_serving() && !replica.is_closed()) else { continue };
+            let term = replica.group.term();
+            if self.cx.shared.closing.get(&shard) != Some(&term) && self.propose_agreement(shard, AgreementKind::Closed, 0, Bytes::new()) {
+                self.cx.shared.closing.insert(shard, term);
+            }
+        }
     }
 
     pub(crate) fn remove_dropped(&mut self) {
         let dropped: Vec<ShardId> = self.replicas.keys().copied().filter(|shard| self.cx.node.is_dropped(*shard)).collect();
         for shard in dropped {
-            self.cx.shared.feed.push(Feed::Follow(shard));
             self.remove_replica(shard);
         }
     }
@@ -150,12 +166,13 @@ impl<T> ShardTurn<'_, T> {
     pub(super) fn remove_replica(&mut self, shard: ShardId) {
         let Some(mut replica) = self.replicas.remove(&shard) else { return };
         replica.close_lease(&mut self.cx);
-        self.cx.shared.route_changes.push(RouteChange::FollowerLease(shard, None));
+        self.cx.feed(Feed::Follow(shard));
+        self.cx.env.post.route(RouteChange::FollowerLease(shard, None));
         replica.refuse_waiting(&mut self.cx, NotDone::NotLeader(None));
         replica.give_up_pending(&mut self.cx, u64::MAX, "this replica was removed from its shard");
         let peer = replica.group.peer();
         self.cx.env.note(HostEvent::ReplicaRemoved { shard, peer });
-        self.gone.insert(shard, peer);
+        Arc::make_mut(self.gone).insert(shard, peer);
         let states = vec![(LogState::Replica, ReplicaRecord::Gone { peer }.encode())];
         // The group of a replica that stopped when it was opened knows nothing of its log. What stayed of that would be taken for the log of the next member
         // on this store.
@@ -172,6 +189,9 @@ impl<T> ShardTurn<'_, T> {
 
     /// Removes a restored tablet that became no replica.
     pub(crate) fn discard_built(&mut self, shard: ShardId, closes: Option<Arc<dyn Tablet>>) {
+        if self.replicas.contains_key(&shard) || self.creations.contains_key(&shard) {
+            return;
+        }
         // A snapshot of the shard may come here before the files are gone: its generation is a later one.
         self.cx.shared.generations_gone.entry(shard).or_insert(FIRST_GENERATION);
         self.cx.env.effects.push(Effect::RetainTablet { shard, keep: Some(FIRST_GENERATION + 1), closes });

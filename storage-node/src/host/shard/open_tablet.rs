@@ -85,6 +85,12 @@ pub struct Made {
     pub(super) result: Result<(Arc<dyn Tablet>, State), EngineError>,
 }
 
+impl Made {
+    pub(crate) fn shard(&self) -> ShardId {
+        self.shard
+    }
+}
+
 impl Making {
     /// The tablet of a new replica.
     pub(super) fn ordered(shard: ShardId, generation: u64, restored: Option<Inherited>, changes: Vec<TabletChange>) -> Making {

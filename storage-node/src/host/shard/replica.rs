@@ -1,8 +1,8 @@
 //! One replica: its Raft group, its tablet, and what waits for either.
 
 use super::{
-    archive_feed::ArchiveProgress,
-    catch_up::CatchUp,
+    archive_feed::{ArchiveProgress, advance_step},
+    catch_up::{CatchUp, is_awaited},
     consistency_check::Compared,
     context::LoopContext,
     raft::RaftState,
@@ -14,7 +14,7 @@ use crate::{
     agreement::{Agreed, AgreementKind},
     bridge::LogReader,
     descriptor::{Applied, Descriptor, ReplicaRecord},
-    host::NotDone,
+    host::{Led, NotDone},
 };
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::{ShardId, SlotRange};
@@ -86,25 +86,30 @@ impl<T> Replica<T> {
     }
 
     /// What the other machines see of it.
-    pub(super) fn status(&self) -> ReplicaStatus<'_> {
+    pub(super) fn status(&self, cx: &LoopContext<'_, T>) -> ReplicaStatus {
+        let led = Led { shard: self.shard, term: self.group.term(), committed: self.group.committed() };
         ReplicaStatus {
             shard: self.shard,
-            descriptor: self.descriptor.as_ref(),
-            tablet: self.tablet.as_ref(),
+            as_of_ms: cx.env.now_ms,
+            descriptor: self.descriptor.clone(),
+            tablet: self.tablet.as_ref().map(Arc::downgrade),
             generation: self.generation,
-            stopped: self.stopped.as_deref(),
+            lacks_files: self.attachment().is_some(),
+            is_stopped: self.stopped.is_some(),
+            is_behind: is_awaited(self, cx.env.uptime_ms()),
             term: self.group.term(),
+            is_leader: self.group.is_leader(),
+            settled: self.group.is_settled().then_some(led),
             has_lease: self.reads.has_lease(),
             truncated: self.group.truncated().0,
             persisted: self.group.persisted_index(),
             last_index: self.group.last_index(),
             proposed: self.writes.last_proposed(),
-            applied: &self.applied,
+            applied: self.applied,
             last_write: self.last_write,
-            agreed: &self.agreed,
+            agreed: self.agreed.clone(),
             archived: self.archive.archived(),
             closed: self.archive.closed(),
-            compared_ends: self.archive.compared_ends(),
             lead: self.lead,
         }
     }
@@ -152,6 +157,7 @@ impl<T> Replica<T> {
         if self.stopped.is_none() {
             self.watch_lead(cx);
             self.answer_readings(cx);
+            advance_step(self, cx);
             self.step_transfer(cx);
         }
         if self.stopped.is_some() {

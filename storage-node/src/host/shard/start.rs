@@ -10,7 +10,11 @@ use super::{
     },
     replica::Replica,
 };
-use crate::{descriptor::ReplicaRecord, host::HostEvent};
+use crate::{
+    descriptor::ReplicaRecord,
+    host::{HostEvent, env::ReadOnlyLog, node_state::NodeState},
+};
+use std::sync::Arc;
 use strata_base::{
     PeerId, ShardId,
     planted::{Mistake, planted},
@@ -18,15 +22,36 @@ use strata_base::{
 use strata_engine::{EngineError, log::LogState, tablet::TabletStore, tier::archive::Position};
 use strata_raft_group::{Configuration, HardState, RaftGroup, Start};
 
+/// The shards that the log knows: table by table, and last those that have left the node. Removes the tablets of all others, which an order or a
+/// snapshot has left that never ended.
+pub(crate) fn stored_shards(log: &ReadOnlyLog, tablets: &dyn TabletStore, node: &NodeState) -> Result<Vec<ShardId>, EngineError> {
+    let mut shards = Vec::new();
+    for shard in log.shards() {
+        shards.extend(read_record(log, shard)?.map(|record| (matches!(record, ReplicaRecord::Gone { .. }), node.table_of(shard), shard)));
+    }
+    shards.sort_unstable();
+    for shard in tablets.shards()? {
+        if log.state(shard, LogState::Replica).is_none() {
+            tablets.retain(shard, None)?;
+        }
+    }
+    Ok(shards.into_iter().map(|(.., shard)| shard).collect())
+}
+
+fn read_record(log: &ReadOnlyLog, shard: ShardId) -> Result<Option<ReplicaRecord>, EngineError> {
+    let damaged = |reason: String| EngineError::Damaged { what: format!("the log of shard {shard}"), reason };
+    log.state(shard, LogState::Replica).map(|bytes| ReplicaRecord::decode(&bytes).map_err(damaged)).transpose()
+}
+
 impl<T> ShardTurn<'_, T> {
-    /// Opens every replica that the log knows, and removes tablets that it does not: an order or a snapshot that never ended.
+    /// Opens the replicas of this loop.
     pub(crate) fn open_replicas(&mut self, tablets: &dyn TabletStore) -> Result<(), EngineError> {
-        for shard in self.cx.env.log.shards() {
-            let Some(bytes) = self.cx.env.log.state(shard, LogState::Replica) else { continue };
-            let damaged = |reason: String| EngineError::Damaged { what: format!("the log of shard {shard}"), reason };
-            match ReplicaRecord::decode(&bytes).map_err(damaged)? {
+        let (placement, number) = (&self.cx.node.placement, self.cx.shared.number);
+        for shard in self.cx.env.log.shards().into_iter().filter(|shard| placement.loop_of(*shard) == number) {
+            let Some(record) = read_record(&self.cx.env.log, shard)? else { continue };
+            match record {
                 ReplicaRecord::Gone { peer } => {
-                    self.gone.insert(shard, peer);
+                    Arc::make_mut(self.gone).insert(shard, peer);
                     tablets.retain(shard, None)?;
                 }
                 ReplicaRecord::Here { peer, generation, truncated_index, truncated_term, archived_index, archived_hlc } => {
@@ -48,11 +73,6 @@ impl<T> ShardTurn<'_, T> {
         let stopped = self.replicas.values().filter_map(|replica| Some((replica.shard, replica.stopped.clone()?)));
         for (shard, reason) in stopped.collect::<Vec<_>>() {
             self.cx.env.note(HostEvent::ReplicaStopped { shard, reason });
-        }
-        for shard in tablets.shards()? {
-            if !self.replicas.contains_key(&shard) {
-                tablets.retain(shard, None)?;
-            }
         }
         Ok(())
     }
@@ -139,7 +159,6 @@ mod tests {
         host::testing::{host_over, host_over_log},
     };
     use bytes::Bytes;
-    use std::sync::Arc;
     use strata_base::{SlotRange, StoreId, TableId};
     use strata_engine::{
         log::{LogBatch, LogStore, MemoryLogStore, ReplicaBatch, StoredEntry},
@@ -162,7 +181,7 @@ mod tests {
         log.write(LogBatch { replicas: shards.map(batch).into(), sync: true }).expect("memory takes it");
         assert!(log.rot(shards[0], 1));
         let host = host_over_log(log);
-        let stopped = shards.map(|shard| host.shards.replicas[&shard].stopped.is_some());
+        let stopped = shards.map(|shard| host.first_loop().replicas[&shard].stopped.is_some());
         assert_eq!(stopped, [true, false]);
     }
 
@@ -178,10 +197,10 @@ mod tests {
         };
         let (mut host, shard) = host_over(vec![(LogState::Replica, here.encode())]);
         let [old, new]: [Arc<dyn Tablet>; 2] = [Arc::new(MemoryTablet::default()), Arc::new(MemoryTablet::default())];
-        host.shards.replicas.get_mut(&shard).expect("it is here").tablet = Some(new.clone());
+        host.first_loop_mut().replicas.get_mut(&shard).expect("it is here").tablet = Some(new.clone());
         for (tablet, is_stopped) in [(old, false), (new, true)] {
             host.shards().on_tablet_damaged(shard, &tablet, "a block has another checksum".to_owned());
-            assert_eq!(host.shards.replicas[&shard].stopped.is_some(), is_stopped);
+            assert_eq!(host.first_loop().replicas[&shard].stopped.is_some(), is_stopped);
         }
     }
 
@@ -191,7 +210,7 @@ mod tests {
         let here = ReplicaRecord::Here { peer: PeerId(1), generation: 0, truncated_index, truncated_term, archived_index, archived_hlc };
         let vote = (LogState::HardState, Bytes::from_static(b"no three numbers"));
         let (mut host, shard) = host_over(vec![(LogState::Replica, here.encode()), vote]);
-        let stopped = host.shards.replicas[&shard].stopped.clone().expect("it must not take part");
+        let stopped = host.first_loop().replicas[&shard].stopped.clone().expect("it must not take part");
         assert!(stopped.contains("hard state"), "{stopped}");
         let members = [Member { peer: PeerId(1), store: StoreId(1), role: MemberRole::Voter }];
         let Err(Answer::Refused { message, .. }) =

@@ -1,26 +1,105 @@
-//! What control and the archiver ask of a leader: to hand over, or to propose an entry that no client has sent.
+//! What control and the archiver tell a shard loop: the state of the node, and tasks.
 
-use super::{
-    ShardLoop, ShardTurn,
-    write::maintenance::{Kept, Maintenance},
-};
+use super::{ShardTurn, catch_up::hear_led, status::Usage};
 use crate::{
     agreement::{Agreement, AgreementKind, Comparison},
-    host::event::{no_such_shard, refused},
+    host::{
+        event::{no_such_shard, refused},
+        mail::message::{Feed, Proposal, Task},
+        node_state::NodeState,
+    },
 };
 use bytes::Bytes;
-use strata_base::{FeatureLevel, Hlc, PeerId, ShardId};
+use strata_base::{
+    Hlc, PeerId, ShardId,
+    planted::{Mistake, planted},
+};
 use strata_node_api::{Answer, RefusalClass};
 
-impl<T> ShardLoop<T> {
-    /// The feature level has risen.
-    pub(crate) fn raise_level(&self, level: FeatureLevel) {
-        self.replicas.values().for_each(|replica| replica.tell_level(level));
-    }
-}
-
 impl<T> ShardTurn<'_, T> {
-    pub(crate) fn order_transfer(&mut self, shard: ShardId, to: PeerId) -> Answer {
+    /// Acts on what has changed in the state of the node.
+    pub(crate) fn on_node_state(&mut self, before: &NodeState) {
+        let node = self.cx.node;
+        let others = node.usage.iter().enumerate().filter(|(number, _)| *number != self.cx.shared.number);
+        self.cx.shared.others = others.fold(Usage::default(), |sum, (_, usage)| sum.plus(*usage));
+        if node.clock.was_stepped_since(&before.clock) {
+            let has_evaluated = before.is_time_known && self.replicas.values().any(|replica| replica.is_serving());
+            assert!(!has_evaluated, "the time of a shard is not stepped while it serves");
+            self.keep_leases();
+        }
+        if node.routes.catalog().version != before.routes.catalog().version {
+            self.replicas.values().for_each(|replica| replica.tell_level(node.routes.catalog().feature_level));
+            self.cx.shared.closing.clear();
+            self.close_shards();
+        }
+        if node.disk.log_bytes != before.disk.log_bytes {
+            self.measure_log();
+        }
+        let awaited = |node: &NodeState| (node.identity.is_published, node.is_time_known, node.is_stepping);
+        if awaited(node) != awaited(before) {
+            self.cx.shared.touched.extend(self.replicas.keys());
+        }
+    }
+
+    pub(crate) fn on_task(&mut self, shard: ShardId, task: Task) {
+        match task {
+            Task::Create { ticket, descriptor, restored } => {
+                if let (Err(refusal), Some(ticket)) = (self.create_shard(ticket, *descriptor, restored), ticket) {
+                    self.cx.env.answer(ticket, refusal);
+                }
+            }
+            Task::Discard(tablet) => self.discard_built(shard, tablet),
+            Task::Transfer { ticket, to } => self.answer(ticket, |shards| shards.order_transfer(shard, to)),
+            Task::ChangeMembers { ticket, shard_epoch, changes } => {
+                self.answer(ticket, |shards| shards.change_members(shard, shard_epoch, &changes))
+            }
+            Task::Compare { ticket, comparison } => self.answer(ticket, |shards| shards.order_comparison(shard, comparison)),
+            Task::Propose { term, proposal } => self.on_proposal(shard, term, proposal),
+            Task::Raft { store, from, to, bytes } => self.on_raft_message(store, shard, from, to, &bytes),
+            Task::Removed(epoch) => self.notice_removal(shard, epoch),
+            Task::Led(led) => self.replicas.get_mut(&shard).into_iter().for_each(|replica| hear_led(replica, led)),
+            Task::FreeLog => self.free_log(shard),
+            Task::Archived(position) => self.note_archived(shard, position),
+            Task::Released(index) => self.replicas.get_mut(&shard).into_iter().for_each(|replica| replica.archive.release(index)),
+            Task::Thawed(stub, answered) => self.on_thawed(shard, stub, &answered),
+        }
+    }
+
+    fn answer(&mut self, ticket: u64, obey: impl FnOnce(&mut Self) -> Answer) {
+        let answer = obey(self);
+        self.cx.env.answer(ticket, answer);
+    }
+
+    /// The archiver gets no answer to a stamp or a step of a term that has ended: it hears of that end.
+    fn on_proposal(&mut self, shard: ShardId, term: u64, proposal: Proposal) {
+        let leader = self.replicas.get_mut(&shard).filter(|replica| replica.group.is_leader());
+        let leader = leader.filter(|replica| replica.group.term() == term || planted(Mistake::TaskOfOtherTerm));
+        let led_in = leader.as_ref().map(|replica| replica.group.term());
+        match proposal {
+            Proposal::Catalog { ticket, number, document } => self.answer(ticket, |shards| match led_in {
+                Some(_) if shards.propose_agreement(shard, AgreementKind::Catalog, number, document) => Answer::Accepted,
+                Some(_) => refused(RefusalClass::NotReady, "the first shard takes no entries now"),
+                None => refused(RefusalClass::NotLeader, "this node does not lead the first shard"),
+            }),
+            Proposal::Document { kind, number, document } => {
+                let taken_in = led_in.filter(|_| self.propose_agreement(shard, kind, number, document));
+                self.cx.feed(Feed::Proposed { shard, kind, term, taken_in });
+            }
+            Proposal::Stamp => {
+                if let Some(index) = leader.and_then(|replica| replica.propose_stamp(&mut self.cx)) {
+                    self.cx.feed(Feed::Stamped { shard, index });
+                }
+            }
+            Proposal::Step { attempt, step } => {
+                if let Some(replica) = leader {
+                    replica.archive.begin_step(attempt, step);
+                }
+            }
+        }
+        self.cx.touch(shard);
+    }
+
+    fn order_transfer(&mut self, shard: ShardId, to: PeerId) -> Answer {
         let Some(replica) = self.replicas.get_mut(&shard) else { return no_such_shard(shard) };
         if replica.group.peer() == to && replica.group.is_leader() {
             return Answer::Done;
@@ -71,30 +150,5 @@ impl<T> ShardTurn<'_, T> {
         let is_taken = !replica.raft.is_transferring() && replica.group.propose(encode(hlc)).is_ok();
         self.cx.touch(shard);
         is_taken
-    }
-
-    /// Proposes a *stamp*: an entry with a fresh HLC and no effects. Returns its index.
-    pub(crate) fn stamp(&mut self, shard: ShardId) -> Option<u64> {
-        let replica = self.replicas.get_mut(&shard)?;
-        self.cx.touch(shard);
-        replica.propose_stamp(&mut self.cx)
-    }
-
-    /// Evaluates and proposes a maintenance step. Returns its result and the last proposed index; none if the shard cannot take it now.
-    pub(crate) fn maintain(&mut self, shard: ShardId, step: &Maintenance) -> Option<(Kept, u64)> {
-        let replica = self.replicas.get_mut(&shard)?;
-        self.cx.touch(shard);
-        Some((replica.run_maintenance(&mut self.cx, step)?, replica.writes.last_proposed()))
-    }
-
-    /// Whether any led shard is being handed over, or has a member that could take it.
-    pub(crate) fn has_successor(&self) -> bool {
-        let mut led = self.replicas.values().filter(|replica| replica.has_other_voters());
-        led.any(|replica| replica.raft.is_transferring() || replica.best_successor(&self.cx, |_| true).is_some())
-    }
-
-    /// Lets every replica run in this turn, since something that all waited for has happened.
-    pub(crate) fn touch_all(&mut self) {
-        self.cx.shared.touched.extend(self.replicas.keys().copied());
     }
 }

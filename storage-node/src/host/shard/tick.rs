@@ -1,11 +1,38 @@
 //! What each replica does at a tick: time for its Raft group, deadlines, and giving leadership away.
 
-use super::{ShardTurn, write::expiry::expiry_steps_per_shard};
+use super::{ShardTurn, catch_up::note_caught_up, write::expiry::expiry_steps_per_shard};
 use crate::limits;
 use strata_base::ShardId;
 
 impl<T> ShardTurn<'_, T> {
-    pub(crate) fn tick_replicas(&mut self) {
+    pub(super) fn on_tick(&mut self) {
+        self.cx.env.begin_tick();
+        let (tick, has_bucket) = (self.cx.env.tick, self.cx.env.settings.tier.is_some());
+        self.tick_replicas();
+        self.close_shards();
+        self.keep_leases();
+        self.keep_follower_reads();
+        self.repeat_read_indexes();
+        if self.cx.node.is_leaving {
+            let has_successor = self.has_successor();
+            self.cx.shared.shutdown.tick(tick, has_successor);
+        }
+        if tick.is_multiple_of(limits::TIER_TICKS) && has_bucket && self.cx.node.knows_time() {
+            self.close_lanes();
+        }
+        if tick.is_multiple_of(limits::ARCHIVED_TICKS) && has_bucket {
+            self.repeat_archived();
+        }
+        if tick.is_multiple_of(limits::GOSSIP_TICKS) && self.cx.node.routes.catalog().version > 0 {
+            self.remove_dropped();
+        }
+        if tick.is_multiple_of(limits::MAINTENANCE_TICKS) {
+            self.truncate_logs();
+        }
+        self.cx.env.write_event_log();
+    }
+
+    fn tick_replicas(&mut self) {
         let may_campaign = self.cx.node.clock.may_lead(self.cx.env.now) && !self.cx.node.is_leaving;
         let gives_way = !may_campaign || self.cx.node.is_evicted(self.cx.env.now) || !self.cx.node.clock.is_wall_right(self.cx.env.now);
         self.measure_log();
@@ -34,6 +61,7 @@ impl<T> ShardTurn<'_, T> {
             if replica.stopped.is_none() && (gives_way || replica.raft.is_stuck()) {
                 replica.give_way(&mut self.cx);
             }
+            note_caught_up(replica);
             replica.tick_expiry(&self.cx, expiry_steps);
             if replica.raft.is_removed() {
                 self.remove_replica(shard);
@@ -42,10 +70,9 @@ impl<T> ShardTurn<'_, T> {
         }
     }
 
-    /// Renews leases, and asks again for the read indexes that are late.
-    pub(crate) fn tick_reads(&mut self) {
-        self.keep_leases();
-        self.keep_follower_reads();
-        self.repeat_read_indexes();
+    /// Whether any led shard is being handed over, or has a member that could take it.
+    pub(crate) fn has_successor(&self) -> bool {
+        let mut led = self.replicas.values().filter(|replica| replica.has_other_voters());
+        led.any(|replica| replica.raft.is_transferring() || replica.best_successor(&self.cx, |_| true).is_some())
     }
 }

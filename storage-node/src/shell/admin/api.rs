@@ -2,11 +2,7 @@
 
 use crate::{
     limits,
-    shell::{
-        client::access::ClientAccess,
-        runtime::threads::{HostHandle, Input},
-        tls::certificates::Certificates,
-    },
+    shell::{client::access::ClientAccess, runtime::threads::HostHandle, tls::certificates::Certificates},
 };
 use axum::{
     Json, Router,
@@ -19,7 +15,7 @@ use std::{sync::Arc, time::Duration};
 use strata_node_api::{
     Answer, BODY_BYTES_MAX, ORDERS_PATH, Order, REPLICAS_PATH, REPORT_PATH, RefusalClass, ReplicaSummary, Report, Trust,
 };
-use tokio::{sync::oneshot, time::timeout};
+use tokio::time::timeout;
 
 /// How long an order may take to be answered.
 const ORDER: Duration = Duration::from_secs(30);
@@ -71,10 +67,9 @@ async fn order(State(api): State<Api>, body: Result<Json<Order>, JsonRejection>)
         Ok(Json(order)) => order,
         Err(rejection) => return refuse(RefusalClass::Invalid, rejection.body_text()),
     };
-    let (sender, answer) = oneshot::channel();
-    if api.host.offer(Input::Order(Box::new(order), sender)).is_err() {
+    let Some(answer) = api.host.order(order) else {
         return refuse(RefusalClass::NotReady, "the node is busy: give the order again".to_owned());
-    }
+    };
     match timeout(ORDER, answer).await {
         Ok(Ok(answer)) => Json(answer).into_response(),
         _ => (StatusCode::SERVICE_UNAVAILABLE, "the order was not answered within 30 s: give it again").into_response(),

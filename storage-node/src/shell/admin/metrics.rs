@@ -27,8 +27,12 @@ pub struct Scrape {
 impl Scrape {
     /// None where the event loop does not answer in time.
     pub async fn take(host: &HostHandle, counters: Arc<ClientCounters>) -> Option<Scrape> {
-        let (mut report, is_ready, is_archive_full, checkpoint_age) =
-            host.look(|host| (host.report(), host.unready().is_none(), host.is_archive_full(), host.checkpoint_age())).await?;
+        let parts =
+            host.look_at_all(|machine| (machine.report(), machine.unready(), machine.is_archive_full(), machine.checkpoint_age())).await?;
+        let is_ready = parts.iter().all(|(_, unready, ..)| unready.is_none());
+        let is_archive_full = parts.iter().any(|(_, _, is_full, _)| *is_full);
+        let checkpoint_age = parts.iter().find_map(|(.., age)| *age);
+        let mut report = crate::host::ReportPart::join(parts.into_iter().map(|(part, ..)| part));
         let routes = host.routes.borrow().clone();
         // A peer that was never heard has been silent since the start; one that left the cluster is no peer.
         let silence = |store| report.heard.iter().find(|heard| heard.store == store).map_or(report.uptime_millis, |heard| heard.millis_ago);
@@ -40,7 +44,7 @@ impl Scrape {
             is_ready,
             is_archive_full,
             checkpoint_age,
-            slowest_turn_micros: host.slowest_turn.micros(),
+            slowest_turn_micros: host.slowest_turn_micros(),
             counters,
             latencies,
         })
@@ -90,7 +94,7 @@ pub const METRICS: &[Metric<Scrape>] = &[
     Metric::gauge(
         "strata_slowest_turn_microseconds",
         &[],
-        "Longest turn of the event loop in the last one to two minutes.",
+        "Longest turn of any shard loop in the last one to two minutes.",
         |node, out| {
             out.set(node.slowest_turn_micros);
         },

@@ -2,7 +2,7 @@
 
 use super::metrics::{METRICS, Scrape};
 use crate::{
-    host::Host,
+    host::{Machine, MachineId},
     shell::{client::node_view::ClientCounters, runtime::threads::HostHandle},
 };
 use axum::{
@@ -42,18 +42,19 @@ pub fn answer_while_opening(listener: &TcpListener) -> io::Result<JoinSet<io::Re
     Ok(task)
 }
 
-/// The process lives and its host turns.
+/// The process lives and all its machines take turns.
 async fn health(State(status): State<Status>) -> Response {
-    match status.host.report().await {
-        Some(_) => "ok\n".into_response(),
+    match status.host.look_at(MachineId::Control, Machine::unhealthy).await {
+        Some(Some(reason)) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
+        Some(None) => "ok\n".into_response(),
         None => (StatusCode::SERVICE_UNAVAILABLE, "the node does not respond\n").into_response(),
     }
 }
 
 /// Clients shall be sent here.
 async fn ready(State(status): State<Status>) -> Response {
-    let unready = status.host.look(Host::unready).await.unwrap_or_else(|| Some("the node does not respond".to_owned()));
-    match unready {
+    let unready = status.host.look_at_all(Machine::unready).await.unwrap_or_else(|| vec![Some("the node does not respond".to_owned())]);
+    match unready.into_iter().flatten().next() {
         None => "ok\n".into_response(),
         Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
     }

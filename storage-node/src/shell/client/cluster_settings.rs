@@ -4,7 +4,7 @@
 //! data folder, so that a node that starts anew lets nobody in whom the cluster does not.
 
 use super::{access::ClientAccess, node_view::NodeView, router::Router};
-use crate::{host::Event, limits, shell::runtime::threads::Input};
+use crate::{host::Event, limits};
 use arc_swap::{ArcSwap, Guard};
 use bytes::Bytes;
 use std::{
@@ -226,7 +226,7 @@ async fn learn(node: &NodeView, router: &Router) -> bool {
         close_outdated(node, &before, &now);
     }
     // A host that is busy hears of it the next time.
-    let _ = node.host.offer(Input::Event(Event::Notifications(node.shared.notifications())));
+    node.host.offer(Event::Notifications(node.shared.notifications()));
     true
 }
 

@@ -65,7 +65,7 @@ pub async fn serve(listener: TcpListener, port: Port, router: Router, node: Arc<
         session.local_address = stream.local_addr().map(|address| listen::canonical(address).to_string()).unwrap_or_default();
         open.insert(id);
         let seat = node.clients.enter(&session);
-        let connection = serve_one(stream, session, seat, router.clone(), node.clone());
+        let connection = serve_one(stream, session, seat, router.for_client(id), node.clone());
         connections.spawn(async move {
             if let Err(error) = connection.await {
                 tracing::debug!(%address, %error, "a client connection ended");

@@ -52,6 +52,8 @@ pub struct Router {
     host: HostHandle,
     peers: Peers,
     table: Binding,
+    /// Chooses among the streams to another node.
+    client_id: u64,
 }
 
 /// Where a part of a call goes.
@@ -66,7 +68,13 @@ pub struct Target {
 impl Router {
     /// A router for the default table, over a host and its peers.
     pub fn new(host: HostHandle, peers: Peers) -> Router {
-        Router { host, peers, table: Binding::DEFAULT }
+        Router { host, peers, table: Binding::DEFAULT, client_id: 0 }
+    }
+
+    /// The router of one client connection.
+    #[must_use]
+    pub fn for_client(&self, client_id: u64) -> Router {
+        Router { client_id, ..self.clone() }
     }
 
     /// Has the other nodes repeat a SCRIPT LOAD or SCRIPT FLUSH that succeeded here. Other calls are ignored.
@@ -285,7 +293,7 @@ impl Router {
         if leader == self.host.store {
             self.host.submit(self.host.read_now(command).into_iter().collect());
         } else {
-            self.peers.forward(leader, vec![command]);
+            self.peers.forward(self.client_id, leader, vec![command]);
         }
         outcome_of(call, &mut outcome, command_deadline()).await
     }

@@ -1,4 +1,7 @@
-//! The way to other nodes: one link for each, with a connection for messages, one for forwarded commands and one for snapshots.
+//! The way to other nodes: one link for each, with connections for messages, for forwarded commands and for snapshots.
+//!
+//! One task encodes and encrypts all that a connection carries, so a node with many shard loops opens several of the first two kinds. Each
+//! loop and each client keeps to one of them, which preserves their order.
 
 use super::{
     connector::PeerConnector,
@@ -6,23 +9,21 @@ use super::{
     wire,
 };
 use crate::{
-    host::{Event, KeeperAnswer, NotDone, PeerMessage},
+    host::{Event, KeeperAnswer, MachineId, NotDone, PeerMessage},
     limits,
     routes::RouteTable,
     shell::{
         proto::{Envelope, ScriptChange, peer_client::PeerClient},
-        runtime::{
-            deadline,
-            threads::{HostHandle, Input},
-        },
+        runtime::{deadline, threads::HostHandle},
         tls::certificates::Certificates,
     },
 };
+use arc_swap::{ArcSwap, Guard};
 use bytes::Bytes;
 use std::{
     collections::{BTreeMap, VecDeque},
     future::{Future, poll_fn},
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, Mutex, OnceLock, PoisonError},
     task::{Context, Poll, ready},
     time::Duration,
 };
@@ -45,27 +46,31 @@ struct Inner {
     /// None in a standalone node.
     certificates: Option<Arc<Certificates>>,
     runtime: Handle,
-    links: Mutex<BTreeMap<StoreId, Link>>,
+    /// The number of connections to each node for messages, and of those for forwarded commands.
+    streams: usize,
+    links: ArcSwap<BTreeMap<StoreId, Link>>,
     tasks: Mutex<JoinSet<()>>,
     host: OnceLock<HostHandle>,
 }
 
+#[derive(Clone)]
 struct Link {
     address: String,
-    messages: mpsc::Sender<Vec<PeerMessage>>,
+    messages: Vec<mpsc::Sender<Vec<PeerMessage>>>,
     /// What clients publish, on a connection of its own: Raft's messages do not wait behind it.
     publications: mpsc::Sender<Vec<PeerMessage>>,
-    batches: mpsc::Sender<Batch>,
-    /// Shares the connection of forwarded commands.
+    batches: Vec<mpsc::Sender<Batch>>,
+    /// Shares the first connection of forwarded commands.
     scripts: PeerClient<Channel>,
     snapshots: PeerClient<Channel>,
 }
 
 impl Peers {
     /// No other node is known yet. Without certificates none will be reached.
-    pub fn new(own: StoreId, certificates: Option<Arc<Certificates>>, runtime: Handle) -> Peers {
-        let (links, tasks, host) = (Mutex::default(), Mutex::default(), OnceLock::new());
-        Peers { inner: Arc::new(Inner { own, certificates, runtime, links, tasks, host }) }
+    pub fn new(own: StoreId, certificates: Option<Arc<Certificates>>, runtime: Handle, loops: usize) -> Peers {
+        let streams = loops.div_ceil(limits::LOOPS_PER_PEER_STREAM).min(limits::PEER_STREAMS_MAX);
+        let (links, tasks, host) = (ArcSwap::default(), Mutex::default(), OnceLock::new());
+        Peers { inner: Arc::new(Inner { own, certificates, runtime, streams, links, tasks, host }) }
     }
 
     /// Where news of lost connections go.
@@ -74,9 +79,9 @@ impl Peers {
         let _ = self.inner.host.set(host);
     }
 
-    /// Follows the directory: links are made for new nodes and new addresses, and ended for those that are gone.
+    /// Follows the directory: links are made for new nodes and new addresses, and ended for those that are gone. Only control calls it.
     pub fn set_nodes(&self, routes: &RouteTable) {
-        let mut links = self.links();
+        let mut links = BTreeMap::clone(&self.links());
         links.retain(|store, link| routes.node(*store).is_some_and(|node| node.peer == link.address));
         for node in routes.nodes().filter(|node| node.store != self.inner.own) {
             if !links.contains_key(&node.store)
@@ -85,13 +90,15 @@ impl Peers {
                 links.insert(node.store, link);
             }
         }
+        self.inner.links.store(Arc::new(links));
     }
 
     /// Sends messages, or loses them.
-    pub fn send(&self, to: StoreId, messages: Vec<PeerMessage>) {
+    pub fn send(&self, from: MachineId, to: StoreId, messages: Vec<PeerMessage>) {
+        let stream = if let MachineId::Loop(number) = from { number % self.inner.streams } else { 0 };
         if let Some(link) = self.links().get(&to) {
             // A full queue loses messages, as a network does.
-            let _ = link.messages.try_send(messages);
+            let _ = link.messages[stream].try_send(messages);
         }
     }
 
@@ -120,10 +127,10 @@ impl Peers {
         let _ = timeout_at(deadline::after(Duration::from_millis(limits::SCRIPT_SHARING_MILLIS_MAX)), changes).await;
     }
 
-    /// Sends commands to the node that leads their shards. The outcomes come by their tokens.
-    pub fn forward(&self, to: StoreId, batch: Batch) {
+    /// Sends the commands of a client to the node that leads their shards. The outcomes come by their tokens.
+    pub fn forward(&self, client_id: u64, to: StoreId, batch: Batch) {
         let refused = match self.links().get(&to) {
-            Some(link) => link.batches.try_send(batch).err().map(|error| error.into_inner()),
+            Some(link) => link.batches[client_id as usize % self.inner.streams].try_send(batch).err().map(|error| error.into_inner()),
             None => Some(batch),
         };
         forward::refuse(refused.unwrap_or_default(), NotDone::NotLeader(None));
@@ -141,21 +148,29 @@ impl Peers {
         tasks.spawn_on(task, &self.inner.runtime);
     }
 
-    fn links(&self) -> MutexGuard<'_, BTreeMap<StoreId, Link>> {
-        self.inner.links.lock().unwrap_or_else(PoisonError::into_inner)
+    /// The runtime of all connections.
+    pub fn runtime(&self) -> &Handle {
+        &self.inner.runtime
+    }
+
+    fn links(&self) -> Guard<Arc<BTreeMap<StoreId, Link>>> {
+        self.inner.links.load()
     }
 
     fn make_link(&self, store: StoreId, address: &str) -> Option<Link> {
         let certificates = self.inner.certificates.as_ref()?;
         let connect = || self.connect(address, certificates.clone());
         let client = || connect().map_err(|error| tracing::error!(%store, address, %error, "the address of a node is invalid")).ok();
-        let (messages, outgoing) = mpsc::channel(1_024);
-        let (batches, forwarded) = mpsc::channel(limits::EVENTS_MAX);
         let (publications, published) = mpsc::channel(limits::PUBLICATIONS_MAX);
-        self.run(deliver(self.clone(), store, client()?, outgoing));
         self.run(deliver(self.clone(), store, client()?, published));
-        let scripts = client()?;
-        self.run(forward::run(store, scripts.clone(), forwarded));
+        let (scripts, mut messages, mut batches) = (client()?, Vec::new(), Vec::new());
+        for stream in 0..self.inner.streams {
+            let ((message_sender, outgoing), (batch_sender, forwarded)) = (mpsc::channel(1_024), mpsc::channel(limits::EVENTS_MAX));
+            self.run(deliver(self.clone(), store, client()?, outgoing));
+            self.run(forward::run(store, if stream == 0 { scripts.clone() } else { client()? }, forwarded));
+            messages.push(message_sender);
+            batches.push(batch_sender);
+        }
         Some(Link { address: address.to_owned(), messages, publications, batches, scripts, snapshots: client()? })
     }
 
@@ -229,7 +244,7 @@ async fn deliver(peers: Peers, to: StoreId, mut client: PeerClient<Channel>, arr
         }
         if let Some(host) = peers.inner.host.get() {
             // A host that is busy learns it from the silence.
-            let _ = host.offer(Input::Event(Event::Unreachable(to)));
+            host.offer(Event::Unreachable(to));
         }
         let retry_at = deadline::after(RETRY);
         while let Ok(messages) = timeout_at(retry_at, poll_fn(|context| poll_messages(&outgoing, context))).await {

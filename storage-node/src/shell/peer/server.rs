@@ -13,7 +13,7 @@ use crate::{
         proto::{
             Delivered, Envelope, FilesFound, ForwardBatch, ForwardReplies, ScriptChange, SnapshotHead, SnapshotPiece, peer_server::Peer,
         },
-        runtime::threads::{HostHandle, Input},
+        runtime::threads::HostHandle,
     },
 };
 use std::{path::PathBuf, sync::Arc};
@@ -53,7 +53,7 @@ impl Peer for PeerServer {
             }
             if !messages.is_empty() {
                 // A host that is busy loses messages, as a network does.
-                let _ = self.host.offer(Input::Event(Event::Messages { from: StoreId(envelope.from), messages }));
+                self.host.offer(Event::Messages { from: StoreId(envelope.from), messages });
             }
         }
         Ok(Response::new(Delivered {}))

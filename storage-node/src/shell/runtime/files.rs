@@ -7,10 +7,7 @@
 //! <data_dir>/restore/<object>                 a fetched file, whole and synced
 //! ```
 
-use super::{
-    rate_limit::Pace,
-    threads::{HostHandle, Input},
-};
+use super::{rate_limit::Pace, threads::HostHandle};
 use crate::{
     descriptor::{APPLIED_KEY, Applied},
     host::{Event, FIRST_GENERATION, FilesDone, FilesWork, digest, pack, replay, required_files, seal, supply_file},
@@ -62,7 +59,7 @@ impl FilesWorker {
     pub fn run(self, work: &Receiver<FilesWork>) {
         while let Ok(work) = work.recv() {
             if let Some(done) = self.perform(work) {
-                self.host.give(Input::Event(Event::Files(Box::new(done))));
+                self.host.give(Event::Files(Box::new(done)));
             }
         }
     }
@@ -109,12 +106,12 @@ impl FilesWorker {
             }
             FilesWork::Pack { shard, attempt, moment, search } => {
                 let host = self.host.clone();
-                pack(shard, attempt, (moment, search), move |done| host.give(Input::Event(Event::Files(Box::new(done)))));
+                pack(shard, attempt, (moment, search), move |done| host.give(Event::Files(Box::new(done))));
                 return None;
             }
             FilesWork::Digest { shard, index, moment } => {
                 let host = self.host.clone();
-                digest(shard, index, moment, move |done| host.give(Input::Event(Event::Files(Box::new(done)))));
+                digest(shard, index, moment, move |done| host.give(Event::Files(Box::new(done))));
                 return None;
             }
         })
@@ -163,7 +160,7 @@ impl FilesWorker {
         if is_doubtful && let Err(error) = tablet.verify() {
             // Its checksum would be that of the damage, and a restore would take it for data.
             let (tablet, reason) = (Arc::clone(tablet), error.to_string());
-            self.host.give(Input::Event(Event::TabletDamaged { shard, tablet, reason: reason.clone() }));
+            self.host.give(Event::TabletDamaged { shard, tablet, reason: reason.clone() });
             return Err(reason);
         }
         // The tablet is sound without the file, since a compaction has replaced it meanwhile. The checkpoint is not.

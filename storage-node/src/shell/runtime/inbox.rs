@@ -1,16 +1,16 @@
-//! The host's inbox: a bounded queue that many threads fill and the host's thread empties at once.
+//! The inbox of a machine: a bounded queue that many threads fill and the machine's thread empties at once, and its mailbox.
 //!
-//! It knows what the host can use now. While the log is busy a write would only be queued, and while read barriers are under way a read
-//! would only be held; neither is worth waking the host for, since the end of what it waits for wakes it anyway. Under load that is the
+//! It knows what the machine can use now. While the log is busy a write would only be queued, and while read barriers are under way a read
+//! would only be held; neither is worth waking the machine for, since the end of what it waits for wakes it anyway. Under load that is the
 //! difference between a switch of threads for each command and one for each round.
 
-use crate::host::Wants;
+use crate::host::{Mail, Mailbox, Wants};
 use std::{
     sync::{Condvar, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-/// What something in the inbox is, as far as waking the host goes.
+/// What something in the inbox is, as far as waking the machine goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// It is always wanted.
@@ -19,6 +19,8 @@ pub enum Kind {
     Reads,
     /// Commands for the queue.
     Writes,
+    /// It can wait for the next turn.
+    Quiet,
 }
 
 /// A bounded queue with one taker.
@@ -31,8 +33,9 @@ pub struct Inbox<T> {
 
 struct State<T> {
     queue: Vec<T>,
+    mailbox: Mailbox,
     /// How many of each kind are in the queue.
-    counts: [usize; 3],
+    counts: [usize; 4],
     wants: Wants,
     is_waiting: bool,
     is_closed: bool,
@@ -41,12 +44,17 @@ struct State<T> {
 impl<T> State<T> {
     fn put(&mut self, item: T, kind: Kind) -> bool {
         self.queue.push(item);
+        self.count(kind)
+    }
+
+    /// Whether the taker is to be woken.
+    fn count(&mut self, kind: Kind) -> bool {
         self.counts[kind as usize] += 1;
         self.is_waiting && self.is_wanted() && std::mem::take(&mut self.is_waiting)
     }
 
     fn is_wanted(&self) -> bool {
-        let [urgent, reads, writes] = self.counts;
+        let [urgent, reads, writes, _] = self.counts;
         urgent > 0 || (reads > 0 && self.wants.reads) || (writes > 0 && self.wants.writes)
     }
 }
@@ -54,7 +62,14 @@ impl<T> State<T> {
 impl<T> Inbox<T> {
     /// An empty queue for so many items.
     pub fn new(capacity: usize) -> Inbox<T> {
-        let state = State { queue: Vec::new(), counts: [0; 3], wants: Wants::ALL, is_waiting: false, is_closed: false };
+        let state = State {
+            queue: Vec::new(),
+            mailbox: Mailbox::default(),
+            counts: [0; 4],
+            wants: Wants::ALL,
+            is_waiting: false,
+            is_closed: false,
+        };
         Inbox { capacity, state: Mutex::new(state), arrived: Condvar::new(), taken: Condvar::new() }
     }
 
@@ -86,6 +101,30 @@ impl<T> Inbox<T> {
         }
     }
 
+    /// Puts an item into the queue even if that is full. The taker has asked for it, which bounds their number.
+    pub fn push(&self, item: T, kind: Kind) {
+        let wakes = self.lock().put(item, kind);
+        if wakes {
+            self.arrived.notify_one();
+        }
+    }
+
+    /// Puts mail into the mailbox, which is never full.
+    pub fn post(&self, mail: Mail) {
+        let mut state = self.lock();
+        let wakes = mail.is_urgent() && state.count(Kind::Urgent);
+        state.mailbox.put(mail);
+        drop(state);
+        if wakes {
+            self.arrived.notify_one();
+        }
+    }
+
+    /// Takes all mail.
+    pub fn take_mail(&self) -> Mailbox {
+        std::mem::take(&mut self.lock().mailbox)
+    }
+
     /// Takes all that is there once something wanted is, or after `patience`: then whatever is there, perhaps nothing.
     pub fn take(&self, wants: Wants, patience: Duration) -> Vec<T> {
         let mut state = self.lock();
@@ -96,7 +135,7 @@ impl<T> Inbox<T> {
             state = self.arrived.wait_timeout_while(state, patience, idle).unwrap_or_else(PoisonError::into_inner).0;
             state.is_waiting = false;
         }
-        state.counts = [0; 3];
+        state.counts = [0; 4];
         let taken = std::mem::take(&mut state.queue);
         drop(state);
         if taken.len() >= self.capacity {

@@ -1,36 +1,33 @@
-//! The thread that appends to the Raft log and syncs it.
+//! The thread that appends to the Raft log and syncs it, for all shard loops.
 
 use super::{
     clock::SystemClock,
-    threads::{Fatal, HostHandle, Input},
+    threads::{Fatal, Inboxes},
 };
-use crate::host::Event;
+use crate::host::{AppendId, Event, merge_appends};
 use crossbeam_channel::Receiver;
 use std::sync::Arc;
 use strata_engine::log::{LogBatch, LogStore};
 
 pub(super) struct LogWriter {
     pub(super) log: Arc<dyn LogStore>,
-    pub(super) handle: HostHandle,
+    pub(super) inboxes: Arc<Inboxes>,
     pub(super) clock: SystemClock,
     pub(super) fatal: Fatal,
 }
 
 impl LogWriter {
-    /// Writes batches; those that gathered during one fsync share the next.
-    pub(super) fn run(self, batches: &Receiver<(LogBatch, u64)>) {
-        while let Ok((mut batch, mut number)) = batches.recv() {
-            while let Ok((more, last)) = batches.try_recv() {
-                batch.replicas.extend(more.replicas);
-                batch.sync |= more.sync;
-                number = last;
-            }
-            let _append = tracing::trace_span!("append", number, shards = batch.replicas.len(), sync = batch.sync).entered();
+    /// Writes batches; those that gathered during one fsync share the next. After a failure no loop hears of any append.
+    pub(super) fn run(self, appends: &Receiver<(AppendId, LogBatch)>) {
+        while let Ok(first) = appends.recv() {
+            let (batch, last) = merge_appends(std::iter::once(first).chain(appends.try_iter()));
+            let _append = tracing::trace_span!("append", loops = last.len(), shards = batch.replicas.len(), sync = batch.sync).entered();
             let begun = self.clock.micros();
             if let Err(error) = self.log.write(batch) {
                 return self.fatal.raise(format!("cannot write to the Raft log, exiting: {error}"));
             }
-            self.handle.give(Input::Event(Event::LogWritten { number, micros: self.clock.micros() - begun }));
+            self.inboxes.offer(Event::Synced { micros: self.clock.micros() - begun }, drop);
+            last.into_iter().for_each(|id| self.inboxes.reply(Event::LogWritten(id)));
         }
     }
 }

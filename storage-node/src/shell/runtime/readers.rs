@@ -7,9 +7,8 @@
 
 use super::{
     clock::SystemClock,
-    inbox::{Inbox, Kind},
     per_cpu,
-    threads::{Input, Token},
+    threads::{Inboxes, Token},
 };
 use crate::{
     host::{DiskRead, DiskReadDone, DiskReadReturn, Event, NotDone, Outcome, PrefetchJob, Prefetched},
@@ -33,7 +32,7 @@ pub struct Readers {
 
 impl Readers {
     /// Starts them; what has no reply goes back to the host. `segments` are where values lie that the disk has not.
-    pub fn start(host: Arc<Inbox<Input>>, clock: SystemClock, segments: Option<Segments>) -> Readers {
+    pub fn start(host: Arc<Inboxes>, clock: SystemClock, segments: Option<Segments>) -> Readers {
         let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get());
         let around = Around { host: host.clone(), clock, segments, walks: None };
         let walks = threads("walker", (cores / limits::CORES_PER_WALKER).max(1), around.clone().reader());
@@ -43,7 +42,7 @@ impl Readers {
             .collect();
         let prefetch = move |job: Box<PrefetchJob>| {
             let prefetched = Box::new(job.perform(|| clock.monotonic_ms()));
-            host.give(Input::Event(Event::Prefetched(prefetched)), Kind::Urgent);
+            host.give(Event::Prefetched(prefetched));
         };
         Readers { reads, walks, prefetches: threads("prefetch", limits::PREFETCH_THREADS, prefetch) }
     }
@@ -95,7 +94,7 @@ fn next<W>(queue: &Receiver<W>, polling: &Mutex<()>) -> Option<W> {
 
 #[derive(Clone)]
 struct Around {
-    host: Arc<Inbox<Input>>,
+    host: Arc<Inboxes>,
     clock: SystemClock,
     segments: Option<Segments>,
     /// Where reads go that turn out to be long; none for the threads there.
@@ -129,7 +128,7 @@ fn perform(mut read: DiskRead<Token>, around: &Around) {
             }
             None => drop(read.into_token().send(Outcome::Reply(Reply::Error(UNAVAILABLE)))),
         },
-        DiskReadDone::Returned(returned) => host.give(Input::Event(Event::DiskReadReturned(returned)), Kind::Urgent),
+        DiskReadDone::Returned(returned) => host.give(Event::DiskReadReturned(returned)),
     }
 }
 
@@ -145,6 +144,6 @@ fn go_on(read: DiskRead<Token>, found: Result<Vec<Thawed>, ErrorReply>, around: 
     perform(found.iter().fold(read, with), around);
     for value in found {
         // A host that is busy hears of the next one.
-        let _ = around.host.offer(Input::Event(Event::FrozenRead { shard, value }), Kind::Urgent);
+        around.host.offer(Event::FrozenRead { shard, value }, drop);
     }
 }

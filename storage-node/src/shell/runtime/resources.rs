@@ -1,4 +1,4 @@
-//! Asks the operating system how much memory, disk and file descriptors this process has.
+//! Asks the operating system which CPUs, memory, disk and file descriptors this process has.
 
 use crate::sizing::Machine;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -13,6 +13,7 @@ pub fn inspect(data_dir: &Path) -> Machine {
     let root = Path::new("/");
     let volume = data_dir.ancestors().chain([Path::new(".")]).find_map(disk_bytes);
     Machine {
+        cpus: std::thread::available_parallelism().map_or(1, usize::from),
         memory_bytes: physical_memory_bytes(root),
         cgroup_bytes: cgroup_limit_bytes(root),
         // Some network file systems report no size.

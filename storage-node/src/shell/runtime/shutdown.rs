@@ -6,12 +6,9 @@
 //!
 //! Each step has a bound, and all of them together fit into the grace period of a pod. A node that leads nothing and has no clients exits at once.
 
-use super::{
-    deadline,
-    threads::{HostHandle, Input},
-};
+use super::{deadline, threads::HostHandle};
 use crate::{
-    host::{Departure, Event, Host},
+    host::{Departure, Event, Machine, MachineId},
     limits,
     shell::client::node_view::ClientCounters,
 };
@@ -61,7 +58,7 @@ impl Leaver {
         let last = deadline::after(Duration::from_millis(limits::LAST_FLUSH_MILLIS_MAX));
         let is_flushed = async || matches!(self.departure().await, Departure { flushes: 0, awaits_last_flush: false, .. });
         // In a cluster the next leaders upload the rest.
-        let is_archived = async || !is_alone || self.host.look(Host::unarchived_shards).await.is_none_or(|shards| shards == 0);
+        let is_archived = async || !is_alone || self.departure().await.unarchived == 0;
         if !until(deadline::after(Duration::from_millis(limits::LAST_UPLOAD_MILLIS_MAX)), is_archived).await {
             tracing::error!("the last writes are not in the archive: keep the data folder, and start the node again when the bucket works");
         }
@@ -75,12 +72,13 @@ impl Leaver {
 
     async fn tell(&self, event: impl Fn() -> Event<super::threads::Token>) {
         let last = deadline::after(Duration::from_millis(limits::COMMAND_DEADLINE_MILLIS));
-        until(last, async || self.host.offer(Input::Event(event())).is_ok()).await;
+        until(last, async || self.host.offer(event())).await;
     }
 
-    /// How far it is; done where the host does not answer.
+    /// How far it is. A loop that does not answer can hand nothing over, and may have writes that the archive lacks.
     async fn departure(&self) -> Departure {
-        self.host.look(Host::departure).await.unwrap_or_default()
+        let loops = self.host.look_at_each(|id| matches!(id, MachineId::Loop(_)), Machine::departure).await;
+        loops.into_iter().map(|seen| seen.unwrap_or(Departure { unarchived: 1, ..Departure::default() })).sum()
     }
 }
 

@@ -1,10 +1,10 @@
-//! How long the event loop is busy without a pause: no command that needs it is answered meanwhile.
+//! How long the machine is busy without a pause: no command that needs it is answered meanwhile.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 const MINUTE_MICROS: u64 = 60_000_000;
 
-/// The slowest turn of this minute and of the one before. The event loop writes it, and others read it.
+/// The slowest turn of this minute and of the one before. The machine writes it, and others read it.
 #[derive(Debug, Default)]
 pub struct SlowestTurn {
     minute: AtomicU64,

@@ -1,9 +1,6 @@
 //! The worker that flushes, opens and removes tablets, purges the Raft log, and measures the disk.
 
-use super::{
-    resources::disk_bytes,
-    threads::{HostHandle, Input},
-};
+use super::{resources::disk_bytes, threads::HostHandle};
 use crate::{
     host::{Event, Making},
     shell::peer::snapshot,
@@ -44,7 +41,7 @@ impl SlowWorker {
                         tracing::error!(%shard, %error, "cannot flush tablet");
                     }
                     let applied = flushed.is_ok().then_some(applied);
-                    self.handle.give(Input::Event(Event::Flushed { shard, generation, applied }));
+                    self.handle.give(Event::Flushed { shard, generation, applied });
                 }
                 Slow::Retain { shard, keep, closes } => {
                     drop(closes);
@@ -52,7 +49,7 @@ impl SlowWorker {
                         tracing::warn!(%shard, %error, "cannot remove old tablet");
                     }
                 }
-                Slow::Make(making) => self.handle.give(Input::Event(Event::Made(Box::new(making.perform(&*self.tablets))))),
+                Slow::Make(making) => self.handle.give(Event::Made(Box::new(making.perform(&*self.tablets)))),
                 Slow::Purge => self.purge(),
             }
         }
@@ -60,7 +57,7 @@ impl SlowWorker {
 
     fn purge(&self) {
         match self.log.purge() {
-            Ok(late) => self.handle.give(Input::Event(Event::Purged { late, disk_bytes: self.log.disk_bytes() })),
+            Ok(late) => self.handle.give(Event::Purged { late, disk_bytes: self.log.disk_bytes() }),
             Err(error) => tracing::warn!(%error, "cannot purge the Raft log"),
         }
         look_at_disk(&self.handle, &self.data_dir);
@@ -71,6 +68,6 @@ impl SlowWorker {
 /// Tells the host how much room there is.
 pub(super) fn look_at_disk(host: &HostHandle, data_dir: &Path) {
     if let Some((total_bytes, free_bytes)) = disk_bytes(data_dir) {
-        host.give(Input::Event(Event::Disk { total_bytes, free_bytes }));
+        host.give(Event::Disk { total_bytes, free_bytes });
     }
 }

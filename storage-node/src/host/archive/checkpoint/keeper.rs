@@ -105,7 +105,7 @@ impl Archiver {
         min_index: u64,
     ) {
         let (own, now_ms) = (cx.node.identity.store, cx.env.now.monotonic_ms);
-        let Some(replica) = cx.shards.status(shard).filter(|replica| replica.stopped.is_none()) else {
+        let Some(replica) = cx.shards.status(shard).filter(|replica| !replica.is_stopped) else {
             return self.answer_leader(cx, leader, shard, number, KeeperAnswer::Declined);
         };
         let has_entries = next_number(replica) == number && replica.applied.index >= min_index;
@@ -177,9 +177,9 @@ impl Archiver {
     }
 
     fn begin_attempt<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) {
-        let (now_ms, monotonic_ms) = (cx.node.now_ms, cx.env.now.monotonic_ms);
+        let (now_ms, monotonic_ms) = (cx.env.now_ms, cx.env.now.monotonic_ms);
         let Some(replica) = cx.shards.status(shard) else { return };
-        let Some(tablet) = replica.tablet.cloned().filter(|tablet| tablet.attachment().is_none()) else { return };
+        let Some(tablet) = replica.tablet().filter(|tablet| tablet.attachment().is_none()) else { return };
         let attempt = self.next_attempt();
         let Some(jobs) = self.open.as_mut().map(|open| &mut open.checkpoints.jobs) else { return };
         let has_room = jobs.values().filter_map(Job::attempt).count() < limits::CHECKPOINTS_MAX;
@@ -209,7 +209,7 @@ impl Archiver {
             Ok(made) => made,
             Err(reason) => return self.fail_attempt(cx, shard, &reason),
         };
-        let applied = if planted(Mistake::CheckpointIndexLate) { *replica.applied } else { applied };
+        let applied = if planted(Mistake::CheckpointIndexLate) { replica.applied } else { applied };
         let (previous, progressed_ms) = (replica.checkpoint_document(), cx.env.now.monotonic_ms);
         let nonce = u128::from(cx.env.rng.u64(..)) << 64 | u128::from(cx.env.rng.u64(..));
         let Some(open) = &mut self.open else { return };
@@ -311,19 +311,19 @@ fn split_for_scrub(previous: CheckpointDocument, now_ms: u64) -> (Vec<LocalFile>
     (known.collect(), scrubbed.into_iter().map(|file| file.name).collect())
 }
 
-pub(super) fn next_number(replica: ReplicaStatus<'_>) -> u64 {
+pub(super) fn next_number(replica: &ReplicaStatus) -> u64 {
     replica.checkpoint_number().map_or(0, |last| last + 1)
 }
 
 /// Which tablet it is: file names mean the same file only within one.
-fn source(store: StoreId, replica: ReplicaStatus<'_>) -> String {
+fn source(store: StoreId, replica: &ReplicaStatus) -> String {
     format!("{store}/{}/{}", replica.shard, replica.generation)
 }
 
 /// The member of the shard that made a checkpoint.
-pub(super) fn keeper_of(replica: ReplicaStatus<'_>, document: &CheckpointDocument) -> Option<StoreId> {
+pub(super) fn keeper_of(replica: &ReplicaStatus, document: &CheckpointDocument) -> Option<StoreId> {
     let (name, _) = document.source.split_once('/')?;
-    replica.descriptor?.stores.iter().map(|(_, store)| *store).find(|store| store.to_string() == name)
+    replica.descriptor.as_ref()?.stores.iter().map(|(_, store)| *store).find(|store| store.to_string() == name)
 }
 
 #[cfg(test)]

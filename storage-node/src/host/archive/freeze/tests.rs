@@ -17,7 +17,7 @@ fn has_frozen(node: &Node, shard: u64, keys: u64) -> bool {
 }
 
 fn set_free_percent(node: &mut Node, percent: u64) {
-    (node.host.control.state_mut().disk.total_bytes, node.host.control.state_mut().disk.free_bytes) = (100 << 30, percent << 30);
+    (node.host.state_mut().disk.total_bytes, node.host.state_mut().disk.free_bytes) = (100 << 30, percent << 30);
 }
 
 #[test]
@@ -39,7 +39,10 @@ fn shards_that_are_always_due_take_turns() {
     let mut node = Node::new(3, Some(80));
     (1..=3).for_each(|shard| node.fill(shard, 3, 4 * KIB));
     node.run_until("all are tiered", |node| (1..=3).all(|shard| has_frozen(node, shard, 3)));
-    assert_eq!(node.uploads(), [1, 2, 3]);
+    // Their order is that of their elections.
+    let mut uploads = node.uploads();
+    uploads.sort_unstable();
+    assert_eq!(uploads, [1, 2, 3]);
 }
 
 #[test]

@@ -49,8 +49,6 @@ pub(super) struct Context<'a> {
     pub(super) horizon: &'a Horizon,
     /// How far the shard's log is archived.
     pub(super) archived: Hlc,
-    /// The index of the shard's last applied entry.
-    pub(super) applied: u64,
     /// The monotonic clock.
     pub(super) now_ms: u64,
     /// The time of the cluster.
@@ -73,7 +71,7 @@ pub(super) enum Action {
     Look(Box<Look>),
     /// Ask the store. The answer goes to [`Walk::on_answered`].
     Call(Call),
-    /// Propose a step. The walk asks again until [`Walk::on_proposed`] is called.
+    /// Propose a step. The result goes to [`Walk::on_stepped`].
     Propose(Maintenance),
     /// End the turn.
     Yield,
@@ -127,8 +125,8 @@ pub(super) struct Walk {
     sparse: Arc<BTreeSet<u32>>,
     stage: Stage,
     turn_until_ms: u64,
-    /// The next step waits until this entry is applied, so that clients' writes never queue behind more than one.
-    proposed_index: u64,
+    /// Whether a step is not applied yet. The next one waits, so that clients' writes never queue behind more than one.
+    is_stepping: bool,
     pub(super) census: Census,
     /// The number of the next segment.
     pub(super) number_min: u32,
@@ -148,7 +146,7 @@ impl Walk {
             sparse: Arc::new(sparse),
             stage: Stage::Filling(Box::new(Packed::at(Bytes::new()))),
             turn_until_ms: 0,
-            proposed_index: 0,
+            is_stepping: false,
             census: Census::default(),
             number_min,
             failure: None,
@@ -213,7 +211,7 @@ impl Walk {
                     return Some(Action::Yield);
                 }
                 Stage::Proposing { steps, .. } => {
-                    let may_propose = context.applied >= self.proposed_index && context.pacer.has_budget();
+                    let may_propose = context.pacer.has_budget() && !std::mem::replace(&mut self.is_stepping, true);
                     return steps.front().filter(|_| may_propose).cloned().map(Action::Propose);
                 }
                 Stage::Removing(removal) => match removal.next_request(context) {
@@ -221,8 +219,7 @@ impl Walk {
                     None => proposing(&removal.removed, Maintenance::Forget, Then::Finish),
                 },
                 Stage::Failed => return Some(self.end_turn(Action::GiveUp)),
-                // The next walk must see what this one has done.
-                Stage::Over => return (context.applied >= self.proposed_index).then_some(Action::Finish),
+                Stage::Over => return Some(Action::Finish),
             };
         }
     }
@@ -328,12 +325,12 @@ impl Walk {
         }
     }
 
-    /// The first step was evaluated. Its entry, if it has one, is at or before `index`.
-    pub(super) fn on_proposed(&mut self, kept: Kept, index: u64, pacer: &mut Pacer) {
+    /// The first step is applied.
+    pub(super) fn on_stepped(&mut self, kept: Kept, pacer: &mut Pacer) {
         let Stage::Proposing { steps, .. } = &mut self.stage else {
             return;
         };
-        self.proposed_index = index;
+        self.is_stepping = false;
         let records = match steps.pop_front() {
             Some(Maintenance::Freeze(step)) => {
                 if let Kept::Frozen(keys) = kept {

@@ -1,6 +1,6 @@
 //! Appends to the Raft log: all replicas add to one batch, and some effects wait until it is durable.
 
-use crate::host::{Effect, shard::context::LoopContext};
+use crate::host::{AppendId, Effect, shard::context::LoopContext};
 use std::sync::atomic::Ordering;
 use strata_base::ShardId;
 use strata_engine::log::{LogBatch, ReplicaBatch};
@@ -53,8 +53,10 @@ impl<T> LoopContext<'_, T> {
         self.shared.group_commit.write(self.shared.appends.sent);
         let batch = std::mem::take(&mut self.shared.appends.batch);
         let bytes = batch.replicas.iter().flat_map(|replica| &replica.entries).map(|entry| entry.data.len() as u64).sum();
-        self.node.written_since_look.fetch_add(bytes, Ordering::Relaxed);
-        self.env.effects.push(Effect::WriteLog { batch, number: self.shared.appends.sent });
+        self.node.common.written_bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.env
+            .effects
+            .push(Effect::WriteLog { batch, id: AppendId { shard_loop: self.shared.number, number: self.shared.appends.sent } });
     }
 
     /// The number that the gathered batch will have.
@@ -78,4 +80,16 @@ impl<T> LoopContext<'_, T> {
         self.shared.group_commit.written(*durable);
         self.env.effects.extend(after_write.extract_if(.., |(write, _)| *write <= *durable).map(|(_, effect)| effect));
     }
+}
+
+/// Makes one write of the appends of any loops. Also returns the last append of each loop, which is what that loop is told once it is durable.
+pub fn merge_appends(appends: impl IntoIterator<Item = (AppendId, LogBatch)>) -> (LogBatch, Vec<AppendId>) {
+    let (mut merged, mut last) = (LogBatch::default(), Vec::<AppendId>::new());
+    for (id, batch) in appends {
+        merged.replicas.extend(batch.replicas);
+        merged.sync |= batch.sync;
+        last.retain(|earlier| earlier.shard_loop != id.shard_loop);
+        last.push(id);
+    }
+    (merged, last)
 }

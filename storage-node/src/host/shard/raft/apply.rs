@@ -59,6 +59,7 @@ impl<T> Replica<T> {
         let mut places = Vec::with_capacity(committed.len());
         let mut archived = Vec::new();
         let mut comparison = None;
+        let agreements_before = self.agreements();
         while comparison.is_none()
             && let Some(entry) = committed.next()
         {
@@ -81,6 +82,9 @@ impl<T> Replica<T> {
         }
         self.applied = applied;
         self.note_members(cx, epoch_before);
+        if self.agreements() != agreements_before {
+            cx.env.post.announce_state();
+        }
         self.tell_lease();
         self.settle_follower_read();
         self.group.applied(applied.index);
@@ -106,6 +110,11 @@ impl<T> Replica<T> {
             let (shard, term, members) = (self.shard, self.group.term(), descriptor.members());
             cx.env.note(HostEvent::MembersChanged { shard, term, members });
         }
+    }
+
+    /// The number of documents that its shard has ever agreed on.
+    fn agreements(&self) -> u64 {
+        self.agreed.values().map(|agreed| agreed.number + 1).sum()
     }
 
     /// Whether its tablet would keep a writer waiting.

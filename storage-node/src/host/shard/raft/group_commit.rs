@@ -1,4 +1,4 @@
-//! Group commit: whether another round of this node's commands may begin while others are on their way to its disk.
+//! Group commit: whether another round of a loop's commands may begin while others are on their way to the disk.
 //!
 //! Commands that come meanwhile gather for the next round, which then costs each of them less. Appends for other leaders do not count: they come
 //! when they come.
@@ -15,8 +15,10 @@ struct Load {
 }
 
 /// Rounds that the log does not hold yet.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct GroupCommit {
+    /// A round of fewer commands is small. The loops of a node share one append, so each has a part of the bound.
+    small_commands: usize,
     /// What the next append carries.
     gathered: Load,
     /// Appends under way that carry something, in order, by their numbers.
@@ -24,6 +26,15 @@ pub(crate) struct GroupCommit {
 }
 
 impl GroupCommit {
+    /// For one of so many loops. A single command is always a small round.
+    pub(crate) fn new(loops: usize) -> GroupCommit {
+        GroupCommit {
+            small_commands: (limits::OVERLAPPING_ROUND_COMMANDS_MAX / loops).max(2),
+            gathered: Load::default(),
+            under_way: VecDeque::new(),
+        }
+    }
+
     /// An entry of so many commands goes with the next append, to so many voters.
     pub(crate) fn gather(&mut self, commands: usize, voters: usize) {
         // One that nobody waits for is an entry all the same.
@@ -50,7 +61,7 @@ impl GroupCommit {
         let mut under_way = self.under_way.iter();
         match (under_way.next(), under_way.next()) {
             (None, _) => true,
-            (Some((_, load)), None) => load.is_replicated && load.commands < limits::OVERLAPPING_ROUND_COMMANDS_MAX,
+            (Some((_, load)), None) => load.is_replicated && load.commands < self.small_commands,
             _ => false,
         }
     }
@@ -64,7 +75,7 @@ mod tests {
 
     /// Whether another round may begin beside these, each of which is an append of entries of so many commands for so many voters.
     fn may_begin_beside(rounds: &[&[(usize, usize)]]) -> bool {
-        let mut all = GroupCommit::default();
+        let mut all = GroupCommit::new(1);
         for (number, entries) in (1..).zip(rounds) {
             entries.iter().for_each(|(commands, voters)| all.gather(*commands, *voters));
             all.write(number);
@@ -86,7 +97,7 @@ mod tests {
 
     #[test]
     fn what_is_durable_is_waited_for_no_more() {
-        let mut rounds = GroupCommit::default();
+        let mut rounds = GroupCommit::new(1);
         for number in [2, 5] {
             rounds.gather(MANY, 3);
             rounds.write(number);

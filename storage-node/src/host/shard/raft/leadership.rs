@@ -3,9 +3,9 @@
 use crate::{
     host::{
         NotDone,
+        mail::message::{Feed, RouteChange},
         shard::{
-            archive_feed::Feed,
-            context::{LoopContext, RouteChange},
+            context::LoopContext,
             replica::{Lead, Replica},
         },
     },
@@ -42,13 +42,15 @@ impl<T> Replica<T> {
         if let Lead::Elect(term) = self.lead
             && (self.applied.term == term || planted(Mistake::ServeBeforeOwnTerm))
             && !cx.awaits_publication()
+            && !cx.node.is_stepping
         {
             // Everything that an earlier leader wrote is applied now, and with it the highest HLC of the log.
             self.lead = Lead::Serving(term);
             if !planted(Mistake::HlcOfOwn) {
                 self.writes.raise_hlc(self.applied.hlc);
             }
-            cx.shared.feed.extend(cx.archive.first.is_some().then(|| Feed::Log(self.status().lead_event(cx.archive))));
+            cx.feed(Feed::Lead(Box::new(self.status(cx))));
+            cx.env.post.publish_state();
             self.open_lease(cx);
         }
         self.refuse_if_closed(cx);
@@ -59,7 +61,7 @@ impl<T> Replica<T> {
         self.close_lease(cx);
         self.raft.transfer = None;
         self.archive.lose_lead();
-        cx.shared.feed.push(Feed::Follow(self.shard));
+        cx.feed(Feed::Follow(self.shard));
         let hint = self.leader_store(cx.node.identity.store);
         self.refuse_waiting(cx, NotDone::NotLeader(hint));
         self.writes.lose_lead();
@@ -97,8 +99,7 @@ impl<T> Replica<T> {
         let descriptor = self.descriptor.as_ref()?;
         let progress = self.group.progress().into_iter();
         let able = progress.filter(|member| {
-            let is_heard =
-                descriptor.store_of(member.peer).is_some_and(|store| cx.node.is_heard(store, cx.env.tick) && may_be_chosen(store));
+            let is_heard = descriptor.store_of(member.peer).is_some_and(|store| cx.node.is_heard(store) && may_be_chosen(store));
             member.is_active && !member.in_snapshot && is_heard && descriptor.voters.contains(&member.peer)
         });
         able.max_by_key(|member| (member.matched, member.peer)).map(|member| member.peer)
@@ -142,20 +143,9 @@ impl<T> Replica<T> {
         self.raft.routed = standing;
         let leader = self.leader_store(cx.node.identity.store);
         cx.env.note_leader(&mut self.raft.told_leader, (self.shard, self.group.term()), self.group.role(), leader);
-        cx.shared.route_changes.extend(self.route(cx.node.identity.store).map(RouteChange::Learned));
-    }
-
-    pub(crate) fn route(&self, own: StoreId) -> Option<Route> {
-        let descriptor = self.descriptor.as_ref()?;
-        Some(Route {
-            shard: self.shard,
-            table: descriptor.table,
-            slots: descriptor.slots,
-            epoch: descriptor.epoch,
-            term: self.group.term(),
-            leader: self.leader_store(own),
-            stores: descriptor.stores.iter().map(|(_, store)| *store).collect(),
-        })
+        self.descriptor
+            .iter()
+            .for_each(|descriptor| cx.env.post.route(RouteChange::Learned(Route::of(descriptor, self.group.term(), leader))));
     }
 
     /// Where the leader of a replica's shard lies, as far as the replica knows.

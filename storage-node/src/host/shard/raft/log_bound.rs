@@ -13,6 +13,7 @@ use crate::host::{
         ShardLoop, ShardTurn,
         context::{LoopContext, Shared},
         replica::Replica,
+        status::{Usage, first_checkpoint::awaits_first_checkpoint},
     },
 };
 use strata_engine::tier::archive::WhenFull;
@@ -31,13 +32,22 @@ impl<T> ShardLoop<T> {
 }
 
 impl<T> ShardTurn<'_, T> {
+    /// What the replicas of this loop take of the node's budgets.
+    pub(crate) fn usage(&self) -> Usage {
+        self.replicas.values().fold(Usage::default(), |sum, replica| {
+            let (copy_log_bytes, copy_log_entries) = (replica.raft.copies.log_bytes(), replica.raft.copies.log_entries());
+            let unarchived_entries = self.cx.unarchived_entries(replica);
+            sum.plus(Usage { replicas: 1, unarchived_entries, copy_log_bytes, copy_log_entries, longest_copy_log_bytes: copy_log_bytes })
+        })
+    }
+
     /// Notes whether the log on disk has reached the bound, and the archive is why it cannot be cut. Within twice its budget a log is that long in health, too, and
     /// what is kept for copies on their way has a bound of its own.
     pub(in crate::host::shard) fn measure_log(&mut self) {
+        let Usage { unarchived_entries: entries, copy_log_bytes, .. } = self.usage().plus(self.cx.shared.others);
         let is_long = self.cx.node.log_bound(&self.cx.env.settings).is_some_and(|bound| {
-            self.cx.node.disk.log_bytes.saturating_sub(self.copies_log_bytes()) >= bound.max(2 * self.cx.env.settings.log_bytes)
+            self.cx.node.disk.log_bytes.saturating_sub(copy_log_bytes) >= bound.max(2 * self.cx.env.settings.log_bytes)
         });
-        let entries: u64 = self.replicas.values().map(|replica| self.cx.unarchived_entries(replica)).sum();
         self.cx.shared.is_log_at_bound = entries > 0 && (is_long || entries >= self.cx.env.settings.unarchived_entries_max);
     }
 }
@@ -60,7 +70,7 @@ impl<T> LoopContext<'_, T> {
 
     /// Whether the node keeps the log of this replica until it is archived.
     fn keeps_log_for_archive(&self, replica: &Replica<T>) -> bool {
-        self.env.settings.archive().is_some() && !replica.status().awaits_first_checkpoint(self.archive)
+        self.env.settings.archive().is_some() && !awaits_first_checkpoint(replica.shard, replica.archive.archived(), self.archive)
     }
 }
 
@@ -105,8 +115,8 @@ mod tests {
                 read_only: false,
             },
         );
-        (host.control.state_mut().disk.total_bytes, host.control.state_mut().disk.log_bytes) = (10 * GIB, log_bytes);
-        host.shards.replicas.get_mut(&shard).expect("it is here").raft.flushed = 100;
+        (host.state_mut().disk.total_bytes, host.state_mut().disk.log_bytes) = (10 * GIB, log_bytes);
+        host.first_loop_mut().replicas.get_mut(&shard).expect("it is here").raft.flushed = 100;
         host.shards().measure_log();
         (host, shard)
     }
@@ -130,7 +140,7 @@ mod tests {
         for (log_bytes, is_full) in [(5 * GIB - 1, false), (5 * GIB, true)] {
             let (mut host, shard) = host(WhenFull::RefuseWrites, log_bytes);
             assert_eq!((host.is_archive_full(), archive_bound(&mut host, shard)), (is_full, 10));
-            host.shards.replicas.get_mut(&shard).expect("it is here").archive =
+            host.first_loop_mut().replicas.get_mut(&shard).expect("it is here").archive =
                 ArchiveProgress::at(Position { index: 100, hlc: Hlc::ZERO });
             host.shards().measure_log();
             assert!(!host.is_archive_full(), "the store is back: the log is about to be cut");
@@ -141,7 +151,7 @@ mod tests {
     fn many_small_entries_reach_the_bound_of_a_short_log() {
         for (entries_max, is_full) in [(91, false), (90, true)] {
             let (mut host, _) = host(WhenFull::RefuseWrites, 0);
-            host.env.settings.unarchived_entries_max = entries_max;
+            host.env().settings.unarchived_entries_max = entries_max;
             host.shards().measure_log();
             assert_eq!(host.is_archive_full(), is_full);
         }
@@ -150,7 +160,7 @@ mod tests {
     #[test]
     fn a_node_that_has_only_just_got_a_bucket_keeps_no_log_for_it_and_refuses_no_write() {
         let (mut host, shard) = host(WhenFull::RefuseWrites, 5 * GIB);
-        host.shards.replicas.get_mut(&shard).expect("it is here").archive =
+        host.first_loop_mut().replicas.get_mut(&shard).expect("it is here").archive =
             ArchiveProgress::at(Position { index: Start::ORIGIN, hlc: Hlc::ZERO });
         host.shards().measure_log();
         assert_eq!((host.is_archive_full(), archive_bound(&mut host, shard)), (false, u64::MAX));
@@ -159,7 +169,7 @@ mod tests {
     #[test]
     fn a_scratch_copy_keeps_no_log_for_an_archive() {
         let (mut host, shard) = host(WhenFull::RefuseWrites, 5 * GIB);
-        host.env.settings.tier.as_mut().expect("it has a bucket").read_only = true;
+        host.env().settings.tier.as_mut().expect("it has a bucket").read_only = true;
         host.shards().measure_log();
         assert_eq!((host.is_archive_full(), archive_bound(&mut host, shard)), (false, u64::MAX));
     }
@@ -167,9 +177,9 @@ mod tests {
     #[test]
     fn below_half_of_the_reserve_nothing_is_proposed() {
         let (mut host, _) = host(WhenFull::RefuseWrites, 0);
-        host.control.state_mut().disk.reserve_bytes = GIB;
+        host.state_mut().disk.reserve_bytes = GIB;
         for (free_bytes, may_propose) in [(GIB, true), (GIB / 2, true), (GIB / 2 - 1, false)] {
-            host.control.state_mut().disk.free_bytes = free_bytes;
+            host.state_mut().disk.free_bytes = free_bytes;
             assert_eq!(host.shards().cx.may_propose(), may_propose, "{free_bytes} bytes are free");
         }
     }
@@ -178,7 +188,7 @@ mod tests {
     fn what_is_kept_for_copies_is_not_kept_for_the_archive() {
         let (mut host, shard) = host(WhenFull::RefuseWrites, 5 * GIB);
         assert!(host.is_archive_full());
-        let copies = &mut host.shards.replicas.get_mut(&shard).expect("it is here").raft.copies;
+        let copies = &mut host.first_loop_mut().replicas.get_mut(&shard).expect("it is here").raft.copies;
         copies.begin(PeerId(9), 5, 0);
         copies.appended(1_000, || 4 * GIB);
         host.shards().measure_log();

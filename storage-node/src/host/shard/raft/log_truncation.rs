@@ -17,7 +17,7 @@ use strata_engine::log::{LogState, ReplicaBatch};
 impl<T> ShardTurn<'_, T> {
     /// Flushes tablets whose entries keep the log long, and cuts the log behind flushed tablets.
     pub(crate) fn truncate_logs(&mut self) {
-        let count = self.replicas.len().max(1) as u64;
+        let count = self.cx.replica_count.max(1) as u64;
         let share = (self.cx.env.settings.log_bytes / (2 * count)).min(limits::UNFLUSHED_BYTES_MAX);
         let is_over_budget = self.cx.node.disk.log_bytes > self.cx.env.settings.log_bytes + self.bound_copies();
         for replica in self.replicas.values_mut() {
@@ -39,7 +39,6 @@ impl<T> ShardTurn<'_, T> {
             replica.cut_log(&mut self.cx, bound);
         }
         self.cx.write_log();
-        self.cx.env.effects.push(Effect::PurgeLog);
     }
 
     pub(crate) fn on_flushed(&mut self, shard: ShardId, generation: u64, applied: Option<u64>) {
@@ -55,22 +54,21 @@ impl<T> ShardTurn<'_, T> {
         self.cx.touch(shard);
     }
 
-    pub(crate) fn on_purged(&mut self, late: &[ShardId]) {
-        self.measure_log();
-        for shard in late {
-            let Some(replica) = self.replicas.get_mut(shard) else { continue };
-            let bound = replica.cut_bound(&self.cx, true);
-            // What others need of the log is not freed by a flush.
-            if replica.raft.flushed < bound {
-                replica.begin_flush(&mut self.cx);
-            }
-            replica.cut_log(&mut self.cx, bound);
+    /// The old entries of a replica keep files of the log alive.
+    pub(crate) fn free_log(&mut self, shard: ShardId) {
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        let bound = replica.cut_bound(&self.cx, true);
+        // What others need of the log is not freed by a flush.
+        if replica.raft.flushed < bound {
+            replica.begin_flush(&mut self.cx);
         }
+        replica.cut_log(&mut self.cx, bound);
         self.cx.write_log();
     }
 
     /// Flushes what is in memory only, so that the next process has less to replay.
     pub(crate) fn flush_tablets(&mut self) {
+        self.cx.shared.shutdown.has_begun_last_flush = true;
         for replica in self.replicas.values_mut() {
             if replica.raft.flushed < replica.applied.index {
                 replica.begin_flush(&mut self.cx);
@@ -146,13 +144,13 @@ mod tests {
     /// Runs one tick and all that follows from it, and returns the number of flushes. The log stays far over its budget.
     fn tick_over_budget(host: &mut Host<()>, tick: u64) -> usize {
         let (mut events, mut flushes) = (vec![Event::Tick], 0);
-        host.control.state_mut().disk.log_bytes = 10 * host.env.settings.log_bytes;
+        host.state_mut().disk.log_bytes = 10 * host.env().settings.log_bytes;
         while !events.is_empty() {
             for effect in host.turn(Moment { monotonic_ms: tick * 50, wall_ms: tick * 50 }, std::mem::take(&mut events)) {
                 match effect {
-                    Effect::WriteLog { batch, number } => {
-                        host.env.log.write(batch).expect("memory takes it");
-                        events.push(Event::LogWritten { number, micros: 1 });
+                    Effect::WriteLog { batch, id } => {
+                        host.env().log.writable().write(batch).expect("memory takes it");
+                        events.push(Event::LogWritten(id));
                     }
                     Effect::Make(making) => events.push(Event::Made(Box::new(making.perform(&MemoryTabletStore::default())))),
                     // The flush covers no entry, as if each were followed by new writes.

@@ -1,11 +1,8 @@
 //! Raft's messages from other nodes, and what they say about members that were added or removed.
 
-use crate::{
-    host::{
-        PeerMessage,
-        shard::{ShardTurn, replica::Replica},
-    },
-    routes::Route,
+use crate::host::{
+    PeerMessage,
+    shard::{ShardTurn, replica::Replica},
 };
 use bytes::Bytes;
 use strata_base::{
@@ -74,11 +71,9 @@ impl<T> ShardTurn<'_, T> {
     /// The leader of a shard tells which stores have its members, and others go: those that applied their removal, and those that missed it and know
     /// nobody any more who is left. Not before: while a majority of those that stay has not heard that the change ended, the next election may need
     /// the vote of a member that leaves. So leaders tell where they are settled ([`RaftGroup::is_settled`]).
-    pub(crate) fn notice_removal(&mut self, route: &Route) {
-        let own = self.cx.node.identity.store;
-        let Some(replica) = self.replicas.get_mut(&route.shard) else { return };
-        let is_news = replica.descriptor.as_ref().is_some_and(|descriptor| descriptor.epoch <= route.epoch);
-        if is_news && !route.stores.contains(&own) {
+    pub(crate) fn notice_removal(&mut self, shard: ShardId, epoch: Epoch) {
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        if replica.descriptor.as_ref().is_some_and(|descriptor| descriptor.epoch <= epoch) {
             replica.raft.is_removed = !planted(Mistake::RemovedStays);
         }
     }

@@ -138,10 +138,11 @@ mod tests {
         };
         let (mut host, shard) = host_over(vec![(LogState::Replica, here.encode())]);
         for (archived, is_written_anew) in [(50, true), (150, true), (200, false)] {
-            host.shards.replicas.get_mut(&shard).expect("it is here").raft.is_recorded = true;
+            host.first_loop_mut().replicas.get_mut(&shard).expect("it is here").raft.is_recorded = true;
             host.shards().on_archived(shard, Position { index: archived, hlc: Hlc::from_millis(1) });
             assert_eq!(
-                host.shards.replicas[&shard].raft.is_recorded, !is_written_anew,
+                host.first_loop().replicas[&shard].raft.is_recorded,
+                !is_written_anew,
                 "archived up to {archived}, and it begins behind 100"
             );
         }

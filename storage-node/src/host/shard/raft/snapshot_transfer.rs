@@ -15,7 +15,7 @@ use crate::{
     host::{
         HostEvent,
         event_log::outrun,
-        shard::{ShardLoop, ShardTurn, context::LoopContext, replica::Replica},
+        shard::{ShardLoop, ShardTurn, context::LoopContext, replica::Replica, status::Usage},
     },
     limits,
 };
@@ -102,11 +102,11 @@ impl SnapshotTransfers {
     }
 
     /// How much log is kept for copies, in bytes.
-    fn log_bytes(&self) -> u64 {
+    pub(super) fn log_bytes(&self) -> u64 {
         self.kept().map(|copy| copy.log_bytes).max().unwrap_or(0)
     }
 
-    fn log_entries(&self) -> usize {
+    pub(super) fn log_entries(&self) -> usize {
         self.kept().map(|copy| copy.log_entries).max().unwrap_or(0)
     }
 
@@ -153,23 +153,20 @@ impl<T> ShardTurn<'_, T> {
         let is_known = self.cx.node.disk.total_bytes > 0;
         let room = if is_known { self.cx.node.disk.free_bytes / limits::COPY_LOG_DISK_SHARE } else { u64::MAX };
         loop {
-            let kept = self.copies_log_bytes();
-            let entries: usize = self.replicas.values().map(|replica| replica.raft.copies.log_entries()).sum();
+            let Usage { copy_log_bytes: kept, copy_log_entries: entries, longest_copy_log_bytes, .. } =
+                self.usage().plus(self.cx.shared.others);
             let longest =
                 self.replicas.values_mut().max_by_key(|replica| (replica.raft.copies.log_bytes(), replica.raft.copies.log_entries()));
             let is_long = kept > room || entries > limits::COPY_LOG_ENTRIES_MAX;
-            let Some(replica) = longest.filter(|_| is_long) else { return kept };
+            // The longest may be that of another loop, which then gives it up.
+            let is_longest = |copies: &SnapshotTransfers| copies.log_entries() > 0 && copies.log_bytes() == longest_copy_log_bytes;
+            let Some(replica) = longest.filter(|replica| is_long && is_longest(&replica.raft.copies)) else { return kept };
             let shard = replica.shard;
             let outrun = replica.raft.copies.outrun(self.cx.env.now.monotonic_ms);
             for (peer, sufficient) in outrun {
                 self.cx.env.note(HostEvent::CopyOutrun { shard, peer, sufficient });
             }
         }
-    }
-
-    /// How much log is kept for copies, in bytes.
-    pub(super) fn copies_log_bytes(&self) -> u64 {
-        self.replicas.values().map(|replica| replica.raft.copies.log_bytes()).sum()
     }
 }
 
@@ -181,8 +178,7 @@ impl<T> LoopContext<'_, T> {
         }
         let Replica { raft: RaftState { copies, lags, .. }, descriptor, group, .. } = replica;
         let mut progress = group.progress();
-        let is_heard =
-            |peer| descriptor.as_ref().and_then(|known| known.store_of(peer)).is_some_and(|store| self.node.is_heard(store, self.env.tick));
+        let is_heard = |peer| descriptor.as_ref().and_then(|known| known.store_of(peer)).is_some_and(|store| self.node.is_heard(store));
         progress.retain(|member| member.in_snapshot || is_heard(member.peer));
         copies.retain(&progress, |peer| lags.behind(self.env.tick, peer).is_some());
     }
@@ -215,28 +211,27 @@ mod tests {
     #[test]
     fn a_copy_whose_log_fills_the_disk_is_given_up_with_a_rate_that_would_do() {
         let mut host = host_with_voters(1);
-        (host.control.state_mut().disk.total_bytes, host.control.state_mut().disk.free_bytes, host.env.now.monotonic_ms) =
-            (100 << 30, 40 << 30, 100_000);
-        let replica = host.shards.replicas.values_mut().next().expect("it is there");
+        (host.state_mut().disk.total_bytes, host.state_mut().disk.free_bytes, host.env().now.monotonic_ms) = (100 << 30, 40 << 30, 100_000);
+        let replica = host.first_loop_mut().replicas.values_mut().next().expect("it is there");
         replica.raft.copies.begin(COPY, 700, 0);
         replica.raft.copies.sent(COPY, 1 << 30, 50 << 30);
         replica.raft.copies.appended(1_000, || 10 << 30);
         assert_eq!(host.shards().bound_copies(), 10 << 30, "a quarter of what is free");
-        host.control.state_mut().disk.free_bytes -= 1 << 20;
+        host.state_mut().disk.free_bytes -= 1 << 20;
         assert_eq!(host.shards().bound_copies(), 0);
-        let problems: Vec<String> = host.shards.outrun_copies().collect();
+        let problems: Vec<String> = host.first_loop().outrun_copies().collect();
         assert!(matches!(&problems[..], [problem] if problem.contains("spec.balance.rate to at least 513Mi")), "{problems:?}");
-        let replica = host.shards.replicas.values_mut().next().expect("it is there");
+        let replica = host.first_loop_mut().replicas.values_mut().next().expect("it is there");
         replica.raft.copies.begin(COPY, 900, 100_000);
-        assert_eq!((replica.raft.copies.keeps_after(), host.shards.outrun_copies().count()), (900, 0), "the next one is another one");
-        let replica = host.shards.replicas.values_mut().next().expect("it is there");
+        assert_eq!((replica.raft.copies.keeps_after(), host.first_loop().outrun_copies().count()), (900, 0), "the next one is another one");
+        let replica = host.first_loop_mut().replicas.values_mut().next().expect("it is there");
         assert!(
             !replica.raft.copies.is_newest(COPY, 0) && replica.raft.copies.is_newest(COPY, 100_000),
             "the end of the first says nothing of it"
         );
         replica.raft.copies.appended(limits::COPY_LOG_ENTRIES_MAX + 1, || 1);
         assert_eq!(
-            (host.shards().bound_copies(), host.shards.outrun_copies().count()),
+            (host.shards().bound_copies(), host.first_loop().outrun_copies().count()),
             (0, 1),
             "entries take memory, however small they are"
         );

@@ -126,7 +126,7 @@ impl<T> Replica<T> {
         }
         let Some(tablet) = self.tablet.clone() else { return };
         let in_memory = ViewReader(tablet.in_memory());
-        let now_ms = cx.node.now_ms;
+        let now_ms = cx.env.now_ms;
         let mut has_answered = false;
         for mut barrier in std::mem::take(&mut self.reads.barriers) {
             if barrier.granted.is_none_or(|index| index > applied) {

@@ -142,6 +142,15 @@ pub enum DiskReadReturn<T> {
     },
 }
 
+impl<T> DiskReadReturn<T> {
+    pub(crate) fn shard(&self) -> ShardId {
+        match self {
+            DiskReadReturn::Queue(Command { shard, .. }) | DiskReadReturn::Failed { shard, .. } => *shard,
+            DiskReadReturn::Evaluated(evaluated) => evaluated.shard,
+        }
+    }
+}
+
 impl<T> DiskRead<T> {
     /// A command that a lease granted its read; back where none did, or where it may not pass the queue any more. `clock` shows the
     /// host's monotonic time, in milliseconds.
@@ -362,7 +371,7 @@ fn wanted_by(reader: &dyn Read, call: &Call, hlc: Hlc, facts: Facts) -> Vec<Want
 impl<T> LoopContext<'_, T> {
     /// Whether a queued read that takes long may leave the queue: each keeps a thread, and what the disk would reclaim.
     pub(crate) fn may_keep_moment(&self) -> bool {
-        Arc::strong_count(&self.shared.moments) <= limits::MOMENTS_MAX
+        Arc::strong_count(&self.node.common.moments) <= limits::MOMENTS_MAX
     }
 }
 
@@ -415,7 +424,7 @@ impl<T> Replica<T> {
     pub(crate) fn read_this_moment(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, facts: Facts) {
         let Some(tablet) = self.tablet.clone() else { return cx.env.refuse(queued.command.token, NotDone::Stopped) };
         let Ok(moment) = tablet.clone().moment(Access::Random) else { return cx.env.refuse(queued.command.token, NotDone::Busy) };
-        let moment = Some(KeptMoment::new(moment, cx.shared.moments.clone()));
+        let moment = Some(KeptMoment::new(moment, cx.node.common.moments.clone()));
         let uses = self.uses.clone();
         // The moment's own thread reads, and cannot begin again. What has keys is bounded by their size, and does not wait behind walks over all keys.
         let length = if matches!(queued.command.call.spec.run, Run::Keyed { .. }) { Length::Short } else { Length::Long };

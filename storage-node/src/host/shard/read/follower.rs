@@ -16,11 +16,8 @@
 use super::lease::ReadLease;
 use crate::host::{
     Led, PeerMessage,
-    shard::{
-        ShardTurn,
-        context::{LoopContext, RouteChange},
-        replica::Replica,
-    },
+    mail::message::RouteChange,
+    shard::{ShardTurn, context::LoopContext, replica::Replica},
 };
 use std::{
     collections::BTreeMap,
@@ -133,7 +130,7 @@ impl<T> Replica<T> {
         let known = self.reads.follower_lease.as_ref().map(|lease| lease.generation);
         if generation != known {
             let lease = self.tablet.clone().filter(|_| follows).map(|tablet| Arc::new(cx.new_lease(self, tablet)));
-            cx.shared.route_changes.push(RouteChange::FollowerLease(self.shard, lease.clone()));
+            cx.env.post.route(RouteChange::FollowerLease(self.shard, lease.clone()));
             (self.reads.follower_lease, self.reads.awaited) = (lease, None);
         }
         if let Some(lease) = &self.reads.follower_lease {

@@ -23,11 +23,9 @@ use super::{
 use crate::{
     bridge::read_atomically,
     descriptor::Applied,
-    host::shard::{
-        ShardTurn,
-        context::{LoopContext, RouteChange},
-        replica::Replica,
-        write::access_times::Uses,
+    host::{
+        mail::message::RouteChange,
+        shard::{ShardTurn, context::LoopContext, replica::Replica, write::access_times::Uses},
     },
     limits,
 };
@@ -192,7 +190,7 @@ impl<T> LoopContext<'_, T> {
     }
 
     pub(super) fn ahead_ms(&self) -> u64 {
-        self.node.now_ms.wrapping_sub(self.env.now.monotonic_ms)
+        self.env.now_ms.wrapping_sub(self.env.now.monotonic_ms)
     }
 }
 
@@ -248,7 +246,7 @@ impl<T> Replica<T> {
     pub(crate) fn open_lease(&mut self, cx: &mut LoopContext<'_, T>) {
         let (Some(tablet), true) = (self.tablet.clone(), cx.env.settings.leases) else { return };
         let lease = Arc::new(cx.new_lease(self, tablet));
-        cx.shared.route_changes.push(RouteChange::Lease(self.shard, Some(lease.clone())));
+        cx.env.post.route(RouteChange::Lease(self.shard, Some(lease.clone())));
         self.reads.lease = Some(lease);
     }
 
@@ -256,7 +254,7 @@ impl<T> Replica<T> {
     pub(crate) fn close_lease(&mut self, cx: &mut LoopContext<'_, T>) {
         if let Some(lease) = self.reads.lease.take() {
             lease.end();
-            cx.shared.route_changes.push(RouteChange::Lease(self.shard, None));
+            cx.env.post.route(RouteChange::Lease(self.shard, None));
         }
     }
 }
@@ -274,8 +272,7 @@ mod tests {
     use std::cell::Cell;
     use strata_base::ShardId;
     use strata_engine::tablet::MemoryTablet;
-    use strata_kv::command;
-    use strata_kv::{Counts, Overlay, View};
+    use strata_kv::{Counts, Overlay, View, command};
 
     const UNTIL_MS: u64 = 100;
 

@@ -111,9 +111,7 @@ impl<T> ShardTurn<'_, T> {
         let configuration = replica.group.configuration();
         let mut others: Vec<(PeerId, StoreId)> = descriptor.stores.clone();
         others.retain(|(peer, _)| configuration.is_voter(*peer) && !asked.confirmed_by.contains(peer));
-        others.sort_by_key(|(_, store)| {
-            (self.cx.shared.read_indexes.quickest != Some(*store), !self.cx.node.is_heard(*store, self.cx.env.tick))
-        });
+        others.sort_by_key(|(_, store)| (self.cx.shared.read_indexes.quickest != Some(*store), !self.cx.node.is_heard(*store)));
         let mut expected = asked.confirmed_by.clone();
         for (peer, store) in others {
             if !is_again && configuration.is_quorum(&expected) {

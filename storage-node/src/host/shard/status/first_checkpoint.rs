@@ -10,26 +10,35 @@
 
 use super::ReplicaStatus;
 use crate::{host::archive_state::ArchiveState, limits};
-use strata_base::planted::{Mistake, planted};
+use strata_base::{
+    ShardId,
+    planted::{Mistake, planted},
+};
 use strata_engine::tier::{
     archive::{ArchiveEvent, Position},
     documents::ClusterDocument,
 };
+use strata_raft_group::Start;
 
-impl ReplicaStatus<'_> {
-    /// Whether nothing of the shard is archived as far as this replica knows, and it may hold data from before the archive.
-    pub(crate) fn awaits_first_checkpoint(&self, archive: &ArchiveState) -> bool {
-        let is_added = |first: &ClusterDocument| first.shard(self.shard).is_some_and(|shard| shard.added_at().is_some());
-        !self.is_archived_at_all() && archive.first.as_deref().is_none_or(is_added)
-    }
+/// Whether the bucket is known to hold more of a shard than its empty beginning.
+pub(crate) fn is_archived_at_all(archived: Position) -> bool {
+    archived.index > Start::ORIGIN
+}
 
+/// Whether nothing of a shard is archived as far as a replica knows, and it may hold data from before the archive.
+pub(crate) fn awaits_first_checkpoint(shard: ShardId, archived: Position, archive: &ArchiveState) -> bool {
+    let is_added = |first: &ClusterDocument| first.shard(shard).is_some_and(|shard| shard.added_at().is_some());
+    !is_archived_at_all(archived) && archive.first.as_deref().is_none_or(is_added)
+}
+
+impl ReplicaStatus {
     /// The event that tells the archive that the replica leads, and from where on its log is to be uploaded.
     pub(crate) fn lead_event(&self, archive: &ArchiveState) -> ArchiveEvent {
         let (shard, committed) = (self.shard, self.applied.index);
         let applied = Position { index: committed, hlc: self.applied.hlc };
         // Nobody counts the bytes of old entries: a round is about this long.
         let bytes = |after: Position| committed.saturating_sub(after.index.max(self.truncated)) * limits::ENTRY_BYTES_GUESS;
-        if self.awaits_first_checkpoint(archive) && self.checkpoint_number().is_none_or(|number| number == 0) {
+        if awaits_first_checkpoint(shard, self.archived, archive) && self.checkpoint_number().is_none_or(|number| number == 0) {
             let agreed = self.checkpoint_document().map(|first| Position { index: first.at.index, hlc: first.at.hlc });
             let after = agreed.unwrap_or(applied);
             ArchiveEvent::LeadAdded { shard, after, committed, bytes: bytes(after) }

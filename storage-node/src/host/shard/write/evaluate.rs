@@ -139,7 +139,7 @@ impl<T> Replica<T> {
 
     fn evaluate_round(&mut self, cx: &mut LoopContext<'_, T>) -> Option<RoundResult<T>> {
         let tablet = self.tablet.clone()?;
-        let now_ms = cx.node.now_ms;
+        let now_ms = cx.env.now_ms;
         let refusals = cx.refusals();
         let mut result = RoundResult::new();
         while result.bytes < limits::ENTRY_BYTES_MAX

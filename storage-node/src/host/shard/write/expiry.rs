@@ -64,7 +64,7 @@ impl Expiry {
     }
 }
 
-/// The steps that each shard may take in this tick: the node's base rate, divided among the shards that have a backlog.
+/// The steps that each shard may take in this tick: the loop's base rate, divided among the shards that have a backlog.
 pub(crate) fn expiry_steps_per_shard<'a, T: 'a>(replicas: impl Iterator<Item = &'a Replica<T>>) -> usize {
     let busy = replicas.filter(|replica| replica.writes.expiry.is_active).count();
     limits::EXPIRY_STEPS_PER_TICK.div_ceil(busy.max(1)).max(limits::EXPIRY_STEPS_PER_TICK_MIN)
@@ -91,7 +91,7 @@ impl<T> Replica<T> {
                 self.writes.expiry.last_index = self.writes.last_place.map_or(0, |place| place.index);
                 // Later commands add entries from the last proposed time on. That is earlier than this step's if it proposed nothing.
                 self.writes.expiry.cursor = step.resume_at.min(Bytes::copy_from_slice(&self.writes.hlc.millis().to_be_bytes()));
-                step.next_due_ms.is_some_and(|due_ms| due_ms <= cx.node.now_ms)
+                step.next_due_ms.is_some_and(|due_ms| due_ms <= cx.env.now_ms)
             }
             None if self.writes.prefetches.is_running(Purpose::Expiry) => {
                 self.writes.expiry.charge(limits::EXPIRY_STEP_RECORDS);

@@ -72,9 +72,9 @@ impl<T> Replica<T> {
             return None;
         }
         let reader = self.writes.prefetches.reader(purpose, &*tablet);
-        let hlc = self.writes.hlc.next(cx.node.now_ms);
+        let hlc = self.writes.hlc.next(cx.env.now_ms);
         let round = self.writes.overlay.begin_round();
-        let facts = Facts { notifications: cx.node.notifications, ..cx.facts(self, 0) };
+        let facts = Facts { notifications: cx.shared.notifications, ..cx.facts(self, 0) };
         let mut view = View::with_facts(&reader, &mut self.writes.overlay, hlc, facts);
         let kept = step.evaluate(&mut view).inspect_err(|_| view.undo());
         let evaluation = view.finish();
@@ -110,7 +110,7 @@ impl<T> Replica<T> {
         if !self.may_step(cx) || !cx.may_propose() {
             return None;
         }
-        self.writes.hlc = self.writes.hlc.next(cx.node.now_ms);
+        self.writes.hlc = self.writes.hlc.next(cx.env.now_ms);
         let round = self.writes.overlay.begin_round();
         self.propose_maintenance(cx, round, self.writes.hlc, Evaluation::default());
         (!self.writes.must_drain).then(|| self.writes.last_proposed())

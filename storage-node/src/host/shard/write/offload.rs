@@ -141,7 +141,7 @@ impl<T> Replica<T> {
     pub(super) fn offload(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, (hlc, facts): (Hlc, Facts)) {
         let Some(tablet) = self.tablet.clone() else { return cx.env.refuse(queued.command.token, NotDone::Stopped) };
         let Ok(moment) = tablet.clone().moment(Access::Random) else { return cx.env.refuse(queued.command.token, NotDone::Busy) };
-        let moment = Some(KeptMoment::new(moment, cx.shared.moments.clone()));
+        let moment = Some(KeptMoment::new(moment, cx.node.common.moments.clone()));
         let (Queued { waiting_place, waiting_until_ms, .. }, woken_by) = (&queued, queued.woken_by.clone());
         let until_ms = queued.deadline_ms + limits::ASIDE_GRACE_MILLIS;
         self.writes.offloaded =

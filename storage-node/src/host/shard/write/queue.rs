@@ -154,7 +154,7 @@ mod tests {
         let (truncated_index, truncated_term, archived_index, archived_hlc) = Default::default();
         let here = ReplicaRecord::Here { peer: PeerId(1), generation: 0, truncated_index, truncated_term, archived_index, archived_hlc };
         let (mut host, shard) = host_over(vec![(LogState::Replica, here.encode())]);
-        let replica = host.shards.replicas.get_mut(&shard).expect("it is there");
+        let replica = host.first_loop_mut().replicas.get_mut(&shard).expect("it is there");
         replica.applied = Applied { index: 7, term: 5, ..Applied::default() };
         let pending = |term| Pending { term, round: Round::default(), replies: Vec::new(), told: Vec::new(), deadline_ms: 0 };
         replica.writes.pending = [(6, 4), (8, 4), (9, 5), (10, 4)].map(|(index, term)| (index, pending(term))).into();

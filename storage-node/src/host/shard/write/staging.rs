@@ -38,7 +38,7 @@ impl<T> Replica<T> {
             && let Some(effects) = staged.parts.pop_front()
         {
             // Every entry has an HLC of its own, behind the ids of the command: no successor gives these out again.
-            self.writes.hlc = self.writes.hlc.max(staged.evaluation.hlc).next(cx.node.now_ms);
+            self.writes.hlc = self.writes.hlc.max(staged.evaluation.hlc).next(cx.env.now_ms);
             let (round, hlc) = (self.writes.overlay.begin_round(), self.writes.hlc);
             self.propose_maintenance(cx, round, hlc, Evaluation { effects, ..Evaluation::default() });
         }
@@ -49,7 +49,7 @@ impl<T> Replica<T> {
             self.abandon_staged(cx, if is_in_time { NotDone::Busy } else { NotDone::Deadline });
         } else if is_ready {
             let Staged { queued, reply, evaluation, .. } = *staged;
-            let hlc = self.writes.hlc.next(cx.node.now_ms);
+            let hlc = self.writes.hlc.next(cx.env.now_ms);
             self.writes.offloaded = None;
             self.propose_evaluated(cx, (hlc, queued, reply), Evaluation { hlc, ..evaluation });
         } else {

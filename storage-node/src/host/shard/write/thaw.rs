@@ -11,7 +11,8 @@ use super::{maintenance::Maintenance, queue::Queued};
 use crate::{
     host::{
         NotDone,
-        shard::{ShardTurn, archive_feed::Feed, context::LoopContext, replica::Replica},
+        mail::message::Feed,
+        shard::{ShardTurn, context::LoopContext, replica::Replica},
     },
     limits,
 };
@@ -77,7 +78,7 @@ impl<T> ShardTurn<'_, T> {
         {
             return;
         }
-        let since_ms = self.cx.node.now_ms.saturating_sub(self.cx.cold_after_ms(shard).unwrap_or(u64::MAX));
+        let since_ms = self.cx.env.now_ms.saturating_sub(self.cx.cold_after_ms(shard).unwrap_or(u64::MAX));
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         // Where it is not possible now, the next read costs another request.
         if replica.writes.overlay.bytes() <= limits::THAWED_BYTES_AT_ONCE {
@@ -106,7 +107,7 @@ impl<T> Replica<T> {
         let Some(call) = request_of(&wanted, &settings.place, &settings.layout) else { return };
         let stub = wanted.stub;
         self.writes.thaws.insert(stub, Thawing::Asked(wanted));
-        cx.shared.feed.push(Feed::FetchFrame { shard: self.shard, stub, call });
+        cx.feed(Feed::FetchFrame { shard: self.shard, stub, call: Box::new(call) });
     }
 
     /// Proposes what is here, now or at the next tick.

@@ -174,7 +174,7 @@ impl Router {
         while let Some(&(to, _)) = batch.outgoing.first() {
             let mut commands = Vec::with_capacity(batch.outgoing.len());
             commands.extend(batch.outgoing.extract_if(.., |(leader, _)| *leader == to).map(|(_, command)| command));
-            if to == self.host.store { self.host.submit(commands) } else { self.peers.forward(to, commands) }
+            if to == self.host.store { self.host.submit(commands) } else { self.peers.forward(self.client_id, to, commands) }
         }
     }
 

@@ -6,10 +6,7 @@ use crate::{
     limits,
     shell::{
         proto::{FilePiece, FilesFound, SnapshotFile, SnapshotHead, SnapshotPiece, snapshot_piece::Kind},
-        runtime::{
-            resources::disk_bytes,
-            threads::{HostHandle, Input},
-        },
+        runtime::{resources::disk_bytes, threads::HostHandle},
     },
 };
 use std::{
@@ -62,7 +59,7 @@ pub async fn receive(host: &HostHandle, incoming: &Path, open: &OpenReceived, mu
         bytes: head.message,
         tablet,
     };
-    host.offer(Input::Event(event)).map_err(|_| Status::resource_exhausted("the node is busy"))
+    host.offer(event).then_some(()).ok_or_else(|| Status::resource_exhausted("the node is busy"))
 }
 
 /// Whether a snapshot is for this node, and its names stay where they belong.

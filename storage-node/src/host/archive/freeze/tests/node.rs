@@ -6,7 +6,7 @@ use crate::{
     descriptor::Descriptor,
     host::{
         Effect, Event, FilesWork, Host, TierSettings,
-        archive::{Archiver, object_calls::Requester},
+        archive::object_calls::Requester,
         pack,
         shard::{ReplicaStatus, request_of},
         testing::{add_bucket, host_with_voters},
@@ -38,7 +38,7 @@ use strata_kv::{
     record::Stub,
     tiering::{self, Found, Search, Segment, Uploaded, Wanted},
 };
-use strata_node_api::{Answer, ArchiveClaim, Frozen, Member, MemberRole};
+use strata_node_api::{ArchiveClaim, Frozen, Member, MemberRole};
 
 pub(super) const TICK_MILLIS: u64 = 50;
 
@@ -88,7 +88,7 @@ impl Node {
         let first = ClusterDocument::decode(text.as_bytes()).expect("it is a fixture");
         let (cluster, incarnation) = (first.cluster.clone(), first.incarnation);
         let mut host = host_with_voters(1);
-        let life = LifeId(host.control.state_mut().life);
+        let life = LifeId(host.state_mut().life);
         let members = [Member { peer: PeerId(1), store: StoreId(1), role: MemberRole::Voter }];
         for shard in 2..=shards {
             assert_eq!(
@@ -96,7 +96,7 @@ impl Node {
                 Ok(())
             );
         }
-        host.control.state_mut().identity.membership = Some(Membership { cluster, incarnation });
+        host.join(Membership { cluster, incarnation });
         add_bucket(
             &mut host,
             TierSettings {
@@ -114,9 +114,10 @@ impl Node {
         );
         let (namespace_uid, kv_cluster_uid, document) = (String::new(), String::new(), text.to_owned());
         let claim = ArchiveClaim { namespace_uid, kv_cluster_uid, may_continue: true, gone: None, retire: Vec::new(), document };
-        assert_eq!(host.with_control(|control, cx| control.order_archive(cx, claim)), Answer::Done);
-        host.with_archiver(|archiver, cx| archiver.note_registered(cx, &[life]));
-        host.control.state_mut().is_time_known = true;
+        host.open_archive(claim);
+        let (archiver, mut cx) = host.archiver_mut();
+        archiver.note_registered(&mut cx, &[life]);
+        host.state_mut().is_time_known = true;
         let mut node = Node {
             host,
             ticks: 0,
@@ -132,16 +133,17 @@ impl Node {
         node
     }
 
-    fn status(&self, shard: u64) -> ReplicaStatus<'_> {
-        self.host.shards.status(ShardId(shard)).expect("it was created")
+    fn status(&self, shard: u64) -> &ReplicaStatus {
+        self.host.archiver().1.shards.status(ShardId(shard)).expect("it was created")
     }
 
     pub(super) fn problem(&self) -> Option<&str> {
-        self.host.view().ask_archiver(self.host.control.state(), Archiver::freezing_problem)
+        let (archiver, view) = self.host.archiver();
+        archiver.freezing_problem(&view)
     }
 
     fn tablet(&self, shard: u64) -> Arc<dyn Tablet> {
-        self.status(shard).tablet.cloned().expect("it was created")
+        self.status(shard).tablet().expect("it was created")
     }
 
     /// Evaluates something in the past, and writes its effects into the tablet.
@@ -206,7 +208,7 @@ impl Node {
 
     /// What the last complete walk through a shard reported.
     pub(super) fn frozen(&self, shard: u64) -> Option<Frozen> {
-        self.host.archiver.as_ref()?.report_frozen(self.status(shard))
+        self.host.archiver().0.report_frozen(self.status(shard))
     }
 
     /// The shard of each segment that was stored, in order.
@@ -235,7 +237,8 @@ impl Node {
     fn tick(&mut self) {
         self.ticks += 1;
         // Nobody answers the volume check, so the shards are declared to match it.
-        (1..=self.host.shards.statuses().count() as u64).for_each(|shard| self.host.shards.note_compared(ShardId(shard), 1));
+        let (archiver, cx) = self.host.archiver_mut();
+        archiver.compared.extend(cx.shards.statuses().map(|replica| (replica.shard, 1)));
         let asked = std::mem::take(&mut self.asked);
         let lengths: Vec<u64> = asked.iter().filter_map(|call| ranged_bytes(&call.request)).collect();
         self.reads_at_once = (self.reads_at_once.0.max(lengths.len()), self.reads_at_once.1.max(lengths.iter().sum()));
@@ -252,7 +255,7 @@ impl Node {
     }
 
     fn machine_of(&self, id: CallId) -> Option<Requester> {
-        self.host.archiver.as_ref()?.calls.machine_of(id)
+        self.host.archiver().0.calls.machine_of(id)
     }
 
     /// Runs turns until nothing follows. Disks and threads take no time.
@@ -261,11 +264,11 @@ impl Node {
         while !events.is_empty() {
             for effect in self.host.turn(Moment { monotonic_ms, wall_ms: START_MILLIS + monotonic_ms }, std::mem::take(&mut events)) {
                 match effect {
-                    Effect::WriteLog { batch, number } => {
+                    Effect::WriteLog { batch, id } => {
                         let sizes = batch.replicas.iter().flat_map(|replica| &replica.entries).map(|entry| entry.data.len());
                         self.entry_bytes_max = sizes.fold(self.entry_bytes_max, usize::max);
-                        self.host.env.log.write(batch).expect("memory takes it");
-                        events.push(Event::LogWritten { number, micros: 1 });
+                        self.host.env().log.writable().write(batch).expect("memory takes it");
+                        events.push(Event::LogWritten(id));
                     }
                     Effect::Make(making) => events.push(Event::Made(Box::new(making.perform(&MemoryTabletStore::default())))),
                     Effect::Files(FilesWork::Pack { shard, attempt, moment, search }) => {

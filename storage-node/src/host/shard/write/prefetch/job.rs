@@ -57,6 +57,12 @@ pub struct Prefetched {
     pub(super) read_set: ReadSet,
 }
 
+impl Prefetched {
+    pub(crate) fn shard(&self) -> ShardId {
+        self.address.shard
+    }
+}
+
 impl PrefetchJob {
     /// Reads the records, and waits for the disk. `clock` shows the host's monotonic time, in milliseconds. Errors travel in the read set.
     pub fn perform(self, clock: impl Fn() -> u64) -> Prefetched {

@@ -31,7 +31,7 @@ impl Leader {
     }
 
     fn tablet(&self) -> Arc<dyn Tablet> {
-        self.host.shards.replicas[&SHARD].tablet.clone().expect("it has a tablet")
+        self.host.first_loop().replicas[&SHARD].tablet.clone().expect("it has a tablet")
     }
 
     fn take(&mut self, event: Event<()>) {
@@ -39,9 +39,9 @@ impl Leader {
         while !events.is_empty() {
             for effect in self.host.turn(Moment { monotonic_ms: now_ms, wall_ms: now_ms }, std::mem::take(&mut events)) {
                 match effect {
-                    Effect::WriteLog { batch, number } => {
-                        self.host.env.log.write(batch).expect("memory takes it");
-                        events.push(Event::LogWritten { number, micros: 1 });
+                    Effect::WriteLog { batch, id } => {
+                        self.host.env().log.writable().write(batch).expect("memory takes it");
+                        events.push(Event::LogWritten(id));
                     }
                     Effect::Prefetch(job) => self.jobs.push(*job),
                     Effect::Read(read) => {
@@ -101,11 +101,11 @@ impl Leader {
     }
 
     fn keys(&self) -> u64 {
-        self.host.shards.replicas[&SHARD].applied.counts.of(0).keys
+        self.host.first_loop().replicas[&SHARD].applied.counts.of(0).keys
     }
 
     fn is_expiry_prefetching(&self) -> bool {
-        self.host.shards.replicas[&SHARD].writes.prefetches.is_running(Purpose::Expiry)
+        self.host.first_loop().replicas[&SHARD].writes.prefetches.is_running(Purpose::Expiry)
     }
 }
 
@@ -218,7 +218,10 @@ fn a_key_that_is_rewritten_between_two_expiry_steps_of_one_prefetch_stays() {
         leader.tick();
         leader.finish_prefetches();
     }
-    assert!(leader.host.shards.replicas[&SHARD].writes.prefetches.0.contains_key(&Purpose::Expiry), "its records wait for the next tick");
+    assert!(
+        leader.host.first_loop().replicas[&SHARD].writes.prefetches.0.contains_key(&Purpose::Expiry),
+        "its records wait for the next tick"
+    );
     leader.run((0..count).map(|number| format!("SET key{number} new")));
     leader.tick();
     leader.finish_prefetches();
@@ -282,7 +285,7 @@ mod on_disk {
         let tablet = store.create_sorted(SHARD, 1, |writer| {
             keys.iter().try_for_each(|key| writer.put(TabletFamily::Meta, key, &record)).map(|()| Vec::new())
         });
-        leader.host.shards.replicas.get_mut(&SHARD).expect("it is there").tablet = Some(tablet.expect("it is written"));
+        leader.host.first_loop_mut().replicas.get_mut(&SHARD).expect("it is there").tablet = Some(tablet.expect("it is written"));
 
         let start = bytes_read();
         // Every second key is new.

@@ -1,0 +1,93 @@
+//! A turn of control: events, the states of the other machines, and what is due at a tick.
+
+use super::{Control, context::ControlContext};
+use crate::{
+    host::{Effect, Event, MachineId, PeerMessage, mail::message::Task},
+    limits,
+};
+use std::sync::atomic::Ordering;
+use strata_base::StoreId;
+use strata_raft_group::peek;
+
+impl Control {
+    pub(crate) fn run<T>(&mut self, cx: &mut ControlContext<'_, T>, events: impl Iterator<Item = Event<T>>) {
+        events.for_each(|event| self.on_event(cx, event));
+        self.run_tables(cx);
+    }
+
+    /// Another machine has sent its state.
+    pub(crate) fn on_state<T>(&mut self, cx: &mut ControlContext<'_, T>, from: MachineId) {
+        self.mail_ticks.insert(from, cx.env.tick);
+        if let MachineId::Loop(number) = from {
+            let status = &cx.shards.all()[number];
+            self.state.usage[number] = status.usage;
+            for (store, heard_ms) in &status.heard {
+                let ticks_ago = cx.env.now.monotonic_ms.saturating_sub(*heard_ms) / cx.env.settings.tick_millis;
+                self.note_heard(*store, cx.env.tick.saturating_sub(ticks_ago));
+            }
+        } else if cx.archive.is_published && !self.state.identity.is_published {
+            self.store_identity(cx, |identity| identity.is_published = true);
+        }
+    }
+
+    fn on_event<T>(&mut self, cx: &mut ControlContext<'_, T>, event: Event<T>) {
+        let disk = &mut self.state.disk;
+        match event {
+            Event::Tick => self.on_tick(cx),
+            Event::Order { order, ticket } => self.on_order(cx, *order, ticket),
+            Event::Leave => self.state.is_leaving = true,
+            Event::Disk { total_bytes, free_bytes } => {
+                (disk.total_bytes, disk.free_bytes) = (total_bytes, free_bytes);
+                self.state.written_at_look = self.state.common.written_bytes.load(Ordering::Relaxed);
+            }
+            Event::Purged { late, disk_bytes } => {
+                disk.log_bytes = disk_bytes;
+                late.into_iter().for_each(|shard| self.give(cx, shard, Task::FreeLog));
+            }
+            // These two are frequent, and what they change can wait for the next tick.
+            Event::Messages { from, messages } => {
+                self.note_heard(from, cx.env.tick);
+                return messages.into_iter().for_each(|message| self.on_message(cx, from, message));
+            }
+            Event::Synced { micros } => {
+                // An exponential mean over about sixteen appends is steady enough for a report.
+                (disk.fsyncs, disk.fsync_micros) = (disk.fsyncs + 1, (disk.fsync_micros * 15 + micros) / 16);
+                return cx.env.note_sync(micros);
+            }
+            _ => unreachable!("the placement gives control no other event"),
+        }
+        cx.env.post.publish_state();
+    }
+
+    fn on_message<T>(&mut self, cx: &mut ControlContext<'_, T>, store: StoreId, message: PeerMessage) {
+        match message {
+            PeerMessage::Gossip { wall_ms, routes, .. } => self.on_gossip(cx, store, wall_ms, &routes),
+            PeerMessage::Standing { time_ms, led } => self.on_standing(cx, store, time_ms, &led),
+            PeerMessage::Tables { version, closed } => self.on_tables(cx, store, version, &closed),
+            PeerMessage::Catalog { incarnation, catalog } => self.on_catalog(cx, incarnation, catalog),
+            // A leader speaks to a member that it has added.
+            PeerMessage::Raft { shard, from, to, bytes } if peek::is_from_leader(&bytes) && !self.state.is_dropped(shard) => {
+                self.place(cx, shard);
+                self.give(cx, shard, Task::Raft { store, from, to, bytes });
+            }
+            PeerMessage::Raft { .. } => {}
+            _ => unreachable!("the placement gives control no other message"),
+        }
+    }
+
+    fn on_tick<T>(&mut self, cx: &mut ControlContext<'_, T>) {
+        cx.env.begin_tick();
+        self.state.tick = cx.env.tick;
+        self.tick_time(cx);
+        self.watch_readiness(cx);
+        if cx.env.tick.is_multiple_of(limits::GOSSIP_TICKS) {
+            self.repeat_tables(cx);
+            self.gossip(cx);
+        }
+        // The loops have cut their logs at about the tick before.
+        if cx.env.tick % limits::MAINTENANCE_TICKS == 1 && cx.env.tick > 1 {
+            cx.env.effects.push(Effect::PurgeLog);
+        }
+        cx.env.write_event_log();
+    }
+}
