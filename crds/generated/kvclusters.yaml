@@ -310,6 +310,13 @@ spec:
                     x-kubernetes-validations:
                     - message: 'spec.limits.log is not a size: write a whole number above zero with a unit, such as 20Gi'
                       rule: self.matches('^[1-9][0-9]*(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
+                  loops:
+                    description: 'Number of shard loops of each node: the threads that evaluate and apply writes. A shard uses one loop, so a cluster uses all of them only with at least as many shards as nodes times loops. Default: half of the CPUs that the container may use, but at most one for each 256Mi of memory.'
+                    format: int32
+                    maximum: 64.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
                   writeBuffer:
                     description: 'Total size of RocksDB''s memtables on a node. Default: 12% of the node''s memory, at most 4Gi.'
                     maxLength: 20

@@ -360,11 +360,24 @@ pub struct Limits {
     /// this value. Default: 256Mi.
     #[schemars(extend("x-kubernetes-validations" = [is_bytes("spec.limits.diskReserve")]))]
     pub disk_reserve: Size,
+    /// Number of shard loops of each node: the threads that evaluate and apply writes. A shard uses one loop, so a cluster uses all of them
+    /// only with at least as many shards as nodes times loops. Default: half of the CPUs that the container may use, but at most one for
+    /// each 256Mi of memory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 64))]
+    pub loops: Option<i32>,
 }
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { connections: 10_000, block_cache: None, write_buffer: None, log: None, disk_reserve: Size("256Mi".to_owned()) }
+        Limits {
+            connections: 10_000,
+            block_cache: None,
+            write_buffer: None,
+            log: None,
+            loops: None,
+            disk_reserve: Size("256Mi".to_owned()),
+        }
     }
 }
 

@@ -155,13 +155,16 @@ fn container(given: Given<'_>, zone: &str) -> Container {
     mounts.extend(store.map(|_| mount("object-store", OBJECT_STORE, true)));
     let zone = if zone.is_empty() { "default" } else { zone };
     let image = cluster.spec.image.clone().unwrap_or_else(|| format!("{}:{}", defaults.node_image, cluster.spec.version));
+    let variable = |name: &str, value: String| EnvVar { name: name.to_owned(), value: Some(value), ..EnvVar::default() };
+    // Not in the configuration file: a node of an older version refuses keys that it does not know, and ignores such variables.
+    let loops = cluster.spec.limits.loops.map(|loops| variable("STRATA_LIMITS_LOOPS", loops.to_string()));
     Container {
         name: CONTAINER_NODE.to_owned(),
         image: Some(image),
         image_pull_policy: Some(format!("{:?}", cluster.spec.pod_template.image_pull_policy)),
         command: Some(vec!["/usr/local/bin/strata-node".to_owned()]),
         args: Some(vec!["--config".to_owned(), format!("{CONFIGURATION}/{FILE}")]),
-        env: Some(vec![EnvVar { name: "STRATA_ZONE".to_owned(), value: Some(zone.to_owned()), ..EnvVar::default() }]),
+        env: Some(std::iter::once(variable("STRATA_ZONE", zone.to_owned())).chain(loops).collect()),
         ports: Some(vec![
             port("plain", PORT_PLAIN),
             port("cluster", PORT_CLUSTER),

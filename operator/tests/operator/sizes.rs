@@ -95,3 +95,15 @@ fn limits_that_do_not_fit_the_memory_get_a_condition_until_they_are_removed() {
         assert_eq!(warning(&seen), None, "{resources}");
     }
 }
+
+#[test]
+fn loops_are_a_variable_which_older_nodes_ignore() {
+    for (limits, expected) in [("{}", None), ("{loops: 6}", Some("6"))] {
+        let seen = declaring("{}", limits);
+        let built = objects(&seen.cluster, seen.stores["s3"].spec.as_ref(), &seen.defaults, &Kept::default());
+        let variables = built.iter().find_map(|object| object.data["spec"]["template"]["spec"]["containers"][0]["env"].as_array());
+        let loops = variables.expect("there is a StatefulSet").iter().find(|variable| variable["name"] == "STRATA_LIMITS_LOOPS");
+        assert_eq!(loops.and_then(|variable| variable["value"].as_str()), expected);
+        assert!(!configuration(&seen.cluster, None).contains("loops"));
+    }
+}
