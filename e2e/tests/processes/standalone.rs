@@ -328,3 +328,23 @@ async fn what_is_refused_has_no_effect() -> Result<(), Failure> {
     let info = client.ask(cmd("INFO").arg("keyspace")).await.map_err(Failure::Broken)?;
     Failure::unless(format!("{info:?}").contains("db0:keys=1,"), || format!("INFO should count one key: {info:?}"))
 }
+
+#[tokio::test]
+async fn a_folder_keeps_the_number_of_shards_that_it_was_created_with() -> Result<(), Failure> {
+    let folder = tempfile::tempdir().map_err(Failure::of("make a folder"))?;
+    let mut ports = Ports::reserve(u64::from(std::process::id()) + 71)?;
+    let ports = [ports.take(), ports.take()];
+    let node = Standalone::start_with(folder.path(), ports, &["--shards", "5"]).await?;
+    let pairs: Vec<(u32, u32)> = (0..100).map(|key| (key, key)).collect();
+    node.client(Door::Plain).ask(cmd("MSET").arg(&pairs)).await.map_err(Failure::Broken)?;
+
+    let node = node.crash().await?;
+    assert_eq!(node.client(Door::Plain).ask(&cmd("DBSIZE")).await, Ok(Value::Int(100)));
+    let slots = node.client(Door::Cluster).ask(cmd("CLUSTER").arg("SLOTS")).await;
+    assert!(matches!(&slots, Ok(Value::Array(ranges)) if ranges.len() == 5), "{slots:?}");
+    drop(node);
+    for (shards, words) in [("1", "the data has 5"), ("6", "the data has 5"), ("0", "1..=256"), ("257", "1..=256")] {
+        expect(&["--shards", words], &refusal_of(&with(arguments(&folder.path().join("data"), ports), &["--shards", shards])).await?)?;
+    }
+    Ok(())
+}

@@ -35,6 +35,9 @@ pub struct Identity {
     /// The newest catalog of tables that the node has heard of, opaque to this room.
     #[serde(default, skip_serializing_if = "serde_json::Value::is_null")]
     pub catalog: serde_json::Value,
+    /// The number of shards of a standalone node that was created with several. Builds that would create another number refuse the field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shards: Option<u16>,
 }
 
 /// Whose a store is.
@@ -60,6 +63,7 @@ impl Identity {
             archive,
             is_published: false,
             catalog,
+            shards: None,
         }
     }
 

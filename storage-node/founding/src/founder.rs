@@ -7,7 +7,10 @@
 //!
 //! Every order may be given twice, so each start gives all of them, and the founder stores nothing.
 
-use crate::{Founding, Role, STANDALONE, limits, orders, record::lone_shard};
+use crate::{
+    Founding, Role, STANDALONE, limits, orders,
+    record::{lone_shard, lone_slots},
+};
 use std::collections::{BTreeMap, VecDeque};
 use strata_base::{IncarnationId, ShardId, SlotRange, TableId};
 use strata_engine::tier::{
@@ -28,6 +31,8 @@ pub struct Settings {
     pub retention_ms: Option<u64>,
     /// Whether a folder with data serves although it cannot be archived.
     pub serves_unarchived: bool,
+    /// The number of shards of a folder without a founding; 0 counts as 1.
+    pub shards: u16,
 }
 
 /// What to do next.
@@ -72,7 +77,12 @@ impl Founder {
         let lone = lone_shard(store, incarnation, TableId::DEFAULT, 0, SlotRange::ONE);
         let shards: Vec<_> = match first {
             Some(first) => first.shards.iter().map(|shard| (shard.shard, shard.table, shard.slots)).collect(),
-            None => vec![(lone.shard, lone.table, lone.slots)],
+            None => {
+                let planned = (0..).zip(lone_slots(settings.shards));
+                planned
+                    .map(|(ordinal, slots)| (lone_shard(store, incarnation, lone.table, ordinal, slots).shard, lone.table, slots))
+                    .collect()
+            }
         };
         let directory = OrderKind::Directory { nodes: vec![this], copy_bytes_per_second: None };
         let mut tasks = VecDeque::from([Task::Order(OrderKind::Join), Task::Order(directory)]);

@@ -8,3 +8,6 @@ pub const CHECK_MILLIS_MAX: u64 = 10_000;
 
 /// Minimum retention, in milliseconds; that of a KVCluster. Restores and scratch copies read the archive for hours, and nothing tells the node of them.
 pub const RETENTION_MILLIS_MIN: u64 = 24 * 3_600_000;
+
+/// Maximum number of shards that a standalone node is created with.
+pub const SHARDS_MAX: u16 = 256;

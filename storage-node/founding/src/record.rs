@@ -51,11 +51,21 @@ impl Document for Founding {
 }
 
 impl Founding {
-    /// The founding of a store, with one member for each shard. A restore starts at the archive's feature level, anything else at `level`.
-    pub fn new(wish: &Wish, store: StoreId, incarnation: IncarnationId, beginning: &Beginning, level: FeatureLevel) -> Founding {
-        let (ranges, level) = match beginning {
+    /// The founding of a store, with one member for each shard. A restore starts at the archive's feature level, anything else at `level` and with
+    /// so many `shards`.
+    pub fn new(
+        wish: &Wish,
+        store: StoreId,
+        incarnation: IncarnationId,
+        beginning: &Beginning,
+        level: FeatureLevel,
+        shards: u16,
+    ) -> Founding {
+        let (ranges, level): (Vec<_>, _) = match beginning {
             Beginning::Restored { plan, .. } => (plan.shards.iter().map(|shard| (shard.table, shard.slots)).collect(), plan.feature_level),
-            Beginning::Empty | Beginning::Running { .. } => (vec![(TableId::DEFAULT, SlotRange::ONE)], level),
+            Beginning::Empty | Beginning::Running { .. } => {
+                (lone_slots(shards).into_iter().map(|slots| (TableId::DEFAULT, slots)).collect(), level)
+            }
         };
         let tables = ranges.chunk_by(|one, other| one.0 == other.0);
         let shard = |(ordinal, &(table, slots)): (u32, &(TableId, SlotRange))| lone_shard(store, incarnation, table, ordinal, slots);
@@ -88,6 +98,11 @@ impl Founding {
             Role::Scratch(moment) => format!("--endpoint {store} --bucket {bucket} --from {path}{moment}"),
         }
     }
+}
+
+/// The slots of a standalone node's shards. A single shard has all keys in one slot, so that any of them may meet in one command.
+pub(crate) fn lone_slots(shards: u16) -> Vec<SlotRange> {
+    SlotRange::of_table(shards.max(1), shards <= 1)
 }
 
 /// A shard whose only member is this store.

@@ -19,7 +19,7 @@ use director::Director;
 use folder::Opened;
 use std::{io, net::SocketAddr, path::Path};
 use strata_base::{FeatureLevel, SlotRange, rfc3339};
-use strata_founding::{Founder, Founding, Role, is_current};
+use strata_founding::{Founder, Founding, Role, Settings, is_current};
 use strata_node_api::NodeAddress;
 use strata_telemetry::LogFormat;
 use tokio::net::TcpListener;
@@ -32,18 +32,24 @@ pub fn run(arguments: &Arguments) -> Result<(), Failure> {
 
 async fn serve(arguments: &Arguments, config: Config) -> Result<(), Failure> {
     introduce(arguments, &config);
-    let sizes = run::choose_sizes(&config)?;
+    let mut sizes = run::choose_sizes(&config)?;
     // Before anything is written: a second node by mistake finds the port taken, and leaves no folder behind.
     let (plain, cluster) = (listen("--port", config.listen.plain)?, listen("--cluster-port", config.listen.cluster)?);
     let (plain_at, cluster_at) = (plain.local_addr()?, cluster.local_addr()?);
-    let Opened { disk, incarnation, founding, has_moved, level } = folder::open(arguments, &config, &sizes).await?;
+    let Opened { disk, incarnation, founding, has_moved, level, shards } = folder::open(arguments, &config, &sizes).await?;
+    // A loop without a shard would only tick.
+    let replicas = founding.as_ref().map_or(shards.into(), |founding| founding.first.shards.len());
+    if replicas < sizes.loops {
+        sizes.loops = replicas;
+        tracing::info!(loops = sizes.loops, "only one loop runs for each shard");
+    }
     let identity = disk.identity.clone();
     let mut node = Node::start(&config, sizes, disk, None)?;
     // A client that hears an empty host takes the address that it connected to.
     let client_host = if plain_at.ip().is_unspecified() { String::new() } else { plain_at.ip().to_string() };
     let (store, plain_port, cluster_port) = (identity.store, plain_at.port(), cluster_at.port());
     let this = NodeAddress { store, zone: String::new(), peer: String::new(), client_host, plain_port, cluster_port };
-    let founder = Founder::new(this, incarnation, founding.clone(), arguments.settings());
+    let founder = Founder::new(this, incarnation, founding.clone(), Settings { shards, ..arguments.settings() });
     let mut director = Director { host: node.host.clone(), epoch: identity.epoch, incarnation, founder };
     let archived = founding.as_ref().filter(|founding| !founding.is_scratch());
     let restoring = archived.filter(|founding| founding.first.parent.is_some() && !identity.is_published);
@@ -70,6 +76,12 @@ async fn serve(arguments: &Arguments, config: Config) -> Result<(), Failure> {
     node.default_table = arguments.table.clone().filter(|table| table != "default").unwrap_or_default().into();
     node.awaits_users = founding.as_ref().is_some_and(|founding| founding.first.parent.is_some());
     node.serve_clients(&config, plain, cluster, Path::new(""))?;
+    if shards > 1 {
+        tracing::info!(
+            shards,
+            "transactions, scripts, blocking commands and commands that combine keys in different hash slots fail with CROSSSLOT: use hash tags"
+        );
+    }
     tracing::info!(data = %config.data_dir.display(), redis = %plain_at, redis_cluster = %cluster_at, "ready to accept connections");
     node.until_stopped().await
 }

@@ -91,7 +91,7 @@ fn found(source: &MemoryObjects, moment: &Moment, now_ms: u64) -> Result<Option<
         }
     }
     match (founding::decide(Some(&wish), &Folder::default(), Some(&finding), now_ms)?, finding.plan) {
-        (Decision::Found(beginning), Ok(plan)) => Ok(Some(Founding::new(&wish, STORE, INCARNATION, &beginning, plan.feature_level))),
+        (Decision::Found(beginning), Ok(plan)) => Ok(Some(Founding::new(&wish, STORE, INCARNATION, &beginning, plan.feature_level, 1))),
         (other, _) => Err(format!("an empty folder is not founded: {other:?}")),
     }
 }

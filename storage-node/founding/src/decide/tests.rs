@@ -60,7 +60,7 @@ fn found(role: Role, folder: &Folder, finding: &Finding) -> Founding {
     let wish = wish(role);
     assert_eq!(decide(Some(&wish), folder, None, NOW_MS), Ok(Decision::Read));
     match decide(Some(&wish), folder, Some(finding), NOW_MS) {
-        Ok(Decision::Found(beginning)) => Founding::new(&wish, STORE, OWN, &beginning, FeatureLevel::NEWEST),
+        Ok(Decision::Found(beginning)) => Founding::new(&wish, STORE, OWN, &beginning, FeatureLevel::NEWEST, 1),
         other => panic!("it should be founded: {other:?}"),
     }
 }

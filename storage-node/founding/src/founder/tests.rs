@@ -8,7 +8,7 @@ use crate::{
 use std::collections::BTreeSet;
 use strata_base::FeatureLevel;
 
-const SETTINGS: Settings = Settings { patience_ms: 5_000, retention_ms: Some(60_000), serves_unarchived: false };
+const SETTINGS: Settings = Settings { patience_ms: 5_000, retention_ms: Some(60_000), serves_unarchived: false, shards: 1 };
 
 /// What survives a kill.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -125,7 +125,7 @@ fn start(disk: &mut Disk, (role, finding): &(Role, Finding), now_ms: u64, steps:
     let (wish, folder) =
         (wish(role.clone()), Folder { name: String::new(), founding: disk.founding.clone(), has_joined, has_claim, is_published });
     disk.founding = Some(match decide(Some(&wish), &folder, Some(finding), now_ms) {
-        Ok(Decision::Found(beginning)) => Founding::new(&wish, STORE, OWN, &beginning, FeatureLevel::NEWEST),
+        Ok(Decision::Found(beginning)) => Founding::new(&wish, STORE, OWN, &beginning, FeatureLevel::NEWEST, 1),
         Ok(Decision::Resume(founding)) => *founding,
         other => panic!("{other:?} after {disk:?}"),
     });

@@ -11,7 +11,10 @@ use std::{
     path::PathBuf,
 };
 use strata_base::FeatureLevel;
-use strata_founding::{Moment, Role, Settings, Wish, limits::RETENTION_MILLIS_MIN};
+use strata_founding::{
+    Moment, Role, Settings, Wish,
+    limits::{RETENTION_MILLIS_MIN, SHARDS_MAX},
+};
 use strata_kv::settings::KEEPALIVE_SECONDS;
 use strata_node_api::ArchivePlace;
 
@@ -45,6 +48,9 @@ pub struct Arguments {
     /// Memory that the node may use, page cache included, such as 8GiB [default: the container's limit, else a quarter of the machine's]
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     memory: Option<u64>,
+    /// Number of shards of a new data folder, up to 256. With more than one, writes can use several cores, and keys that are used together must share a hash slot, as in a cluster [default: the folder's number; 1 for a new one]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(SHARDS_MAX)))]
+    pub(super) shards: Option<u16>,
     /// Raise the data folder to this feature level; builds without it then refuse the folder [default: the folder's level; the newest for a new one]
     #[arg(long, value_name = "N")]
     pub(super) feature_level: Option<FeatureLevel>,
@@ -133,7 +139,7 @@ impl Arguments {
 
     pub(super) fn settings(&self) -> Settings {
         let patience_ms = self.patience_seconds.saturating_mul(1_000);
-        Settings { patience_ms, retention_ms: self.retention, serves_unarchived: self.serve_unarchived }
+        Settings { patience_ms, retention_ms: self.retention, serves_unarchived: self.serve_unarchived, shards: self.shards.unwrap_or(1) }
     }
 }
 

@@ -17,7 +17,7 @@ use std::{
     path::Path,
     time::Duration,
 };
-use strata_base::{FeatureLevel, IncarnationId};
+use strata_base::{FeatureLevel, IncarnationId, TableId};
 use strata_engine::{
     identity::Identity,
     tier::{documents::Document, layout::Layout, restore::Options},
@@ -38,6 +38,8 @@ pub(super) struct Opened {
     pub has_moved: bool,
     /// The feature level that it is to have.
     pub level: FeatureLevel,
+    /// The number of shards of its default table.
+    pub shards: u16,
 }
 
 pub(super) async fn open(arguments: &Arguments, config: &Config, sizes: &Sizes) -> Result<Opened, Failure> {
@@ -63,7 +65,16 @@ pub(super) async fn open(arguments: &Arguments, config: &Config, sizes: &Sizes) 
         require_table(arguments.table.as_deref(), tables.iter().map(|table| table.name.as_str()).collect())?;
         require_memory(sizes, shards)?;
     }
-    let stored = old.as_ref().filter(|_| folder.has_joined).map(|disk| FeatureLevel(disk.identity.format));
+    let tables = plan
+        .iter()
+        .flat_map(|plan| &plan.shards)
+        .map(|shard| shard.table)
+        .chain(first.iter().flat_map(|first| &first.shards).map(|shard| shard.table));
+    let joined = old.as_ref().filter(|_| folder.has_joined).map(|disk| &disk.identity);
+    let shards = shards_for(tables, joined, arguments.shards)?;
+    require_memory(sizes, shards.into())?;
+    require_files(sizes, arguments.shards.unwrap_or(1))?;
+    let stored = joined.map(|identity| FeatureLevel(identity.format));
     let current = stored.or(first.map(|first| first.feature_level())).or(plan.map(|plan| plan.feature_level));
     let level = level_for(current, arguments.feature_level)?;
     let mut disk = old.map_or_else(|| open_new(config), Ok)?;
@@ -71,7 +82,7 @@ pub(super) async fn open(arguments: &Arguments, config: &Config, sizes: &Sizes) 
     let incarnation = disk.identity.membership.as_ref().map_or(IncarnationId(store.0), |membership| membership.incarnation);
     if let Some((wish, beginning)) = wish.as_ref().zip(beginning.as_ref()) {
         announce(wish, beginning);
-        founding = Some(Founding::new(wish, store, incarnation, beginning, current.unwrap_or(level)));
+        founding = Some(Founding::new(wish, store, incarnation, beginning, current.unwrap_or(level), shards));
     }
     let (is_new, has_moved) = (founding != folder.founding, founding != folder.founding && folder.is_published);
     if let Some(founding) = founding.as_ref().filter(|_| is_new && !has_moved) {
@@ -79,6 +90,7 @@ pub(super) async fn open(arguments: &Arguments, config: &Config, sizes: &Sizes) 
     }
     // These are stored together with the membership, so a first start that is interrupted leaves no folder that counts as an old one.
     if !folder.has_joined {
+        disk.identity.shards = Some(shards).filter(|shards| *shards > 1 && founding.is_none());
         disk.identity.format = current.unwrap_or(level).0;
         if let Some(founding) = founding.as_ref().filter(|founding| founding.is_scratch()) {
             // Other nodes get the restored tables when they open their archive.
@@ -86,7 +98,7 @@ pub(super) async fn open(arguments: &Arguments, config: &Config, sizes: &Sizes) 
         }
     }
     disk.is_scratch = founding.as_ref().is_some_and(Founding::is_scratch);
-    Ok(Opened { disk, incarnation, founding, has_moved, level })
+    Ok(Opened { disk, incarnation, founding, has_moved, level, shards })
 }
 
 fn inspect(data: &Path, disk: &Disk) -> Result<Folder, Failure> {
@@ -169,7 +181,7 @@ fn require_table(wanted: Option<&str>, names: Vec<&str>) -> Result<(), String> {
     }
 }
 
-/// The shares of the memory leave room for one tablet, and a copy has one for every shard of its source.
+/// The shares of the memory leave room for one tablet, and each shard has one.
 fn require_memory(sizes: &Sizes, shards: usize) -> Result<(), String> {
     let tablets = (shards as u64).saturating_sub(1) * limits::TABLET_MEMORY_BYTES;
     if shards <= 1 || sizes.budgets.memory_bytes_needed() + tablets <= sizes.memory_bytes {
@@ -177,10 +189,31 @@ fn require_memory(sizes: &Sizes, shards: usize) -> Result<(), String> {
     }
     // Block cache and memtables take less than half of any memory.
     let needed_mib = (2 * (strata_node_api::sizing::OVERHEAD_BYTES + tablets)).div_ceil(1 << 20);
+    Err(format!("{shards} shards are too many for {}MiB of memory: set --memory to {needed_mib}MiB or more", sizes.memory_bytes >> 20))
+}
+
+/// An empty tablet keeps seven files open. Tablets have a quarter of a low limit, and a part of the reserve, which is another quarter.
+fn require_files(sizes: &Sizes, shards: u16) -> Result<(), String> {
+    let needed = 4 * u64::from(shards);
+    if needed <= sizes.tablet_files {
+        return Ok(());
+    }
     Err(format!(
-        "the copy has {shards} shards, too many for {}MiB of memory: set --memory to {needed_mib}MiB or more",
-        sizes.memory_bytes >> 20
+        "{shards} shards are too many for the limit on open files: raise it to {} or more (ulimit -n), or lower --shards",
+        4 * needed
     ))
+}
+
+/// The number of shards of the default table. `founded` has the table of each shard of a founding or a restore, if there is one.
+fn shards_for(founded: impl Iterator<Item = TableId>, joined: Option<&Identity>, declared: Option<u16>) -> Result<u16, String> {
+    let founded = u16::try_from(founded.filter(|table| *table == TableId::DEFAULT).count()).ok().filter(|shards| *shards > 0);
+    let current = founded.or(joined.map(|identity| identity.shards.unwrap_or(1)));
+    match declared.zip(current) {
+        Some((declared, current)) if declared != current => Err(format!(
+            "--shards is {declared}, but the data has {current}, which cannot be changed: leave the flag out, or copy the keys into a new node"
+        )),
+        _ => Ok(current.or(declared).unwrap_or(1)),
+    }
 }
 
 /// The feature level that a folder is to have, which has `current` from its data or from its archive.
