@@ -517,6 +517,8 @@ pub struct ClusterView {
     pub ranges: Vec<LedRange>,
     /// Whether every slot has a leader that this node knows of.
     pub is_ok: bool,
+    /// The number of slots whose range names a member in place of a leader.
+    pub leaderless_slots: u32,
     /// The highest epoch of a shard descriptor.
     pub epoch: u64,
 }

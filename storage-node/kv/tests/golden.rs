@@ -65,6 +65,7 @@ fn node() -> FixedNode {
     let cluster = ClusterView {
         nodes: vec![node(1, "10.0.0.1", true), node(2, "10.0.0.2", false), node(3, "10.0.0.3", false)],
         ranges: vec![range(0, 5_460, 0, vec![1, 2]), range(5_461, 10_922, 1, vec![0, 2]), range(10_923, 16_383, 0, vec![1, 2])],
+        leaderless_slots: 0,
         is_ok: true,
         epoch: 4,
     };

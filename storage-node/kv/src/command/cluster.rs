@@ -193,9 +193,9 @@ fn info(view: &ClusterView) -> Reply {
     let mut text = String::new();
     for (name, value) in [
         ("slots_assigned", u64::from(assigned)),
-        ("slots_ok", u64::from(assigned)),
+        ("slots_ok", u64::from(assigned.saturating_sub(view.leaderless_slots))),
         ("slots_pfail", 0),
-        ("slots_fail", 0),
+        ("slots_fail", u64::from(view.leaderless_slots)),
         ("known_nodes", view.nodes.len() as u64),
         ("size", size as u64),
         ("current_epoch", view.epoch),

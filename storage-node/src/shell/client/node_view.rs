@@ -228,15 +228,20 @@ impl Node for NodeInTable<'_> {
         let ranges: Vec<LedRange> = all
             .iter()
             .filter_map(|route| {
-                let leader = place(route.leader?)?;
+                // Some clients never ask again for slots that were missing once. During an election they are sent to a member, which holds their
+                // commands and then redirects them.
+                let member = route.stores.iter().filter(|store| **store == self.host.store).chain(&route.stores);
+                let leader = route.leader.iter().chain(member).find_map(|store| place(*store))?;
                 let replicas = route.stores.iter().filter_map(|store| place(*store)).filter(|index| *index != leader).collect();
                 Some(LedRange { slots: route.slots.served(), leader, replicas })
             })
             .collect();
         let covered: u32 = ranges.iter().map(|range| range.slots.served_count()).sum();
+        let led: u32 = all.iter().filter(|route| route.leader.and_then(place).is_some()).map(|route| route.slots.served_count()).sum();
         ClusterView {
             nodes: nodes.collect(),
-            is_ok: covered == u32::from(strata_base::SLOT_COUNT),
+            is_ok: led == u32::from(strata_base::SLOT_COUNT),
+            leaderless_slots: covered - led,
             epoch: all.iter().map(|route| route.epoch.0).max().unwrap_or(0),
             ranges,
         }
