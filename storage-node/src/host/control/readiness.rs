@@ -6,7 +6,7 @@
 
 use super::{Control, context::ControlContext};
 use crate::{host::shard::Loops, limits};
-use strata_base::{ShardId, SlotRange};
+use strata_base::{ShardId, SlotRange, StoreId};
 
 impl Control {
     /// Why the node is not ready, if it is not.
@@ -33,13 +33,17 @@ impl Control {
         self.was_ready = self.state.identity.membership.is_some() && has_caught_up && !self.may_lack_replica(cx);
     }
 
-    /// Whether a shard may count on a voter here that was never created, because the node was down while the cluster began. Only the gossip of
+    /// Whether a shard may count on a voter here that was never created, because the node was down while the cluster began, or
+    /// on one that was lost with the previous disk. Only the gossip of
     /// leaders tells. The wait is long enough for the operator to close the disruption budget.
     fn may_lack_replica<T>(&self, cx: &ControlContext<'_, T>) -> bool {
         let has_data = |shard: &ShardId| cx.shards.status(*shard).is_some_and(|replica| replica.descriptor.is_some());
         let (uptime_ms, routes) = (cx.env.uptime_ms(), &self.state.routes);
         let knows_shards = || routes.table(b"").is_some_and(|table| (0..=SlotRange::ALL.last()).all(|slot| table.by_slot(slot).is_some()));
-        let awaits_gossip = cx.shards.statuses().all(|replica| replica.descriptor.is_none()) && !knows_shards();
+        // The operator may still take this pod for the home of the silent store, and so leave the budget open.
+        let is_silent = |store: &StoreId| *store != self.state.identity.store && !self.state.is_heard(*store);
+        let may_replace_member = || routes.announced(b"").iter().any(|route| route.stores.iter().any(is_silent));
+        let awaits_gossip = cx.shards.statuses().all(|replica| replica.descriptor.is_none()) && (!knows_shards() || may_replace_member());
         uptime_ms < limits::LEADERLESS_MILLIS && (awaits_gossip || !routes.founded_with(self.state.identity.store).all(has_data))
     }
 }
@@ -53,7 +57,8 @@ mod tests {
         },
         routes::Route,
     };
-    use strata_base::{Epoch, ShardId, SlotRange, StoreId, TableId};
+    use strata_base::{Epoch, IncarnationId, ShardId, SlotRange, StoreId, TableId};
+    use strata_engine::identity::Membership;
 
     #[test]
     fn a_first_member_that_never_got_its_replica_is_not_ready() {
@@ -72,6 +77,19 @@ mod tests {
         assert_eq!(host.unready().as_deref(), Some("the node waits for its replicas"));
         tick(&mut host, 30_000);
         assert_eq!(host.unready(), None);
+    }
+
+    #[test]
+    fn a_node_without_replicas_waits_while_a_member_is_silent() {
+        let (mut host, _) = host_over(Vec::new());
+        host.join(Membership { cluster: "shop".to_owned(), incarnation: IncarnationId(1) });
+        let (shard, table, stores) = (ShardId(2), TableId::DEFAULT, vec![StoreId(2), StoreId(3)]);
+        host.state_mut().routes.learn(&Route { shard, table, slots: SlotRange::ALL, epoch: Epoch(1), term: 6, leader: None, stores });
+        for (heard, is_ready) in [(2, false), (3, true)] {
+            host.state_mut().heard.insert(StoreId(heard), 0);
+            tick(&mut host, 50 * heard);
+            assert_eq!(host.unready().is_none(), is_ready);
+        }
     }
 
     #[test]
