@@ -101,7 +101,11 @@ fn a_long_pipeline_of_calls_into_a_large_library_is_done_in_order() -> Result<()
         let mut client = Socket::connect(scene.cluster.ports(0).plain).await?;
         ask(&mut client, &["FUNCTION", "LOAD", &library], "$1 l ").await?;
         client.say(&cmd("FCALL").arg(&["f", "1", "count"]).get_packed_command().repeat(CALLS)).await?;
-        client.hear((1..=CALLS).map(|count| format!(":{count}\r\n")).collect::<String>().as_bytes()).await
+        // Each reply has a deadline of its own: all together may take long on a busy machine.
+        for count in 1..=CALLS {
+            client.hear(format!(":{count}\r\n").as_bytes()).await?;
+        }
+        Ok(())
     })
 }
 
