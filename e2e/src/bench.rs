@@ -50,6 +50,8 @@ pub mod lab;
 mod load;
 #[cfg(feature = "disk")]
 mod load_growth;
+#[cfg(feature = "disk")]
+mod loops;
 mod many_clusters;
 mod meter;
 mod moves;
@@ -66,6 +68,8 @@ mod rows;
 mod sample;
 pub mod scale_out;
 pub mod size;
+#[cfg(feature = "disk")]
+mod slowest_turn;
 pub mod standalone;
 mod steady;
 mod tiering;
@@ -84,6 +88,8 @@ pub const ROWS: &[&str] = &[
     "scan_3x_vs_redis",
     "scan_1x_vs_redis",
     "set_1x_beside_keys",
+    "loop_scaling",
+    "slowest_turn",
     families::NAME,
     rivals::NAME,
     rivals::latency::NAME,
@@ -124,6 +130,8 @@ pub struct Wish {
     pub rounds: usize,
     /// Shards of the one table.
     pub shards: u16,
+    /// The numbers of shard loops that are compared.
+    pub loops: Vec<u16>,
     /// The length of a value, in bytes.
     pub value_bytes: usize,
     /// Keys that reads choose from: they fit all caches.
@@ -296,6 +304,12 @@ async fn of_disks_and_buckets(ground: &mut Ground) -> Result<(), Failure> {
     if ground.wish.has("get_cold_vs_rocksdb") {
         cold::get_cold(ground).await?;
     }
+    if ground.wish.has(loops::NAME) {
+        loops::scaling(ground).await?;
+    }
+    if ground.wish.has(slowest_turn::NAME) {
+        slowest_turn::measure(ground).await?;
+    }
     if ground.wish.has("write_amplification") {
         blobs::write_amplification(ground)?;
     }
@@ -321,6 +335,7 @@ fn product_settings() -> Settings {
         connections: 10_000,
         block_cache_bytes: 128 << 20,
         write_buffer_bytes: 64 << 20,
+        loops: Vec::new(),
         ..Settings::default()
     }
 }

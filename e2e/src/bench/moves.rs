@@ -125,7 +125,7 @@ fn others(load: &SteadyLoad) -> Latencies {
 }
 
 /// Waits until a new replica keeps up with its leader; gives the size of the shard's files, in bytes.
-async fn until_copied(cluster: &ProcessCluster, shard: ShardId, learner: PeerId) -> Result<u64, Failure> {
+pub(super) async fn until_copied(cluster: &ProcessCluster, shard: ShardId, learner: PeerId) -> Result<u64, Failure> {
     let keeps_up = |leader: &ShardReport| {
         let progress = leader.progress.iter().find(|progress| progress.peer == learner);
         match progress {

@@ -44,9 +44,9 @@ pub struct RivalsSettings {
     /// rivals*: the servers that are measured [default: all in `rivals`, otherwise standalone,kvrocks]
     #[arg(long, value_delimiter = ',')]
     servers: Vec<Kind>,
-    /// rivals*: another build of strata-node, which is measured too, as the server `baseline`.
+    /// rivals*, loop_scaling: another build of strata-node, which is measured too, as the server `baseline`.
     #[arg(long, value_name = "FILE")]
-    baseline: Option<PathBuf>,
+    pub(super) baseline: Option<PathBuf>,
     /// rivals: only these loads of each family.
     #[arg(long, value_delimiter = ',', value_parser = ["read_p1", "read_p16", "write_p1", "write_p16"])]
     loads: Vec<String>,

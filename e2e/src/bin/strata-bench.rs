@@ -29,6 +29,9 @@ struct Arguments {
     /// Shards of the one table.
     #[arg(long, default_value_t = 16)]
     shards: u16,
+    /// loop_scaling: the numbers of shard loops, which are compared with the first one.
+    #[arg(long, value_delimiter = ',', default_value = "1,2,4,8,16", value_parser = clap::value_parser!(u16).range(1..=64))]
+    loops: Vec<u16>,
     /// The length of a value, in bytes.
     #[arg(long, default_value_t = 128)]
     value_bytes: usize,
@@ -109,6 +112,7 @@ impl Arguments {
             warm: self.warm_seconds.unwrap_or(Duration::from_secs(1).min(self.seconds / 3)),
             rounds: self.rounds as usize,
             shards: self.shards,
+            loops: self.loops.clone(),
             value_bytes: self.value_bytes,
             read_keys: self.read_keys,
             write_keys: self.write_keys,
