@@ -54,6 +54,8 @@ pub(super) struct RaftState {
     /// Where it leads: which members are sent its files.
     copies: SnapshotTransfers,
     transfer: Option<Transfer>,
+    /// The last term in which it told a successor to campaign. That message may arrive at any later time.
+    transfer_term: u64,
     /// The tick since which it has known of no leader; none where it knows one.
     leaderless_since: Option<u64>,
     /// Where it leads: who keeps up.

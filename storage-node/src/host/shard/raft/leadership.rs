@@ -51,7 +51,10 @@ impl<T> Replica<T> {
             }
             cx.feed(Feed::Lead(Box::new(self.status(cx))));
             cx.env.post.publish_state();
-            self.open_lease(cx);
+            // A leader may give way before it serves, and then gets no lease in that term.
+            if self.raft.transfer_term != term {
+                self.open_lease(cx);
+            }
         }
         self.refuse_if_closed(cx);
         self.learn_own_route(cx);
@@ -119,6 +122,7 @@ impl<T> Replica<T> {
             let to = transfer.to;
             // Its successor is bound by no pledge.
             if !planted(Mistake::LeaseInTransfer) {
+                self.raft.transfer_term = self.group.term();
                 self.close_lease(cx);
             }
             // A refusal means that leadership is lost already; the next look notices.
@@ -170,5 +174,29 @@ impl<T> Replica<T> {
 
     pub(crate) fn begin_transfer(&mut self, to: PeerId, tick: u64) {
         self.raft.transfer = Some(Transfer { to, until_tick: tick + limits::TRANSFER_TICKS, is_begun: false });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::testing::{host_with_voters, tick};
+
+    #[test]
+    fn a_leader_that_began_a_transfer_before_it_served_has_no_lease() {
+        for transfers in [false, true] {
+            let mut host = host_with_voters(1);
+            (1..=40).for_each(|nth| drop(tick(&mut host, 50 * nth)));
+            let mut turn = host.shards();
+            let replica = turn.replicas.values_mut().next().expect("it is there");
+            replica.close_lease(&mut turn.cx);
+            replica.lead = Lead::Elect(replica.group.term());
+            if transfers {
+                replica.begin_transfer(PeerId(2), turn.cx.env.tick);
+                replica.step_transfer(&mut turn.cx);
+            }
+            replica.watch_lead(&mut turn.cx);
+            assert_eq!((replica.is_serving(), replica.reads.has_lease()), (true, !transfers));
+        }
     }
 }
