@@ -126,7 +126,7 @@ impl Simulation {
         ids(TableState::Closing).any(|closing| ids(TableState::Serving).any(|serving| serving == closing))
     }
 
-    fn check_level(&mut self) -> Option<()> {
+    pub(super) fn check_level(&mut self) -> Option<()> {
         let node = self.nodes.iter().find(|node| node.host.is_some() && node.routes.catalog().feature_level > self.loads.level)?;
         let (level, on_volume) = (node.routes.catalog().feature_level, node.disk.identity.format);
         let documents = cluster_documents(self.bucket.as_ref()?.store.inner());

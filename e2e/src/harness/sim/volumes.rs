@@ -102,6 +102,10 @@ impl Simulation {
     fn store_is_exchanged(&mut self) -> Result<(), Violation> {
         self.faults += 1;
         self.tell("all nodes are told of another store, which is empty");
+        if self.options.has_table && self.is_archive_whole {
+            // A level that is first seen later would be compared with the empty store.
+            self.check_level();
+        }
         self.stop_all()?;
         let empty = Arc::new(FaultyObjects::new(MemoryObjects::default(), PerMille::default(), 1));
         let Some(old) = self.bucket.as_mut().map(|bucket| std::mem::replace(&mut bucket.store, empty)) else { return Ok(()) };
