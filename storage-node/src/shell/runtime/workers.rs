@@ -1,6 +1,6 @@
 //! The worker that flushes, opens and removes tablets, purges the Raft log, and measures the disk.
 
-use super::{resources::disk_bytes, threads::HostHandle};
+use super::{resources::disk_bytes, retired_tablets::RetiredTablets, threads::HostHandle};
 use crate::{
     host::{Event, Making},
     shell::peer::snapshot,
@@ -33,7 +33,10 @@ pub(super) struct SlowWorker {
 
 impl SlowWorker {
     pub(super) fn run(self, work: &Receiver<Slow>) {
+        let mut retired = RetiredTablets::default();
         while let Ok(slow) = work.recv() {
+            // Purges come by the tick, so this runs on an idle node, too.
+            retired.close_unused();
             match slow {
                 Slow::Flush { shard, generation, applied, tablet } => {
                     let flushed = tablet.flush();
@@ -44,7 +47,7 @@ impl SlowWorker {
                     self.handle.give(Event::Flushed { shard, generation, applied });
                 }
                 Slow::Retain { shard, keep, closes } => {
-                    drop(closes);
+                    closes.into_iter().for_each(|tablet| retired.retire(tablet));
                     if let Err(error) = self.tablets.retain(shard, keep) {
                         tracing::warn!(%shard, %error, "cannot remove old tablet");
                     }
