@@ -21,7 +21,9 @@ pub(super) enum NotYet {
 pub(super) fn hold_epoch(seen: &Observation, state: OperatorState, decision: &mut Decision) {
     let has_begun = seen.cluster.status.as_ref().is_some_and(|status| status.incarnation.is_some());
     let is_forgotten = seen.state().map_or(has_begun, |state| state.epoch < seen.highest_epoch());
-    let raised = if is_forgotten { EPOCHS_FORGOTTEN_MAX } else { u64::from(!planted(Mistake::EpochShared)) };
+    // The state may be lost again before a node has heard of the jump. Each holder of the Lease jumps further than those before it.
+    let jump = EPOCHS_FORGOTTEN_MAX * (seen.lease_transitions + 1);
+    let raised = if is_forgotten { jump } else { u64::from(!planted(Mistake::EpochShared)) };
     let (epoch, epoch_holder) = (seen.highest_epoch() + raised, seen.identity.clone());
     decision.acts.push(Act::Persist(Box::new(OperatorState { epoch, epoch_holder, ..state })));
     decision.look_again = Duration::ZERO;
