@@ -89,6 +89,7 @@ pub const ROWS: &[&str] = &[
     "scan_1x_vs_redis",
     "set_1x_beside_keys",
     "loop_scaling",
+    "loop_quorum_reads",
     "slowest_turn",
     families::NAME,
     rivals::NAME,
@@ -304,8 +305,10 @@ async fn of_disks_and_buckets(ground: &mut Ground) -> Result<(), Failure> {
     if ground.wish.has("get_cold_vs_rocksdb") {
         cold::get_cold(ground).await?;
     }
-    if ground.wish.has(loops::NAME) {
-        loops::scaling(ground).await?;
+    for (row, work) in loops::ROWS {
+        if ground.wish.has(row) {
+            loops::scaling(ground, row, work).await?;
+        }
     }
     if ground.wish.has(slowest_turn::NAME) {
         slowest_turn::measure(ground).await?;

@@ -1,4 +1,4 @@
-//! How pipelined writes spread over the shard loops of a node that archives, and what that predicts for a machine with many cores.
+//! How pipelined commands spread over the shard loops of a node that archives, and what that predicts for a machine with many cores.
 //!
 //! The CPU time of each thread of the first node is divided by the commands that the cluster did. Pools grow with the cores, and other
 //! threads do not, so the prediction is `min(cores / all threads, 1 / busiest single thread)`. It knows nothing of lock contention, memory
@@ -22,8 +22,8 @@ use crate::{
 };
 use std::{cell::Cell, collections::BTreeMap, path::Path};
 
-/// The row's name.
-pub(super) const NAME: &str = "loop_scaling";
+/// The names of the rows, and their work. Reads come to the loops only without leases, and then each loop asks a quorum by itself.
+pub(super) const ROWS: [(&str, Work); 2] = [("loop_scaling", Work::Set), ("loop_quorum_reads", Work::Get)];
 
 const SHARDS: u16 = 64;
 
@@ -58,8 +58,8 @@ impl Threads {
     }
 }
 
-/// The row: a line for each number of replicas and of loops.
-pub(super) async fn scaling(ground: &mut Ground) -> Result<(), Failure> {
+/// A row: a line for each number of replicas and of loops.
+pub(super) async fn scaling(ground: &mut Ground, row: &str, work: Work) -> Result<(), Failure> {
     let port = ground.ports.take();
     let (store, wish) = (ObjectStore::start(ground.folder(), port).await?, &ground.wish);
     let baseline = wish.rivals.baseline.as_deref().map(|program| (1, Some(program)));
@@ -67,19 +67,19 @@ pub(super) async fn scaling(ground: &mut Ground) -> Result<(), Failure> {
     for options in [Options::one_node(SHARDS), Options::three_nodes(SHARDS)] {
         let mut samples: Vec<Vec<Threads>> = sides.iter().map(|_| Vec::new()).collect();
         for (nth, (loops, program)) in sides.iter().cycle().take(wish.rounds * sides.len()).enumerate() {
-            let path = format!("bench/loops-{}-{nth}", options.nodes);
+            let path = format!("bench/{row}-{}-{nth}", options.nodes);
             let archive = ArchiveSettings { endpoint: store.endpoint(), credentials: store.credentials(), ..ArchiveSettings::below(&path) };
             // Memtables as on a node with so many shards: small ones would measure flushes.
-            let settings =
-                Settings { loops: vec![(*loops).into()], archive: Some(archive), write_buffer_bytes: 1 << 30, ..product_settings() };
-            let sample = measure(ground, Options { settings, ..options.clone() }, *program).await?;
+            let (loops, write_buffer_bytes, leases) = (vec![(*loops).into()], 1 << 30, work != Work::Get);
+            let settings = Settings { loops, archive: Some(archive), write_buffer_bytes, leases, ..product_settings() };
+            let sample = measure(ground, Options { settings, ..options.clone() }, work, *program).await?;
             let busy = sample.micros.iter().filter(|(_, micros)| **micros >= 0.01).map(|(name, micros)| format!("{name}={micros:.2}"));
-            tell(&format!("  {NAME} {:.0}/s, microseconds a command: {}", sample.rate, busy.collect::<Vec<_>>().join(" ")));
+            tell(&format!("  {row} {:.0}/s, microseconds a command: {}", sample.rate, busy.collect::<Vec<_>>().join(" ")));
             samples[nth % sides.len()].push(sample);
         }
         for ((loops, program), own) in sides.iter().zip(&samples) {
             let side = program.map_or(format!("loops={loops}"), |_| "baseline".to_owned());
-            tell(&format!("bench {NAME} replicas={} {side} {}", options.nodes, figures(own, &samples[0])));
+            tell(&format!("bench {row} replicas={} {side} {}", options.nodes, figures(own, &samples[0])));
         }
     }
     Ok(())
@@ -103,7 +103,7 @@ fn figures(own: &[Threads], first: &[Threads]) -> String {
 }
 
 /// Loads a new cluster, of another program if one is given.
-async fn measure(ground: &Ground, options: Options, program: Option<&Path>) -> Result<Threads, Failure> {
+async fn measure(ground: &Ground, options: Options, work: Work, program: Option<&Path>) -> Result<Threads, Failure> {
     let mut cluster = ProcessCluster::start(u64::from(SHARDS), options).await?;
     if let Some(program) = program {
         for node in cluster.indexes() {
@@ -114,8 +114,12 @@ async fn measure(ground: &Ground, options: Options, program: Option<&Path>) -> R
     }
     cluster.bootstrap_archived().await?;
     cluster.spread_leaders().await?;
-    let load = Load { work: Work::Set, connections: 64, depth: 16, value_bytes: ground.wish.value_bytes };
-    let (routes, processes) = (Routes::ask(endpoints(&cluster), ground.wish.write_keys).await?, cluster.processes());
+    let load = Load { work, connections: 64, depth: 16, value_bytes: ground.wish.value_bytes };
+    let keys = if work == Work::Get { ground.wish.read_keys } else { ground.wish.write_keys };
+    let (routes, processes) = (Routes::ask(endpoints(&cluster), keys).await?, cluster.processes());
+    if work == Work::Get {
+        generator::fill(&routes, load.value_bytes, 0).await?;
+    }
     let (before, after) = (Cell::default(), Cell::default());
     let read = || (thread_seconds(processes[0]), super::meter::cpu_seconds(&processes));
     let tally = generator::run_drained(load, routes, ground.times(), || before.set(read()), || after.set(read())).await?;

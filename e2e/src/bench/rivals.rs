@@ -44,7 +44,7 @@ pub struct RivalsSettings {
     /// rivals*: the servers that are measured [default: all in `rivals`, otherwise standalone,kvrocks]
     #[arg(long, value_delimiter = ',')]
     servers: Vec<Kind>,
-    /// rivals*, loop_scaling: another build of strata-node, which is measured too, as the server `baseline`.
+    /// rivals*, loop_*: another build of strata-node, which is measured too, as the server `baseline`.
     #[arg(long, value_name = "FILE")]
     pub(super) baseline: Option<PathBuf>,
     /// rivals: only these loads of each family.

@@ -29,7 +29,7 @@ struct Arguments {
     /// Shards of the one table.
     #[arg(long, default_value_t = 16)]
     shards: u16,
-    /// loop_scaling: the numbers of shard loops, which are compared with the first one.
+    /// loop_*: the numbers of shard loops, which are compared with the first one.
     #[arg(long, value_delimiter = ',', default_value = "1,2,4,8,16", value_parser = clap::value_parser!(u16).range(1..=64))]
     loops: Vec<u16>,
     /// The length of a value, in bytes.
