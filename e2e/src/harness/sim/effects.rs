@@ -51,7 +51,9 @@ impl Simulation {
                 self.queue.after(delay, Action::Purge { node, life });
             }
             Effect::RetainTablet { shard, keep, .. } => {
-                let delay = self.slowness(node) * self.draws.disks.u64(100..10 * MILLI);
+                // On a slow disk it also waits behind flushes, for longer than a member needs to come back.
+                let queued = if self.nodes[node].slow_until > self.queue.now() { 6 } else { 1 };
+                let delay = queued * self.slowness(node) * self.draws.disks.u64(100..10 * MILLI);
                 self.queue.after(delay, Action::Retain { node, life, shard, keep });
             }
             Effect::Make(making) => {
