@@ -19,7 +19,10 @@ pub(super) fn draw(options: &Options, planted: Option<Planted>, draws: &mut Rng)
     let is_needed = planted == Some(Planted::Rule(Mistake::AddedFromEmpty));
     // Such a mistake shows only in a load, which needs the archive.
     let is_in_the_way = planted.is_some_and(Planted::needs_table);
-    ((is_added || is_needed) && !is_in_the_way && options.operator.is_some() && options.store.is_some()).then_some(micros)
+    // Clocks that stay an hour behind the last write stop the time of the shards, and the first restore point rightly waits for that hour.
+    let may_stand_still = options.skew_stays && !options.time_is_sound;
+    ((is_added || is_needed) && !is_in_the_way && !may_stand_still && options.operator.is_some() && options.store.is_some())
+        .then_some(micros)
 }
 
 impl Simulation {
