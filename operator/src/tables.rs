@@ -6,7 +6,7 @@ use crate::{
 };
 use kube::ResourceExt;
 use std::collections::{BTreeMap, BTreeSet};
-use strata_base::{FeatureLevel, ShardId, TableId};
+use strata_base::{FeatureLevel, ShardId, SlotRange, TableId};
 use strata_crds::{DeclaredState, KVLoad, TableSpec};
 use strata_engine::tier::documents::ClusterDocument;
 use strata_node_api::{Catalog, Report, ShardReport, Table, TableState, TablesReport};
@@ -45,6 +45,14 @@ pub fn serving_shards(seen: &Observation, first: &ClusterDocument) -> BTreeSet<S
     let catalog = catalog(seen);
     let unlisted = first.shards.iter().filter(|shard| shard.table == TableId::DEFAULT || shard.table > catalog.last_table);
     unlisted.map(|shard| shard.shard).chain(catalog.in_state(TableState::Serving).flat_map(Table::shard_ids)).collect()
+}
+
+/// Whether every slot of every serving table has a replica on a node that reports.
+pub fn are_all_slots_reported(seen: &Observation, life: &Life) -> bool {
+    let replicas = life::ours(seen, life).flat_map(|(_, report)| &report.shards).filter(|replica| !replica.members.is_empty());
+    let ranges: BTreeSet<_> = replicas.map(|replica| (replica.table, replica.slots.served())).collect();
+    let mut tables = catalog(seen).in_state(TableState::Serving).map(|table| table.id).chain([TableId::DEFAULT]);
+    tables.all(|id| SlotRange::cover_all(ranges.iter().filter(|(table, _)| *table == id).map(|(_, slots)| *slots)))
 }
 
 /// The entry of `spec.tables` with a name.

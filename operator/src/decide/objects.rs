@@ -9,7 +9,7 @@ use crate::{
     places,
     resources::{self, Kept},
     state::OperatorState,
-    view,
+    tables, view,
 };
 use kube::core::DynamicObject;
 use std::collections::BTreeSet;
@@ -82,6 +82,10 @@ pub(super) fn is_template_changing(seen: &Observation, acts: &[Act]) -> bool {
 /// How many pods others may take away. Before a cluster serves nobody knows what its volumes hold.
 fn unavailable_max(seen: &Observation, state: &OperatorState) -> u32 {
     let Some(planned) = view::from_persisted(&state.plan, state.incarnation) else { return 0 };
+    // Nobody knows the members of a shard that nobody reports, so their pods would seem to hold nothing.
+    if !tables::are_all_slots_reported(seen, &Life::of(state)) {
+        return 0;
+    }
     let view = view::view(seen, &Life::of(state), Epoch(0), planned);
     evictions::unavailable_max(&view, &pods(seen), &view::policy(&seen.cluster))
 }

@@ -68,6 +68,12 @@ impl SlotRange {
         (served.last - served.first) as u32 + 1
     }
 
+    /// Whether these ranges, which are sorted and may overlap, serve every slot.
+    pub fn cover_all(ranges: impl IntoIterator<Item = SlotRange>) -> bool {
+        let reach = |next: u16, range: SlotRange| (range.first <= next).then(|| next.max(range.last + 1));
+        ranges.into_iter().map(SlotRange::served).try_fold(0, reach) == Some(SLOT_COUNT)
+    }
+
     /// The ranges of a table's shards: all slots, cut into `shards` ranges, or the one range of a table that keeps every key in one slot.
     pub fn of_table(shards: u16, is_one_slot: bool) -> Vec<SlotRange> {
         if is_one_slot { vec![SlotRange::ONE] } else { SlotRange::split_evenly(shards) }
