@@ -6,6 +6,7 @@ use super::{
     schedule::{Fault, TimedFault, Victim},
     steps::Doom,
 };
+use strata_engine::log::LogStore;
 
 impl Simulation {
     /// Plans what breaks between now and the next mending; moments count from now.
@@ -147,13 +148,19 @@ impl Simulation {
 
     fn lose_disk_once(&mut self, node: usize, micros: u64) -> bool {
         let is_other_damaged = self.damaged().is_some_and(|damaged| damaged != node);
-        let may_lose = !self.has_lost_disk && !is_other_damaged && self.hand.may_replace();
+        let may_lose = !self.has_lost_disk && !is_other_damaged && self.hand.may_replace() && !self.is_quorum_bare(node);
         if may_lose {
             self.has_lost_disk = true;
             self.lose_disk(node);
             self.restart_after(node, micros);
         }
         may_lose
+    }
+
+    /// Whether a shard serves with a quorum that needs this node, since another first member has no replica yet.
+    fn is_quorum_bare(&self, node: usize) -> bool {
+        let copies = |shard| self.nodes.iter().filter(|other| other.disk.log.shards().contains(&shard)).count();
+        self.nodes[node].disk.log.shards().into_iter().any(|shard| copies(shard) == self.options.replicas / 2 + 1)
     }
 
     /// A process ends without warning, and starts again later. Whether there was one.

@@ -63,15 +63,16 @@ impl Lives {
     }
 
     /// A node answers an order.
-    pub(super) fn note_answer(&mut self, given: &Given, answer: &Answer) -> Result<(), String> {
+    pub(super) fn note_answer(&mut self, given: &mut Given, answer: &Answer) -> Result<(), String> {
         if let Answer::Refused { .. } = answer {
+            given.obeyed_before.pop_back();
             return Ok(());
         }
         let (store, epoch) = (given.order.store, given.order.epoch.0);
         let highest = self.obeyed.entry(store).or_default();
         *highest = (*highest).max(epoch);
-        if epoch < given.obeyed_before {
-            return Err(format!("store {store} obeyed epoch {epoch} after {}: {:?}", given.obeyed_before, given.order.order));
+        if let Some(before) = given.obeyed_before.pop_front().filter(|before| epoch < *before) {
+            return Err(format!("store {store} obeyed epoch {epoch} after {before}: {:?}", given.order.order));
         }
         Ok(())
     }

@@ -114,8 +114,8 @@ struct Process {
 pub(super) struct Given {
     process: u64,
     pub(super) order: Order,
-    /// The highest epoch that its store had obeyed when it arrived.
-    pub(super) obeyed_before: u64,
+    /// The highest epoch that its store had obeyed, for each unanswered arrival: an order may arrive again before it is answered.
+    pub(super) obeyed_before: VecDeque<u64>,
 }
 
 /// All operators, and the Kubernetes below them.

@@ -141,7 +141,7 @@ impl Simulation {
         if let Err(sentence) = operators.lives.note_order(&uid, &identity, &order) {
             return self.breaks(Check::Operator.says(sentence));
         }
-        operators.given.insert(ticket, Given { process, order: order.clone(), obeyed_before: 0 });
+        operators.given.insert(ticket, Given { process, order: order.clone(), obeyed_before: Default::default() });
         let (life, draws) = (self.nodes[node].life, &mut self.draws.operator);
         let (is_dropped, is_late) = (draws.u64(..1_000) < trouble.dropped, draws.u64(..1_000) < trouble.late);
         let (delay, later) = (draws.u64(MILLI..10 * MILLI), draws.u64(..4 * SECOND));
@@ -163,7 +163,7 @@ impl Simulation {
         if let Some(operators) = &mut self.operators {
             let obeyed = operators.lives.obeyed(order.store);
             if let Some(given) = operators.given.get_mut(&ticket) {
-                given.obeyed_before = obeyed;
+                given.obeyed_before.push_back(obeyed);
             }
         }
         self.arrive(node, Event::Order { order: Box::new(order), ticket });
@@ -175,7 +175,7 @@ impl Simulation {
             return false;
         }
         let Some(operators) = &mut self.operators else { return false };
-        let Some(given) = operators.given.get(&ticket) else { return true };
+        let Some(given) = operators.given.get_mut(&ticket) else { return true };
         let process = given.process;
         let judged = operators.lives.note_answer(given, answer);
         if let Answer::Refused { class, message } = answer {
