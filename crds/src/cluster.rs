@@ -1,10 +1,12 @@
 //! `KVCluster`: one cluster, declared.
 
 mod access;
+mod split;
 mod status;
 mod tables;
 
 pub use access::{AccessStatus, Auth, ClientTls, TlsMode};
+pub use split::{SplitPolicy, SplitStatus};
 pub use status::{
     AddingArchive, ClusterPhase, FeatureLevelStatus, KVClusterStatus, MemberState, MemberStatus, RecoveryStatus, RestoreProgress,
     RolloutStatus, ShardsStatus, SourceDependency, TieringStatus, WorkStatus,
@@ -123,14 +125,18 @@ pub struct KVClusterSpec {
         "spec.replicationFactor must be odd: an even number survives no more losses than the odd one below it; choose 1, 3 or 5"
     ))]
     pub replication_factor: i32,
-    /// Number of shards that the keys are divided into, at most 512. Default: 16. Immutable. A restored cluster ignores this field, and has
+    /// Number of shards that the cluster starts with, at most 512. Default: 16. Immutable. A restored cluster ignores this field, and has
     /// as many shards as the cluster that it was restored from.
     #[serde(default = "default_shards")]
     #[x_kube(
         validation = Rule::new("self >= 1 && self <= 512").message("spec.shards is out of bounds: choose between 1 and 512, 16 if in doubt"),
-        validation = is_immutable("spec.shards", "create a new cluster and copy the data with strata-follow; a restore keeps the old shards")
+        validation = is_immutable("spec.shards", "set spec.split.minShards to get more")
     )]
     pub shards: i32,
+    /// When the shards of the default table are split, while it serves clients. Splits need feature level 4 and `spec.slots: All`. Default:
+    /// a shard is split above 32Gi.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub split: Option<SplitPolicy>,
     /// How keys are assigned to hash slots. With `All`, keys are spread over 16,384 slots, as in Redis Cluster. With `One`, all keys are in
     /// one slot and one shard, so a transaction or script may use any keys. Default: All. Immutable. A restored cluster keeps the setting
     /// of the cluster that it was restored from.

@@ -93,6 +93,8 @@ pub enum ErrorClass {
     InvalidSchedule,
     /// A table would have too many shards, or a load does not fit its table. The message says what to change.
     InvalidTable,
+    /// A declared split is not possible: the table has one slot, the feature level is too low, or the cluster has 512 shards. Nothing was changed.
+    InvalidSplit,
     /// A newer KVLoad of the same table, or a restore of the cluster, has taken the place of this load.
     Superseded,
     /// Any other problem. The message describes it.
@@ -103,7 +105,7 @@ pub enum ErrorClass {
 
 impl ErrorClass {
     /// The whole list.
-    pub const ALL: [ErrorClass; 43] = [
+    pub const ALL: [ErrorClass; 44] = [
         ErrorClass::AccessDenied,
         ErrorClass::NoSuchBucket,
         ErrorClass::NotFound,
@@ -145,6 +147,7 @@ impl ErrorClass {
         ErrorClass::NameConflict,
         ErrorClass::InvalidSchedule,
         ErrorClass::InvalidTable,
+        ErrorClass::InvalidSplit,
         ErrorClass::Superseded,
         ErrorClass::Internal,
     ];

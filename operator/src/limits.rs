@@ -137,7 +137,13 @@ const _: () = assert!(LEASE_BEATS_HELD < LEASE_BEATS_EXPIRED, "a holder must giv
 const _: () = assert!(PROBE_PERIOD.as_secs() + BUCKET_DEADLINE.as_secs() * 2 < 60, "a failing store has its class within a minute");
 
 /// Shards of all tables of a cluster together.
-pub const SHARDS_MAX: usize = 512;
+pub const SHARDS_MAX: usize = strata_node_api::SHARDS_MAX;
+
+/// The default of `split.aboveSize`, in bytes. Such a shard is copied to another node in minutes, and 512 of them hold 16 TiB.
+pub const SPLIT_ABOVE_BYTES: u64 = 32 << 30;
+
+/// The lowest `split.aboveSize` that counts, in bytes. Splits cannot be undone, so a forgotten unit must not make 512 shards of a small table.
+pub const SPLIT_ABOVE_BYTES_MIN: u64 = 64 << 20;
 
 /// How far the clock that built a load may be ahead, in milliseconds: as far as that of a node.
 pub const LOAD_AHEAD_MILLIS_MAX: u64 = 500;

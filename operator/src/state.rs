@@ -206,6 +206,7 @@ mod tests {
             forks: Vec::new(),
             origin: Some(Origin { shard: ShardId(u64::MAX), cut }),
             start: Cut::default(),
+            split_from: None,
         };
         let document = ClusterDocument {
             cluster: state().cluster,

@@ -25,6 +25,8 @@ pub fn catalog(seen: &Observation) -> &Catalog {
         last_table: TableId::DEFAULT,
         tables: Vec::new(),
         users: BTreeMap::new(),
+        default_shards: Vec::new(),
+        splits: Vec::new(),
     };
     reports(seen).map(|(_, report)| &report.catalog).max_by_key(|catalog| catalog.version).unwrap_or(&EMPTY)
 }
@@ -44,7 +46,8 @@ pub fn is_in_use(catalog: &Catalog, id: TableId) -> bool {
 pub fn serving_shards(seen: &Observation, first: &ClusterDocument) -> BTreeSet<ShardId> {
     let catalog = catalog(seen);
     let unlisted = first.shards.iter().filter(|shard| shard.table == TableId::DEFAULT || shard.table > catalog.last_table);
-    unlisted.map(|shard| shard.shard).chain(catalog.in_state(TableState::Serving).flat_map(Table::shard_ids)).collect()
+    let split = catalog.default_shards.iter().map(|shard| shard.shard);
+    unlisted.map(|shard| shard.shard).chain(split).chain(catalog.in_state(TableState::Serving).flat_map(Table::shard_ids)).collect()
 }
 
 /// Whether every slot of every serving table has a replica on a node that reports.

@@ -236,7 +236,13 @@ pub fn from_persisted(plan: &PersistedPlan, incarnation: IncarnationId) -> Optio
     if plan.members.is_empty() {
         return Some(Vec::new());
     }
-    let slots = strata_base::SlotRange::of_table(u16::try_from(plan.members.len()).ok()?, plan.is_one_slot);
+    // Restored shards may have been split, and then differ in width.
+    let (default, named): (Vec<_>, Vec<_>) = restored_shards(plan).partition(|shard| shard.table == table);
+    let mut slots: Vec<_> = default.iter().map(|shard| shard.slots).collect();
+    slots.sort_unstable();
+    if slots.is_empty() {
+        slots = strata_base::SlotRange::of_table(u16::try_from(plan.members.len()).ok()?, plan.is_one_slot);
+    }
     let shard = |((ordinal, slots), members): ((u32, strata_base::SlotRange), &String)| {
         let member = |word: &str| {
             let (peer, store) = word.split_once(':')?;
@@ -245,12 +251,12 @@ pub fn from_persisted(plan: &PersistedPlan, incarnation: IncarnationId) -> Optio
         let members = members.split(' ').map(member).collect::<Option<Vec<_>>>()?;
         Some(PlannedShard { shard: ShardId::derive(incarnation.0, table.0, ordinal), table, slots, members })
     };
-    (0..).zip(slots).zip(&plan.members).map(shard).chain(restored_tables(plan).map(Some)).collect()
+    (0..).zip(slots).zip(&plan.members).map(shard).chain(named.into_iter().map(Some)).collect()
 }
 
-fn restored_tables(plan: &PersistedPlan) -> impl Iterator<Item = PlannedShard> {
+fn restored_shards(plan: &PersistedPlan) -> impl Iterator<Item = PlannedShard> {
     let document = plan.parent.as_ref().and(plan.document.as_ref()).and_then(|text| ClusterDocument::decode(text.as_bytes()).ok());
-    document.into_iter().flat_map(|document| document.shards).filter(|shard| shard.table != TableId::DEFAULT).map(|shard| {
+    document.into_iter().flat_map(|document| document.shards).map(|shard| {
         let members = shard.members.iter().map(|member| (member.peer, member.store)).collect();
         PlannedShard { shard: shard.shard, table: shard.table, slots: shard.slots, members }
     })

@@ -4,6 +4,7 @@
 //! ```text
 //! agreement    version(1)=129 kind(1)=1,2,4,5 number(8) hlc(8) document
 //! comparison   version(1)=129 kind(1)=3       number(8) hlc(8)
+//! split        version(1)=129 kind(1)=6       child(8)  hlc(8) epoch(8) catalog_version(8)
 //! ```
 //!
 //! The first byte tells them from an entry of commands ([`strata_kv::entry`]), whose version is below 128. `hlc` repeats the last that was handed out
@@ -11,13 +12,16 @@
 //! the first in the log wins, on every replica. A comparison's number is only its name, and nothing of it is kept in tablets.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use strata_base::Hlc;
+use strata_base::{Epoch, Hlc, ShardId};
 use strata_kv::entry::Entry;
 
 const VERSION: u8 = 129;
 
 /// The kind of a comparison, beside those of documents.
 const COMPARISON: u8 = 3;
+
+/// The kind of a split.
+const SPLIT: u8 = 6;
 
 /// What kind of document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -94,6 +98,33 @@ pub struct Comparison {
     pub hlc: Hlc,
 }
 
+/// The shard gives the upper half of its slots to a new one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SplitEntry {
+    /// The new shard.
+    pub child: ShardId,
+    /// An HLC of its own, so that every moment lies either before the split or after it.
+    pub hlc: Hlc,
+    /// The entry has no effect unless the descriptor still has this epoch.
+    pub epoch: Epoch,
+    /// A version of the catalog that orders it.
+    pub catalog_version: u64,
+}
+
+impl SplitEntry {
+    /// The bytes that go into the log.
+    pub fn encode(&self) -> Bytes {
+        encode(SPLIT, self.child.0, self.hlc, [self.epoch.0, self.catalog_version].map(u64::to_be_bytes).as_flattened())
+    }
+
+    /// None for any other entry, which it tells by two bytes.
+    pub fn decode(bytes: &[u8]) -> Option<SplitEntry> {
+        let mut rest = bytes.strip_prefix(&[VERSION, SPLIT]).filter(|rest| rest.len() == 32)?;
+        let [child, hlc, epoch, catalog_version] = std::array::from_fn(|_| rest.get_u64());
+        Some(SplitEntry { child: ShardId(child), hlc: Hlc::from_u64(hlc), epoch: Epoch(epoch), catalog_version })
+    }
+}
+
 /// An entry of a shard's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogEntry {
@@ -103,6 +134,8 @@ pub enum LogEntry {
     Agreement(Agreement),
     /// A place to compare replicas at.
     Comparison(Comparison),
+    /// A split.
+    Split(SplitEntry),
 }
 
 impl Agreement {
@@ -135,6 +168,9 @@ impl LogEntry {
         if bytes.first() != Some(&VERSION) {
             return Entry::decode(bytes).map(LogEntry::Commands).map_err(|error| error.to_string());
         }
+        if let Some(split) = SplitEntry::decode(&bytes) {
+            return Ok(LogEntry::Split(split));
+        }
         let short = |_| "an agreement ends within its head".to_owned();
         bytes.advance(1);
         let kind = bytes.try_get_u8().map_err(short)?;
@@ -161,6 +197,7 @@ impl LogEntry {
             LogEntry::Commands(entry) => entry.hlc,
             LogEntry::Agreement(agreement) => agreement.hlc,
             LogEntry::Comparison(comparison) => comparison.hlc,
+            LogEntry::Split(split) => split.hlc,
         }
     }
 }

@@ -4,7 +4,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 use strata_base::{Epoch, Hlc, PeerId, ShardId, SlotRange, StoreId, TableId};
 use strata_kv::{AllCounts, Counts, record::DATABASES};
-use strata_node_api::{Member, MemberRole};
+use strata_node_api::{Catalog, Member, MemberRole, SplitPoint};
 use strata_raft_group::{Configuration, Standing};
 
 /// The key of the descriptor in the system family.
@@ -39,6 +39,33 @@ pub struct Descriptor {
     pub learners_next: Vec<PeerId>,
     /// Whether the leader ends the joint change by itself.
     pub auto_leave: bool,
+    /// The last split of which the shard was the parent or the child.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub split: Option<LastSplit>,
+}
+
+/// What both halves remember of a split.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LastSplit {
+    /// The new shard.
+    pub child: ShardId,
+    /// Where the parent split.
+    pub point: SplitPoint,
+    /// A version of the catalog that ordered it. An earlier one may not know of it.
+    pub catalog_version: u64,
+}
+
+impl LastSplit {
+    /// Whether the child has a leader, and a restore would find it.
+    pub fn is_published(&self, catalog: &Catalog) -> bool {
+        catalog.version >= self.catalog_version && catalog.split_into(self.child).is_none_or(|split| split.point.is_some())
+    }
+
+    /// Whether the halves share nothing any more.
+    pub fn is_finished(&self, catalog: &Catalog) -> bool {
+        catalog.version >= self.catalog_version && catalog.split_into(self.child).is_none()
+    }
 }
 
 impl Descriptor {
@@ -60,9 +87,17 @@ impl Descriptor {
             outgoing: Vec::new(),
             learners_next: Vec::new(),
             auto_leave: false,
+            split: None,
         };
         descriptor.set_configuration(&Configuration::of_voters(members.iter().map(|member| member.peer)));
         descriptor
+    }
+
+    /// The parent and the child after a split. Both go on from the same epoch, since the ids of new members follow from it.
+    pub fn halves(&self, split: LastSplit) -> Option<(Descriptor, Descriptor)> {
+        let (lower, upper) = self.slots.halves()?;
+        let half = |shard, slots| Descriptor { shard, slots, epoch: Epoch(self.epoch.0 + 1), split: Some(split), ..self.clone() };
+        Some((half(self.shard, lower), half(split.child, upper)))
     }
 
     /// The members, for Raft.

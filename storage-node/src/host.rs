@@ -39,7 +39,7 @@ pub use archive::{first_catalog, required_files};
 pub use command::{Command, NotDone, Outcome, ReplyRoom};
 pub use event::{AppendId, Effect, Event, Wants};
 pub use event_log::{HostEvent, InTerm};
-pub use files::{FilesDone, FilesWork, digest, pack, replay, seal, supply_file};
+pub use files::{FilesDone, FilesWork, count_foreign, digest, pack, replay, seal, supply_file};
 pub use machine::{Machine, MachineId, ReportPart};
 pub use mail::{Mail, Mailbox};
 pub use peer_message::{HeardSighting, KeeperAnswer, LeadTerm, Led, PeerMessage};

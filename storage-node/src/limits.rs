@@ -23,6 +23,14 @@ pub const HELD_BYTES_MAX: usize = 64 << 20;
 /// Ticks for which a leader holds committed entries until it gives its leadership away: its followers have them.
 pub const HELD_TICKS_MAX: u64 = 20;
 
+/// Number of keys that one step of a trim counts and deletes: a few seconds of reading. Each step leaves a range tombstone and empties the
+/// caches of clients, so steps are few.
+pub const TRIM_STEP_KEYS: u64 = 4_000_000;
+
+/// How long the child of a split is independent before it says so, in milliseconds. Its parent then detaches segments at a later time than
+/// the child's last use of them, whatever their clocks differ by.
+pub const INDEPENDENCE_MARGIN_MILLIS: u64 = 1_000;
+
 /// How many bytes of them are applied in one tick once the disk has caught up: so that the event loop is not busy with it for long, and faster than any log grows.
 pub const HELD_BYTES_PER_TICK: usize = 8 << 20;
 

@@ -91,7 +91,15 @@ mod tests {
             let call = command::parse(line.split(' ').map(bytes::Bytes::from).collect()).expect("it is well-formed");
             let is_write = call.spec.is_write();
             let is_beside_queue = order.is_beside_queue(*shard, is_write);
-            begun.push(Command { shard: *shard, call: call.into(), is_beside_queue, grant: None, room: ReplyRoom::default(), token: () });
+            begun.push(Command {
+                shard: *shard,
+                call: call.into(),
+                is_beside_queue,
+                grant: None,
+                room: ReplyRoom::default(),
+                token: (),
+                slots: None,
+            });
             order.begin(*shard, is_write, begun.iter_mut());
         }
         begun.iter().map(|command| command.is_beside_queue).collect()

@@ -92,8 +92,27 @@ impl RouteTable {
     }
 
     fn index_slots(&mut self) {
+        self.add_unheard_children();
+        // A shard only ever loses its upper slots, so the route of a child corrects an older one of its parent.
+        let firsts: BTreeSet<(TableId, u16)> = self.routes.values().map(|route| (route.table, route.slots.first())).collect();
+        for route in self.routes.values_mut() {
+            let next = firsts.range((route.table, route.slots.first())..=(route.table, route.slots.last())).nth(1);
+            route.slots = next.map_or(route.slots, |(_, first)| route.slots.until(*first));
+        }
         self.by_last_slot = self.routes.values().map(|route| (route.table, route.slots.served().last(), route.shard)).collect();
         self.by_last_slot.sort_unstable();
+    }
+
+    /// Once a parent has split, its child lies on the same stores and is about to have the same leader. Cluster clients must never see a gap.
+    fn add_unheard_children(&mut self) {
+        for split in &self.catalog.splits {
+            if let (Some(parent), Some((_, slots))) = (self.routes.get(&split.parent), split.slots.halves())
+                && (parent.slots != split.slots || split.point.is_some())
+            {
+                let guess = Route { shard: split.child, slots, epoch: Epoch(0), term: 0, ..parent.clone() };
+                self.routes.entry(split.child).or_insert(guess);
+            }
+        }
     }
 
     /// The same routes, with the leases of the shards that this node leads and follows.
@@ -151,13 +170,15 @@ impl RouteTable {
     /// Replaces the catalog. Every shard in it has a route from now on, so that no call passes over one whose leader was not heard yet.
     pub fn set_catalog(&mut self, catalog: Arc<Catalog>) {
         self.routes.retain(|_, route| !catalog.has_dropped(route.table));
-        for (table, shard) in catalog.tables.iter().flat_map(|table| table.shards.iter().map(|shard| (table.id, shard))) {
+        self.catalog = catalog;
+        self.add_unheard_children();
+        let named = self.catalog.tables.iter().flat_map(|table| table.shards.iter().map(|shard| (table.id, shard)));
+        for (table, shard) in named.chain(self.catalog.default_shards.iter().map(|shard| (TableId::DEFAULT, shard))) {
             let unheard =
                 Route { shard: shard.shard, table, slots: shard.slots, epoch: Epoch(0), term: 0, leader: None, stores: Vec::new() };
             self.routes.entry(shard.shard).or_insert(unheard);
         }
         self.closed.retain(|shard| self.routes.contains_key(shard));
-        self.catalog = catalog;
         self.index_slots();
     }
 
@@ -202,6 +223,17 @@ impl<'a> TableRoutes<'a> {
         let index = &self.all.by_last_slot;
         let (.., shard) = index.get(index.partition_point(|(table, last, _)| (*table, *last) < (self.id, slot)))?;
         self.all.routes.get(shard).filter(|route| route.table == self.id && route.slots.served().contains(slot))
+    }
+
+    /// The shards that have these slots, in their order; none while one of them is not known.
+    pub fn covering(self, slots: SlotRange) -> Option<Vec<&'a Route>> {
+        let (mut routes, mut next) = (Vec::new(), slots.first());
+        while next <= slots.last() {
+            let route = self.by_slot(next)?;
+            next = route.slots.served().last() + 1;
+            routes.push(route);
+        }
+        Some(routes)
     }
 
     /// Whether all keys lie in one slot, so that any of them may meet in one call.

@@ -1,5 +1,6 @@
 //! What is known of a cluster.
 
+use super::SplitStatus;
 use crate::{AccessStatus, Condition, Problem, Size, TableStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
@@ -69,6 +70,9 @@ pub struct KVClusterStatus {
     pub update: Option<RolloutStatus>,
     /// Replicas that are being copied to other nodes. At most ten are listed.
     pub work: Vec<WorkStatus>,
+    /// Splits that are not finished. At most ten are listed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub splits: Vec<SplitStatus>,
     /// Current problems, the most important first.
     pub problems: Vec<Problem>,
     /// Everything that the operator is currently waiting for. Each entry is one sentence.

@@ -1,6 +1,6 @@
 //! `spec.tables` and `status.tables` of a KVCluster.
 
-use super::{Slots, default_shards};
+use super::{Slots, SplitPolicy, default_shards};
 use crate::{Problem, SecretKeyReference, quantity::is_immutable};
 use kube::{KubeSchema, core::Rule};
 use schemars::JsonSchema;
@@ -19,8 +19,11 @@ pub struct TableSpec {
     /// have at most 512 shards in all its tables together. Default: 16. Immutable.
     #[serde(default = "default_shards")]
     #[schemars(range(min = 1, max = 511))]
-    #[x_kube(validation = is_immutable("spec.tables[].shards", "this version cannot split shards; a KVLoad can bring another number"))]
+    #[x_kube(validation = is_immutable("spec.tables[].shards", "set its split.minShards to get more"))]
     pub shards: i32,
+    /// When the table's shards are split, as in `spec.split`, which does not apply to it. Default: a shard is split above 32Gi.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub split: Option<SplitPolicy>,
     /// How keys are spread over slots, as in `spec.slots`. Default: All. Immutable.
     #[serde(default)]
     #[x_kube(validation = is_immutable("spec.tables[].slots", "declare another table, and copy the data into it"))]

@@ -153,7 +153,7 @@ impl ProcessCluster {
             let origin = origins.get(&shard).map(|origin| Origin { shard: origin.shard, cut: cut_of(origin) });
             let start = origin.map_or(EMPTY, |origin| origin.cut);
             let members = self.first_members(ordinal).into_iter().map(member).collect();
-            ShardDocument { shard, table: TableId(0), slots, epoch: Epoch(1), members, forks: Vec::new(), origin, start }
+            ShardDocument { shard, table: TableId(0), slots, epoch: Epoch(1), members, forks: Vec::new(), origin, start, split_from: None }
         };
         let mut shards: Vec<ShardDocument> = self.shards().into_iter().zip(self.slots()).enumerate().map(document).collect();
         shards.sort_by_key(|shard| shard.shard);
@@ -402,7 +402,17 @@ impl ProcessCluster {
             order.shards.push(RestoreShard { shard, stores, origin: origin_of(parent) });
             let members = members.iter().map(|member| MemberDocument { peer: member.peer, store: member.store, voter: true }).collect();
             let origin = Some(Origin { shard: parent.shard, cut });
-            document.shards.push(ShardDocument { shard, table, slots, epoch: Epoch(1), members, forks: Vec::new(), origin, start: cut });
+            document.shards.push(ShardDocument {
+                shard,
+                table,
+                slots,
+                epoch: Epoch(1),
+                members,
+                forks: Vec::new(),
+                origin,
+                start: cut,
+                split_from: None,
+            });
             document.tables.clone_from(&plan.tables);
         }
         document.shards.sort_by_key(|shard| shard.shard);

@@ -60,6 +60,7 @@ mod scenes;
 mod schedule;
 mod scratch_copy;
 mod shrink;
+mod splits;
 mod steps;
 mod tables;
 mod upkeep;
@@ -113,6 +114,8 @@ pub struct Counts {
     pub restores: u64,
     /// Tablets of scratch copies that were compared with their parents.
     pub copied_tablets: u64,
+    /// Splits that were published.
+    pub splits: u64,
     /// Digests that two replicas told of the same entry.
     pub agreed: u64,
     /// Uploads of segments that succeeded, and those that failed.
@@ -163,6 +166,7 @@ struct Simulation {
     rivals: u64,
     witness: Witness,
     evidence: Evidence,
+    splits: splits::Splits,
     applied_writes: coverage::AppliedWrites,
     /// How often everything was mended.
     era: u64,
@@ -223,6 +227,7 @@ impl Simulation {
             rivals: 0,
             witness: Witness::default(),
             evidence: Evidence::default(),
+            splits: splits::Splits::default(),
             applied_writes: coverage::AppliedWrites::new(),
             era: 0,
             has_lost_disk: false,
@@ -292,6 +297,7 @@ impl Simulation {
             leader_changes: self.witness.leader_changes(),
             restores: self.bucket.as_ref().map_or(0, |bucket| bucket.restores),
             copied_tablets: self.copied_tablets,
+            splits: self.splits.count,
             agreed: self.witness.agreed,
             segment_uploads: self.bucket.as_ref().map_or((0, 0), |bucket| bucket.segment_uploads),
         };

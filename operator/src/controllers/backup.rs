@@ -168,6 +168,9 @@ fn go_on(now: Timestamp, seen: &Observation, status: &mut KVBackupStatus, orders
         // Others may not have heard of the newest table.
         return Err(Held::Works("waiting for a leader of the first shard".to_owned()));
     }
+    if let Some(split) = tables::catalog(seen).ordered_split() {
+        return Err(Held::Works(format!("waiting for the split of shard {}", split.parent)));
+    }
     let shards = Vec::from_iter(tables::serving_shards(seen, &document));
     // A table that was replaced meanwhile is backed up as its successor.
     status.checkpoints.retain(|kept| shards.iter().any(|shard| shard.to_string() == kept.shard));

@@ -8,6 +8,7 @@ use crate::{
     decide,
     decision::Decision,
     error::Error,
+    limits::WORK_SHOWN_MAX,
     observation::Observation,
     observe,
     seen::Seen,
@@ -19,7 +20,7 @@ use kube::{
     runtime::{controller::Action, events::EventType},
 };
 use std::sync::Arc;
-use strata_crds::{Condition, ErrorClass, KVCluster, KVClusterStatus};
+use strata_crds::{Condition, ErrorClass, KVCluster, KVClusterStatus, SplitStatus};
 use strata_telemetry::{child_span, spans};
 use tracing::Instrument;
 
@@ -119,8 +120,30 @@ fn changes<'a>(before: &[Condition], now: &'a [Condition]) -> Vec<&'a Condition>
     changed
 }
 
+/// The reason and the message of an event for each split that has begun or finished.
+fn split_events(before: &KVClusterStatus, now: &KVClusterStatus) -> Vec<(&'static str, String)> {
+    let only_in = |one: &KVClusterStatus, other: &KVClusterStatus, reason, verb| -> Vec<_> {
+        let splits = one.splits.iter().filter(|split| other.splits.iter().all(|known| known.child != split.child));
+        splits
+            .map(|SplitStatus { table, shard, child, slots, .. }| {
+                (reason, format!("slots {slots} of table {table} {verb} shards {shard} and {child}"))
+            })
+            .collect()
+    };
+    let mut events = only_in(now, before, "SplitStarted", "are being split into");
+    // One may also leave a full list unfinished.
+    if now.splits.len() < WORK_SHOWN_MAX {
+        events.extend(only_in(before, now, "SplitFinished", "are split into"));
+    }
+    events
+}
+
 /// Tells once of each change.
 async fn report(context: &Context, seen: &Seen, decision: &Decision) -> Result<(), Error> {
+    for (reason, message) in seen.observation.cluster.status.iter().flat_map(|before| split_events(before, &decision.status)) {
+        tracing::info!(cluster = decide::subject(&seen.observation), reason, message);
+        act::tell(context, seen, EventType::Normal, reason.to_owned(), message).await?;
+    }
     let before = seen.observation.cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
     for now in changes(before, &decision.status.conditions) {
         let Condition { type_: condition, status, reason, message, .. } = now;

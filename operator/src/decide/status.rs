@@ -153,7 +153,8 @@ fn table_of(shard: &ShardView, life: &Life) -> TableId {
 pub(super) fn default_shards(seen: &Observation, view: &View, life: &Life) -> usize {
     let planned = Some(view.planned.iter().filter(|shard| shard.table == TableId::DEFAULT).count()).filter(|planned| *planned > 0);
     let declared = if seen.cluster.spec.slots == Slots::One { 1 } else { usize::try_from(seen.cluster.spec.shards).unwrap_or_default() };
-    planned.unwrap_or(declared).max(view.shards.iter().filter(|shard| table_of(shard, life) == TableId::DEFAULT).count())
+    let listed = Some(tables::catalog(seen).default_shards.len()).filter(|listed| *listed > 0);
+    listed.or(planned).unwrap_or(declared).max(view.shards.iter().filter(|shard| table_of(shard, life) == TableId::DEFAULT).count())
 }
 
 /// How many more or fewer shards a node leads than its share: one in so many of its replicas as their shards have.
@@ -171,6 +172,9 @@ pub(super) fn of_shards(view: &View, policy: &Policy, seen: &Observation, life: 
     let catalog = tables::catalog(seen);
     let restored = view.planned.iter().filter(|shard| shard.table > catalog.last_table).count();
     let named: usize = catalog.tables.iter().filter(|table| tables::is_in_use(catalog, table.id)).map(|table| table.shards.len()).sum();
+    let is_reported = |child| view.shards.iter().any(|shard| shard.shard == child);
+    let named =
+        named + usize::from(catalog.ordered_split().is_some_and(|split| split.table != TableId::DEFAULT && is_reported(split.child)));
     let total = default_shards(seen, view, life) + restored + named;
     let led = view.shards.iter().filter(|shard| shard.leading().is_some());
     let serving = led.clone().filter(|shard| tables::is_in_use(catalog, table_of(shard, life))).count();

@@ -7,12 +7,14 @@
 //! a staged one is not wanted, or cannot start     drop it
 //! a table is declared Dropped                     it closes
 //! a closing one is closed, and archived           drop it
+//! a serving one has too few or too large shards   split one                                     (split.rs)
 //! ```
 //!
 //! Nodes refuse a version that does not follow theirs, so a pass that is repeated or late changes nothing.
 
 mod load;
 mod report;
+mod split;
 
 pub(super) use load::question;
 
@@ -60,9 +62,12 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
     let catalog = tables::catalog(seen);
     let mut pass = Pass { seen, life, view, decision, catalog, next: catalog.clone(), loads: BTreeMap::new() };
     pass.next.feature_level = super::versions::next_level(seen, pass.decision);
+    let splitting = catalog.ordered_split().and_then(|split| catalog.table(split.table)).map(|table| &table.name);
     for table in &catalog.tables {
         let is_dropped = tables::declared(seen, &table.name).is_some_and(|spec| spec.state == DeclaredState::Dropped);
         match table.state {
+            // A table that closes now would not close the new half.
+            _ if splitting == Some(&table.name) => {}
             TableState::Staged => pass.go_on_staged(table),
             TableState::Serving if is_dropped => pass.set_state(table.id, TableState::Closing),
             TableState::Serving => {}
@@ -72,6 +77,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
     tables::active(seen).filter(|spec| catalog.tables.iter().all(|table| table.name != spec.name)).for_each(|spec| pass.create(spec));
     pass.begin_loads();
     pass.declare_users();
+    pass.go_on_splits();
     pass.report();
     if pass.next != *catalog && catalog.version == 0 && seen.pods.values().any(|pod| pod.is_outdated) {
         // A node of a version without tables would stop at the entry that agrees on them.

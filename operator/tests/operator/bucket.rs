@@ -48,6 +48,7 @@ pub fn put_cluster(bucket: &MemoryObjects, path: &str, incarnation: u64, kv_clus
         forks: Vec::new(),
         origin: None,
         start,
+        split_from: None,
     };
     let shards: Vec<ShardDocument> = (0..).zip(SlotRange::split_evenly(2)).map(shard).collect();
     let entry = |index: u64| Entry { index, term: 6, hlc: Hlc::from_millis(millis - 8 + index), payload: Bytes::from_static(b"effects") };

@@ -10,6 +10,7 @@ use std::{fmt, str::FromStr};
 /// | 1 | all data types, tables, tiering and recorded backups |
 /// | 2 | the catalog, volumes and cluster documents record their level |
 /// | 3 | what the constants of level 3 below name |
+/// | 4 | shards that split |
 ///
 /// A change that the previous release cannot read gets a new level, and is used only once the catalog has that level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -20,7 +21,7 @@ impl FeatureLevel {
     /// The level of anything that names none.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest level that this build supports. New clusters and new standalone folders start at it.
-    pub const NEWEST: FeatureLevel = FeatureLevel(3);
+    pub const NEWEST: FeatureLevel = FeatureLevel(4);
 
     /// A sorted set or a stream may keep stale rows, so that a removal of any size is one small entry.
     pub const STALE_ROWS: FeatureLevel = FeatureLevel(3);
@@ -34,6 +35,8 @@ impl FeatureLevel {
     pub const REDIS_CATEGORIES: FeatureLevel = FeatureLevel(3);
     /// A cursor of SCAN may be a ticket for a key within a hash tag.
     pub const SCAN_TICKETS: FeatureLevel = FeatureLevel(3);
+    /// A shard may split, and a tablet may hold keys outside its slots.
+    pub const SPLITS: FeatureLevel = FeatureLevel(4);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

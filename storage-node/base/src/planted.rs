@@ -201,6 +201,18 @@ mistakes! {
     StepUnannounced = "step-unannounced",
     /// A node counts as healthy while one of its machines hangs.
     SilentLoopHidden = "silent-loop-hidden",
+    /// A leader keeps its lease while its shard splits.
+    LeaseInSplit = "lease-in-split",
+    /// A shard evaluates commands that were routed by the slots that it had before a split.
+    SlotsUnchecked = "slots-unchecked",
+    /// The parent of a split drops the child's keys before a cluster document names the child.
+    TrimUnpublished = "trim-unpublished",
+    /// The child of a split reports writes as archived before a cluster document names it.
+    ChildArchivedEarly = "child-archived-early",
+    /// The child of a split deletes its parent's segments once it has copied its own values.
+    SharedSegmentDeleted = "shared-segment-deleted",
+    /// The parent of a split gives up segments that the child still reads.
+    LentSegmentDetached = "lent-segment-detached",
 }
 
 #[cfg(feature = "planted")]

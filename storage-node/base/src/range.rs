@@ -68,6 +68,18 @@ impl SlotRange {
         (served.last - served.first) as u32 + 1
     }
 
+    /// The lower and the upper half; none of fewer than four slots, so that no half is [`SlotRange::ONE`].
+    pub fn halves(self) -> Option<(SlotRange, SlotRange)> {
+        let middle = self.first + (self.last - self.first) / 2;
+        (self.last - self.first >= 3).then_some((SlotRange { last: middle, ..self }, SlotRange { first: middle + 1, ..self }))
+    }
+
+    /// The range from the same first slot up to `next`, which is left out. Unchanged unless `next` is a later slot, or [`SLOT_COUNT`].
+    #[must_use]
+    pub fn until(self, next: u16) -> SlotRange {
+        next.checked_sub(1).and_then(|last| SlotRange::new(self.first, last)).unwrap_or(self)
+    }
+
     /// Whether these ranges, which are sorted and may overlap, serve every slot.
     pub fn cover_all(ranges: impl IntoIterator<Item = SlotRange>) -> bool {
         let reach = |next: u16, range: SlotRange| (range.first <= next).then(|| next.max(range.last + 1));

@@ -200,6 +200,12 @@ pub trait Tablet: Send + Sync {
     /// The size of its files, in bytes. Waits for no disk.
     fn file_bytes(&self) -> u64;
 
+    /// These ranges of the meta and the data family are being deleted for good. Their space is freed as soon as they have no key. Waits for no disk.
+    fn disown(&self, ranges: Vec<(Bytes, Bytes)>);
+
+    /// Whether disowned ranges may still take space. Waits for no disk.
+    fn has_disowned(&self) -> bool;
+
     /// The files that it lacks; none once it has them all. Until then it is not compacted, and cannot be verified or checkpointed.
     fn attachment(&self) -> Option<&Attachment>;
 

@@ -55,6 +55,7 @@ pub fn first_document(
         forks: Vec::new(),
         origin: cut.map(|cut| Origin { shard: cut.shard, cut: cut.cut }),
         start,
+        split_from: None,
     };
     let cuts = plan.iter().flat_map(|plan| &plan.shards).map(Some).chain(std::iter::repeat(None));
     let mut shards: Vec<ShardDocument> = planned.iter().zip(cuts).map(shard).collect();

@@ -88,8 +88,8 @@ impl PlannedRestore {
     /// The slots of a table's shards. The error is a sentence: this build does not divide a table that way.
     pub fn slots_of(&self, table: TableId) -> Result<Vec<SlotRange>, String> {
         let slots: Vec<SlotRange> = self.shards.iter().filter(|shard| shard.table == table).map(|shard| shard.slots).collect();
-        let count = u16::try_from(slots.len()).unwrap_or_default().clamp(1, strata_base::SLOT_COUNT);
-        if slots == SlotRange::of_table(count, slots.contains(&SlotRange::ONE)) {
+        let count: u32 = slots.iter().map(|slots| slots.served_count()).sum();
+        if count == u32::from(strata_base::SLOT_COUNT) && SlotRange::cover_all(slots.iter().copied()) {
             return Ok(slots);
         }
         Err(format!("incarnation {} has shards that this version does not support: use a newer version", self.parent.incarnation))

@@ -182,6 +182,8 @@ fn run_task(view: &mut View<'_>, due_ms: u64, task: &Task, left: &mut Budget, st
     // Its place in the budget, at least, was kept for what has parts.
     let before = left.records + 1;
     match task {
+        Task::Key(meta_key) if view.is_foreign(meta_key) => view.drop_due(due_ms, Due::Key(meta_key))?,
+        Task::Fields(meta_key) if view.is_foreign(meta_key) => view.drop_due(due_ms, Due::Fields(meta_key))?,
         Task::Key(meta_key) if view.expire(due_ms, meta_key)? => step.removed += 1,
         Task::Key(_) => step.stale += 1,
         Task::Fields(meta_key) => {

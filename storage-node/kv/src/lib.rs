@@ -95,6 +95,7 @@ pub mod testing;
 pub mod tiering;
 pub mod tracking;
 pub mod transaction;
+pub mod trim;
 mod view;
 pub mod waiting;
 pub mod watches;

@@ -24,6 +24,7 @@ use strata_base::{
 mod elements;
 mod expiring;
 mod facts;
+mod foreign;
 mod frozen;
 mod groups;
 mod hashes;
@@ -484,7 +485,8 @@ impl<'a> View<'a> {
         if (0..DATABASES).all(|database| database == selected || self.counts_of(database).keys == 0) {
             return self.clear();
         }
-        let (from, to) = self.keyspace.slot_bounds(self.facts.slots);
+        // The counts include the keys that a split has left behind, so these go too.
+        let (from, to) = self.keyspace.slot_bounds(SlotRange::ALL);
         self.clear_range(from, to)?;
         self.write(Effect::ResetCounts { database: selected })
     }

@@ -348,6 +348,7 @@ impl Build<'_> {
             origin: None,
             // Not empty: without its checkpoint a restore fails.
             start: at,
+            split_from: None,
         };
         let keys = loaded.applied.counts.total().keys;
         Ok(Uploaded { document, keys, bytes, expired: loaded.expired, libraries: loaded.libraries, samples: loaded.samples })

@@ -8,6 +8,10 @@
 //! The operator proposes each version, the first shard agrees on it, and all nodes act on it. A table is replaced by one version that makes it `Closing`
 //! and a staged table of the same name `Serving`. The default table is not listed: it holds the catalog, and is never replaced.
 
+mod split;
+
+pub use split::{SHARDS_MAX, Split, SplitPoint, SplitWork};
+
 use crate::{ArchivePlace, Member, RestoreReport, ShardOrigin};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,6 +32,12 @@ pub struct Catalog {
     pub tables: Vec<Table>,
     /// The ACL rules of each declared user, by name, with passwords as hashes.
     pub users: BTreeMap<String, String>,
+    /// The shards of the default table in the order of their slots, from the cluster's first split on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub default_shards: Vec<TableShard>,
+    /// The splits that are not finished.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub splits: Vec<Split>,
 }
 
 /// A named keyspace with shards of its own.
@@ -140,7 +150,7 @@ impl Catalog {
             let is_only = table.state == TableState::Closing || next.named(&table.name, table.state) == Some(table);
             require(is_only, &format!("two tables are called {}", table.name))?;
         }
-        Ok(())
+        self.check_next_splits(next)
     }
 }
 
@@ -148,6 +158,13 @@ impl Table {
     /// The ids of its shards.
     pub fn shard_ids(&self) -> impl Iterator<Item = ShardId> {
         self.shards.iter().map(|shard| shard.shard)
+    }
+}
+
+impl TableShard {
+    /// A shard of a table that is not staged.
+    pub fn serving(shard: ShardId, slots: SlotRange) -> TableShard {
+        TableShard { shard, slots, members: Vec::new(), origin: None }
     }
 }
 

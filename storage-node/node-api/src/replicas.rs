@@ -1,6 +1,6 @@
 //! The part of a report that needs no certificate: ids and numbers. It has no text, which could quote a key or a password hash.
 
-use crate::{Progress, ShardArchive, ShardReport, ShardRole};
+use crate::{Progress, ShardArchive, ShardReport, ShardRole, SplitWork};
 use serde::{Deserialize, Serialize};
 use strata_base::{PeerId, ShardId, SlotRange, TableId};
 
@@ -23,11 +23,15 @@ pub struct ReplicaSummary {
     pub is_stopped: bool,
     pub progress: Vec<Progress>,
     pub archive: Option<ShardArchive>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub split_work: Option<SplitWork>,
 }
 
 impl From<ShardReport> for ReplicaSummary {
     fn from(report: ShardReport) -> ReplicaSummary {
-        let ShardReport { shard, table, slots, peer, role, term, committed, keys, file_bytes, stopped, progress, archive, .. } = report;
+        let ShardReport {
+            shard, table, slots, peer, role, term, committed, keys, file_bytes, stopped, progress, archive, split_work, ..
+        } = report;
         ReplicaSummary {
             shard,
             table,
@@ -41,6 +45,7 @@ impl From<ShardReport> for ReplicaSummary {
             is_stopped: stopped.is_some(),
             progress,
             archive,
+            split_work,
         }
     }
 }

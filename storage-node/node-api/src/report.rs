@@ -1,6 +1,6 @@
 //! Reports: what a node says of itself. Every number is as of one moment.
 
-use crate::{Member, ShardOrigin, TablesReport};
+use crate::{Member, ShardOrigin, SplitWork, TablesReport};
 use serde::{Deserialize, Serialize};
 use strata_base::{Epoch, FeatureLevel, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 
@@ -295,6 +295,9 @@ pub struct ShardReport {
     /// What it still needs the source of its restore for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs_source: Option<SourceNeed>,
+    /// What it has left to do after a split.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub split_work: Option<SplitWork>,
 }
 
 /// Why a restored replica depends on the archive that it was restored from; the first reason that applies.

@@ -35,8 +35,18 @@ fn forwarded_commands_of_version_1_mean_what_they_meant() {
     check_fixture("testdata/format/v1/forward_requests.txt", |encoding| {
         let request: ForwardRequest = message(encoding);
         let call = forward::call_of(request.arguments.clone(), request.database).map_or("refused", |call| call.spec.name);
-        let ForwardRequest { id, to, shard, is_beside_queue, arguments, database: 0, rights: None, waits_since_ms: 0, trace: None } =
-            request
+        let ForwardRequest {
+            id,
+            to,
+            shard,
+            is_beside_queue,
+            arguments,
+            database: 0,
+            rights: None,
+            waits_since_ms: 0,
+            trace: None,
+            slots: None,
+        } = request
         else {
             panic!("it has none of the later fields")
         };

@@ -19,7 +19,6 @@ mod events;
 mod freeze;
 mod load;
 mod log;
-mod log_growth;
 mod object_calls;
 mod open;
 mod publish;
@@ -27,6 +26,7 @@ mod report;
 mod restore;
 mod retention;
 mod rollback_check;
+mod split;
 
 pub use backfill::required_files;
 pub use catalog_document::first_catalog;

@@ -34,6 +34,8 @@ pub(crate) struct ArchiveState {
     pub(super) cold_ages_ms: BTreeMap<ShardId, u64>,
     /// The shards that are being restored on this node, and have no replica yet.
     pub(super) restoring: BTreeSet<ShardId>,
+    /// The child of the ordered split, if this node leads it and it has a checkpoint of its own.
+    pub(super) checkpointed_child: Option<ShardId>,
 }
 
 /// The archiver's part of [`PeerMessage::Gossip`], which describes the fields.

@@ -6,7 +6,10 @@ use std::sync::{
     Arc,
     atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
 };
-use strata_base::{ShardId, StoreId};
+use strata_base::{
+    ShardId, SlotRange, StoreId,
+    planted::{Mistake, planted},
+};
 use strata_kv::{Reply, command::Call};
 
 /// A command for a shard that this node is believed to lead. `token` is whatever names the waiting client.
@@ -14,6 +17,9 @@ use strata_kv::{Reply, command::Call};
 pub struct Command<T> {
     /// The shard of its keys.
     pub shard: ShardId,
+    /// The slots by which it was routed. A shard with others refuses it, so no key reaches the wrong half of a split, and a pipeline is refused as
+    /// a whole. None from a build before splits.
+    pub slots: Option<SlotRange>,
     /// The call. Its connection keeps it too, for a retry and for statistics.
     pub call: Arc<Call>,
     /// Whether it may be read beside the queue: the connection has no unanswered earlier command on this shard.
@@ -88,6 +94,11 @@ pub enum NotDone {
     Frozen,
     /// It needs a file that an attach-first restore has not fetched yet.
     Loading,
+}
+
+/// Whether a shard with the slots `own` may evaluate a command with these [`Command::slots`].
+pub(super) fn is_routed_to(routed: Option<SlotRange>, own: SlotRange) -> bool {
+    routed.is_none_or(|routed| routed == own) || planted(Mistake::SlotsUnchecked)
 }
 
 #[cfg(test)]

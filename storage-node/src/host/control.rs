@@ -9,6 +9,7 @@ mod health;
 mod orders;
 mod readiness;
 mod report;
+mod splits;
 mod tables;
 mod time;
 
@@ -33,6 +34,8 @@ pub(crate) struct Control {
     /// Whether connections have older routes.
     routes_changed: bool,
     agreed_catalog: AgreedCatalog,
+    /// The number of halves of the ordered split that this node led at the last turn.
+    led_halves: usize,
     /// Whether all replicas had caught up with their leaders at some moment since the start.
     was_ready: bool,
     /// The first version of the state that announces the coming step of the clock.
@@ -45,7 +48,17 @@ impl Control {
     pub(super) fn new(state: NodeState) -> Control {
         let mail_ticks = state.placement.machines().filter(|id| *id != MachineId::Control).map(|id| (id, 0)).collect();
         let (leases, follower_leases, agreed_catalog) = Default::default();
-        Control { state, leases, follower_leases, routes_changed: true, agreed_catalog, was_ready: false, step_version: 0, mail_ticks }
+        Control {
+            state,
+            leases,
+            follower_leases,
+            routes_changed: true,
+            agreed_catalog,
+            was_ready: false,
+            led_halves: 0,
+            step_version: 0,
+            mail_ticks,
+        }
     }
 
     pub(super) fn state(&self) -> &NodeState {
@@ -101,6 +114,12 @@ impl Control {
         placement.add(shard, |shard| (!has_left(shard)).then(|| self.state.table_of(shard)));
         self.state.placement = Arc::new(placement);
         cx.env.effects.push(Effect::Place(self.state.placement.clone()));
+    }
+
+    /// Gives a task to the loop of a shard that may have none yet.
+    pub(super) fn relay<T>(&mut self, cx: &mut ControlContext<'_, T>, shard: ShardId, task: Task) {
+        self.place(cx, shard);
+        self.give(cx, shard, task);
     }
 
     /// Gives a task to the loop of a shard.

@@ -53,6 +53,15 @@ pub enum HostEvent {
         /// The members now.
         members: Vec<Member>,
     },
+    /// A shard that this node leads has split.
+    ShardSplit {
+        /// The parent.
+        shard: ShardId,
+        /// The new shard.
+        child: ShardId,
+        /// For how long the parent evaluated no command, in milliseconds.
+        paused_ms: u64,
+    },
     /// A shard removed its replica on this node.
     ReplicaRemoved {
         /// The shard.
@@ -117,9 +126,10 @@ impl HostEvent {
             HostEvent::MembersChanged { shard, term, .. } | HostEvent::SnapshotInstalled { shard, term, .. } => {
                 (Some(*shard), Some(*term), None)
             }
-            HostEvent::ReplicaRemoved { shard, .. } | HostEvent::ReplicaStopped { shard, .. } | HostEvent::CopyOutrun { shard, .. } => {
-                (Some(*shard), None, None)
-            }
+            HostEvent::ShardSplit { shard, .. }
+            | HostEvent::ReplicaRemoved { shard, .. }
+            | HostEvent::ReplicaStopped { shard, .. }
+            | HostEvent::CopyOutrun { shard, .. } => (Some(*shard), None, None),
             HostEvent::SnapshotSent { shard, store } => (Some(*shard), None, Some(*store)),
             HostEvent::CatalogChanged(_) | HostEvent::SlowDisk { .. } => (None, None, None),
         }
@@ -143,6 +153,9 @@ impl fmt::Display for HostEvent {
                 members.iter().try_for_each(|Member { peer, store, role }| {
                     write!(out, " {peer} on {store}{}", if *role == MemberRole::Learner { " (learner)" } else { "" })
                 })
+            }
+            HostEvent::ShardSplit { shard, child, paused_ms } => {
+                write!(out, "shard {shard} gave half of its slots to shard {child}, and paused for {paused_ms} ms")
             }
             HostEvent::ReplicaRemoved { shard, peer } => write!(out, "replica removed: {peer} is no longer a member of shard {shard}"),
             HostEvent::ReplicaStopped { shard, reason } => write!(out, "replica of shard {shard} stopped: {reason}"),

@@ -4,12 +4,13 @@
 use super::archive::{self, Look, Packed};
 use crate::{
     agreement::{AgreementKind, LogEntry},
-    bridge::apply_effect,
+    bridge::{ViewReader, apply_effect},
     descriptor::{APPLIED_KEY, Applied},
+    limits,
 };
 use bytes::Bytes;
 use std::{collections::BTreeSet, sync::Arc};
-use strata_base::ShardId;
+use strata_base::{ShardId, SlotRange};
 use strata_engine::{
     tablet::{Supply, Tablet, TabletChange, TabletDigest, TabletFamily, TabletMoment},
     tier::{
@@ -19,6 +20,7 @@ use strata_engine::{
         layout::ObjectId,
     },
 };
+use strata_kv::trim::{self, ForeignKeys};
 
 /// Work with files, in the order given; digests end when they end.
 pub enum FilesWork {
@@ -123,6 +125,17 @@ pub enum FilesWork {
         /// Where to look, and what earlier looks found for the same segment.
         search: Box<Look>,
     },
+    /// Count the first keys outside a shard's slots. Comes back as [`FilesDone::CountedForeign`].
+    CountForeign {
+        /// Whose.
+        shard: ShardId,
+        /// Its own slots.
+        slots: SlotRange,
+        /// The entry that was applied last.
+        index: u64,
+        /// The moment.
+        moment: Box<dyn TabletMoment>,
+    },
     /// Digest all that a tablet held at a moment. Comes back as [`FilesDone::Digested`].
     Digest {
         /// Whose.
@@ -222,6 +235,15 @@ pub enum FilesDone {
         /// They, as a segment.
         result: Result<Packed, String>,
     },
+    /// Keys outside a shard's slots were counted.
+    CountedForeign {
+        /// Whose.
+        shard: ShardId,
+        /// The entry that was applied last.
+        index: u64,
+        /// None where it has no such keys.
+        result: Result<Option<ForeignKeys>, String>,
+    },
     /// A moment of a tablet was read whole.
     Digested {
         /// Whose.
@@ -238,6 +260,20 @@ pub fn digest(shard: ShardId, index: u64, moment: Box<dyn TabletMoment>, tell: i
     moment.read(Box::new(move |read| {
         let result = TabletDigest::of(read).map_err(|error| format!("it cannot read what it holds: {error}"));
         tell(FilesDone::Digested { shard, index, result });
+    }));
+}
+
+/// Does [`FilesWork::CountForeign`] on the moment's own thread.
+pub fn count_foreign(
+    shard: ShardId,
+    slots: SlotRange,
+    index: u64,
+    moment: Box<dyn TabletMoment>,
+    tell: impl FnOnce(FilesDone) + Send + 'static,
+) {
+    moment.read(Box::new(move |read| {
+        let result = trim::count(&ViewReader(Box::new(read)), slots, limits::TRIM_STEP_KEYS).map_err(|error| error.to_string());
+        tell(FilesDone::CountedForeign { shard, index, result });
     }));
 }
 

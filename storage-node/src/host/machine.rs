@@ -173,6 +173,7 @@ impl<T> Machine<T> {
             match (&mut working, message) {
                 (Working::Loop(shards), Message::Task(shard, task)) => shards.on_task(shard, task),
                 (Working::Control(control, _), Message::Route(change)) => control.on_route_change(change),
+                (Working::Control(control, cx), Message::Relay(shard, task)) => control.relay(cx, shard, task),
                 (Working::Archiver(archiver, cx), Message::Archive(task)) => archiver.on_task(cx, *task),
                 (Working::Archiver(archiver, cx), Message::Feed(feed)) => archiver.on_feed(cx, feed),
                 _ => unreachable!("each kind of message is posted to one kind of machine"),

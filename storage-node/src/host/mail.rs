@@ -127,6 +127,10 @@ impl Post {
         self.queue(MachineId::Loop(shard_loop), Message::Task(shard, task));
     }
 
+    pub(super) fn relay(&mut self, shard: ShardId, task: Task) {
+        self.queue(MachineId::Control, Message::Relay(shard, task));
+    }
+
     pub(super) fn archive_task(&mut self, task: ArchiveTask) {
         self.queue(MachineId::Archiver, Message::Archive(Box::new(task)));
     }

@@ -6,6 +6,7 @@ use crate::{
     limits,
     routes::RouteTable,
 };
+use bytes::Bytes;
 use std::{
     collections::BTreeMap,
     sync::{
@@ -19,6 +20,7 @@ use strata_base::{
 };
 use strata_engine::{identity::Identity, tablet::RecordCache};
 use strata_node_api::{DiskReport, NodeAddress};
+use strata_raft_group::peek;
 
 /// The state that control publishes.
 #[derive(Clone)]
@@ -47,6 +49,8 @@ pub(crate) struct NodeState {
     /// Until when the node is ordered to lead nothing, in monotonic milliseconds.
     pub(super) evicted_until_ms: u64,
     pub(super) placement: Arc<Placement>,
+    /// The children that a replica of this node is about to split off. They need no snapshot.
+    pub(super) coming_children: Vec<ShardId>,
     /// What each loop takes of the node's budgets.
     pub(super) usage: Vec<Usage>,
     /// How many bytes a second may be copied to other nodes and to the bucket; none before an order says so.
@@ -90,6 +94,7 @@ impl NodeState {
             is_time_known: false,
             is_leaving: false,
             evicted_until_ms: 0,
+            coming_children: Vec::new(),
             placement: Arc::new(Placement::new(settings, Vec::new())),
             usage: vec![Usage::default(); settings.loops],
             copy_bytes_per_second: None,
@@ -125,6 +130,11 @@ impl NodeState {
     /// The table of a shard, also where its replica has no descriptor.
     pub(super) fn table_of(&self, shard: ShardId) -> TableId {
         self.incarnation().and_then(|incarnation| shard.table_in(incarnation)).unwrap_or(TableId::DEFAULT)
+    }
+
+    /// Whether a Raft message is reason to create an empty member. The child of a split may need such a member's vote for its first leader.
+    pub(super) fn may_create_member(&self, shard: ShardId, message: &Bytes) -> bool {
+        peek::is_from_leader(message) || (peek::is_vote_request(message) && self.routes.catalog().split_into(shard).is_some())
     }
 
     /// Whether a shard's table is gone for good.

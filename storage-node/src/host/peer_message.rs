@@ -6,7 +6,7 @@ use std::sync::Arc;
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId};
 use strata_engine::tier::{Cut, layout::LifeId, ownership::Sighting, retention::Horizon};
 use strata_kv::pubsub::Publication;
-use strata_node_api::{Catalog, Checkpointing};
+use strata_node_api::{Catalog, Checkpointing, SplitPoint};
 
 /// A message between two nodes about one shard, or about all.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -128,6 +128,13 @@ pub enum PeerMessage {
         table: Bytes,
         /// What was published.
         publication: Publication,
+    },
+    /// To the leader of the first shard: the bucket, if there is one, holds all that a restore of this child needs.
+    SplitMade {
+        /// The new shard.
+        child: ShardId,
+        /// Where its parent split.
+        point: SplitPoint,
     },
     /// What the sender knows of tables.
     Tables {

@@ -75,7 +75,7 @@ impl Placement {
             Event::Prefetched(ref prefetched) => give(of(prefetched.shard()), event),
             Event::DiskReadReturned(ref returned) => give(of(returned.shard()), event),
             Event::Files(ref done) => match **done {
-                FilesDone::Digested { shard, .. } => give(of(shard), event),
+                FilesDone::Digested { shard, .. } | FilesDone::CountedForeign { shard, .. } => give(of(shard), event),
                 _ => give(MachineId::Archiver, event),
             },
 
@@ -110,7 +110,9 @@ impl Placement {
                 give(MachineId::Archiver, message.clone());
                 give(MachineId::Control, message);
             }
-            PeerMessage::Standing { .. } | PeerMessage::Tables { .. } | PeerMessage::Catalog { .. } => give(MachineId::Control, message),
+            PeerMessage::Standing { .. } | PeerMessage::Tables { .. } | PeerMessage::Catalog { .. } | PeerMessage::SplitMade { .. } => {
+                give(MachineId::Control, message)
+            }
             PeerMessage::ArchiveEnds { .. }
             | PeerMessage::VolumesBehind { .. }
             | PeerMessage::CheckpointAsk { .. }

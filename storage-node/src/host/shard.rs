@@ -33,8 +33,8 @@ mod tasks;
 mod tick;
 mod write;
 
-pub(super) use lifecycle::Restored;
 pub use lifecycle::{FIRST_GENERATION, shutdown::Departure};
+pub(super) use lifecycle::{Restored, split_child::Child};
 pub(super) use open_tablet::Origins;
 pub use open_tablet::{Made, Making};
 pub use raft::{append::merge_appends, membership::ChangeContext};

@@ -63,6 +63,8 @@ pub(super) fn catalog() -> Catalog {
         last_table: TableId(2),
         tables: vec![table],
         users: [("features".to_owned(), "on table=features".to_owned())].into(),
+        default_shards: Vec::new(),
+        splits: Vec::new(),
     }
 }
 
@@ -205,6 +207,7 @@ fn shard_report() -> ShardReport {
         stopped: None,
         frozen: Some(Frozen { keys: 3, bytes: 9_000, dead_bytes: 70, elsewhere_bytes: 9, age_millis: 60_000 }),
         needs_source: None,
+        split_work: None,
     }
 }
 

@@ -206,6 +206,7 @@ fn replica(order: &Order) -> Option<ShardReport> {
         stopped: None,
         frozen: None,
         needs_source: None,
+        split_work: None,
     })
 }
 

@@ -6,11 +6,11 @@ use super::{
     dump::load,
     queue::MILLI,
 };
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 use strata_base::{Hlc, ShardId};
 use strata_engine::{
     objects::MemoryObjects,
-    tablet::{MemoryTabletStore, TabletStore},
+    tablet::{MemoryTabletStore, Tablet, TabletStore},
     tier::{
         layout::Name,
         log_object::{self, LogPlace},
@@ -19,6 +19,7 @@ use strata_engine::{
     },
 };
 use strata_node::{
+    descriptor::Applied,
     host::{FIRST_GENERATION, replay},
     segment_rows,
 };
@@ -96,18 +97,19 @@ fn judge(store: &MemoryObjects, now_ms: u64, name: String, whole: &Plan) -> Resu
         if plan.origins() != whole.origins() {
             return Err(format!("it ends at {:?}, and would at {:?} if nothing had been removed", plan.origins(), whole.origins()).into());
         }
-        plan.shards.iter().try_for_each(|shard| restore(store, shard))?;
+        plan.shards.iter().try_for_each(|shard| restore(store, shard).map(drop))?;
     }
     Ok(())
 }
 
 /// Builds the tablet of a shard, and looks for each segment that it needs.
-fn restore(store: &MemoryObjects, shard: &ShardPlan) -> Result<(), Box<dyn std::error::Error>> {
+pub(super) fn restore(store: &MemoryObjects, shard: &ShardPlan) -> Result<Arc<dyn Tablet>, Box<dyn std::error::Error>> {
     let read = |key: String| store.peek(&key).ok_or(format!("{key} is gone"));
-    let (at, checkpoint) = shard.base.as_ref().ok_or("it has no checkpoint")?;
-    let tablets = MemoryTabletStore::default();
-    let (tablet, file) = (tablets.create(shard.shard, FIRST_GENERATION)?, &checkpoint.files[0]);
-    let mut applied = load(tablet.as_ref(), read(layout().key(Name::File(at.incarnation, file.object, file.kind())))?)?;
+    let tablet = MemoryTabletStore::default().create(shard.shard, FIRST_GENERATION)?;
+    let mut applied = match shard.base.as_ref().map(|(at, checkpoint)| (at, &checkpoint.files[0])) {
+        Some((at, file)) => load(tablet.as_ref(), read(layout().key(Name::File(at.incarnation, file.object, file.kind())))?)?,
+        None => Applied { index: super::bucket::START.index, ..Applied::default() },
+    };
     for step in &shard.steps {
         for at in (step.place.object.seq..=step.last_seq).map(|seq| LogPlace { seq, ..step.place.object }) {
             let (footer, runs) = log_object::decode(&read(layout().key(Name::Log(at.incarnation, at.life, at.seq)))?, at)?;
@@ -115,9 +117,15 @@ fn restore(store: &MemoryObjects, shard: &ShardPlan) -> Result<(), Box<dyn std::
             applied = replay(&tablet, applied, entries.filter(|entry| entry.index <= step.to).collect())?;
         }
     }
-    let Some(file) = segment_rows::file_of(tablet.as_ref())? else { return Ok(()) };
-    for row in segment::frames(&file)?.into_iter().filter_map(segment_rows::DECODER.of_frame).filter(|row| row.detached == Hlc::ZERO) {
-        read(layout().key(row.name))?;
+    for name in attached_segments(tablet.as_ref())? {
+        read(layout().key(name))?;
     }
-    Ok(())
+    Ok(tablet)
+}
+
+/// The segments that the keys of a tablet may need.
+pub(super) fn attached_segments(tablet: &dyn Tablet) -> Result<Vec<Name>, Box<dyn std::error::Error>> {
+    let Some(file) = segment_rows::file_of(tablet)? else { return Ok(Vec::new()) };
+    let rows = segment::frames(&file)?.into_iter().filter_map(segment_rows::DECODER.of_frame);
+    Ok(rows.filter(|row| row.detached == Hlc::ZERO).map(|row| row.name).collect())
 }

@@ -65,7 +65,7 @@ pub(super) struct Bucket {
 }
 
 /// A log begins behind this entry.
-const START: Cut = Cut { fork_epoch: 0, index: 5, term: 5, hlc: strata_base::Hlc::ZERO };
+pub(super) const START: Cut = Cut { fork_epoch: 0, index: 5, term: 5, hlc: strata_base::Hlc::ZERO };
 
 pub(super) fn place() -> Place {
     Place { store: "simulated".to_owned(), bucket: "bucket".to_owned() }
@@ -109,6 +109,7 @@ pub(super) fn document(
         forks: Vec::new(),
         origin: origin(*slots),
         start: START,
+        split_from: None,
     };
     ClusterDocument {
         cluster: cluster.to_owned(),
@@ -247,7 +248,7 @@ pub(super) fn finished_planner(store: &impl SimulatedObjects, now_ms: u64, targe
 }
 
 /// What was removed was not needed for this moment: it is restored as if all were there.
-fn judge_trimmed(target_ms: u64, trimmed: &Result<Plan, PlanError>, whole: &Result<Plan, PlanError>) -> Result<(), Violation> {
+pub(super) fn judge_trimmed(target_ms: u64, trimmed: &Result<Plan, PlanError>, whole: &Result<Plan, PlanError>) -> Result<(), Violation> {
     let ends = |plan: &Result<Plan, PlanError>| plan.as_ref().map(Plan::origins).map_err(ToString::to_string);
     if whole.is_ok() && ends(trimmed) != ends(whole) {
         let sentence =
@@ -333,6 +334,7 @@ impl Simulation {
     pub(super) fn lose_everything(&mut self) -> Result<bool, Violation> {
         self.look_now();
         self.judge_backups()?;
+        self.judge_moments_around_splits()?;
         self.judge_time_before_archive()?;
         self.tell("every process and every disk is lost");
         let now_ms = self.queue.now() / MILLI;

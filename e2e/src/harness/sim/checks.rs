@@ -5,13 +5,14 @@ use super::{
     node::{EPOCH_MILLIS, Node},
     planted::Planted,
     queue::{Action, MILLI, SECOND},
+    splits::has_foreign_keys,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
     hash::{DefaultHasher, Hash, Hasher},
     ops::ControlFlow,
 };
-use strata_base::{Hlc, PeerId, ShardId};
+use strata_base::{Hlc, PeerId, ShardId, TableId};
 use strata_engine::{
     tablet::{MemoryTablet, Tablet, TabletChange, TabletFamily},
     tier::Cut,
@@ -163,7 +164,7 @@ impl Simulation {
             }
             let (routes, now_ms) = (at.routes.clone(), self.reader_ms(node));
             for (shard, _) in self.hand.shards.clone() {
-                if let Some(Leased::Reply(_)) = routes.lease(shard).map(|lease| lease.read(&call, || now_ms)) {
+                if let Some(Leased::Reply(_)) = routes.lease(shard).map(|lease| lease.read(&call, None, || now_ms)) {
                     self.check_lease(node, shard);
                 }
             }
@@ -178,6 +179,7 @@ impl Simulation {
 
     /// While a leader reads by its lease there is no later leader.
     pub(super) fn check_lease(&mut self, node: usize, shard: ShardId) {
+        self.check_one_owner(node, shard);
         let led = |at: &Node| {
             let replica = at.host.as_ref()?.report().shards.into_iter().find(|replica| replica.shard == shard)?;
             matches!(replica.role, ShardRole::Leader | ShardRole::LeaderElect).then_some(replica.term)
@@ -190,7 +192,7 @@ impl Simulation {
     }
 
     /// What a node says of a shard that it leads.
-    fn led(&self, node: usize, shard: ShardId) -> Option<ShardReport> {
+    pub(super) fn led(&self, node: usize, shard: ShardId) -> Option<ShardReport> {
         let replica = self.nodes[node].host.as_ref()?.report().shards.into_iter().find(|replica| replica.shard == shard)?;
         (replica.role == ShardRole::Leader).then_some(replica)
     }
@@ -260,6 +262,10 @@ impl Simulation {
             let counted = replica.keys;
             return Err(Check::Replicas.says(format!("shard {shard} on node {node} holds {metas} keys and counts {counted}")));
         }
+        let is_newest = self.witness.seen.range((shard, replica.applied)..=(shard, u64::MAX)).next().is_none();
+        if is_newest && replica.role == ShardRole::Leader && replica.table == TableId::DEFAULT {
+            self.look_at_half(&tablet, replica)?;
+        }
         match self.witness.seen.insert((shard, replica.applied), (node, content)) {
             Some((other, before)) if before != content => {
                 let index = replica.applied;
@@ -270,6 +276,8 @@ impl Simulation {
                 self.witness.compared += u64::from(other != node);
                 Ok(())
             }
+            // The keys of the other half of a split lose their entries in the expiry index before they go.
+            None if self.options.splits.is_some() && has_foreign_keys(&tablet, replica.slots) => Ok(()),
             // Whoever is seen at this entry later must hold the same.
             None => structure(&tablet, &applied.map(|applied| applied.counts).unwrap_or_default())
                 .map_err(|problem| Check::Structure.says(format!("shard {shard} on node {node}, entry {}: {problem}", replica.applied))),
@@ -286,6 +294,7 @@ impl Simulation {
             return Err(format!("node {node} is not ready: {reason}"));
         }
         self.has_no_dropped_replica()?;
+        self.are_splits_finished()?;
         for (shard, _) in &self.hand.shards {
             let (_, leader) = self.leader(*shard).ok_or_else(|| format!("nobody leads shard {shard}"))?;
             if leader.is_joint || leader.applied != leader.last_index {

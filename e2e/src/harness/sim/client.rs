@@ -17,9 +17,11 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use strata_base::{Hlc, ShardId};
 use strata_kv::{ErrorReply, Overlay, Reply, View, command, slot::slot_of};
-use strata_node::bridge::TabletReader;
-use strata_node::host::{Command, DiskRead, Event, Leased, NotDone, Outcome, ReplyRoom};
-use strata_node::pipeline::PipelineOrder;
+use strata_node::{
+    bridge::TabletReader,
+    host::{Command, DiskRead, Event, Leased, NotDone, Outcome, ReplyRoom},
+    pipeline::PipelineOrder,
+};
 
 /// Commands twice are told apart from their originals by this bit; nobody waits for their outcome.
 const GHOST: Token = 1 << 63;
@@ -330,10 +332,10 @@ impl Simulation {
             let parse = || command::parse(words.map(|word| Bytes::copy_from_slice(word.as_bytes())).collect());
             let call =
                 if mixture::has(key) { mixture::for_shard(call) } else { parse().expect("the simulation's commands are well-formed") };
-            let (shard, is_write) = (self.shard_of(key), call.spec.is_write());
+            let ((shard, slots), is_write) = (self.route_of(node, key), call.spec.is_write());
             // A read that was forwarded in vain goes through the queue the second time.
             let is_beside_queue = order.is_beside_queue(shard, is_write) && self.draws.clients.u8(..4) > 0;
-            commands.push(Command { shard, call: call.into(), is_beside_queue, grant: None, room: room.clone(), token: *token });
+            commands.push(Command { shard, slots, call: call.into(), is_beside_queue, grant: None, room: room.clone(), token: *token });
             order.begin(shard, is_write, &mut commands);
         }
         let life = self.nodes[node].life;
@@ -348,7 +350,7 @@ impl Simulation {
         let leased = |command: &Command<Token>| {
             let may_read = command.is_beside_queue && !is_stalled;
             let lease = routes.lease(command.shard).filter(|_| may_read);
-            lease.map_or(Leased::Host, |lease| lease.read(&command.call, || now_ms))
+            lease.map_or(Leased::Host, |lease| lease.read(&command.call, command.slots, || now_ms))
         };
         let mut others = Vec::new();
         for command in commands {

@@ -88,7 +88,11 @@ impl Simulation {
                 .collect();
             let cut = places.iter().map(|(cut, _)| *cut).min().unwrap_or(0);
             let archived = places.iter().map(|(_, archived)| *archived).max().unwrap_or(0);
-            if cut > archived {
+            // The log of a split's child begins at the split entry.
+            let began = |first: &ClusterDocument| {
+                newest_document(self.bucket.as_ref()?.store.inner(), first.incarnation)?.shard(*shard).map(|of| of.start.index)
+            };
+            if cut > archived && Some(cut) != self.bucket.as_ref().and_then(|bucket| began(&bucket.first)) {
                 let sentence = format!("every log of shard {shard} is cut up to {cut}, and only {archived} is archived");
                 return Err(Check::Cuts.says(sentence));
             }
@@ -123,9 +127,14 @@ impl Simulation {
 
 /// The first checkpoint that is kept of a shard, as the newest cluster document says.
 fn first_checkpoint(store: &MemoryObjects, incarnation: IncarnationId, shard: ShardId) -> u64 {
-    let read = |number| store.peek(&layout().key(Name::Cluster(incarnation, number)));
-    let newest = (0..).map_while(read).last().and_then(|bytes| ClusterDocument::decode(&bytes).ok());
+    let newest = newest_document(store, incarnation);
     // The last checkpoint of a replaced table may arrive after retention has removed the table.
     let is_gone = |newest: &ClusterDocument| newest.shard(shard).is_none() && newest.has_ended(shard, newest.floor_ms());
     newest.map_or(0, |newest| if is_gone(&newest) { u64::MAX } else { newest.first_checkpoint(shard) })
+}
+
+/// The last cluster document of an incarnation.
+pub(super) fn newest_document(store: &MemoryObjects, incarnation: IncarnationId) -> Option<ClusterDocument> {
+    let read = |number| store.peek(&layout().key(Name::Cluster(incarnation, number)));
+    ClusterDocument::decode(&(0..).map_while(read).last()?).ok()
 }

@@ -17,7 +17,7 @@ use strata_engine::{
         limits::{PART_BYTES, SMALL_FILES_PER_PART},
     },
 };
-use strata_node::host::{FIRST_GENERATION, FilesDone, FilesWork, digest, pack, replay, seal, supply_file};
+use strata_node::host::{FIRST_GENERATION, FilesDone, FilesWork, count_foreign, digest, pack, replay, seal, supply_file};
 
 /// What a node keeps of files.
 #[derive(Default)]
@@ -112,6 +112,11 @@ impl Node {
             FilesWork::Pack { shard, attempt, moment, search } => {
                 let (told, tells) = sync_channel(1);
                 pack(shard, attempt, (moment, search), move |done| drop(told.send(done)));
+                return tells.recv().ok();
+            }
+            FilesWork::CountForeign { shard, slots, index, moment } => {
+                let (told, tells) = sync_channel(1);
+                count_foreign(shard, slots, index, moment, move |done| drop(told.send(done)));
                 return tells.recv().ok();
             }
             FilesWork::Digest { shard, index, moment } => {

@@ -29,13 +29,13 @@ impl Simulation {
             past.pop_front();
         }
         let floor = past.front().filter(|(at, _)| *at <= bound).map_or(0, |(_, acknowledged)| *acknowledged);
-        let at = &self.nodes[node];
-        let lease = at.routes.follower_lease(self.shard_of(&key)).filter(|_| at.host.is_some() && at.stalled_until <= now).cloned();
+        let (at, (shard, slots)) = (&self.nodes[node], self.route_of(node, &key));
+        let lease = at.routes.follower_lease(shard).filter(|_| at.host.is_some() && at.stalled_until <= now).cloned();
         let Some(lease) = lease else { return };
         let now_ms = self.reader_ms(node);
         let words = ["get", &key].map(|word| Bytes::copy_from_slice(word.as_bytes()));
         let call = command::parse(words.to_vec()).expect("the simulation's commands are well-formed");
-        let Leased::Reply(reply) = lease.read(&call, || now_ms) else { return };
+        let Leased::Reply(reply) = lease.read(&call, slots, || now_ms) else { return };
         self.followed_reads += 1;
         let number = match &reply {
             Reply::Null => Some(0),

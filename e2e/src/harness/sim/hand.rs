@@ -77,7 +77,7 @@ impl Simulation {
             return self.begin_operators(trouble);
         }
         self.hand.incarnation = FIRST_INCARNATION;
-        let shards = self.place_shards();
+        let shards = self.place_shards(SlotRange::split_evenly(self.options.shards));
         if let Some(trouble) = self.options.store {
             let first = bucket::document(CLUSTER, FIRST_INCARNATION, &documents(&shards), None);
             self.bucket = Some(Bucket::new(trouble.per_mille(), self.draws.store.u64(..), first));
@@ -95,7 +95,7 @@ impl Simulation {
     }
 
     /// The cluster and the incarnation that the nodes belong to.
-    fn life(&self) -> (String, IncarnationId) {
+    pub(super) fn life(&self) -> (String, IncarnationId) {
         let of_operators = self.operators.as_ref().and_then(|operators| operators.lives.living.clone());
         of_operators.unwrap_or((CLUSTER.to_owned(), self.hand.incarnation))
     }
@@ -109,16 +109,19 @@ impl Simulation {
     /// Plans the founding of a new incarnation from what the bucket has of the last one.
     pub(super) fn found_from(&mut self, plan: &Plan) {
         self.hand = Hand { incarnation: IncarnationId(self.hand.incarnation.0 + 1), next_ticket: self.hand.next_ticket, ..Hand::default() };
-        let shards = self.place_shards();
+        let mut slots: Vec<SlotRange> = plan.shards.iter().map(|shard| shard.slots).collect();
+        slots.sort_unstable();
+        let shards = self.place_shards(slots);
         if let Some(bucket) = &mut self.bucket {
             bucket.first = bucket::document(CLUSTER, self.hand.incarnation, &documents(&shards), Some(plan));
+            bucket.first.raise_level(plan.feature_level);
         }
         self.order_founding(&shards);
     }
 
     /// Where the members of all shards shall lie.
-    fn place_shards(&mut self) -> Vec<(ShardId, SlotRange, Vec<Member>)> {
-        let (slots, incarnation) = (SlotRange::split_evenly(self.options.shards), self.hand.incarnation);
+    fn place_shards(&mut self, slots: Vec<SlotRange>) -> Vec<(ShardId, SlotRange, Vec<Member>)> {
+        let incarnation = self.hand.incarnation;
         let mut placed = Vec::new();
         for (ordinal, slots) in slots.into_iter().enumerate() {
             let shard = ShardId::derive(incarnation.0, TABLE.0, ordinal as u32);
@@ -184,6 +187,7 @@ impl Simulation {
                 self.hand.desks[node].asked = Some(Asked { ticket, since: now });
             }
         }
+        self.step_splits();
         self.step_replacement();
         self.replace_damaged();
         if self.options.compares && self.era == 0 {
@@ -355,7 +359,7 @@ impl Simulation {
     /// Brings every shard one step nearer to having the new store in the place of the old one.
     fn step_replacement(&mut self) {
         let Some(Replacement { new, old, only }) = self.hand.replacement else { return };
-        let mut is_done = self.hand.desks.iter().all(|desk| desk.todo.is_empty());
+        let mut is_done = self.hand.desks.iter().all(|desk| desk.todo.is_empty()) && self.catalog().ordered_split().is_none();
         for (shard, _) in self.hand.shards.clone().into_iter().filter(|(shard, _)| only.is_none_or(|only| only == *shard)) {
             let Some((leader, report)) = self.leader(shard) else {
                 is_done = false;
@@ -395,7 +399,9 @@ impl Simulation {
             // What stopped catches up no more: it goes, and comes anew.
             (_, Some(coming)) if self.has_stopped(new, shard) => Some(vec![MemberChange::Remove { peer: coming.peer }]),
             (Some(_), None) => {
-                let taken = self.hand.taken.entry(shard).or_default();
+                // The child of a split has its parent's members.
+                let highest = self.hand.taken.values().copied().max().unwrap_or_default();
+                let taken = self.hand.taken.entry(shard).or_insert(highest);
                 *taken += 1;
                 let member = Member { peer: PeerId(*taken), store: new, role: MemberRole::Learner };
                 Some(vec![MemberChange::Put { member }])

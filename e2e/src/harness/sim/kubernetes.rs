@@ -112,6 +112,7 @@ fn declared(options: &Options, zones: usize, uid: u64) -> KVCluster {
             "zones": zones,
             "replicationFactor": options.replicas,
             "shards": options.shards,
+            "split": options.splits.map(|more| json!({ "minShards": options.shards + more })),
             "storage": { "size": "1Gi" },
             "repair": { "after": "1m" },
             "bootstrap": { "attachFirst": options.attach_first },

@@ -6,7 +6,7 @@
 
 use super::{Check, Simulation, operator::Given};
 use std::collections::BTreeMap;
-use strata_base::{IncarnationId, ShardId, SlotRange, StoreId, TableId};
+use strata_base::{IncarnationId, ShardId, StoreId, TableId};
 use strata_crds::KVClusterStatus;
 use strata_engine::tier::documents::{ClusterDocument, Document};
 use strata_node_api::{Answer, Order, OrderKind};
@@ -122,9 +122,8 @@ impl Simulation {
             Ok(true) => {}
         }
         self.tell(format!("incarnation {incarnation} begins, of {:?}", plan.parent));
-        let slots = SlotRange::of_table(plan.members.len().max(1) as u16, plan.is_one_slot);
-        let shard = |(ordinal, slots): (u32, SlotRange)| (ShardId::derive(incarnation.0, TableId(0).0, ordinal), slots);
-        self.hand.shards = (0..).zip(slots).map(shard).collect();
+        let planned = strata_operator::view::from_persisted(&plan, incarnation).into_iter().flatten();
+        self.hand.shards = planned.filter(|shard| shard.table == TableId::DEFAULT).map(|shard| (shard.shard, shard.slots)).collect();
         self.note_first_document(plan.document);
     }
 

@@ -85,6 +85,9 @@ pub struct Options {
     /// operators, the nodes start at that level.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub starts_at_newest_level: bool,
+    /// How many shards the default table gains by splits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub splits: Option<u16>,
     /// The budget of each node's record cache, in bytes. Without one, every read meets the faults of its tablet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub record_cache_bytes: Option<u64>,
@@ -295,6 +298,7 @@ impl Options {
             operator: None,
             has_table: false,
             starts_at_newest_level: false,
+            splits: None,
             record_cache_bytes: None,
             loops: Vec::new(),
             feed_bytes: None,

@@ -98,11 +98,21 @@ impl Planted {
         matches!(self.rule(), Some(Mistake::SwitchUnfenced | Mistake::SwitchUnpublished))
     }
 
+    /// Whether it can only show where a shard splits.
+    pub(super) fn needs_splits(self) -> bool {
+        matches!(self.rule(), Some(Mistake::LeaseInSplit | Mistake::SlotsUnchecked)) || self.needs_archived_splits()
+    }
+
+    fn needs_archived_splits(self) -> bool {
+        use Mistake::{ChildArchivedEarly, LentSegmentDetached, SharedSegmentDeleted, TrimUnpublished};
+        matches!(self.rule(), Some(ChildArchivedEarly | LentSegmentDetached | SharedSegmentDeleted | TrimUnpublished))
+    }
+
     /// Whether it can only show where leaders read by leases, or where they do not.
     pub(super) fn needs_leases(self) -> Option<bool> {
         use Mistake::{LeaseInTransfer, PledgeForgotten, PledgeIgnored, ReadWithoutProof};
         match self.rule() {
-            Some(LeaseInTransfer | PledgeForgotten | PledgeIgnored) => Some(true),
+            Some(Mistake::LeaseInSplit | LeaseInTransfer | PledgeForgotten | PledgeIgnored) => Some(true),
             Some(ReadWithoutProof) => Some(false),
             _ => (self == Planted::LateClocks).then_some(true),
         }
@@ -148,6 +158,7 @@ impl Planted {
             AddedFromEmpty,
         ];
         matches!(self, Planted::PromisesTooMuch | Planted::CopyArchives | Planted::Rule(Mistake::FeedGap | Mistake::TaskOfOtherTerm))
+            || self.needs_archived_splits()
             || self.needs_table()
             || self.rule().is_some_and(|rule| of_tier.contains(&rule))
     }

@@ -305,6 +305,7 @@ impl Trace {
                 PeerMessage::CheckpointAsk { shard, number, .. } | PeerMessage::CheckpointAnswer { shard, number, .. } => {
                     self.note((shard.0, number));
                 }
+                PeerMessage::SplitMade { child, point } => self.note((child.0, point.index)),
                 PeerMessage::Tables { version, closed } => self.note((version, closed.len())),
                 PeerMessage::Catalog { catalog, .. } => self.note(catalog.version),
                 PeerMessage::Published(publication) | PeerMessage::PublishedIn { publication, .. } => self.note(&publication.channel),

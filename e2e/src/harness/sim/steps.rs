@@ -115,7 +115,11 @@ impl Step {
             FilesWork::Replay { .. } => Step::Replay,
             FilesWork::Seal { .. } => Step::Seal,
             FilesWork::ClearFetched => Step::ClearFetched,
-            FilesWork::ReadCheckpoint { .. } | FilesWork::FindFetched | FilesWork::Digest { .. } | FilesWork::Pack { .. } => {
+            FilesWork::ReadCheckpoint { .. }
+            | FilesWork::FindFetched
+            | FilesWork::CountForeign { .. }
+            | FilesWork::Digest { .. }
+            | FilesWork::Pack { .. } => {
                 return None;
             }
         })

@@ -179,14 +179,16 @@ impl Simulation {
         let call = call(&[if is_read { "get" } else { "incr" }, &key(draws.usize(..KEYS))]);
         let route = entry.host.as_ref().and(entry.routes.table(TABLE.as_bytes()))?.by_slot(call.slot().ok()??)?;
         let node = self.nodes.iter().position(|node| node.host.is_some() && Some(node.store()) == route.leader)?;
-        let (shard, token, life) = (route.shard, self.loads.last_token + 1, self.nodes[node].life);
+        let (shard, slots, token, life) = (route.shard, Some(route.slots), self.loads.last_token + 1, self.nodes[node].life);
         self.loads.last_token = token;
         self.loads.open.insert(token, self.loads.newest);
-        if let Some(Leased::Reply(reply)) = self.nodes[node].routes.lease(shard).map(|lease| lease.read(&call, || self.reader_ms(node))) {
+        if let Some(Leased::Reply(reply)) =
+            self.nodes[node].routes.lease(shard).map(|lease| lease.read(&call, slots, || self.reader_ms(node)))
+        {
             self.table_answered(token, &Outcome::Reply(reply));
             return None;
         }
-        let command = Command { shard, call: call.into(), is_beside_queue: is_read, grant: None, room: ReplyRoom::default(), token };
+        let command = Command { shard, slots, call: call.into(), is_beside_queue: is_read, grant: None, room: ReplyRoom::default(), token };
         self.queue.after(MILLI, Action::Arrive { node, life, event: Event::Commands(vec![command]) });
         Some(())
     }

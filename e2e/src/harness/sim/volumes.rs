@@ -207,7 +207,7 @@ impl Simulation {
         }
     }
 
-    fn reports(&self) -> Vec<Report> {
+    pub(super) fn reports(&self) -> Vec<Report> {
         self.nodes.iter().filter_map(|node| node.host.as_ref()).map(|host| host.report()).collect()
     }
 

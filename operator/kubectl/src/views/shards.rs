@@ -4,7 +4,7 @@ use super::{Nodes, View, cell, size, table};
 use serde::Serialize;
 use std::{cmp::Reverse, collections::BTreeMap};
 use strata_base::{ShardId, SlotRange, TableId};
-use strata_node_api::{ReplicaSummary, ShardRole};
+use strata_node_api::{ReplicaSummary, ShardRole, SplitWork};
 
 /// A replica and its pod.
 type Placed<'a> = (&'a String, &'a ReplicaSummary);
@@ -21,6 +21,9 @@ pub struct Shard {
     file_bytes: u64,
     /// The role on each pod that answered, or `stopped`.
     replicas: BTreeMap<String, String>,
+    /// What is left to do after a split.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    split: Option<SplitWork>,
 }
 
 /// Without a leader, nothing is known but the shard.
@@ -57,7 +60,8 @@ pub fn shards(nodes: &Nodes<Vec<ReplicaSummary>>) -> Vec<Shard> {
     let one = |placed: &Vec<Placed>| {
         let ReplicaSummary { shard, table, slots, term, keys, file_bytes, .. } = *leader(placed).unwrap_or(placed[0]).1;
         let replicas = placed.iter().map(|&(pod, replica)| (pod.clone(), role(replica))).collect();
-        Shard { shard, table, slots, leader: leader(placed).map(|(pod, _)| pod.clone()), term, keys, file_bytes, replicas }
+        let split = placed.iter().filter_map(|(_, replica)| replica.split_work).min();
+        Shard { shard, table, slots, leader: leader(placed).map(|(pod, _)| pod.clone()), term, keys, file_bytes, replicas, split }
     };
     by_shard(nodes).iter().map(one).collect()
 }
@@ -85,14 +89,24 @@ pub fn lags(nodes: &Nodes<Vec<ReplicaSummary>>) -> Vec<Lag> {
 
 impl View for Vec<Shard> {
     fn text(&self) -> String {
-        let row = |Shard { shard, table, slots, leader, term, keys, file_bytes, replicas }: &Shard| {
+        let row = |Shard { shard, table, slots, leader, term, keys, file_bytes, replicas, split }: &Shard| {
             let others = replicas.iter().filter(|(pod, _)| Some(*pod) != leader.as_ref());
             let others: Vec<_> =
                 others.map(|(pod, role)| if role == "follower" { pod.clone() } else { format!("{pod}({role})") }).collect();
             let (leader, others) = (cell(leader.as_ref()), cell(Some(others.join(","))));
-            [shard.to_string(), table.to_string(), slots.to_string(), leader, term.to_string(), keys.to_string(), size(*file_bytes), others]
+            [
+                shard.to_string(),
+                table.to_string(),
+                slots.to_string(),
+                leader,
+                term.to_string(),
+                keys.to_string(),
+                size(*file_bytes),
+                others,
+                cell(split.map(|work| format!("{work:?}"))),
+            ]
         };
-        table(["SHARD", "TABLE", "SLOTS", "LEADER", "TERM", "KEYS", "FILES", "OTHER-REPLICAS"], self.iter().map(row))
+        table(["SHARD", "TABLE", "SLOTS", "LEADER", "TERM", "KEYS", "FILES", "OTHER-REPLICAS", "SPLIT"], self.iter().map(row))
     }
 }
 

@@ -62,6 +62,7 @@ impl World {
                     stopped: None,
                     frozen: None,
                     needs_source: None,
+                    split_work: None,
                 };
                 node.shards.push(held);
                 let first = members[0].store;

@@ -186,6 +186,14 @@ impl Tablet for CachedTablet {
         self.tablet.duplicate()
     }
 
+    fn disown(&self, ranges: Vec<(Bytes, Bytes)>) {
+        self.tablet.disown(ranges);
+    }
+
+    fn has_disowned(&self) -> bool {
+        self.tablet.has_disowned()
+    }
+
     fn file_bytes(&self) -> u64 {
         self.tablet.file_bytes()
     }

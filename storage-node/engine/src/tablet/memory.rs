@@ -346,6 +346,12 @@ impl Tablet for MemoryTablet {
         Err(EngineError::Failed { doing: "cannot make a checkpoint", reason: "this tablet is in memory".to_owned() })
     }
 
+    fn disown(&self, _: Vec<(Bytes, Bytes)>) {}
+
+    fn has_disowned(&self) -> bool {
+        false
+    }
+
     fn duplicate(&self) -> Option<Arc<dyn Tablet>> {
         let mut state = self.lock();
         // Files of this moment hold what was flushed for them.

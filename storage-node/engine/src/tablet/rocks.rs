@@ -31,6 +31,7 @@ mod attached;
 mod blob_garbage;
 mod coalesce;
 mod compaction;
+mod disowned;
 mod first_format;
 mod open_tablets;
 mod options;
@@ -253,6 +254,8 @@ struct RocksTablet {
     in_memory: ReadOptions,
     /// Ranges that were deleted since the last flush. Their space comes back by compactions, which a tablet without writes would never begin.
     deleted: Mutex<Vec<(TabletFamily, Bytes, Bytes)>>,
+    /// See [`Tablet::disown`].
+    disowned: Mutex<Vec<(Bytes, Bytes)>>,
     path: PathBuf,
     /// Whether the folder goes with the tablet.
     is_temporary: bool,
@@ -290,6 +293,7 @@ impl RocksTablet {
             attachment,
             whole_filter_files,
             memtable_tombstones: Mutex::default(),
+            disowned: Mutex::default(),
             collects_blob_garbage: Mutex::new(Some(false)),
         }
     }
@@ -525,6 +529,14 @@ impl Tablet for RocksTablet {
 
     fn supply(&self, name: &str, supply: Supply) -> Result<(), EngineError> {
         self.supply_file(name, supply)
+    }
+
+    fn disown(&self, ranges: Vec<(Bytes, Bytes)>) {
+        *self.disowned() = ranges;
+    }
+
+    fn has_disowned(&self) -> bool {
+        !self.disowned().is_empty()
     }
 
     fn file_bytes(&self) -> u64 {

@@ -25,7 +25,9 @@ pub use backup::{Backup, BackupRefusal};
 pub use beat::Beat;
 pub use checkpoint::{CheckpointDocument, FileDocument};
 pub use child::ChildDocument;
-pub use cluster::{ClusterDocument, Fork, LifeDocument, Lifetime, MemberDocument, Origin, Retention, ShardDocument, TableDocument};
+pub use cluster::{
+    ClusterDocument, Fork, LifeDocument, Lifetime, MemberDocument, Origin, Retention, ShardDocument, SplitFrom, TableDocument,
+};
 pub use owner::{OwnedIncarnation, Owner, ParentReference};
 
 use super::limits::DOCUMENT_BYTES_MAX;

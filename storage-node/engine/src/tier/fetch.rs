@@ -213,22 +213,27 @@ impl Fetch {
         }
     }
 
-    fn add_file(&mut self, shard: ShardId, at: &ParentReference, file: &FileDocument) {
+    /// The halves of a split may need the same file.
+    fn add_file(&mut self, at: &ParentReference, file: &FileDocument) {
+        if self.files.contains_key(&file.object) {
+            return;
+        }
+        self.progress.total_bytes += file.size;
         self.queue.extend(parts(file, self.part_bytes).map(|(offset, length)| Ask::Part { object: file.object, offset, length }));
         let key = at.path.key(Name::File(at.incarnation, file.object, file.kind()));
-        self.files.insert(file.object, FileFetch::new(at.place.clone(), key, file.clone(), shard));
+        self.files.insert(file.object, FileFetch::new(at.place.clone(), key, file.clone()));
     }
 
     fn add(&mut self, plan: &ShardPlan, finished: &BTreeSet<ObjectId>) {
         let mut unfinished = BTreeSet::new();
         for (at, file) in plan.base.iter().flat_map(|(at, document)| document.files.iter().map(move |file| (at, file))) {
-            self.progress.total_bytes += file.size;
             if finished.contains(&file.object) {
+                self.progress.total_bytes += file.size;
                 self.progress.done_bytes += file.size;
                 continue;
             }
             unfinished.insert(file.object);
-            self.add_file(plan.shard, at, file);
+            self.add_file(at, file);
         }
         self.progress.total_bytes += plan.steps.iter().map(|step| step.run.length).sum::<u64>();
         let shard = ShardFetch {
@@ -265,10 +270,8 @@ impl Fetch {
             }
             FetchEvent::Written { object, offset } => self.written(object, offset, &mut effects),
             FetchEvent::Finished { object } => {
-                if let Some(file) = self.files.remove(&object)
-                    && let Some(shard) = self.shards.get_mut(&file.shard)
-                {
-                    shard.unfinished.remove(&object);
+                if self.files.remove(&object).is_some() {
+                    self.shards.values_mut().for_each(|shard| _ = shard.unfinished.remove(&object));
                 }
             }
             FetchEvent::Applied { shard, index } => self.applied(shard, index),

@@ -31,7 +31,7 @@ pub struct Stretch {
     pub origin: Option<Origin>,
     /// Where it begins if it began empty.
     pub start: Cut,
-    /// Where that lies.
+    /// Where its origin lies: after a split, in the same incarnation.
     pub parent: Option<ParentReference>,
     /// The last index before it.
     pub after: u64,
@@ -129,17 +129,20 @@ fn first_document<'a>(survey: &'a Survey, at: &ParentReference) -> Result<Option
 pub fn stretches(survey: &Survey, at: &ParentReference, shard: ShardId) -> Vec<Stretch> {
     let mut past = Vec::new();
     let (mut at, mut shard, mut until, mut fork_max) = (at.clone(), shard, u64::MAX, u64::MAX);
-    // Each incarnation is visited at most once, or the documents contradict themselves.
-    for _ in 0..survey.incarnations.len() {
+    // Each shard is visited at most once, or the documents contradict themselves.
+    while !past.iter().any(|seen: &Stretch| seen.shard == shard && seen.at == at) {
         let found = first_document(survey, &at).ok().flatten();
         let described = found.and_then(|found| found.clusters.values().rev().find_map(|document| document.shard(shard)));
         let (Some(found), Some(document)) = (found, described) else { break };
         let after = document.origin.map_or(document.start.index, |origin| origin.cut.index);
         let forks = document.forks.iter().filter(|fork| fork.epoch <= fork_max && fork.after < until).copied().collect();
-        let parent = found.clusters.values().next().and_then(|first| first.parent.clone());
-        let (origin, start) = (document.origin, document.start);
+        let start = document.start;
+        let (origin, parent) = match document.split_from {
+            Some(from) => (Some(Origin { shard: from.shard, cut: start }), Some(at.clone())),
+            None => (document.origin, found.clusters.values().next().and_then(|first| first.parent.clone())),
+        };
         past.push(Stretch { at, shard, origin, start, parent: parent.clone(), after, until, forks });
-        let (Some(origin), Some(parent)) = (document.origin, parent) else { break };
+        let (Some(origin), Some(parent)) = (origin, parent) else { break };
         if origin.cut.index <= until {
             (until, fork_max) = (origin.cut.index, origin.cut.fork_epoch);
         }

@@ -20,6 +20,7 @@ mod history;
 mod outline;
 mod planner;
 mod shard;
+mod splits;
 mod tables;
 mod window;
 
@@ -344,7 +345,7 @@ impl Subject {
             return Err(PlanError::TooEarly { shard: first.shard, earliest_ms: kept.floor_ms, target_ms: *target_ms });
         }
         let tables = tables::choose(document, target)?;
-        let shards = document.shards.iter().filter(|shard| tables.iter().any(|chosen| chosen.table == shard.table)).cloned().collect();
+        let shards = splits::choose(document, &tables, target)?;
         let (feature_level, tables_changed) = (document.feature_level(), Hlc::from_millis(document.tables_changed_ms(u64::MAX)));
         Ok(Subject { parent, target: target.clone(), tables, shards, feature_level, tables_changed })
     }

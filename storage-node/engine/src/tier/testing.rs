@@ -129,6 +129,7 @@ impl World {
             forks: forks.clone(),
             origin: *origin,
             start,
+            split_from: None,
         };
         let document = ClusterDocument {
             cluster: "cluster-uuid".into(),

@@ -17,7 +17,6 @@ use super::{
     restore::problem_of,
 };
 use crate::{
-    agreement::AgreementKind,
     bridge::TabletReader,
     host::{
         Effect, FilesWork,
@@ -143,7 +142,7 @@ impl Archiver {
             // A node reads one store only, whose endpoint may have changed since the restore.
             let mut source = attachment.source().clone();
             source.place.store.clone_from(&self.settings.place.store);
-            let (attempt, fetch) = (self.next_attempt(), Fetch::of_file(shard, &source, file, self.settings.part_bytes));
+            let (attempt, fetch) = (self.next_attempt(), Fetch::of_file(&source, file, self.settings.part_bytes));
             self.backfill.transfers.insert(attempt, Transfer { shard, file: file.clone(), is_wanted, fetch, sound_ms: now_ms });
             self.backfill.last_shard = Some(shard);
         }
@@ -195,10 +194,8 @@ impl Archiver {
             let problem = self.backfill.problem(shard).map(problem_of);
             return Some(SourceNeed::Files { absent_bytes: attachment.absent_bytes(), total_bytes: attachment.total_bytes(), problem });
         }
-        self.open.as_ref()?.first.parent.as_ref().filter(|_| replica.is_serving())?;
-        // A checkpoint is agreed only after its predecessor was written.
-        let has_several = replica.agreed.get(&AgreementKind::Checkpoint).is_some_and(|agreed| agreed.number > 0);
-        if !has_several && self.report_checkpoint(cx, shard).is_none() {
+        self.open.as_ref()?.first.parent.as_ref().filter(|_| replica.is_serving() && replica.last_split().is_none())?;
+        if !self.has_checkpoint(cx, shard) {
             return Some(SourceNeed::Checkpoint);
         }
         (!self.freezing.has_adopted(shard)).then_some(SourceNeed::ColdValues)

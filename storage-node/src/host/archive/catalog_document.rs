@@ -26,6 +26,7 @@ pub(crate) fn follow(document: &mut ClusterDocument, catalog: &Catalog, now_ms: 
             document.shards.sort_by_key(|shard| shard.shard);
         }
     }
+    super::split::describe(document, catalog);
     // Leaders have different clocks, and no two tables of one name may live at the same time.
     let now_ms = now_ms.max(document.tables_changed_ms(u64::MAX) + 1);
     for described in document.tables.iter_mut().filter(|table| table.lifetime.until_ms.is_none()) {
@@ -67,6 +68,7 @@ fn shard_document(table: TableId, shard: &TableShard) -> ShardDocument {
         forks: Vec::new(),
         origin: None,
         start: shard.origin.as_ref().map_or(empty, cut_of),
+        split_from: None,
     }
 }
 
@@ -78,8 +80,7 @@ pub fn first_catalog(first: &ClusterDocument) -> Catalog {
     }
     let table = |described: &TableDocument| {
         let own = first.shards.iter().filter(|shard| shard.table == described.table);
-        let mut shards: Vec<_> =
-            own.map(|shard| TableShard { shard: shard.shard, slots: shard.slots, members: vec![], origin: None }).collect();
+        let mut shards: Vec<_> = own.map(|shard| TableShard::serving(shard.shard, shard.slots)).collect();
         shards.sort_by_key(|shard| shard.slots);
         let load = described.settings.get(LOAD).and_then(|load| serde_json::from_value(load.clone()).ok());
         Table { id: described.table, name: described.name.clone(), state: TableState::Serving, shards, load }

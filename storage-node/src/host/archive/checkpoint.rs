@@ -8,11 +8,11 @@
 //! ask, if it holds all that the leader had applied then: its document counts only if this node still led when the shard agreed.
 
 mod keeper;
+mod log_growth;
 
 use super::{
     Archiver,
     context::{ArchiveContext, ArchiveView},
-    log_growth::LogGrowth,
     object_calls::Requester,
     restore::problem_of,
 };
@@ -23,6 +23,7 @@ use crate::{
 };
 use bytes::Bytes;
 use keeper::{Jobs, keeper_of, next_number};
+use log_growth::LogGrowth;
 use std::collections::BTreeMap;
 use strata_base::{
     ShardId, StoreId,
@@ -110,7 +111,7 @@ impl Archiver {
     }
 
     /// A shard shall have a checkpoint that covers a moment.
-    fn want_checkpoint(&mut self, shard: ShardId, not_before_ms: u64) {
+    pub(super) fn want_checkpoint(&mut self, shard: ShardId, not_before_ms: u64) {
         let Some(open) = self.open() else { return };
         let wanted = open.checkpoints.wanted.entry(shard).or_default();
         *wanted = (*wanted).max(not_before_ms);
@@ -162,7 +163,7 @@ impl Archiver {
         // A child is whole under its own path only when each of its shards has a checkpoint there.
         let is_child = self.open().is_some_and(|open| open.first.parent.is_some());
         let has_none = cx.shards.status(shard).is_some_and(|replica| !replica.agreed.contains_key(&AgreementKind::Checkpoint));
-        if is_child && has_none {
+        if is_child && has_none && cx.shards.status(shard).is_some_and(|replica| replica.last_split().is_none()) {
             self.want_checkpoint(shard, 1);
         }
         let floor_ms = self.horizon().floor_ms;

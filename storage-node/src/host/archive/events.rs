@@ -129,6 +129,7 @@ impl Archiver {
         self.step_archive(cx, ArchiveEvent::Tick);
         // This node hears its own number of log objects as the others do.
         self.note_log_objects(cx.node.identity.store, self.state.gossip.log_objects);
+        self.checkpoint_children(cx);
         self.run_checkpoints(cx);
         self.run_restore(cx);
         self.run_freezing(cx);

@@ -12,6 +12,7 @@
 //! - A walk ends with its leader's term. That may leave a segment that no shard knows, which a later walk removes.
 //! - A value that was written meanwhile stays where it is.
 //! - A cluster that was restored from another path reads that path's segments, and copies what it needs into its own ("adopts" it).
+//!   The child of a split does the same with its parent's segments.
 //!
 //! This file connects the walks to the archiver. The modules below it do no I/O.
 
@@ -51,7 +52,7 @@ use strata_engine::{
     tablet::Access,
     tier::{Answered, CallId},
 };
-use strata_node_api::Frozen;
+use strata_node_api::{Frozen, SplitWork};
 use walk::{Action, Context, Walk};
 
 /// The walks of a node through the shards that it leads.
@@ -87,6 +88,8 @@ struct LedShard {
     /// The size of the tablet and of the values in sparse segments, in bytes. It does not shrink during a walk, so that the pace holds.
     workload_bytes: u64,
     last: Outcome,
+    /// The applied index and the monotonic time at which the shard was first seen to borrow no segment.
+    adopted: Option<(u64, u64)>,
 }
 
 /// The results of the last complete walk.
@@ -103,6 +106,12 @@ impl Freezing {
     /// Whether a walk has found that no cold value of a led shard lies under another path.
     pub(super) fn has_adopted(&self, shard: ShardId) -> bool {
         self.shards.get(&shard).is_some_and(|led| led.timetable.has_adopted())
+    }
+
+    /// Whether that is archived, too, and long enough ago.
+    pub(super) fn is_independent(&self, replica: &ReplicaStatus, now_ms: u64) -> bool {
+        let adopted = self.shards.get(&replica.shard).and_then(|led| led.adopted);
+        adopted.is_some_and(|(index, since_ms)| index <= replica.archived.index && since_ms + limits::INDEPENDENCE_MARGIN_MILLIS <= now_ms)
     }
 
     fn walk_mut(&mut self, shard: ShardId) -> Option<&mut Walk> {
@@ -161,11 +170,22 @@ impl Archiver {
         freezing.turns.retain(|turn| freezing.shards.contains_key(&turn.shard));
         // Nothing leaves the volumes before the shard can be restored.
         let archived = cx.shards.statuses().filter(|replica| !is_added || replica.is_archived_at_all());
-        for (shard, term) in archived.filter_map(|replica| Some((replica.shard, serving_term(replica, &self.compared)?))) {
-            let timetable = Timetable::new(now_ms, policy, is_restored);
-            let new =
-                || LedShard { term, timetable, step_attempt: 0, walk: None, number_min: 0, workload_bytes: 0, last: Outcome::default() };
-            freezing.shards.entry(shard).or_insert_with(new);
+        for (replica, term) in archived.filter_map(|replica| Some((replica, serving_term(replica, &self.compared)?))) {
+            let timetable = Timetable::new(now_ms, policy, is_restored || replica.unfinished_birth(cx.node.routes.catalog()).is_some());
+            let new = || LedShard {
+                term,
+                timetable,
+                step_attempt: 0,
+                walk: None,
+                number_min: 0,
+                workload_bytes: 0,
+                last: Outcome::default(),
+                adopted: None,
+            };
+            let led = freezing.shards.entry(replica.shard).or_insert_with(new);
+            if led.timetable.has_adopted() {
+                led.adopted.get_or_insert((replica.applied.index, now_ms));
+            }
         }
         self.state.cold_ages_ms = freezing.shards.iter().map(|(shard, led)| (*shard, led.timetable.age_ms())).collect();
         let is_adopting = freezing.shards.values().any(|led| !led.timetable.has_adopted());
@@ -195,7 +215,8 @@ impl Archiver {
         let (is_restored, cold_after_ms) = (self.open.as_ref()?.first.parent.is_some(), self.settings.cold_after_ms);
         let may_walk = self.may_write_objects() && !self.state.is_behind() && cx.node.knows_time();
         let is_nearly_full = cx.node.has_less_than(cx.node.disk.total_bytes / 100 * limits::NEARLY_FULL_PERCENT_FREE);
-        (may_walk && (is_restored || cold_after_ms.is_some())).then_some(Policy { cold_after_ms, is_nearly_full })
+        let may_borrow = is_restored || !cx.node.routes.catalog().splits.is_empty();
+        (may_walk && (may_borrow || cold_after_ms.is_some())).then_some(Policy { cold_after_ms, is_nearly_full })
     }
 
     /// Older turns use the budget first. Another turn begins only with what they leave.
@@ -336,5 +357,7 @@ impl Archiver {
 /// In which term a replica may move values into the bucket, if it may.
 fn serving_term(replica: &ReplicaStatus, compared: &BTreeMap<ShardId, u64>) -> Option<u64> {
     // Volumes that were rolled back freeze nothing: what the archive has is newer.
-    replica.serving_term().filter(|_| compared.contains_key(&replica.shard) && !replica.lacks_files)
+    replica
+        .serving_term()
+        .filter(|_| compared.contains_key(&replica.shard) && !replica.lacks_files && replica.split_work != Some(SplitWork::Trimming))
 }

@@ -92,7 +92,7 @@ impl Archiver {
             return Some(last.hlc);
         }
         let replica = cx.shards.status(shard)?;
-        let (archived, first) = (replica.archived, replica.truncated + 1);
+        let (archived, first) = (replica.archive_start(&self.state), replica.truncated + 1);
         for at in (first.max(archived.index + 1)..index).rev() {
             let Ok(stored) = cx.env.log.entries(shard, at, at + 1, u64::MAX) else {
                 return cx.env.log.bounds(shard).is_some_and(|(first, _)| first <= at).then_some(archived.hlc);

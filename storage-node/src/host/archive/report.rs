@@ -21,7 +21,8 @@ impl Archiver {
         let shards = cx.shards.statuses().map(|replica| {
             let part = ShardPart {
                 serving_term: replica.serving_term(),
-                archive: archives.remove(&replica.shard),
+                archive: archives.remove(&replica.shard).map(|archive| super::split::until_published(cx, replica, archive)),
+                split_work: self.report_split_work(cx, replica),
                 checkpoint: self.report_checkpoint(cx, replica.shard),
                 checkpointing: self.report_checkpointing(cx, replica.shard),
                 frozen: self.report_frozen(replica),

@@ -298,6 +298,7 @@ impl Archiver {
             }),
             FilesDone::Checkpointed { .. }
             | FilesDone::CheckpointRead { .. }
+            | FilesDone::CountedForeign { .. }
             | FilesDone::Digested { .. }
             | FilesDone::Packed { .. }
             | FilesDone::Supplied { .. } => {

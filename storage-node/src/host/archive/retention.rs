@@ -138,6 +138,8 @@ impl Archiver {
                 let sweep = Sweep::new(place, layout, incarnation, kept);
                 Work::Sweep(Box::new(sweep.after(retaining.cleared.as_ref().unwrap_or(&Retention::default()))), kept.clone())
             }
+            // A review keeps the past of only those children that the document names.
+            _ if cx.node.routes.catalog().ordered_split().is_some() => return,
             _ if retaining.wanted_ms > floor_ms + retaining.step_ms
                 && retaining.next(document.retention.as_ref()) == document.retention =>
             {

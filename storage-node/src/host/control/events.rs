@@ -7,12 +7,12 @@ use crate::{
 };
 use std::sync::atomic::Ordering;
 use strata_base::StoreId;
-use strata_raft_group::peek;
 
 impl Control {
     pub(crate) fn run<T>(&mut self, cx: &mut ControlContext<'_, T>, events: impl Iterator<Item = Event<T>>) {
         events.for_each(|event| self.on_event(cx, event));
         self.run_tables(cx);
+        self.watch_splits(cx);
     }
 
     /// Another machine has sent its state.
@@ -65,10 +65,12 @@ impl Control {
             PeerMessage::Standing { time_ms, led } => self.on_standing(cx, store, time_ms, &led),
             PeerMessage::Tables { version, closed } => self.on_tables(cx, store, version, &closed),
             PeerMessage::Catalog { incarnation, catalog } => self.on_catalog(cx, incarnation, catalog),
+            PeerMessage::SplitMade { child, point } => self.publish_split(cx, child, point),
             // A leader speaks to a member that it has added.
-            PeerMessage::Raft { shard, from, to, bytes } if peek::is_from_leader(&bytes) && !self.state.is_dropped(shard) => {
-                self.place(cx, shard);
-                self.give(cx, shard, Task::Raft { store, from, to, bytes });
+            PeerMessage::Raft { shard, from, to, bytes }
+                if self.state.may_create_member(shard, &bytes) && !self.state.is_dropped(shard) =>
+            {
+                self.relay(cx, shard, Task::Raft { store, from, to, bytes });
             }
             PeerMessage::Raft { .. } => {}
             _ => unreachable!("the placement gives control no other message"),
@@ -82,6 +84,7 @@ impl Control {
         self.watch_readiness(cx);
         if cx.env.tick.is_multiple_of(limits::GOSSIP_TICKS) {
             self.repeat_tables(cx);
+            self.tell_split_made(cx);
             self.gossip(cx);
         }
         // The loops have cut their logs at about the tick before.

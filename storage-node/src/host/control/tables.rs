@@ -19,6 +19,7 @@ use crate::{
         HostEvent, PeerMessage,
         event::refused,
         mail::message::{ArchiveTask, Proposal, Task},
+        shard::ReplicaStatus,
     },
     limits,
 };
@@ -52,10 +53,15 @@ impl Control {
         if let Err(sentence) = agreed.check_next(next) {
             return Some(refused(RefusalClass::Invalid, sentence));
         }
+        self.propose_catalog(cx, first, Some(ticket), next);
+        None
+    }
+
+    /// Proposes the version that follows the one which was last read from the first shard.
+    pub(super) fn propose_catalog<T>(&self, cx: &mut ControlContext<'_, T>, first: &ReplicaStatus, ticket: Option<u64>, next: &Catalog) {
         let number = self.agreed_catalog.number().map_or(0, |number| number + 1);
         let document = serde_json::to_vec(next).expect("a catalog is plain data").into();
         self.give(cx, first.shard, Task::Propose { term: first.term, proposal: Proposal::Catalog { ticket, number, document } });
-        None
     }
 
     /// In each turn: the agreed version takes effect, and closed shards become known.
@@ -86,7 +92,8 @@ impl Control {
     /// Whether a restore would find the tables and the feature level of a catalog.
     fn is_in_bucket<T>(&self, cx: &ControlContext<'_, T>, next: &Catalog) -> bool {
         let now = self.state.routes.catalog();
-        let needs_document = cx.has_archiver() && (&next.tables, next.feature_level) != (&now.tables, now.feature_level);
+        let needs_document =
+            cx.has_archiver() && (&next.tables, &next.splits, next.feature_level) != (&now.tables, &now.splits, now.feature_level);
         !needs_document
             || cx.archive.catalog_in_bucket.is_some_and(|(version, _)| version == next.version)
             || planted(Mistake::SwitchUnpublished)

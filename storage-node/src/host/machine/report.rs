@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use strata_base::{ShardId, TableId};
 use strata_node_api::{
     ArchiveReport, CheckpointReport, Checkpointing, Frozen, Problem, Report, RestoreReport, ShardArchive, ShardReport, ShardRole,
-    SourceNeed,
+    SourceNeed, SplitWork,
 };
 
 /// One machine's part of a [`Report`].
@@ -44,6 +44,7 @@ pub(crate) struct ShardPart {
     pub(crate) checkpointing: Option<Checkpointing>,
     pub(crate) frozen: Option<Frozen>,
     pub(crate) needs_source: Option<SourceNeed>,
+    pub(crate) split_work: Option<SplitWork>,
 }
 
 impl ReportPart {
@@ -71,6 +72,7 @@ impl ReportPart {
             if let Some(part) = archiver.shards.remove(&shard.shard).filter(|part| part.serving_term == serving_term) {
                 (shard.archive, shard.checkpoint, shard.checkpointing) = (part.archive, part.checkpoint, part.checkpointing);
                 (shard.frozen, shard.needs_source) = (part.frozen, part.needs_source);
+                shard.split_work = shard.split_work.or(part.split_work);
             } else if serving_term.is_some() && report.archive.is_some() {
                 // The leader changed between the two parts. A leader without this field would count as having nothing to archive.
                 shard.archive =

@@ -5,7 +5,7 @@ use crate::{
     descriptor::Descriptor,
     host::{
         Led,
-        shard::{Kept, Maintenance, ReadLease, ReplicaStatus, Restored},
+        shard::{Child, Kept, Maintenance, ReadLease, ReplicaStatus, Restored},
     },
     routes::Route,
 };
@@ -22,6 +22,8 @@ use strata_node_api::{Answer, ArchiveClaim, MemberChange, OrderKind, ShardOrigin
 /// A message, by the kind of its receiver.
 pub(crate) enum Message {
     Task(ShardId, Task),
+    /// From a loop to control, which gives it to the loop of another shard.
+    Relay(ShardId, Task),
     Archive(Box<ArchiveTask>),
     Feed(Feed),
     Route(RouteChange),
@@ -34,6 +36,13 @@ pub(crate) enum Task {
         ticket: Option<u64>,
         descriptor: Box<Descriptor>,
         restored: Option<Result<Box<Restored>, Answer>>,
+    },
+    /// From the parent of a split: create the replica from its tablet.
+    CreateChild(Box<Child>),
+    /// The answer, once the child is durable.
+    ChildCreated {
+        child: ShardId,
+        failure: Option<String>,
     },
     /// Remove a restored tablet, unless it has become a replica.
     Discard(Option<Arc<dyn Tablet>>),
@@ -78,8 +87,8 @@ pub(crate) enum Task {
 
 /// An entry that no client has sent.
 pub(crate) enum Proposal {
-    /// The next catalog, by order.
-    Catalog { ticket: u64, number: u64, document: Bytes },
+    /// The next catalog: by order, or the one that publishes a split.
+    Catalog { ticket: Option<u64>, number: u64, document: Bytes },
     /// A document of the archiver. Whether it counts is seen in the status once it is applied.
     Document { kind: AgreementKind, number: u64, document: Bytes },
     /// An entry with a fresh HLC and no effects.

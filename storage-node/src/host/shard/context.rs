@@ -1,7 +1,7 @@
 //! What a replica may use besides itself. It cannot reach another replica.
 
 use super::{
-    lifecycle::shutdown::Shutdown,
+    lifecycle::{shutdown::Shutdown, split_child::Children},
     raft::{append::Appends, group_commit::GroupCommit},
     read::{barrier::BarrierRound, follower::FollowerReads, read_index::ReadIndexes},
     status::Usage,
@@ -52,6 +52,7 @@ pub(super) struct Shared<T> {
     /// The term in which the last entry of each shard of a closing table was proposed.
     pub(super) closing: BTreeMap<ShardId, u64>,
     pub(super) shutdown: Shutdown,
+    pub(super) children: Children,
 }
 
 impl<T> Shared<T> {
@@ -71,6 +72,7 @@ impl<T> Shared<T> {
             heard: BTreeMap::new(),
             closing: BTreeMap::new(),
             shutdown: Shutdown::default(),
+            children: Children::default(),
         }
     }
 }

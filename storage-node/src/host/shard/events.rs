@@ -2,12 +2,13 @@
 
 use super::{
     ShardTurn,
+    lifecycle::split_child,
     read::{barrier::Reading, disk::DiskReadReturn},
     replica::Replica,
-    write::queue::Queued,
+    write::{queue::Queued, trim},
 };
 use crate::{
-    host::{Command, Event, FilesDone, NotDone, PeerMessage},
+    host::{Command, Event, FilesDone, NotDone, PeerMessage, command::is_routed_to},
     limits,
 };
 use std::sync::{Arc, atomic::Ordering};
@@ -40,14 +41,22 @@ impl<T> ShardTurn<'_, T> {
             Event::DiskReadReturned(returned) => self.on_disk_read_returned(returned),
             Event::FrozenRead { shard, value } => self.on_frozen_read(shard, value),
             Event::TabletDamaged { shard, tablet, reason } => self.on_tablet_damaged(shard, &tablet, reason),
-            Event::Files(done) => {
-                if let FilesDone::Digested { shard, index, result } = *done {
-                    self.on_digested(shard, index, result);
-                }
-            }
+            Event::Files(done) => self.on_files(*done),
             Event::Notifications(notifications) => self.cx.shared.notifications = notifications,
             Event::FlushTablets => self.flush_tablets(),
             _ => unreachable!("the placement gives a shard loop no other event"),
+        }
+    }
+
+    fn on_files(&mut self, done: FilesDone) {
+        match done {
+            FilesDone::Digested { shard, index, result } => self.on_digested(shard, index, result),
+            FilesDone::CountedForeign { shard, index, result } => {
+                if let Some(replica) = self.replicas.get_mut(&shard) {
+                    trim::on_counted(replica, &mut self.cx, index, result);
+                }
+            }
+            _ => unreachable!("the placement gives the archiver all other work with files"),
         }
     }
 
@@ -74,7 +83,7 @@ impl<T> ShardTurn<'_, T> {
         if replica.stopped.is_some() {
             return self.cx.env.refuse(command.token, NotDone::Stopped);
         }
-        if !replica.has_room() {
+        if !replica.has_room() || !is_routed_to(command.slots, replica.slots()) {
             return self.cx.env.refuse(command.token, NotDone::Busy);
         }
         // Only the queue hands out the tickets of WATCH.
@@ -136,6 +145,7 @@ impl<T> ShardTurn<'_, T> {
 
     pub(crate) fn on_log_written(&mut self, number: u64) {
         self.cx.note_durable(number);
+        split_child::answer_recorded(&mut self.cx);
         for replica in self.replicas.values_mut().filter(|replica| replica.raft.awaits_disk() || replica.writes.has_queued()) {
             replica.release_in_flight(&mut self.cx);
             self.cx.touch(replica.shard);

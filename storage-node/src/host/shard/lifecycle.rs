@@ -1,17 +1,19 @@
 //! How a replica begins on an order, and how it is closed and removed.
 
 pub(super) mod shutdown;
+pub(super) mod split;
+pub(super) mod split_child;
 
 use super::{
     ShardTurn,
     archive_feed::ArchiveProgress,
-    open_tablet::{Inherited, Made, Making, Origins},
+    open_tablet::{Inherited, Made, Making, Origins, first_state},
     raft::{RaftState, snapshot::State},
     replica::Replica,
 };
 use crate::{
     agreement::AgreementKind,
-    descriptor::{APPLIED_KEY, Applied, DESCRIPTOR_KEY, Descriptor, ReplicaRecord},
+    descriptor::{Applied, Descriptor, ReplicaRecord},
     host::{
         Effect, HostEvent, NotDone,
         event::refused,
@@ -26,7 +28,7 @@ use strata_base::{
 };
 use strata_engine::{
     log::{LogState, ReplicaBatch},
-    tablet::{Tablet, TabletChange, TabletFamily},
+    tablet::Tablet,
     tier::archive::Position,
 };
 use strata_kv::AllCounts;
@@ -73,7 +75,11 @@ impl<T> ShardTurn<'_, T> {
         let is_other = || refused(RefusalClass::Conflict, format!("shard {shard} exists here with another membership or range"));
         if let Some(existing) = self.replicas.get(&shard).filter(|_| !planted(Mistake::CreatedTwice)) {
             return match (&existing.descriptor, &existing.stopped) {
-                (Some(known), _) if (known.table, known.slots) == (descriptor.table, descriptor.slots) && existing.group.peer() == peer => {
+                (Some(known), _)
+                    if (known.table, known.slots.first()) == (descriptor.table, descriptor.slots.first())
+                        && (known.slots == descriptor.slots || known.split.is_some())
+                        && existing.group.peer() == peer =>
+                {
                     ticket.into_iter().for_each(|ticket| self.cx.once_durable(Effect::Answer { ticket, answer: Answer::Done }));
                     Ok(())
                 }
@@ -93,8 +99,7 @@ impl<T> ShardTurn<'_, T> {
         }
         let restored = restored.transpose()?;
         let applied = restored.as_ref().map_or(ORIGIN, |restored| restored.applied);
-        let put = |key: &'static [u8], value| TabletChange::Put(TabletFamily::System, Bytes::from_static(key), value);
-        let changes = vec![put(DESCRIPTOR_KEY, descriptor.encode()), put(APPLIED_KEY, applied.encode())];
+        let changes = first_state(&descriptor, applied);
         let inherited = restored.map(|restored| Inherited { tablet: restored.tablet, origins: restored.origins });
         let making = Making::ordered(shard, FIRST_GENERATION, inherited, changes);
         self.cx.env.effects.push(Effect::Make(Box::new(making)));
@@ -104,6 +109,7 @@ impl<T> ShardTurn<'_, T> {
 
     pub(crate) fn on_made(&mut self, made: Made) {
         let Some(creation) = self.creations.remove(&made.shard) else { return self.finish_install(made) };
+        let failure = made.result.as_ref().err().map(ToString::to_string);
         match made.result {
             Ok((tablet, state)) => {
                 self.found_replica(creation.peer, tablet, state);
@@ -114,6 +120,7 @@ impl<T> ShardTurn<'_, T> {
                 self.cx.env.effects.extend(creation.tickets.into_iter().map(|ticket| Effect::Answer { ticket, answer: answer.clone() }));
             }
         }
+        split_child::on_made(self, made.shard, failure);
     }
 
     /// The tablet of a new replica is there.
@@ -130,7 +137,10 @@ impl<T> ShardTurn<'_, T> {
         replica.raft = RaftState::recorded(applied.index);
         replica.last_write = applied.index;
         replica.writes.raise_hlc(applied.hlc);
-        replica.archive = ArchiveProgress::at(Position { index: applied.index, hlc: applied.hlc });
+        // Whether the beginning of a split's child is archived depends on when the archive began: see `ReplicaStatus::archive_start`.
+        if descriptor.split.is_none() {
+            replica.archive = ArchiveProgress::at(Position { index: applied.index, hlc: applied.hlc });
+        }
         replica.tablet = Some(self.cx.cached(replica.shard, tablet));
         replica.generation = FIRST_GENERATION;
         replica.descriptor = Some(descriptor);

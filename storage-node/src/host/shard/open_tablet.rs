@@ -9,12 +9,17 @@
 //! before the order, and the group that takes a snapshot says nothing. A crash may leave a tablet of which the log does not know: the next start removes it.
 
 use super::raft::snapshot::{State, read_state};
-use crate::bridge::{TabletReader, apply_effect};
+use crate::{
+    agreement::AgreementKind,
+    bridge::{TabletReader, apply_effect},
+    descriptor::{APPLIED_KEY, Applied, DESCRIPTOR_KEY, Descriptor},
+};
+use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::ShardId;
 use strata_engine::{
     EngineError,
-    tablet::{Tablet, TabletChange, TabletStore},
+    tablet::{Tablet, TabletChange, TabletFamily, TabletStore},
     tier::{documents::ParentReference, restore::ShardPlan},
 };
 use strata_kv::{AllCounts, tiering};
@@ -32,6 +37,8 @@ enum Source {
     Order { restored: Option<Inherited>, changes: Vec<TabletChange> },
     /// The files that another member sent.
     Snapshot(Arc<dyn Tablet>),
+    /// Hard links to the files of a shard that splits; then these changes.
+    Split { parent: Arc<dyn Tablet>, changes: Vec<TabletChange> },
 }
 
 /// A restored tablet.
@@ -102,21 +109,40 @@ impl Making {
         Making { shard, generation, source: Source::Snapshot(files) }
     }
 
+    /// The tablet of a split's child: the parent's, without the documents that the parent agreed on.
+    pub(super) fn split(generation: u64, parent: Arc<dyn Tablet>, descriptor: &Descriptor, applied: Applied) -> Making {
+        let forget = AgreementKind::ALL.map(|kind| TabletChange::Delete(TabletFamily::System, Bytes::from_static(kind.key())));
+        let changes = first_state(descriptor, applied).into_iter().chain(forget).collect();
+        Making { shard: descriptor.shard, generation, source: Source::Split { parent, changes } }
+    }
+
     /// Makes it, and waits for the disk.
     pub fn perform(self, tablets: &dyn TabletStore) -> Made {
         let Making { shard, generation, source } = self;
         let tablet = match source {
             Source::Snapshot(files) => tablets.adopt(shard, generation, &files),
-            Source::Order { restored, changes } => {
-                let empty = || tablets.create(shard, generation);
-                restored
-                    .map_or_else(empty, Inherited::found)
-                    .and_then(|tablet| tablet.write(changes).and_then(|()| tablet.flush()).map(|()| tablet))
+            Source::Split { parent, changes } => {
+                tablets.adopt(shard, generation, &parent).and_then(|tablet| write_durably(tablet, changes))
             }
+            Source::Order { restored, changes } => restored
+                .map_or_else(|| tablets.create(shard, generation), Inherited::found)
+                .and_then(|tablet| write_durably(tablet, changes)),
         };
         let result = tablet.and_then(|tablet| read_state(&tablet).map(|state| (tablet, state)));
         Made { shard, generation, result }
     }
+}
+
+/// What the tablet of a new replica says of itself.
+pub(super) fn first_state(descriptor: &Descriptor, applied: Applied) -> Vec<TabletChange> {
+    let put = |key: &'static [u8], value| TabletChange::Put(TabletFamily::System, Bytes::from_static(key), value);
+    vec![put(DESCRIPTOR_KEY, descriptor.encode()), put(APPLIED_KEY, applied.encode())]
+}
+
+fn write_durably(tablet: Arc<dyn Tablet>, changes: Vec<TabletChange>) -> Result<Arc<dyn Tablet>, EngineError> {
+    tablet.write(changes)?;
+    tablet.flush()?;
+    Ok(tablet)
 }
 
 #[cfg(test)]
@@ -125,8 +151,7 @@ mod tests {
     use crate::bridge::ViewReader;
     use strata_base::Hlc;
     use strata_engine::tablet::{MemoryTablet, TabletFamily};
-    use strata_kv::Read;
-    use strata_kv::tiering::Segment;
+    use strata_kv::{Read, tiering::Segment};
 
     #[test]
     fn a_tablet_from_another_archive_says_where_its_segments_lie() {

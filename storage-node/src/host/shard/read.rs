@@ -10,7 +10,10 @@ pub(super) mod read_index;
 use barrier::{Barrier, Reading};
 use follower::Awaited;
 use lease::ReadLease;
-use std::{collections::VecDeque, sync::Arc};
+use std::{
+    collections::VecDeque,
+    sync::{Arc, atomic::AtomicBool},
+};
 
 /// What a replica remembers for reads.
 pub(super) struct ReadState<T> {
@@ -24,11 +27,21 @@ pub(super) struct ReadState<T> {
     awaited: Option<Awaited>,
     /// Until when it may help nobody else to lead, in monotonic milliseconds.
     pledged_until_ms: u64,
+    /// Set and replaced when the shard splits, for the reads that other threads have.
+    was_split: Arc<AtomicBool>,
 }
 
 impl<T> ReadState<T> {
     pub(super) fn new() -> ReadState<T> {
-        ReadState { readings: Vec::new(), barriers: VecDeque::new(), lease: None, follower_lease: None, awaited: None, pledged_until_ms: 0 }
+        ReadState {
+            readings: Vec::new(),
+            barriers: VecDeque::new(),
+            lease: None,
+            follower_lease: None,
+            awaited: None,
+            pledged_until_ms: 0,
+            was_split: Arc::default(),
+        }
     }
 
     /// Lets a read wait for the next barrier.
@@ -39,6 +52,10 @@ impl<T> ReadState<T> {
     /// The number of reads that have no barrier yet.
     pub(super) fn count_waiting(&self) -> usize {
         self.readings.len()
+    }
+
+    pub(super) fn was_split(&self) -> Arc<AtomicBool> {
+        self.was_split.clone()
     }
 
     pub(super) fn has_lease(&self) -> bool {

@@ -5,16 +5,17 @@ use super::{
     catch_up::{CatchUp, is_awaited},
     consistency_check::Compared,
     context::LoopContext,
+    lifecycle::split::{self, SplitState},
     raft::RaftState,
     read::ReadState,
     status::ReplicaStatus,
-    write::{WriteState, access_times::Uses},
+    write::{WriteState, access_times::Uses, trim},
 };
 use crate::{
     agreement::{Agreed, AgreementKind},
     bridge::LogReader,
-    descriptor::{Applied, Descriptor, ReplicaRecord},
-    host::{Led, NotDone},
+    descriptor::{Applied, Descriptor, LastSplit, ReplicaRecord},
+    host::{Led, NotDone, node_state::NodeState},
 };
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::{ShardId, SlotRange};
@@ -35,7 +36,7 @@ pub(super) enum Lead {
     Serving(u64),
 }
 
-/// One replica. Its last five fields are private to the modules of their types.
+/// One replica. Its last six fields are private to the modules of their types.
 pub(super) struct Replica<T> {
     pub(super) shard: ShardId,
     pub(super) descriptor: Option<Descriptor>,
@@ -60,6 +61,7 @@ pub(super) struct Replica<T> {
     pub(super) reads: ReadState<T>,
     pub(super) archive: ArchiveProgress,
     pub(super) catch_up: CatchUp,
+    pub(super) split: SplitState,
 }
 
 impl<T> Replica<T> {
@@ -82,6 +84,7 @@ impl<T> Replica<T> {
             reads: ReadState::new(),
             archive: ArchiveProgress::default(),
             catch_up: CatchUp::default(),
+            split: SplitState::default(),
         }
     }
 
@@ -111,6 +114,7 @@ impl<T> Replica<T> {
             archived: self.archive.archived(),
             closed: self.archive.closed(),
             lead: self.lead,
+            split_work: split::work_left(self, cx.node),
         }
     }
 
@@ -137,6 +141,16 @@ impl<T> Replica<T> {
         self.descriptor.as_ref().map_or(SlotRange::ALL, |descriptor| descriptor.slots)
     }
 
+    /// Its last split, while the halves share keys or cold values.
+    pub(super) fn unfinished_split(&self, node: &NodeState) -> Option<LastSplit> {
+        self.descriptor.as_ref()?.split.filter(|split| !split.is_finished(node.routes.catalog()))
+    }
+
+    /// Its last split, while a restore would take the parent for the owner of both halves.
+    pub(super) fn unpublished_split(&self, node: &NodeState) -> Option<LastSplit> {
+        self.descriptor.as_ref()?.split.filter(|split| !split.is_published(node.routes.catalog()))
+    }
+
     /// Whether it leads and serves.
     pub(super) fn is_serving(&self) -> bool {
         matches!(self.lead, Lead::Serving(_)) && self.stopped.is_none()
@@ -149,6 +163,7 @@ impl<T> Replica<T> {
             self.stage(cx);
             self.evaluate_queue(cx);
             self.expire_due(cx);
+            trim::propose_counted(self, cx);
             self.tell_changes(cx);
             self.raise_barrier(cx);
             self.take_readies(cx);
@@ -159,6 +174,7 @@ impl<T> Replica<T> {
             self.answer_readings(cx);
             advance_step(self, cx);
             self.step_transfer(cx);
+            split::propose_if_drained(self, cx);
         }
         if self.stopped.is_some() {
             self.close_lease(cx);

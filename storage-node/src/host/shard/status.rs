@@ -7,7 +7,7 @@ mod report;
 use super::replica::Lead;
 use crate::{
     agreement::{Agreed, AgreementKind},
-    descriptor::{Applied, Descriptor},
+    descriptor::{Applied, Descriptor, LastSplit},
     host::{Led, node_state::NodeState},
 };
 use first_checkpoint::is_archived_at_all;
@@ -23,7 +23,7 @@ use strata_engine::{
         documents::{CheckpointDocument, Document},
     },
 };
-use strata_node_api::Catalog;
+use strata_node_api::{Catalog, SplitWork};
 
 /// The state that a shard loop publishes.
 #[derive(Default)]
@@ -102,6 +102,8 @@ pub(crate) struct ReplicaStatus {
     /// The last promise to the archive that was confirmed in this term.
     pub(crate) closed: Hlc,
     pub(super) lead: Lead,
+    /// What its loop has left to do after a split.
+    pub(crate) split_work: Option<SplitWork>,
 }
 
 impl ReplicaStatus {
@@ -127,6 +129,15 @@ impl ReplicaStatus {
     /// Whether the bucket is known to hold more of the shard than its empty beginning.
     pub(crate) fn is_archived_at_all(&self) -> bool {
         is_archived_at_all(self.archived)
+    }
+
+    pub(crate) fn last_split(&self) -> Option<LastSplit> {
+        self.descriptor.as_ref()?.split
+    }
+
+    /// The split that made this shard, while that is not finished.
+    pub(crate) fn unfinished_birth(&self, catalog: &Catalog) -> Option<LastSplit> {
+        self.last_split().filter(|split| split.child == self.shard && !split.is_finished(catalog))
     }
 
     /// None without a tablet, and where that was closed since.

@@ -1,6 +1,11 @@
 //! What control and the archiver tell a shard loop: the state of the node, and tasks.
 
-use super::{ShardTurn, catch_up::hear_led, status::Usage};
+use super::{
+    ShardTurn,
+    catch_up::hear_led,
+    lifecycle::{split, split_child},
+    status::Usage,
+};
 use crate::{
     agreement::{Agreement, AgreementKind, Comparison},
     host::{
@@ -48,6 +53,12 @@ impl<T> ShardTurn<'_, T> {
                     self.cx.env.answer(ticket, refusal);
                 }
             }
+            Task::CreateChild(child) => split_child::create(self, *child),
+            Task::ChildCreated { child, failure } => {
+                if let Some(parent) = self.replicas.get_mut(&shard) {
+                    split::on_child(parent, &mut self.cx, child, failure);
+                }
+            }
             Task::Discard(tablet) => self.discard_built(shard, tablet),
             Task::Transfer { ticket, to } => self.answer(ticket, |shards| shards.order_transfer(shard, to)),
             Task::ChangeMembers { ticket, shard_epoch, changes } => {
@@ -76,7 +87,12 @@ impl<T> ShardTurn<'_, T> {
         let leader = leader.filter(|replica| replica.group.term() == term || planted(Mistake::TaskOfOtherTerm));
         let led_in = leader.as_ref().map(|replica| replica.group.term());
         match proposal {
-            Proposal::Catalog { ticket, number, document } => self.answer(ticket, |shards| match led_in {
+            Proposal::Catalog { ticket: None, number, document } => {
+                if led_in.is_some() {
+                    self.propose_agreement(shard, AgreementKind::Catalog, number, document);
+                }
+            }
+            Proposal::Catalog { ticket: Some(ticket), number, document } => self.answer(ticket, |shards| match led_in {
                 Some(_) if shards.propose_agreement(shard, AgreementKind::Catalog, number, document) => Answer::Accepted,
                 Some(_) => refused(RefusalClass::NotReady, "the first shard takes no entries now"),
                 None => refused(RefusalClass::NotLeader, "this node does not lead the first shard"),

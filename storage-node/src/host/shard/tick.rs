@@ -1,6 +1,11 @@
 //! What each replica does at a tick: time for its Raft group, deadlines, and giving leadership away.
 
-use super::{ShardTurn, catch_up::note_caught_up, write::expiry::expiry_steps_per_shard};
+use super::{
+    ShardTurn,
+    catch_up::note_caught_up,
+    lifecycle::split,
+    write::{expiry::expiry_steps_per_shard, trim},
+};
 use crate::limits;
 use strata_base::ShardId;
 
@@ -57,6 +62,8 @@ impl<T> ShardTurn<'_, T> {
                 replica.apply_held(&mut self.cx);
                 replica.settle_thaws(&mut self.cx);
                 self.cx.note_uses(replica);
+                split::tick(replica, &mut self.cx);
+                trim::begin_count(replica, &mut self.cx);
             }
             if replica.stopped.is_none() && (gives_way || replica.raft.is_stuck()) {
                 replica.give_way(&mut self.cx);

@@ -12,6 +12,7 @@ pub(super) mod prefetch;
 pub(super) mod queue;
 pub(super) mod staging;
 pub(super) mod thaw;
+pub(super) mod trim;
 
 use blocking::Waiting;
 use expiry::Expiry;
@@ -29,6 +30,7 @@ use strata_engine::tablet::TabletChange;
 use strata_kv::{Overlay, record::Stub, watches::Tickets};
 use strata_raft_group::Place;
 use thaw::Thawing;
+use trim::Trim;
 
 /// What a replica remembers for writes.
 ///
@@ -61,6 +63,7 @@ pub(super) struct WriteState<T> {
     /// Records that were not in memory, for its queue and its upkeep steps. Empty unless it leads.
     prefetches: Prefetches,
     expiry: Expiry,
+    trim: Trim,
     /// Values that come home from the bucket, since a command needs them.
     thaws: BTreeMap<Stub, Thawing>,
 }
@@ -84,6 +87,7 @@ impl<T> WriteState<T> {
             changes: Changes::default(),
             prefetches: Prefetches::default(),
             expiry: Expiry::default(),
+            trim: Trim::After(0),
             thaws: BTreeMap::new(),
         }
     }
@@ -116,6 +120,26 @@ impl<T> WriteState<T> {
         (self.last_place, self.must_drain, self.offloaded) = (None, false, None);
         self.expiry.rewind();
         self.thaws.clear();
+        self.restart_trim();
+    }
+
+    /// The leader looks again for keys outside its slots.
+    pub(super) fn restart_trim(&mut self) {
+        self.trim = Trim::After(0);
+    }
+
+    pub(super) fn is_trimmed(&self) -> bool {
+        matches!(self.trim, Trim::Done)
+    }
+
+    /// Hands out an HLC.
+    pub(super) fn next_hlc(&mut self, now_ms: u64) -> Hlc {
+        self.raise_hlc(self.hlc.next(now_ms))
+    }
+
+    /// An entry with the last HLC was proposed.
+    pub(super) fn note_proposed(&mut self, place: Place) {
+        (self.last_place, self.proposed_hlc) = (Some(place), self.hlc);
     }
 
     /// An offloaded write will be refused when it comes back.

@@ -284,7 +284,7 @@ impl Connection {
         let target = self.router.target(batch, self.session.port, &call).filter(|_| !self.has_tickets_for(&call));
         let Some(target) = target else { return Some((call, timer)) };
         let leased = match !call.spec.is_write() && batch.may_answer_at_once(target.shard) {
-            true => self.router.read_at_once(&call, target.shard, self.reads_followers(&call), &mut self.rng),
+            true => self.router.read_at_once(&call, target, self.reads_followers(&call), &mut self.rng),
             false => Leased::Host,
         };
         let grant = match leased {

@@ -6,7 +6,7 @@
 use crate::{
     host::{Command, Grant, Leased, NotDone, Outcome, ReadLease, ReplyRoom},
     limits,
-    routes::{Route, RouteTable},
+    routes::{Route, RouteTable, TableRoutes},
     shell::{
         peer::client::Peers,
         runtime::{
@@ -17,7 +17,7 @@ use crate::{
     },
 };
 use std::{sync::Arc, time::Duration};
-use strata_base::{ShardId, StoreId};
+use strata_base::{ShardId, SlotRange, StoreId};
 use strata_kv::{
     ErrorReply, Reply,
     command::{
@@ -35,6 +35,7 @@ use tracing::Instrument;
 
 mod archived;
 mod batch;
+mod fan_out;
 mod table;
 mod waiting;
 
@@ -61,8 +62,16 @@ pub struct Router {
 pub struct Target {
     /// The shard.
     pub shard: ShardId,
-    /// A slot of it, for MOVED.
+    /// Its slots, when the call was routed.
+    slots: SlotRange,
+    /// One of them, for MOVED.
     slot: u16,
+}
+
+impl Target {
+    fn of(route: &Route, slot: u16) -> Target {
+        Target { shard: route.shard, slots: route.slots, slot }
+    }
 }
 
 impl Router {
@@ -91,15 +100,21 @@ impl Router {
         self.host.current_routes()
     }
 
-    /// The lease by which this node reads the shard of a call, as its leader or as a follower.
-    fn any_lease_for(&self, call: &Call) -> Option<Arc<ReadLease>> {
-        let (shard, routes) = (self.shard_of(call)?, self.routes());
+    /// Where a call for one slot goes.
+    fn target_of(&self, call: &Call) -> Option<Target> {
+        let slot = call.slot().ok()??;
+        Some(Target::of(self.table(&self.routes())?.by_slot(slot)?, slot))
+    }
+
+    /// The lease by which this node reads a shard, as its leader or as a follower.
+    fn any_lease(&self, shard: ShardId) -> Option<Arc<ReadLease>> {
+        let routes = self.routes();
         routes.lease(shard).or_else(|| routes.follower_lease(shard)).cloned()
     }
 
     /// The shard of a call for one slot.
     pub fn shard_of(&self, call: &Call) -> Option<ShardId> {
-        Some(self.table(&self.routes())?.by_slot(call.slot().ok()??)?.shard)
+        Some(self.target_of(call)?.shard)
     }
 
     /// Reads a shard that this node follows, for a client that may read followers. None where the leader is to be asked: it is a write, this node has no
@@ -109,10 +124,11 @@ impl Router {
         let mut routes = self.host.routes.clone();
         loop {
             routes.mark_unchanged();
-            let lease = self.any_lease_for(call)?;
-            match self.host.read_by_lease(&lease, call) {
+            let target = self.target_of(call)?;
+            let lease = self.any_lease(target.shard)?;
+            match self.host.read_by_lease(&lease, call, Some(target.slots)) {
                 Leased::Reply(reply) => return Some(reply),
-                Leased::Disk(grant) => return self.read_granted(call, grant).await,
+                Leased::Disk(grant) => return self.read_granted(call, target, grant).await,
                 Leased::Host if lease.lasts(self.host.clock.monotonic_ms()) => return None,
                 Leased::Host => {}
             }
@@ -125,11 +141,10 @@ impl Router {
     }
 
     /// Reads from the disk what memory lacks.
-    async fn read_granted(&self, call: &Call, grant: Box<Grant>) -> Option<Reply> {
+    async fn read_granted(&self, call: &Call, target: Target, grant: Box<Grant>) -> Option<Reply> {
         let (token, mut outcome) = Token::channel(&spans::current());
-        let shard = self.shard_of(call)?;
-        let command =
-            Command { shard, call: call.clone().into(), is_beside_queue: true, grant: Some(grant), room: ReplyRoom::default(), token };
+        let (shard, slots, room) = (target.shard, Some(target.slots), ReplyRoom::default());
+        let command = Command { shard, slots, call: call.clone().into(), is_beside_queue: true, grant: Some(grant), room, token };
         self.host.submit(vec![command]);
         match outcome_of(call, &mut outcome, command_deadline()).await {
             Outcome::Reply(reply) => Some(reply),
@@ -165,11 +180,14 @@ impl Router {
     }
 
     async fn route_slot(&self, port: Port, call: Call, slot: u16, deadline: Instant) -> Reply {
-        let find = |routes: &RouteTable| self.table(routes).map_or(Some(Err(REPLACED)), |table| Some(Ok(table.by_slot(slot)?.shard)));
-        match self.await_route(deadline, find).await {
-            Some(Ok(shard)) => self.route_one(port, call, Target { shard, slot }, deadline).await,
-            Some(Err(replaced)) => replaced,
-            None => nobody_leads(port),
+        loop {
+            let target = match self.await_table(port, deadline, |table| Some(Target::of(table.by_slot(slot)?, slot))).await {
+                Ok(target) => target,
+                Err(refusal) => return refusal,
+            };
+            if let Some(reply) = self.route_one(port, &call, target, deadline).await {
+                return reply;
+            }
         }
     }
 
@@ -199,85 +217,30 @@ impl Router {
         scan::redirect(reply, next_of)
     }
 
-    async fn route_split(&self, call: Call, deadline: Instant) -> Reply {
-        let routes = self.routes();
-        let Some(table) = self.table(&routes) else { return REPLACED };
-        let order = table.in_slot_order();
-        let shard_of = |slot: u16| order.iter().position(|route| route.slots.served().contains(slot)).unwrap_or(usize::MAX);
-        let parts = match call.split(shard_of) {
-            Ok(parts) => parts,
-            Err(error) => return Reply::Error(error),
-        };
-        let mut replies = Vec::with_capacity(parts.len());
-        let mut under_way = Vec::with_capacity(parts.len());
-        for part in parts {
-            let Some(route) = order.get(part.shard) else { return nobody_leads(Port::Plain) };
-            let target = Target { shard: route.shard, slot: route.slots.first() };
-            under_way.push(async move { (part.key_order, self.route_one(Port::Plain, part.call, target, deadline).await) });
-        }
-        for reply in futures_util::future::join_all(under_way).await {
-            replies.push(reply);
-        }
-        call.merge(replies)
-    }
-
-    async fn route_everywhere(&self, port: Port, call: Call, deadline: Instant) -> Reply {
-        let routes = self.routes();
-        let Some(table) = self.table(&routes) else { return REPLACED };
-        let all = table.in_slot_order();
-        let own = |route: &&&Route| port == Port::Plain || route.leader == Some(self.host.store);
-        if all.is_empty() {
-            return nobody_leads(port);
-        }
-        let under_way = all.iter().filter(own).map(|route| {
-            let target = Target { shard: route.shard, slot: route.slots.first() };
-            // On the cluster port a node answers for what it leads; where leadership has just moved, the command follows it.
-            let part = self.route_one(Port::Plain, call.clone(), target, deadline);
-            async { (Vec::new(), part.await) }
-        });
-        let replies = futures_util::future::join_all(under_way.collect::<Vec<_>>()).await;
-        call.merge(replies)
-    }
-
-    async fn route_anywhere(&self, port: Port, call: Call, deadline: Instant) -> Reply {
-        let routes = self.routes();
-        let own = |route: &&&Route| port == Port::Plain || route.leader == Some(self.host.store);
-        let mut reply = Reply::Null;
-        let Some(table) = self.table(&routes) else { return REPLACED };
-        for route in table.in_slot_order().iter().filter(own) {
-            let target = Target { shard: route.shard, slot: route.slots.first() };
-            reply = self.route_one(Port::Plain, call.clone(), target, deadline).await;
-            if reply != Reply::Null {
-                break;
-            }
-        }
-        reply
-    }
-
-    /// Tries until the command is done, refused, of unknown fate, or overdue.
-    async fn route_one(&self, port: Port, call: Call, target: Target, deadline: Instant) -> Reply {
+    /// Tries until the command is done, refused, of unknown fate, or overdue. None if it had no effect and its shard has split: it must be routed anew.
+    async fn route_one(&self, port: Port, call: &Call, target: Target, deadline: Instant) -> Option<Reply> {
         let mut routes = self.host.routes.clone();
         loop {
             let leader = {
                 routes.mark_unchanged();
                 let routes = self.routes();
                 let is_current = |route: &&Route| self.table(&routes).is_some_and(|table| table.id == route.table);
-                let Some(route) = routes.by_shard(target.shard).filter(is_current) else { return REPLACED };
-                route.leader
+                let Some(route) = routes.by_shard(target.shard).filter(is_current) else { return Some(REPLACED) };
+                (route.slots == target.slots).then_some(route.leader)?
             };
             let mut why = NotDone::NotLeader(None);
             if let Some(leader) = leader {
                 if leader != self.host.store && port == Port::Cluster {
-                    return self.moved(target.slot, leader);
+                    return Some(self.moved(target.slot, leader));
                 }
                 let attempt = child_span!(&spans::current(), "attempt", shard = %target.shard, %leader);
-                match self.try_once(&call, &target, leader).instrument(attempt).await {
+                match self.try_once(call, &target, leader).instrument(attempt).await {
                     Outcome::NotDone(refused) => why = refused,
-                    outcome => return to_reply(outcome),
+                    outcome => return Some(to_reply(outcome)),
                 }
             }
             if deadline::has_come(deadline) {
-                return overdue(port, why);
+                return Some(overdue(port, why));
             }
             hold(&mut routes, deadline).await;
         }
@@ -289,13 +252,19 @@ impl Router {
         let (shard, is_beside_queue, room) = (target.shard, !call.spec.is_write() && call.patience().is_none(), ReplyRoom::default());
         // What waits is not to be given to a client that went away.
         let _abandoned = call.patience().map(|_| Abandoned(room.clone()));
-        let command = Command { shard, call: call.clone().into(), is_beside_queue, grant: None, room, token };
+        let command = Command { shard, slots: Some(target.slots), call: call.clone().into(), is_beside_queue, grant: None, room, token };
         if leader == self.host.store {
             self.host.submit(self.host.read_now(command).into_iter().collect());
         } else {
             self.peers.forward(self.client_id, leader, vec![command]);
         }
         outcome_of(call, &mut outcome, command_deadline()).await
+    }
+
+    /// Waits until the routes of the router's table have something. The error is the client's reply.
+    async fn await_table<R>(&self, port: Port, deadline: Instant, find: impl Fn(TableRoutes<'_>) -> Option<R>) -> Result<R, Reply> {
+        let found = self.await_route(deadline, |routes| self.table(routes).map_or(Some(Err(REPLACED)), |table| find(table).map(Ok))).await;
+        found.unwrap_or_else(|| Err(nobody_leads(port)))
     }
 
     async fn await_route<R>(&self, deadline: Instant, find: impl Fn(&RouteTable) -> Option<R>) -> Option<R> {

@@ -111,7 +111,7 @@ impl ForwardLink {
             }
             bytes += size;
             self.next += 1;
-            let Command { shard, call, is_beside_queue, room, mut token, .. } = command;
+            let Command { shard, slots, call, is_beside_queue, room, mut token, .. } = command;
             token.enter("forward");
             let trace = token.stage().and_then(spans::context_of).map(Bytes::from);
             let token = if call.patience().is_some() { self.watch(self.next, token) } else { token };
@@ -120,6 +120,7 @@ impl ForwardLink {
                 id: self.next,
                 to: self.to.0,
                 shard: shard.0,
+                slots: slots.map(wire::slots_to_wire),
                 is_beside_queue,
                 arguments: call.arguments.clone(),
                 database: call.keyspace.database.into(),
@@ -294,7 +295,8 @@ impl Served {
                     // Such a command is the only one of its batch, and so of its room.
                     self.waiting.extend(call.patience().map(|_| (request.id, Abandoned(room.clone()))));
                     let (shard, room, is_beside_queue) = (ShardId(request.shard), room.clone(), request.is_beside_queue);
-                    let command = Command { shard, call: call.into(), is_beside_queue, grant: None, room, token };
+                    let slots = request.slots.and_then(wire::slots_from_wire);
+                    let command = Command { shard, slots, call: call.into(), is_beside_queue, grant: None, room, token };
                     if is_beside_queue {
                         reads.push(command)
                     } else {

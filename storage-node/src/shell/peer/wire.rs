@@ -9,9 +9,10 @@ use crate::{
 };
 use bytes::{Bytes, BytesMut};
 use std::sync::Arc;
-use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, StoreId};
+use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId};
 use strata_engine::tier::{Cut, layout::LifeId, retention::Horizon};
 use strata_kv::{ErrorReply, Reply, pubsub::Publication};
+use strata_node_api::SplitPoint;
 
 /// Wall clocks from here on are none: the hybrid clock has 48 bits for milliseconds since the Unix epoch.
 const WALL_MS_END: u64 = 1 << 48;
@@ -71,6 +72,9 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
         PeerMessage::PublishedIn { table, publication: Publication { is_sharded, channel, message } } => {
             let publication = Some(proto::Publication { is_sharded, channel, message });
             proto::message::Kind::PublishedIn(proto::PublishedIn { table, publication })
+        }
+        PeerMessage::SplitMade { child, point: SplitPoint { index, term, hlc } } => {
+            proto::message::Kind::SplitMade(proto::SplitMade { child: child.0, index, term, hlc: hlc.as_u64() })
         }
         PeerMessage::Tables { version, closed } => {
             proto::message::Kind::Tables(proto::Tables { version, closed: closed.into_iter().map(|shard| shard.0).collect() })
@@ -138,6 +142,9 @@ pub fn from_wire(message: proto::Message) -> Option<PeerMessage> {
             let proto::Publication { is_sharded, channel, message } = told.publication?;
             PeerMessage::PublishedIn { table: told.table, publication: Publication { is_sharded, channel, message } }
         }
+        proto::message::Kind::SplitMade(proto::SplitMade { child, index, term, hlc }) => {
+            PeerMessage::SplitMade { child: ShardId(child), point: SplitPoint { index, term, hlc: Hlc::from_u64(hlc) } }
+        }
         proto::message::Kind::Tables(told) => {
             PeerMessage::Tables { version: told.version, closed: told.closed.into_iter().map(ShardId).collect() }
         }
@@ -162,6 +169,14 @@ fn answer_from_wire(state: Option<State>) -> Option<KeeperAnswer> {
         Some(State::Offer(document)) => KeeperAnswer::Offer(document),
         None => KeeperAnswer::Declined,
     })
+}
+
+pub(super) fn slots_to_wire(slots: SlotRange) -> u32 {
+    u32::from(slots.first()) << 16 | u32::from(slots.last())
+}
+
+pub(super) fn slots_from_wire(slots: u32) -> Option<SlotRange> {
+    SlotRange::new((slots >> 16) as u16, slots as u16)
 }
 
 fn led_to_wire(led: Led) -> proto::Led {

@@ -29,6 +29,9 @@ fn run(tablets: &Weak<RocksTabletStore>, data_dir: &Path, clock: SystemClock) {
             }
             Err(error) => tracing::warn!(%error, "cannot rewrite a table file of an older release; lookups in it stay slow"),
         }
+        if let Err(error) = tablets.compact_disowned() {
+            tracing::warn!(%error, "cannot free the space of the other half of a split");
+        }
         if let Err(error) = tablets.flush_tombstones() {
             tracing::warn!(%error, "cannot flush deleted keys; scans that pass them stay slow");
         }

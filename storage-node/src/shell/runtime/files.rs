@@ -10,7 +10,7 @@
 use super::{rate_limit::Pace, threads::HostHandle};
 use crate::{
     descriptor::{APPLIED_KEY, Applied},
-    host::{Event, FIRST_GENERATION, FilesDone, FilesWork, digest, pack, replay, required_files, seal, supply_file},
+    host::{Event, FIRST_GENERATION, FilesDone, FilesWork, count_foreign, digest, pack, replay, required_files, seal, supply_file},
     segment_rows,
     shell::peer::snapshot::is_plain_name,
 };
@@ -107,6 +107,11 @@ impl FilesWorker {
             FilesWork::Pack { shard, attempt, moment, search } => {
                 let host = self.host.clone();
                 pack(shard, attempt, (moment, search), move |done| host.give(Event::Files(Box::new(done))));
+                return None;
+            }
+            FilesWork::CountForeign { shard, slots, index, moment } => {
+                let host = self.host.clone();
+                count_foreign(shard, slots, index, moment, move |done| host.give(Event::Files(Box::new(done))));
                 return None;
             }
             FilesWork::Digest { shard, index, moment } => {

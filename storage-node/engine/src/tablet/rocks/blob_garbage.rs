@@ -5,6 +5,7 @@
 
 use super::{LIVE_BLOB_FILES_SIZE, RocksTablet};
 use crate::{EngineError, tablet::TabletFamily};
+use rocksdb::{BottommostLevelCompaction, CompactOptions};
 use std::{ffi::CStr, sync::PoisonError};
 
 const LIVE_BLOB_GARBAGE_SIZE: &CStr = c"rocksdb.live-blob-file-garbage-size";
@@ -12,12 +13,32 @@ const LIVE_BLOB_GARBAGE_SIZE: &CStr = c"rocksdb.live-blob-file-garbage-size";
 /// Garbage is collected while more than one of this many bytes in blob files is garbage.
 const BYTES_PER_GARBAGE_BYTE: u64 = 10;
 
+/// RocksDB's `BlobGarbageCollectionPolicy::kForce`, for which the crate has no name.
+const FORCED_COLLECTION: i32 = 0;
+
 impl RocksTablet {
+    fn has_blob_garbage(&self) -> bool {
+        let bytes =
+            |property: &CStr| self.db.property_int_value_cf(self.family(TabletFamily::Data), property).ok().flatten().unwrap_or_default();
+        bytes(LIVE_BLOB_GARBAGE_SIZE) * BYTES_PER_GARBAGE_BYTE > bytes(LIVE_BLOB_FILES_SIZE)
+    }
+
+    /// Rewrites all blob files at once if there is garbage to collect. After a split, half of every file is garbage.
+    pub(super) fn rewrite_blobs_with_garbage(&self) {
+        if self.has_blob_garbage() {
+            let mut options = CompactOptions::default();
+            options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+            options.set_blob_garbage_collection_policy(FORCED_COLLECTION);
+            options.set_blob_garbage_collection_age_cutoff(1.0);
+            self.db.compact_range_cf_opt(self.family(TabletFamily::Data), None::<&[u8]>, None::<&[u8]>, &options);
+        }
+    }
+
     pub(super) fn switch_blob_garbage_collection(&self) -> Result<(), EngineError> {
         let data = self.family(TabletFamily::Data);
-        let bytes = |property: &CStr| self.db.property_int_value_cf(data, property).ok().flatten().unwrap_or_default();
+
         let mut is_on = self.collects_blob_garbage.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_wanted = bytes(LIVE_BLOB_GARBAGE_SIZE) * BYTES_PER_GARBAGE_BYTE > bytes(LIVE_BLOB_FILES_SIZE);
+        let is_wanted = self.has_blob_garbage();
         if *is_on != Some(is_wanted) {
             // RocksDB may take the option and still fail, when it cannot write its OPTIONS file.
             *is_on = None;

@@ -96,6 +96,19 @@ pub struct ShardDocument {
     /// Where its log begins if it has no origin: the position before its first entry. With an HLC it was loaded, or ran before the archive began
     /// at that time, and only its checkpoints have that data.
     pub start: Cut,
+    /// The shard of the same incarnation that it was split from, at `start`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub split_from: Option<SplitFrom>,
+}
+
+/// The parent of a shard that a split has made.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct SplitFrom {
+    /// Which shard.
+    pub shard: ShardId,
+    /// Whether the split is finished. That takes a second document, so the loss of one does not hide the child.
+    pub is_finished: bool,
 }
 
 impl ShardDocument {
@@ -276,6 +289,11 @@ impl ClusterDocument {
         self.lives.retain(|named| !(current.contains_key(&named.store) || is_any_new && has_left(named.store)));
         self.lives.extend(current.into_values());
         self.lives.sort_unstable();
+    }
+
+    /// The shards that were split from this one.
+    pub fn children_of(&self, parent: ShardId) -> impl Iterator<Item = &ShardDocument> {
+        self.shards.iter().filter(move |shard| shard.split_from.is_some_and(|from| from.shard == parent))
     }
 
     /// The shard of this id.

@@ -45,6 +45,7 @@ fn cluster() -> ClusterDocument {
             forks: vec![Fork { epoch: 1, after: 120 }],
             origin: Some(Origin { shard: ShardId(5), cut }),
             start: Cut::default(),
+            split_from: None,
         }],
         lives: vec![LifeDocument { life: LifeId(11), store: StoreId(101) }],
         tables: vec![TableDocument::default()],

@@ -3,14 +3,13 @@
 use crate::tier::{Place, documents::FileDocument};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use strata_base::ShardId;
 
 #[derive(Debug)]
 pub(super) struct FileFetch {
     pub(super) place: Place,
     pub(super) key: String,
     pub(super) document: FileDocument,
-    pub(super) shard: ShardId,
+
     /// Parts that arrived, by offset.
     parts: BTreeMap<u64, Part>,
 }
@@ -23,8 +22,8 @@ struct Part {
 }
 
 impl FileFetch {
-    pub(super) fn new(place: Place, key: String, document: FileDocument, shard: ShardId) -> FileFetch {
-        FileFetch { place, key, document, shard, parts: BTreeMap::new() }
+    pub(super) fn new(place: Place, key: String, document: FileDocument) -> FileFetch {
+        FileFetch { place, key, document, parts: BTreeMap::new() }
     }
 
     pub(super) fn got(&mut self, offset: u64, bytes: &Bytes) {

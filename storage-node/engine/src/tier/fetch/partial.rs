@@ -12,9 +12,9 @@ use strata_base::ShardId;
 
 impl Fetch {
     /// A fetch of one file, which ends with [`super::FetchEffect::FinishFile`] or [`super::FetchEffect::Failed`].
-    pub fn of_file(shard: ShardId, at: &ParentReference, file: &FileDocument, part_bytes: u64) -> Fetch {
+    pub fn of_file(at: &ParentReference, file: &FileDocument, part_bytes: u64) -> Fetch {
         let mut fetch = Fetch::empty(part_bytes);
-        fetch.add_file(shard, at, file);
+        fetch.add_file(at, file);
         fetch
     }
 
@@ -23,9 +23,10 @@ impl Fetch {
         let small_bytes = self.part_bytes / SMALL_FILES_PER_PART;
         for (object, file) in self.files.extract_if(.., |_, file| is_immutable(&file.document.name) && file.document.size > small_bytes) {
             self.progress.total_bytes -= file.document.size;
-            if let Some(shard) = self.shards.get_mut(&file.shard) {
-                shard.unfinished.remove(&object);
-                shard.deferred.push(file.document);
+            for shard in self.shards.values_mut() {
+                if shard.unfinished.remove(&object) {
+                    shard.deferred.push(file.document.clone());
+                }
             }
         }
         self.queue.retain(|ask| !matches!(ask, Ask::Part { object, .. } if !self.files.contains_key(object)));
@@ -44,10 +45,10 @@ impl Fetch {
         let Some(file) = shard.deferred.extract_if(.., |file| file.name == name).next() else { return };
         shard.unfinished.insert(file.object);
         shard.opened = false;
-        self.progress.total_bytes += file.size;
+
         // Before the log, which cannot be applied without it.
         let queued = self.queue.len();
-        self.add_file(id, &at, &file);
+        self.add_file(&at, &file);
         self.queue.rotate_left(queued);
     }
 }

@@ -12,6 +12,7 @@ use crate::{
     },
 };
 use futures_util::future::join_all;
+use strata_base::FeatureLevel;
 
 /// What happened.
 #[derive(Clone, Debug)]
@@ -73,7 +74,18 @@ impl Planner {
 }
 
 /// Plans from a survey that holds only the lineage so far.
-pub(crate) async fn read_and_plan(reader: &Reader, mut survey: Survey, target: &Target, options: &Options) -> Result<Plan, PlanError> {
+pub(crate) async fn read_and_plan(reader: &Reader, mut lineage: Survey, target: &Target, options: &Options) -> Result<Plan, PlanError> {
+    loop {
+        let plan = plan_once(reader, lineage.clone(), target, options).await?;
+        // A living cluster may have published a split meanwhile. The log that was read may then delete the keys of a child that the plan lacks.
+        let is_open = matches!(target, Target::Latest | Target::Time(_)) && plan.feature_level >= FeatureLevel::SPLITS;
+        if !is_open || !lineage.read_new_splits(reader, &plan.parent, plan.last_write()).await {
+            return Ok(plan);
+        }
+    }
+}
+
+async fn plan_once(reader: &Reader, mut survey: Survey, target: &Target, options: &Options) -> Result<Plan, PlanError> {
     read_window(reader, &mut survey, target, options).await?;
     let mut heads = Heads::new();
     loop {

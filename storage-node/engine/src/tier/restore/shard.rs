@@ -92,7 +92,7 @@ impl Scope<'_> {
             let checkpoints = self.recorded().map_or(checkpoints, |(.., backup)| &backup.checkpoints);
             let number = checkpoints.get(&self.shard).ok_or(PlanError::ShardNotNamed { shard: self.shard })?;
             let own = self.past.last().ok_or(PlanError::ShardNotNamed { shard: self.shard })?;
-            let found = self.checkpoints().find(|(stretch, document)| stretch.at == own.at && document.number == *number);
+            let found = self.checkpoints().find(|(stretch, document)| *stretch == own && document.number == *number);
             let found = found.map(|(_, document)| document).or_else(|| self.recorded()?.1.checkpoint(own.shard, *number));
             let document = found.ok_or_else(|| self.unreadable(&own.at, Name::Checkpoint(own.at.incarnation, own.shard, *number)))?;
             return Ok(Some((own.at.clone(), document.clone())));
@@ -102,14 +102,14 @@ impl Scope<'_> {
         let reachable = reachable.chain(self.held_base(pieces, until, last));
         let newest = reachable.max_by_key(|(_, document)| (document.at.index, document.at.fork_epoch, document.number));
         if !self.options.accept_damage {
-            self.check_kept(newest.map(|(stretch, _)| &stretch.at))?;
+            self.check_kept(newest.map(|(stretch, _)| stretch))?;
         }
         Ok(newest.map(|(stretch, document)| (stretch.at.clone(), document.clone())))
     }
 
     /// Where the archive was trimmed, the log before the first checkpoint that is kept is gone: without that one, nothing of this stretch can be reached.
-    fn check_kept(&self, base: Option<&ParentReference>) -> Result<(), PlanError> {
-        for stretch in self.past.iter().rev().take_while(|stretch| Some(&stretch.at) != base) {
+    fn check_kept(&self, base: Option<&Stretch>) -> Result<(), PlanError> {
+        for stretch in self.past.iter().rev().take_while(|stretch| Some(*stretch) != base) {
             let Some(found) = self.survey.incarnations.get(&stretch.at) else { continue };
             let kept = found.newest().and_then(|newest| newest.retention.as_ref()?.checkpoints.get(&stretch.shard));
             let is_there = |number: &u64| found.checkpoints.get(&stretch.shard).is_some_and(|known| known.contains_key(number));

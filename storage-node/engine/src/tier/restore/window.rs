@@ -32,13 +32,13 @@ pub(super) async fn read_window(reader: &Reader, survey: &mut Survey, target: &T
     let mut open: Vec<ShardId> = shards.iter().map(|shard| shard.shard).collect();
     let (mut at, mut end_ms, mut visited) = (root.clone(), target.last_ms(), BTreeSet::new());
     while visited.insert(at.clone()) {
-        let stretch_of = |shard: ShardId| lineage::stretches(survey, &root, shard).into_iter().find(|stretch| stretch.at == at);
-        let parts: Vec<Part> = open.iter().filter_map(|shard| Some(Part::of(&target, *shard, stretch_of(*shard)?))).collect();
+        let parts_of = |shard: &ShardId| {
+            let here = lineage::stretches(survey, &root, *shard).into_iter().rev().filter(|stretch| stretch.at == at);
+            here.map(|stretch| Part::of(&target, *shard, stretch)).collect()
+        };
+        let pasts: Vec<Vec<Part>> = open.iter().map(parts_of).collect();
         let Some(found) = survey.incarnations.get_mut(&at) else { break };
-        let goals = read_incarnation(&Source::new(reader, at), found, &parts, (&target, end_ms)).await;
-
-        let needs_parent = |(_, goal): &(&Part, &Goal)| goal.base.is_none() && goal.stretch.origin.is_some();
-        let unfinished: Vec<&Part> = parts.iter().zip(&goals).filter(needs_parent).map(|(part, _)| part).collect();
+        let unfinished = read_incarnation(&Source::new(reader, at), found, &pasts, (&target, end_ms)).await;
         let Some(parent) = unfinished.first().and_then(|part| part.stretch.parent.clone()) else { break };
         // A parent elsewhere may be gone, with its bucket, once every shard has a checkpoint of its own.
         let may_be_gone = !found.lacks_checkpoint(unfinished.iter().map(|part| part.stretch.shard));
@@ -53,7 +53,7 @@ pub(super) async fn read_window(reader: &Reader, survey: &mut Survey, target: &T
     Ok(())
 }
 
-/// The past of one shard within one incarnation.
+/// A stretch of the past of one shard.
 struct Part {
     /// The shard in the incarnation that is restored.
     shard: ShardId,
@@ -78,13 +78,20 @@ struct Checkpoints {
     base: Option<Cut>,
 }
 
-/// Reads the bases and the log of these parts; returns a goal for each.
-async fn read_incarnation(source: &Source, found: &mut IncarnationSurvey, parts: &[Part], (target, end_ms): (&Target, u64)) -> Vec<Goal> {
+/// Reads the bases and the log of some shards, each with its parts from the newest on. Returns the parts that go on in the parent incarnation.
+async fn read_incarnation<'a>(
+    source: &Source,
+    found: &mut IncarnationSurvey,
+    pasts: &'a [Vec<Part>],
+    (target, end_ms): (&Target, u64),
+) -> Vec<&'a Part> {
     let backup = target.backup_in(found).cloned();
-    let read = join_all(parts.iter().map(|part| read_checkpoints(source, found, part, target))).await;
+    let read = join_all(pasts.iter().map(|past| read_until_base(source, found, past, target))).await;
+    let oldest = read.iter().filter_map(|past| past.last());
+    let unfinished = oldest.filter(|(part, read)| read.base.is_none() && part.stretch.origin.is_some()).map(|(part, _)| *part).collect();
     let mut held_log: BTreeSet<(LifeId, u64)> = backup.iter().flat_map(Backup::log_objects).collect();
     let mut goals = Vec::new();
-    for (part, Checkpoints { kept, held, base }) in parts.iter().zip(read) {
+    for (part, Checkpoints { kept, held, base }) in read.into_iter().flatten() {
         let shard = part.stretch.shard;
         if let Some(held) = held {
             let begins_here = |backup: &&Backup| {
@@ -99,11 +106,18 @@ async fn read_incarnation(source: &Source, found: &mut IncarnationSurvey, parts:
         let Lifetime { since_ms, until_ms: dropped_ms } = lifetime.unwrap_or_default();
         // A table is created shortly before it serves.
         let created_ms = since_ms.filter(|_| part.stretch.origin.is_none()).unwrap_or(0).saturating_sub(LIVES_MARGIN_MS);
-        let start_ms = base.map_or(created_ms, |base| base.hlc.millis());
+        let split = Some(part.stretch.start).filter(|_| part.stretch.parent.as_ref() == Some(&part.stretch.at));
+        let start_ms = base.or(split).map_or(created_ms, |base| base.hlc.millis());
         // The plan refuses a backup without its checkpoint, whatever the log holds.
         let limit = if base.is_none() && matches!(target, Target::Backup { .. }) { Limit { last: 0, ..part.limit } } else { part.limit };
         goals.push(Goal { stretch: part.stretch.clone(), limit, base, start_ms, later_index, dropped_ms });
-        found.checkpoints.insert(shard, kept);
+        // Both halves of a split may look at the parent's checkpoints, and each keeps the files of its own base.
+        let known = found.checkpoints.entry(shard).or_default();
+        for (number, document) in kept {
+            if !document.files.is_empty() || !known.contains_key(&number) {
+                known.insert(number, document);
+            }
+        }
     }
     found.held.log = source.held_log(held_log).await;
     let end = backup.map_or(End::Expected(end_ms), |backup| {
@@ -112,7 +126,26 @@ async fn read_incarnation(source: &Source, found: &mut IncarnationSurvey, parts:
         if is_trimmed { End::Trimmed(complete_ms) } else { End::Recorded(complete_ms) }
     });
     read_log(source, found, &goals, end).await;
-    goals
+    unfinished
+}
+
+/// Goes back through the shards that a shard was split from, until one has a base.
+async fn read_until_base<'a>(
+    source: &Source,
+    found: &IncarnationSurvey,
+    past: &'a [Part],
+    target: &Target,
+) -> Vec<(&'a Part, Checkpoints)> {
+    let mut read = Vec::new();
+    for part in past {
+        let checkpoints = read_checkpoints(source, found, part, target).await;
+        let has_base = checkpoints.base.is_some();
+        read.push((part, checkpoints));
+        if has_base {
+            break;
+        }
+    }
+    read
 }
 
 async fn read_checkpoints(source: &Source, found: &IncarnationSurvey, part: &Part, target: &Target) -> Checkpoints {

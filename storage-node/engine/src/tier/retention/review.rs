@@ -312,7 +312,7 @@ impl Review {
                 let Ok(document) = CheckpointDocument::decode(&bytes) else { return false };
                 let is_pinned = self.subject.pinned.get(&shard).is_some_and(|first| *first < number);
                 let is_old = document.at.hlc.millis() <= self.subject.floor_ms || planted(Mistake::TrimmedTooFar);
-                if is_old && !is_pinned {
+                if is_old && !is_pinned && document.at.index <= self.needed_by_children(shard) {
                     self.held.advance(&mut self.subject.document.retention.get_or_insert_default().backups, &document);
                     self.checkpoints.insert(shard, (number, document.at));
                     self.queue.push_back((Ask::Checkpoint(shard, number + 1), 0));
@@ -333,6 +333,13 @@ impl Review {
                 true
             }
         }
+    }
+
+    /// The index that the first kept checkpoint of a shard must not pass: a child is restored from it until it has one of its own below the floor.
+    fn needed_by_children(&self, parent: ShardId) -> u64 {
+        let document = &self.subject.document;
+        let has_base = |child: ShardId| document.retention.as_ref().is_some_and(|kept| kept.checkpoints.contains_key(&child));
+        document.children_of(parent).filter(|child| !has_base(child.shard)).map(|child| child.start.index).min().unwrap_or(u64::MAX)
     }
 
     /// Whether the checkpoints that are kept hold all entries of a log object, but for those of tables that ended before the floor.

@@ -14,7 +14,7 @@ use crate::{
 };
 use futures_util::future::{join, join_all};
 use std::collections::{BTreeMap, BTreeSet};
-use strata_base::{IncarnationId, UnsupportedLevel};
+use strata_base::{Hlc, IncarnationId, ShardId, UnsupportedLevel};
 
 /// Reads the first and the newest document of every incarnation below a path. Parents and children are followed whether OWNER names them or not:
 /// the dead may have put back an OWNER that knows of none.
@@ -46,6 +46,17 @@ impl Survey {
         let documents = Source::new(reader, parent.clone()).documents().await;
         self.add(parent, documents);
         self.damaged = reader.damaged();
+    }
+
+    /// Reads the documents of an incarnation again. Whether they name a split up to `until` that was not known.
+    pub(crate) async fn read_new_splits(&mut self, reader: &Reader, at: &ParentReference, until: Hlc) -> bool {
+        let children = |survey: &Survey| -> BTreeSet<ShardId> {
+            let shards = survey.incarnations.get(at).and_then(IncarnationSurvey::newest).into_iter().flat_map(|newest| &newest.shards);
+            shards.filter(|shard| shard.split_from.is_some() && shard.start.hlc <= until).map(|shard| shard.shard).collect()
+        };
+        let known = children(self);
+        self.read_parent(reader, at.clone()).await;
+        !children(self).is_subset(&known)
     }
 
     fn add(&mut self, at: ParentReference, (found, unsupported): (IncarnationSurvey, Option<UnsupportedLevel>)) {

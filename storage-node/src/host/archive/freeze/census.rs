@@ -1,7 +1,7 @@
 //! What a walk has counted of each segment. At the end of the shard this tells which segments are unused or sparse.
 
 use std::collections::{BTreeMap, BTreeSet};
-use strata_base::Hlc;
+use strata_base::{Hlc, IncarnationId, ShardId};
 use strata_kv::tiering::{Live, Segment, Uploaded};
 use strata_node_api::Frozen;
 
@@ -52,6 +52,12 @@ impl Census {
     /// Segments that lie in the archive that this cluster was restored from.
     pub(super) fn elsewhere(&self) -> impl Iterator<Item = u32> {
         self.attached().filter(|(_, segment)| !segment.origin.is_empty()).map(|(number, _)| number)
+    }
+
+    /// Segments that somebody else may delete: those that lie elsewhere, and those of the shard that this one was split from.
+    pub(super) fn borrowed(&self, incarnation: IncarnationId, shard: ShardId) -> impl Iterator<Item = u32> {
+        let of_parent = self.attached().filter(move |(_, segment)| segment.incarnation == incarnation.0 && segment.shard != shard.0);
+        of_parent.map(|(number, _)| number).chain(self.elsewhere())
     }
 
     pub(super) fn frozen(&self, age_ms: u64) -> Frozen {

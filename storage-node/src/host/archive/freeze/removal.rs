@@ -2,7 +2,10 @@
 
 use super::{upload::describe, walk::Context};
 use std::collections::{BTreeMap, VecDeque};
-use strata_base::ShardId;
+use strata_base::{
+    ShardId,
+    planted::{Mistake, planted},
+};
 use strata_engine::{
     objects::{Request, Response},
     tier::{
@@ -41,7 +44,7 @@ impl Removal {
         Some(Removal { settled: *settled, is_listing: true, after: None, left, removed: Vec::new(), is_asked: false })
     }
 
-    /// The next request; none when all is done. Only segments that this incarnation wrote under its own path are deleted.
+    /// The next request; none when all is done. Only segments that this shard wrote under its own path are deleted.
     pub(super) fn next_request(&mut self, context: &Context<'_>) -> Option<Request> {
         let Context { layout, incarnation, shard, .. } = *context;
         self.is_asked = true;
@@ -49,7 +52,8 @@ impl Removal {
             return Some(Request::List { prefix: layout.segment_prefix(incarnation, shard), after: self.after.take() });
         }
         while let Some((number, segment)) = self.left.front() {
-            if segment.incarnation == incarnation.0 && segment.origin.is_empty() {
+            let is_own = segment.shard == shard.0 || planted(Mistake::SharedSegmentDeleted);
+            if is_own && segment.incarnation == incarnation.0 && segment.origin.is_empty() {
                 let name = Name::Segment(incarnation, ShardId(segment.shard), (*number).into(), ObjectId(segment.object));
                 return Some(Request::Delete { key: layout.key(name) });
             }

@@ -87,6 +87,8 @@ enum Stage {
     /// A thread has the batch. The pacer was paid in advance.
     Looking {
         paid_bytes: u64,
+        incarnation: IncarnationId,
+        shard: ShardId,
     },
     Gathering(Box<Gather>),
     Uploading {
@@ -119,7 +121,7 @@ pub(super) struct Walk {
     position: Bytes,
     /// Whether the first look, which reads only the rows of segments, has ended.
     knows_segments: bool,
-    /// Whether that look found segments under another path.
+    /// Whether that look found borrowed segments.
     adopts: bool,
     /// The segments whose values move into new ones.
     sparse: Arc<BTreeSet<u32>>,
@@ -245,12 +247,12 @@ impl Walk {
             sparse: self.sparse.clone(),
         };
         context.pacer.spend(paid_bytes);
-        self.stage = Stage::Looking { paid_bytes };
+        self.stage = Stage::Looking { paid_bytes, incarnation: context.incarnation, shard: context.shard };
         Action::Look(Box::new(Look { search, batch }))
     }
 
     pub(super) fn on_packed(&mut self, result: Result<Packed, String>, pacer: &mut Pacer) {
-        let Stage::Looking { paid_bytes } = self.stage else {
+        let Stage::Looking { paid_bytes, incarnation, shard } = self.stage else {
             return;
         };
         let mut batch = match result {
@@ -267,8 +269,8 @@ impl Walk {
             return;
         }
         (self.census.segments, self.knows_segments) = (looked.segments, true);
-        self.adopts = self.census.elsewhere().next().is_some();
-        Arc::make_mut(&mut self.sparse).extend(self.census.elsewhere());
+        self.adopts = self.census.borrowed(incarnation, shard).next().is_some();
+        Arc::make_mut(&mut self.sparse).extend(self.census.borrowed(incarnation, shard));
         self.stage = if self.only_adopts() && !self.adopts { Stage::Over } else { Stage::Filling(Box::new(Packed::at(Bytes::new()))) };
     }
 

@@ -22,7 +22,11 @@ impl<T> Appends<T> {
         Appends { batch: LogBatch::default(), sent: 0, durable: 0, after_write: Vec::new() }
     }
 
-    pub(super) fn durable(&self) -> u64 {
+    pub(crate) fn sent(&self) -> u64 {
+        self.sent
+    }
+
+    pub(crate) fn durable(&self) -> u64 {
         self.durable
     }
 

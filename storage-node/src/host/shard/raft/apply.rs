@@ -7,12 +7,12 @@ use crate::{
     descriptor::{APPLIED_KEY, Applied, DESCRIPTOR_KEY},
     host::{
         HostEvent,
-        shard::{archive_feed::archived_entry, context::LoopContext, replica::Replica},
+        shard::{archive_feed::archived_entry, context::LoopContext, lifecycle::split, replica::Replica},
     },
     limits,
 };
 use bytes::Bytes;
-use std::vec::IntoIter;
+
 use strata_base::Epoch;
 use strata_engine::tablet::{TabletChange, TabletFamily};
 use strata_kv::record::split_segment_key;
@@ -39,20 +39,31 @@ impl<T> Replica<T> {
             && let Some(committed) = self.raft.held.pop_front()
         {
             bytes += committed.iter().map(Committed::bytes).sum::<usize>();
-            self.apply_now(cx, committed);
+            if !self.apply_now(cx, committed) {
+                break;
+            }
         }
     }
 
-    /// An entry that cannot be applied stops the replica; none is ever skipped.
-    fn apply_now(&mut self, cx: &mut LoopContext<'_, T>, committed: Vec<Committed>) {
+    /// An entry that cannot be applied stops the replica; none is ever skipped. Returns false if the rest is held for the child of a split.
+    fn apply_now(&mut self, cx: &mut LoopContext<'_, T>, committed: Vec<Committed>) -> bool {
         let mut committed = committed.into_iter();
-        while committed.len() > 0 && self.stopped.is_none() {
-            self.apply_batch(cx, &mut committed);
+        while let Some(next) = committed.as_slice().first().filter(|_| self.stopped.is_none()) {
+            if split::awaits_child(self, cx, next) {
+                self.raft.held.push_front(committed.collect());
+                return false;
+            }
+            // A split is a batch of its own.
+            let split = split::entry_of(next);
+            let count = committed.as_slice().iter().take_while(|entry| split::entry_of(entry).is_none()).count().max(1);
+            self.apply_batch(cx, committed.by_ref().take(count));
+            split.into_iter().for_each(|entry| split::on_applied(self, cx, entry.child));
         }
+        true
     }
 
     /// Applies entries in one batch, the first comparison being the last of them: what is compared is what the tablet holds right behind it.
-    fn apply_batch(&mut self, cx: &mut LoopContext<'_, T>, committed: &mut IntoIter<Committed>) {
+    fn apply_batch(&mut self, cx: &mut LoopContext<'_, T>, mut committed: impl ExactSizeIterator<Item = Committed>) {
         let mut changes = Vec::new();
         let mut applied = self.applied;
         let epoch_before = self.descriptor.as_ref().map(|descriptor| descriptor.epoch);
@@ -106,7 +117,7 @@ impl<T> Replica<T> {
     /// Entries were applied. The leader tells where the members are others than before: it proposed the change, or went on with it.
     fn note_members(&self, cx: &mut LoopContext<'_, T>, epoch_before: Option<Epoch>) {
         let Some(descriptor) = self.descriptor.as_ref().filter(|descriptor| Some(descriptor.epoch) != epoch_before) else { return };
-        if self.group.is_leader() {
+        if self.group.is_leader() && descriptor.split.is_none_or(|split| split.point.index != self.applied.index) {
             let (shard, term, members) = (self.shard, self.group.term(), descriptor.members());
             cx.env.note(HostEvent::MembersChanged { shard, term, members });
         }
@@ -172,6 +183,13 @@ fn apply_entry<T>(
                 }
                 LogEntry::Agreement(agreement) => agree(replica, agreement, changes),
                 LogEntry::Comparison(comparison) => return Ok(Some(comparison)),
+                LogEntry::Split(entry) => {
+                    replica.last_write = index;
+                    if let Some((parent, _)) = split::halves(replica, entry, index, term) {
+                        changes.push(TabletChange::Put(TabletFamily::System, Bytes::from_static(DESCRIPTOR_KEY), parent.encode()));
+                        replica.descriptor = Some(parent);
+                    }
+                }
             }
         }
         Payload::Change { context, change } => {

@@ -50,20 +50,30 @@ impl<T> Replica<T> {
                 self.writes.raise_hlc(self.applied.hlc);
             }
             cx.feed(Feed::Lead(Box::new(self.status(cx))));
-            cx.env.post.publish_state();
-            // A leader may give way before it serves, and then gets no lease in that term.
-            if self.raft.transfer_term != term {
-                self.open_lease(cx);
+            // Other nodes hold commands until they hear of a new half.
+            if self.unpublished_split(cx.node).is_some() {
+                cx.env.post.announce_state()
+            } else {
+                cx.env.post.publish_state()
             }
+            self.reopen_lease(cx);
         }
         self.refuse_if_closed(cx);
         self.learn_own_route(cx);
+    }
+
+    /// Gives a serving leader a new lease. One that has begun to give way gets none in that term.
+    pub(crate) fn reopen_lease(&mut self, cx: &mut LoopContext<'_, T>) {
+        if matches!(self.lead, Lead::Serving(term) if term != self.raft.transfer_term) {
+            self.open_lease(cx);
+        }
     }
 
     fn lose_lead(&mut self, cx: &mut LoopContext<'_, T>) {
         self.close_lease(cx);
         self.raft.transfer = None;
         self.archive.lose_lead();
+        self.split.lose_lead();
         cx.feed(Feed::Follow(self.shard));
         let hint = self.leader_store(cx.node.identity.store);
         self.refuse_waiting(cx, NotDone::NotLeader(hint));

@@ -78,7 +78,7 @@ impl<T> ShardTurn<'_, T> {
 }
 
 impl<T> Replica<T> {
-    fn begin_flush(&mut self, cx: &mut LoopContext<'_, T>) {
+    pub(crate) fn begin_flush(&mut self, cx: &mut LoopContext<'_, T>) {
         if let Some(tablet) = &self.tablet
             && !self.raft.is_flushing
             && self.stopped.is_none()

@@ -2,6 +2,7 @@
 
 use crate::host::{
     PeerMessage,
+    mail::message::Task,
     shard::{ShardTurn, replica::Replica},
 };
 use bytes::Bytes;
@@ -13,7 +14,10 @@ use strata_raft_group::{RaftGroup, Start, peek};
 
 impl<T> ShardTurn<'_, T> {
     pub(crate) fn on_raft_message(&mut self, from_store: StoreId, shard: ShardId, from: PeerId, to: PeerId, bytes: &Bytes) {
-        if !self.replicas.contains_key(&shard) && peek::is_from_leader(bytes) {
+        if !self.replicas.contains_key(&shard) && self.cx.node.may_create_member(shard, bytes) {
+            if self.cx.node.coming_children.contains(&shard) {
+                return self.cx.shared.children.keep_early(shard, Task::Raft { store: from_store, from, to, bytes: bytes.clone() });
+            }
             self.await_snapshot(shard, to);
         }
         let Some(replica) = self.replicas.get_mut(&shard) else { return };

@@ -169,9 +169,17 @@ impl<T> Replica<T> {
 
     pub(crate) fn refuse_overdue_reads(&mut self, cx: &mut LoopContext<'_, T>) {
         let now_ms = cx.env.now.monotonic_ms;
+        self.refuse_reads_if(cx, NotDone::Deadline, |reading| reading.deadline_ms() <= now_ms);
+    }
+
+    pub(super) fn refuse_unevaluated_reads(&mut self, cx: &mut LoopContext<'_, T>) {
+        self.refuse_reads_if(cx, NotDone::Busy, |reading| matches!(reading, Reading::Beside(_)));
+    }
+
+    fn refuse_reads_if(&mut self, cx: &mut LoopContext<'_, T>, why: NotDone, is_refused: impl Fn(&mut Reading<T>) -> bool) {
         let lists = std::iter::once(&mut self.reads.readings).chain(self.reads.barriers.iter_mut().map(|barrier| &mut barrier.readings));
-        for reading in lists.flat_map(|list| list.extract_if(.., |reading| reading.deadline_ms() <= now_ms)) {
-            cx.env.refuse(reading.into_token(), NotDone::Deadline);
+        for reading in lists.flat_map(|list| list.extract_if(.., &is_refused)) {
+            cx.env.refuse(reading.into_token(), why);
         }
     }
 }

@@ -26,7 +26,11 @@ use bytes::Bytes;
 use std::{
     cell::Cell,
     ops::ControlFlow,
-    sync::{Arc, mpsc::sync_channel},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+        mpsc::sync_channel,
+    },
 };
 use strata_base::{Hlc, ShardId};
 use strata_engine::tablet::{Access, Reach, Tablet, TabletMoment};
@@ -47,6 +51,8 @@ pub struct Grant {
     /// The one moment that it may read, where later ones would show too much.
     pub(in crate::host::shard) moment: Option<KeptMoment>,
     pub(in crate::host::shard) uses: Option<Arc<Uses>>,
+    /// Once this is set, the tablet may lack keys that the command was admitted for.
+    pub(in crate::host::shard) was_split: Arc<AtomicBool>,
 }
 
 /// How long a read takes a processor. Long ones have few threads, and wait for each other.
@@ -170,7 +176,8 @@ impl<T> DiskRead<T> {
 
     /// Reads one moment of the tablet, not before the read was granted. Waits for the disk. `clock` shows the host's monotonic time, in milliseconds.
     pub fn perform(self, clock: impl Fn() -> u64 + Send + 'static) -> DiskReadDone<T> {
-        let DiskRead { grant: Grant { tablet, generation, hlc, facts, moment, length, uses }, deadline_ms, command, frames } = self;
+        let DiskRead { grant: Grant { tablet, generation, hlc, facts, moment, length, uses, was_split }, deadline_ms, command, frames } =
+            self;
         if moment.is_some() && command.call.spec.is_write() && (command.room.is_spent() || deadline_ms <= clock()) {
             return DiskReadDone::Returned(unevaluated(command, hlc, deadline_ms));
         }
@@ -206,8 +213,9 @@ impl<T> DiskRead<T> {
             None => in_time(&ViewReader(tablet.snapshot()), &command.call),
         };
         match found {
+            _ if !is_kept && was_split.load(Ordering::SeqCst) => DiskReadDone::Refused { token: command.token, why: NotDone::Busy },
             Err(ReadError::Long) if length == Length::Unknown => {
-                let grant = Grant { tablet, generation, hlc, facts, moment: None, length: Length::Long, uses };
+                let grant = Grant { tablet, generation, hlc, facts, moment: None, length: Length::Long, uses, was_split };
                 DiskReadDone::Long(Box::new(DiskRead { grant, deadline_ms, command, frames }))
             }
             Err(ReadError::Cold | ReadError::Long) => DiskReadDone::Refused { token: command.token, why: NotDone::Deadline },
@@ -218,7 +226,7 @@ impl<T> DiskRead<T> {
                 let all = wanted_by(&ViewReader(tablet.snapshot()), &command.call, hlc, facts);
                 let wanted = all.into_iter().filter(|wanted| frames.iter().all(|(stub, _)| *stub != wanted.stub)).collect::<Vec<_>>();
                 let wanted = if wanted.is_empty() { vec![*first] } else { wanted };
-                let grant = Grant { tablet, generation, hlc, facts, moment: None, length, uses };
+                let grant = Grant { tablet, generation, hlc, facts, moment: None, length, uses, was_split };
                 DiskReadDone::Frozen(Box::new(DiskRead { grant, deadline_ms, command, frames }), wanted)
             }
             Ok(Some(reply)) => {
@@ -388,7 +396,10 @@ impl<T> Replica<T> {
             return cx.env.refuse(queued.command.token, NotDone::Busy);
         }
         let hlc = self.applied.hlc.max(Hlc::from_millis(now_ms));
-        let log_archived = LogArchived { applied: self.applied.index, archived: self.archive.archived().index };
+        // A restore does not find the child of a split before that is published.
+        let is_unknown = self.unpublished_split(cx.node).is_some_and(|split| split.child == self.shard);
+        let log_archived =
+            LogArchived { applied: self.applied.index, archived: if is_unknown { 0 } else { self.archive.archived().index } };
         let random = cx.env.rng.u64(..);
         let facts = cx.facts(self, random);
         let log_archived = cx.env.settings.archive().is_some().then_some(log_archived);
@@ -408,7 +419,16 @@ impl<T> Replica<T> {
                 let (tablet, length) = (tablet.clone(), Length::after(&error, budget.lacked_records()));
                 let facts = Facts { script_steps_max: u64::MAX, ..facts };
                 let uses = self.uses.clone();
-                let grant = Grant { tablet, generation: self.generation, hlc, facts, length, moment: None, uses };
+                let grant = Grant {
+                    tablet,
+                    generation: self.generation,
+                    hlc,
+                    facts,
+                    length,
+                    moment: None,
+                    uses,
+                    was_split: self.reads.was_split(),
+                };
                 let read = DiskRead { grant, deadline_ms: queued.deadline_ms, command: queued.command, frames: Vec::new() };
                 cx.env.effects.push(Effect::Read(Box::new(read)));
             }
@@ -428,7 +448,16 @@ impl<T> Replica<T> {
         let uses = self.uses.clone();
         // The moment's own thread reads, and cannot begin again. What has keys is bounded by their size, and does not wait behind walks over all keys.
         let length = if matches!(queued.command.call.spec.run, Run::Keyed { .. }) { Length::Short } else { Length::Long };
-        let grant = Grant { tablet, generation: self.generation, hlc: facts.applied, facts, length, moment, uses };
+        let grant = Grant {
+            tablet,
+            generation: self.generation,
+            hlc: facts.applied,
+            facts,
+            length,
+            moment,
+            uses,
+            was_split: self.reads.was_split(),
+        };
         self.reads.readings.push(Reading::Kept(Box::new(DiskRead::of_moment(grant, queued))));
     }
 }

@@ -24,6 +24,7 @@ use crate::{
     bridge::read_atomically,
     descriptor::Applied,
     host::{
+        command::is_routed_to,
         mail::message::RouteChange,
         shard::{ShardTurn, context::LoopContext, replica::Replica, write::access_times::Uses},
     },
@@ -34,7 +35,7 @@ use std::sync::{
     atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering, fence},
 };
 use strata_base::{
-    FeatureLevel, Hlc,
+    FeatureLevel, Hlc, SlotRange,
     planted::{Mistake, planted},
 };
 use strata_engine::tablet::{Reach, Tablet};
@@ -70,6 +71,7 @@ pub struct ReadLease {
     pub(in crate::host::shard) is_wanted: AtomicBool,
     /// Where reads are noted of values that nobody had used for a while.
     uses: Option<Arc<Uses>>,
+    was_split: Arc<AtomicBool>,
 }
 
 impl std::fmt::Debug for ReadLease {
@@ -91,12 +93,15 @@ pub enum Leased {
 
 impl ReadLease {
     /// Evaluates a command that only reads the shard, if the lease lasts and memory suffices. `clock` shows the host's monotonic time, in milliseconds.
-    pub fn read(&self, call: &Call, clock: impl Fn() -> u64) -> Leased {
-        self.read_seeded(call, || self.draws.fetch_add(1, Ordering::Relaxed), clock)
+    pub fn read(&self, call: &Call, slots: Option<SlotRange>, clock: impl Fn() -> u64) -> Leased {
+        self.read_seeded(call, slots, || self.draws.fetch_add(1, Ordering::Relaxed), clock)
     }
 
     /// Likewise for a caller with random numbers of its own, which then writes nothing that other readers of the shard write.
-    pub fn read_seeded(&self, call: &Call, seed: impl FnOnce() -> u64, clock: impl Fn() -> u64) -> Leased {
+    pub fn read_seeded(&self, call: &Call, slots: Option<SlotRange>, seed: impl FnOnce() -> u64, clock: impl Fn() -> u64) -> Leased {
+        if !is_routed_to(slots, self.facts.slots) {
+            return Leased::Host;
+        }
         // What is archived, and what has changed, only the host knows.
         if call.spec.is_write() || changes::is_read(call) || matches!(call.spec.run, Run::UntilArchived(_)) {
             return Leased::Host;
@@ -123,8 +128,9 @@ impl ReadLease {
                 let length = Length::after(&error, lacked_records);
                 let facts = Facts { script_steps_max: u64::MAX, ..facts };
                 // The moment that counts is this one, as for reads that the host grants: the disk may answer after the lease has ended.
-                let (tablet, generation) = (self.tablet.clone(), self.generation);
-                return Leased::Disk(Box::new(Grant { tablet, generation, hlc, facts, length, moment: None, uses: self.uses.clone() }));
+                let (tablet, generation, uses, was_split) =
+                    (self.tablet.clone(), self.generation, self.uses.clone(), self.was_split.clone());
+                return Leased::Disk(Box::new(Grant { tablet, generation, hlc, facts, length, moment: None, uses, was_split }));
             }
             Ok(_) | Err(_) => return Leased::Host,
         };
@@ -186,6 +192,7 @@ impl<T> LoopContext<'_, T> {
             draws: AtomicU64::new(self.env.rng.u64(..)),
             is_wanted: AtomicBool::new(false),
             uses: replica.uses.clone(),
+            was_split: replica.reads.was_split(),
         }
     }
 
@@ -248,6 +255,17 @@ impl<T> Replica<T> {
         let lease = Arc::new(cx.new_lease(self, tablet));
         cx.env.post.route(RouteChange::Lease(self.shard, Some(lease.clone())));
         self.reads.lease = Some(lease);
+    }
+
+    /// The shard has lost slots, and will delete their keys. No read that was admitted before may see that.
+    pub(crate) fn end_reads_of_old_slots(&mut self, cx: &mut LoopContext<'_, T>) {
+        std::mem::take(&mut self.reads.was_split).store(true, Ordering::SeqCst);
+        self.close_lease(cx);
+        if let Some(lease) = self.reads.follower_lease.take() {
+            lease.end();
+            cx.env.post.route(RouteChange::FollowerLease(self.shard, None));
+        }
+        self.refuse_unevaluated_reads(cx);
     }
 
     /// Ends the lease for the rest of this term.
@@ -313,20 +331,21 @@ mod tests {
             draws: AtomicU64::new(0),
             is_wanted: AtomicBool::new(false),
             uses: None,
+            was_split: Arc::default(),
         }
     }
 
     #[test]
     fn it_reads_while_it_lasts_and_writes_nothing() {
         let lease = lease(flushed(&[]));
-        assert!(matches!(lease.read(&call(&["get", "nothing"]), || UNTIL_MS - 1), Leased::Reply(Reply::Null)));
-        assert!(matches!(lease.read(&call(&["get", "nothing"]), || UNTIL_MS), Leased::Host));
-        assert!(matches!(lease.read(&call(&["set", "a", "b"]), || 0), Leased::Host));
+        assert!(matches!(lease.read(&call(&["get", "nothing"]), None, || UNTIL_MS - 1), Leased::Reply(Reply::Null)));
+        assert!(matches!(lease.read(&call(&["get", "nothing"]), None, || UNTIL_MS), Leased::Host));
+        assert!(matches!(lease.read(&call(&["set", "a", "b"]), None, || 0), Leased::Host));
         let later = Cell::new(UNTIL_MS - 2);
         let passing = || later.replace(later.get() + 2);
-        assert!(matches!(lease.read(&call(&["get", "nothing"]), passing), Leased::Host), "it ended while the tablet was read");
+        assert!(matches!(lease.read(&call(&["get", "nothing"]), None, passing), Leased::Host), "it ended while the tablet was read");
         lease.end();
-        assert!(matches!(lease.read(&call(&["get", "nothing"]), || 0), Leased::Host));
+        assert!(matches!(lease.read(&call(&["get", "nothing"]), None, || 0), Leased::Host));
     }
 
     #[test]
@@ -336,7 +355,7 @@ mod tests {
         write(&tablet, &keys);
         let lease = lease(tablet.clone());
         *lease.counts.lock().expect("nobody panics") = Counts { keys: 7, expires: 0 }.into();
-        let read = |words: &[&str]| lease.read(&call(words), || 0);
+        let read = |words: &[&str]| lease.read(&call(words), None, || 0);
         assert!(matches!(read(&["dbsize"]), Leased::Reply(Reply::Integer(7))));
         assert!(matches!(read(&["scan", "0", "match", "nothing*"]), Leased::Reply(Reply::Array(_))));
         assert!(matches!(read(&["keys", "nothing*"]), Leased::Reply(Reply::Array(none)) if none.is_empty()));
@@ -348,7 +367,7 @@ mod tests {
     fn what_memory_lacks_is_granted_unless_a_write_follows() {
         let keys: Vec<String> = (0..64).map(|number| format!("key-{number}")).collect();
         let lease = lease(flushed(&keys));
-        let grant = |key: &str| match lease.read(&call(&["get", key]), || 0) {
+        let grant = |key: &str| match lease.read(&call(&["get", key]), None, || 0) {
             Leased::Disk(grant) => Some(grant),
             _ => None,
         };
@@ -360,6 +379,7 @@ mod tests {
             grant: grant(cold),
             room: ReplyRoom::default(),
             token: (),
+            slots: None,
         };
         let read = DiskRead::by_lease(command(true), || 0).expect("it may pass the queue");
         let DiskReadDone::Answered { reply, .. } = read.perform(|| UNTIL_MS + 1) else { panic!("the disk answers, also after the lease") };

@@ -32,6 +32,13 @@ pub(crate) fn awaits_first_checkpoint(shard: ShardId, archived: Position, archiv
 }
 
 impl ReplicaStatus {
+    /// Behind which entry the archive needs the log. The past of a child that was split off while the archive ran is its parent's.
+    pub(crate) fn archive_start(&self, archive: &ArchiveState) -> Position {
+        let is_new = archive.first.as_ref().is_some_and(|first| first.shard(self.shard).is_none());
+        let birth = self.last_split().filter(|split| is_new && split.child == self.shard && split.point.index > self.archived.index);
+        birth.map_or(self.archived, |split| Position { index: split.point.index, hlc: split.point.hlc })
+    }
+
     /// The event that tells the archive that the replica leads, and from where on its log is to be uploaded.
     pub(crate) fn lead_event(&self, archive: &ArchiveState) -> ArchiveEvent {
         let (shard, committed) = (self.shard, self.applied.index);
@@ -43,7 +50,7 @@ impl ReplicaStatus {
             let after = agreed.unwrap_or(applied);
             ArchiveEvent::LeadAdded { shard, after, committed, bytes: bytes(after) }
         } else {
-            let archived = if planted(Mistake::ArchivedAssumed) { applied } else { self.archived };
+            let archived = if planted(Mistake::ArchivedAssumed) { applied } else { self.archive_start(archive) };
             ArchiveEvent::Lead { shard, fork_epoch: 0, archived, committed, bytes: bytes(self.archived) }
         }
     }

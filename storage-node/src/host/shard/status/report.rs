@@ -8,6 +8,7 @@ use crate::host::{
     shard::{
         ShardLoop,
         consistency_check::Compared,
+        lifecycle::split,
         replica::{Lead, Replica},
     },
 };
@@ -95,5 +96,6 @@ fn report<T>(replica: &Replica<T>, env: &Env<T>, node: &NodeState) -> ShardRepor
         stopped: replica.stopped.clone(),
         frozen: None,
         needs_source: None,
+        split_work: split::work_left(replica, node),
     }
 }

@@ -163,8 +163,15 @@ mod tests {
         let mut waiting = Waiting::default();
         for (token, waits_since_ms) in [("second", 2_000), ("third", 2_000), ("first, asked again", 1_000)] {
             let call = Call { waits_since_ms, ..parse(["BLPOP", "jobs", "2"].map(Bytes::from).to_vec()).expect("well formed") };
-            let command =
-                Command { shard: ShardId(1), call: call.into(), is_beside_queue: false, grant: None, room: ReplyRoom::default(), token };
+            let command = Command {
+                shard: ShardId(1),
+                call: call.into(),
+                is_beside_queue: false,
+                grant: None,
+                room: ReplyRoom::default(),
+                token,
+                slots: None,
+            };
             waiting.put(Queued::new(command, 0, 0), SlotRange::ALL, 0);
         }
         let woken = std::iter::from_fn(|| waiting.wake(&meta_key(b"jobs"), WaitingPlace::default()));

@@ -121,8 +121,9 @@ impl<T> Replica<T> {
     }
 
     /// Whether anything may be evaluated now. What the leader does by itself does not wait for others to share its append: they may never leave it room.
-    pub(super) fn may_step(&self, cx: &LoopContext<'_, T>) -> bool {
+    pub(crate) fn may_step(&self, cx: &LoopContext<'_, T>) -> bool {
         let is_held = self.raft.is_transferring()
+            || self.split.is_paused()
             || (self.writes.offloaded.is_some() && !planted(Mistake::AsideOvertaken))
             || self.writes.must_drain
             || self.writes.overlay.bytes() > limits::OVERLAY_BYTES_MAX;
@@ -307,8 +308,7 @@ impl<T> Replica<T> {
                 if planted(Mistake::AnswerBeforeCommit) {
                     replies.drain(..).for_each(|(token, reply)| cx.env.done(token, Outcome::Reply(reply)));
                 }
-                self.writes.last_place = Some(place);
-                self.writes.proposed_hlc = self.writes.hlc;
+                self.writes.note_proposed(place);
                 let told = std::mem::take(&mut result.told);
                 let pending = Pending { term: place.term, round, replies, told, deadline_ms: result.deadline_ms };
                 // An entry of an earlier term at this index was overwritten by the one just proposed.

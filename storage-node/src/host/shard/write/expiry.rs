@@ -82,6 +82,9 @@ impl<T> Replica<T> {
         if !self.writes.expiry.may_step(self.applied.index) || self.writes.prefetches.is_running(Purpose::Expiry) {
             return;
         }
+        if super::trim::keeps_foreign_keys(self, cx) {
+            return self.writes.expiry.rest(cx.env.tick);
+        }
         let records = self.writes.expiry.owed_records.clamp(limits::EXPIRY_STEP_RECORDS, limits::EXPIRY_STEP_RECORDS_MAX);
         let work = Work { from: self.writes.expiry.cursor.clone(), horizon_ms: 0, ..Work::of(records) };
         let has_more = match self.run_maintenance(cx, &Maintenance::Due(work)) {

@@ -5,9 +5,11 @@ use super::prefetch::Purpose;
 use crate::host::shard::{context::LoopContext, replica::Replica};
 use bytes::Bytes;
 use std::sync::Arc;
+use strata_base::planted::{Mistake, planted};
 use strata_kv::{
     Evaluation, Facts, Failure, ReadError, View, expiry,
     tiering::{self, Frame, Segment, Uploaded, Wanted},
+    trim::{self, ForeignKeys},
 };
 
 /// A step; cheap to clone.
@@ -27,6 +29,8 @@ pub(crate) enum Maintenance {
     NoteRead(Arc<(Wanted, Frame)>, u64),
     /// Note that these values were read from the disk.
     NoteUses(Arc<Vec<Bytes>>),
+    /// Remove keys that belong to the other half of a split.
+    Trim(ForeignKeys),
 }
 
 /// What a step came to.
@@ -47,6 +51,7 @@ impl Maintenance {
             Maintenance::Thaw(_) => Purpose::Thaw,
             Maintenance::NoteRead(..) => Purpose::NoteRead,
             Maintenance::NoteUses(_) => Purpose::NoteUses,
+            Maintenance::Trim(_) => Purpose::Trim,
         }
     }
 
@@ -55,6 +60,7 @@ impl Maintenance {
             Maintenance::Due(work) => expiry::remove_due(view, work.clone()).map(Kept::Due),
             Maintenance::Freeze(step) => tiering::freeze(view, step.0, &step.1, &step.2).map(Kept::Frozen),
             Maintenance::Detach(unneeded) => tiering::detach(view, unneeded).map(|()| Kept::Done),
+            Maintenance::Trim(foreign) => trim::remove(view, foreign).map(|()| Kept::Done),
             Maintenance::Forget(removed) => tiering::forget(view, removed).map(|()| Kept::Done),
             Maintenance::Thaw(value) => tiering::thaw(view, &value.0, &value.1).map(|_| Kept::Done),
             Maintenance::NoteUses(meta_keys) => tiering::note_uses(view, meta_keys).map(|()| Kept::Done),
@@ -67,6 +73,11 @@ impl<T> Replica<T> {
     /// Evaluates and proposes a step. None where that is not possible now: the shard does not serve, or a record must be read from the disk first.
     pub(crate) fn run_maintenance(&mut self, cx: &mut LoopContext<'_, T>, step: &Maintenance) -> Option<Kept> {
         let tablet = self.tablet.clone().filter(|_| self.is_serving())?;
+        // The child of a split reads its parent's segments. They stay attached until it has its own, so retention keeps them for both halves.
+        let lends = self.unfinished_split(cx.node).is_some_and(|split| split.child != self.shard);
+        if lends && matches!(step, Maintenance::Detach(_)) && !planted(Mistake::LentSegmentDetached) {
+            return Some(Kept::Done);
+        }
         let purpose = step.purpose();
         if !self.may_step(cx) || !cx.may_propose() || self.writes.prefetches.is_running(purpose) {
             return None;

@@ -146,7 +146,16 @@ impl<T> Replica<T> {
         let until_ms = queued.deadline_ms + limits::ASIDE_GRACE_MILLIS;
         self.writes.offloaded =
             Some(Offloaded { hlc, until_ms, waiting_place: *waiting_place, waiting_until_ms: *waiting_until_ms, woken_by });
-        let grant = Grant { tablet, generation: self.generation, hlc, facts, length: Length::Short, moment, uses: None };
+        let grant = Grant {
+            tablet,
+            generation: self.generation,
+            hlc,
+            facts,
+            length: Length::Short,
+            moment,
+            uses: None,
+            was_split: self.reads.was_split(),
+        };
         cx.env.effects.push(Effect::Read(Box::new(DiskRead::of_moment(grant, queued))));
     }
 

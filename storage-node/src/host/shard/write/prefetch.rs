@@ -42,6 +42,7 @@ pub(crate) enum Purpose {
     Thaw,
     NoteRead,
     NoteUses,
+    Trim,
 }
 
 /// The prefetches of a leader, at most one for each purpose.

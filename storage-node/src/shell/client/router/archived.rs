@@ -1,8 +1,8 @@
 //! WAITARCHIVED: asks every shard until its writes are in the bucket.
 
-use super::{REPLACED, Router, Target, command_deadline, nobody_leads};
+use super::{Router, Target, command_deadline};
 use crate::shell::runtime::deadline;
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 use strata_kv::{
     Reply,
     command::{
@@ -23,13 +23,10 @@ impl Router {
             Ok(patience) => deadline::after(patience),
             Err(error) => return Reply::Error(error),
         };
-        let routes = self.routes();
-        let Some(table) = self.table(&routes) else { return REPLACED };
-        let shards: Vec<Target> =
-            table.in_slot_order().iter().map(|route| Target { shard: route.shard, slot: route.slots.first() }).collect();
-        if shards.is_empty() {
-            return nobody_leads(Port::Plain);
-        }
+        let shards = match self.shards_for(Port::Plain, command_deadline()).await {
+            Ok(shards) => shards,
+            Err(refusal) => return refusal,
+        };
         let under_way = shards.into_iter().map(|target| self.wait_shard_archived(call, target, until));
         let archived = futures_util::future::try_join_all(under_way).await;
         archived.map_or_else(|refusal| refusal, |archived| Reply::Integer(i64::from(archived.into_iter().all(|is_archived| is_archived))))
@@ -37,12 +34,15 @@ impl Router {
 
     async fn wait_shard_archived(&self, call: &Call, target: Target, until: Instant) -> Result<bool, Reply> {
         let mut beat = interval(BEAT);
-        let mut written = None;
+        // The shard, or those of its halves that are not archived yet. Each waits for what it held when it first answered.
+        let (mut waiting, mut written) = (vec![target], BTreeMap::new());
         loop {
             beat.tick().await;
-            let reply = self.route_one(Port::Plain, call.clone(), target, command_deadline()).await;
-            let LogArchived { applied, archived } = LogArchived::of(reply)?;
-            if archived >= *written.get_or_insert(applied) {
+            for (target, reply) in self.ask_each(call, std::mem::take(&mut waiting), command_deadline()).await {
+                let LogArchived { applied, archived } = LogArchived::of(reply)?;
+                waiting.extend((archived < *written.entry(target.shard).or_insert(applied)).then_some(target));
+            }
+            if waiting.is_empty() {
                 return Ok(true);
             }
             if deadline::has_come(until) {

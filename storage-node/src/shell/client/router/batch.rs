@@ -126,17 +126,19 @@ impl Router {
             _ => false,
         };
         let slot = is_of_one_shard.then(|| call.slot())?.ok()??;
-        Some(Target { shard: self.table(&batch.routes)?.by_slot(slot)?.shard, slot })
+        Some(Target::of(self.table(&batch.routes)?.by_slot(slot)?, slot))
     }
 
     /// The shortest way: a read that this node may answer without asking anybody. `reads_followers` says whether a follower may answer, too.
-    pub fn read_at_once(&self, call: &Call, shard: ShardId, reads_followers: bool, rng: &mut fastrand::Rng) -> Leased {
+    pub fn read_at_once(&self, call: &Call, Target { shard, slots, .. }: Target, reads_followers: bool, rng: &mut fastrand::Rng) -> Leased {
         // A walk over all keys is not to miss one that its node has not heard of yet.
         let reads_followers = reads_followers && matches!(call.spec.run, Run::Keyed { .. });
         // The batch's routes may be old, and a follower's lease does not end with its table.
         let routes = self.routes();
         match routes.lease(shard).or_else(|| routes.follower_lease(shard).filter(|_| reads_followers)) {
-            Some(lease) if self.table(&routes).is_some() => lease.read_seeded(call, || rng.u64(..), || self.host.clock.monotonic_ms()),
+            Some(lease) if self.table(&routes).is_some() => {
+                lease.read_seeded(call, Some(slots), || rng.u64(..), || self.host.clock.monotonic_ms())
+            }
             _ => Leased::Host,
         }
     }
@@ -164,7 +166,8 @@ impl Router {
         let token = Token::in_batch(batch.completions.get_or_insert_default().expect(number as u64), span);
         // Who was granted a read has it here.
         let to = if grant.is_some() { own } else { leader };
-        batch.outgoing.push((to, Command { shard, call: call.clone(), is_beside_queue, grant, room: batch.room.clone(), token }));
+        let (slots, room) = (Some(target.slots), batch.room.clone());
+        batch.outgoing.push((to, Command { shard, slots, call: call.clone(), is_beside_queue, grant, room, token }));
         batch.outcomes.push(None);
         Ok(Begun { call, number, target, deadline: command_deadline() })
     }
@@ -195,6 +198,6 @@ impl Router {
             true => command_deadline(),
         };
         // Boxed, so that the future of every other command is small.
-        Some(Box::pin(self.route_one(port, Call::clone(&begun.call), begun.target, deadline).instrument(span.clone())).await)
+        Some(Box::pin(self.route_slot(port, Call::clone(&begun.call), begun.target.slot, deadline).instrument(span.clone())).await)
     }
 }

@@ -9,7 +9,7 @@ use crate::{
 };
 use arc_swap::{ArcSwap, Guard};
 use std::{sync::Arc, time::Duration};
-use strata_base::StoreId;
+use strata_base::{SlotRange, StoreId};
 use strata_kv::command::Call;
 use strata_node_api::{Answer, Order, Report};
 use tokio::sync::{oneshot, watch};
@@ -79,7 +79,7 @@ impl HostHandle {
     /// it as soon as a quorum has confirmed the leader.
     pub fn read_now(&self, command: Command<Token>) -> Option<Command<Token>> {
         let lease = self.current_routes().lease(command.shard).filter(|_| command.is_beside_queue && !command.room.is_spent()).cloned();
-        match lease.map(|lease| self.read_by_lease(&lease, &command.call)) {
+        match lease.map(|lease| self.read_by_lease(&lease, &command.call, command.slots)) {
             Some(Leased::Reply(reply)) => {
                 command.room.take(&reply);
                 // A client that went away takes no reply.
@@ -92,8 +92,8 @@ impl HostHandle {
     }
 
     /// Reads at once where this node may.
-    pub fn read_by_lease(&self, lease: &ReadLease, call: &Call) -> Leased {
-        lease.read(call, || self.clock.monotonic_ms())
+    pub fn read_by_lease(&self, lease: &ReadLease, call: &Call, slots: Option<SlotRange>) -> Leased {
+        lease.read(call, slots, || self.clock.monotonic_ms())
     }
 
     /// What the node says of itself; `None` where a machine does not answer in time.

@@ -112,9 +112,9 @@ impl Goal {
     }
 
     /// A plan cuts runs at these indexes.
-    fn folding(&self) -> ShardFolding {
+    fn marks(&self) -> impl Iterator<Item = RangeInclusive<u64>> {
         let forks = self.stretch.forks.iter().map(|fork| fork.after);
-        ShardFolding { from: self.from(), marks: forks.chain([self.from(), self.limit.last]).map(|index| index..=index).collect() }
+        forks.chain([self.from(), self.limit.last]).map(|index| index..=index)
     }
 
     /// The indexes that two lives hold, if a span was folded there: a plan compares such runs one by one.
@@ -141,7 +141,13 @@ pub(super) async fn read_log(source: &Source, found: &mut IncarnationSurvey, goa
     let goals: Vec<&Goal> = goals.iter().filter(|goal| goal.from() < goal.limit.last).collect();
     let Some(earliest) = goals.iter().min_by_key(|goal| goal.start_ms) else { return };
     let (start_ms, until) = (earliest.start_ms.saturating_sub(2 * CLOCK_ERROR_MS), earliest.limit.until);
-    let mut folding = Folding { shards: goals.iter().map(|goal| (goal.stretch.shard, goal.folding())).collect(), until };
+    let mut folding = Folding { shards: Default::default(), until };
+    for goal in &goals {
+        // The log of a parent may serve both halves of its split.
+        let shard = folding.shards.entry(goal.stretch.shard).or_insert(ShardFolding { from: u64::MAX, marks: Vec::new() });
+        shard.from = shard.from.min(goal.from());
+        shard.marks.extend(goal.marks());
+    }
     let oldest = found.newest().map_or(0, |newest| newest.first_document());
     let mut lives = source.lives_since(found, oldest, start_ms).await;
     // Only the objects before the start tell whether the first ones behind it count.

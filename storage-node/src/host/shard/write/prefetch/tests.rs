@@ -65,7 +65,15 @@ impl Leader {
     fn send(&mut self, lines: impl IntoIterator<Item = String>) {
         let command = |line: String| {
             let call = parse(line.split(' ').map(|word| Bytes::from(word.to_owned())).collect()).expect("well formed");
-            Command { shard: SHARD, call: call.into(), is_beside_queue: false, grant: None, room: ReplyRoom::default(), token: () }
+            Command {
+                shard: SHARD,
+                call: call.into(),
+                is_beside_queue: false,
+                grant: None,
+                room: ReplyRoom::default(),
+                token: (),
+                slots: None,
+            }
         };
         self.take(Event::Commands(lines.into_iter().map(command).collect()));
     }

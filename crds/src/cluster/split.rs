@@ -1,0 +1,38 @@
+//! `spec.split` and `status.splits` of a KVCluster.
+
+use crate::{Size, quantity::is_bytes};
+use kube::KubeSchema;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// When the shards of a table are split in half. Shards are never merged.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SplitPolicy {
+    /// The shard with the most slots is split until the table has this many shards. A cluster has at most 512 in all its tables together.
+    /// Lowering the number changes nothing. Default: not set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[x_kube(validation = Rule::new("self >= 1 && self <= 512").message("split.minShards is out of bounds: choose between 1 and 512"))]
+    pub min_shards: Option<i32>,
+    /// A shard is split when its files on one node are larger than this. Cold values in the bucket do not count. A value below 64Mi is
+    /// treated as 64Mi. To turn this off, give a size that no volume has, such as `1Pi`. Default: 32Gi.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[x_kube(validation = is_bytes("split.aboveSize"))]
+    pub above_size: Option<Size>,
+}
+
+/// A split that is not finished.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SplitStatus {
+    /// Name of the table.
+    pub table: String,
+    /// The shard that is split. It keeps the lower half of its slots.
+    pub shard: String,
+    /// The new shard, which gets the upper half.
+    pub child: String,
+    /// The slots of both halves.
+    pub slots: String,
+    /// What is being done.
+    pub step: String,
+}

@@ -1,0 +1,155 @@
+//! Which shard splits next, and when a split is finished.
+//!
+//! One split rewrites files at a time. The copying of cold values may take hours, and holds back only the two halves.
+
+use super::Pass;
+use crate::{
+    decide::status,
+    life,
+    limits::{SHARDS_MAX, SPLIT_ABOVE_BYTES, SPLIT_ABOVE_BYTES_MIN, WORK_SHOWN_MAX},
+    tables, view,
+};
+use std::cmp::Reverse;
+use strata_base::{ShardId, SlotRange, TableId};
+use strata_crds::{ErrorClass, SplitPolicy, SplitStatus};
+use strata_node_api::{Catalog, ShardReport, Split, SplitWork, TableShard, TableState};
+use strata_planner::MemberView;
+
+/// What a split waits for, in the order of its steps.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Step {
+    Ordered,
+    Leaderless,
+    Work(SplitWork),
+}
+
+impl Step {
+    fn text(self) -> &'static str {
+        match self {
+            Step::Ordered => "the new shard is being created and archived",
+            Step::Leaderless => "waiting for a report of the leaders of both halves",
+            Step::Work(SplitWork::Trimming) => "each half is deleting the keys of the other",
+            Step::Work(SplitWork::Compacting) => "disk space is being freed",
+            Step::Work(SplitWork::Checkpointing) => "the first checkpoint of the new shard is being uploaded",
+            Step::Work(SplitWork::CopyingColdValues) => "the new shard is copying its cold values",
+        }
+    }
+}
+
+impl Pass<'_> {
+    /// Finishes splits, says how far the others are, and orders the next one.
+    pub(super) fn go_on_splits(&mut self) {
+        let open: Vec<(Split, Step)> = self.catalog.splits.iter().filter_map(|split| Some((*split, self.step_of(split)?))).collect();
+        self.decision.status.splits = open.iter().rev().take(WORK_SHOWN_MAX).map(|(split, step)| self.split_status(split, *step)).collect();
+        if let Some((split, step)) = open.last() {
+            self.wait(format!("shard {} is being split: {}", split.parent, step.text()));
+        }
+        // An archive that is being added learns of a child only from a split that is still listed.
+        if self.decision.status.adding_archive.is_some() {
+            return;
+        }
+        self.next.splits = open.iter().map(|(split, _)| *split).collect();
+        let is_busy = self.next != *self.catalog || open.iter().any(|(_, step)| *step <= Step::Work(SplitWork::Compacting));
+        let Some(default_shards) = self.default_shards() else { return };
+        let listed = Catalog { default_shards, ..self.next.clone() };
+        let named = tables::active(self.seen).filter_map(|spec| Some((listed.named(&spec.name, TableState::Serving)?.id, &spec.split)));
+        let policies = [(TableId::DEFAULT, &self.seen.cluster.spec.split)].into_iter().chain(named);
+        let wanted: Vec<Split> = policies.flat_map(|(table, policy)| self.wanted(&listed, table, policy.as_ref())).collect();
+        let Some(first) = wanted.first().filter(|_| !is_busy) else { return };
+        if let Some(split) = wanted.iter().find(|split| self.obstacle(split).is_none()) {
+            self.wait(format!("shard {} is about to split", split.parent));
+            self.next = listed;
+            self.next.splits.push(*split);
+        } else if let Some(obstacle) = self.obstacle(first) {
+            self.wait(format!("shard {} is split once {obstacle}", first.parent));
+        }
+    }
+
+    /// None where the split is finished, or its table is gone.
+    fn step_of(&self, split: &Split) -> Option<Step> {
+        if self.catalog.has_dropped(split.table) {
+            return None;
+        }
+        // Only a leader that archives knows whether the child still needs its parent's objects.
+        let is_archiving = |led: &ShardReport| led.archive.as_ref().map_or(self.seen.cluster.spec.archive.is_none(), |of| of.archived > 0);
+        let is_led = |shard| self.leader(shard).is_some_and(|(.., led)| led.slots != split.slots && is_archiving(led));
+        match split.point {
+            None => Some(Step::Ordered),
+            Some(_) if !is_led(split.parent) || !is_led(split.child) => Some(Step::Leaderless),
+            Some(_) => {
+                let replicas = life::ours(self.seen, self.life).flat_map(|(_, report)| &report.shards);
+                let halves = replicas.filter(|replica| split.involves(replica.shard) && replica.stopped.is_none());
+                halves.filter_map(|replica| replica.split_work).min().map(Step::Work)
+            }
+        }
+    }
+
+    /// The shards of the default table. Before the first split only reports tell, and all shards must be among them.
+    fn default_shards(&self) -> Option<Vec<TableShard>> {
+        if !self.catalog.default_shards.is_empty() {
+            return Some(self.catalog.default_shards.clone());
+        }
+        let is_default = |shard: ShardId| shard.table_in(self.life.incarnation).is_none_or(|table| table == TableId::DEFAULT);
+        let reported = self.view.shards.iter().filter(|shard| is_default(shard.shard) && !shard.members.is_empty());
+        let shards: Vec<_> = reported.map(|shard| TableShard::serving(shard.shard, shard.slots)).collect();
+        SlotRange::cover_all(shards.iter().map(|shard| shard.slots)).then_some(shards)
+    }
+
+    /// The splits that a table's policy asks for, the largest shard first. One that is declared and impossible is a problem.
+    fn wanted(&mut self, listed: &Catalog, table: TableId, policy: Option<&SplitPolicy>) -> Vec<Split> {
+        let shards = listed.serving_shards(table);
+        let missing = policy.and_then(|policy| usize::try_from(policy.min_shards?).ok()).unwrap_or(0).saturating_sub(shards.len());
+        let bytes_max =
+            policy.and_then(|policy| policy.above_size.as_ref()?.bytes()).unwrap_or(SPLIT_ABOVE_BYTES).max(SPLIT_ABOVE_BYTES_MIN);
+        let bytes = |shard: &TableShard| self.leader(shard.shard).map_or(0, |(.., led)| led.file_bytes);
+        let widest = shards.iter().map(|shard| shard.slots.served_count()).max().filter(|_| missing > 0);
+        let mut due: Vec<_> =
+            shards.iter().filter(|shard| bytes(shard) > bytes_max || Some(shard.slots.served_count()) == widest).collect();
+        due.sort_by_key(|shard| Reverse(bytes(shard)));
+        let total = listed.default_shards.len() + listed.in_state(TableState::Serving).map(|table| table.shards.len()).sum::<usize>();
+        let too_many = format!("the cluster would have {} shards, and may have {SHARDS_MAX}: lower split.minShards", total + missing);
+        let refusal = |shard: &&TableShard| {
+            listed.check_splittable(shard.slots).err().or_else(|| (total + missing > SHARDS_MAX).then(|| too_many.clone()))
+        };
+        if let Some((shard, why)) = due.iter().find_map(|shard| Some((shard.shard, refusal(shard)?))).filter(|_| policy.is_some()) {
+            let message = format!("shard {shard} of table {} cannot split, since {why}", self.name_of(table));
+            status::problem(self.seen, &mut self.decision.status, ErrorClass::InvalidSplit, message, false);
+        }
+        let child = ShardId::derive(self.life.incarnation.0, table.0, shards.len() as u32);
+        let possible = due.into_iter().filter(|shard| refusal(shard).is_none());
+        possible.map(|shard| Split { table, parent: shard.shard, child, slots: shard.slots, point: None }).collect()
+    }
+
+    /// What must happen before a split is ordered.
+    fn obstacle(&self, split: &Split) -> Option<&'static str> {
+        let (policy, status) = (view::policy(&self.seen.cluster), &self.decision.status);
+        let Some(shard) = self.view.shards.iter().find(|shard| shard.shard == split.parent) else { return Some("its replicas report") };
+        let is_well = |member: &MemberView| {
+            member.is_voter && !member.is_stopped && self.view.is_able(member.store, &policy) && shard.is_caught_up(member, &policy)
+        };
+        // Each half may rewrite its values before the shared files are freed.
+        let has_room = |member: &MemberView| {
+            self.view.nodes.get(&member.store).is_some_and(|node| node.disk_used_bytes + shard.file_bytes <= node.disk_bytes / 10 * 9)
+        };
+        let mut archives = life::ours(self.seen, self.life).filter_map(|(_, report)| report.archive.as_ref());
+        Some(match () {
+            () if self.catalog.splits.iter().any(|other| other.involves(split.parent)) => "its last split has finished",
+            () if status.depends_on_source.is_some() => "the cluster is independent of the source of its restore",
+            () if self.seen.pods.values().any(|pod| pod.is_outdated) => "the rolling restart has ended",
+            () if crate::decide::routine::awaits_backup(self.seen) => "the running backup is complete",
+            () if archives.any(|archive| archive.problem.is_some()) => "the archive works again",
+            () if shard.is_joint || !shard.members.iter().all(is_well) => "all its replicas are up, and none is being moved",
+            () if !shard.members.iter().all(has_room) => "its volumes have room for a second copy of it below 90%: raise spec.storage.size",
+            () => return None,
+        })
+    }
+
+    fn name_of(&self, table: TableId) -> &str {
+        self.catalog.table(table).map_or("default", |table| &table.name)
+    }
+
+    fn split_status(&self, split: &Split, step: Step) -> SplitStatus {
+        let (shard, child, slots) = (split.parent.to_string(), split.child.to_string(), split.slots.to_string());
+        SplitStatus { table: self.name_of(split.table).to_owned(), shard, child, slots, step: step.text().to_owned() }
+    }
+}

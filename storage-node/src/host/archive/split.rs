@@ -1,0 +1,86 @@
+//! The archiver's part of a split: the child's first checkpoint, and what the halves may say of their archive.
+//!
+//! Both halves upload at once. Until a cluster document names the child, a restore takes the parent with its old slots, which has kept the
+//! child's keys as they were at the split. So nothing after the split counts as archived before that.
+
+use super::{ArchiveContext, ArchiveView, Archiver};
+use crate::host::shard::ReplicaStatus;
+use strata_base::{
+    Epoch, ShardId,
+    planted::{Mistake, planted},
+};
+use strata_engine::tier::{
+    Cut,
+    documents::{ClusterDocument, ShardDocument, SplitFrom},
+};
+use strata_node_api::{Catalog, ShardArchive, Split, SplitPoint, SplitWork};
+
+/// Makes a document name the children of the published splits.
+pub(super) fn describe(document: &mut ClusterDocument, catalog: &Catalog) {
+    for split in &catalog.splits {
+        if document.shard(split.child).is_none() {
+            add_child(document, split);
+        }
+    }
+    for ShardDocument { shard, split_from, .. } in &mut document.shards {
+        split_from.iter_mut().for_each(|from| from.is_finished |= catalog.split_into(*shard).is_none());
+    }
+}
+
+fn add_child(document: &mut ClusterDocument, split: &Split) {
+    let (Some(SplitPoint { index, term, hlc }), Some((lower, upper))) = (split.point, split.slots.halves()) else { return };
+    let Some(parent) = document.shards.iter_mut().find(|shard| shard.shard == split.parent) else { return };
+    parent.slots = lower;
+    let child = ShardDocument {
+        shard: split.child,
+        table: split.table,
+        slots: upper,
+        epoch: Epoch(1),
+        members: parent.members.clone(),
+        forks: Vec::new(),
+        origin: None,
+        start: Cut { fork_epoch: parent.fork_epoch_of(index), index, term, hlc },
+        split_from: Some(SplitFrom { shard: split.parent, is_finished: false }),
+    };
+    document.shards.push(child);
+    document.shards.sort_by_key(|shard| shard.shard);
+}
+
+/// What a half reports of its archive.
+pub(super) fn until_published<T>(cx: &ArchiveView<'_, T>, replica: &ReplicaStatus, archive: ShardArchive) -> ShardArchive {
+    let split = replica.last_split().filter(|split| !split.is_published(cx.node.routes.catalog()) && !planted(Mistake::ChildArchivedEarly));
+    let Some(split) = split else { return archive };
+    let before_ms = split.point.hlc.millis().saturating_sub(1);
+    let lag_millis = archive.lag_millis.max(cx.env.now_ms.saturating_sub(before_ms));
+    if split.child == replica.shard {
+        return ShardArchive { archived: 0, recovery_latest_millis: 0, lag_millis, ..archive };
+    }
+    ShardArchive { recovery_latest_millis: archive.recovery_latest_millis.min(before_ms), lag_millis, ..archive }
+}
+
+impl Archiver {
+    /// By the tick: a child gets its first checkpoint once its files hold only its own keys.
+    pub(super) fn checkpoint_children<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let catalog = cx.node.routes.catalog();
+        let led = catalog.splits.iter().filter_map(|split| cx.shards.status(split.child)).filter(|child| child.is_serving());
+        for child in led.filter(|child| child.split_work.is_none() && child.checkpoint_number().is_none()) {
+            self.want_checkpoint(child.shard, 1);
+        }
+        let ordered = catalog.ordered_split().map(|split| split.child);
+        self.state.checkpointed_child = ordered.filter(|child| self.has_checkpoint(&cx.view(), *child));
+    }
+
+    /// What the leader of a child has left to do in the bucket.
+    pub(super) fn report_split_work<T>(&self, cx: &ArchiveView<'_, T>, replica: &ReplicaStatus) -> Option<SplitWork> {
+        replica.unfinished_birth(cx.node.routes.catalog()).filter(|_| replica.is_serving())?;
+        if !self.has_checkpoint(cx, replica.shard) {
+            return Some(SplitWork::Checkpointing);
+        }
+        (!self.freezing.is_independent(replica, cx.env.now.monotonic_ms)).then_some(SplitWork::CopyingColdValues)
+    }
+
+    /// Whether the bucket holds a checkpoint of a led shard. One is agreed only after its predecessor was written.
+    pub(super) fn has_checkpoint<T>(&self, cx: &ArchiveView<'_, T>, shard: ShardId) -> bool {
+        cx.shards.status(shard).and_then(ReplicaStatus::checkpoint_number) > Some(0) || self.report_checkpoint(cx, shard).is_some()
+    }
+}

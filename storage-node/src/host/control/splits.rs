@@ -1,0 +1,63 @@
+//! Control's part of a split: it spreads the new routes, and has the catalog publish the child.
+//!
+//! Nodes do that without the operator, since the child's writes cannot be restored until then.
+
+use super::{Control, context::ControlContext};
+use crate::host::{PeerMessage, shard::ReplicaStatus};
+use strata_base::{Epoch, ShardId};
+use strata_node_api::{Split, SplitPoint};
+
+impl Control {
+    /// In each turn: notes which children will be made here, and gossips at once when this node begins to lead a half.
+    pub(super) fn watch_splits<T>(&mut self, cx: &mut ControlContext<'_, T>) {
+        let (catalog, loops) = (self.state.routes.catalog(), cx.shards);
+        let is_coming = |split: &&Split| match loops.status(split.parent) {
+            Some(parent) => !parent.is_stopped && parent.descriptor.as_ref().is_some_and(|known| known.slots.contains(split.slots.last())),
+            // Its loop may not have told of it yet.
+            None => loops.all().iter().any(|status| status.node_version == 0),
+        };
+        self.state.coming_children = catalog.splits.iter().filter(is_coming).map(|split| split.child).collect();
+        let led_halves = self.led_halves(cx).count();
+        if std::mem::replace(&mut self.led_halves, led_halves) < led_halves {
+            self.gossip(cx);
+        }
+    }
+
+    /// The halves of the ordered split that this node leads, once it is applied; each with the child and the split entry.
+    fn led_halves<'a, T>(&self, cx: &ControlContext<'a, T>) -> impl Iterator<Item = (&'a ReplicaStatus, ShardId, SplitPoint)> + use<'a, T> {
+        let (ordered, loops) = (self.state.routes.catalog().ordered_split().copied(), cx.shards);
+        ordered.into_iter().flat_map(|split| [(split.parent, split.child), (split.child, split.child)]).filter_map(|(shard, child)| {
+            let half = loops.status(shard).filter(|half| half.is_serving())?;
+            Some((half, child, half.last_split().filter(|last| last.child == child)?.point))
+        })
+    }
+
+    /// With the gossip: tells the leader of the first shard once the bucket can restore the child.
+    pub(super) fn tell_split_made<T>(&mut self, cx: &mut ControlContext<'_, T>) {
+        let is_restorable = |(half, child, point): &(&ReplicaStatus, ShardId, SplitPoint)| {
+            if half.shard == *child {
+                return !cx.has_archiver() || cx.archive.checkpointed_child == Some(*child);
+            }
+            // A later checkpoint may have closed a gap in the parent's log, and is of no use to the child.
+            (point.index..=half.applied.index).contains(&half.archived.index)
+                && half.checkpoint_document().is_none_or(|last| last.at.index <= point.index)
+        };
+        if let Some((_, child, point)) = self.led_halves(cx).find(is_restorable) {
+            self.state.others().for_each(|store| cx.env.queue_message(store, PeerMessage::SplitMade { child, point }));
+            self.publish_split(cx, child, point);
+        }
+    }
+
+    /// Proposes the catalog that lists the child, if this node leads the first shard and has heard of the child's leader.
+    pub(super) fn publish_split<T>(&mut self, cx: &mut ControlContext<'_, T>, child: ShardId, point: SplitPoint) {
+        let Some(first) = cx.shards.first_shard_led().and_then(|first| cx.shards.status(first)) else { return };
+        let is_led = self.state.routes.by_shard(child).is_some_and(|route| route.epoch > Epoch(0) && route.leader.is_some());
+        let agreed = self.agreed_catalog.read(Some(first), &self.state);
+        if is_led
+            && agreed.version == self.state.routes.catalog().version
+            && let Some(next) = agreed.with_split_published(child, point)
+        {
+            self.propose_catalog(cx, first, None, &next);
+        }
+    }
+}

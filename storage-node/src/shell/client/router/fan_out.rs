@@ -1,0 +1,104 @@
+//! Calls for several shards. A part whose shard splits before it is done is divided again, so no slot is missed and none is asked twice.
+
+use super::{Router, Target};
+use futures_util::future::{BoxFuture, join_all};
+use strata_base::SlotRange;
+use strata_kv::{command::Call, resp::Reply, session::Port};
+use tokio::time::Instant;
+
+impl Router {
+    /// A call such as MGET, whose keys lie in several slots.
+    pub(super) fn route_split(&self, call: Call, deadline: Instant) -> BoxFuture<'_, Reply> {
+        Box::pin(async move {
+            let divided = self.await_table(Port::Plain, deadline, |table| {
+                // Shards are numbered by their first slots.
+                let parts = match call.split(|slot| table.by_slot(slot).map_or(slot, |route| route.slots.first()).into()) {
+                    Ok(parts) => parts,
+                    Err(error) => return Some(Err(Reply::Error(error))),
+                };
+                let aimed = parts.into_iter().map(|part| Some((Target::of(table.by_slot(part.shard as u16)?, part.shard as u16), part)));
+                aimed.collect::<Option<Vec<_>>>().map(Ok)
+            });
+            let parts = match divided.await.flatten() {
+                Ok(parts) => parts,
+                Err(refusal) => return refusal,
+            };
+            let under_way = parts.into_iter().map(|(target, part)| async move {
+                match self.route_one(Port::Plain, &part.call, target, deadline).await {
+                    Some(reply) => (part.key_order, reply),
+                    None => (part.key_order, self.route_split(part.call, deadline).await),
+                }
+            });
+            call.merge(join_all(under_way).await)
+        })
+    }
+
+    /// A call such as DBSIZE, for every shard.
+    pub(super) async fn route_everywhere(&self, port: Port, call: Call, deadline: Instant) -> Reply {
+        match self.shards_for(port, deadline).await {
+            Ok(targets) => {
+                let replies = self.ask_each(&call, targets, deadline).await;
+                call.merge(replies.into_iter().map(|(_, reply)| (Vec::new(), reply)).collect())
+            }
+            Err(refusal) => refusal,
+        }
+    }
+
+    /// RANDOMKEY: the first reply that is not null.
+    pub(super) async fn route_anywhere(&self, port: Port, call: Call, deadline: Instant) -> Reply {
+        let targets = match self.shards_for(port, deadline).await {
+            Ok(targets) => targets,
+            Err(refusal) => return refusal,
+        };
+        for target in targets {
+            if let Some((_, reply)) =
+                self.ask_each(&call, vec![target], deadline).await.into_iter().find(|(_, reply)| *reply != Reply::Null)
+            {
+                return reply;
+            }
+        }
+        Reply::Null
+    }
+
+    /// All shards of the table. On the cluster port a node answers for what it leads; where leadership has just moved, the command follows it.
+    pub(super) async fn shards_for(&self, port: Port, deadline: Instant) -> Result<Vec<Target>, Reply> {
+        if port == Port::Plain {
+            return self.covering(SlotRange::ALL, deadline).await;
+        }
+        self.await_table(port, deadline, |table| {
+            let all = Some(table.in_slot_order()).filter(|all| !all.is_empty())?;
+            Some(
+                all.iter()
+                    .filter(|route| route.leader == Some(self.host.store))
+                    .map(|route| Target::of(route, route.slots.first()))
+                    .collect(),
+            )
+        })
+        .await
+    }
+
+    /// The replies of these shards, or of their halves.
+    pub(super) async fn ask_each(&self, call: &Call, mut targets: Vec<Target>, deadline: Instant) -> Vec<(Target, Reply)> {
+        let mut replies = Vec::with_capacity(targets.len());
+        while !targets.is_empty() {
+            let ask = |target| async move { (target, self.route_one(Port::Plain, call, target, deadline).await) };
+            for (target, reply) in join_all(std::mem::take(&mut targets).into_iter().map(ask)).await {
+                match reply {
+                    Some(reply) => replies.push((target, reply)),
+                    None => match self.covering(target.slots, deadline).await {
+                        Ok(halves) => targets.extend(halves),
+                        Err(refusal) => replies.push((target, refusal)),
+                    },
+                }
+            }
+        }
+        replies
+    }
+
+    async fn covering(&self, slots: SlotRange, deadline: Instant) -> Result<Vec<Target>, Reply> {
+        self.await_table(Port::Plain, deadline, |table| {
+            Some(table.covering(slots)?.iter().map(|route| Target::of(route, route.slots.first())).collect())
+        })
+        .await
+    }
+}
