@@ -1,11 +1,13 @@
 //! `KVCluster`: one cluster, declared.
 
 mod access;
+mod recovery;
 mod split;
 mod status;
 mod tables;
 
 pub use access::{AccessStatus, Auth, ClientTls, TlsMode};
+pub use recovery::{LostQuorum, RecoveredShard};
 pub use split::{SplitPolicy, SplitStatus};
 pub use status::{
     AddingArchive, ClusterPhase, FeatureLevelStatus, KVClusterStatus, MemberState, MemberStatus, RecoveryStatus, RestoreProgress,
@@ -548,11 +550,17 @@ pub struct Repair {
     /// a node's volume is lost, its replicas are replaced at once. Default: 10m.
     #[schemars(extend("x-kubernetes-validations" = [is_period("spec.repair.after")]))]
     pub after: Period,
+    /// Ids of stores that are gone for good, from `status.quorumLost`. Shards that have no quorum without them go on from one survivor, and may
+    /// lose their last writes. The stores can never return, and their volumes are deleted. Make sure that their machines are off.
+    /// `kubectl strata recover` sets this field. It needs feature level 4. Default: none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256), inner(regex(pattern = "^[0-9a-f]{16}$")))]
+    pub lost_stores: Vec<String>,
 }
 
 impl Default for Repair {
     fn default() -> Repair {
-        Repair { after: Period("10m".to_owned()) }
+        Repair { after: Period("10m".to_owned()), lost_stores: Vec::new() }
     }
 }
 

@@ -95,6 +95,8 @@ pub enum ErrorClass {
     InvalidTable,
     /// A declared split is not possible: the table has one slot, the feature level is too low, or the cluster has 512 shards. Nothing was changed.
     InvalidSplit,
+    /// `spec.repair.lostStores` names a store that lives or one that no quorum needs, or a survivor cannot go on. The message says which.
+    RecoveryRefused,
     /// A newer KVLoad of the same table, or a restore of the cluster, has taken the place of this load.
     Superseded,
     /// Any other problem. The message describes it.
@@ -105,7 +107,7 @@ pub enum ErrorClass {
 
 impl ErrorClass {
     /// The whole list.
-    pub const ALL: [ErrorClass; 44] = [
+    pub const ALL: [ErrorClass; 45] = [
         ErrorClass::AccessDenied,
         ErrorClass::NoSuchBucket,
         ErrorClass::NotFound,
@@ -148,6 +150,7 @@ impl ErrorClass {
         ErrorClass::InvalidSchedule,
         ErrorClass::InvalidTable,
         ErrorClass::InvalidSplit,
+        ErrorClass::RecoveryRefused,
         ErrorClass::Superseded,
         ErrorClass::Internal,
     ];

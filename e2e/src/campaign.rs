@@ -151,7 +151,7 @@ pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool) -> Result<bool, Failur
     let of = |figure: fn(&Counts) -> u64| median(tally.counts.iter().map(figure));
     say(format!("sim: SEED_BASE={first} SEEDS={count}{operators}"));
     say(format!(
-        "sim: seeds={done} violations={} seeds_per_hour={rate:.0} ops_median={} faults_median={} leader_changes_median={} restores={} copied_tablets={} splits={}",
+        "sim: seeds={done} violations={} seeds_per_hour={rate:.0} ops_median={} faults_median={} leader_changes_median={} restores={} copied_tablets={} splits={} recoveries={}",
         tally.violations,
         of(|counts| counts.operations),
         of(|counts| counts.faults),
@@ -159,6 +159,7 @@ pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool) -> Result<bool, Failur
         tally.counts.iter().map(|counts| counts.restores).sum::<u64>(),
         tally.counts.iter().map(|counts| counts.copied_tablets).sum::<u64>(),
         tally.counts.iter().map(|counts| counts.splits).sum::<u64>(),
+        tally.counts.iter().map(|counts| counts.recoveries).sum::<u64>(),
     ));
     Ok(tally.violations == 0)
 }

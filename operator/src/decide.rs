@@ -28,6 +28,7 @@ mod epoch;
 mod health;
 mod objects;
 mod orders;
+mod recovery;
 mod restore;
 mod retention;
 mod routine;
@@ -78,6 +79,8 @@ const LATER: Duration = Duration::from_secs(5);
 /// What to do about a cluster.
 pub fn decide(seen: &Observation) -> Decision {
     let seen = &*versions::without_old_nodes(seen);
+    let (seen, bans) = recovery::without_banned(seen);
+    let seen = &*seen;
     // First, since pods mount them.
     let (step, waiting) = certificates::next(seen);
     let objects = objects::acts(seen);
@@ -105,7 +108,10 @@ pub fn decide(seen: &Observation) -> Decision {
         Ok(Some(state)) if state.epoch_holder != seen.identity || state.epoch < seen.highest_epoch() => {
             hold_epoch(seen, state.clone(), &mut decision);
         }
-        Ok(Some(state)) => go_on(seen, state, &mut decision),
+        Ok(Some(state)) => {
+            decision.acts.extend(bans);
+            go_on(seen, state, &mut decision);
+        }
     }
     let is_running = decision.status.phase == ClusterPhase::Running;
     // No pod counts as outdated yet, and the new generation must not look rolled out.
@@ -184,6 +190,7 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) {
     decision.acts.extend(scale::release(seen, life));
     scale::tell(seen, &mut decision.status);
     status::of_shards(&view, &policy, seen, life, archive::is_open(seen, life, parts.as_ref()), &mut decision.status);
+    recovery::go_on(seen, life, &view, decision);
     source::tell(seen, state, &mut decision.status);
     tables::go_on(seen, life, &view, decision);
     decision.status.waiting.extend(begin::not_started(seen, seen.pods.keys()));

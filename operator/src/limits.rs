@@ -145,6 +145,9 @@ pub const SPLIT_ABOVE_BYTES: u64 = 32 << 30;
 /// The lowest `split.aboveSize` that counts, in bytes. Splits cannot be undone, so a forgotten unit must not make 512 shards of a small table.
 pub const SPLIT_ABOVE_BYTES_MIN: u64 = 64 << 20;
 
+/// For how long no node may have heard a store before it can be declared lost, in milliseconds. Its last uploads have ended by then.
+pub const LOST_SILENCE_MILLIS: u64 = 10_000;
+
 /// How far the clock that built a load may be ahead, in milliseconds: as far as that of a node.
 pub const LOAD_AHEAD_MILLIS_MAX: u64 = 500;
 

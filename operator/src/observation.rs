@@ -231,6 +231,11 @@ impl Observation {
         stores
     }
 
+    /// The stores that any node has banned.
+    pub fn banned(&self) -> BTreeSet<StoreId> {
+        self.reports.values().flat_map(|report| &report.banned).copied().collect()
+    }
+
     /// The highest epoch that anybody knows of: the lease, the operator's state and every node.
     pub fn highest_epoch(&self) -> u64 {
         let state = self.state().map_or(0, |state| state.epoch);

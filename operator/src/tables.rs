@@ -27,6 +27,7 @@ pub fn catalog(seen: &Observation) -> &Catalog {
         users: BTreeMap::new(),
         default_shards: Vec::new(),
         splits: Vec::new(),
+        recoveries: Vec::new(),
     };
     reports(seen).map(|(_, report)| &report.catalog).max_by_key(|catalog| catalog.version).unwrap_or(&EMPTY)
 }

@@ -99,7 +99,7 @@ fn unreported(seen: &Observation, life: &Life, store: StoreId) -> NodeView {
         silent_millis: silent_millis(seen, life, store),
         disk_bytes: 0,
         disk_used_bytes: 0,
-        state: if is_lost { NodeState::Lost } else { NodeState::Member },
+        state: if is_lost || seen.banned().contains(&store) { NodeState::Lost } else { NodeState::Member },
         report_age_millis: u64::MAX,
         heard_age_millis: heard_age(seen, store),
         is_evicted: false,

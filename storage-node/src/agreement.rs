@@ -5,6 +5,7 @@
 //! agreement    version(1)=129 kind(1)=1,2,4,5 number(8) hlc(8) document
 //! comparison   version(1)=129 kind(1)=3       number(8) hlc(8)
 //! split        version(1)=129 kind(1)=6       child(8)  hlc(8) epoch(8) catalog_version(8)
+//! recovery     version(1)=129 kind(1)=7       JSON
 //! ```
 //!
 //! The first byte tells them from an entry of commands ([`strata_kv::entry`]), whose version is below 128. `hlc` repeats the last that was handed out
@@ -12,8 +13,10 @@
 //! the first in the log wins, on every replica. A comparison's number is only its name, and nothing of it is kept in tablets.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use strata_base::{Epoch, Hlc, ShardId};
+use serde::{Deserialize, Serialize};
+use strata_base::{Epoch, Hlc, PeerId, ShardId, StoreId};
 use strata_kv::entry::Entry;
+use strata_node_api::Catalog;
 
 const VERSION: u8 = 129;
 
@@ -22,6 +25,9 @@ const COMPARISON: u8 = 3;
 
 /// The kind of a split.
 const SPLIT: u8 = 6;
+
+/// The kind of a forced recovery.
+const RECOVERY: u8 = 7;
 
 /// What kind of document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -125,6 +131,31 @@ impl SplitEntry {
     }
 }
 
+/// A survivor goes on as the only member. It appends and commits this entry by itself, and no other replica ever applies it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RecoveryEntry {
+    /// The survivor.
+    pub member: (PeerId, StoreId),
+    /// Later than any that the lost members have handed out.
+    pub hlc: Hlc,
+    /// See [`strata_node_api::Recovery::fork`].
+    pub fork: Option<(u64, Hlc)>,
+    /// The number and the text of the shard's last checkpoint in the bucket. The entry that agreed on it may be lost, and its number is taken.
+    pub checkpoint: Option<(u64, String)>,
+    /// Of the first shard: likewise the last cluster document.
+    pub cluster: Option<(u64, String)>,
+    /// Of the first shard: likewise the catalog in effect.
+    pub catalog: Option<Catalog>,
+}
+
+impl RecoveryEntry {
+    /// The bytes that go into the log.
+    pub fn encode(&self) -> Bytes {
+        [&[VERSION, RECOVERY][..], &serde_json::to_vec(self).expect("an entry is plain data")].concat().into()
+    }
+}
+
 /// An entry of a shard's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogEntry {
@@ -136,6 +167,8 @@ pub enum LogEntry {
     Comparison(Comparison),
     /// A split.
     Split(SplitEntry),
+    /// A forced recovery.
+    Recovery(Box<RecoveryEntry>),
 }
 
 impl Agreement {
@@ -171,6 +204,11 @@ impl LogEntry {
         if let Some(split) = SplitEntry::decode(&bytes) {
             return Ok(LogEntry::Split(split));
         }
+        if let Some(json) = bytes.strip_prefix(&[VERSION, RECOVERY]) {
+            return serde_json::from_slice(json)
+                .map(LogEntry::Recovery)
+                .map_err(|error| format!("a forced recovery does not decode: {error}"));
+        }
         let short = |_| "an agreement ends within its head".to_owned();
         bytes.advance(1);
         let kind = bytes.try_get_u8().map_err(short)?;
@@ -198,6 +236,7 @@ impl LogEntry {
             LogEntry::Agreement(agreement) => agreement.hlc,
             LogEntry::Comparison(comparison) => comparison.hlc,
             LogEntry::Split(split) => split.hlc,
+            LogEntry::Recovery(recovery) => recovery.hlc,
         }
     }
 }

@@ -2,9 +2,11 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use strata_base::{Epoch, Hlc, PeerId, ShardId, SlotRange, StoreId, TableId};
+use strata_engine::tier::documents::Fork;
 use strata_kv::{AllCounts, Counts, record::DATABASES};
-use strata_node_api::{Catalog, Member, MemberRole, SplitPoint};
+use strata_node_api::{Catalog, Member, MemberRole, Recovery, SplitPoint};
 use strata_raft_group::{Configuration, Standing};
 
 /// The key of the descriptor in the system family.
@@ -42,6 +44,9 @@ pub struct Descriptor {
     /// The last split of which the shard was the parent or the child.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split: Option<LastSplit>,
+    /// Its forced recoveries, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recoveries: Vec<Recovery>,
 }
 
 /// What both halves remember of a split.
@@ -88,6 +93,7 @@ impl Descriptor {
             learners_next: Vec::new(),
             auto_leave: false,
             split: None,
+            recoveries: Vec::new(),
         };
         descriptor.set_configuration(&Configuration::of_voters(members.iter().map(|member| member.peer)));
         descriptor
@@ -97,7 +103,14 @@ impl Descriptor {
     pub fn halves(&self, split: LastSplit) -> Option<(Descriptor, Descriptor)> {
         let (lower, upper) = self.slots.halves()?;
         let half = |shard, slots| Descriptor { shard, slots, epoch: Epoch(self.epoch.0 + 1), split: Some(split), ..self.clone() };
-        Some((half(self.shard, lower), half(split.child, upper)))
+        Some((half(self.shard, lower), Descriptor { recoveries: Vec::new(), ..half(split.child, upper) }))
+    }
+
+    /// Whether the voters on other stores than these are too few for a quorum.
+    pub fn lacks_quorum_without(&self, lost: &BTreeSet<StoreId>) -> bool {
+        let count_lost =
+            |voters: &[PeerId]| voters.iter().filter_map(|peer| self.store_of(*peer)).filter(|store| lost.contains(store)).count();
+        [&self.voters, &self.outgoing].into_iter().any(|voters| !voters.is_empty() && 2 * count_lost(voters) >= voters.len())
     }
 
     /// The members, for Raft.
@@ -255,4 +268,9 @@ impl ReplicaRecord {
     pub fn decode(bytes: &[u8]) -> Result<ReplicaRecord, String> {
         serde_json::from_slice(bytes).map_err(|error| format!("the replica's record does not decode: {error}"))
     }
+}
+
+/// What a forced recovery means for the archive.
+pub fn fork_of(recovery: &Recovery) -> Option<Fork> {
+    Some(Fork { epoch: recovery.shard_epoch.0, after: recovery.fork?.0 })
 }

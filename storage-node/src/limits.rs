@@ -66,6 +66,15 @@ pub const COPY_LOG_ENTRIES_MAX: usize = 4_000_000;
 /// How long a node waits after a snapshot that was refused or broke off, in milliseconds, before the next attempt.
 pub const SNAPSHOT_PAUSE_MILLIS: u64 = 2_000;
 
+/// How long the files of a finished snapshot are kept for another one, in milliseconds. They take room once the new replica compacts them.
+pub const INSTALLED_FILES_MILLIS: u64 = 300_000;
+
+/// How long a survivor is silent before it goes on alone, in milliseconds: longer than any lease, and than clocks may differ.
+pub const RECOVERY_SILENCE_MILLIS: u64 = 2_000;
+
+/// By how much a forced recovery raises the term and the epoch of a shard, so that they pass all that the lost members may have reached.
+pub const RECOVERY_JUMP: u64 = 1_000_000;
+
 /// How many bytes a second a node copies to other nodes and to the bucket, until an order says otherwise: a copy of 50 GB takes nine minutes, and the
 /// disks and networks that databases get have several times as much.
 pub const COPY_BYTES_PER_SECOND: u64 = 100 << 20;

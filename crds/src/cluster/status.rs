@@ -1,6 +1,6 @@
 //! What is known of a cluster.
 
-use super::SplitStatus;
+use super::{LostQuorum, RecoveredShard, SplitStatus};
 use crate::{AccessStatus, Condition, Problem, Size, TableStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
@@ -73,6 +73,12 @@ pub struct KVClusterStatus {
     /// Splits that are not finished. At most ten are listed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub splits: Vec<SplitStatus>,
+    /// Shards that have lost their quorum, and still have a replica. See `spec.repair.lostStores`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub quorum_lost: Vec<LostQuorum>,
+    /// Shards that went on from one survivor, the latest first. At most 512 are listed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub recovered: Vec<RecoveredShard>,
     /// Current problems, the most important first.
     pub problems: Vec<Problem>,
     /// Everything that the operator is currently waiting for. Each entry is one sentence.

@@ -107,6 +107,7 @@ impl Archive {
             forks: Vec::new(),
             origin: None,
             start: Cut::default(),
+            split_from: None,
         };
         let document = ClusterDocument {
             cluster: "cluster".to_owned(),

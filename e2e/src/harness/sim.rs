@@ -54,6 +54,7 @@ mod options;
 mod pairs;
 mod planted;
 mod queue;
+mod recovery;
 mod rival;
 mod run;
 mod scenes;
@@ -116,6 +117,8 @@ pub struct Counts {
     pub copied_tablets: u64,
     /// Splits that were published.
     pub splits: u64,
+    /// Shards that went on from a survivor.
+    pub recoveries: u64,
     /// Digests that two replicas told of the same entry.
     pub agreed: u64,
     /// Uploads of segments that succeeded, and those that failed.
@@ -167,6 +170,8 @@ struct Simulation {
     witness: Witness,
     evidence: Evidence,
     splits: splits::Splits,
+    /// Shards that went on from a survivor.
+    recoveries: u64,
     applied_writes: coverage::AppliedWrites,
     /// How often everything was mended.
     era: u64,
@@ -228,6 +233,7 @@ impl Simulation {
             witness: Witness::default(),
             evidence: Evidence::default(),
             splits: splits::Splits::default(),
+            recoveries: 0,
             applied_writes: coverage::AppliedWrites::new(),
             era: 0,
             has_lost_disk: false,
@@ -298,6 +304,7 @@ impl Simulation {
             restores: self.bucket.as_ref().map_or(0, |bucket| bucket.restores),
             copied_tablets: self.copied_tablets,
             splits: self.splits.count,
+            recoveries: self.recoveries,
             agreed: self.witness.agreed,
             segment_uploads: self.bucket.as_ref().map_or((0, 0), |bucket| bucket.segment_uploads),
         };
@@ -340,7 +347,9 @@ impl Simulation {
 
         self.look_last(faults_end)?;
         self.converge(faults_end)?;
-        self.lose_and_restore()?;
+        if self.lose_quorum_and_recover()? {
+            self.lose_and_restore()?;
+        }
         self.look();
         self.broken.take().map_or(Ok(()), Err)
     }

@@ -3,6 +3,7 @@
 use crate::{kubectl::Kubectl, terminal::Format};
 use clap::{Args, Parser, Subcommand};
 use std::{path::PathBuf, time::Duration};
+use strata_base::StoreId;
 use strata_crds::Period;
 
 /// Inspect and back up Strata clusters.
@@ -54,6 +55,16 @@ pub enum Command {
         /// Name of the KVBackup. Default: the cluster's name with a random suffix.
         #[arg(long)]
         name: Option<String>,
+        #[command(flatten)]
+        deadline: Deadline,
+    },
+    /// Show the shards that have lost their quorum, and let them go on from one survivor.
+    Recover {
+        #[command(flatten)]
+        target: Target,
+        /// Give up these stores for good, and wait until the shards serve. Without it, nothing is changed.
+        #[arg(long, value_name = "STORES", value_delimiter = ',')]
+        confirm: Vec<StoreId>,
         #[command(flatten)]
         deadline: Deadline,
     },

@@ -8,7 +8,9 @@ use crate::{
     limits::CALLS_MAX,
     terminal::{Format, note, print},
     views::{
-        Nodes, shards,
+        Nodes,
+        recovery::Recovery,
+        shards,
         status::{Moves, Status},
         top::{self, Sample},
     },
@@ -27,6 +29,8 @@ pub async fn run(Arguments { command, kubectl, output }: Arguments) -> Result<()
         Command::Moves { target, wait: false, .. } => output.render(&Moves::of(kubectl.cluster(&target).await?)),
         Command::Moves { target, deadline, .. } => output.render(&Moves::of(jobs::settle(&kubectl, &target, &deadline).await?)),
         Command::Backup { target, name, deadline } => output.render(&jobs::backup(&kubectl, &target, name, &deadline).await?),
+        Command::Recover { target, confirm, .. } if confirm.is_empty() => output.render(&Recovery::of(kubectl.cluster(&target).await?)),
+        Command::Recover { target, confirm, deadline } => output.render(&jobs::recover(&kubectl, &target, &confirm, &deadline).await?),
         Command::Restore(Restore::Plan(plan)) => output.render(&jobs::plan(&kubectl, &plan).await?),
         Command::Logs(Logs::Bundle { target, to, operator_namespace }) => {
             output.render(&bundle::collect(&kubectl, &target, &to, operator_namespace).await?)

@@ -6,10 +6,14 @@ use crate::{
     kubectl::{Kubectl, name, namespace},
     limits::POLL,
     terminal::{note, progress_bar},
-    views::jobs::{Job, Step},
+    views::{
+        jobs::{Job, Step},
+        recovery::{Recovering, Recovery},
+    },
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use strata_base::StoreId;
 use strata_crds::{Archive, GROUP, KVBackup, KVCluster, KVRestore, RestorePlan, VERSION};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -49,6 +53,16 @@ pub async fn plan(kubectl: &Kubectl, plan: &Plan) -> Result<RestorePlan> {
 
 pub async fn settle(kubectl: &Kubectl, target: &Target, deadline: &Deadline) -> Result<KVCluster> {
     wait(kubectl, &format!("kvcluster.{GROUP}/{}", name(&kubectl.cluster(target).await?)), deadline).await
+}
+
+/// Declares stores lost, and waits until their shards serve.
+pub async fn recover(kubectl: &Kubectl, target: &Target, stores: &[StoreId], deadline: &Deadline) -> Result<Recovery> {
+    let (cluster, stores) = (kubectl.cluster(target).await?, Vec::from_iter(stores.iter().map(StoreId::to_string)));
+    let object = format!("kvcluster.{GROUP}/{}", name(&cluster));
+    Recovery::of(cluster).check(&stores)?;
+    kubectl.run(&["patch", &object, "--type=merge", "--patch", &json!({"spec": {"repair": {"lostStores": stores}}}).to_string()]).await?;
+    let Recovering(cluster) = wait(kubectl, &object, deadline).await?;
+    Ok(Recovery::of(cluster))
 }
 
 fn archive(cluster: &KVCluster) -> Result<&Archive> {

@@ -261,7 +261,7 @@ fn persist(seen: &Observation, decision: &mut Decision, cluster: String, incarna
     status.incarnation = Some(incarnation.to_string());
     status.restored_by.clone_from(&plan.restore);
     status.recovery = None;
-    status.splits.clear();
+    (status.splits, status.quorum_lost, status.recovered) = Default::default();
     status.adding_archive = status.adding_archive.filter(|_| plan.document.is_none());
     let kv_cluster_uid = seen.cluster.metadata.uid.clone().unwrap_or_default();
     hold_epoch(seen, OperatorState { kv_cluster_uid, cluster, incarnation, plan, ..OperatorState::default() }, decision);

@@ -26,7 +26,7 @@ pub(super) fn release(seen: &Observation, life: &Life) -> Vec<Act> {
         if !seen.claims.contains_key(&claim) || !needed.spares(seen, &pod) {
             continue;
         }
-        let is_silent = |store: &StoreId| view::silent_millis(seen, life, *store) >= repair_after;
+        let is_silent = |store: &StoreId| view::silent_millis(seen, life, *store) >= repair_after || seen.banned().contains(store);
         let is_missing = !seen.reports.contains_key(&pod) && stores.get(&pod).is_some_and(is_silent);
         match (is_declared, is_claim_going) {
             (false, false) if seen.foreign.is_empty() => acts.push(Act::Release { claim }),

@@ -77,6 +77,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
     tables::active(seen).filter(|spec| catalog.tables.iter().all(|table| table.name != spec.name)).for_each(|spec| pass.create(spec));
     pass.begin_loads();
     pass.declare_users();
+    pass.next.recoveries.extend(super::recovery::unlisted(seen, life));
     pass.go_on_splits();
     pass.report();
     if pass.next != *catalog && catalog.version == 0 && seen.pods.values().any(|pod| pod.is_outdated) {

@@ -110,6 +110,7 @@ fn empty_node(store: StoreId, pod: &str) -> Report {
         archive: None,
         restore: None,
         trust: Trust::default(),
+        banned: Default::default(),
     }
 }
 

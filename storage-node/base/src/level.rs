@@ -10,7 +10,7 @@ use std::{fmt, str::FromStr};
 /// | 1 | all data types, tables, tiering and recorded backups |
 /// | 2 | the catalog, volumes and cluster documents record their level |
 /// | 3 | what the constants of level 3 below name |
-/// | 4 | shards that split |
+/// | 4 | shards that split, and forced recoveries |
 ///
 /// A change that the previous release cannot read gets a new level, and is used only once the catalog has that level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -37,6 +37,8 @@ impl FeatureLevel {
     pub const SCAN_TICKETS: FeatureLevel = FeatureLevel(3);
     /// A shard may split, and a tablet may hold keys outside its slots.
     pub const SPLITS: FeatureLevel = FeatureLevel(4);
+    /// Stores may be banned, and a shard may go on from one survivor.
+    pub const FORCED_RECOVERY: FeatureLevel = FeatureLevel(4);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

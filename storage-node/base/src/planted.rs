@@ -213,6 +213,10 @@ mistakes! {
     SharedSegmentDeleted = "shared-segment-deleted",
     /// The parent of a split gives up segments that the child still reads.
     LentSegmentDetached = "lent-segment-detached",
+    /// A survivor goes on without the entries that only the bucket has.
+    RecoveryWithoutTail = "recovery-without-tail",
+    /// A survivor reports writes as archived before a cluster document records its fork.
+    ForkUnpublished = "fork-unpublished",
 }
 
 #[cfg(feature = "planted")]

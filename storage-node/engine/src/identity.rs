@@ -3,6 +3,7 @@
 use crate::EngineError;
 use serde::{Deserialize, Serialize};
 use std::{
+    collections::BTreeSet,
     fs::{self, File},
     io::Write,
     path::Path,
@@ -35,6 +36,9 @@ pub struct Identity {
     /// The newest catalog of tables that the node has heard of, opaque to this room.
     #[serde(default, skip_serializing_if = "serde_json::Value::is_null")]
     pub catalog: serde_json::Value,
+    /// The stores that were declared lost. This one may be among them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub banned: BTreeSet<StoreId>,
     /// The number of shards of a standalone node that was created with several. Builds that would create another number refuse the field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shards: Option<u16>,
@@ -64,6 +68,7 @@ impl Identity {
             is_published: false,
             catalog,
             shards: None,
+            banned: Default::default(),
         }
     }
 

@@ -54,6 +54,7 @@ pub mod retention;
 mod search;
 pub mod segment;
 pub mod survey;
+pub mod tail;
 pub mod verify;
 
 pub use calls::CallId;

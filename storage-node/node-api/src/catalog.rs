@@ -15,7 +15,7 @@ pub use split::{SHARDS_MAX, Split, SplitPoint, SplitWork};
 use crate::{ArchivePlace, Member, RestoreReport, ShardOrigin};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use strata_base::{FeatureLevel, IncarnationId, ShardId, SlotRange, TableId};
+use strata_base::{Epoch, FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange, TableId};
 
 /// One version of the catalog.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +38,24 @@ pub struct Catalog {
     /// The splits that are not finished.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub splits: Vec<Split>,
+    /// The forced recoveries of this incarnation, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recoveries: Vec<Recovery>,
+}
+
+/// A shard went on from one survivor, without its quorum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Recovery {
+    /// The shard.
+    pub shard: ShardId,
+    /// The epoch that its descriptor jumped to.
+    pub shard_epoch: Epoch,
+    /// The last write that it kept. Later ones may be lost.
+    pub last_write: Hlc,
+    /// The index and the HLC of the last entry that was archived before; none without an archive. From there on, the archived log counts only
+    /// with `shard_epoch` as its fork epoch, so late uploads of the lost members are ignored.
+    pub fork: Option<(u64, Hlc)>,
 }
 
 /// A named keyspace with shards of its own.
@@ -138,6 +156,7 @@ impl Catalog {
         let require = |holds: bool, sentence: &str| if holds { Ok(()) } else { Err(sentence.to_owned()) };
         require(self.feature_level <= next.feature_level, "the feature level cannot be lowered")?;
         next.feature_level.check().map_err(|error| format!("cannot use the catalog: {error}"))?;
+        require(next.recoveries.starts_with(&self.recoveries), "a forced recovery cannot be taken back")?;
         require(self.last_table <= next.last_table && next.tables.is_sorted_by(|one, other| one.id < other.id), "ids of tables must rise")?;
         require(next.in_state(TableState::Staged).filter(|table| table.load.is_some()).count() <= 1, "two tables would load at once")?;
         require(self.in_state(TableState::Serving).all(|table| next.table(table.id).is_some()), "a table must close before it is dropped")?;

@@ -20,7 +20,7 @@ mod replicas;
 mod report;
 pub mod sizing;
 
-pub use catalog::{Catalog, Load, SHARDS_MAX, Split, SplitPoint, SplitWork, Table, TableShard, TableState, TablesReport};
+pub use catalog::{Catalog, Load, Recovery, SHARDS_MAX, Split, SplitPoint, SplitWork, Table, TableShard, TableState, TablesReport};
 pub use order::{
     Answer, ArchiveClaim, ArchivePlace, Member, MemberChange, MemberRole, NodeAddress, Order, OrderKind, RecordedBackup, RefusalClass,
     RestoreOrder, RestoreShard, ShardOrigin,
@@ -29,7 +29,7 @@ pub use replicas::{REPLICAS_PATH, ReplicaSummary};
 pub use report::{
     ArchiveReport, CheckpointReport, Checkpointing, ClaimState, ComparisonReport, ComparisonState, Copied, DiskReport, Frozen, Heard,
     NodeState, ObjectProblem, Problem, ProblemClass, Progress, Report, RestoreReport, RestoreState, ShardArchive, ShardReport, ShardRole,
-    SourceNeed, Trust,
+    SourceNeed, Survivor, Trust,
 };
 
 /// Where a node serves its report.

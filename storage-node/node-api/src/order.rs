@@ -2,7 +2,7 @@
 
 use crate::Catalog;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 
 /// One order to one node.
@@ -37,6 +37,18 @@ pub struct RecordedBackup {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields, tag = "kind")]
 pub enum OrderKind {
+    /// Never listen to these stores again.
+    Ban {
+        /// They are added to those that are banned already.
+        stores: BTreeSet<StoreId>,
+    },
+    /// Go on as the only voter of a shard whose quorum is banned, with all that this replica and the bucket hold.
+    ForceMembers {
+        /// Which shard.
+        shard: ShardId,
+        /// The epoch of the descriptor that it was decided on.
+        shard_epoch: Epoch,
+    },
     /// Belong to the cluster and incarnation of this order. Only an empty store obeys; one that already belongs there is done.
     Join,
     /// Know these nodes: where peers are reached, and what clients are told. Replaces what was known.

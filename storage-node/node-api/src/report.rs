@@ -1,7 +1,8 @@
 //! Reports: what a node says of itself. Every number is as of one moment.
 
-use crate::{Member, ShardOrigin, SplitWork, TablesReport};
+use crate::{Member, Recovery, ShardOrigin, SplitWork, TablesReport};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use strata_base::{Epoch, FeatureLevel, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 
 /// What a node says of itself.
@@ -45,6 +46,9 @@ pub struct Report {
     pub shards: Vec<ShardReport>,
     /// The other nodes it hears.
     pub heard: Vec<Heard>,
+    /// The stores that it will never listen to again. Its own may be among them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub banned: BTreeSet<StoreId>,
     /// What ails it; empty in health.
     pub problems: Vec<Problem>,
     /// Its archive; none where no order opened one.
@@ -298,6 +302,24 @@ pub struct ShardReport {
     /// What it has left to do after a split.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split_work: Option<SplitWork>,
+    /// The forced recoveries of its shard.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recoveries: Vec<Recovery>,
+    /// Set while the voters that are not banned are too few for a quorum.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub survivor: Option<Survivor>,
+}
+
+/// A replica whose shard has lost its quorum for good.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Survivor {
+    /// The term of the last entry in its log.
+    pub last_term: u64,
+    /// Whether it was ordered to go on alone.
+    pub is_chosen: bool,
+    /// Why the last attempt at that has failed.
+    pub failure: Option<String>,
 }
 
 /// Why a restored replica depends on the archive that it was restored from; the first reason that applies.

@@ -1,6 +1,7 @@
 //! The group: raft-rs behind plain events and effects.
 
 mod members;
+mod recovery;
 
 pub use members::MemberProgress;
 

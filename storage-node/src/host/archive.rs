@@ -37,6 +37,7 @@ pub(super) use restore::nothing_restored;
 use super::{TierSettings, archive_state::ArchiveState, shard::AgreedCatalog};
 use backfill::Backfill;
 use freeze::Freezing;
+use log::recovery::Recovering;
 use object_calls::ObjectCalls;
 use open::Open;
 use restore::Restore;
@@ -52,6 +53,7 @@ pub(crate) struct Archiver {
     restore: Option<Restore>,
     freezing: Freezing,
     backfill: Backfill,
+    recovering: Recovering,
     calls: ObjectCalls,
     /// The boot ids of the other nodes.
     lives: BTreeMap<StoreId, LifeId>,
@@ -75,6 +77,7 @@ impl Archiver {
             restore: None,
             freezing: Freezing::default(),
             backfill: Backfill::default(),
+            recovering: Recovering::default(),
             calls: ObjectCalls::default(),
             lives: BTreeMap::new(),
             catalog: AgreedCatalog::default(),

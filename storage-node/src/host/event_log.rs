@@ -62,6 +62,13 @@ pub enum HostEvent {
         /// For how long the parent evaluated no command, in milliseconds.
         paused_ms: u64,
     },
+    /// This node goes on as the only member of a shard.
+    ShardRecovered {
+        /// The shard.
+        shard: ShardId,
+        /// The last entry that it keeps.
+        index: u64,
+    },
     /// A shard removed its replica on this node.
     ReplicaRemoved {
         /// The shard.
@@ -126,7 +133,8 @@ impl HostEvent {
             HostEvent::MembersChanged { shard, term, .. } | HostEvent::SnapshotInstalled { shard, term, .. } => {
                 (Some(*shard), Some(*term), None)
             }
-            HostEvent::ShardSplit { shard, .. }
+            HostEvent::ShardRecovered { shard, .. }
+            | HostEvent::ShardSplit { shard, .. }
             | HostEvent::ReplicaRemoved { shard, .. }
             | HostEvent::ReplicaStopped { shard, .. }
             | HostEvent::CopyOutrun { shard, .. } => (Some(*shard), None, None),
@@ -157,6 +165,7 @@ impl fmt::Display for HostEvent {
             HostEvent::ShardSplit { shard, child, paused_ms } => {
                 write!(out, "shard {shard} gave half of its slots to shard {child}, and paused for {paused_ms} ms")
             }
+            HostEvent::ShardRecovered { shard, index } => write!(out, "shard {shard} goes on without its quorum, from entry {index}"),
             HostEvent::ReplicaRemoved { shard, peer } => write!(out, "replica removed: {peer} is no longer a member of shard {shard}"),
             HostEvent::ReplicaStopped { shard, reason } => write!(out, "replica of shard {shard} stopped: {reason}"),
             HostEvent::SnapshotInstalled { shard, index, .. } => write!(out, "snapshot of shard {shard} installed, up to index {index}"),

@@ -109,6 +109,11 @@ impl NodeState {
         self.nodes.iter().map(|node| node.store).filter(|store| *store != self.identity.store)
     }
 
+    /// Whether a store was declared lost.
+    pub(super) fn is_banned(&self, store: StoreId) -> bool {
+        self.identity.banned.contains(&store)
+    }
+
     /// Whether a node was heard of late.
     pub(super) fn is_heard(&self, store: StoreId) -> bool {
         self.heard.get(&store).is_some_and(|tick| self.tick - tick <= limits::UNHEARD_TICKS)

@@ -34,7 +34,7 @@ mod tick;
 mod write;
 
 pub use lifecycle::{FIRST_GENERATION, shutdown::Departure};
-pub(super) use lifecycle::{Restored, split_child::Child};
+pub(super) use lifecycle::{Restored, recovery::ArchiveEnd, split_child::Child};
 pub(super) use open_tablet::Origins;
 pub use open_tablet::{Made, Making};
 pub use raft::{append::merge_appends, membership::ChangeContext};

@@ -65,6 +65,7 @@ pub(super) fn catalog() -> Catalog {
         users: [("features".to_owned(), "on table=features".to_owned())].into(),
         default_shards: Vec::new(),
         splits: Vec::new(),
+        recoveries: Vec::new(),
     }
 }
 
@@ -208,6 +209,8 @@ fn shard_report() -> ShardReport {
         frozen: Some(Frozen { keys: 3, bytes: 9_000, dead_bytes: 70, elsewhere_bytes: 9, age_millis: 60_000 }),
         needs_source: None,
         split_work: None,
+        recoveries: Vec::new(),
+        survivor: None,
     }
 }
 
@@ -247,6 +250,7 @@ fn report() -> Report {
         archive: Some(archive),
         restore: Some(RestoreReport { state, done_bytes: 1, total_bytes: 2, millis: 3, problem: None }),
         trust: Trust { certificate: "c1".repeat(32), authorities: vec!["a7".repeat(32)], ..Trust::default() },
+        banned: Default::default(),
     }
 }
 

@@ -149,6 +149,7 @@ fn frozen_samples() -> Vec<(&'static str, Vec<u8>)> {
 fn log_entries(bytes: &[u8]) -> Verdict {
     let encode = |entry: &LogEntry| match entry {
         LogEntry::Split(split) => split.encode(),
+        LogEntry::Recovery(recovery) => recovery.encode(),
         LogEntry::Commands(entry) => {
             let (mut changes, mut counts) = (Vec::new(), AllCounts::default());
             for effect in entry.effects.clone() {

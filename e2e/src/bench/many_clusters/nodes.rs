@@ -78,6 +78,7 @@ impl Nodes {
             restore: None,
             trust: trust.unwrap_or_default(),
             tables: Some(Default::default()),
+            banned: Default::default(),
         };
         self.all().insert(address.into(), Node { cluster: cluster.to_owned(), tls, report });
         Ok(())
@@ -207,6 +208,8 @@ fn replica(order: &Order) -> Option<ShardReport> {
         frozen: None,
         needs_source: None,
         split_work: None,
+        recoveries: Vec::new(),
+        survivor: None,
     })
 }
 

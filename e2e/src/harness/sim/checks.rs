@@ -12,12 +12,12 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher},
     ops::ControlFlow,
 };
-use strata_base::{Hlc, PeerId, ShardId, TableId};
+use strata_base::{Hlc, PeerId, ShardId, SlotRange, TableId};
 use strata_engine::{
     tablet::{MemoryTablet, Tablet, TabletChange, TabletFamily},
     tier::Cut,
 };
-use strata_kv::{AllCounts, command, testing::check_structure};
+use strata_kv::{AllCounts, command, record, testing::check_structure};
 use strata_node::{
     descriptor::{APPLIED_KEY, Applied},
     host::Leased,
@@ -88,6 +88,12 @@ impl Witness {
         }
     }
 
+    /// The entries of a shard behind an index are lost, and others will take their places.
+    pub(super) fn forget_after(&mut self, shard: ShardId, last: u64) {
+        self.seen.retain(|(of, index), _| *of != shard || *index <= last);
+        self.told.retain(|(of, index), _| *of != shard || *index <= last);
+    }
+
     /// How many leaders came after the first of their shard.
     pub(super) fn leader_changes(&self) -> u64 {
         let shards: BTreeSet<ShardId> = self.leaders.iter().map(|(shard, _)| *shard).collect();
@@ -135,6 +141,9 @@ impl Simulation {
         for node in 0..self.nodes.len() {
             let Some(host) = &self.nodes[node].host else { continue };
             let report = host.report();
+            if self.nodes.iter().any(|other| other.disk.identity.banned.contains(&report.store)) {
+                continue;
+            }
             for replica in report.shards {
                 let shard = replica.shard;
                 match &replica.stopped {
@@ -240,6 +249,7 @@ impl Simulation {
             let (ordinal, term) = (self.hand.shards.iter().position(|(led, _)| *led == shard), replica.term);
             self.tell(format!("node {node} leads shard {} in term {term}", ordinal.unwrap_or_default()));
         }
+        self.look_at_fork(replica)?;
         if let Some(told) = replica.comparison.clone() {
             self.witness.hear(shard, node, told)?;
         }
@@ -279,7 +289,7 @@ impl Simulation {
             // The keys of the other half of a split lose their entries in the expiry index before they go.
             None if self.options.splits.is_some() && has_foreign_keys(&tablet, replica.slots) => Ok(()),
             // Whoever is seen at this entry later must hold the same.
-            None => structure(&tablet, &applied.map(|applied| applied.counts).unwrap_or_default())
+            None => structure(&tablet, replica.slots, &applied.map(|applied| applied.counts).unwrap_or_default())
                 .map_err(|problem| Check::Structure.says(format!("shard {shard} on node {node}, entry {}: {problem}", replica.applied))),
         }
     }
@@ -327,8 +337,12 @@ impl Simulation {
     }
 }
 
-fn structure(tablet: &MemoryTablet, counts: &AllCounts) -> Result<(), String> {
-    let families = TabletFamily::CONTENT.map(|family| tablet.records(family));
+fn structure(tablet: &MemoryTablet, slots: SlotRange, counts: &AllCounts) -> Result<(), String> {
+    let mut families = TabletFamily::CONTENT.map(|family| tablet.records(family));
+    // What a split has left of the other half goes when it is due. A due entry names its key behind a time and a kind.
+    for (family, offset) in [(TabletFamily::Data, 0), (TabletFamily::Due, 9)] {
+        families[family as usize].retain(|(key, _)| record::place(&key[offset..]).is_none_or(|(slot, _)| slots.contains(slot)));
+    }
     check_structure(families.each_ref().map(|records| records.iter().map(|(key, value)| (&key[..], &value[..])).collect()), counts)
 }
 

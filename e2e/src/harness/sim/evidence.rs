@@ -32,6 +32,11 @@ pub(super) struct Evidence {
 }
 
 impl Evidence {
+    /// The log of a shard is read anew.
+    pub(super) fn forget_log(&mut self, shard: ShardId) {
+        self.logs.remove(&shard);
+    }
+
     /// The HLC of the last applied command that was read in a log of the shard.
     pub(super) fn last_command(&self, shard: ShardId) -> Hlc {
         self.logs.get(&shard).map_or(Hlc::ZERO, |read| read.hlc)

@@ -216,6 +216,14 @@ impl Kubernetes {
         is_other
     }
 
+    /// The manifest gives up stores.
+    pub(super) fn declare_lost(&mut self, stores: Vec<String>) {
+        let mut cluster = self.cluster().clone();
+        cluster.spec.repair.lost_stores = stores;
+        cluster.metadata.generation = cluster.metadata.generation.map(|generation| generation + 1);
+        self.keep(cluster);
+    }
+
     /// A StatefulSet is applied with so many pods.
     pub(super) fn resize(&mut self, set: String, pods: usize) {
         self.sizes.insert(set, pods);

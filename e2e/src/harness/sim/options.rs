@@ -88,6 +88,9 @@ pub struct Options {
     /// How many shards the default table gains by splits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub splits: Option<u16>,
+    /// Whether a majority of a shard is destroyed once the trouble is over, and operators recover it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub loses_quorum: bool,
     /// The budget of each node's record cache, in bytes. Without one, every read meets the faults of its tablet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub record_cache_bytes: Option<u64>,
@@ -299,6 +302,7 @@ impl Options {
             has_table: false,
             starts_at_newest_level: false,
             splits: None,
+            loses_quorum: false,
             record_cache_bytes: None,
             loops: Vec::new(),
             feed_bytes: None,

@@ -90,7 +90,10 @@ impl Planted {
     pub fn needs_operators(self) -> bool {
         use Mistake::{AddedFromEmpty, BudgetOpen, EpochIgnored, EpochShared, JoinsTheDead, MinorityAdopted, RolloutUngated};
         let of_operators = [AddedFromEmpty, BudgetOpen, EpochIgnored, EpochShared, JoinsTheDead, MinorityAdopted, RolloutUngated];
-        self == Planted::BlindWrites || self.needs_table() || self.rule().is_some_and(|rule| of_operators.contains(&rule))
+        self == Planted::BlindWrites
+            || self.needs_recovery()
+            || self.needs_table()
+            || self.rule().is_some_and(|rule| of_operators.contains(&rule))
     }
 
     /// Whether it can only show where a table is replaced.
@@ -106,6 +109,11 @@ impl Planted {
     fn needs_archived_splits(self) -> bool {
         use Mistake::{ChildArchivedEarly, LentSegmentDetached, SharedSegmentDeleted, TrimUnpublished};
         matches!(self.rule(), Some(ChildArchivedEarly | LentSegmentDetached | SharedSegmentDeleted | TrimUnpublished))
+            || self.needs_recovery()
+    }
+
+    fn needs_recovery(self) -> bool {
+        matches!(self.rule(), Some(Mistake::RecoveryWithoutTail | Mistake::ForkUnpublished))
     }
 
     /// Whether it can only show where leaders read by leases, or where they do not.

@@ -42,6 +42,9 @@ pub(super) fn draw(options: &mut Options, planted: Option<Planted>, rng: &mut Rn
     if planted.map_or(rng.u8(..4) > 0, Planted::needs_splits) {
         options.splits = Some(rng.u16(1..=3));
         options.starts_at_newest_level |= options.operator.is_some();
+        // The client of the named table could not tell lost writes from a wrong table, and a lone survivor cannot outvote a wrong clock.
+        options.loses_quorum = options.operator.is_some() && !options.has_table && options.time_is_sound && !options.skew_stays;
+        options.is_lost_amid &= !options.loses_quorum;
     }
 }
 

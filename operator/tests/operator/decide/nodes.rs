@@ -63,6 +63,8 @@ impl World {
                     frozen: None,
                     needs_source: None,
                     split_work: None,
+                    recoveries: Vec::new(),
+                    survivor: None,
                 };
                 node.shards.push(held);
                 let first = members[0].store;

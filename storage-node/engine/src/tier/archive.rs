@@ -37,7 +37,12 @@ mod upload;
 pub use lane::Gap;
 pub use status::{ArchiveStatus, Problem, ShardStatus};
 
-use super::{Answered, Call, CallId, Cut, Entry, Place, calls::Calls, layout::Layout, layout::LifeId, limits};
+use super::{
+    Answered, Call, CallId, Cut, Entry, Place,
+    calls::Calls,
+    layout::{Layout, LifeId},
+    limits,
+};
 use crate::objects::{ErrorClass, ObjectError};
 use guard::Guard;
 use lane::{Lane, Taken};
@@ -98,6 +103,8 @@ pub enum ArchiveEvent {
     LeadAdded {
         /// The shard.
         shard: ShardId,
+        /// Which history of it.
+        fork_epoch: u64,
         /// The log is archived behind this position. Nothing counts before a checkpoint at or above it does.
         after: Position,
         /// The last committed index now.
@@ -313,8 +320,8 @@ impl Archive {
             ArchiveEvent::Lead { shard, fork_epoch, archived, committed, bytes } => {
                 self.lanes.insert(shard, Lane::new(fork_epoch, archived, committed, bytes));
             }
-            ArchiveEvent::LeadAdded { shard, after, committed, bytes } => {
-                self.lanes.insert(shard, Lane::added(after, committed, bytes));
+            ArchiveEvent::LeadAdded { shard, fork_epoch, after, committed, bytes } => {
+                self.lanes.insert(shard, Lane::added(fork_epoch, after, committed, bytes));
                 effects.push(ArchiveEffect::NeedCheckpoint { shard, above: after.index });
             }
             ArchiveEvent::Follow { shard } => drop(self.lanes.remove(&shard)),

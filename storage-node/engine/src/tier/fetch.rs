@@ -197,6 +197,13 @@ impl Fetch {
         fetch
     }
 
+    /// A fetch of log alone, such as a [tail](super::tail).
+    pub fn of_log<'a>(shards: impl IntoIterator<Item = &'a ShardPlan>) -> Fetch {
+        let mut fetch = Fetch::empty(super::limits::PART_BYTES);
+        shards.into_iter().for_each(|shard| fetch.add(shard, &BTreeSet::new()));
+        fetch
+    }
+
     fn empty(part_bytes: u64) -> Fetch {
         Fetch {
             shards: BTreeMap::new(),

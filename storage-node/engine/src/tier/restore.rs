@@ -27,6 +27,8 @@ mod window;
 pub use outline::Outline;
 pub(crate) use planner::read_and_plan;
 pub use planner::{Planner, PlannerEvent};
+pub(super) use shard::{contiguous, pieces_of};
+pub(super) use window::log::{End, Goal, read_log};
 
 use super::{
     Cut, Entry,

@@ -40,6 +40,8 @@ fn replica(peer: u64) -> ShardReport {
         frozen: None,
         needs_source: None,
         split_work: None,
+        recoveries: Vec::new(),
+        survivor: None,
     }
 }
 
@@ -77,6 +79,7 @@ fn answers(replica: ShardReport) -> Seen {
         archive: None,
         restore: None,
         trust: Trust::default(),
+        banned: Default::default(),
     };
     Seen { node, report: Ok(report) }
 }

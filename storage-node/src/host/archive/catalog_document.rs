@@ -1,6 +1,7 @@
 //! Between the catalog, which says what is, and cluster documents, which also say since and until when.
 
 use super::{Archiver, context::ArchiveContext, restore::cut_of};
+use crate::descriptor::fork_of;
 use strata_base::{Epoch, Hlc, ShardId, TableId};
 use strata_engine::tier::{
     Cut,
@@ -25,6 +26,9 @@ pub(crate) fn follow(document: &mut ClusterDocument, catalog: &Catalog, now_ms: 
             document.shards.extend(shards.map(|shard| ShardDocument { start: running.unwrap_or(shard.start), ..shard }));
             document.shards.sort_by_key(|shard| shard.shard);
         }
+    }
+    for (shard, fork) in catalog.recoveries.iter().filter_map(|recovery| Some((recovery.shard, fork_of(recovery)?))) {
+        document.shards.iter_mut().filter(|of| of.shard == shard && !of.forks.contains(&fork)).for_each(|of| of.forks.push(fork));
     }
     super::split::describe(document, catalog);
     // Leaders have different clocks, and no two tables of one name may live at the same time.

@@ -53,7 +53,11 @@ impl Archiver {
                 self.tell(ArchiveEvent::Closed { shard, hlc, pending_bytes });
                 self.compare_with_archive(cx, shard, term, ends_version);
             }
-            Feed::Hint { shard, archived } => self.tell(ArchiveEvent::Hint { shard, fork_epoch: 0, archived }),
+            Feed::Hint { shard, archived } => {
+                let fork_epoch = cx.shards.status(shard).map_or(0, |replica| replica.fork_epoch());
+                self.tell(ArchiveEvent::Hint { shard, fork_epoch, archived });
+            }
+            Feed::Recover(shard) => self.recovering.ask(shard),
             Feed::Follow(shard) => {
                 self.tell(ArchiveEvent::Follow { shard });
                 self.abandon_checkpoint(cx, shard);
@@ -87,6 +91,7 @@ impl Archiver {
             Event::Tick => self.on_tick(cx),
             Event::Answered { id, answered } => self.on_answered(cx, id, answered),
             Event::Files(done) => self.on_files(cx, *done),
+            Event::Messages { from, .. } if cx.node.is_banned(from) => {}
             Event::Messages { from, messages } => messages.into_iter().for_each(|message| self.on_message(cx, from, message)),
             _ => unreachable!("the placement gives the archiver no other event"),
         }
@@ -120,6 +125,7 @@ impl Archiver {
     fn on_tick<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
         cx.env.begin_tick();
         self.run_backfill(cx);
+        self.run_recoveries(cx);
         if !cx.env.tick.is_multiple_of(limits::TIER_TICKS) {
             return;
         }

@@ -1,5 +1,7 @@
 //! The log archive: feeds it the committed entries of led shards, from memory or from the Raft log, and tells replicas what is archived.
 
+pub(super) mod recovery;
+
 use super::{Archiver, context::ArchiveContext, object_calls::Requester};
 use crate::{agreement::LogEntry, host::mail::message::Task, limits};
 use strata_base::{Hlc, ShardId};

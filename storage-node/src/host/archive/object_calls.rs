@@ -66,6 +66,7 @@ pub(crate) enum Requester {
     Backfill(u64),
     Freeze(u64),
     Retention(u64),
+    Recovery(u64),
     Thaw(ShardId, Stub),
 }
 
@@ -132,6 +133,7 @@ impl Archiver {
             Requester::Backfill(attempt) => self.step_backfill(cx, attempt, FetchEvent::Answered { id, answered }),
             Requester::Freeze(attempt) => self.on_segment(cx, attempt, id, answered),
             Requester::Retention(attempt) => self.step_retention(cx, attempt, RetentionEvent::Answered { id, answered }),
+            Requester::Recovery(attempt) => self.step_recoveries(cx, attempt, Some((id, answered))),
             Requester::Thaw(shard, stub) => cx.give(shard, Task::Thawed(stub, Box::new(answered))),
         }
     }

@@ -9,6 +9,7 @@ use super::{
 use crate::host::{
     archive_state::ArchiveGossip,
     machine::report::{ArchiverPart, ShardPart},
+    shard::ReplicaStatus,
 };
 use std::collections::BTreeMap;
 use strata_base::{ShardId, StoreId};
@@ -21,7 +22,7 @@ impl Archiver {
         let shards = cx.shards.statuses().map(|replica| {
             let part = ShardPart {
                 serving_term: replica.serving_term(),
-                archive: archives.remove(&replica.shard).map(|archive| super::split::until_published(cx, replica, archive)),
+                archive: archives.remove(&replica.shard).map(|archive| until_published(cx, replica, archive)),
                 split_work: self.report_split_work(cx, replica),
                 checkpoint: self.report_checkpoint(cx, replica.shard),
                 checkpointing: self.report_checkpointing(cx, replica.shard),
@@ -36,6 +37,7 @@ impl Archiver {
                 .and_then(|archive| archive.problem.as_ref())
                 .map(|problem| format!("cannot archive: {}: {}", problem.class, problem.message)),
             self.freezing_problem(cx).map(|reason| format!("cannot move cold values to the bucket: {reason}")),
+            self.recovering.problem().map(|error| format!("cannot read the archived log for a forced recovery: {error}")),
             self.retention_problem().map(|reason| format!("cannot delete old objects from the bucket: {reason}")),
         ];
         let problems = problems.into_iter().flatten().map(|message| Problem { class: ProblemClass::ArchiveFailing, message }).collect();
@@ -104,4 +106,19 @@ impl Archiver {
             self.note_sighting(cx, sighting);
         }
     }
+}
+
+/// What a leader may report while a split or a recovery of its shard is not in a cluster document.
+fn until_published<T>(cx: &ArchiveView<'_, T>, replica: &ReplicaStatus, mut archive: ShardArchive) -> ShardArchive {
+    if replica.is_unknown_to_archive {
+        (archive.archived, archive.recovery_latest_millis) = (0, 0);
+    }
+    // The parent stands for both halves.
+    if let Some(split) = replica.last_split().filter(|split| split.child != replica.shard && !split.is_published(cx.node.routes.catalog()))
+    {
+        let before_ms = split.point.hlc.millis().saturating_sub(1);
+        archive.recovery_latest_millis = archive.recovery_latest_millis.min(before_ms);
+        archive.lag_millis = archive.lag_millis.max(cx.env.now_ms.saturating_sub(before_ms));
+    }
+    archive
 }

@@ -211,7 +211,8 @@ impl Archiver {
 
     /// Whether a log holds an archived entry, or once did; `None` while that is not on disk or cannot be read.
     fn holds<T>(&self, cx: &ArchiveView<'_, T>, replica: &ReplicaStatus, end: Cut) -> Option<bool> {
-        if end.index <= replica.truncated {
+        // A forced recovery has taken all that counts of an earlier history.
+        if end.index <= replica.truncated || end.fork_epoch < replica.fork_epoch() {
             return Some(true);
         }
         if end.index > replica.last_index {

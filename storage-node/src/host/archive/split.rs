@@ -5,15 +5,12 @@
 
 use super::{ArchiveContext, ArchiveView, Archiver};
 use crate::host::shard::ReplicaStatus;
-use strata_base::{
-    Epoch, ShardId,
-    planted::{Mistake, planted},
-};
+use strata_base::{Epoch, ShardId};
 use strata_engine::tier::{
     Cut,
     documents::{ClusterDocument, ShardDocument, SplitFrom},
 };
-use strata_node_api::{Catalog, ShardArchive, Split, SplitPoint, SplitWork};
+use strata_node_api::{Catalog, Split, SplitPoint, SplitWork};
 
 /// Makes a document name the children of the published splits.
 pub(super) fn describe(document: &mut ClusterDocument, catalog: &Catalog) {
@@ -44,18 +41,6 @@ fn add_child(document: &mut ClusterDocument, split: &Split) {
     };
     document.shards.push(child);
     document.shards.sort_by_key(|shard| shard.shard);
-}
-
-/// What a half reports of its archive.
-pub(super) fn until_published<T>(cx: &ArchiveView<'_, T>, replica: &ReplicaStatus, archive: ShardArchive) -> ShardArchive {
-    let split = replica.last_split().filter(|split| !split.is_published(cx.node.routes.catalog()) && !planted(Mistake::ChildArchivedEarly));
-    let Some(split) = split else { return archive };
-    let before_ms = split.point.hlc.millis().saturating_sub(1);
-    let lag_millis = archive.lag_millis.max(cx.env.now_ms.saturating_sub(before_ms));
-    if split.child == replica.shard {
-        return ShardArchive { archived: 0, recovery_latest_millis: 0, lag_millis, ..archive };
-    }
-    ShardArchive { recovery_latest_millis: archive.recovery_latest_millis.min(before_ms), lag_millis, ..archive }
 }
 
 impl Archiver {

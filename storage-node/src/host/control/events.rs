@@ -44,6 +44,7 @@ impl Control {
                 disk.log_bytes = disk_bytes;
                 late.into_iter().for_each(|shard| self.give(cx, shard, Task::FreeLog));
             }
+            Event::Messages { from, .. } if self.state.identity.banned.contains(&from) => return,
             // These two are frequent, and what they change can wait for the next tick.
             Event::Messages { from, messages } => {
                 self.note_heard(from, cx.env.tick);

@@ -11,8 +11,11 @@ use crate::{
     },
     limits,
 };
-use std::sync::Arc;
-use strata_base::planted::{Mistake, planted};
+use std::{collections::BTreeSet, sync::Arc};
+use strata_base::{
+    FeatureLevel, StoreId,
+    planted::{Mistake, planted},
+};
 use strata_engine::{
     identity::Membership,
     tier::documents::{ClusterDocument, Document},
@@ -46,6 +49,7 @@ impl Control {
                 self.state.evicted_until_ms = cx.env.now.monotonic_ms + for_millis.min(limits::EVICTION_MILLIS_MAX);
                 return Some(Answer::Done);
             }
+            OrderKind::Ban { stores } => return Some(self.ban(cx, stores)),
             OrderKind::ChangeCatalog { catalog } => return self.order_catalog(cx, ticket, &catalog),
             OrderKind::OpenArchive { claim } => return self.order_archive(cx, Some(ticket), claim).err(),
 
@@ -56,6 +60,7 @@ impl Control {
             OrderKind::ChangeMembers { shard, shard_epoch, changes } => {
                 self.give(cx, shard, Task::ChangeMembers { ticket, shard_epoch, changes })
             }
+            OrderKind::ForceMembers { shard, shard_epoch } => self.give(cx, shard, Task::ForceMembers { ticket, shard_epoch }),
             OrderKind::Compare { shard, comparison } => self.give(cx, shard, Task::Compare { ticket, comparison }),
 
             OrderKind::Restore { .. } if !cx.has_archiver() => return Some(no_bucket("store")),
@@ -110,7 +115,8 @@ impl Control {
         Answer::Done
     }
 
-    fn set_directory<T>(&mut self, cx: &mut ControlContext<'_, T>, nodes: Vec<NodeAddress>) -> Answer {
+    fn set_directory<T>(&mut self, cx: &mut ControlContext<'_, T>, mut nodes: Vec<NodeAddress>) -> Answer {
+        nodes.retain(|node| !self.state.is_banned(node.store));
         if nodes != self.state.nodes {
             self.store_identity(cx, |identity| identity.directory = serde_json::to_value(&nodes).expect("addresses are plain data"));
             self.state.routes.set_nodes(&nodes);
@@ -118,6 +124,17 @@ impl Control {
             self.state.nodes = nodes;
         }
         Answer::Done
+    }
+
+    /// Banned stores leave the directory too, so nothing is sent to them, and their clocks do not count.
+    fn ban<T>(&mut self, cx: &mut ControlContext<'_, T>, stores: BTreeSet<StoreId>) -> Answer {
+        if !stores.is_subset(&self.state.identity.banned) {
+            self.store_identity(cx, |identity| {
+                identity.banned.extend(stores);
+                identity.format = identity.format.max(FeatureLevel::FORCED_RECOVERY.0);
+            });
+        }
+        self.set_directory(cx, self.state.nodes.clone())
     }
 
     /// None leaves the rate as it is.

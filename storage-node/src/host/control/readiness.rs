@@ -11,6 +11,9 @@ use strata_base::{ShardId, SlotRange, StoreId};
 impl Control {
     /// Why the node is not ready, if it is not.
     pub(crate) fn unready(&self, shards: &Loops) -> Option<String> {
+        if self.state.is_banned(self.state.identity.store) {
+            return Some("the store was declared lost".to_owned());
+        }
         if self.state.is_leaving {
             return Some("the node is shutting down".to_owned());
         }

@@ -22,6 +22,7 @@ impl Control {
             takes_outlines: true,
             may_add_archive: self.state.identity.archive.is_null(),
             store: identity.store,
+            banned: identity.banned.clone(),
             life: self.state.life,
             state,
             epoch: identity.epoch,

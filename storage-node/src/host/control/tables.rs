@@ -92,8 +92,9 @@ impl Control {
     /// Whether a restore would find the tables and the feature level of a catalog.
     fn is_in_bucket<T>(&self, cx: &ControlContext<'_, T>, next: &Catalog) -> bool {
         let now = self.state.routes.catalog();
-        let needs_document =
-            cx.has_archiver() && (&next.tables, &next.splits, next.feature_level) != (&now.tables, &now.splits, now.feature_level);
+        let needs_document = cx.has_archiver()
+            && (&next.tables, &next.splits, &next.recoveries, next.feature_level)
+                != (&now.tables, &now.splits, &now.recoveries, now.feature_level);
         !needs_document
             || cx.archive.catalog_in_bucket.is_some_and(|(version, _)| version == next.version)
             || planted(Mistake::SwitchUnpublished)

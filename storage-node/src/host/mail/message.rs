@@ -5,7 +5,7 @@ use crate::{
     descriptor::Descriptor,
     host::{
         Led,
-        shard::{Child, Kept, Maintenance, ReadLease, ReplicaStatus, Restored},
+        shard::{ArchiveEnd, Child, Kept, Maintenance, ReadLease, ReplicaStatus, Restored},
     },
     routes::Route,
 };
@@ -55,6 +55,15 @@ pub(crate) enum Task {
         shard_epoch: Epoch,
         changes: Vec<MemberChange>,
     },
+    /// Go on without the shard's quorum.
+    ForceMembers {
+        ticket: u64,
+        shard_epoch: Epoch,
+    },
+    /// The answers to [`Feed::Recover`]: any number of these, each once the one before is applied.
+    ArchivedEntries(Vec<Entry>),
+    /// And then this one; none if the archive does not know the shard.
+    ArchiveEnd(Box<Result<Option<ArchiveEnd>, String>>),
     Compare {
         ticket: u64,
         comparison: u64,
@@ -127,6 +136,8 @@ pub(crate) enum Feed {
     Follow(ShardId),
     /// In place of `Committed`, from a mailbox that has overflowed: the archiver reads these entries from the Raft log.
     Skipped { shard: ShardId, last: Position, bytes: u64 },
+    /// A survivor needs the entries that only the bucket has.
+    Recover(ShardId),
     /// An ordered replica exists now.
     Created(ShardId),
     /// A command needs a cold value.

@@ -5,7 +5,10 @@ use super::{
     catch_up::{CatchUp, is_awaited},
     consistency_check::Compared,
     context::LoopContext,
-    lifecycle::split::{self, SplitState},
+    lifecycle::{
+        recovery::RecoveryState,
+        split::{self, SplitState},
+    },
     raft::RaftState,
     read::ReadState,
     status::ReplicaStatus,
@@ -18,7 +21,10 @@ use crate::{
     host::{Led, NotDone, node_state::NodeState},
 };
 use std::{collections::BTreeMap, sync::Arc};
-use strata_base::{ShardId, SlotRange};
+use strata_base::{
+    ShardId, SlotRange,
+    planted::{Mistake, planted},
+};
 use strata_engine::{
     tablet::{Attachment, Tablet},
     tier::archive::Position,
@@ -36,7 +42,7 @@ pub(super) enum Lead {
     Serving(u64),
 }
 
-/// One replica. Its last six fields are private to the modules of their types.
+/// One replica. Its last seven fields are private to the modules of their types.
 pub(super) struct Replica<T> {
     pub(super) shard: ShardId,
     pub(super) descriptor: Option<Descriptor>,
@@ -62,6 +68,7 @@ pub(super) struct Replica<T> {
     pub(super) archive: ArchiveProgress,
     pub(super) catch_up: CatchUp,
     pub(super) split: SplitState,
+    pub(super) recovery: RecoveryState,
 }
 
 impl<T> Replica<T> {
@@ -85,6 +92,7 @@ impl<T> Replica<T> {
             archive: ArchiveProgress::default(),
             catch_up: CatchUp::default(),
             split: SplitState::default(),
+            recovery: RecoveryState::default(),
         }
     }
 
@@ -114,6 +122,7 @@ impl<T> Replica<T> {
             archived: self.archive.archived(),
             closed: self.archive.closed(),
             lead: self.lead,
+            is_unknown_to_archive: self.is_unknown_to_archive(cx.node),
             split_work: split::work_left(self, cx.node),
         }
     }
@@ -149,6 +158,13 @@ impl<T> Replica<T> {
     /// Its last split, while a restore would take the parent for the owner of both halves.
     pub(super) fn unpublished_split(&self, node: &NodeState) -> Option<LastSplit> {
         self.descriptor.as_ref()?.split.filter(|split| !split.is_published(node.routes.catalog()))
+    }
+
+    /// Whether a restore would overlook its log: no cluster document names this child of a split yet, or the fork of its recovery.
+    pub(super) fn is_unknown_to_archive(&self, node: &NodeState) -> bool {
+        let recovery = self.descriptor.as_ref().and_then(|descriptor| descriptor.recoveries.last());
+        recovery.is_some_and(|last| !node.routes.catalog().recoveries.contains(last) && !planted(Mistake::ForkUnpublished))
+            || self.unpublished_split(node).is_some_and(|split| split.child == self.shard && !planted(Mistake::ChildArchivedEarly))
     }
 
     /// Whether it leads and serves.

@@ -7,7 +7,7 @@ mod report;
 use super::replica::Lead;
 use crate::{
     agreement::{Agreed, AgreementKind},
-    descriptor::{Applied, Descriptor, LastSplit},
+    descriptor::{Applied, Descriptor, LastSplit, fork_of},
     host::{Led, node_state::NodeState},
 };
 use first_checkpoint::is_archived_at_all;
@@ -23,7 +23,7 @@ use strata_engine::{
         documents::{CheckpointDocument, Document},
     },
 };
-use strata_node_api::{Catalog, SplitWork};
+use strata_node_api::{Catalog, Recovery, SplitWork};
 
 /// The state that a shard loop publishes.
 #[derive(Default)]
@@ -102,6 +102,8 @@ pub(crate) struct ReplicaStatus {
     /// The last promise to the archive that was confirmed in this term.
     pub(crate) closed: Hlc,
     pub(super) lead: Lead,
+    /// Whether a restore would overlook what it uploads, until the next cluster document.
+    pub(crate) is_unknown_to_archive: bool,
     /// What its loop has left to do after a split.
     pub(crate) split_work: Option<SplitWork>,
 }
@@ -129,6 +131,20 @@ impl ReplicaStatus {
     /// Whether the bucket is known to hold more of the shard than its empty beginning.
     pub(crate) fn is_archived_at_all(&self) -> bool {
         is_archived_at_all(self.archived)
+    }
+
+    pub(crate) fn recoveries(&self) -> &[Recovery] {
+        self.descriptor.as_ref().map_or(&[], |descriptor| &descriptor.recoveries)
+    }
+
+    /// The history that an entry belongs to.
+    pub(crate) fn fork_epoch_of(&self, index: u64) -> u64 {
+        self.recoveries().iter().filter_map(fork_of).rfind(|fork| fork.after < index).map_or(0, |fork| fork.epoch)
+    }
+
+    /// The history that its new entries belong to.
+    pub(crate) fn fork_epoch(&self) -> u64 {
+        self.fork_epoch_of(u64::MAX)
     }
 
     pub(crate) fn last_split(&self) -> Option<LastSplit> {

@@ -3,7 +3,9 @@
 use super::{
     ShardTurn,
     catch_up::hear_led,
-    lifecycle::{split, split_child},
+    context::LoopContext,
+    lifecycle::{recovery, split, split_child},
+    replica::Replica,
     status::Usage,
 };
 use crate::{
@@ -54,11 +56,15 @@ impl<T> ShardTurn<'_, T> {
                 }
             }
             Task::CreateChild(child) => split_child::create(self, *child),
-            Task::ChildCreated { child, failure } => {
-                if let Some(parent) = self.replicas.get_mut(&shard) {
-                    split::on_child(parent, &mut self.cx, child, failure);
-                }
-            }
+            Task::ChildCreated { child, failure } => self.with_replica(shard, |parent, cx| split::on_child(parent, cx, child, failure)),
+            Task::ForceMembers { ticket, shard_epoch } => self.answer(ticket, |shards| {
+                shards
+                    .replicas
+                    .get_mut(&shard)
+                    .map_or_else(|| no_such_shard(shard), |replica| recovery::order(replica, &shards.cx, shard_epoch))
+            }),
+            Task::ArchivedEntries(entries) => self.with_replica(shard, |replica, cx| recovery::adopt(replica, cx, entries)),
+            Task::ArchiveEnd(end) => self.with_replica(shard, |replica, cx| recovery::finish(replica, cx, *end)),
             Task::Discard(tablet) => self.discard_built(shard, tablet),
             Task::Transfer { ticket, to } => self.answer(ticket, |shards| shards.order_transfer(shard, to)),
             Task::ChangeMembers { ticket, shard_epoch, changes } => {
@@ -73,6 +79,13 @@ impl<T> ShardTurn<'_, T> {
             Task::Archived(position) => self.note_archived(shard, position),
             Task::Released(index) => self.replicas.get_mut(&shard).into_iter().for_each(|replica| replica.archive.release(index)),
             Task::Thawed(stub, answered) => self.on_thawed(shard, stub, &answered),
+        }
+    }
+
+    fn with_replica(&mut self, shard: ShardId, act: impl FnOnce(&mut Replica<T>, &mut LoopContext<'_, T>)) {
+        if let Some(replica) = self.replicas.get_mut(&shard) {
+            act(replica, &mut self.cx);
+            self.cx.touch(shard);
         }
     }
 

@@ -3,7 +3,7 @@
 use super::{
     ShardTurn,
     catch_up::note_caught_up,
-    lifecycle::split,
+    lifecycle::{recovery, split},
     write::{expiry::expiry_steps_per_shard, trim},
 };
 use crate::limits;
@@ -45,11 +45,14 @@ impl<T> ShardTurn<'_, T> {
         let shards: Vec<ShardId> = self.replicas.keys().copied().collect();
         for shard in shards {
             let Some(replica) = self.replicas.get_mut(&shard) else { continue };
+            if self.cx.node.is_banned(self.cx.node.identity.store) {
+                replica.stop(&mut self.cx, "its store was declared lost: delete this volume".to_owned());
+            }
             replica.end_overdue(&mut self.cx);
             // A member whose time is off does not campaign; as a leader it goes on until another one can take over.
             replica.watch_pledge(self.cx.env.now.monotonic_ms);
             if replica.stopped.is_none() {
-                if may_campaign {
+                if may_campaign && !replica.recovery.is_silent() {
                     replica.group.tick()
                 } else {
                     replica.group.tick_without_campaign()
@@ -62,6 +65,7 @@ impl<T> ShardTurn<'_, T> {
                 replica.apply_held(&mut self.cx);
                 replica.settle_thaws(&mut self.cx);
                 self.cx.note_uses(replica);
+                recovery::tick(replica, &mut self.cx);
                 split::tick(replica, &mut self.cx);
                 trim::begin_count(replica, &mut self.cx);
             }

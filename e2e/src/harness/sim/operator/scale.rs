@@ -9,6 +9,7 @@ use crate::harness::sim::{
     must_live,
     queue::{MILLI, SECOND},
 };
+use strata_base::StoreId;
 
 impl Simulation {
     /// Another number of nodes is declared. Whether it is another one.
@@ -57,6 +58,13 @@ impl Simulation {
         };
         let repaired = self.until(now + REPAIRED_BOUND, is_replaced)?;
         must_live(repaired, || format!("the machine of node {node} never returned, and is not replaced: {}", self.ordering()))
+    }
+
+    /// People give up these stores.
+    pub(in crate::harness::sim) fn declare_lost(&mut self, stores: &[StoreId]) {
+        let Some(operators) = &mut self.operators else { return };
+        operators.kubernetes.declare_lost(stores.iter().map(StoreId::to_string).collect());
+        (operators.disturbed_at, operators.is_at_rest) = (self.queue.now(), false);
     }
 
     /// Whether a node has no pod, so that nothing runs there.

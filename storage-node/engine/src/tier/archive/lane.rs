@@ -104,9 +104,9 @@ impl Lane {
     }
 
     /// The lane of a shard that had data before it had an archive. Its first gap is no loss, so it is not among [`Lane::gaps`].
-    pub(super) fn added(after: Position, committed: u64, bytes: u64) -> Lane {
+    pub(super) fn added(fork_epoch: u64, after: Position, committed: u64, bytes: u64) -> Lane {
         let broken = Some(Broken { last: after.index, beyond: after, bytes: 0, is_first: true });
-        Lane { archived: Position::default(), broken, ..Lane::new(0, after, committed, bytes) }
+        Lane { archived: Position::default(), broken, ..Lane::new(fork_epoch, after, committed, bytes) }
     }
 
     pub(super) fn awaits_first_checkpoint(&self) -> bool {

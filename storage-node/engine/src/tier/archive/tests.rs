@@ -336,7 +336,7 @@ fn a_leader_whose_log_begins_too_late_asks_for_a_checkpoint() {
 fn a_shard_that_is_added_promises_nothing_and_refuses_no_write_before_its_first_checkpoint() {
     let mut bench = Bench::new(ArchiveSettings { local_log_bound_bytes: 1_000, ..settings() }, 1, PerMille::default());
     let (after, at) = (Position { index: 40, hlc: Hlc::from_millis(40) }, |index| Cut { index, ..Cut::default() });
-    bench.give(ArchiveEvent::LeadAdded { shard: SHARD, after, committed: 40, bytes: 0 });
+    bench.give(ArchiveEvent::LeadAdded { shard: SHARD, fork_epoch: 0, after, committed: 40, bytes: 0 });
     bench.commit(SHARD, vec![entry(41, 41, "first")]);
     bench.run(3_000);
     bench.close();

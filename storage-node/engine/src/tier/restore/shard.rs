@@ -244,7 +244,7 @@ impl Scope<'_> {
 }
 
 /// The log of a stretch, as steps of whole spans cut to what counts, by their first index and the longest first.
-pub(super) fn pieces_of(found: &IncarnationSurvey, stretch: &Stretch) -> Vec<Step> {
+pub(crate) fn pieces_of(found: &IncarnationSurvey, stretch: &Stretch) -> Vec<Step> {
     let piece = |Span { object, number, last_seq, run, .. }: Span| {
         let (after, until) = stretch.bounds_of(run.fork_epoch)?;
         let (from, to) = (run.first.max(after + 1), run.last.min(until));
@@ -256,7 +256,7 @@ pub(super) fn pieces_of(found: &IncarnationSurvey, stretch: &Stretch) -> Vec<Ste
 }
 
 /// The steps that follow `start` without a gap, each index once; and the gap behind them, if anything lies beyond.
-pub(super) fn contiguous(pieces: &[Step], start: u64) -> (Vec<Step>, Option<(u64, u64)>) {
+pub(crate) fn contiguous(pieces: &[Step], start: u64) -> (Vec<Step>, Option<(u64, u64)>) {
     let mut steps: Vec<Step> = Vec::new();
     let mut reached = start;
     let mut best: Option<&Step> = None;

@@ -9,7 +9,7 @@
 //!
 //! A parent is entered only for the shards that have no base in its child.
 
-mod log;
+pub(super) mod log;
 
 use super::{Options, PlanError, Subject, Target};
 use crate::tier::{

@@ -312,7 +312,11 @@ impl Review {
                 let Ok(document) = CheckpointDocument::decode(&bytes) else { return false };
                 let is_pinned = self.subject.pinned.get(&shard).is_some_and(|first| *first < number);
                 let is_old = document.at.hlc.millis() <= self.subject.floor_ms || planted(Mistake::TrimmedTooFar);
-                if is_old && !is_pinned && document.at.index <= self.needed_by_children(shard) {
+                let fork_epoch = self.subject.document.shard(shard).map_or(0, |of| of.fork_epoch_of(document.at.index));
+                if document.at.fork_epoch != fork_epoch {
+                    // No restore begins with it: a forced recovery has left it behind, or is not published yet.
+                    self.queue.push_back((Ask::Checkpoint(shard, number + 1), 0));
+                } else if is_old && !is_pinned && document.at.index <= self.needed_by_children(shard) {
                     self.held.advance(&mut self.subject.document.retention.get_or_insert_default().backups, &document);
                     self.checkpoints.insert(shard, (number, document.at));
                     self.queue.push_back((Ask::Checkpoint(shard, number + 1), 0));
@@ -348,7 +352,7 @@ impl Review {
             let base = self.checkpoints.get(&run.shard);
             let has_ended =
                 self.subject.document.has_ended(run.shard, self.subject.floor_ms) && !self.subject.pinned.contains_key(&run.shard);
-            has_ended || base.is_some_and(|(_, at)| run.fork_epoch <= at.fork_epoch && run.last <= at.index)
+            has_ended || base.is_some_and(|(_, at)| (run.fork_epoch, run.last) <= (at.fork_epoch, at.index))
         })
     }
 

@@ -219,7 +219,12 @@ impl Archiver {
             incarnation: open.first.incarnation,
             shard,
             number,
-            at: Cut { fork_epoch: 0, index: applied.index, term: applied.term, hlc: applied.hlc },
+            at: Cut {
+                fork_epoch: cx.shards.status(shard).map_or(0, |replica| replica.fork_epoch_of(applied.index)),
+                index: applied.index,
+                term: applied.term,
+                hlc: applied.hlc,
+            },
             source,
             files,
             previous,

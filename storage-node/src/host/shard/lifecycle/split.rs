@@ -145,7 +145,6 @@ pub(in crate::host::shard) fn on_child<T>(replica: &mut Replica<T>, cx: &mut Loo
         None => replica.split.child = Some((child, true)),
     }
     replica.apply_held(cx);
-    cx.touch(replica.shard);
 }
 
 /// A split entry is applied, and nothing behind it. What waits was routed by the old slots, and is routed again.

@@ -7,7 +7,12 @@ use crate::{
     descriptor::{APPLIED_KEY, Applied, DESCRIPTOR_KEY},
     host::{
         HostEvent,
-        shard::{archive_feed::archived_entry, context::LoopContext, lifecycle::split, replica::Replica},
+        shard::{
+            archive_feed::archived_entry,
+            context::LoopContext,
+            lifecycle::{recovery, split},
+            replica::Replica,
+        },
     },
     limits,
 };
@@ -173,7 +178,8 @@ fn apply_entry<T>(
         Payload::Normal(bytes) => {
             replica.raft.unflushed_bytes += bytes.len() as u64;
             let entry = LogEntry::decode(bytes).map_err(|error| format!("cannot apply entry {index}: {error}"))?;
-            applied.hlc = applied.hlc.max(entry.hlc());
+            let hlc_before = applied.hlc;
+            applied.hlc = hlc_before.max(entry.hlc());
             match entry {
                 LogEntry::Commands(entry) => {
                     replica.last_write = index;
@@ -183,6 +189,7 @@ fn apply_entry<T>(
                 }
                 LogEntry::Agreement(agreement) => agree(replica, agreement, changes),
                 LogEntry::Comparison(comparison) => return Ok(Some(comparison)),
+                LogEntry::Recovery(entry) => recovery::apply(replica, *entry, applied, hlc_before, changes)?,
                 LogEntry::Split(entry) => {
                     replica.last_write = index;
                     if let Some((parent, _)) = split::halves(replica, entry, index, term) {

@@ -25,7 +25,7 @@ impl<T> ShardTurn<'_, T> {
             // A store has one member of a shard, and ids rise: ours was removed, and another one put in its place.
             replica.raft.is_removed = true;
         }
-        if replica.group.peer() != to || replica.stopped.is_some() {
+        if replica.group.peer() != to || replica.stopped.is_some() || replica.recovery.is_silent() {
             return;
         }
         let epoch = replica.descriptor.as_ref().map(|descriptor| descriptor.epoch);

@@ -38,7 +38,7 @@ impl<T> ShardTurn<'_, T> {
     /// A snapshot is here, whole. Its tablet says which entry it holds; the message may say an earlier one, since files are taken after it.
     pub(crate) fn on_snapshot_arrived(&mut self, shard: ShardId, from: PeerId, to: PeerId, bytes: &Bytes, tablet: Arc<dyn Tablet>) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        if replica.group.peer() != to || replica.stopped.is_some() {
+        if replica.group.peer() != to || replica.stopped.is_some() || replica.recovery.is_silent() {
             return;
         }
         let Ok(State { applied, descriptor, .. }) = read_state(&tablet) else { return };

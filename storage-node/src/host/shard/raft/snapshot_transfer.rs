@@ -8,7 +8,7 @@
 //!
 //! Were the log cut to its budget, a copy that takes longer than the budget lasts would lack entries when it arrives, and would be sent again, for ever. So
 //! the log may take a quarter of the free disk beside its budget, and so many entries as there is memory for. Where writes fill even that, the log behind the
-//! copy with the longest one is given up: the copy arrives in vain, a new one follows, and the node says which rate would suffice.
+//! copy with the longest one is given up: a second copy follows with the files that are new, and the node says which rate would suffice.
 
 use super::RaftState;
 use crate::{

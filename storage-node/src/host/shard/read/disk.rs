@@ -396,8 +396,7 @@ impl<T> Replica<T> {
             return cx.env.refuse(queued.command.token, NotDone::Busy);
         }
         let hlc = self.applied.hlc.max(Hlc::from_millis(now_ms));
-        // A restore does not find the child of a split before that is published.
-        let is_unknown = self.unpublished_split(cx.node).is_some_and(|split| split.child == self.shard);
+        let is_unknown = self.is_unknown_to_archive(cx.node);
         let log_archived =
             LogArchived { applied: self.applied.index, archived: if is_unknown { 0 } else { self.archive.archived().index } };
         let random = cx.env.rng.u64(..);

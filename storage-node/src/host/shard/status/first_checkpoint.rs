@@ -35,8 +35,12 @@ impl ReplicaStatus {
     /// Behind which entry the archive needs the log. The past of a child that was split off while the archive ran is its parent's.
     pub(crate) fn archive_start(&self, archive: &ArchiveState) -> Position {
         let is_new = archive.first.as_ref().is_some_and(|first| first.shard(self.shard).is_none());
-        let birth = self.last_split().filter(|split| is_new && split.child == self.shard && split.point.index > self.archived.index);
-        birth.map_or(self.archived, |split| Position { index: split.point.index, hlc: split.point.hlc })
+        let birth = self.last_split().filter(|split| is_new && split.child == self.shard);
+        let starts = birth
+            .map(|split| (split.point.index, split.point.hlc))
+            .into_iter()
+            .chain(self.recoveries().iter().filter_map(|recovery| recovery.fork));
+        starts.max().filter(|(index, _)| *index > self.archived.index).map_or(self.archived, |(index, hlc)| Position { index, hlc })
     }
 
     /// The event that tells the archive that the replica leads, and from where on its log is to be uploaded.
@@ -48,10 +52,10 @@ impl ReplicaStatus {
         if awaits_first_checkpoint(shard, self.archived, archive) && self.checkpoint_number().is_none_or(|number| number == 0) {
             let agreed = self.checkpoint_document().map(|first| Position { index: first.at.index, hlc: first.at.hlc });
             let after = agreed.unwrap_or(applied);
-            ArchiveEvent::LeadAdded { shard, after, committed, bytes: bytes(after) }
+            ArchiveEvent::LeadAdded { shard, fork_epoch: self.fork_epoch(), after, committed, bytes: bytes(after) }
         } else {
             let archived = if planted(Mistake::ArchivedAssumed) { applied } else { self.archive_start(archive) };
-            ArchiveEvent::Lead { shard, fork_epoch: 0, archived, committed, bytes: bytes(self.archived) }
+            ArchiveEvent::Lead { shard, fork_epoch: self.fork_epoch(), archived, committed, bytes: bytes(self.archived) }
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::host::{
     shard::{
         ShardLoop,
         consistency_check::Compared,
-        lifecycle::split,
+        lifecycle::{recovery, split},
         replica::{Lead, Replica},
     },
 };
@@ -96,6 +96,8 @@ fn report<T>(replica: &Replica<T>, env: &Env<T>, node: &NodeState) -> ShardRepor
         stopped: replica.stopped.clone(),
         frozen: None,
         needs_source: None,
+        recoveries: descriptor.map(|descriptor| descriptor.recoveries.clone()).unwrap_or_default(),
+        survivor: recovery::survivor(replica, node),
         split_work: split::work_left(replica, node),
     }
 }

@@ -1,4 +1,4 @@
-//! Files that came whole before a transfer broke off: `incoming/kept/<shard>/<tablet of the sender>/<file>`. They are links to what was received, so they
+//! Files that the next transfer need not send: `incoming/kept/<shard>/<tablet of the sender>/<file>`. They are links to what was received, so they
 //! take no room of their own while the transfer goes on.
 
 use crate::{
@@ -6,6 +6,7 @@ use crate::{
     shell::{proto::SnapshotHead, runtime::resources::disk_bytes},
 };
 use std::{
+    collections::{BTreeMap, BTreeSet},
     fs, io,
     path::{Path, PathBuf},
     time::UNIX_EPOCH,
@@ -14,6 +15,9 @@ use strata_base::ShardId;
 use strata_engine::tablet::is_immutable;
 
 const KEPT: &str = "kept";
+
+/// The file that a finished transfer leaves: the checksum of each file that it has verified.
+const VERIFIED: &str = "VERIFIED";
 
 /// The part of a disk that must be free at the start for anything to be kept, as one in so many.
 const ROOMY_SHARE: u64 = 10;
@@ -48,10 +52,31 @@ impl Kept {
         }
     }
 
-    /// Forgets all that is kept of the shard: the transfer has ended, or its files are no good.
+    /// Forgets all that is kept of the shard: its files are no good.
     pub(super) fn clear(&self) {
         // What cannot be removed now is removed by the hour.
         let _ = self.folder.parent().map(fs::remove_dir_all);
+    }
+
+    /// Takes the checksums of the files that the last transfer has verified, by name.
+    pub(super) fn take_verified(&self) -> BTreeMap<String, u32> {
+        let text = fs::read(self.folder.join(VERIFIED)).unwrap_or_default();
+        let _ = fs::remove_file(self.folder.join(VERIFIED));
+        serde_json::from_slice(&text).unwrap_or_default()
+    }
+
+    /// A transfer has finished. Where this fails, the next one verifies all files.
+    pub(super) fn note_verified(&self, checksums: &BTreeMap<String, u32>) {
+        let _ = fs::write(self.folder.join(VERIFIED), serde_json::to_vec(checksums).expect("checksums are plain data"));
+    }
+
+    /// Forgets the files that the sender has compacted away.
+    pub(super) fn clear_outdated(&self, head: &SnapshotHead) {
+        let wanted: BTreeSet<PathBuf> =
+            head.files.iter().map(|file| &file.name[..]).chain([VERIFIED]).map(|name| self.folder.join(name)).collect();
+        for outdated in entries(Some(&self.folder)).filter(|file| !wanted.contains(file)) {
+            let _ = fs::remove_file(outdated);
+        }
     }
 
     /// Forgets what is kept of other tablets of the shard: their sender leads no more.
@@ -71,7 +96,8 @@ pub fn sweep(incoming: &Path, now_ms: u64) {
     let is_old = |path: &Path| {
         let changed =
             fs::metadata(path).and_then(|folder| folder.modified()).ok().and_then(|changed| changed.duration_since(UNIX_EPOCH).ok());
-        changed.is_some_and(|changed| changed.as_millis() + u128::from(limits::KEPT_FILES_MILLIS) < u128::from(now_ms))
+        let kept_ms = if path.join(VERIFIED).exists() { limits::INSTALLED_FILES_MILLIS } else { limits::KEPT_FILES_MILLIS };
+        changed.is_some_and(|changed| changed.as_millis() + u128::from(kept_ms) < u128::from(now_ms))
     };
     for tablet in entries(Some(&incoming.join(KEPT))).flat_map(|shard| entries(Some(&shard)).collect::<Vec<_>>()) {
         if is_old(&tablet) {

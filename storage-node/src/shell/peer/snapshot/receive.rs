@@ -10,15 +10,15 @@ use crate::{
     },
 };
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs::File,
-    io::Write,
+    io::{Read, Write},
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
 };
 use strata_base::{PeerId, ShardId};
-use strata_engine::tablet::Tablet;
+use strata_engine::tablet::{FileChecksums, Tablet, is_immutable};
 use tokio::time::timeout;
 use tonic::{Status, Streaming};
 
@@ -33,6 +33,7 @@ pub async fn find(host: &HostHandle, incoming: &Path, head: SnapshotHead) -> Res
     let kept = Kept::of(incoming, &head);
     let look = move || {
         kept.clear_others();
+        kept.clear_outdated(&head);
         FilesFound { files: kept.numbers(&head) }
     };
     tokio::task::spawn_blocking(look).await.map_err(|error| Status::internal(error.to_string()))
@@ -90,6 +91,8 @@ struct Receiving {
     files: Vec<SnapshotFile>,
     /// Files that are not sent: they were kept.
     found: BTreeSet<usize>,
+    /// The checksums of the files that an earlier transfer has verified.
+    verified: BTreeMap<String, u32>,
     current: Option<Current>,
     done: usize,
     /// None where the size of the disk is unknown.
@@ -127,8 +130,8 @@ impl Receiving {
         let _ = std::fs::remove_dir_all(&folder);
         std::fs::create_dir_all(&folder).map_err(io_status)?;
         let found = head.found.iter().map(|number| *number as usize).collect();
-        let files = head.files.clone();
-        let mut receiving = Receiving { folder, kept, files, found, current: None, done: 0, room: None, is_finished: false };
+        let (files, verified) = (head.files.clone(), kept.take_verified());
+        let mut receiving = Receiving { folder, kept, files, found, verified, current: None, done: 0, room: None, is_finished: false };
         let needed: u64 =
             receiving.files.iter().enumerate().filter(|(number, _)| !receiving.found.contains(number)).map(|(_, file)| file.bytes).sum();
         if let Some(disk) = disk_bytes(&receiving.folder) {
@@ -191,7 +194,7 @@ impl Receiving {
         Ok(())
     }
 
-    /// All pieces came: opens the tablet and reads all of it.
+    /// All pieces came: verifies the files, and opens the tablet.
     fn finish(mut self, open: &OpenReceived) -> Result<Arc<dyn Tablet>, Status> {
         self.end_file()?;
         // Empty files have no pieces; any other that is missing has too few bytes.
@@ -200,11 +203,40 @@ impl Receiving {
             self.end_file()?;
         }
         let damaged = |reason: String| Status::data_loss(format!("the received files are damaged: {reason}"));
-        let verified = open(&self.folder).and_then(|tablet| tablet.verify().map(|()| tablet).map_err(|error| error.to_string()));
-        // Good files are those of the tablet from now on, and bad ones nobody wants.
-        self.kept.clear();
+        // Where a file differs from its record, or has none, RocksDB reads the whole tablet and says whether that is damaged.
+        let checksums = self.matching_checksums();
+        let verified = open(&self.folder).and_then(|tablet| match checksums {
+            Some(_) => Ok(tablet),
+            None => tablet.verify().map(|()| tablet).map_err(|error| error.to_string()),
+        });
+        if verified.is_ok() {
+            self.kept.note_verified(&checksums.unwrap_or_default())
+        } else {
+            self.kept.clear()
+        }
         self.is_finished = verified.is_ok();
         verified.map_err(damaged)
+    }
+
+    /// The checksums that the MANIFEST records, if every file matches its own.
+    fn matching_checksums(&self) -> Option<BTreeMap<String, u32>> {
+        let recorded = FileChecksums::read(&self.folder)?;
+        let matching = |(number, SnapshotFile { name, .. }): (usize, &SnapshotFile)| {
+            let known = self.verified.get(name).copied().filter(|_| self.found.contains(&number));
+            let checksum = known.or_else(|| crc32c_of(&self.folder.join(name)).ok())?;
+            (recorded.of(name) == Some(checksum)).then(|| (name.clone(), checksum))
+        };
+        self.files.iter().enumerate().filter(|(_, file)| is_immutable(&file.name)).map(matching).collect()
+    }
+}
+
+fn crc32c_of(path: &Path) -> std::io::Result<u32> {
+    let (mut file, mut buffer, mut checksum) = (File::open(path)?, vec![0; limits::SNAPSHOT_PIECE_BYTES], 0);
+    loop {
+        match file.read(&mut buffer)? {
+            0 => return Ok(checksum),
+            length => checksum = crc32c::crc32c_append(checksum, &buffer[..length]),
+        }
     }
 }
 

@@ -91,6 +91,9 @@ pub async fn send(
         found: Vec::new(),
     };
     first.found = client.find_files(first.clone()).await.map_err(not_taken)?.into_inner().files;
+    let total_bytes: u64 = first.files.iter().map(|file| file.bytes).sum();
+    let found_bytes: u64 = first.found.iter().filter_map(|number| first.files.get(*number as usize)).map(|file| file.bytes).sum();
+    tracing::info!(shard = %head.shard, to = %head.to, "sending {} of the {total_bytes} bytes of a snapshot", total_bytes.saturating_sub(found_bytes));
     let (pieces, stream) = mpsc::channel(8);
     let reader = tokio::task::spawn_blocking(move || Pieces { checkpoint, pieces, pace }.read(first, tell));
     let taken = client.send_snapshot(ReceiverStream::new(stream)).await;

@@ -28,22 +28,22 @@ use strata_base::{
 };
 
 /// What one shard needs of an incarnation's log.
-pub(super) struct Goal {
-    pub(super) stretch: Stretch,
-    pub(super) limit: Limit,
+pub(crate) struct Goal {
+    pub(crate) stretch: Stretch,
+    pub(crate) limit: Limit,
     /// The checkpoint that it begins with, if that lies in this incarnation.
-    pub(super) base: Option<Cut>,
+    pub(crate) base: Option<Cut>,
     /// It needs no entry from before this moment.
-    pub(super) start_ms: u64,
+    pub(crate) start_ms: u64,
     /// The index of the first checkpoint beyond the limit, which proves that the shard went on.
-    pub(super) later_index: Option<u64>,
+    pub(crate) later_index: Option<u64>,
     /// When its table ceased to serve.
-    pub(super) dropped_ms: Option<u64>,
+    pub(crate) dropped_ms: Option<u64>,
 }
 
 /// Where reading ends, in milliseconds since the Unix epoch.
 #[derive(Clone, Copy)]
-pub(super) enum End {
+pub(crate) enum End {
     /// Probably here.
     Expected(u64),
     /// A backup was recorded, so all of its log was in the bucket by then. Only a hole is looked into.
@@ -137,7 +137,7 @@ impl Goal {
 }
 
 /// Puts the lives into `found`, with what the goals need of them.
-pub(super) async fn read_log(source: &Source, found: &mut IncarnationSurvey, goals: &[Goal], end: End) {
+pub(crate) async fn read_log(source: &Source, found: &mut IncarnationSurvey, goals: &[Goal], end: End) {
     let goals: Vec<&Goal> = goals.iter().filter(|goal| goal.from() < goal.limit.last).collect();
     let Some(earliest) = goals.iter().min_by_key(|goal| goal.start_ms) else { return };
     let (start_ms, until) = (earliest.start_ms.saturating_sub(2 * CLOCK_ERROR_MS), earliest.limit.until);

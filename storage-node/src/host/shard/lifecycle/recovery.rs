@@ -1,0 +1,189 @@
+//! Forced recovery: a replica whose quorum is banned goes on as the only member of its shard.
+//!
+//! ```text
+//! order ─► silent: no Raft message, no election ─► commits what only the bucket has ─► commits its whole log and the recovery entry ─► elects itself
+//! ```
+//!
+//! All of it goes through the Raft log. A crash before the last entry leaves a follower that knows more, and the order is given again.
+
+use crate::{
+    agreement::{Agreed, AgreementKind, RecoveryEntry},
+    descriptor::{Applied, DESCRIPTOR_KEY},
+    host::{
+        HostEvent,
+        event::refused,
+        mail::message::Feed,
+        node_state::NodeState,
+        shard::{context::LoopContext, replica::Replica},
+    },
+    limits,
+};
+use bytes::Bytes;
+use strata_base::{
+    Epoch, Hlc, TableId,
+    planted::{Mistake, planted},
+};
+use strata_engine::{
+    tablet::{TabletChange, TabletFamily},
+    tier::{Cut, Entry, tail::Numbered},
+};
+use strata_node_api::{Answer, Catalog, Recovery, RefusalClass, Survivor};
+use strata_raft_group::Place;
+
+/// Where the archive of a shard ends, and its last documents.
+pub(crate) struct ArchiveEnd {
+    pub(crate) cut: Cut,
+    pub(crate) checkpoint: Option<Numbered>,
+    pub(crate) cluster: Option<Numbered>,
+}
+
+/// The recovery of one replica.
+#[derive(Default)]
+pub(crate) struct RecoveryState {
+    stage: Stage,
+    /// Why the last attempt has failed.
+    failure: Option<String>,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Stage {
+    #[default]
+    None,
+    /// Since this monotonic time, in milliseconds.
+    Silent(u64),
+    /// The archiver reads the bucket, or the recovery entry waits to be applied.
+    Working,
+    Failed,
+}
+
+impl RecoveryState {
+    /// Whether the replica keeps out of Raft. The other survivors must not learn what it has committed.
+    pub(crate) fn is_silent(&self) -> bool {
+        self.stage != Stage::None
+    }
+}
+
+/// What a replica reports while its shard has no quorum but for banned stores.
+pub(in crate::host::shard) fn survivor<T>(replica: &Replica<T>, node: &NodeState) -> Option<Survivor> {
+    let (is_chosen, failure) = (replica.recovery.is_silent(), replica.recovery.failure.clone());
+    let is_lost = is_chosen || replica.descriptor.as_ref()?.lacks_quorum_without(&node.identity.banned);
+    (is_lost && replica.stopped.is_none()).then(|| Survivor { last_term: replica.group.last_term(), is_chosen, failure })
+}
+
+/// The order to go on alone.
+pub(in crate::host::shard) fn order<T>(replica: &mut Replica<T>, cx: &LoopContext<'_, T>, shard_epoch: Epoch) -> Answer {
+    let shard = replica.shard;
+    if replica.descriptor.as_ref().is_none_or(|descriptor| descriptor.epoch != shard_epoch) {
+        return refused(RefusalClass::Conflict, format!("shard {shard} is not at epoch {shard_epoch}: plan again"));
+    }
+    if survivor(replica, cx.node).is_none() {
+        return refused(
+            RefusalClass::Conflict,
+            format!("shard {shard} has a quorum without the banned stores, or this replica has stopped"),
+        );
+    }
+    if replica.group.is_leader() || !cx.node.knows_time() {
+        return refused(RefusalClass::NotReady, format!("this node still leads shard {shard}, or has not heard the clocks of the others"));
+    }
+    if matches!(replica.recovery.stage, Stage::None | Stage::Failed) {
+        replica.recovery.stage = Stage::Silent(cx.env.now.monotonic_ms);
+    }
+    Answer::Accepted
+}
+
+/// By the tick: goes on once every lease of the lost members has ended.
+pub(in crate::host::shard) fn tick<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>) {
+    let Stage::Silent(since_ms) = replica.recovery.stage else { return };
+    if cx.env.now.monotonic_ms < since_ms + limits::RECOVERY_SILENCE_MILLIS || replica.applied.index < replica.group.committed() {
+        return;
+    }
+    replica.recovery.stage = Stage::Working;
+    if cx.archive.first.is_some() { cx.feed(Feed::Recover(replica.shard)) } else { finish(replica, cx, Ok(None)) }
+}
+
+/// The next entries that the bucket has. They were committed, so they replace a tail that conflicts.
+pub(in crate::host::shard) fn adopt<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, entries: Vec<Entry>) {
+    if replica.recovery.stage == Stage::Working
+        && !replica.group.force_commit(entries.into_iter().map(|Entry { index, term, payload, .. }| (Place { index, term }, payload)))
+    {
+        replica.stop(cx, "its log cannot take the archived entries".to_owned());
+    }
+}
+
+/// All archived entries are applied. Its own tail is kept, too, since the lost leader may have acknowledged it.
+pub(in crate::host::shard) fn finish<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, end: Result<Option<ArchiveEnd>, String>) {
+    if replica.recovery.stage != Stage::Working {
+        return;
+    }
+    let place = Place { index: replica.group.last_index() + 1, term: replica.group.term() + limits::RECOVERY_JUMP };
+    match end.and_then(|end| recovery_entry(replica, cx, end)) {
+        Ok(entry) if replica.group.force_commit([(place, entry.encode())]) => {
+            cx.env.note(HostEvent::ShardRecovered { shard: replica.shard, index: place.index - 1 })
+        }
+        Ok(_) => replica.stop(cx, "its log cannot take the entry of its recovery".to_owned()),
+        Err(reason) => replica.recovery = RecoveryState { stage: Stage::Failed, failure: Some(reason) },
+    }
+}
+
+fn recovery_entry<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>, end: Option<ArchiveEnd>) -> Result<RecoveryEntry, String> {
+    let (catalog, descriptor) = (cx.node.routes.catalog(), replica.descriptor.as_ref().ok_or("the survivor has no data")?);
+    let lacks = |end: &&ArchiveEnd| {
+        !replica.group.holds(Place { index: end.cut.index, term: end.cut.term }) && !planted(Mistake::RecoveryWithoutTail)
+    };
+    if let Some(end) = end.as_ref().filter(lacks) {
+        let (own, archived) = (replica.applied.index, end.cut.index);
+        return Err(format!(
+            "the bucket reaches entry {archived}, and its log does not connect to entry {own} of the survivor: restore the cluster"
+        ));
+    }
+    let has_other_slots =
+        catalog.serving_shards(descriptor.table).iter().any(|listed| listed.shard == replica.shard && listed.slots != descriptor.slots);
+    if has_other_slots || catalog.recoveries.iter().any(|earlier| earlier.shard == replica.shard && earlier.shard_epoch > descriptor.epoch)
+    {
+        return Err("the survivor has missed a split or an earlier recovery of its shard: restore the cluster".to_owned());
+    }
+    let is_first = descriptor.table == TableId::DEFAULT && descriptor.slots.contains(0);
+    let text = |(number, bytes): &Numbered| (*number, String::from_utf8_lossy(bytes).into_owned());
+    Ok(RecoveryEntry {
+        member: (replica.group.peer(), cx.node.identity.store),
+        hlc: replica.applied.hlc.next(cx.env.now_ms),
+        fork: end.as_ref().map(|end| (end.cut.index, end.cut.hlc)),
+        checkpoint: end.as_ref().and_then(|end| end.checkpoint.as_ref()).map(text),
+        cluster: end.as_ref().filter(|_| is_first).and_then(|end| end.cluster.as_ref()).map(text),
+        catalog: is_first.then(|| Catalog::clone(catalog)),
+    })
+}
+
+/// Adds what the recovery entry does to a batch. `last_write` is the HLC before it.
+pub(in crate::host::shard) fn apply<T>(
+    replica: &mut Replica<T>,
+    entry: RecoveryEntry,
+    applied: &Applied,
+    last_write: Hlc,
+    changes: &mut Vec<TabletChange>,
+) -> Result<(), String> {
+    let mut put = |key: &'static [u8], value| changes.push(TabletChange::Put(TabletFamily::System, Bytes::from_static(key), value));
+    let descriptor =
+        replica.descriptor.as_mut().filter(|_| entry.member.0 == replica.group.peer()).ok_or("another member has recovered the shard")?;
+    (descriptor.stores, descriptor.epoch) = (vec![entry.member], Epoch(descriptor.epoch.0 + limits::RECOVERY_JUMP));
+    descriptor.set_configuration(&replica.group.force_sole_voter().map_err(|error| format!("cannot go on alone: {error}"))?);
+    descriptor.recoveries.push(Recovery { shard: replica.shard, shard_epoch: descriptor.epoch, last_write, fork: entry.fork });
+    put(DESCRIPTOR_KEY, descriptor.encode());
+
+    let own = replica.agreed.get(&AgreementKind::Catalog);
+    let own_version = own.and_then(|agreed| serde_json::from_slice::<Catalog>(&agreed.document).ok()).map_or(0, |catalog| catalog.version);
+    let catalog = entry.catalog.filter(|catalog| catalog.version >= own_version);
+    let catalog = catalog
+        .map(|catalog| (own.map_or(0, |agreed| agreed.number + 1), serde_json::to_string(&catalog).expect("a catalog is plain data")));
+    for (kind, found) in
+        [(AgreementKind::Checkpoint, entry.checkpoint), (AgreementKind::Cluster, entry.cluster), (AgreementKind::Catalog, catalog)]
+    {
+        if let Some((number, text)) = found.filter(|(number, _)| replica.agreed.get(&kind).is_none_or(|own| own.number <= *number)) {
+            let agreed = Agreed { number, document: text.into() };
+            put(kind.key(), agreed.encode());
+            replica.agreed.insert(kind, agreed);
+        }
+    }
+    (replica.last_write, replica.recovery) = (applied.index, RecoveryState::default());
+    Ok(())
+}
