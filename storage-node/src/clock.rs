@@ -85,6 +85,12 @@ impl ClusterClock {
         }
     }
 
+    /// Stops waiting for all nodes but these. One that is left alone is then no longer cut off.
+    pub fn retain(&mut self, is_kept: impl Fn(StoreId) -> bool) {
+        self.walls.retain(|store, _| is_kept(*store));
+        self.times.retain(|store, _| is_kept(*store));
+    }
+
     /// What other nodes are told of this time: nothing while it is a guess.
     pub fn told_ms(&self, now: Moment) -> Option<u64> {
         (self.is_agreed && !self.is_cut_off(now)).then(|| self.peek_ms(now))

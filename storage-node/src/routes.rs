@@ -49,6 +49,8 @@ pub struct RouteTable {
     /// The shards by their table and their last slot, sorted: every command searches it.
     by_last_slot: Vec<(TableId, u16, ShardId)>,
     nodes: BTreeMap<StoreId, NodeAddress>,
+    /// The stores that were declared lost.
+    pub banned: BTreeSet<StoreId>,
     leases: Leases,
     follower_leases: Leases,
     catalog: Arc<Catalog>,

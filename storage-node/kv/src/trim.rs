@@ -22,6 +22,11 @@ pub struct ForeignKeys {
     counts: Counts,
 }
 
+/// The ranges of the meta and the data family that hold these slots: first key in, first key out.
+pub fn ranges_of(slots: SlotRange) -> Vec<(Bytes, Bytes)> {
+    (0..DATABASES).map(|database| Keyspace { database, ..Keyspace::default() }.slot_bounds(slots)).collect()
+}
+
 /// The ranges of the meta and the data family that belong to other shards: first key in, first key out.
 pub fn foreign_ranges(own: SlotRange) -> Vec<(Bytes, Bytes)> {
     let of_database = |database| {

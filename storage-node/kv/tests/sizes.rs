@@ -6,5 +6,7 @@ mod removals;
 mod shard;
 #[path = "sizes/staging.rs"]
 mod staging;
+#[path = "sizes/trim.rs"]
+mod trim;
 #[path = "sizes/wear.rs"]
 mod wear;

@@ -1,4 +1,4 @@
-//! The catalog: the named tables of a cluster, and the users that its declaration gives.
+//! The catalog: the named tables of a cluster, its splits and forced recoveries, and the users that its declaration gives.
 //!
 //! ```text
 //! Staged ──► Serving ──► Closing ──► not listed: dropped
@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The operator proposes each version, the first shard agrees on it, and all nodes act on it. A table is replaced by one version that makes it `Closing`
-//! and a staged table of the same name `Serving`. The default table is not listed: it holds the catalog, and is never replaced.
+//! and a staged table of the same name `Serving`. The default table has no state: it holds the catalog, and is never replaced.
 
 mod split;
 

@@ -299,6 +299,9 @@ pub struct ShardReport {
     /// What it still needs the source of its restore for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs_source: Option<SourceNeed>,
+    /// Of a leader: about how many bytes of keys and values each half of its slots has on the volume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub half_bytes: Option<[u64; 2]>,
     /// What it has left to do after a split.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split_work: Option<SplitWork>,

@@ -159,6 +159,8 @@ pub enum Event<T> {
     Notifications(Notifications),
     /// The process shall end: lead nothing any more. [`super::Host::departure`] says how far that is.
     Leave,
+    /// Another node says that this store was declared lost.
+    Banned,
     /// The process ends soon: flush what is in memory only, so that its successor has little to replay.
     FlushTablets,
     /// The disk's free space was looked at.

@@ -80,7 +80,7 @@ impl Placement {
             },
 
             Event::Answered { .. } => give(MachineId::Archiver, event),
-            Event::Order { .. } | Event::Leave | Event::Disk { .. } | Event::Purged { .. } | Event::Synced { .. } => {
+            Event::Order { .. } | Event::Leave | Event::Banned | Event::Disk { .. } | Event::Purged { .. } | Event::Synced { .. } => {
                 give(MachineId::Control, event)
             }
         }

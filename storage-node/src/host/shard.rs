@@ -12,7 +12,7 @@
 //!
 //! - An event *touches* the replicas that it concerns. At the end of the turn each touched replica evaluates, proposes and sends: one entry for
 //!   each replica and round, and one append for all of them.
-//! - Control and the archiver get its [`LoopStatus`] by mail, and give it [`tasks`]. Loops do not talk to each other.
+//! - Control and the archiver get its [`LoopStatus`] by mail, and give it [`tasks`]. Loops reach each other only through control.
 //! - What one replica does is a method of [`Replica`]. What several share is in the [`LoopContext`]. What finds or visits replicas is a method of
 //!   [`ShardTurn`].
 

@@ -208,6 +208,7 @@ fn shard_report() -> ShardReport {
         stopped: None,
         frozen: Some(Frozen { keys: 3, bytes: 9_000, dead_bytes: 70, elsewhere_bytes: 9, age_millis: 60_000 }),
         needs_source: None,
+        half_bytes: None,
         split_work: None,
         recoveries: Vec::new(),
         survivor: None,

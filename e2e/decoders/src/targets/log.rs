@@ -20,7 +20,7 @@ use strata_kv::{
     tiering::{Frame, Segment},
 };
 use strata_node::{
-    agreement::{Agreement, AgreementKind, Comparison, LogEntry},
+    agreement::{Agreement, AgreementKind, Comparison, LogEntry, RecoveryEntry, SplitEntry},
     bridge::apply_effect,
     host::ChangeContext,
 };
@@ -164,7 +164,10 @@ fn log_entries(bytes: &[u8]) -> Verdict {
         }
         LogEntry::Comparison(comparison) => comparison.encode(),
     };
-    exact(bytes, |bytes| LogEntry::decode(bytes).ok(), encode)
+    let decode = |bytes| LogEntry::decode(bytes).ok();
+    // JSON has many spellings.
+    let is_json = matches!(decode(bytes.to_vec().into()), Some(LogEntry::Recovery(_)));
+    if is_json { steady(bytes, decode, encode) } else { exact(bytes, decode, encode) }
 }
 
 fn member_changes(bytes: &[u8]) -> Verdict {
@@ -236,6 +239,13 @@ fn entry_samples() -> Vec<(&'static str, Vec<u8>)> {
         ("all_effects", Entry { origin: 3, hlc, effects }.encode().to_vec()),
         ("agreement", Agreement { kind: AgreementKind::Checkpoint, number: 4, hlc, document }.encode().to_vec()),
         ("comparison", Comparison { number: 7, hlc }.encode().to_vec()),
+        ("split", SplitEntry { child: strata_base::ShardId(9), hlc, epoch: strata_base::Epoch(2), catalog_version: 3 }.encode().to_vec()),
+        (
+            "recovery",
+            RecoveryEntry { member: (PeerId(1), StoreId(2)), hlc, fork: Some((8, hlc)), checkpoint: None, cluster: None, catalog: None }
+                .encode()
+                .to_vec(),
+        ),
     ]
 }
 

@@ -207,6 +207,7 @@ fn replica(order: &Order) -> Option<ShardReport> {
         stopped: None,
         frozen: None,
         needs_source: None,
+        half_bytes: None,
         split_work: None,
         recoveries: Vec::new(),
         survivor: None,

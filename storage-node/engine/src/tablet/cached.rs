@@ -190,6 +190,10 @@ impl Tablet for CachedTablet {
         self.tablet.disown(ranges);
     }
 
+    fn estimate_bytes(&self, halves: [Vec<(Bytes, Bytes)>; 2]) -> Option<[u64; 2]> {
+        self.tablet.estimate_bytes(halves)
+    }
+
     fn has_disowned(&self) -> bool {
         self.tablet.has_disowned()
     }

@@ -348,6 +348,10 @@ impl Tablet for MemoryTablet {
 
     fn disown(&self, _: Vec<(Bytes, Bytes)>) {}
 
+    fn estimate_bytes(&self, _: [Vec<(Bytes, Bytes)>; 2]) -> Option<[u64; 2]> {
+        None
+    }
+
     fn has_disowned(&self) -> bool {
         false
     }

@@ -32,6 +32,7 @@ mod blob_garbage;
 mod coalesce;
 mod compaction;
 mod disowned;
+mod estimate;
 mod first_format;
 mod open_tablets;
 mod options;
@@ -254,6 +255,7 @@ struct RocksTablet {
     in_memory: ReadOptions,
     /// Ranges that were deleted since the last flush. Their space comes back by compactions, which a tablet without writes would never begin.
     deleted: Mutex<Vec<(TabletFamily, Bytes, Bytes)>>,
+    estimate: Mutex<estimate::Estimate>,
     /// See [`Tablet::disown`].
     disowned: Mutex<Vec<(Bytes, Bytes)>>,
     path: PathBuf,
@@ -294,6 +296,7 @@ impl RocksTablet {
             whole_filter_files,
             memtable_tombstones: Mutex::default(),
             disowned: Mutex::default(),
+            estimate: Mutex::default(),
             collects_blob_garbage: Mutex::new(Some(false)),
         }
     }
@@ -533,6 +536,10 @@ impl Tablet for RocksTablet {
 
     fn disown(&self, ranges: Vec<(Bytes, Bytes)>) {
         *self.disowned() = ranges;
+    }
+
+    fn estimate_bytes(&self, halves: [Vec<(Bytes, Bytes)>; 2]) -> Option<[u64; 2]> {
+        self.ask_for_estimate(halves)
     }
 
     fn has_disowned(&self) -> bool {

@@ -113,8 +113,8 @@ impl Catalog {
     pub(super) fn check_next_splits(&self, next: &Catalog) -> Result<(), String> {
         let require = |holds: bool, sentence: &str| if holds { Ok(()) } else { Err(sentence.to_owned()) };
         if let Some(split) = self.ordered_split() {
-            let stays = next.ordered_split() == Some(split) && !next.serving_shards(split.table).is_empty();
-            require(stays, "an ordered split and its table must stay until the split is published")?;
+            let stays = next.ordered_split() == Some(split).filter(|_| !next.serving_shards(split.table).is_empty());
+            require(stays, "an ordered split must stay until it is published, or go with its table")?;
         }
         for split in next.splits.iter().filter(|split| !self.splits.contains(split)) {
             next.check_splittable(split.slots).map_err(|why| format!("shard {} cannot split, since {why}", split.parent))?;

@@ -17,7 +17,7 @@ impl<L: LogRead> RaftGroup<L> {
 
     /// Whether its log has an entry that is known to be committed, or once had it.
     pub fn holds(&self, place: Place) -> bool {
-        place.index <= self.committed() || self.node.raft.raft_log.match_term(place.index, place.term)
+        place.index <= self.committed() || (place.index <= self.last_index() && self.node.raft.raft_log.match_term(place.index, place.term))
     }
 
     /// Appends consecutive entries as if a leader had sent them, and commits them with all before. They replace a tail that conflicts.

@@ -39,6 +39,7 @@ fn replica(peer: u64) -> ShardReport {
         stopped: None,
         frozen: None,
         needs_source: None,
+        half_bytes: None,
         split_work: None,
         recoveries: Vec::new(),
         survivor: None,

@@ -243,7 +243,10 @@ impl Archiver {
         }
         // A checkpoint covers the moment of the status. One that is older than the wanted moment would only call for a second checkpoint.
         let is_status_old = checkpoints.wanted.get(&shard).is_some_and(|wanted| replica.as_of_ms < *wanted && *wanted <= now_ms);
-        if replica.lacks_files || is_status_old {
+        // Behind a parent's checkpoint, its split could not be published before the child has one too.
+        let delays_split =
+            !is_forced && replica.last_split().is_some_and(|split| split.child != shard && !split.is_published(cx.node.routes.catalog()));
+        if replica.lacks_files || is_status_old || delays_split {
             return;
         }
         let keeper = replica.checkpoint_document().and_then(|last| keeper_of(replica, &last)).unwrap_or(own);
@@ -362,7 +365,7 @@ impl Archiver {
         for effect in effects {
             match effect {
                 CheckpointEffect::Call(call) => self.call(cx, Requester::Checkpoint(shard, attempt), call),
-                CheckpointEffect::Written(document) => return self.checkpoint_written(shard, &document),
+                CheckpointEffect::Written(document) => return self.checkpoint_written(cx, shard, &document),
                 CheckpointEffect::ReadFile { .. } | CheckpointEffect::Propose { .. } | CheckpointEffect::Failed(_) => {
                     unreachable!("the keeper has uploaded the files")
                 }
@@ -370,11 +373,12 @@ impl Archiver {
         }
     }
 
-    fn checkpoint_written(&mut self, shard: ShardId, document: &CheckpointDocument) {
+    fn checkpoint_written<T>(&mut self, cx: &ArchiveContext<'_, T>, shard: ShardId, document: &CheckpointDocument) {
         let Some(open) = &mut self.open else { return };
         let Some(run) = open.checkpoints.runs.get(&shard) else { return };
+        let is_of_old_fork = cx.shards.status(shard).is_some_and(|replica| replica.fork_epoch() > document.at.fork_epoch);
         // A gap that opened while this one was made may end behind it.
-        open.checkpoints.forced.retain(|forced, above| *forced != shard || *above > document.at.index);
+        open.checkpoints.forced.retain(|forced, above| *forced != shard || *above > document.at.index || is_of_old_fork);
         let written = Written { number: document.number, covers_ms: run.covers_ms, at: document.at, bytes: document.size() };
         open.checkpoints.written.insert(shard, written);
         self.tell(ArchiveEvent::Checkpointed { shard, at: document.at });

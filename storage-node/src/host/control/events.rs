@@ -36,6 +36,7 @@ impl Control {
             Event::Tick => self.on_tick(cx),
             Event::Order { order, ticket } => self.on_order(cx, *order, ticket),
             Event::Leave => self.state.is_leaving = true,
+            Event::Banned => drop(self.ban(cx, [self.state.identity.store].into())),
             Event::Disk { total_bytes, free_bytes } => {
                 (disk.total_bytes, disk.free_bytes) = (total_bytes, free_bytes);
                 self.state.written_at_look = self.state.common.written_bytes.load(Ordering::Relaxed);

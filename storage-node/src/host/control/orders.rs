@@ -127,14 +127,18 @@ impl Control {
     }
 
     /// Banned stores leave the directory too, so nothing is sent to them, and their clocks do not count.
-    fn ban<T>(&mut self, cx: &mut ControlContext<'_, T>, stores: BTreeSet<StoreId>) -> Answer {
+    pub(super) fn ban<T>(&mut self, cx: &mut ControlContext<'_, T>, stores: BTreeSet<StoreId>) -> Answer {
         if !stores.is_subset(&self.state.identity.banned) {
             self.store_identity(cx, |identity| {
                 identity.banned.extend(stores);
                 identity.format = identity.format.max(FeatureLevel::FORCED_RECOVERY.0);
             });
+            self.state.routes.banned.clone_from(&self.state.identity.banned);
+            self.routes_changed = true;
         }
-        self.set_directory(cx, self.state.nodes.clone())
+        let answer = self.set_directory(cx, self.state.nodes.clone());
+        self.state.clock.retain(|store| self.state.routes.node(store).is_some());
+        answer
     }
 
     /// None leaves the rate as it is.

@@ -240,6 +240,7 @@ async fn deliver(peers: Peers, to: StoreId, mut client: PeerClient<Channel>, arr
             // The queue has ended, and with it the link.
             Ok(_) if outgoing.lock().unwrap_or_else(PoisonError::into_inner).arriving.is_closed() => return,
             Ok(_) => {}
+            Err(status) if status.message() == super::server::BANNED => drop(peers.inner.host.get().map(|host| host.offer(Event::Banned))),
             Err(status) => tracing::debug!(%to, %status, "the stream of messages ended"),
         }
         if let Some(host) = peers.inner.host.get() {

@@ -23,6 +23,9 @@ use tokio::{sync::mpsc, task::JoinSet};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
+/// What a banned sender is told. It stops for good, so a status code alone, which a proxy might send too, does not suffice.
+pub(super) const BANNED: &str = "the sending store was declared lost";
+
 /// Serves the peer protocol.
 pub struct PeerServer {
     /// The host.
@@ -40,6 +43,9 @@ impl Peer for PeerServer {
     async fn deliver(&self, request: Request<Streaming<Envelope>>) -> Result<Response<Delivered>, Status> {
         let mut envelopes = request.into_inner();
         while let Some(envelope) = envelopes.message().await? {
+            if self.host.current_routes().banned.contains(&StoreId(envelope.from)) {
+                return Err(Status::permission_denied(BANNED));
+            }
             if envelope.to != self.host.store.0 {
                 return Err(Status::failed_precondition("this is another store: its disk was replaced"));
             }

@@ -32,6 +32,7 @@ fn run(tablets: &Weak<RocksTabletStore>, data_dir: &Path, clock: SystemClock) {
         if let Err(error) = tablets.compact_disowned() {
             tracing::warn!(%error, "cannot free the space of the other half of a split");
         }
+        tablets.estimate_halves();
         if let Err(error) = tablets.flush_tombstones() {
             tracing::warn!(%error, "cannot flush deleted keys; scans that pass them stay slow");
         }

@@ -94,7 +94,11 @@ pub(in crate::host::shard) fn order<T>(replica: &mut Replica<T>, cx: &LoopContex
 /// By the tick: goes on once every lease of the lost members has ended.
 pub(in crate::host::shard) fn tick<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>) {
     let Stage::Silent(since_ms) = replica.recovery.stage else { return };
-    if cx.env.now.monotonic_ms < since_ms + limits::RECOVERY_SILENCE_MILLIS || replica.applied.index < replica.group.committed() {
+    let is_archive_opening = !cx.node.identity.archive.is_null() && cx.archive.first.is_none();
+    if is_archive_opening
+        || cx.env.now.monotonic_ms < since_ms + limits::RECOVERY_SILENCE_MILLIS
+        || replica.applied.index < replica.group.committed()
+    {
         return;
     }
     replica.recovery.stage = Stage::Working;

@@ -22,7 +22,7 @@ use strata_base::{
     ShardId, SlotRange,
     planted::{Mistake, planted},
 };
-use strata_kv::trim::foreign_ranges;
+use strata_kv::trim::{foreign_ranges, ranges_of};
 use strata_node_api::{SplitPoint, SplitWork};
 use strata_raft_group::{Committed, Payload};
 
@@ -170,4 +170,11 @@ pub(in crate::host::shard) fn work_left<T>(replica: &Replica<T>, node: &NodeStat
     }
     let is_told = replica.split.disowned == Some((replica.generation, replica.slots()));
     (!is_told || replica.tablet.as_ref()?.has_disowned()).then_some(SplitWork::Compacting)
+}
+
+/// What a split would give to each half. A shard that cannot split has all in the first.
+pub(in crate::host::shard) fn half_bytes<T>(replica: &Replica<T>) -> Option<[u64; 2]> {
+    let tablet = replica.tablet.as_ref().filter(|_| replica.group.is_leader())?;
+    let Some((lower, upper)) = replica.slots().halves() else { return Some([tablet.file_bytes(), 0]) };
+    tablet.estimate_bytes([lower, upper].map(ranges_of))
 }

@@ -98,6 +98,7 @@ fn report<T>(replica: &Replica<T>, env: &Env<T>, node: &NodeState) -> ShardRepor
         needs_source: None,
         recoveries: descriptor.map(|descriptor| descriptor.recoveries.clone()).unwrap_or_default(),
         survivor: recovery::survivor(replica, node),
+        half_bytes: split::half_bytes(replica),
         split_work: split::work_left(replica, node),
     }
 }

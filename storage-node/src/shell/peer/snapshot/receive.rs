@@ -290,7 +290,7 @@ mod tests {
         next.take(&piece(1)).expect("the first is here");
         next.take(&piece(2)).expect("it is in order");
         assert!(next.finish(&opening()).is_ok());
-        assert!(kept(&head(Vec::new())).numbers(&head(Vec::new())).is_empty(), "nothing is left of it");
+        assert_eq!(kept(&head(Vec::new())).numbers(&head(Vec::new())), [0, 1], "the log may have outrun this copy");
     }
 
     #[test]
