@@ -224,6 +224,8 @@ spec:
                     - NameConflict
                     - InvalidSchedule
                     - InvalidTable
+                    - InvalidSplit
+                    - RecoveryRefused
                     - Superseded
                     - Internal
                     type: string

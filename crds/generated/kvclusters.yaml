@@ -2711,6 +2711,13 @@ spec:
                     x-kubernetes-validations:
                     - message: 'spec.repair.after is not a duration: write a whole number above zero with ms, s, m or h, such as 60s'
                       rule: self.matches('^[1-9][0-9]*(ms|s|m|h)$')
+                  lostStores:
+                    description: 'Ids of stores that are gone for good, from `status.quorumLost`. Shards that have no quorum without them go on from one survivor, and may lose their last writes. The stores can never return, and their volumes are deleted. Make sure that their machines are off. `kubectl strata recover` sets this field. It needs feature level 4. Default: none.'
+                    items:
+                      pattern: ^[0-9a-f]{16}$
+                      type: string
+                    maxItems: 256
+                    type: array
                 type: object
               replicationFactor:
                 default: 3
@@ -2830,13 +2837,13 @@ spec:
                 type: object
               shards:
                 default: 16
-                description: 'Number of shards that the keys are divided into, at most 512. Default: 16. Immutable. A restored cluster ignores this field, and has as many shards as the cluster that it was restored from.'
+                description: 'Number of shards that the cluster starts with, at most 512. Default: 16. Immutable. A restored cluster ignores this field, and has as many shards as the cluster that it was restored from.'
                 format: int32
                 type: integer
                 x-kubernetes-validations:
                 - message: 'spec.shards is out of bounds: choose between 1 and 512, 16 if in doubt'
                   rule: self >= 1 && self <= 512
-                - message: 'spec.shards cannot be changed: create a new cluster and copy the data with strata-follow; a restore keeps the old shards'
+                - message: 'spec.shards cannot be changed: set spec.split.minShards to get more'
                   rule: self == oldSelf
               slots:
                 default: All
@@ -2848,6 +2855,27 @@ spec:
                 x-kubernetes-validations:
                 - message: 'spec.slots cannot be changed: create a new cluster, and copy the data into it by Redis clients'
                   rule: self == oldSelf
+              split:
+                description: 'When the shards of the default table are split, while it serves clients. Splits need feature level 4 and `spec.slots: All`. Default: a shard is split above 32Gi.'
+                nullable: true
+                properties:
+                  aboveSize:
+                    description: 'A shard is split when its keys and values take more than this on one node. Cold values in the bucket do not count. A value below 64Mi is treated as 64Mi. To turn this off, give a size that no volume has, such as `1Pi`. Default: 32Gi.'
+                    maxLength: 20
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'split.aboveSize is not a size: write a whole number above zero with a unit, such as 20Gi'
+                      rule: self.matches('^[1-9][0-9]*(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
+                  minShards:
+                    description: 'The shard with the most slots is split until the table has this many shards. A cluster has at most 512 in all its tables together. Lowering the number changes nothing. Default: not set.'
+                    format: int32
+                    nullable: true
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: 'split.minShards is out of bounds: choose between 1 and 512'
+                      rule: self >= 1 && self <= 512
+                type: object
               storage:
                 description: Volume of each storage node.
                 properties:
@@ -2918,7 +2946,7 @@ spec:
                       minimum: 1.0
                       type: integer
                       x-kubernetes-validations:
-                      - message: 'spec.tables[].shards cannot be changed: this version cannot split shards; a KVLoad can bring another number'
+                      - message: 'spec.tables[].shards cannot be changed: set its split.minShards to get more'
                         rule: self == oldSelf
                     slots:
                       default: All
@@ -2930,6 +2958,27 @@ spec:
                       x-kubernetes-validations:
                       - message: 'spec.tables[].slots cannot be changed: declare another table, and copy the data into it'
                         rule: self == oldSelf
+                    split:
+                      description: 'When the table''s shards are split, as in `spec.split`, which does not apply to it. Default: a shard is split above 32Gi.'
+                      nullable: true
+                      properties:
+                        aboveSize:
+                          description: 'A shard is split when its keys and values take more than this on one node. Cold values in the bucket do not count. A value below 64Mi is treated as 64Mi. To turn this off, give a size that no volume has, such as `1Pi`. Default: 32Gi.'
+                          maxLength: 20
+                          nullable: true
+                          type: string
+                          x-kubernetes-validations:
+                          - message: 'split.aboveSize is not a size: write a whole number above zero with a unit, such as 20Gi'
+                            rule: self.matches('^[1-9][0-9]*(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
+                        minShards:
+                          description: 'The shard with the most slots is split until the table has this many shards. A cluster has at most 512 in all its tables together. Lowering the number changes nothing. Default: not set.'
+                          format: int32
+                          nullable: true
+                          type: integer
+                          x-kubernetes-validations:
+                          - message: 'split.minShards is out of bounds: choose between 1 and 512'
+                            rule: self >= 1 && self <= 512
+                      type: object
                     state:
                       default: Active
                       description: 'Set this to Dropped to delete the table and all its keys. Only a dropped table can be removed from `spec.tables`. Default: Active.'
@@ -3333,6 +3382,8 @@ spec:
                       - NameConflict
                       - InvalidSchedule
                       - InvalidTable
+                      - InvalidSplit
+                      - RecoveryRefused
                       - Superseded
                       - Internal
                       type: string
@@ -3352,6 +3403,52 @@ spec:
                   - message
                   - retryable
                   - since
+                  type: object
+                type: array
+              quorumLost:
+                description: Shards that have lost their quorum, and still have a replica. See `spec.repair.lostStores`.
+                items:
+                  description: A shard that has too few working replicas for a quorum.
+                  properties:
+                    lastWrite:
+                      description: The last write that this replica has applied. Its log and the bucket may hold later ones.
+                      format: date-time
+                      nullable: true
+                      type: string
+                    missingStores:
+                      default: []
+                      description: Ids of the stores of its members that nobody hears.
+                      items:
+                        type: string
+                      type: array
+                    shard:
+                      default: ''
+                      description: Id of the shard.
+                      type: string
+                    slots:
+                      default: ''
+                      description: Its hash slots.
+                      type: string
+                    survivor:
+                      default: ''
+                      description: The pod of its most advanced replica.
+                      type: string
+                  type: object
+                type: array
+              recovered:
+                description: Shards that went on from one survivor, the latest first. At most 512 are listed.
+                items:
+                  description: A shard that went on from one survivor.
+                  properties:
+                    lastWrite:
+                      description: The last write that it kept. Writes between this time and the loss of its quorum are lost.
+                      format: date-time
+                      nullable: true
+                      type: string
+                    shard:
+                      default: ''
+                      description: Id of the shard.
+                      type: string
                   type: object
                 type: array
               recovery:
@@ -3451,6 +3548,33 @@ spec:
                     format: int32
                     type: integer
                 type: object
+              splits:
+                description: Splits that are not finished. At most ten are listed.
+                items:
+                  description: A split that is not finished.
+                  properties:
+                    child:
+                      default: ''
+                      description: The new shard, which gets the upper half.
+                      type: string
+                    shard:
+                      default: ''
+                      description: The shard that is split. It keeps the lower half of its slots.
+                      type: string
+                    slots:
+                      default: ''
+                      description: The slots of both halves.
+                      type: string
+                    step:
+                      default: ''
+                      description: What is being done.
+                      type: string
+                    table:
+                      default: ''
+                      description: Name of the table.
+                      type: string
+                  type: object
+                type: array
               tables:
                 description: The tables other than the default table.
                 items:
@@ -3516,6 +3640,8 @@ spec:
                               - NameConflict
                               - InvalidSchedule
                               - InvalidTable
+                              - InvalidSplit
+                              - RecoveryRefused
                               - Superseded
                               - Internal
                               type: string

@@ -193,6 +193,8 @@ spec:
                     - NameConflict
                     - InvalidSchedule
                     - InvalidTable
+                    - InvalidSplit
+                    - RecoveryRefused
                     - Superseded
                     - Internal
                     type: string

@@ -313,6 +313,8 @@ spec:
                     - NameConflict
                     - InvalidSchedule
                     - InvalidTable
+                    - InvalidSplit
+                    - RecoveryRefused
                     - Superseded
                     - Internal
                     type: string

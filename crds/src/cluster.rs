@@ -7,7 +7,7 @@ mod status;
 mod tables;
 
 pub use access::{AccessStatus, Auth, ClientTls, TlsMode};
-pub use recovery::{LostQuorum, RecoveredShard};
+pub use recovery::{LostQuorum, RecoveredShard, Repair};
 pub use split::{SplitPolicy, SplitStatus};
 pub use status::{
     AddingArchive, ClusterPhase, FeatureLevelStatus, KVClusterStatus, MemberState, MemberStatus, RecoveryStatus, RestoreProgress,
@@ -539,29 +539,6 @@ pub enum ReadFrom {
     /// The node that the client is connected to, if it has a replica that is recent enough. A connection always sees its own writes. It may
     /// see the writes of other connections up to `maxStaleness` late.
     Followers,
-}
-
-/// When lost replicas are replaced.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", default)]
-pub struct Repair {
-    /// How long a node may be unreachable before the operator recreates its replicas on other nodes. A value below 1m is treated as 1m. A
-    /// node counts as unreachable when a majority of the nodes cannot reach it. A node that returns within this time keeps its replicas. If
-    /// a node's volume is lost, its replicas are replaced at once. Default: 10m.
-    #[schemars(extend("x-kubernetes-validations" = [is_period("spec.repair.after")]))]
-    pub after: Period,
-    /// Ids of stores that are gone for good, from `status.quorumLost`. Shards that have no quorum without them go on from one survivor, and may
-    /// lose their last writes. The stores can never return, and their volumes are deleted. Make sure that their machines are off.
-    /// `kubectl strata recover` sets this field. It needs feature level 4. Default: none.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 256), inner(regex(pattern = "^[0-9a-f]{16}$")))]
-    pub lost_stores: Vec<String>,
-}
-
-impl Default for Repair {
-    fn default() -> Repair {
-        Repair { after: Period("10m".to_owned()), lost_stores: Vec::new() }
-    }
 }
 
 /// The archive of the cluster in an S3 bucket.

@@ -93,9 +93,9 @@ pub enum ErrorClass {
     InvalidSchedule,
     /// A table would have too many shards, or a load does not fit its table. The message says what to change.
     InvalidTable,
-    /// A declared split is not possible: the table has one slot, the feature level is too low, or the cluster has 512 shards. Nothing was changed.
+    /// A declared split is not possible: the data is in one slot, the feature level is too low, or the cluster has 512 shards. Nothing was changed.
     InvalidSplit,
-    /// `spec.repair.lostStores` names a store that lives or one that no quorum needs, or a survivor cannot go on. The message says which.
+    /// `spec.repair.lostStores` names a store that lives, no quorum needs the named ones, or a survivor cannot go on. The message says which.
     RecoveryRefused,
     /// A newer KVLoad of the same table, or a restore of the cluster, has taken the place of this load.
     Superseded,

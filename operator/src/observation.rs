@@ -129,6 +129,8 @@ pub struct ClaimFact {
     pub has_volume: bool,
     /// Whether it was deleted, and is there until its pod is gone.
     pub is_going: bool,
+    /// When it was made.
+    pub created: Option<Timestamp>,
     /// How its expansion is, in the words of Kubernetes.
     pub condition: Option<String>,
 }

@@ -226,6 +226,8 @@ spec:
                     - NameConflict
                     - InvalidSchedule
                     - InvalidTable
+                    - InvalidSplit
+                    - RecoveryRefused
                     - Superseded
                     - Internal
                     type: string

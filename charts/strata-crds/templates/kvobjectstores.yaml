@@ -272,6 +272,8 @@ spec:
                     - NameConflict
                     - InvalidSchedule
                     - InvalidTable
+                    - InvalidSplit
+                    - RecoveryRefused
                     - Superseded
                     - Internal
                     type: string

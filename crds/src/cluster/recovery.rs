@@ -1,8 +1,32 @@
-//! `status.quorumLost` and `status.recovered` of a KVCluster.
+//! `spec.repair`, `status.quorumLost` and `status.recovered` of a KVCluster.
 
+use crate::{Period, quantity::is_period};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+/// When lost replicas are replaced.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Repair {
+    /// How long a node may be unreachable before the operator recreates its replicas on other nodes. A value below 1m is treated as 1m. A
+    /// node counts as unreachable when a majority of the nodes cannot reach it. A node that returns within this time keeps its replicas. If
+    /// a node's volume is lost, its replicas are replaced at once. Default: 10m.
+    #[schemars(extend("x-kubernetes-validations" = [is_period("spec.repair.after")]))]
+    pub after: Period,
+    /// Ids of stores that are gone for good, from `status.quorumLost`. Shards that have no quorum without them go on from one survivor, and may
+    /// lose their last writes. The stores can never return, and their volumes are deleted. Make sure that their machines are off.
+    /// `kubectl strata recover` sets this field. It needs feature level 4. Default: none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256), inner(regex(pattern = "^[0-9a-f]{16}$")))]
+    pub lost_stores: Vec<String>,
+}
+
+impl Default for Repair {
+    fn default() -> Repair {
+        Repair { after: Period("10m".to_owned()), lost_stores: Vec::new() }
+    }
+}
 
 /// A shard that has too few working replicas for a quorum.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -1,6 +1,6 @@
 //! `spec.split` and `status.splits` of a KVCluster.
 
-use crate::{Size, quantity::is_bytes};
+use crate::Size;
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -14,10 +14,11 @@ pub struct SplitPolicy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("self >= 1 && self <= 512").message("split.minShards is out of bounds: choose between 1 and 512"))]
     pub min_shards: Option<i32>,
-    /// A shard is split when its files on one node are larger than this. Cold values in the bucket do not count. A value below 64Mi is
+    /// A shard is split when its keys and values take more than this on one node. Cold values in the bucket do not count. A value below 64Mi is
     /// treated as 64Mi. To turn this off, give a size that no volume has, such as `1Pi`. Default: 32Gi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[x_kube(validation = is_bytes("split.aboveSize"))]
+    #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)$')")
+        .message("split.aboveSize is not a size: write a whole number above zero with a unit, such as 20Gi"))]
     pub above_size: Option<Size>,
 }
 

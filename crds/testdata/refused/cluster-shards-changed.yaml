@@ -1,4 +1,4 @@
-# refused: spec.shards cannot be changed: create a new cluster and copy the data with strata-follow; a restore keeps the old shards
+# refused: spec.shards cannot be changed: set spec.split.minShards to get more
 apiVersion: strata.dev/v1alpha1
 kind: KVCluster
 metadata:

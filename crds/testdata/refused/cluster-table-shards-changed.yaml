@@ -1,4 +1,4 @@
-# refused: spec.tables[].shards cannot be changed: this version cannot split shards; a KVLoad can bring another number
+# refused: spec.tables[].shards cannot be changed: set its split.minShards to get more
 apiVersion: strata.dev/v1alpha1
 kind: KVCluster
 metadata:

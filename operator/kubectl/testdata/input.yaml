@@ -60,3 +60,13 @@ backup:
 
 plan: {parent: 00000000000000f7, reachable: *now, shards: 3, checkpointBytes: 220200960, logBytes: 4194304,
        gaps: ["shard 00000000000000a1 lacks the log entries 851 to 870, and all later ones"]}
+clusterWithoutQuorum:
+  metadata: {name: orders, namespace: shop}
+  spec: {version: 0.1.0, nodes: 3, storage: {size: 20Gi}}
+  status:
+    quorumLost:
+      - shard: 4ef5faeebdfed732
+        slots: 0-8191
+        missingStores: [00000000000000b1, 00000000000000c1]
+        survivor: orders-a-0
+        lastWrite: "2026-03-01T12:00:00Z"

@@ -68,7 +68,7 @@
 //! # Ok::<(), strata_planner::PlacementError>(())
 //! ```
 //!
-//! Not done here: shards are never split. Load does not count yet, only numbers of leaders and replicas, and how full disks are.
+//! Not done here: the operator decides which shards split. Load does not count yet, only numbers of leaders and replicas, and how full disks are.
 
 pub mod bootstrap;
 mod check;

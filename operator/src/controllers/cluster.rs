@@ -120,8 +120,8 @@ fn changes<'a>(before: &[Condition], now: &'a [Condition]) -> Vec<&'a Condition>
     changed
 }
 
-/// The reason and the message of an event for each split that has begun or finished.
-fn split_events(before: &KVClusterStatus, now: &KVClusterStatus) -> Vec<(&'static str, String)> {
+/// The reason and the message of an event for each split that has begun or finished, and for forced recoveries.
+fn shard_events(before: &KVClusterStatus, now: &KVClusterStatus) -> Vec<(&'static str, String)> {
     let only_in = |one: &KVClusterStatus, other: &KVClusterStatus, reason, verb| -> Vec<_> {
         let splits = one.splits.iter().filter(|split| other.splits.iter().all(|known| known.child != split.child));
         splits
@@ -131,6 +131,10 @@ fn split_events(before: &KVClusterStatus, now: &KVClusterStatus) -> Vec<(&'stati
             .collect()
     };
     let mut events = only_in(now, before, "SplitStarted", "are being split into");
+    let recovered = now.recovered.iter().filter(|shard| !before.recovered.contains(shard)).count();
+    events.extend(
+        (recovered > 0).then(|| ("ShardsRecovered", format!("{recovered} shards go on from one survivor each: see status.recovered"))),
+    );
     // One may also leave a full list unfinished.
     if now.splits.len() < WORK_SHOWN_MAX {
         events.extend(only_in(before, now, "SplitFinished", "are split into"));
@@ -140,7 +144,7 @@ fn split_events(before: &KVClusterStatus, now: &KVClusterStatus) -> Vec<(&'stati
 
 /// Tells once of each change.
 async fn report(context: &Context, seen: &Seen, decision: &Decision) -> Result<(), Error> {
-    for (reason, message) in seen.observation.cluster.status.iter().flat_map(|before| split_events(before, &decision.status)) {
+    for (reason, message) in seen.observation.cluster.status.iter().flat_map(|before| shard_events(before, &decision.status)) {
         tracing::info!(cluster = decide::subject(&seen.observation), reason, message);
         act::tell(context, seen, EventType::Normal, reason.to_owned(), message).await?;
     }

@@ -49,8 +49,9 @@ fn ban(seen: &Observation, life: &Life, epoch: Epoch, stores: &BTreeSet<StoreId>
 /// Says which shards have lost their quorum, and takes the next step for those whose stores were given up.
 pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut Decision) {
     let (banned, catalog) = (seen.banned(), tables::catalog(seen));
-    let missing =
-        |shard: &ShardView| shard.members.iter().map(|member| member.store).filter(|store| is_missing(seen, life, view, *store)).collect();
+    let missing = |shard: &ShardView| {
+        shard.members.iter().map(|member| member.store).chain(silent(seen)).filter(|store| is_missing(seen, life, view, *store)).collect()
+    };
     decision.status.quorum_lost = view.shards.iter().filter_map(|shard| lost_quorum(seen, life, shard, &missing(shard))).collect();
     if catalog.version > 0 {
         let told = |recovery: &Recovery| RecoveredShard { shard: recovery.shard.to_string(), last_write: time_of(recovery.last_write) };
@@ -92,6 +93,11 @@ pub(super) fn unlisted(seen: &Observation, life: &Life) -> Vec<Recovery> {
     new
 }
 
+/// The stores of the pods that do not report. A survivor may have missed that its shard has moved to them.
+fn silent(seen: &Observation) -> impl Iterator<Item = StoreId> {
+    seen.stores().into_iter().filter(|(pod, _)| !seen.reports.contains_key(pod)).map(|(_, store)| store)
+}
+
 /// Whether a store does not report, and nodes that would have heard it have not.
 fn is_missing(seen: &Observation, life: &Life, view: &View, store: StoreId) -> bool {
     let has_listened = || life::ours(seen, life).any(|(_, report)| report.uptime_millis >= LOST_SILENCE_MILLIS);
@@ -113,17 +119,23 @@ fn check(seen: &Observation, life: &Life, view: &View, named: &BTreeSet<StoreId>
         return Err(format!("store {store} is alive, or was within the last {} s: remove it from the field", LOST_SILENCE_MILLIS / 1_000));
     }
     let broken: Vec<&ShardView> = view.shards.iter().filter(|shard| lacks_quorum(shard, &lost)).collect();
-    if let Some(store) = named.iter().find(|store| broken.iter().flat_map(|shard| &shard.members).all(|member| member.store != **store)) {
+    if broken.is_empty() {
         return Err(format!(
-            "the shards of store {store} have a quorum without the named stores: name those of status.quorumLost, or remove the field"
+            "no shard loses its quorum by {named:?} alone: copy all missingStores of status.quorumLost, or remove the field"
         ));
     }
     if catalog.feature_level < FeatureLevel::FORCED_RECOVERY {
         let (level, needed) = (catalog.feature_level, FeatureLevel::FORCED_RECOVERY);
         return Err(format!("the cluster is at feature level {level}, and a forced recovery needs {needed}: restore the cluster"));
     }
-    if !tables::are_all_slots_reported(seen, life) {
-        return Err("some shards have no survivor at all: bring one of their nodes back, or restore the cluster".to_owned());
+    let is_current = |(.., best): Held<'_>| {
+        catalog.serving_shards(best.table).iter().all(|listed| listed.shard != best.shard || listed.slots == best.slots)
+            && catalog.recoveries.iter().all(|earlier| earlier.shard != best.shard || earlier.shard_epoch <= best.shard_epoch)
+    };
+    if !tables::are_all_slots_reported(seen, life)
+        || !broken.iter().all(|shard| best_of(&replicas(seen, life, shard.shard)).is_some_and(is_current))
+    {
+        return Err("some shards have no usable survivor: bring one of their nodes back, or restore the cluster".to_owned());
     }
     match catalog.ordered_split().filter(|split| broken.iter().any(|shard| split.involves(shard.shard))) {
         Some(split) => Err(format!("shard {} lost its quorum in the middle of a split: restore the cluster", split.parent)),
@@ -137,7 +149,9 @@ fn force(seen: &Observation, life: &Life, view: &View, shard: ShardId, decision:
     let Some((pod, report, best)) = best_of(&held) else { return };
     let Some(survivor) = &best.survivor else { return };
     let has_bans = |store: &StoreId| life::ours(seen, life).any(|(_, report)| report.store == *store && report.banned == banned);
-    if let Some(store) = best.members.iter().map(|member| member.store).find(|store| !banned.contains(store) && !has_bans(store)) {
+    if let Some(store) =
+        best.members.iter().map(|member| member.store).chain(silent(seen)).find(|store| !banned.contains(store) && !has_bans(store))
+    {
         return decision
             .status
             .waiting

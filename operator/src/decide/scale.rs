@@ -27,7 +27,8 @@ pub(super) fn release(seen: &Observation, life: &Life) -> Vec<Act> {
             continue;
         }
         let is_silent = |store: &StoreId| view::silent_millis(seen, life, *store) >= repair_after || seen.banned().contains(store);
-        let is_missing = !seen.reports.contains_key(&pod) && stores.get(&pod).is_some_and(is_silent);
+        let is_missing =
+            !seen.reports.contains_key(&pod) && stores.get(&pod).is_some_and(is_silent) && !has_new_claim(seen, &pod, repair_after);
         match (is_declared, is_claim_going) {
             (false, false) if seen.foreign.is_empty() => acts.push(Act::Release { claim }),
             (true, true) if is_missing => acts.push(Act::Discard { pod }),
@@ -37,6 +38,16 @@ pub(super) fn release(seen: &Observation, life: &Life) -> Vec<Act> {
         }
     }
     acts
+}
+
+/// Whether a silent pod got another claim less than `millis` ago. The status names its old store until the new one reports.
+fn has_new_claim(seen: &Observation, pod: &str, millis: u64) -> bool {
+    let mut members = seen.cluster.status.iter().flat_map(|status| &status.members);
+    let silent_since = members.find(|member| member.pod == pod).and_then(|member| member.silent_since.as_ref());
+    let created = seen.claims.get(&places::claim_of(pod)).and_then(|claim| claim.created);
+    silent_since
+        .zip(created)
+        .is_some_and(|(since, created)| created >= since.0 && seen.now.duration_since(created).as_millis() < millis.into())
 }
 
 /// Says which pods leave.

@@ -62,7 +62,11 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
     let catalog = tables::catalog(seen);
     let mut pass = Pass { seen, life, view, decision, catalog, next: catalog.clone(), loads: BTreeMap::new() };
     pass.next.feature_level = super::versions::next_level(seen, pass.decision);
-    let splitting = catalog.ordered_split().and_then(|split| catalog.table(split.table)).map(|table| &table.name);
+    let splitting = catalog
+        .ordered_split()
+        .filter(|split| !pass.is_lost(split.parent))
+        .and_then(|split| catalog.table(split.table))
+        .map(|table| &table.name);
     for table in &catalog.tables {
         let is_dropped = tables::declared(seen, &table.name).is_some_and(|spec| spec.state == DeclaredState::Dropped);
         match table.state {
@@ -85,7 +89,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
         pass.wait("the first table is created when the rolling restart has ended".to_owned());
     } else if pass.next != *catalog {
         let catalog = Catalog { version: catalog.version + 1, ..pass.next.clone() };
-        pass.wait("a change of tables, users or the feature level is being agreed and archived".to_owned());
+        pass.wait("a change of tables, shards, users or the feature level is being agreed and archived".to_owned());
         pass.order(first.shard, format!("catalog version {}", catalog.version), OrderKind::ChangeCatalog { catalog });
     }
 }

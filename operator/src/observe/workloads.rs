@@ -53,6 +53,7 @@ pub(super) fn claim_fact(claim: &PersistentVolumeClaim) -> ClaimFact {
         capacity: status.capacity.and_then(|capacity| Some(Size(capacity.get("storage")?.0.clone()))),
         has_volume: claim.spec.as_ref().is_some_and(|spec| spec.volume_name.is_some()),
         is_going: claim.metadata.deletion_timestamp.is_some(),
+        created: claim.metadata.creation_timestamp.as_ref().map(|time| time.0),
         condition: says.filter_map(|condition| condition.message.filter(|message| !message.is_empty())).next(),
     }
 }
@@ -227,6 +228,7 @@ mod tests {
             capacity: Some(size("1Gi")),
             has_volume: true,
             is_going: false,
+            created: None,
             condition: Some("the driver is busy".to_owned()),
         };
         assert_eq!(claim_fact(&claim), wanted);

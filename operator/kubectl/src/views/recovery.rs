@@ -68,7 +68,7 @@ impl View for Recovery {
             };
             let head = match self.is_degraded {
                 true => "Some shards have no leader, but none with a survivor has lacked its quorum for 10 s. See kubectl strata status.\n",
-                false => "Every shard has a quorum.\n",
+                false => "Every shard had a quorum when the operator last looked.\n",
             };
             return head.to_owned() + &section("Recovered", self.recovered.iter().map(kept));
         }

@@ -29,6 +29,7 @@ fn views_are_as_recorded() {
         check("status-without-operator", &status::Status::of(KVCluster { status: None, ..input("cluster") })),
         check("moves", &status::Moves::of(input("cluster"))),
         check("shards", &shards::shards(&input("replicas"))),
+        check("recover", &super::recovery::Recovery::of(input("clusterWithoutQuorum"))),
         check("lag", &shards::lags(&input("replicas"))),
         check("top", &top::loads(&samples("metricsBefore", 1), &samples("metrics", 3))),
         check("backup", &input::<KVBackup>("backup")),

@@ -11,9 +11,14 @@ use crate::{
 };
 use std::cmp::Reverse;
 use strata_base::{ShardId, SlotRange, TableId};
-use strata_crds::{ErrorClass, SplitPolicy, SplitStatus};
+use strata_crds::{AddingArchive, ErrorClass, SplitPolicy, SplitStatus};
 use strata_node_api::{Catalog, ShardReport, Split, SplitWork, TableShard, TableState};
 use strata_planner::MemberView;
+
+/// A split by size must give each half one part in so many. Otherwise one large hash tag would split its shard again and again.
+const HALF_SHARE_MIN: u64 = 20;
+
+const LOPSIDED: &str = "one half would keep nearly all data: spread its keys over more hash tags, or raise split.aboveSize";
 
 /// What a split waits for, in the order of its steps.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,7 +50,7 @@ impl Pass<'_> {
             self.wait(format!("shard {} is being split: {}", split.parent, step.text()));
         }
         // An archive that is being added learns of a child only from a split that is still listed.
-        if self.decision.status.adding_archive.is_some() {
+        if self.decision.status.adding_archive.is_some_and(|phase| phase != AddingArchive::Possible) {
             return;
         }
         self.next.splits = open.iter().map(|(split, _)| *split).collect();
@@ -67,7 +72,7 @@ impl Pass<'_> {
 
     /// None where the split is finished, or its table is gone.
     fn step_of(&self, split: &Split) -> Option<Step> {
-        if self.catalog.has_dropped(split.table) {
+        if self.catalog.has_dropped(split.table) || (split.point.is_none() && self.next.serving_shards(split.table).is_empty()) {
             return None;
         }
         // Only a leader that archives knows whether the child still needs its parent's objects.
@@ -101,7 +106,8 @@ impl Pass<'_> {
         let missing = policy.and_then(|policy| usize::try_from(policy.min_shards?).ok()).unwrap_or(0).saturating_sub(shards.len());
         let bytes_max =
             policy.and_then(|policy| policy.above_size.as_ref()?.bytes()).unwrap_or(SPLIT_ABOVE_BYTES).max(SPLIT_ABOVE_BYTES_MIN);
-        let bytes = |shard: &TableShard| self.leader(shard.shard).map_or(0, |(.., led)| led.file_bytes);
+        let halves = |shard: &TableShard| self.leader(shard.shard).and_then(|(.., led)| led.half_bytes).unwrap_or_default();
+        let bytes = |shard: &TableShard| halves(shard).iter().sum::<u64>();
         let widest = shards.iter().map(|shard| shard.slots.served_count()).max().filter(|_| missing > 0);
         let mut due: Vec<_> =
             shards.iter().filter(|shard| bytes(shard) > bytes_max || Some(shard.slots.served_count()) == widest).collect();
@@ -109,15 +115,22 @@ impl Pass<'_> {
         let total = listed.default_shards.len() + listed.in_state(TableState::Serving).map(|table| table.shards.len()).sum::<usize>();
         let too_many = format!("the cluster would have {} shards, and may have {SHARDS_MAX}: lower split.minShards", total + missing);
         let refusal = |shard: &&TableShard| {
-            listed.check_splittable(shard.slots).err().or_else(|| (total + missing > SHARDS_MAX).then(|| too_many.clone()))
+            let is_lopsided =
+                Some(shard.slots.served_count()) != widest && halves(shard).iter().any(|half| *half < bytes(shard) / HALF_SHARE_MIN);
+            listed
+                .check_splittable(shard.slots)
+                .err()
+                .or_else(|| (total + missing > SHARDS_MAX).then(|| too_many.clone()))
+                .or_else(|| is_lopsided.then(|| LOPSIDED.to_owned()))
         };
+        let child = ShardId::derive(self.life.incarnation.0, table.0, shards.len() as u32);
+        let possible = due.iter().filter(|shard| refusal(shard).is_none());
+        let splits = possible.map(|shard| Split { table, parent: shard.shard, child, slots: shard.slots, point: None }).collect();
         if let Some((shard, why)) = due.iter().find_map(|shard| Some((shard.shard, refusal(shard)?))).filter(|_| policy.is_some()) {
             let message = format!("shard {shard} of table {} cannot split, since {why}", self.name_of(table));
             status::problem(self.seen, &mut self.decision.status, ErrorClass::InvalidSplit, message, false);
         }
-        let child = ShardId::derive(self.life.incarnation.0, table.0, shards.len() as u32);
-        let possible = due.into_iter().filter(|shard| refusal(shard).is_none());
-        possible.map(|shard| Split { table, parent: shard.shard, child, slots: shard.slots, point: None }).collect()
+        splits
     }
 
     /// What must happen before a split is ordered.

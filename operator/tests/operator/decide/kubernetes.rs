@@ -52,7 +52,8 @@ impl World {
     /// The volume of a pod that runs.
     pub(super) fn claim(&mut self, pod: &str) {
         let size = self.seen.cluster.spec.storage.size.clone();
-        let claim = ClaimFact { requested: size.clone(), capacity: Some(size), has_volume: true, is_going: false, condition: None };
+        let claim =
+            ClaimFact { requested: size.clone(), capacity: Some(size), has_volume: true, is_going: false, created: None, condition: None };
         self.seen.claims.entry(format!("data-{pod}")).or_insert(claim);
     }
 

@@ -13,6 +13,8 @@ impl World {
         match &order.order {
             OrderKind::Join => node.state = NodeState::Member { cluster: order.cluster.clone(), incarnation: order.incarnation },
             OrderKind::Directory { .. } => {}
+            OrderKind::Ban { stores } => node.banned.extend(stores),
+            OrderKind::ForceMembers { .. } => {}
             OrderKind::ChangeCatalog { catalog } => node.tables.get_or_insert_default().catalog = catalog.clone(),
             OrderKind::ChangeMembers { shard, changes, .. } => self.change_members(*shard, order.store, changes),
             OrderKind::RecordBackup { .. } | OrderKind::ReleaseBackup { .. } => {}
@@ -62,6 +64,7 @@ impl World {
                     stopped: None,
                     frozen: None,
                     needs_source: None,
+                    half_bytes: None,
                     split_work: None,
                     recoveries: Vec::new(),
                     survivor: None,

@@ -1,0 +1,57 @@
+//! When `spec.repair.lostStores` bans stores, which nothing takes back.
+
+use crate::{jobs::serving, tables::pass};
+use strata_base::FeatureLevel;
+use strata_crds::{ClusterPhase, ErrorClass};
+use strata_node_api::{OrderKind, Report, ShardRole};
+use strata_operator::{decide::decide, decision::Act};
+
+/// The last pods are silent, and the stores of the last pods are named. Returns the number of bans ordered, and the refusal.
+fn outcome(silent: usize, named: usize, change: fn(&mut Report)) -> (usize, String) {
+    let mut seen = serving();
+    seen.cluster.status.get_or_insert_default().phase = ClusterPhase::Running;
+    pass(&mut seen);
+    seen.cluster.spec.repair.lost_stores = seen.reports.values().rev().take(named).map(|report| report.store.to_string()).collect();
+    (0..silent).for_each(|_| drop(seen.reports.pop_last()));
+    for report in seen.reports.values_mut() {
+        (report.uptime_millis, report.heard) = (60_000, Vec::new());
+        let catalog = &mut report.tables.get_or_insert_default().catalog;
+        (catalog.version, catalog.feature_level) = (9, FeatureLevel::FORCED_RECOVERY);
+        report.shards.iter_mut().for_each(|held| (held.role, held.leader) = (ShardRole::Follower, None));
+        change(report);
+    }
+    let decision = decide(&seen);
+    let bans = decision.acts.iter().filter(|act| matches!(act, Act::Order { order, .. } if matches!(order.order, OrderKind::Ban { .. })));
+    let refusals = decision.status.problems.into_iter().filter(|problem| problem.class == ErrorClass::RecoveryRefused);
+    (bans.count(), refusals.map(|problem| problem.message).collect())
+}
+
+#[test]
+fn stores_are_banned_only_where_that_is_needed_and_helps() {
+    assert_eq!(outcome(2, 2, |_| {}), (1, String::new()));
+    for ((bans, refusal), reason) in [
+        (outcome(1, 2, |_| {}), "is alive"),
+        (outcome(1, 1, |_| {}), "no shard loses its quorum"),
+        (outcome(2, 1, |_| {}), "no shard loses its quorum"),
+        (outcome(2, 2, |report| report.shards[1].stopped = Some("its disk failed".to_owned())), "no usable survivor"),
+        (outcome(2, 2, |report| report.tables.get_or_insert_default().catalog.feature_level = FeatureLevel(3)), "feature level 3"),
+    ] {
+        assert!(bans == 0 && refusal.contains(reason), "{reason}: {bans} bans, {refusal}");
+    }
+}
+
+#[test]
+fn the_claim_that_replaces_a_banned_one_is_left_alone() {
+    let mut seen = serving();
+    pass(&mut seen);
+    let (pod, lost) = seen.reports.pop_last().expect("there are three");
+    for report in seen.reports.values_mut() {
+        report.banned.insert(lost.store);
+        report.shards.iter_mut().for_each(|held| held.members.retain(|member| member.store != lost.store));
+    }
+    pass(&mut seen);
+    for (created, is_released) in [(seen.now - std::time::Duration::from_secs(1), true), (seen.now, false)] {
+        seen.claims.get_mut(&format!("data-{pod}")).expect("it has one").created = Some(created);
+        assert_eq!(decide(&seen).acts.iter().any(|act| matches!(act, Act::Release { .. })), is_released);
+    }
+}

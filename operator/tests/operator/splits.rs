@@ -1,0 +1,48 @@
+//! Which splits are ordered, and which are refused.
+
+use crate::{
+    jobs::{serving, yaml},
+    tables::pass,
+};
+use strata_crds::{ClusterPhase, ErrorClass};
+use strata_operator::{observation::Observation, tables::catalog};
+
+/// A cluster of two shards, each with these halves in GiB, some passes after its spec was changed.
+fn after(halves: [u64; 2], change: impl FnOnce(&mut Observation)) -> Observation {
+    let mut seen = serving();
+    seen.cluster.status.get_or_insert_default().phase = ClusterPhase::Running;
+    seen.cluster.spec.feature_level = Some(4);
+    seen.reports.values_mut().flat_map(|report| &mut report.shards).for_each(|held| held.half_bytes = Some(halves.map(|gib| gib << 30)));
+    change(&mut seen);
+    (0..5).for_each(|_| pass(&mut seen));
+    seen
+}
+
+#[test]
+fn large_shards_split_by_default_and_one_at_a_time() {
+    for (halves, splits) in [([15, 16], 0), ([16, 17], 1), ([1, 40], 0)] {
+        let seen = after(halves, |_| {});
+        assert_eq!(catalog(&seen).splits.len(), splits, "{halves:?}: {:?}", seen.cluster.status);
+    }
+}
+
+#[test]
+fn impossible_splits_are_named_and_change_nothing() {
+    let with = |policy, level, halves| {
+        after(halves, |seen| (seen.cluster.spec.split, seen.cluster.spec.feature_level) = (yaml(policy), Some(level)))
+    };
+    let with_table = |table| after([0, 0], |seen| seen.cluster.spec.tables = vec![yaml(table)]);
+    for (seen, reason) in [
+        (with("{minShards: 3}", 3, [0, 0]), "raise spec.featureLevel to 4"),
+        (with("{aboveSize: 1Gi}", 4, [0, 2]), "more hash tags"),
+        (with_table("{name: jobs, slots: One, shards: 1, split: {minShards: 2}}"), "one slot"),
+        (with_table("{name: jobs, shards: 1, split: {minShards: 511}}"), "may have 512"),
+    ] {
+        let problems = seen.cluster.status.clone().unwrap_or_default().problems;
+        assert!(
+            problems.iter().any(|problem| problem.class == ErrorClass::InvalidSplit && problem.message.contains(reason)),
+            "{reason}: {problems:?}"
+        );
+        assert_eq!(catalog(&seen).splits, []);
+    }
+}
