@@ -240,6 +240,7 @@ impl Simulation {
     /// A tablet is there; its host hears of it a little later.
     pub(super) fn make(&mut self, node: usize, making: Making) {
         let tablets = self.nodes[node].disk.tablets.clone();
+        self.delay_parent(node);
         if let Some(made) = self.step(node, &[Step::MakeTablet], |_| making.perform(&*tablets)) {
             self.arrive(node, Event::Made(Box::new(made)));
         }

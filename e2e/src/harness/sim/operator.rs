@@ -590,7 +590,7 @@ fn trust() -> Trust {
 
 fn claim_fact(claim: ClaimObject) -> ClaimFact {
     let size = Size("1Gi".to_owned());
-    ClaimFact { requested: size.clone(), capacity: Some(size), has_volume: true, is_going: claim.is_going, condition: None }
+    ClaimFact { requested: size.clone(), capacity: Some(size), has_volume: true, is_going: claim.is_going, created: None, condition: None }
 }
 
 fn pod_fact(seen: &SeenPod) -> PodFact {

@@ -14,9 +14,9 @@ use super::{
     steps::{Doom, Step},
     violation::{Check, Violation},
 };
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 use strata_base::{FeatureLevel, Hlc, ShardId, StoreId};
-use strata_engine::tier::restore::Target;
+use strata_engine::{tablet::Tablet, tier::restore::Target};
 use strata_node_api::{Recovery, ShardReport};
 
 /// The durable steps of a recovery.
@@ -30,11 +30,13 @@ impl Simulation {
         if !self.options.loses_quorum || !is_possible || self.is_contested() {
             return Ok(true);
         }
+        self.let_operators_split()?;
         let victims = self.work_and_destroy()?;
         let stores: Vec<StoreId> = victims.iter().map(|(_, store)| *store).collect();
         // Requests of the dead take effect, and survivors finish their appends.
         self.until(self.queue.now() + 6 * SECOND, |_| false)?;
         self.until(self.queue.now() + 10 * SECOND, |simulation| simulation.crowd.pending.is_empty())?;
+        let reads_followers = std::mem::take(&mut self.options.reads_followers);
         let kept = self.forget_lost_entries(&stores);
         self.declare_lost(&stores);
         let deadline = self.queue.now() + REPAIRED_BOUND;
@@ -70,8 +72,28 @@ impl Simulation {
         must_live(self.until(deadline, |simulation| simulation.is_converged().is_ok())?, || {
             format!("after the recovery: {:?}", self.is_converged())
         })?;
+        self.options.reads_followers = reads_followers;
+        self.work_on_recovered_data().map(|()| true)
+    }
+
+    /// Amid faults, operators seldom find a shard well enough to split.
+    fn let_operators_split(&mut self) -> Result<(), Violation> {
+        let wanted = usize::from(self.options.shards) + 1;
+        self.until(self.queue.now() + 10 * SECOND, |simulation| simulation.hand.shards.len() >= wanted)?;
+        self.converge(self.queue.now())
+    }
+
+    /// The histories of clients begin anew with what the shards hold.
+    fn work_on_recovered_data(&mut self) -> Result<(), Violation> {
+        for (shard, _) in self.hand.shards.clone() {
+            let (node, leader) = self.leader(shard).expect("a cluster at rest has leaders");
+            let tablet: Arc<dyn Tablet> = self.nodes[node].disk.tablets.newest(shard).expect("a leader has data");
+            self.inherit(shard, &tablet, leader.hlc);
+        }
+        self.crowd.reopen();
+        self.until(self.queue.now() + SECOND / 2, |_| false)?;
         self.look_last(self.queue.now())?;
-        self.converge(self.queue.now()).map(|()| true)
+        self.converge(self.queue.now())
     }
 
     /// Clients write while the survivors of one shard may fall behind. Returns the nodes that are destroyed then, with their stores.

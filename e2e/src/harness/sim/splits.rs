@@ -16,12 +16,16 @@ use super::{
 };
 use fastrand::Rng;
 use std::collections::BTreeSet;
-use strata_base::{FeatureLevel, SLOT_COUNT, ShardId, SlotRange, TableId};
+use strata_base::{FeatureLevel, SLOT_COUNT, ShardId, SlotRange, TableId, planted::Mistake};
 use strata_engine::{
     tablet::{MemoryTablet, TabletFamily},
-    tier::restore::{PlanError, Target},
+    tier::{
+        layout::Name,
+        restore::{PlanError, Target},
+    },
 };
 use strata_kv::{record, slot::slot_of};
+use strata_node::host::MachineId;
 use strata_node_api::{Catalog, OrderKind, ShardReport, ShardRole, Split, TableShard};
 
 /// The durable steps of a split.
@@ -46,6 +50,9 @@ pub(super) fn draw(options: &mut Options, planted: Option<Planted>, rng: &mut Rn
         options.loses_quorum = options.operator.is_some() && !options.has_table && options.time_is_sound && !options.skew_stays;
         options.is_lost_amid &= !options.loses_quorum;
     }
+    if matches!(planted.and_then(Planted::rule), Some(Mistake::SharedSegmentDeleted | Mistake::LentSegmentDetached)) {
+        (options.cold_after_millis, options.retention_millis) = (Some(256), Some(500));
+    }
 }
 
 /// Whether a tablet has a key outside these slots.
@@ -58,9 +65,13 @@ pub(super) fn has_foreign_keys(tablet: &MemoryTablet, slots: SlotRange) -> bool 
 }
 
 impl Simulation {
-    /// The shard of a key and its slots, as a node's connections know them.
+    /// The shard of a key and its slots, as a node's connections know them; at times as another node does that has not heard of a split.
     pub(super) fn route_of(&self, node: usize, key: &str) -> (ShardId, Option<SlotRange>) {
         let slot = slot_of(key.as_bytes());
+        let splits = &self.nodes[node].routes.catalog().splits;
+        if let Some(split) = splits.iter().find(|split| split.slots.contains(slot) && self.queue.now().is_multiple_of(7)) {
+            return (split.parent, Some(split.slots));
+        }
         let route =
             self.options.splits.and_then(|_| self.nodes[node].routes.table(b"")?.by_slot(slot)).map(|route| (route.shard, route.slots));
         let (shard, slots) =
@@ -100,6 +111,17 @@ impl Simulation {
             && let Some((_, leader, _)) = self.nth_leader(0)
         {
             self.order(leader, OrderKind::ChangeCatalog { catalog: Catalog { version: catalog.version + 1, ..next } });
+        }
+    }
+
+    /// A node makes a tablet. If that is the child of a split, the parent may hear of it only after the child has elected a leader.
+    pub(super) fn delay_parent(&mut self, node: usize) {
+        let is_splitting = self.queue.now() < self.options.trouble_micros && self.nodes[node].routes.catalog().ordered_split().is_some();
+        if is_splitting
+            && self.draws.hand.bool()
+            && let Some(control) = self.nodes[node].threads.keys().position(|id| *id == MachineId::Control)
+        {
+            self.hold_machine(node, control, 400 * MILLI, true);
         }
     }
 
@@ -147,9 +169,30 @@ impl Simulation {
         {
             return Err(Check::Bucket.says(format!("shard {shard} has trimmed keys that a restore would look for in it")));
         }
-        let gone =
-            backups::attached_segments(tablet).into_iter().flatten().map(|name| layout().key(name)).find(|key| store.peek(key).is_none());
+        if self.catalog().ordered_split().is_some_and(|split| split.child == shard)
+            && leader.archive.as_ref().is_some_and(|archive| archive.recovery_latest_millis > 0)
+            && newest_document(store, bucket.first.incarnation).is_some_and(|newest| newest.shard(shard).is_none())
+        {
+            return Err(Check::Promise.says(format!("shard {shard} calls writes archived, and no restore would find it")));
+        }
+        let attached = backups::attached_segments(tablet).unwrap_or_default();
+        self.look_at_lender(shard, &attached)?;
+        // The store may have been exchanged for an empty one.
+        let gone = attached.into_iter().map(|name| layout().key(name)).find(|key| store.peek(key).is_none() && !store.keys().is_empty());
         gone.map_or(Ok(()), |key| Err(Check::Bucket.says(format!("shard {shard} needs {key}, which is gone"))))
+    }
+
+    /// Retention sees only the parent's rows, so they must keep every segment of the parent that the child uses.
+    fn look_at_lender(&self, child: ShardId, used: &[Name]) -> Result<(), Violation> {
+        let Some(split) = self.catalog().split_into(child).copied() else { return Ok(()) };
+        let parent = self.leader(split.parent).filter(|(_, led)| led.slots != split.slots);
+        let kept = parent.and_then(|(node, _)| backups::attached_segments(&*self.nodes[node].disk.tablets.newest(split.parent)?).ok());
+        let is_given_up = |name: &&Name| {
+            matches!(name, Name::Segment(_, owner, ..) if *owner == split.parent) && kept.as_ref().is_some_and(|kept| !kept.contains(name))
+        };
+        used.iter()
+            .find(is_given_up)
+            .map_or(Ok(()), |name| Err(Check::Bucket.says(format!("shard {child} uses {name:?}, which its parent has detached"))))
     }
 
     /// Whether every split is finished, and every shard has only its own keys.
