@@ -56,6 +56,7 @@ mod many_clusters;
 mod meter;
 mod moves;
 pub mod old_archive;
+mod outrun;
 mod plain_port;
 mod queue;
 mod replicas;
@@ -70,6 +71,7 @@ pub mod scale_out;
 pub mod size;
 #[cfg(feature = "disk")]
 mod slowest_turn;
+mod splits;
 pub mod standalone;
 mod steady;
 mod tiering;
@@ -112,6 +114,9 @@ pub const ROWS: &[&str] = &[
     "follower_reads_vs_leader",
     traces::NAME,
     "copy_5g",
+    outrun::NAME,
+    splits::PAUSE,
+    splits::ON_LAB,
     plain_port::NAME,
     many_clusters::NAME,
     scale_out::NAME,
@@ -275,11 +280,22 @@ pub async fn run(wish: Wish) -> Result<(), Failure> {
         traces::cost(&ground).await?;
     }
     tiering::rows(&mut ground).await?;
-    if wish.has("copy_5g") {
-        moves::copy(&ground).await?;
-    }
+    of_large_shards(&ground).await?;
     #[cfg(feature = "disk")]
     of_disks_and_buckets(&mut ground).await?;
+    Ok(())
+}
+
+async fn of_large_shards(ground: &Ground) -> Result<(), Failure> {
+    if ground.wish.has("copy_5g") {
+        moves::copy(ground).await?;
+    }
+    if ground.wish.has(outrun::NAME) {
+        outrun::copy(ground).await?;
+    }
+    if ground.wish.has(splits::PAUSE) {
+        splits::pause(ground).await?;
+    }
     Ok(())
 }
 

@@ -22,6 +22,7 @@ mod memory;
 mod packages;
 pub mod reader;
 mod restore;
+mod split;
 pub mod stage;
 pub mod writer;
 
@@ -91,6 +92,7 @@ async fn play(stage: &mut Stage, wish: &Wish) -> Result<Figures, Stopped> {
     figures.failover_seconds = stage.step("kill-leader", "kills the pod that leads most shards", leader::kill(&lab, &cluster)).await?;
     let grown = stage.step("grow", "adds a fourth node to the manifest, and applies it", grow::by_one(&cluster, &manifest)).await?;
     figures.grow_seconds = grown.seconds;
+    stage.step("split", "sets split.minShards to two shards more", split::two_shards(&cluster)).await?;
     stage.step("nothing-lost", "reads back all that was acknowledged", writer.check_all(&cluster)).await?;
 
     let known = stage.step("recovery", "reads what the bucket would bring back now", loss::recovery(&cluster)).await?;

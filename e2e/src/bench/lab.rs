@@ -1,13 +1,13 @@
 //! Rows on a real Kubernetes. This program brings up a lab and starts itself again within its network, as the scenarios over Kubernetes do.
 
-use super::{Wish, many_clusters, old_archive, plain_port, scale_out, tell};
+use super::{Wish, many_clusters, old_archive, plain_port, scale_out, splits, tell};
 use crate::{
     failure::Failure,
     harness::kubernetes::lab::{Lab, Lifetime},
 };
 
 /// The rows that run on the lab.
-pub(super) const ROWS: [&str; 4] = [plain_port::NAME, many_clusters::NAME, scale_out::NAME, old_archive::NAME];
+pub(super) const ROWS: [&str; 5] = [splits::ON_LAB, plain_port::NAME, many_clusters::NAME, scale_out::NAME, old_archive::NAME];
 
 /// Outside: brings up a lab that goes with this process, and has the row measured within it.
 pub(super) async fn raise(wish: &Wish, row: &str) -> Result<(), Failure> {
@@ -29,6 +29,9 @@ pub(super) async fn raise(wish: &Wish, row: &str) -> Result<(), Failure> {
 pub async fn measure(wish: &Wish, lab: &Lab) -> Result<(), Failure> {
     if wish.has(plain_port::NAME) {
         return plain_port::measure(wish, lab).await;
+    }
+    if wish.has(splits::ON_LAB) {
+        return splits::on_lab(wish, lab).await;
     }
     if wish.has(many_clusters::NAME) {
         return many_clusters::measure(lab).await;

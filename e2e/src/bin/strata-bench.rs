@@ -74,7 +74,7 @@ struct Arguments {
     /// How much each node may copy a second, in MiB; without it, the nodes' default.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     copy_mib_per_second: Option<u64>,
-    /// What the cluster holds that is scaled, counted once, in MiB.
+    /// What the cluster holds that is scaled or split, counted once, in MiB.
     #[arg(long, default_value_t = 2_048)]
     scale_mib: u64,
     /// For how long it is watched afterwards that nothing moves, in minutes.

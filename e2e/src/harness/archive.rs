@@ -120,9 +120,14 @@ impl ProcessCluster {
     /// Founds the cluster on nodes that are empty, with an archive below a path where nobody ever was.
     pub async fn bootstrap_archived(&self) -> Result<(), Failure> {
         self.join_all().await?;
-        self.open_archive(self.claim(false, None, &self.first_document(None, &BTreeMap::new()))).await?;
+        self.open_archive(self.first_claim()).await?;
         self.create_shards(&BTreeMap::new()).await?;
         self.until_published().await
+    }
+
+    /// The claim with which a cluster of today's stores and shards is founded.
+    pub fn first_claim(&self) -> ArchiveClaim {
+        self.claim(false, None, &self.first_document(None, &BTreeMap::new()))
     }
 
     /// The claim of the archive's path with this document.

@@ -1,5 +1,9 @@
 //! The operator's part by hand: found a cluster, spread its leaders, replace a member, and see when it has come to rest.
 
+mod catalog;
+mod recovery;
+mod split;
+
 use super::{process::ProcessCluster, wait};
 use crate::failure::Failure;
 use futures_util::future::join_all;
@@ -73,7 +77,7 @@ impl View {
 impl ProcessCluster {
     /// Every shard's id, by its ordinal.
     pub fn shards(&self) -> Vec<ShardId> {
-        (0..u32::from(self.options().shards)).map(|ordinal| ShardId::derive(self.incarnation().0, TABLE.0, ordinal)).collect()
+        (0..self.slots.len() as u32).map(|ordinal| ShardId::derive(self.incarnation().0, TABLE.0, ordinal)).collect()
     }
 
     /// The reports of those nodes that answer.
@@ -121,7 +125,7 @@ impl ProcessCluster {
 
     /// The slots of every shard, by its ordinal.
     pub fn slots(&self) -> Vec<SlotRange> {
-        SlotRange::of_table(self.options().shards, self.options().is_one_slot)
+        self.slots.clone()
     }
 
     /// The members that the shard of this ordinal begins with.
@@ -262,7 +266,13 @@ impl ProcessCluster {
     /// Adds a learner of a shard to a node that has no replica of it. It catches up by itself.
     pub async fn add_learner(&self, shard: ShardId, node: usize) -> Result<Member, Failure> {
         let (_, replica) = self.leader_now(shard).await?;
-        let taken = replica.members.iter().map(|member| member.peer.0).max().unwrap_or(0);
+        let taken = replica
+            .members
+            .iter()
+            .map(|member| member.peer.0)
+            .max()
+            .unwrap_or(0)
+            .max(replica.recoveries.last().map_or(0, |last| last.shard_epoch.0));
         let learner = Member { peer: PeerId(taken + 1), store: self.stores[node], role: MemberRole::Learner };
         self.change_members(shard, vec![MemberChange::Put { member: learner }]).await?;
         Ok(learner)
@@ -271,6 +281,10 @@ impl ProcessCluster {
     async fn replace_member(&self, shard: ShardId, old: StoreId, node: usize) -> Result<(), Failure> {
         let (_, replica) = self.leader_now(shard).await?;
         let Some(leaving) = replica.members.iter().find(|member| member.store == old).copied() else { return Ok(()) };
+        self.add_voter(shard, node, Some(leaving.peer)).await
+    }
+
+    async fn add_voter(&self, shard: ShardId, node: usize, leaving: Option<PeerId>) -> Result<(), Failure> {
         let learner = self.add_learner(shard, node).await?;
         wait::until(EFFECT_DEADLINE, &format!("the learner {} of shard {shard} has caught up", learner.peer), async || {
             let (_, replica) = self.leader_now(shard).await.map_err(|late| late.to_string())?;
@@ -282,7 +296,11 @@ impl ProcessCluster {
         })
         .await?;
         let voter = voter(learner.peer, learner.store);
-        self.change_members(shard, vec![MemberChange::Put { member: voter }, MemberChange::Remove { peer: leaving.peer }]).await
+        self.change_members(
+            shard,
+            [MemberChange::Put { member: voter }].into_iter().chain(leaving.map(|peer| MemberChange::Remove { peer })).collect(),
+        )
+        .await
     }
 
     /// Changes the members of a shard, and waits until the change has ended.

@@ -24,7 +24,7 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use strata_base::{Epoch, IncarnationId, StoreId};
+use strata_base::{Epoch, IncarnationId, SlotRange, StoreId};
 use strata_node_api::{Answer, NodeAddress, Order, OrderKind, Report};
 use tempfile::TempDir;
 use tokio::{
@@ -90,6 +90,8 @@ pub struct ProcessCluster {
     // Fields are dropped in this order: first the processes end, then their disks and ports are given back.
     nodes: Vec<NodeProcess>,
     pub(super) stores: Vec<StoreId>,
+    /// The slots of the default table's shards, by ordinal.
+    pub(super) slots: Vec<SlotRange>,
     client: NodeClient,
     authority: Arc<Authority>,
     mounted: Vec<Mounted>,
@@ -135,8 +137,18 @@ impl ProcessCluster {
             mounted.push(certificates);
         }
         let identity = ClusterIdentity { cluster, incarnation: IncarnationId(seed | 1), epoch: Epoch(1) };
-        let mut cluster =
-            ProcessCluster { nodes, stores: Vec::new(), client, authority, mounted, options, identity, directory, _ports: ports };
+        let mut cluster = ProcessCluster {
+            nodes,
+            stores: Vec::new(),
+            slots: SlotRange::of_table(options.shards, options.is_one_slot),
+            client,
+            authority,
+            mounted,
+            options,
+            identity,
+            directory,
+            _ports: ports,
+        };
         cluster.restart_all().await?;
         for index in cluster.indexes() {
             let store = cluster.report(index).await.map_err(Failure::Broken)?.store;
@@ -323,6 +335,13 @@ impl ProcessCluster {
     /// The file with everything that a node said in all its lives.
     pub fn log(&self, index: usize) -> PathBuf {
         self.nodes[index].log()
+    }
+
+    /// How many bytes each snapshot of a node had to send, by its log.
+    pub fn snapshot_bytes_sent(&self, index: usize) -> Result<Vec<u64>, Failure> {
+        let said = std::fs::read_to_string(self.log(index)).map_err(Failure::of("read the log of a node"))?;
+        let lines = said.lines().filter(|line| line.contains("bytes of a snapshot"));
+        Ok(lines.filter_map(|line| line.split_once("sending ")?.1.split(' ').next()?.parse().ok()).collect())
     }
 
     /// The end of what a node said in all its lives.

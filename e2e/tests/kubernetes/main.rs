@@ -17,11 +17,13 @@ mod monitoring;
 mod neighbours;
 mod operator;
 mod plugin;
+mod recovery;
 mod refused;
 mod rollout;
 mod scale;
 mod schedules;
 mod serving;
+mod splits;
 mod tables;
 mod tenants;
 mod upgrade;
@@ -70,6 +72,8 @@ const STORIES: &[&str] = &[
     "a_second_cluster_goes_back_before_a_flushall",
     "a_cluster_begins_from_rows_that_a_job_loaded",
     "a_table_is_replaced_under_load_and_restored",
+    "shards_split_under_load_and_are_backed_up",
+    "two_of_three_disks_are_lost_and_the_third_recovers",
     "the_plugin_shows_a_cluster_and_backs_it_up",
     "a_schedule_makes_a_backup_and_deletes_an_old_one",
     "wrong_credentials_are_named_and_right_ones_heal",
@@ -119,6 +123,8 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
         "a_path_with_a_living_owner_is_refused" => bucket::a_path_with_a_living_owner_is_refused(world).await,
         "a_schedule_makes_a_backup_and_deletes_an_old_one" => schedules::a_schedule_makes_a_backup_and_deletes_an_old_one(world).await,
         "a_table_is_replaced_under_load_and_restored" => tables::a_table_is_replaced_under_load_and_restored(world).await,
+        "shards_split_under_load_and_are_backed_up" => splits::shards_split_under_load_and_are_backed_up(world).await,
+        "two_of_three_disks_are_lost_and_the_third_recovers" => recovery::two_of_three_disks_are_lost_and_the_third_recovers(world).await,
         other => Err(Failure::broken(format!("no story is called {other}"))),
     }
 }

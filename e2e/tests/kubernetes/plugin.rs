@@ -16,7 +16,7 @@ use strata_e2e::{
 const DEADLINE: Duration = Duration::from_secs(90);
 
 /// Runs the plugin as users do: through kubectl, which finds it in PATH.
-async fn strata(line: &str) -> Result<String, Failure> {
+pub async fn strata(line: &str) -> Result<String, Failure> {
     let path = format!("{}:{}", target_directory()?.display(), std::env::var("PATH").unwrap_or_default());
     let arguments: Vec<&str> = ["strata"].into_iter().chain(line.split(' ')).collect();
     Call::new("kubectl", &arguments, DEADLINE).variable("PATH", &path).run().await

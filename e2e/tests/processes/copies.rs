@@ -62,6 +62,30 @@ fn a_copy_whose_receiver_restarts_goes_on_with_the_files_that_it_lacks() -> Resu
     })
 }
 
+#[test]
+fn a_second_copy_sends_only_the_new_files() -> Result<(), Failure> {
+    play("a_second_copy_sends_only_the_new_files", two_nodes(4 << 20), async |scene| {
+        scene.cluster.bootstrap().await?;
+        bulk::write(scene, &[0], 96 << 20).join_all().await;
+        until_files_rest(scene).await?;
+        let learner = scene.cluster.add_learner(leader(scene).await?.shard, 1).await?;
+        until_copied(scene, learner.peer).await?;
+        scene.cluster.kill(1);
+        let left_at = leader(scene).await?.last_index;
+        wait::until(COPIED_DEADLINE, "the log has left the learner behind", async || {
+            bulk::write(scene, &[0], 1 << 20).join_all().await;
+            wait::pause(Duration::from_millis(500)).await;
+            let first = leader(scene).await.map_err(|failure| failure.to_string())?.first_index;
+            if first > left_at + 1 { Ok(()) } else { Err(format!("it begins at {first}")) }
+        })
+        .await?;
+        scene.cluster.restart(1).await?;
+        until_copied(scene, learner.peer).await?;
+        let sent = scene.cluster.snapshot_bytes_sent(0)?;
+        Failure::unless(matches!(sent[..], [first, .., last] if last < first / 2), || format!("the copies sent {sent:?} bytes"))
+    })
+}
+
 /// What the leader of the only shard says of it.
 async fn leader(scene: &Scene) -> Result<ShardReport, Failure> {
     let view = scene.cluster.until_led(&[0]).await?;

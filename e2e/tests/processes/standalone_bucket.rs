@@ -3,6 +3,7 @@
 mod archived;
 mod copies;
 mod inputs;
+mod splits;
 
 use redis::Value;
 use std::{

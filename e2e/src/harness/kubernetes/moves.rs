@@ -190,6 +190,16 @@ pub fn is_balanced(status: &KVClusterStatus, nodes: usize) -> Result<(), String>
     if is_balanced { Ok(()) } else { Err(seen()) }
 }
 
+/// Sets `spec.split.minShards`, and waits until the cluster is whole with so many shards.
+pub async fn split_to(cluster: &Cluster, shards: i32, deadline: Duration) -> Result<(), Failure> {
+    cluster.kube.patch("kvcluster", &cluster.name, &format!(r#"{{"spec": {{"split": {{"minShards": {shards}}}}}}}"#)).await?;
+    let has_split = |status: &KVClusterStatus| match &status.shards {
+        Some(counts) if counts.total == shards && status.splits.is_empty() => super::cluster::is_whole(status),
+        counts => Err(format!("{counts:?}, {:?}, {:?}", status.waiting, status.problems)),
+    };
+    cluster.until(deadline, &format!("has {shards} shards"), has_split).await.map(drop)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

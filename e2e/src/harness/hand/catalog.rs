@@ -1,0 +1,29 @@
+//! Changes of the catalog.
+
+use super::{EFFECT_DEADLINE, ProcessCluster, wait};
+use crate::failure::Failure;
+use strata_node_api::{Catalog, OrderKind};
+
+impl ProcessCluster {
+    /// The newest catalog that any node has.
+    pub async fn catalog(&self) -> Catalog {
+        let catalogs = self.view().await.reports.into_values().filter_map(|report| Some(report.tables?.catalog));
+        catalogs.max_by_key(|catalog| catalog.version).unwrap_or_default()
+    }
+
+    /// Makes the next version of the catalog, and waits until every node that runs has it.
+    pub async fn change_catalog(&self, change: impl FnOnce(&mut Catalog)) -> Result<(), Failure> {
+        let mut catalog = self.catalog().await;
+        change(&mut catalog);
+        catalog.version += 1;
+        wait::until(EFFECT_DEADLINE, "every node has the catalog", async || {
+            let mut states = Vec::new();
+            for node in self.indexes().filter(|node| self.is_started(*node)) {
+                let answer = self.order(node, OrderKind::ChangeCatalog { catalog: catalog.clone() }).await?;
+                states.push((self.report(node).await?.tables.unwrap_or_default().catalog.version, answer));
+            }
+            if states.iter().all(|(version, _)| *version >= catalog.version) { Ok(()) } else { Err(format!("{states:?}")) }
+        })
+        .await
+    }
+}
