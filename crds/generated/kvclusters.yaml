@@ -2866,7 +2866,7 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - message: 'split.aboveSize is not a size: write a whole number above zero with a unit, such as 20Gi'
-                      rule: self.matches('^[1-9][0-9]*(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
+                      rule: self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)$')
                   minShards:
                     description: 'The shard with the most slots is split until the table has this many shards. A cluster has at most 512 in all its tables together. Lowering the number changes nothing. Default: not set.'
                     format: int32
@@ -2969,7 +2969,7 @@ spec:
                           type: string
                           x-kubernetes-validations:
                           - message: 'split.aboveSize is not a size: write a whole number above zero with a unit, such as 20Gi'
-                            rule: self.matches('^[1-9][0-9]*(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
+                            rule: self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)$')
                         minShards:
                           description: 'The shard with the most slots is split until the table has this many shards. A cluster has at most 512 in all its tables together. Lowering the number changes nothing. Default: not set.'
                           format: int32
