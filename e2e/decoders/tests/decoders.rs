@@ -197,6 +197,8 @@ const NO_TARGET: &[(&str, &str)] = &[
     ("storage-node/kv/src/command/expire.rs", "arguments of commands, likewise"),
     ("storage-node/lua/src/json.rs", "texts that scripts decode, likewise"),
     ("storage-node/load/src/parquet/metadata.rs", "a part of Parquet's footer: the loader's tests flip each bit of a file"),
+    ("storage-node/src/shell/peer/snapshot/kept.rs", "a map of numbers that serde reads alone: without it, all files are verified"),
+    ("storage-node/src/host/shard/lifecycle/recovery.rs", "a catalog, as orders and envelopes carry it"),
 ];
 
 /// Code of a source without its tests and comments.
