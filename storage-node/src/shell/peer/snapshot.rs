@@ -12,8 +12,8 @@
 //!   if it objects does the sender read its whole tablet, and stop its replica where the damage is there.
 //! - Table files are immutable, and one tablet never uses a name twice. So those that came whole are kept for the next transfer of the same tablet, for an
 //!   hour at most.
-//! - That holds for a finished transfer, too. If the log has outrun it, the next one sends and verifies only the files that are new, so each
-//!   attempt is shorter than the one before.
+//! - That holds for a finished transfer, too. If the log has outrun it, the next one sends and verifies only the files that are new. Attempts
+//!   get shorter only while flushes and compactions write more slowly than the copy sends.
 
 mod kept;
 mod receive;
