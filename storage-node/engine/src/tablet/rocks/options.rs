@@ -170,6 +170,8 @@ pub(super) fn shared_options(settings: RocksSettings) -> Options {
     options.set_stats_dump_period_sec(0);
     // For tablets that are opened briefly. The others get a share of `open_files`.
     options.set_max_open_files(512);
+    // With a limit of open files, an opening reads only a few. Starting 16 threads for each family takes longer, and clients wait for that in a split.
+    options.set_max_file_opening_threads(1);
     // Each shard of the table cache rounds its capacity up, so a small budget needs few of them.
     options.set_table_cache_num_shard_bits(if open_files_max(settings) < 16_384 { 2 } else { 6 });
     // By these a tablet is verified: blocks of table files have checksums of their own, but blob files are only as good as what is read of them.
