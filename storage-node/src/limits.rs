@@ -69,6 +69,9 @@ pub const SNAPSHOT_PAUSE_MILLIS: u64 = 2_000;
 /// How long the files of a finished snapshot are kept for another one, in milliseconds. They take room once the new replica compacts them.
 pub const INSTALLED_FILES_MILLIS: u64 = 300_000;
 
+/// How long a tablet defers rewrites after it was copied, in milliseconds. By then the receiver has installed the copy, and a further one has begun.
+pub const REWRITES_DEFERRED_MILLIS: u64 = 60_000;
+
 /// How long a survivor is silent before it goes on alone, in milliseconds: longer than any lease, and than clocks may differ.
 pub const RECOVERY_SILENCE_MILLIS: u64 = 2_000;
 

@@ -210,6 +210,9 @@ pub trait Tablet: Send + Sync {
     /// Whether disowned ranges may still take space. Waits for no disk.
     fn has_disowned(&self) -> bool;
 
+    /// Puts off the rewriting of files that can wait, until the guard is dropped: a repeated copy would have to send them again. Waits for the disk.
+    fn defer_rewrites(&self) -> RewritesDeferred;
+
     /// The files that it lacks; none once it has them all. Until then it is not compacted, and cannot be verified or checkpointed.
     fn attachment(&self) -> Option<&Attachment>;
 
@@ -251,4 +254,15 @@ pub trait TabletStore: Send + Sync {
 
     /// The shards that have files.
     fn shards(&self) -> Result<Vec<ShardId>, EngineError>;
+}
+
+/// The guard of [`Tablet::defer_rewrites`]. It does not keep the tablet open.
+#[derive(Clone, Debug, Default)]
+#[must_use]
+pub struct RewritesDeferred(Arc<()>);
+
+impl RewritesDeferred {
+    fn has_clones(&self) -> bool {
+        Arc::strong_count(&self.0) > 1
+    }
 }

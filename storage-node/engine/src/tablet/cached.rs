@@ -13,7 +13,9 @@
 //! - A range delete gives its family a new *space* in the table, and a new tablet has new spaces. Rows of old spaces wait for eviction.
 //! - Scans are validated, but not cached. Snapshots, checkpoints and the tablet's own `get` bypass the cache.
 
-use super::{Access, Attachment, Reach, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletVisitor};
+use super::{
+    Access, Attachment, Reach, RewritesDeferred, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletVisitor,
+};
 use crate::EngineError;
 use bytes::Bytes;
 use std::{
@@ -192,6 +194,10 @@ impl Tablet for CachedTablet {
 
     fn estimate_bytes(&self, halves: [Vec<(Bytes, Bytes)>; 2]) -> Option<[u64; 2]> {
         self.tablet.estimate_bytes(halves)
+    }
+
+    fn defer_rewrites(&self) -> RewritesDeferred {
+        self.tablet.defer_rewrites()
     }
 
     fn has_disowned(&self) -> bool {

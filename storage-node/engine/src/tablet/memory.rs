@@ -2,7 +2,8 @@
 //! flush by itself between any two batches. Their files can rot, or be absent.
 
 use super::{
-    Access, Attachment, MomentReader, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletStore, TabletVisitor,
+    Access, Attachment, MomentReader, RewritesDeferred, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletStore,
+    TabletVisitor,
 };
 use crate::{EngineError, tier::documents::AttachmentDocument};
 use bytes::Bytes;
@@ -350,6 +351,10 @@ impl Tablet for MemoryTablet {
 
     fn estimate_bytes(&self, _: [Vec<(Bytes, Bytes)>; 2]) -> Option<[u64; 2]> {
         None
+    }
+
+    fn defer_rewrites(&self) -> RewritesDeferred {
+        RewritesDeferred::default()
     }
 
     fn has_disowned(&self) -> bool {

@@ -4,8 +4,8 @@
 //! memtables, so that an idle tablet costs little; and the threads that flush and compact, so that one busy tablet does not hold up the others.
 
 use super::{
-    Access, Attachment, MomentReader, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletStore, TabletVisitor,
-    is_immutable,
+    Access, Attachment, MomentReader, RewritesDeferred, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletStore,
+    TabletVisitor, is_immutable,
 };
 use crate::{EngineError, tier::documents::AttachmentDocument};
 use bytes::Bytes;
@@ -269,6 +269,7 @@ struct RocksTablet {
     memtable_tombstones: Mutex<[u64; TabletFamily::CONTENT.len()]>,
     /// None while it is not known.
     collects_blob_garbage: Mutex<Option<bool>>,
+    rewrites_deferred: RewritesDeferred,
 }
 
 impl Drop for RocksTablet {
@@ -298,6 +299,7 @@ impl RocksTablet {
             disowned: Mutex::default(),
             estimate: Mutex::default(),
             collects_blob_garbage: Mutex::new(Some(false)),
+            rewrites_deferred: RewritesDeferred::default(),
         }
     }
 
@@ -540,6 +542,13 @@ impl Tablet for RocksTablet {
 
     fn estimate_bytes(&self, halves: [Vec<(Bytes, Bytes)>; 2]) -> Option<[u64; 2]> {
         self.ask_for_estimate(halves)
+    }
+
+    fn defer_rewrites(&self) -> RewritesDeferred {
+        let guard = self.rewrites_deferred.clone();
+        // The next flush tries this again.
+        let _best_effort = self.switch_blob_garbage_collection();
+        guard
     }
 
     fn has_disowned(&self) -> bool {

@@ -13,7 +13,7 @@
 //! - Table files are immutable, and one tablet never uses a name twice. So those that came whole are kept for the next transfer of the same tablet, for an
 //!   hour at most.
 //! - That holds for a finished transfer, too. If the log has outrun it, the next one sends and verifies only the files that are new. Attempts
-//!   get shorter only while flushes and compactions write more slowly than the copy sends.
+//!   get shorter only while flushes and compactions write more slowly than the copy sends, so the sender defers the garbage collection of blob files.
 
 mod kept;
 mod receive;

@@ -13,19 +13,22 @@ const LIVE_BLOB_GARBAGE_SIZE: &CStr = c"rocksdb.live-blob-file-garbage-size";
 /// Garbage is collected while more than one of this many bytes in blob files is garbage.
 const BYTES_PER_GARBAGE_BYTE: u64 = 10;
 
+/// The same while rewrites are deferred. The links of a copy keep the old files anyway, but copies may follow each other without end.
+const BYTES_PER_GARBAGE_BYTE_DEFERRED: u64 = 3;
+
 /// RocksDB's `BlobGarbageCollectionPolicy::kForce`, for which the crate has no name.
 const FORCED_COLLECTION: i32 = 0;
 
 impl RocksTablet {
-    fn has_blob_garbage(&self) -> bool {
+    fn has_blob_garbage(&self, bytes_per_garbage_byte: u64) -> bool {
         let bytes =
             |property: &CStr| self.db.property_int_value_cf(self.family(TabletFamily::Data), property).ok().flatten().unwrap_or_default();
-        bytes(LIVE_BLOB_GARBAGE_SIZE) * BYTES_PER_GARBAGE_BYTE > bytes(LIVE_BLOB_FILES_SIZE)
+        bytes(LIVE_BLOB_GARBAGE_SIZE) * bytes_per_garbage_byte > bytes(LIVE_BLOB_FILES_SIZE)
     }
 
     /// Rewrites all blob files at once if there is garbage to collect. After a split, half of every file is garbage.
     pub(super) fn rewrite_blobs_with_garbage(&self) {
-        if self.has_blob_garbage() {
+        if self.has_blob_garbage(BYTES_PER_GARBAGE_BYTE) {
             let mut options = CompactOptions::default();
             options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
             options.set_blob_garbage_collection_policy(FORCED_COLLECTION);
@@ -38,7 +41,8 @@ impl RocksTablet {
         let data = self.family(TabletFamily::Data);
 
         let mut is_on = self.collects_blob_garbage.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_wanted = self.has_blob_garbage();
+        let is_deferred = self.rewrites_deferred.has_clones();
+        let is_wanted = self.has_blob_garbage(if is_deferred { BYTES_PER_GARBAGE_BYTE_DEFERRED } else { BYTES_PER_GARBAGE_BYTE });
         if *is_on != Some(is_wanted) {
             // RocksDB may take the option and still fail, when it cannot write its OPTIONS file.
             *is_on = None;
@@ -58,7 +62,7 @@ mod tests {
     use strata_base::ShardId;
 
     #[test]
-    fn compactions_rewrite_blob_files_only_once_there_is_garbage() {
+    fn compactions_rewrite_blob_files_only_once_there_is_garbage_and_no_copy() {
         let folder = tempfile::tempdir().expect("a folder");
         let settings = RocksSettings { block_cache_bytes: 1 << 20, write_buffer_bytes: 64 << 20, open_files: 512, direct_io: false };
         let store = RocksTabletStore::new(folder.path(), settings).expect("a store");
@@ -82,8 +86,14 @@ mod tests {
         compact();
         assert!(first.len() == 8 && blob_files().is_superset(&first), "{first:?} became {:?}", blob_files());
 
+        let deferred = tablet.defer_rewrites();
         write(&mut (0..60));
         compact();
+        write(&mut [0, 159].into_iter());
+        compact();
+        assert!(blob_files().is_superset(&first), "a copy is under way");
+
+        drop(deferred);
         write(&mut [0, 159].into_iter());
         compact();
         assert!(!blob_files().contains(first.first().expect("there are eight")), "a quarter is garbage");

@@ -13,9 +13,11 @@ use bytes::Bytes;
 use std::{
     collections::BTreeSet,
     fs::File,
+    future::pending,
     io::Read,
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 use strata_base::{PeerId, ShardId, StoreId};
 use strata_engine::tablet::Tablet;
@@ -78,8 +80,9 @@ pub async fn send(
     let not_taken = |status: Status| SnapshotError::NotTaken(status.message().to_owned());
     let mut client = peers.snapshots(head.to).ok_or_else(|| SnapshotError::NotTaken("its address is not known".to_owned()))?;
     let (folder, source) = (unique_folder(outgoing, head.shard), Arc::clone(&tablet));
-    let made = tokio::task::spawn_blocking(move || make_checkpoint(folder, &source)).await;
-    let checkpoint = made.map_err(|error| SnapshotError::Read(error.to_string()))?.map_err(SnapshotError::Read)?;
+    let made = tokio::task::spawn_blocking(move || (source.defer_rewrites(), make_checkpoint(folder, &source))).await;
+    let (deferred, checkpoint) = made.map_err(|error| SnapshotError::Read(error.to_string()))?;
+    let checkpoint = checkpoint.map_err(SnapshotError::Read)?;
     let mut first = SnapshotHead {
         to: head.to.0,
         shard: head.shard.0,
@@ -106,7 +109,13 @@ pub async fn send(
             Err(is_whole.err().map_or_else(|| not_taken(status), |error| SnapshotError::Damaged(error.to_string())))
         }
         Err(status) => Err(not_taken(status)),
-        Ok(_) => read.map_err(SnapshotError::Read),
+        Ok(_) => {
+            peers.run(async move {
+                let _ = tokio::time::timeout(Duration::from_millis(limits::REWRITES_DEFERRED_MILLIS), pending::<()>()).await;
+                drop(deferred);
+            });
+            read.map_err(SnapshotError::Read)
+        }
     }
 }
 
