@@ -66,7 +66,9 @@ impl Needed {
         let default = led.filter(|replica| replica.table == TableId::DEFAULT);
         let slots: BTreeMap<u16, u32> = default.map(|replica| (replica.slots.first(), replica.slots.served_count())).collect();
         let is_whole = has_tables && slots.values().sum::<u32>() == u32::from(SLOT_COUNT);
-        Needed(is_whole.then(|| replicas().flat_map(|replica| &replica.members).map(|member| member.store).collect()))
+        // A shard that kept its quorum names a banned store until another takes its place, and that may have to be the next store of the same pod.
+        let (named, banned) = (replicas().flat_map(|replica| &replica.members).map(|member| member.store), seen.banned());
+        Needed(is_whole.then(|| named.filter(|store| !banned.contains(store)).collect()))
     }
 
     /// Whether no shard counts on the volume of a pod, for sure. Where nobody knows its store, all stores that shards name have to be those of other pods.

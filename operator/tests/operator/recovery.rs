@@ -41,13 +41,12 @@ fn stores_are_banned_only_where_that_is_needed_and_helps() {
 }
 
 #[test]
-fn the_claim_that_replaces_a_banned_one_is_left_alone() {
+fn a_banned_claim_goes_though_shards_name_it_and_the_next_one_is_left_alone() {
     let mut seen = serving();
     pass(&mut seen);
     let (pod, lost) = seen.reports.pop_last().expect("there are three");
     for report in seen.reports.values_mut() {
         report.banned.insert(lost.store);
-        report.shards.iter_mut().for_each(|held| held.members.retain(|member| member.store != lost.store));
     }
     pass(&mut seen);
     for (created, is_released) in [(seen.now - std::time::Duration::from_secs(1), true), (seen.now, false)] {
