@@ -262,7 +262,8 @@ pub trait TabletStore: Send + Sync {
 pub struct RewritesDeferred(Arc<()>);
 
 impl RewritesDeferred {
-    fn has_clones(&self) -> bool {
+    /// Whether somebody else holds the guard.
+    pub fn has_clones(&self) -> bool {
         Arc::strong_count(&self.0) > 1
     }
 }
