@@ -21,7 +21,6 @@ const PATH: &str = "shop/growing";
 const KEYS: usize = 400;
 
 /// A time, and the version of each key at that time; none for a deleted one.
-#[derive(Clone)]
 struct Moment {
     millis: u64,
     versions: Vec<Option<usize>>,
@@ -54,7 +53,7 @@ fn every_moment_around_splits_is_restored_exactly() -> Result<(), Failure> {
         scene.cluster.until_archived().await?;
         for moment in (0..wanted).map(|nth| &moments[nth * moments.len() / wanted]) {
             trim(&scene.cluster, moment.millis).await?;
-            restore(scene, ground, moment).await?;
+            restore(scene, ground, Some(moment.millis), &moment.versions).await?;
         }
         say(format!(
             "{wanted} of {} moments were restored; removed: {:?}",
@@ -68,8 +67,7 @@ fn every_moment_around_splits_is_restored_exactly() -> Result<(), Failure> {
             segments().map_err(|failure| failure.to_string())?.into_iter().find(|key| shared.contains(key)).map_or(Ok(()), Err)
         })
         .await?;
-        let millis = scene.cluster.until_archived().await?.latest();
-        restore(scene, ground, &Moment { millis, ..moments[moments.len() - 1].clone() }).await
+        restore(scene, ground, None, &moments[moments.len() - 1].versions).await
     })
 }
 
@@ -102,16 +100,17 @@ async fn trim(cluster: &ProcessCluster, before_millis: u64) -> Result<(), Failur
     wait::until(START_DEADLINE, "retention is ordered", async || cluster.trim_archive(before_millis).await).await
 }
 
-async fn restore(scene: &Scene, ground: &Ground, Moment { millis, versions }: &Moment) -> Result<(), Failure> {
-    let mut copy = Site::new(scene.cluster.folder(), &millis.to_string())?;
-    copy.start(&bucket(ground, &format!("--from {PATH} --at {}", rfc3339(*millis)))).await?;
+/// Restores a time, or else the archive's end, and compares every key.
+async fn restore(scene: &Scene, ground: &Ground, millis: Option<u64>, versions: &[Option<usize>]) -> Result<(), Failure> {
+    let name = millis.map_or("end".to_owned(), |millis| millis.to_string());
+    let at = millis.map_or(String::new(), |millis| format!(" --at {}", rfc3339(millis)));
+    let mut copy = Site::new(scene.cluster.folder(), &name)?;
+    copy.start(&bucket(ground, &format!("--from {PATH}{at}"))).await?;
     let mut client = copy.client();
     for (key, version) in versions.iter().enumerate() {
         let found = client.ask(cmd("GET").arg(key)).await.map_err(Failure::Broken)?;
         let wanted = version.map_or(Value::Nil, |version| Value::BulkString(value(key, version).into()));
-        Failure::unless(found == wanted, || {
-            format!("at {millis}, key {key} should have version {version:?}: {:.40}", format!("{found:?}"))
-        })?;
+        Failure::unless(found == wanted, || format!("at {name}, key {key} should have version {version:?}: {:.40}", format!("{found:?}")))?;
     }
     let count = versions.iter().flatten().count().to_string();
     wait::until(START_DEADLINE, "DBSIZE is exact", async || copy.expect(&[("DBSIZE", &count)]).await.map_err(|failure| failure.to_string()))
