@@ -80,6 +80,7 @@ mod ranges;
 pub mod rdb;
 pub mod record;
 pub mod redis_commands;
+pub mod reply_codec;
 pub mod resp;
 mod rows;
 pub mod script;

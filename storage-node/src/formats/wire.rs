@@ -3,13 +3,14 @@
 use crate::{
     host::{ChangeContext, PeerMessage},
     shell::{
-        peer::{forward, reply_codec, wire},
+        peer::{forward, wire},
         proto::{Envelope, ForwardReply, ForwardRequest, SnapshotPiece},
     },
 };
 use bytes::{Bytes, BytesMut};
 use prost::Message;
 use strata_golden::{check_fixture, hex, unhex};
+use strata_kv::reply_codec;
 
 /// A message of the protocol, which this build writes with the same bytes.
 fn message<M: Message + Default>(encoding: &str) -> M {

@@ -3,7 +3,6 @@
 pub mod client;
 pub(super) mod connector;
 pub mod forward;
-pub mod reply_codec;
 pub mod server;
 pub mod snapshot;
 pub mod wire;

@@ -13,11 +13,12 @@ use strata_kv::{
     ErrorReply, Overlay, Protocol, Reply, View,
     command::{self, Call},
     entry::Entry,
+    reply_codec,
     resp::{ProtocolError, RequestReader},
     session::{Port, Session},
     testing::{FixedNode, MapStore, answer},
 };
-use strata_node::shell::peer::{forward, reply_codec};
+use strata_node::shell::peer::forward;
 
 pub(super) const RESP_REQUESTS: Target = Target {
     name: "resp_requests",
@@ -52,7 +53,7 @@ pub(super) const COMMANDS: Target = Target {
 pub(super) const REPLIES: Target = Target {
     name: "replies",
     from: "other nodes that lead",
-    sources: &["storage-node/src/shell/peer/reply_codec.rs"],
+    sources: &["storage-node/kv/src/reply_codec.rs"],
     play: replies,
     samples: reply_samples,
 };

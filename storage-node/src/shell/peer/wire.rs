@@ -1,6 +1,5 @@
 //! Between the host's messages and those of the protocol.
 
-use super::reply_codec;
 use crate::{
     host::{HeardSighting, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage},
     limits,
@@ -11,7 +10,7 @@ use bytes::{Bytes, BytesMut};
 use std::sync::Arc;
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId};
 use strata_engine::tier::{Cut, layout::LifeId, retention::Horizon};
-use strata_kv::{ErrorReply, Reply, pubsub::Publication};
+use strata_kv::{ErrorReply, Reply, pubsub::Publication, reply_codec};
 use strata_node_api::SplitPoint;
 
 /// Wall clocks from here on are none: the hybrid clock has 48 bits for milliseconds since the Unix epoch.

@@ -1,11 +1,11 @@
-//! Replies on their way from the leader to the node that the client is with.
+//! Replies on their way from the leader to the node that the client is with, and replies that are kept for a retry. A public format.
 //!
 //! Neither version of RESP keeps every reply apart from every other, so forwarded replies have an encoding of their own: a tag, then numbers
 //! in eight bytes, texts with their length in four, and items with their count in four. Both ends run versions that may differ: tags are
 //! never used again.
 
+use crate::{ErrorReply, Reply};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use strata_kv::{ErrorReply, Reply};
 
 const STATUS: u8 = 1;
 const ERROR: u8 = 2;
