@@ -21,7 +21,7 @@ impl FeatureLevel {
     /// The level of anything that names none.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest level that this build supports. New clusters and new standalone folders start at it.
-    pub const NEWEST: FeatureLevel = FeatureLevel(4);
+    pub const NEWEST: FeatureLevel = FeatureLevel(5);
 
     /// A sorted set or a stream may keep stale rows, so that a removal of any size is one small entry.
     pub const STALE_ROWS: FeatureLevel = FeatureLevel(3);
@@ -39,6 +39,12 @@ impl FeatureLevel {
     pub const SPLITS: FeatureLevel = FeatureLevel(4);
     /// Stores may be banned, and a shard may go on from one survivor.
     pub const FORCED_RECOVERY: FeatureLevel = FeatureLevel(4);
+    /// The entry of a forwarded write carries a mark, so that its node can retry it.
+    pub const RETRY_MARKS: FeatureLevel = FeatureLevel(5);
+    /// A tablet may hold locks, and the replies of ONCE.
+    pub const SIDE_RECORDS: FeatureLevel = FeatureLevel(5);
+    /// The catalog says when the writes of each table are acknowledged.
+    pub const DURABILITY: FeatureLevel = FeatureLevel(5);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

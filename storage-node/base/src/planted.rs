@@ -217,6 +217,24 @@ mistakes! {
     RecoveryWithoutTail = "recovery-without-tail",
     /// A survivor reports writes as archived before a cluster document records its fork.
     ForkUnpublished = "fork-unpublished",
+    /// A retry that changes nothing leaves no mark, so its delayed original takes effect.
+    IdleRetryUnmarked = "idle-retry-unmarked",
+    /// A write is evaluated although a later one of its pipeline was.
+    RetryOvertakes = "retry-overtakes",
+    /// A retry is evaluated while its original is proposed and not applied.
+    RetryBesideOriginal = "retry-beside-original",
+    /// A replica that has lost its marks takes their absence for proof.
+    MarksWithoutFloor = "marks-without-floor",
+    /// A write counts as not executed because its last attempt was refused.
+    UncertaintyForgotten = "uncertainty-forgotten",
+    /// Nobody wakes the clients that wait for a lock when its lease ends.
+    LeaseEndUnnoticed = "lease-end-unnoticed",
+    /// A lock counts as expired by a time that no entry records.
+    LockRevived = "lock-revived",
+    /// A flush deletes the entries by which locks and stored replies expire.
+    SideRecordsLeaked = "side-records-leaked",
+    /// A read by the lease misses a write that was acknowledged on receipt.
+    ReceivedUnread = "received-unread",
 }
 
 #[cfg(feature = "planted")]

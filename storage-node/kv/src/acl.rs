@@ -195,6 +195,7 @@ impl User {
 
     /// Whether the user may make a call, with the categories of a feature level.
     pub fn check(&self, call: &Call, level: FeatureLevel) -> Result<(), Denial> {
+        call.wrapper_calls().try_for_each(|wrapper| self.check(&wrapper, level))?;
         let mut denial = None;
         for selector in &self.selectors {
             match selector.check(call, level) {

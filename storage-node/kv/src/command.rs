@@ -7,7 +7,7 @@
 
 use crate::{
     ErrorReply, Failure, ReadError, Reply, View, acl::Rights, error::shown, limits, number, record::Keyspace, session::ConnectionCommand,
-    slot,
+    slot, wrappers,
 };
 use bytes::Bytes;
 use std::sync::{Arc, LazyLock};
@@ -28,6 +28,7 @@ mod bitpos;
 mod blmove;
 mod blmpop;
 mod blpop;
+mod breaklock;
 mod brpop;
 mod brpoplpush;
 mod bzmpop;
@@ -94,6 +95,7 @@ mod hkeys;
 mod hlen;
 mod hmget;
 mod hmset;
+pub mod hop;
 mod hpersist;
 mod hpexpire;
 mod hpexpireat;
@@ -111,6 +113,7 @@ mod incr;
 mod incrby;
 mod incrbyfloat;
 mod info;
+mod keyrange;
 mod keys;
 mod lastsave;
 mod latency;
@@ -120,6 +123,7 @@ mod linsert;
 mod llen;
 mod lmove;
 mod lmpop;
+mod lock;
 mod lpop;
 mod lpos;
 mod lpush;
@@ -137,6 +141,7 @@ mod msetex;
 mod msetnx;
 mod multi;
 mod object;
+pub(crate) mod once;
 mod persist;
 mod pexpire;
 mod pexpireat;
@@ -205,11 +210,13 @@ mod touch;
 mod ttl;
 mod r#type;
 mod unlink;
+mod unlock;
 mod unsubscribe;
 mod unwatch;
 mod wait;
 pub mod waitarchived;
 mod watch;
+pub(crate) mod withlock;
 mod xack;
 mod xackdel;
 mod xadd;
@@ -320,6 +327,8 @@ pub enum Run {
     Watch(Evaluate),
     /// The transaction of the connection, as [`Session::execute`](crate::session::Session::execute) says.
     Exec,
+    /// The node that the connection is with, by reads of any shards: see [`hop::Hop`].
+    Hop,
     /// The node that the connection is with.
     Connection(ConnectionCommand),
 }
@@ -355,6 +364,8 @@ pub struct Call {
     pub spec: &'static Spec,
     /// The arguments, name included.
     pub arguments: Vec<Bytes>,
+    /// The words of ONCE and WITHLOCK that stood before them.
+    pub wrappers: Vec<Bytes>,
     /// Where its keys lie: what the connection has selected.
     pub keyspace: Keyspace,
     /// What its user may do, if that is not everything and the shard has to know.
@@ -376,7 +387,12 @@ pub fn lookup(name: &[u8]) -> Option<&'static Spec> {
 }
 
 /// Finds the command of a request and checks the number of its arguments.
-pub fn parse(arguments: Vec<Bytes>) -> Result<Call, ErrorReply> {
+pub fn parse(words: Vec<Bytes>) -> Result<Call, ErrorReply> {
+    wrappers::parse(words, parse_bare)
+}
+
+/// Likewise for a request without wrappers.
+pub(crate) fn parse_bare(arguments: Vec<Bytes>) -> Result<Call, ErrorReply> {
     let name = arguments.first().map_or(&b""[..], |name| name);
     let mut spec = lookup(name).ok_or_else(|| unknown_command(&arguments))?;
     if let (false, Some(word)) = (spec.subcommands.is_empty(), arguments.get(1)) {
@@ -433,7 +449,7 @@ impl Spec {
 impl Call {
     /// A call in database 0, of a user who may do everything.
     pub(crate) fn new(spec: &'static Spec, arguments: Vec<Bytes>) -> Call {
-        Call { spec, arguments, keyspace: Keyspace::default(), rights: None, waits_since_ms: 0 }
+        Call { spec, arguments, wrappers: Vec::new(), keyspace: Keyspace::default(), rights: None, waits_since_ms: 0 }
     }
 
     /// Whether its reply may say how many keys there are: only then must [`Facts::counts`](crate::Facts::counts) be true for a call that writes nothing.
@@ -470,11 +486,18 @@ impl Call {
     /// Evaluates the call in its database; whoever calls it undoes what a call that fails had written.
     pub(crate) fn evaluate_part(&self, view: &mut View<'_>) -> Result<Reply, Failure> {
         view.begin(self);
+        if self.wrappers.is_empty() { self.evaluate_command(view) } else { self.evaluate_wrapped(view) }
+    }
+
+    /// Evaluates what follows the wrappers.
+    pub(crate) fn evaluate_command(&self, view: &mut View<'_>) -> Result<Reply, Failure> {
         let evaluate = match self.spec.run {
             Run::Keyed { evaluate, .. } | Run::EveryShard { evaluate, .. } => evaluate,
             Run::Cursor(evaluate) | Run::Slot(evaluate) | Run::AnyShard(evaluate) => evaluate,
             Run::UntilArchived(evaluate) | Run::Watch(evaluate) => evaluate,
-            Run::Exec | Run::Connection(_) => unreachable!("'{}' is evaluated by the connection, not by a shard", self.spec.name),
+            Run::Exec | Run::Hop | Run::Connection(_) => {
+                unreachable!("'{}' is evaluated by the connection, not by a shard", self.spec.name)
+            }
         };
         let reply = evaluate(&self.arguments, view)?;
         view.notice(self);
@@ -506,8 +529,8 @@ impl Call {
             return Ok(Some(0));
         }
         let mut found = None;
-        for position in self.key_positions() {
-            let slot = slot::slot_of(&self.arguments[position]);
+        for key in self.key_positions().map(|position| &self.arguments[position]).chain(self.locks().map(|(key, _)| key)) {
+            let slot = slot::slot_of(key);
             if self.keyspace.is_one_slot {
                 return Ok(Some(slot));
             }

@@ -29,6 +29,19 @@ impl Family {
     }
 }
 
+/// Names a forwarded command in all its attempts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RequestId {
+    /// The client's connection, among those of all nodes and boots.
+    pub connection: u64,
+    /// A connection begins a batch when it waits for nothing of the earlier ones.
+    pub batch: u64,
+    /// The command's place in its batch.
+    pub number: u16,
+    /// When the batch was first sent, in milliseconds since the Unix epoch.
+    pub sent_ms: u64,
+}
+
 /// A physical mutation of a tablet. Applying one reads nothing and decides nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
@@ -76,6 +89,13 @@ pub enum Effect {
         /// Which one.
         database: u8,
     },
+    /// Says that a forwarded write is done. Replicas remember it for a while, in memory only.
+    Mark {
+        /// Which write.
+        id: RequestId,
+        /// Encoded by [`crate::reply_codec::keep`].
+        reply: Bytes,
+    },
 }
 
 impl Effect {
@@ -88,6 +108,7 @@ impl Effect {
                 Effect::Put { key, value, .. } => key.len() + value.len(),
                 Effect::Delete { key, .. } => key.len(),
                 Effect::DeleteRange { from, to, .. } => from.len() + to.len(),
+                Effect::Mark { reply, .. } => size_of::<RequestId>() + reply.len(),
                 Effect::Command { .. } | Effect::Count { .. } | Effect::ResetCounts { .. } => 8,
             }
     }

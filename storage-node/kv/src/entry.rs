@@ -7,14 +7,15 @@
 //!         3 delete   family(1) key                  4 range  family(1) from to
 //!         6 count    database(1) keys(8) expires(8)
 //!         7 reset    database(1)
-//! key, value, from, to: length(4) bytes
+//!         8 mark     connection(8) batch(8) number(2) sent_ms(8) reply      from feature level 5 on
+//! key, value, from, to, reply: length(4) bytes
 //! ```
 //!
 //! `hlc` is the last that was handed out when the entry was proposed: after applying it, no command of the shard gets an earlier one.
 //! A range ends no earlier than it begins: whoever applies an entry need not ask. Tag 5 was one of version 1, which no release wrote.
 //! An entry without effects is a clock tick. `origin` names the cluster that a write came from; 0 is this one.
 
-use crate::{Effect, Family, record::DATABASES};
+use crate::{Effect, Family, RequestId, record::DATABASES};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use strata_base::Hlc;
 
@@ -27,6 +28,7 @@ const DELETE: u8 = 3;
 const DELETE_RANGE: u8 = 4;
 const COUNT: u8 = 6;
 const RESET_COUNTS: u8 = 7;
+const MARK: u8 = 8;
 
 /// The effects of one round of commands.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -104,6 +106,14 @@ fn encode_effect(effect: &Effect, out: &mut BytesMut) {
             out.put_i64(*expires);
         }
         Effect::ResetCounts { database } => out.put_slice(&[RESET_COUNTS, *database]),
+        Effect::Mark { id, reply } => {
+            out.put_u8(MARK);
+            out.put_u64(id.connection);
+            out.put_u64(id.batch);
+            out.put_u16(id.number);
+            out.put_u64(id.sent_ms);
+            put_bytes(out, reply);
+        }
     }
 }
 
@@ -122,6 +132,11 @@ fn decode_effect(from: &mut Bytes) -> Result<Effect, NotAnEntry> {
         }
         COUNT => Effect::Count { database: take_database(from)?, keys: number(from)? as i64, expires: number(from)? as i64 },
         RESET_COUNTS => Effect::ResetCounts { database: take_database(from)? },
+        MARK => {
+            let (connection, batch, place) =
+                (number(from)?, number(from)?, from.try_get_u16().map_err(|_| NotAnEntry("it ends within a mark"))?);
+            Effect::Mark { id: RequestId { connection, batch, number: place, sent_ms: number(from)? }, reply: take_bytes(from)? }
+        }
         _ => return Err(NotAnEntry("this build does not know an effect's tag")),
     })
 }

@@ -83,7 +83,7 @@ impl Step {
         let key = match task {
             Task::Key(meta_key) => record::due_key(due_ms, Due::Key(meta_key)),
             // RENAME moves a hash's overdue entry to another place within its millisecond.
-            Task::Fields(_) | Task::Payload(..) => record::due_key(due_ms, Due::Fields(&[])),
+            Task::Fields(_) | Task::Payload(..) | Task::Side(_) => record::due_key(due_ms, Due::Fields(&[])),
         };
         self.resume_at = key.min(std::mem::take(&mut self.resume_at));
     }
@@ -113,6 +113,7 @@ enum Task {
     Key(Bytes),
     Fields(Bytes),
     Payload(Prefix, u64),
+    Side(Bytes),
 }
 
 /// About how much of [`Work::records_max`] it takes to remove an entry of the index with this value, and what the entry names.
@@ -160,13 +161,14 @@ fn find_tasks(view: &View<'_>, work: &Work, left: &mut Budget, step: &mut Step) 
             Due::Key(meta_key) => Task::Key(Bytes::copy_from_slice(meta_key)),
             Due::Fields(meta_key) => Task::Fields(Bytes::copy_from_slice(meta_key)),
             Due::Payload(prefix) => Task::Payload(prefix, records),
+            Due::Side(key) => Task::Side(Bytes::copy_from_slice(key)),
         };
         // The last millisecond still counts as life. Payloads are finished one after the other, since each visit passes what was removed of one before.
         if due_ms >= now_ms || left.is_spent() || cost >= work.records_max {
             step.leave(due_ms, &task);
             return ControlFlow::Break(());
         }
-        left.take(1, if let Task::Key(meta_key) | Task::Fields(meta_key) = &task { meta_key.len() } else { 0 });
+        left.take(1, if let Task::Key(meta_key) | Task::Fields(meta_key) | Task::Side(meta_key) = &task { meta_key.len() } else { 0 });
         cost += cost_of_records(records);
         tasks.push((due_ms, task));
         ControlFlow::Continue(())
@@ -186,6 +188,7 @@ fn run_task(view: &mut View<'_>, due_ms: u64, task: &Task, left: &mut Budget, st
         Task::Fields(meta_key) if view.is_foreign(meta_key) => view.drop_due(due_ms, Due::Fields(meta_key))?,
         Task::Key(meta_key) if view.expire(due_ms, meta_key)? => step.removed += 1,
         Task::Key(_) => step.stale += 1,
+        Task::Side(key) => view.remove_side(key.clone(), due_ms)?,
         Task::Fields(meta_key) => {
             left.records = before;
             match view.expire_fields(due_ms, meta_key, left)? {

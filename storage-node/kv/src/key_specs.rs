@@ -34,6 +34,7 @@ const FLAGS: &[(Flags, Flags, &str)] = &[
     (INSERTS, INSERTS, "append hsetnx linsert lpush lpushx pfadd rpush rpushx sadd xgroup|create xgroup|createconsumer"),
     (UPDATES, UPDATES, "expire expireat geoadd lset persist pexpire pexpireat setrange xack xadd xclaim xgroup|setid xsetid zadd"),
     (UPDATES, UPDATES, "hexpire hexpireat hmset hpersist hpexpire hpexpireat hset hsetex"),
+    (UPDATES, CHANGES, "lock unlock withlock"),
     (UPDATES, READS, "sinterstore"),
     (DELETES, DELETES, "delex hdel lrem ltrim srem zrem zremrangebylex zremrangebyrank zremrangebyscore"),
     (DELETES, DELETES, "xautoclaim xdel xdelex xgroup|delconsumer xgroup|destroy xtrim"),
@@ -89,6 +90,7 @@ pub(crate) fn of(spec: &Spec) -> Vec<Reply> {
     }
     match further {
         Further::None | Further::Libraries | Further::InCalls => {}
+        Further::Wrapped | Further::FirstHop => found.push((of_others, unknown(), unknown())),
         Further::Counted(at) => found.push((of_others, index(at), counted(1))),
         Further::CountedPairs(at) => found.push((of_others, index(at), counted(2))),
         // The search skips the names of group and consumer, which could be "streams".

@@ -44,6 +44,7 @@
 //! | [`UntilArchived`](command::Run::UntilArchived) | every shard, again until its reply is late enough | the same |
 //! | [`Watch`](command::Run::Watch) | the shard of `slot`, then [`watch`](session::Session::watch) | the same |
 //! | [`Exec`](command::Run::Exec) | [`execute`](session::Session::execute) | the same |
+//! | [`Hop`](command::Run::Hop) | the reads of a [`Hop`](command::hop::Hop), as on the plain port | the same |
 //! | [`Connection`](command::Run::Connection) | [`Call::answer`](command::Call::answer) | the same |
 //!
 //! Before any of them [`Session::admit`](session::Session::admit) says whether the connection may ask at all; after any of them, and after an
@@ -100,9 +101,10 @@ pub mod trim;
 mod view;
 pub mod waiting;
 pub mod watches;
+mod wrappers;
 
 pub use counts::{AllCounts, Counts};
-pub use effect::{Effect, Family};
+pub use effect::{Effect, Family, RequestId};
 pub use error::{ErrorReply, Failure, ReadError};
 pub use overlay::{Layered, Overlay, Read, Round, Visitor};
 pub use resp::{Protocol, Reply};

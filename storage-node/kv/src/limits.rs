@@ -160,3 +160,36 @@ const _: () = assert!(
 const _: () = assert!(8 * FIELD_BYTES_MAX <= EFFECT_BYTES_MAX, "the longest member can get another score, and begin a run");
 const _: () = assert!(BULK_BYTES_MAX + EFFECT_BYTES_MAX <= STAGED_BYTES_MAX, "the longest argument can be written");
 const _: () = assert!(BULK_BYTES_MAX < REQUEST_BYTES_MAX, "a request holds at least one bulk string of any size");
+
+/// Maximum size of a reply that is kept for a retry, in bytes.
+pub const KEPT_REPLY_BYTES_MAX: usize = 64 << 10;
+
+/// How long ONCE remembers a client's last command in a slot, in milliseconds.
+pub const ONCE_MILLIS: u64 = 3_600_000;
+
+/// Maximum lease of a lock, in milliseconds. A shard looks for locks at every write until its longest lease has passed.
+pub const LOCK_MILLIS_MAX: u64 = 86_400_000;
+
+/// Maximum length of a lock's owner, and of a client's name in ONCE together with that of its user, in bytes.
+pub const OWNER_BYTES_MAX: usize = 1_024;
+
+/// Maximum number of ONCE and WITHLOCK around one command.
+pub const WRAPPERS_MAX: usize = 16;
+
+/// Maximum number of keys and common prefixes on a page of KEYRANGE, and of the expired keys that it passes.
+pub const KEYRANGE_COUNT_MAX: usize = 10_000;
+
+/// Maximum length of the delimiter of KEYRANGE, in bytes.
+pub const DELIMITER_BYTES_MAX: usize = 64;
+
+/// A page of KEYRANGE ends once its keys have this many bytes.
+pub const KEYRANGE_BYTES_MAX: usize = 4 << 20;
+
+/// Maximum number of keys in a row that KEYRANGE hides from a user. A page cannot end among them, since its last reply would name one.
+pub const KEYRANGE_HIDDEN_MAX: usize = 100_000;
+
+/// Maximum number of reads that follow from the first one of a HOP.
+pub const HOP_READS_MAX: usize = 1_000;
+
+/// Maximum size of the arguments of these reads together, and of their replies, in bytes.
+pub const HOP_BYTES_MAX: usize = 16 << 20;

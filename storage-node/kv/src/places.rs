@@ -29,6 +29,10 @@ pub enum Further {
     Libraries,
     /// They are those of the calls that it has, and what these watch: see [`crate::transaction`].
     InCalls,
+    /// They are those of the command that it wraps, which is parsed in its place.
+    Wrapped,
+    /// They are those of the first command of HOP.
+    FirstHop,
     /// They are the first half of what follows the word STREAMS.
     Streams,
     /// Options begin at this position, and the operand of the last STORE or STOREDIST among them is a key.
@@ -69,7 +73,8 @@ impl Further {
     /// Their positions among the arguments. There are none where the count is no number, or more than there are arguments: the command itself refuses that.
     pub(crate) fn positions(self, arguments: &[Bytes]) -> Vec<usize> {
         let range = match self {
-            Further::None | Further::Libraries => 0..0,
+            Further::None | Further::Libraries | Further::Wrapped => 0..0,
+            Further::FirstHop => return command::hop::key_positions(arguments),
             Further::InCalls => return transaction::key_positions(arguments),
             Further::Counted(at) => counted(arguments, at, 1),
             Further::CountedPairs(at) => return counted(arguments, at, 2).step_by(2).collect(),

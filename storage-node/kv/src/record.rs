@@ -14,7 +14,8 @@
 //!              payload  unless it lies apart: a string's bytes, or the elements of a collection (see below)
 //! data  key    database(1) slot(2) id(8) section(1) suffix
 //! due   key    due_ms(8) kind(1) rest
-//!              kind     1: a key expires, rest is its meta key; 2: fields of a hash expire, or stale rows are swept, rest is its meta key; 3: a payload is reclaimed, rest is what its keys begin with
+//!              kind     1: a key expires, rest is its meta key; 2: fields of a hash expire, or stale rows are swept, rest is its meta key; 3: a payload is reclaimed, rest is what its keys begin with;
+//!                       4: a [`SideRecord`] expires, rest is its key
 //!       value  of kind 3 the number of its records(8), otherwise empty
 //! ```
 //!
@@ -56,6 +57,7 @@ use strata_base::Hlc;
 mod keys;
 mod marks;
 mod packed;
+mod side;
 mod stale;
 mod streams;
 
@@ -70,6 +72,8 @@ pub use keys::{
 };
 pub use marks::EndMarks;
 pub use packed::Packed;
+pub(crate) use side::once_key;
+pub use side::{SideKind, SideRecord, lock_key};
 pub use stale::{Stale, Sweep};
 pub(crate) use streams::{
     ConsumerState, ENTRIES_END, GROUPS_END, GroupState, PENDING_BEGIN, PENDING_END, consumer_key, consumer_name_key, consumer_of_pending,

@@ -4,7 +4,7 @@
 //! in eight bytes, texts with their length in four, and items with their count in four. Both ends run versions that may differ: tags are
 //! never used again.
 
-use crate::{ErrorReply, Reply};
+use crate::{ErrorReply, Reply, limits};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 const STATUS: u8 = 1;
@@ -32,6 +32,26 @@ const STATUSES: &[&str] = &["OK", "string", "hash", "zset", "list", "set", "stre
 
 /// Formats of verbatim texts.
 const FORMATS: &[&str] = &["txt", "mkd"];
+
+/// A reply as it is kept for a retry: empty if it is too long.
+pub fn keep(reply: &Reply) -> Bytes {
+    if *reply == Reply::OK {
+        return Bytes::from_static(&[STATUS, 0, 0, 0, 2, b'O', b'K']);
+    }
+    let mut out = BytesMut::with_capacity(32);
+    if reply.size() <= limits::KEPT_REPLY_BYTES_MAX {
+        encode(reply, &mut out);
+    }
+    // The size of a reply leaves out the texts of errors, which scripts choose.
+    if out.len() <= limits::KEPT_REPLY_BYTES_MAX { out.freeze() } else { Bytes::new() }
+}
+
+/// The reply to a retry, from what [`keep`] gave.
+pub fn replay(kept: Bytes) -> Reply {
+    const LOST: ErrorReply =
+        ErrorReply::fixed("REPLYLOST the command was executed once, but its reply was too large to keep: do not repeat it");
+    decode(kept).unwrap_or(Reply::Error(LOST))
+}
 
 /// Appends a reply.
 pub fn encode(reply: &Reply, out: &mut BytesMut) {

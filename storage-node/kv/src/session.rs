@@ -148,6 +148,7 @@ impl Session {
         if self.table != user.table() {
             self.table = user.table().clone();
         }
+        call.qualify_client(&self.user);
         if Rights::matter_for(call) {
             call.rights = users.rights_of(&self.user);
         }
@@ -155,6 +156,13 @@ impl Session {
             return Err(ErrorReply::CLUSTER_DISABLED);
         }
         running::refuse_while_busy(call, node).map_err(|busy| self.abort_exec(call, busy))
+    }
+
+    /// Likewise for a call that the last one makes, as HOP does. A choice of CLIENT CACHING holds for all of them.
+    pub fn admit_part(&mut self, call: &mut Call, users: &Users, node: &dyn Node) -> Result<(), ErrorReply> {
+        let (before, admitted) = ((self.last_command, self.has_caching_choice), self.admit(call, users, node));
+        (self.last_command, self.has_caching_choice) = before;
+        admitted
     }
 
     /// The reply to a refused call. A refused EXEC ends its transaction.
@@ -218,14 +226,14 @@ impl Session {
             return Err(WATCHES_TOO_MUCH);
         }
         call.keyspace = self.keyspace;
-        let takes_time = matches!(call.spec.run, Run::UntilArchived(_));
+        let stands_alone = matches!(call.spec.run, Run::UntilArchived(_) | Run::Hop) || call.is_once();
         let Some(transaction) = &mut self.transaction else { return Ok(Some(call)) };
         match (call.spec.name, call.spec.run) {
             ("multi" | "discard" | "quit" | "reset", _) | (_, Run::Exec) => Ok(Some(call)),
             (_, Run::Watch(_)) => Err(ErrorReply::fixed("ERR WATCH inside MULTI is not allowed")),
             // With any other number of names it has several replies, which would break the reply of EXEC.
             (name, _) if name.ends_with("unsubscribe") && call.arguments.len() == 2 => transaction.push(call).map(|()| None),
-            _ if takes_time || ["save", "monitor"].contains(&call.spec.name) || LISTENING[..6].contains(&call.spec.name) => {
+            _ if stands_alone || ["save", "monitor"].contains(&call.spec.name) || LISTENING[..6].contains(&call.spec.name) => {
                 transaction.refuse();
                 Err(ErrorReply::fixed("ERR Command not allowed inside a transaction"))
             }

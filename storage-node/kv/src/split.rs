@@ -25,7 +25,7 @@ pub struct Part {
 impl Call {
     /// Cuts a call of [`Run::Keyed`] by shards, in the order of their first keys. `shard_of` numbers the shard of a slot.
     pub fn split(&self, shard_of: impl Fn(u16) -> usize) -> Result<Vec<Part>, ErrorReply> {
-        let Run::Keyed { split: Split::PerShard(_), .. } = self.spec.run else {
+        let (Run::Keyed { split: Split::PerShard(_), .. }, true) = (self.spec.run, self.wrappers.is_empty()) else {
             let slot = self.slot()?.unwrap_or_default();
             let key_order = (0..self.key_positions().count()).collect();
             return Ok(vec![Part { shard: shard_of(slot), call: self.clone(), key_order }]);
@@ -36,7 +36,7 @@ impl Call {
         for (index, position) in self.key_positions().enumerate() {
             let shard = shard_of(slot::slot_of(&self.arguments[position]));
             let place = *place_of.entry(shard).or_insert_with(|| {
-                let call = Call { arguments: self.arguments[..first].to_vec(), rights: self.rights.clone(), ..*self };
+                let call = Call { arguments: self.arguments[..first].to_vec(), wrappers: Vec::new(), rights: self.rights.clone(), ..*self };
                 parts.push(Part { shard, call, key_order: Vec::new() });
                 parts.len() - 1
             });

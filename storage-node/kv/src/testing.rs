@@ -44,7 +44,7 @@ impl MapStore {
                 self.families[*family as usize].retain(|key, _| !(**from <= **key && **key < **to));
             }
             Effect::Count { .. } | Effect::ResetCounts { .. } => self.counts.apply(effect),
-            Effect::Command { .. } => {}
+            Effect::Command { .. } | Effect::Mark { .. } => {}
         }
     }
 
@@ -242,6 +242,12 @@ pub fn answer(
             }
             let reply = execution.for_shard().map(|call| evaluate(&call)).transpose()?;
             Ok(execution.finish(reply, session, node))
+        }
+        Run::Hop => {
+            let mut read = |mut read: Call| session.admit_part(&mut read, &node.users(), node).and_then(|()| evaluate(&read));
+            let mut hop = command::hop::Hop::new(&call)?;
+            hop.follow(read(hop.first.clone())?)?.into_iter().try_for_each(|second| hop.add(read(second)?))?;
+            Ok(hop.finish())
         }
         Run::Watch(_) => {
             let reply = evaluate(&call)?;

@@ -20,7 +20,7 @@ use crate::{
     record::{DATABASES, Keyspace},
     script,
     session::{Node, Port, Session},
-    shared, watches,
+    shared, watches, wrappers,
 };
 use bytes::{Buf, Bytes};
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
@@ -56,12 +56,13 @@ impl Queue {
 
     /// Takes a call.
     pub fn push(&mut self, call: Call) -> Result<(), ErrorReply> {
-        self.bytes += call.arguments.iter().map(|argument| argument.len() + size_of::<Bytes>()).sum::<usize>();
+        let words = if call.wrappers.is_empty() { call.arguments } else { call.words() };
+        self.bytes += words.iter().map(|argument| argument.len() + size_of::<Bytes>()).sum::<usize>();
         if self.calls.len() >= limits::TRANSACTION_CALLS_MAX || self.bytes > limits::TRANSACTION_BYTES_MAX {
             self.refuse();
             return Err(ErrorReply::fixed("ERR transaction is larger than 1000000 commands or 64 MiB: split it"));
         }
-        self.calls.push(call.arguments);
+        self.calls.push(words);
         Ok(())
     }
 }
@@ -138,7 +139,8 @@ impl Execution {
             arguments.extend([key.clone(), number(*database, hlc.as_u64())]);
         }
         for call in for_shard {
-            arguments.push(number(call.keyspace.database, call.arguments.len() as u64));
+            arguments.push(number(call.keyspace.database, (call.wrappers.len() + call.arguments.len()) as u64));
+            arguments.extend_from_slice(&call.wrappers);
             arguments.extend_from_slice(&call.arguments);
         }
         Some(Call { keyspace: self.keyspace, rights: self.rights.clone(), ..Call::new(spec, arguments) })
@@ -283,8 +285,8 @@ pub(crate) fn watched(call: &Call) -> impl Iterator<Item = (u8, &Bytes, u64)> {
 pub(crate) fn key_positions(arguments: &[Bytes]) -> Vec<usize> {
     let Some(Parts { watched, calls }) = parts(arguments) else { return Vec::new() };
     let of_call = |(_, range): (u8, Range<usize>)| {
-        let call = parse_part(&arguments[range.clone()]).ok();
-        let positions = call.map(|call| call.key_positions().collect::<Vec<_>>()).unwrap_or_default();
+        let among_words = |call: Call| Vec::from_iter(call.lock_positions().chain(call.key_positions().map(|at| call.wrappers.len() + at)));
+        let positions = parse_part(arguments[range.clone()].to_vec()).map(among_words).unwrap_or_default();
         positions.into_iter().map(move |position| range.start + position)
     };
     watched.into_iter().chain(calls.into_iter().flat_map(of_call)).collect()
@@ -302,7 +304,7 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
     }
     let (mut replies, mut bytes) = (Vec::with_capacity(parts.calls.len()), 0);
     for (database, range) in parts.calls {
-        let reply = match parse_part(&arguments[range]) {
+        let reply = match parse_part(arguments[range].to_vec()) {
             Ok(call) => part(&Call { keyspace: Keyspace { database, ..call.keyspace }, ..call }, view)?,
             Err(error) => Reply::Error(error),
         };
@@ -315,9 +317,9 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
     Ok(Reply::Array(replies))
 }
 
-/// A call as a client made it, or a function with its code.
-fn parse_part(arguments: &[Bytes]) -> Result<Call, ErrorReply> {
-    call_of(arguments).map_or_else(|| command::parse(arguments.to_vec()), Ok)
+/// A call as a client made it, or as its node has rewritten it: see [`call_of`].
+pub fn parse_part(words: Vec<Bytes>) -> Result<Call, ErrorReply> {
+    wrappers::parse(words, |arguments| call_of(&arguments).map_or_else(|| command::parse_bare(arguments), Ok))
 }
 
 /// Evaluates one call of a transaction. Where the client made a mistake, only this call has no effect.

@@ -28,6 +28,7 @@ mod foreign;
 mod frozen;
 mod groups;
 mod hashes;
+mod key_scans;
 mod libraries;
 mod lists;
 mod lookup;
@@ -35,6 +36,7 @@ mod notices;
 mod renewal;
 mod runs;
 mod sets;
+mod side;
 mod sizes;
 mod sorted_sets;
 mod spans;
@@ -67,6 +69,7 @@ pub struct View<'a> {
     facts: Facts,
     /// What the user of the command may do, unless it is everything.
     pub(crate) rights: Option<Arc<Rights>>,
+    pub(crate) locks: side::Locks,
     keyspace: Keyspace,
     effects: Vec<Effect>,
     effect_bytes: usize,
@@ -127,6 +130,7 @@ impl<'a> View<'a> {
             hlc,
             facts,
             rights: None,
+            locks: side::Locks::default(),
             keyspace: Keyspace::of(facts.slots),
             effects: Vec::new(),
             effect_bytes: 0,
@@ -154,7 +158,16 @@ impl<'a> View<'a> {
         self.overlay.commit();
         let hlc = Hlc::from_u64(self.hlc.as_u64() + self.ids.saturating_sub(1));
         let Self { effects, used, waits, told, lookups, .. } = self;
-        Evaluation { effects, hlc, needs_tick: self.needs_tick.get(), used, waits, told, lookups }
+        Evaluation {
+            effects,
+            hlc,
+            needs_tick: self.needs_tick.get(),
+            used,
+            waits,
+            locked_until_ms: self.locks.awaited_until_ms,
+            told,
+            lookups,
+        }
     }
 
     /// Goes to a database: the keys of every call after this one lie there.
@@ -173,6 +186,7 @@ impl<'a> View<'a> {
     /// A call begins. As in Redis, only one that reads counts its lookups.
     pub(crate) fn begin(&mut self, call: &Call) {
         self.select(call.keyspace.database);
+        self.locks.apply = true;
         (self.counts_lookups, self.is_last_counted) = (call.spec.flags.contains(&"readonly"), false);
     }
 
@@ -384,31 +398,6 @@ impl<'a> View<'a> {
         self.put_record(key, Record { expire_ms, hlc: self.hlc, ..record })
     }
 
-    /// Visits the meta records of the selected database in the order of their encoded keys, from `from`, until the visitor breaks.
-    pub fn scan_keys(&mut self, from: &[u8], visit: &mut KeyVisitor<'_>) -> Result<(), Failure> {
-        self.scan_keys_in(from, self.facts.slots, visit)
-    }
-
-    /// Visits the meta records of a range of slots in the order of their encoded keys, from `from`, until the visitor breaks.
-    pub fn scan_keys_in(&mut self, from: &[u8], slots: SlotRange, visit: &mut KeyVisitor<'_>) -> Result<(), Failure> {
-        let (first, end) = self.keyspace.slot_bounds(slots);
-        let (mut failed, mut saw_tick) = (None, false);
-        let (now_ms, applied_ms) = (self.now_ms(), self.facts.applied.millis());
-        self.layered().scan(Family::Meta, from.max(&first), &end, &mut |encoded, value| match Head::decode(encoded, value) {
-            Ok(head) if head.is_expired_at(now_ms) => {
-                saw_tick |= !head.is_expired_at(applied_ms);
-                visit(encoded, None)
-            }
-            Ok(head) => visit(encoded, Some(&head)),
-            Err(error) => {
-                failed = Some(error);
-                ControlFlow::Break(())
-            }
-        })?;
-        self.needs_tick.set(self.needs_tick.get() | saw_tick);
-        failed.map_or(Ok(()), |error| Err(error.into()))
-    }
-
     /// Visits what is due from a key of the index on and before a time, in the order of time, until the visitor breaks: the time, what, and the number of records that a payload has.
     pub(crate) fn scan_due(
         &self,
@@ -491,11 +480,11 @@ impl<'a> View<'a> {
         self.write(Effect::ResetCounts { database: selected })
     }
 
-    /// Removes every key of the shard, and everything that is due.
+    /// Removes every key of the shard, and what is due, as far as no side record may be among it.
     pub fn clear(&mut self) -> Result<(), Failure> {
         self.settle_counts();
         self.clear_range(Bytes::from_static(record::CLIENTS_BEGIN), Bytes::from_static(record::CLIENTS_END))?;
-        let (from, to) = (Bytes::new(), Bytes::from_static(DUE_END));
+        let (from, to) = (self.due_after_sides()?, Bytes::from_static(DUE_END));
         self.write(Effect::DeleteRange { family: Family::Due, from, to })?;
         let counted = (0..DATABASES).filter(|database| self.counts_of(*database) != Counts::default()).collect::<Vec<_>>();
         counted.into_iter().try_for_each(|database| self.write(Effect::ResetCounts { database }))
@@ -512,6 +501,7 @@ impl<'a> View<'a> {
         check_key(key)?;
         let old = self.load_stored(key)?;
         let meta_key = self.locate(key);
+        self.check_unlocked(&meta_key)?;
         self.keys += i64::from(old.is_none());
         if let Some(old) = &old {
             if old.body.payload() != record.body.payload() && !planted(Mistake::PayloadLeaked) {
@@ -532,6 +522,7 @@ impl<'a> View<'a> {
 
     /// Removes a record. Its payload stays: it has none, or another record names it, or [`View::release`] saw to it.
     fn remove_record(&mut self, meta_key: Bytes, old: &Record) -> Result<(), Failure> {
+        self.check_unlocked(&meta_key)?;
         self.forget_expiry(&meta_key, old, None)?;
         self.settle_fields_due(&meta_key, Some(old), None)?;
         self.keys -= 1;
@@ -568,7 +559,7 @@ impl<'a> View<'a> {
     }
 
     /// An id that no payload of the shard has, or had.
-    fn new_id(&mut self) -> Hlc {
+    pub(crate) fn new_id(&mut self) -> Hlc {
         self.ids += 1;
         Hlc::from_u64(self.hlc.as_u64() + self.ids - 1)
     }

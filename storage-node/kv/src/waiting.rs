@@ -16,6 +16,8 @@ use std::time::Duration;
 pub enum Timeout {
     /// Seconds, at this position.
     At(usize),
+    /// Milliseconds, at this position. With fewer arguments the call does not wait.
+    MillisAt(usize),
     /// Seconds, as the last argument.
     Last,
     /// Milliseconds, behind the word BLOCK. Without it the call does not wait.
@@ -26,6 +28,7 @@ impl Timeout {
     fn position(self, arguments: &[Bytes]) -> Option<usize> {
         match self {
             Timeout::At(position) => Some(position),
+            Timeout::MillisAt(position) => (position < arguments.len()).then_some(position),
             Timeout::Last => arguments.len().checked_sub(1),
             Timeout::Block => {
                 let (mut at, mut found) = (1, None);
@@ -90,7 +93,9 @@ impl Call {
         let text = self.arguments.get(position)?;
         match timeout {
             Timeout::At(_) | Timeout::Last => check_seconds(text).ok(),
-            Timeout::Block => number::parse_integer(text).and_then(|millis| u64::try_from(millis).ok()).map(Duration::from_millis),
+            Timeout::Block | Timeout::MillisAt(_) => {
+                number::parse_integer(text).and_then(|millis| u64::try_from(millis).ok()).map(Duration::from_millis)
+            }
         }
     }
 
@@ -109,7 +114,7 @@ impl Call {
         if let Some((timeout, position)) = self.timeout() {
             let millis = patience.as_millis().max(1);
             call.arguments[position] = match timeout {
-                Timeout::Block => millis.to_string(),
+                Timeout::Block | Timeout::MillisAt(_) => millis.to_string(),
                 Timeout::At(_) | Timeout::Last => format!("{}.{:03}", millis / 1_000, millis % 1_000),
             }
             .into();

@@ -66,6 +66,14 @@ fn meaning_of_record(record: &Record) -> String {
 fn meaning_of_effect(effect: &Effect) -> String {
     match effect {
         Effect::Command { hlc } => format!("command {hlc}"),
+        Effect::Mark { id, reply } => format!(
+            "mark {} {}.{} at {} {:?}",
+            id.connection,
+            id.batch,
+            id.number,
+            id.sent_ms,
+            strata_kv::reply_codec::replay(reply.clone())
+        ),
         Effect::Put { family, key, value } => format!("put {family:?} {} {}", quoted(key), quoted(value)),
         Effect::Delete { family, key } => format!("delete {family:?} {}", quoted(key)),
         Effect::DeleteRange { family, from, to } => format!("range {family:?} {} {}", quoted(from), quoted(to)),
@@ -106,6 +114,7 @@ fn keys_of_version_2_are_made_as_they_were() {
             ["data", key, id, element] => Prefix::new(&meta_key(key), hlc(id)).key(&unquoted(element)),
             ["expires", due_ms, key] => record::due_key(millis(due_ms), Due::Key(&meta_key(key))),
             ["fields", due_ms, key] => record::due_key(millis(due_ms), Due::Fields(&meta_key(key))),
+            ["unlocks", due_ms, key] => record::due_key(millis(due_ms), Due::Side(&record::lock_key(&meta_key(key)))),
             ["reclaimed", due_ms, key, id] => record::due_key(millis(due_ms), Due::Payload(Prefix::new(&meta_key(key), hlc(id)))),
             _ => panic!("{meaning:?} names no key"),
         };

@@ -273,10 +273,10 @@ fn a_queue_costs_the_same_however_long_it_is_and_was() {
         }
         for _ in 0..500 {
             push(&mut shard, 1);
-            assert!(shard.tablet.visited.get() <= 1, "a push reads the record");
+            assert!(shard.tablet.visited.get() <= 2, "a push reads the record, and the horizon of locks");
             assert_eq!(shard.ask("LPOP queue"), Reply::bulk(format!("job{popped}")));
             popped += 1;
-            let visited_max = if is_uneven { 6 } else { 2 };
+            let visited_max = if is_uneven { 7 } else { 3 };
             assert!(shard.tablet.visited.get() <= visited_max, "a pop visited {} records", shard.tablet.visited.get());
             assert!(shard.effects.len() <= 2, "a pop writes the record and deletes an element");
         }

@@ -28,6 +28,8 @@ use stream::{Random, Requests};
 mod dumps;
 #[path = "properties/fields.rs"]
 mod fields;
+#[path = "properties/keyrange.rs"]
+mod keyrange;
 #[path = "properties/sets.rs"]
 mod sets;
 #[path = "properties/sorted_sets.rs"]
@@ -81,6 +83,10 @@ fn an_effect() -> impl Strategy<Value = Effect> {
     let family = || prop_oneof![Just(Family::Meta), Just(Family::Data), Just(Family::Due)];
     prop_oneof![
         hlc().prop_map(|hlc| Effect::Command { hlc }),
+        any::<(u64, u64, u16, u64, Vec<u8>)>().prop_map(|(connection, batch, number, sent_ms, reply)| Effect::Mark {
+            id: strata_kv::RequestId { connection, batch, number, sent_ms },
+            reply: reply.into()
+        }),
         (family(), bytes(), bytes()).prop_map(|(family, key, value)| Effect::Put { family, key, value }),
         (family(), bytes()).prop_map(|(family, key)| Effect::Delete { family, key }),
         (family(), bytes(), bytes()).prop_map(|(family, one, other)| {

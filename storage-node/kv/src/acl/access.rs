@@ -81,6 +81,7 @@ pub(super) fn of(call: &Call) -> (Access, Access) {
         // As in Redis and Valkey, a comparison such as IFEQ does not count as reading.
         "set" if !has("get") => (WRITES, WRITES),
         "bitfield" if !has("set") && !has("incrby") && !writes_first(&call.arguments) => (READS, READS),
+        "lock" | "unlock" | "withlock" => (WRITES, WRITES),
         "xreadgroup" => (READS, READS),
         "copy" | "georadius" | "georadiusbymember" | "sort" => (READS, WRITES),
         "bitop" | "geosearchstore" | "sdiffstore" | "sinterstore" | "sunionstore" | "zdiffstore" | "zinterstore" | "zrangestore"

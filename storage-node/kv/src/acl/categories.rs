@@ -64,7 +64,7 @@ fn is_in(spec: &Spec, category: &str, level: FeatureLevel) -> bool {
         "set" | "list" => group == category || sorts,
         "sortedset" => group == "sorted-set" || sorts,
         "admin" => is_for_administrators,
-        "dangerous" => is_for_administrators || sorts || ["keys", "flushall", "flushdb", "info", "restore"].contains(&name),
+        "dangerous" => is_for_administrators || sorts || ["breaklock", "keys", "flushall", "flushdb", "info", "restore"].contains(&name),
         "connection" => is_about_connections,
         "transaction" => group == "transactions",
         _ => group == category,

@@ -1,4 +1,4 @@
-//! The rules of a restricted user on their way to a shard, for calls that find out only there which keys and commands they use: scripts, and SORT with patterns.
+//! The rules of a restricted user on their way to a shard, for calls that find out only there which keys and commands they use: scripts, KEYRANGE, and SORT with patterns.
 
 use super::{Names, User, selector::Selector};
 use crate::command::Call;
@@ -16,7 +16,7 @@ pub struct Rights {
 impl Rights {
     /// Whether a call may use more than its arguments show.
     pub(crate) fn matter_for(call: &Call) -> bool {
-        call.spec.group == "scripting" || matches!(call.spec.name, "sort" | "sort_ro")
+        call.spec.group == "scripting" || matches!(call.spec.name, "sort" | "sort_ro" | "keyrange")
     }
 
     /// Refuses a call that the user may not make, with the reason.

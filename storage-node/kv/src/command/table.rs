@@ -133,6 +133,7 @@ pub static TABLE: &[&Spec] = &[
     &super::blmove::SPEC,
     &super::blmpop::SPEC,
     &super::blpop::SPEC,
+    &super::breaklock::SPEC,
     &super::brpop::SPEC,
     &super::brpoplpush::SPEC,
     &super::bzmpop::SPEC,
@@ -200,6 +201,7 @@ pub static TABLE: &[&Spec] = &[
     &super::hlen::SPEC,
     &super::hmget::SPEC,
     &super::hmset::SPEC,
+    &super::hop::SPEC,
     &super::hpersist::SPEC,
     &super::hpexpire::SPEC,
     &super::hpexpireat::SPEC,
@@ -217,6 +219,7 @@ pub static TABLE: &[&Spec] = &[
     &super::incrby::SPEC,
     &super::incrbyfloat::SPEC,
     &super::info::SPEC,
+    &super::keyrange::SPEC,
     &super::keys::SPEC,
     &super::lastsave::SPEC,
     &super::latency::SPEC,
@@ -226,6 +229,7 @@ pub static TABLE: &[&Spec] = &[
     &super::llen::SPEC,
     &super::lmove::SPEC,
     &super::lmpop::SPEC,
+    &super::lock::SPEC,
     &super::lpop::SPEC,
     &super::lpos::SPEC,
     &super::lpush::SPEC,
@@ -243,6 +247,7 @@ pub static TABLE: &[&Spec] = &[
     &super::msetnx::SPEC,
     &super::multi::SPEC,
     &super::object::SPEC,
+    &super::once::SPEC,
     &super::persist::SPEC,
     &super::pexpire::SPEC,
     &super::pexpireat::SPEC,
@@ -310,11 +315,13 @@ pub static TABLE: &[&Spec] = &[
     &super::ttl::SPEC,
     &super::r#type::SPEC,
     &super::unlink::SPEC,
+    &super::unlock::SPEC,
     &super::unsubscribe::SPEC,
     &super::unwatch::SPEC,
     &super::wait::SPEC,
     &super::waitarchived::SPEC,
     &super::watch::SPEC,
+    &super::withlock::SPEC,
     &super::xack::SPEC,
     &super::xackdel::SPEC,
     &super::xadd::SPEC,
@@ -469,8 +476,10 @@ fn get_keys(arguments: &[Bytes], show: fn(&Call, usize, Reply) -> Reply) -> Resu
     {
         return Err(INVALID_ARGUMENTS.into());
     }
-    let keys: Vec<_> =
-        call.key_positions().enumerate().map(|(place, at)| show(&call, place, Reply::Bulk(call.arguments[at].clone()))).collect();
+    let keys_of = |call: Call| {
+        Vec::from_iter(call.key_positions().enumerate().map(|(place, at)| show(&call, place, Reply::Bulk(call.arguments[at].clone()))))
+    };
+    let keys: Vec<_> = call.wrapper_calls().chain([call.clone()]).flat_map(keys_of).collect();
     if keys.is_empty() { Err(NO_KEYS.into()) } else { Ok(Reply::Array(keys)) }
 }
 

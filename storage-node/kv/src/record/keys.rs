@@ -278,11 +278,14 @@ pub enum Due<'a> {
     Fields(&'a [u8]),
     /// Nothing names this payload any more: its records go.
     Payload(Prefix),
+    /// The side record of this key expires.
+    Side(&'a [u8]),
 }
 
 const KEY_EXPIRES: u8 = 1;
 const FIELDS_EXPIRE: u8 = 2;
 const PAYLOAD_GOES: u8 = 3;
+const SIDE_EXPIRES: u8 = 4;
 
 /// The key of the due family.
 pub fn due_key(due_ms: u64, due: Due<'_>) -> Bytes {
@@ -290,6 +293,7 @@ pub fn due_key(due_ms: u64, due: Due<'_>) -> Bytes {
         Due::Key(meta_key) => (KEY_EXPIRES, *meta_key),
         Due::Fields(meta_key) => (FIELDS_EXPIRE, *meta_key),
         Due::Payload(prefix) => (PAYLOAD_GOES, &prefix.0[..]),
+        Due::Side(key) => (SIDE_EXPIRES, *key),
     };
     let mut out = Vec::with_capacity(9 + rest.len());
     out.extend_from_slice(&due_ms.to_be_bytes());
@@ -305,6 +309,7 @@ pub fn split_due_key(due_key: &[u8]) -> Option<(u64, Due<'_>)> {
         (&KEY_EXPIRES, meta_key) if meta_key.len() >= PLACE_BYTES => Due::Key(meta_key),
         (&FIELDS_EXPIRE, meta_key) if meta_key.len() >= PLACE_BYTES => Due::Fields(meta_key),
         (&PAYLOAD_GOES, prefix) => Due::Payload(Prefix(prefix.try_into().ok()?)),
+        (&SIDE_EXPIRES, key) if super::SideKind::of(key).is_some() => Due::Side(key),
         _ => return None,
     };
     Some((u64::from_be_bytes(*due_ms), due))

@@ -3,7 +3,7 @@
 
 use crate::{
     AllCounts, StreamId,
-    record::{self, Body, Chunks, Collection, DATABASES, Due, Elements, Kind, Prefix, Record},
+    record::{self, Body, Chunks, Collection, DATABASES, Due, Elements, Kind, Prefix, Record, SideKind, SideRecord},
     tiering::Segment,
 };
 use bytes::Bytes;
@@ -49,6 +49,8 @@ struct Walk<'a> {
     due: BTreeSet<&'a [u8]>,
     claimed: BTreeSet<Prefix>,
     counts: AllCounts,
+    /// A flush leaves the due entries before this time behind.
+    horizon_ms: u64,
 }
 
 impl<'a> Walk<'a> {
@@ -59,6 +61,13 @@ impl<'a> Walk<'a> {
 
     fn record(&mut self, key: &[u8], value: &[u8]) -> Verdict {
         let (database, (slot, _)) = record::database(key).zip(record::place(key)).ok_or("it is no key of the meta family")?;
+        if SideKind::of(key).is_some() {
+            let SideRecord { expire_ms, .. } = SideRecord::decode(key, Bytes::copy_from_slice(value)).map_err(|_| "it does not decode")?;
+            return require(self.due.remove(&record::due_key(expire_ms, Due::Side(key))[..]), "a side record has no due entry");
+        }
+        if [SideKind::Lock, SideKind::Once].iter().any(|kind| kind.horizon_key() == key) {
+            self.horizon_ms = self.horizon_ms.max(number(value));
+        }
         if database >= DATABASES {
             return require(slot < SLOT_COUNT || Segment::decode(value).is_some(), "the row of a segment does not decode");
         }
@@ -82,6 +91,8 @@ impl<'a> Walk<'a> {
     fn unclaimed_due(&mut self, key: &[u8]) -> Verdict {
         match record::split_due_key(key).ok_or("it is no key of the due family")?.1 {
             Due::Payload(prefix) => self.claim(prefix).map(drop),
+            Due::Side(_) => Err("no side record expires at this time"),
+            _ if number(&key[..8]) < self.horizon_ms => Ok(()),
             // FLUSHDB leaves the entries of its database behind while other databases have keys.
             Due::Key(of) | Due::Fields(of) => require(self.counts.total() != self.counts.of(of[0]), "no record expires at this time"),
         }

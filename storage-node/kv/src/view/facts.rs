@@ -104,6 +104,8 @@ pub struct Evaluation {
     pub used: Vec<Bytes>,
     /// Whether there was nothing for the command, and it may wait for something.
     pub waits: bool,
+    /// If it waits for a lock, the last millisecond of that lock's lease.
+    pub locked_until_ms: Option<u64>,
     /// What to tell those who listen, once the effects are applied.
     pub told: Vec<Publication>,
     /// What it has looked up.

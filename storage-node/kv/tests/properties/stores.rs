@@ -149,7 +149,8 @@ proptest! {
             (words(&[b"SET", b"long", &value]), 1),
         ];
         for (index, (call, reads)) in calls.iter().enumerate() {
-            store.left.set(*reads);
+            // A write also reads the horizon of locks, one row for the whole shard.
+store.left.set(*reads + if call.spec.is_write() { 1 } else { 0 });
             let mut overlay = Overlay::default();
             let mut view = View::new(&store, &mut overlay, Hlc::from_millis(1_700_000_000_000 + index as u64));
             let reply = call.try_evaluate(&mut view);

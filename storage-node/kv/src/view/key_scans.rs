@@ -1,0 +1,44 @@
+//! Walks over the keys of a database. They read the heads of records, and no value.
+
+use super::{KeyVisitor, View};
+use crate::{Failure, Family, Read, record::Head};
+use std::ops::ControlFlow;
+use strata_base::SlotRange;
+
+impl View<'_> {
+    /// Visits the meta records of the selected database in the order of their encoded keys, from `from`, until the visitor breaks.
+    pub fn scan_keys(&mut self, from: &[u8], visit: &mut KeyVisitor<'_>) -> Result<(), Failure> {
+        self.scan_keys_in(from, self.facts.slots, visit)
+    }
+
+    /// Visits the meta records of a range of slots in the order of their encoded keys, from `from`, until the visitor breaks.
+    pub fn scan_keys_in(&mut self, from: &[u8], slots: SlotRange, visit: &mut KeyVisitor<'_>) -> Result<(), Failure> {
+        let (first, end) = self.keyspace.slot_bounds(slots);
+        self.scan_keys_between((from.max(&first), &end), false, visit)
+    }
+
+    /// Visits the meta records from one encoded key to before another, in either direction, until the visitor breaks.
+    pub(crate) fn scan_keys_between(
+        &self,
+        (from, to): (&[u8], &[u8]),
+        is_reversed: bool,
+        visit: &mut KeyVisitor<'_>,
+    ) -> Result<(), Failure> {
+        let scan = if is_reversed { Read::scan_back } else { Read::scan };
+        let (mut failed, mut saw_tick) = (None, false);
+        let (now_ms, applied_ms) = (self.now_ms(), self.facts.applied.millis());
+        scan(&self.layered(), Family::Meta, from, to, &mut |encoded, value| match Head::decode(encoded, value) {
+            Ok(head) if head.is_expired_at(now_ms) => {
+                saw_tick |= !head.is_expired_at(applied_ms);
+                visit(encoded, None)
+            }
+            Ok(head) => visit(encoded, Some(&head)),
+            Err(error) => {
+                failed = Some(error);
+                ControlFlow::Break(())
+            }
+        })?;
+        self.needs_tick.set(self.needs_tick.get() | saw_tick);
+        failed.map_or(Ok(()), |error| Err(error.into()))
+    }
+}
