@@ -4,6 +4,36 @@
 /// second, so holding a command is kinder than refusing it; five seconds is beyond any healthy election.
 pub const COMMAND_DEADLINE_MILLIS: u64 = 5_000;
 
+/// How often a forwarded command looks whether its shard has another leader, in milliseconds. A machine that dies closes no connection.
+pub const LEADER_LOOK_MILLIS: u64 = 250;
+
+/// How long a generation of retry marks is filled, in milliseconds. A replica keeps two.
+pub const MARK_GENERATION_MILLIS: u64 = 3 * COMMAND_DEADLINE_MILLIS;
+
+/// Maximum number of connections in one generation of a replica. More of them end it early.
+pub const MARKED_CONNECTIONS_MAX: usize = 32_768;
+
+/// Maximum size of the marks in one generation of a replica, in bytes. Replies take at most half, unless they are short.
+pub const MARK_BYTES_MAX: usize = 8 << 20;
+
+/// Maximum size of one connection's marks in a replica, in bytes, beyond which only short replies are kept.
+pub const CONNECTION_MARK_BYTES_MAX: usize = 128 << 10;
+
+/// Maximum size of a reply for which a first attempt that changed nothing leaves a mark, in bytes.
+pub const IDLE_MARK_BYTES_MAX: usize = 256;
+
+/// A reply of up to this many bytes is short. Each connection has room for one, whatever the others take.
+pub const MARK_BYTES_SHORT: usize = 64;
+
+/// How far the time of a forwarding node may be ahead of the leader's, in milliseconds.
+pub const MARK_CLOCK_ERROR_MILLIS: u64 = 2 * CLOCK_SKEW_MILLIS_MAX as u64;
+
+/// Under `acknowledge: Received`, writes wait for the disks again once an entry has waited for them this long, in milliseconds.
+pub const UNSYNCED_MILLIS_MAX: u64 = 1_000;
+
+/// Under `acknowledge: Received`, the maximum number of a shard's entries that no quorum has received. Further commands gather for the next one.
+pub const UNRECEIVED_ENTRIES_MAX: u64 = 2;
+
 /// How long a read may wait until a follower knows that it is recent enough, in milliseconds: some ticks, and a follower that lags a little. Then the
 /// client is sent to the leader.
 pub const FOLLOWER_READ_MILLIS_MAX: u64 = 300;
@@ -45,7 +75,8 @@ pub const WAITING_COMMANDS_MAX: usize = 1 << 16;
 pub const WAITING_MILLIS_MAX: u64 = 2_000;
 
 /// The longest entry of commands, in bytes: a round that was nearly full, and one more command.
-pub const ENTRY_BYTES_LONGEST: usize = ENTRY_BYTES_MAX + strata_kv::limits::EFFECT_BYTES_MAX + ENTRY_HEADS_BYTES;
+pub const ENTRY_BYTES_LONGEST: usize =
+    ENTRY_BYTES_MAX + strata_kv::limits::EFFECT_BYTES_MAX + strata_kv::limits::KEPT_REPLY_BYTES_MAX + ENTRY_HEADS_BYTES;
 
 /// What an entry has beside its effects, in bytes: its own head, those of Raft and of its messages, and what ends a command.
 const ENTRY_HEADS_BYTES: usize = 4 << 10;

@@ -3,6 +3,8 @@
 //! A shard answers reads beside its queue of writes. Between two clients that is right in any order; one client that sends `SET k`, `GET k` must read
 //! what it wrote, and one that sends `GET k`, `SET k` must not. So a connection that writes to a shard reads from it through the queue, too.
 
+pub mod retry;
+
 use crate::host::Command;
 use strata_base::{
     ShardId,
@@ -99,6 +101,7 @@ mod tests {
                 room: ReplyRoom::default(),
                 token: (),
                 slots: None,
+                tag: None,
             });
             order.begin(*shard, is_write, begun.iter_mut());
         }

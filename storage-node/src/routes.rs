@@ -7,9 +7,10 @@ use std::{
     sync::Arc,
 };
 use strata_base::{
-    Epoch, ShardId, SlotRange, StoreId, TableId,
+    Epoch, FeatureLevel, ShardId, SlotRange, StoreId, TableId,
     planted::{Mistake, planted},
 };
+use strata_kv::RequestId;
 use strata_node_api::{Catalog, NodeAddress, Table, TableState};
 
 /// What one node says of a shard.
@@ -51,6 +52,10 @@ pub struct RouteTable {
     nodes: BTreeMap<StoreId, NodeAddress>,
     /// The stores that were declared lost.
     pub banned: BTreeSet<StoreId>,
+    /// The boot id of this process, a random number.
+    pub boot_id: u64,
+    /// What turns this node's monotonic time into about that of the cluster, in milliseconds.
+    pub ahead_ms: u64,
     leases: Leases,
     follower_leases: Leases,
     catalog: Arc<Catalog>,
@@ -162,6 +167,12 @@ impl RouteTable {
     /// What is known of a shard.
     pub fn by_shard(&self, shard: ShardId) -> Option<&Route> {
         self.routes.get(&shard)
+    }
+
+    /// The id of the first command in a batch of a client of this node. None below the feature level of retries.
+    pub fn request_id(&self, client_id: u64, batch: u64, monotonic_ms: u64) -> Option<RequestId> {
+        let (connection, sent_ms) = (self.boot_id.wrapping_add(client_id), monotonic_ms.wrapping_add(self.ahead_ms));
+        (self.catalog.feature_level >= FeatureLevel::RETRY_MARKS).then_some(RequestId { connection, batch, number: 0, sent_ms })
     }
 
     /// The catalog in effect.

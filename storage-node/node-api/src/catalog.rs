@@ -41,6 +41,19 @@ pub struct Catalog {
     /// The forced recoveries of this incarnation, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recoveries: Vec<Recovery>,
+    /// The tables that have another durability than the default, by name. The default table has the empty one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub durability: BTreeMap<String, Durability>,
+}
+
+/// When the writes of a table are acknowledged. By default that is when a majority has them on disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Durability {
+    /// Whether replicas in two zones must have them.
+    pub in_two_zones: bool,
+    /// Whether a replica has them once they are in its memory.
+    pub on_receipt: bool,
 }
 
 /// A shard went on from one survivor, without its quorum.
@@ -131,6 +144,12 @@ impl Catalog {
         self.tables.iter().find(|table| table.id == id)
     }
 
+    /// The durability of a table.
+    pub fn durability_of(&self, id: TableId) -> Durability {
+        let name = if id == TableId::DEFAULT { Some("") } else { self.table(id).map(|table| &table.name[..]) };
+        name.and_then(|name| self.durability.get(name)).copied().unwrap_or_default()
+    }
+
     /// The tables in a state.
     pub fn in_state(&self, state: TableState) -> impl Iterator<Item = &Table> {
         self.tables.iter().filter(move |table| table.state == state)
@@ -156,6 +175,7 @@ impl Catalog {
         let require = |holds: bool, sentence: &str| if holds { Ok(()) } else { Err(sentence.to_owned()) };
         require(self.feature_level <= next.feature_level, "the feature level cannot be lowered")?;
         next.feature_level.check().map_err(|error| format!("cannot use the catalog: {error}"))?;
+        require(next.durability.is_empty() || next.feature_level >= FeatureLevel::DURABILITY, "durability settings need feature level 5")?;
         require(next.recoveries.starts_with(&self.recoveries), "a forced recovery cannot be taken back")?;
         require(self.last_table <= next.last_table && next.tables.is_sorted_by(|one, other| one.id < other.id), "ids of tables must rise")?;
         require(next.in_state(TableState::Staged).filter(|table| table.load.is_some()).count() <= 1, "two tables would load at once")?;

@@ -20,7 +20,9 @@ mod replicas;
 mod report;
 pub mod sizing;
 
-pub use catalog::{Catalog, Load, Recovery, SHARDS_MAX, Split, SplitPoint, SplitWork, Table, TableShard, TableState, TablesReport};
+pub use catalog::{
+    Catalog, Durability, Load, Recovery, SHARDS_MAX, Split, SplitPoint, SplitWork, Table, TableShard, TableState, TablesReport,
+};
 pub use order::{
     Answer, ArchiveClaim, ArchivePlace, Member, MemberChange, MemberRole, NodeAddress, Order, OrderKind, RecordedBackup, RefusalClass,
     RestoreOrder, RestoreShard, ShardOrigin,

@@ -47,6 +47,7 @@ fn forwarded_commands_of_version_1_mean_what_they_meant() {
             waits_since_ms: 0,
             trace: None,
             slots: None,
+            tag: None,
         } = request
         else {
             panic!("it has none of the later fields")

@@ -1,7 +1,7 @@
 //! A client's command on its way to a shard, and its outcome.
 
 use super::shard::Grant;
-use crate::limits;
+use crate::{limits, pipeline::retry::Tag};
 use std::sync::{
     Arc,
     atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
@@ -22,6 +22,8 @@ pub struct Command<T> {
     pub slots: Option<SlotRange>,
     /// The call. Its connection keeps it too, for a retry and for statistics.
     pub call: Arc<Call>,
+    /// Lets the shard tell a retry from a new command. A command with a tag goes through the queue.
+    pub tag: Option<Tag>,
     /// Whether it may be read beside the queue: the connection has no unanswered earlier command on this shard.
     pub is_beside_queue: bool,
     /// The right to read it from the disk, where a lease found that memory, or a short look into it, does not suffice.
@@ -94,6 +96,12 @@ pub enum NotDone {
     Frozen,
     /// It needs a file that an attach-first restore has not fetched yet.
     Loading,
+    /// A later write of its pipeline was executed, so no attempt of this one ever will be.
+    Overtaken,
+    /// The shard's marks do not cover the time of its tag. That says nothing of other attempts.
+    Untracked,
+    /// Its table acknowledges from two zones, and no replica in another zone keeps up.
+    OneZone,
 }
 
 /// Whether a shard with the slots `own` may evaluate a command with these [`Command::slots`].

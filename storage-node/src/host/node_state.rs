@@ -78,6 +78,7 @@ impl NodeState {
         let nodes: Vec<NodeAddress> = serde_json::from_value(identity.directory.clone()).unwrap_or_default();
         let mut routes = RouteTable::default();
         routes.set_nodes(&nodes);
+        (routes.boot_id, routes.ahead_ms) = (life, now.wall_ms.wrapping_sub(now.monotonic_ms));
         routes.banned.clone_from(&identity.banned);
         routes.set_catalog(Arc::new(serde_json::from_value(identity.catalog.clone()).unwrap_or_default()));
         let record_cache = Arc::new(RecordCache::new(settings.record_cache_bytes, settings.seed));

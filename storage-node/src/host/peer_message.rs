@@ -31,6 +31,17 @@ pub enum PeerMessage {
         /// The epoch of the sender's descriptor.
         epoch: Epoch,
     },
+    /// A follower has entries in its memory, and perhaps not on its disk. Only for tables with `acknowledge: Received`.
+    Received {
+        /// The shard.
+        shard: ShardId,
+        /// The follower.
+        peer: PeerId,
+        /// Its term, which is that of the last entry.
+        term: u64,
+        /// The last entry.
+        index: u64,
+    },
     /// What the sender leads, and what its wall clock shows.
     Gossip {
         /// Milliseconds since the Unix epoch.

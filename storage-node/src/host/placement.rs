@@ -92,7 +92,9 @@ impl Placement {
             PeerMessage::Raft { shard, .. } => {
                 give(self.shards.get(&shard).map_or(MachineId::Control, |number| MachineId::Loop(*number)), message)
             }
-            PeerMessage::Gone { shard, .. } | PeerMessage::Archived { shard, .. } => give(MachineId::Loop(self.loop_of(shard)), message),
+            PeerMessage::Received { shard, .. } | PeerMessage::Gone { shard, .. } | PeerMessage::Archived { shard, .. } => {
+                give(MachineId::Loop(self.loop_of(shard)), message)
+            }
             PeerMessage::Confirm { round, leads } => {
                 self.split(leads, |lead| lead.shard, |to, leads| give(to, PeerMessage::Confirm { round, leads }))
             }

@@ -69,6 +69,19 @@ impl<L: LogRead> RaftGroup<L> {
         }
     }
 
+    /// From now on a commit needs, beside a majority, one of these voters and one of the others. With none named, a majority is enough.
+    /// To be repeated when the members change.
+    pub fn commit_with_one_of(&mut self, voters: &[PeerId]) {
+        let raft = &mut self.node.raft;
+        if raft.group_commit() == voters.is_empty() {
+            raft.enable_group_commit(!voters.is_empty());
+        }
+        if !voters.is_empty() {
+            let groups: Vec<(u64, u64)> = raft.prs().iter().map(|(id, _)| (*id, 1 + u64::from(voters.contains(&PeerId(*id))))).collect();
+            raft.assign_commit_groups(&groups);
+        }
+    }
+
     /// The members as of the last applied entry.
     pub fn configuration(&self) -> &Configuration {
         &self.node.store().configuration

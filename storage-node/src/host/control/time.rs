@@ -22,6 +22,10 @@ impl Control {
         } else {
             self.state.clock.step(now);
         }
+        let ahead_ms = cx.env.now_ms.wrapping_sub(now.monotonic_ms);
+        if ahead_ms.abs_diff(self.state.routes.ahead_ms) > limits::MARK_CLOCK_ERROR_MILLIS / 10 {
+            (self.state.routes.ahead_ms, self.routes_changed) = (ahead_ms, true);
+        }
         let stores = self.known_stores(cx);
         // Where nobody is heard for long, a wrong time is better than none.
         if (self.state.clock.is_agreed(now, &stores) || cx.env.tick > limits::UNHEARD_TICKS) && !self.state.is_time_known {

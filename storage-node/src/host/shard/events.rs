@@ -5,7 +5,7 @@ use super::{
     lifecycle::split_child,
     read::{barrier::Reading, disk::DiskReadReturn},
     replica::Replica,
-    write::{queue::Queued, trim},
+    write::{durability, queue::Queued, trim},
 };
 use crate::{
     host::{Command, Event, FilesDone, NotDone, PeerMessage, command::is_routed_to},
@@ -18,6 +18,7 @@ use strata_engine::{
     tier::archive::Position,
 };
 use strata_kv::{changes, command::Run};
+use strata_raft_group::Place;
 
 impl<T> ShardTurn<'_, T> {
     pub(super) fn on_event(&mut self, event: Event<T>) {
@@ -65,6 +66,12 @@ impl<T> ShardTurn<'_, T> {
         match message {
             PeerMessage::Raft { shard, from, to, bytes } => self.on_raft_message(store, shard, from, to, &bytes),
             PeerMessage::Gone { shard, peer, epoch } => self.on_gone(shard, peer, epoch),
+            PeerMessage::Received { shard, peer, term, index } => {
+                if let Some(replica) = self.replicas.get_mut(&shard) {
+                    durability::on_receipt(replica, peer, Place { term, index });
+                    self.cx.touch(shard);
+                }
+            }
             PeerMessage::Confirm { round, leads } => self.on_confirm(store, round, leads),
             PeerMessage::Confirmed { round, leads } => self.on_confirmed(store, round, &leads),
             PeerMessage::AskCommitted { round, shards } => self.on_ask_committed(store, round, shards),

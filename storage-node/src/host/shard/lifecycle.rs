@@ -137,7 +137,7 @@ impl<T> ShardTurn<'_, T> {
         replica.applied = applied;
         replica.raft = RaftState::recorded(applied.index);
         replica.last_write = applied.index;
-        replica.writes.raise_hlc(applied.hlc);
+        replica.writes.begin_after(applied.hlc);
         // Whether the beginning of a split's child is archived depends on when the archive began: see `ReplicaStatus::archive_start`.
         if descriptor.split.is_none() {
             replica.archive = ArchiveProgress::at(Position { index: applied.index, hlc: applied.hlc });

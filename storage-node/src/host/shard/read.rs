@@ -12,7 +12,10 @@ use follower::Awaited;
 use lease::ReadLease;
 use std::{
     collections::VecDeque,
-    sync::{Arc, atomic::AtomicBool},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 /// What a replica remembers for reads.
@@ -56,6 +59,11 @@ impl<T> ReadState<T> {
 
     pub(super) fn was_split(&self) -> Arc<AtomicBool> {
         self.was_split.clone()
+    }
+
+    /// Says whether writes are acknowledged that the tablet lacks. Reads by the lease would miss them, so they go to the host meanwhile.
+    pub(super) fn hold_lease_reads(&self, is_held: bool) {
+        self.lease.iter().for_each(|lease| lease.is_held.store(is_held, Ordering::SeqCst));
     }
 
     pub(super) fn has_lease(&self) -> bool {

@@ -12,7 +12,7 @@ use super::{
     raft::RaftState,
     read::ReadState,
     status::ReplicaStatus,
-    write::{WriteState, access_times::Uses, trim},
+    write::{WriteState, access_times::Uses, durability, trim},
 };
 use crate::{
     agreement::{Agreed, AgreementKind},
@@ -42,7 +42,7 @@ pub(super) enum Lead {
     Serving(u64),
 }
 
-/// One replica. Its last seven fields are private to the modules of their types.
+/// One replica. Its last seven fields belong to the modules of their types.
 pub(super) struct Replica<T> {
     pub(super) shard: ShardId,
     pub(super) descriptor: Option<Descriptor>,
@@ -176,6 +176,7 @@ impl<T> Replica<T> {
     pub(super) fn run(&mut self, cx: &mut LoopContext<'_, T>) {
         if self.stopped.is_none() {
             self.watch_lead(cx);
+            durability::watch(self, cx);
             self.stage(cx);
             self.evaluate_queue(cx);
             self.expire_due(cx);
@@ -187,6 +188,7 @@ impl<T> Replica<T> {
         }
         if self.stopped.is_none() {
             self.watch_lead(cx);
+            durability::acknowledge_received(self, cx);
             self.answer_readings(cx);
             advance_step(self, cx);
             self.step_transfer(cx);

@@ -122,7 +122,7 @@ impl<T> LoopContext<'_, T> {
         replica.applied = applied;
         replica.last_write = applied.index;
         replica.agreed = agreed;
-        replica.writes.raise_hlc(applied.hlc);
+        replica.writes.begin_after(applied.hlc);
         replica.descriptor = Some(descriptor);
         Ok(replica)
     }

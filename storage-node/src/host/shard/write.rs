@@ -3,10 +3,12 @@
 pub(super) mod access_times;
 pub(super) mod admission;
 pub(super) mod blocking;
+pub(super) mod durability;
 pub(super) mod evaluate;
 pub(super) mod expiry;
 pub(super) mod invalidation;
 pub(super) mod maintenance;
+pub(super) mod marks;
 pub(super) mod offload;
 pub(super) mod prefetch;
 pub(super) mod queue;
@@ -15,8 +17,10 @@ pub(super) mod thaw;
 pub(super) mod trim;
 
 use blocking::Waiting;
+use durability::DurabilityState;
 use expiry::Expiry;
 use invalidation::Changes;
+use marks::Marks;
 use offload::{Offloaded, Pause};
 use prefetch::Prefetches;
 use queue::{Pending, Queued, size};
@@ -64,6 +68,8 @@ pub(super) struct WriteState<T> {
     prefetches: Prefetches,
     expiry: Expiry,
     trim: Trim,
+    pub(super) marks: Marks,
+    pub(super) durability: DurabilityState,
     /// Values that come home from the bucket, since a command needs them.
     thaws: BTreeMap<Stub, Thawing>,
 }
@@ -88,6 +94,8 @@ impl<T> WriteState<T> {
             prefetches: Prefetches::default(),
             expiry: Expiry::default(),
             trim: Trim::After(0),
+            marks: Marks::default(),
+            durability: DurabilityState::default(),
             thaws: BTreeMap::new(),
         }
     }
@@ -96,6 +104,18 @@ impl<T> WriteState<T> {
     pub(super) fn push(&mut self, queued: Queued<T>) {
         self.queue_bytes += size(&queued);
         self.queue.push_back(queued);
+    }
+
+    /// Puts a command back at the front of the queue.
+    fn push_front(&mut self, queued: Queued<T>) {
+        self.queue_bytes += size(&queued);
+        self.queue.push_front(queued);
+    }
+
+    /// The replica goes on from a tablet with this HLC, whose entries it has not seen.
+    pub(super) fn begin_after(&mut self, applied: Hlc) {
+        self.raise_hlc(applied);
+        self.marks = Marks::after(applied);
     }
 
     /// No later command gets an HLC up to this one. Returns the highest that is taken.
@@ -120,6 +140,8 @@ impl<T> WriteState<T> {
         (self.last_place, self.must_drain, self.offloaded) = (None, false, None);
         self.expiry.rewind();
         self.thaws.clear();
+        self.marks.settle(Hlc::MAX);
+        self.durability.lose_lead();
         self.restart_trim();
     }
 

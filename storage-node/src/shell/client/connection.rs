@@ -1,6 +1,7 @@
 //! One client connection: requests in, replies out in their order.
 
 mod blocked;
+mod hop;
 mod observers;
 mod own;
 mod record;
@@ -262,7 +263,9 @@ impl Connection {
             self.writes.begin();
         }
         self.track(&call);
-        let Some((call, mut timer)) = self.serve_in_batch(call, timer, pipeline) else { return Ok(ControlFlow::Continue(())) };
+        let Some((call, mut timer)) = self.serve_in_batch(self.port_for(&call), call, timer, pipeline) else {
+            return Ok(ControlFlow::Continue(()));
+        };
         // Several shards, or one that nobody leads: their order with what is under way is kept by waiting for that first.
         self.answer(pipeline, output).await?;
         if self.session.is_closing {
@@ -280,7 +283,13 @@ impl Connection {
     }
 
     /// Reads a call by a lease, or adds it to the batch. It comes back if it must go the long way.
-    fn serve_in_batch(&mut self, call: Call, timer: Timer, Pipeline { waiting, batch, .. }: &mut Pipeline) -> Option<(Call, Timer)> {
+    fn serve_in_batch(
+        &mut self,
+        port: Port,
+        call: Call,
+        timer: Timer,
+        Pipeline { waiting, batch, .. }: &mut Pipeline,
+    ) -> Option<(Call, Timer)> {
         let target = self.router.target(batch, self.session.port, &call).filter(|_| !self.has_tickets_for(&call));
         let Some(target) = target else { return Some((call, timer)) };
         let leased = match !call.spec.is_write() && batch.may_answer_at_once(target.shard) {
@@ -297,7 +306,7 @@ impl Connection {
             Leased::Disk(grant) => Some(grant),
             Leased::Host => None,
         };
-        match self.router.begin(batch, (self.port_for(&call), target), call, grant, &timer.span) {
+        match self.router.begin(batch, (port, target), call, grant, &timer.span) {
             Ok(begun) => waiting.push(Waiting::Begun(begun, timer)),
             Err(call) => return Some((call, timer)),
         }
@@ -359,6 +368,9 @@ impl Connection {
                 }
             }
         }
+        if matches!(call.spec.run, Run::Hop) {
+            return Ok(Some(self.hop(&call).await.unwrap_or_else(Reply::Error)));
+        }
         if self.has_tickets_for(&call) {
             return Ok(Some(self.scan(call).await));
         }
@@ -397,10 +409,10 @@ impl Connection {
         if call.spec.keys == Keys::LIBRARIES { Port::Plain } else { self.session.port }
     }
 
-    /// Whether followers may answer: a cluster client says so, and for plain clients a setting. They never answer a transaction.
+    /// Whether followers may answer: a cluster client says so, and for plain clients a setting. They never answer a transaction, or under a lock.
     fn reads_followers(&self, call: &Call) -> bool {
         match self.session.port {
-            _ if call.spec.group == "transactions" => false,
+            _ if call.spec.group == "transactions" || !call.wrappers.is_empty() => false,
             // No invalidation would follow a value that was old when it was read.
             _ if self.tracker.is_some() => false,
             Port::Cluster => self.session.is_read_only,
@@ -419,12 +431,15 @@ impl Connection {
                 Waiting::Known(reply) => Some(reply),
                 Waiting::Read(_, reply) if switched.is_none() => Some(reply),
                 Waiting::Read(call, _) => Some(self.repeat_in_successor(&call, &mut switched).await),
-                Waiting::Begun(begun, timer) => {
-                    let mut reply =
-                        match batch.refusal(self.session.port, &begun, waiting.as_slice().iter().filter_map(Waiting::begun)).await {
-                            Some(reply) if switched.is_none() && self.router.table(&self.router.routes()).is_some() => Some(reply),
-                            _ => self.router.finish(self.session.port, &mut batch, &begun, &timer.span).await,
-                        };
+                Waiting::Begun(mut begun, timer) => {
+                    let mut reply = match self
+                        .router
+                        .refusal(self.session.port, &mut batch, &mut begun, waiting.as_slice().iter().filter_map(Waiting::begun))
+                        .await
+                    {
+                        Some(reply) if switched.is_none() && self.router.table(&self.router.routes()).is_some() => Some(reply),
+                        _ => self.router.finish(self.port_for(&begun.call), &mut batch, &begun, &timer.span).await,
+                    };
                     if reply.as_ref().is_some_and(|reply| switched.is_some() || self.router.is_replaced(reply)) {
                         reply = Some(self.repeat_in_successor(&begun.call, &mut switched).await);
                     }

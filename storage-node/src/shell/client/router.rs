@@ -1,11 +1,12 @@
 //! The router: from a call to the node that leads its shard, and back.
 //!
 //! A command that certainly had no effect is held and tried again until its deadline, since clients give up redirects within half a second. One
-//! that may have had an effect is never tried again.
+//! that may have had an effect is tried again only if it has a [tag](crate::pipeline::retry).
 
 use crate::{
     host::{Command, Grant, Leased, NotDone, Outcome, ReadLease, ReplyRoom},
     limits,
+    pipeline::retry::Attempts,
     routes::{Route, RouteTable, TableRoutes},
     shell::{
         peer::client::Peers,
@@ -13,13 +14,20 @@ use crate::{
             deadline,
             threads::{HostHandle, Routes, Token},
         },
-        s3::cold_values,
     },
 };
-use std::{sync::Arc, time::Duration};
+use replies::{nobody_leads, to_reply, unanswered, unknown};
+use std::{
+    ops::ControlFlow,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 use strata_base::{ShardId, SlotRange, StoreId};
 use strata_kv::{
-    ErrorReply, Reply,
+    ErrorReply, Reply, RequestId,
     command::{
         Call, Run,
         scan::{self, Cursor},
@@ -28,7 +36,7 @@ use strata_kv::{
 };
 use strata_telemetry::{child_span, spans};
 use tokio::{
-    sync::{oneshot, watch},
+    sync::watch,
     time::{Instant, timeout_at},
 };
 use tracing::Instrument;
@@ -36,6 +44,7 @@ use tracing::Instrument;
 mod archived;
 mod batch;
 mod fan_out;
+mod replies;
 mod table;
 mod waiting;
 
@@ -55,6 +64,8 @@ pub struct Router {
     table: Binding,
     /// Chooses among the streams to another node.
     client_id: u64,
+    /// The number of batches that its connection has begun. None for the node's own router, whose tasks send side by side.
+    batches: Option<Arc<AtomicU64>>,
 }
 
 /// Where a part of a call goes.
@@ -68,6 +79,15 @@ pub struct Target {
     slot: u16,
 }
 
+/// An attempt that is under way.
+#[derive(Clone, Copy)]
+struct Sent {
+    shard: ShardId,
+    to: StoreId,
+    is_repeatable: bool,
+    deadline: Instant,
+}
+
 impl Target {
     fn of(route: &Route, slot: u16) -> Target {
         Target { shard: route.shard, slots: route.slots, slot }
@@ -77,13 +97,13 @@ impl Target {
 impl Router {
     /// A router for the default table, over a host and its peers.
     pub fn new(host: HostHandle, peers: Peers) -> Router {
-        Router { host, peers, table: Binding::DEFAULT, client_id: 0 }
+        Router { host, peers, table: Binding::DEFAULT, client_id: 0, batches: None }
     }
 
     /// The router of one client connection.
     #[must_use]
     pub fn for_client(&self, client_id: u64) -> Router {
-        Router { client_id, ..self.clone() }
+        Router { client_id, batches: Some(Arc::default()), ..self.clone() }
     }
 
     /// Has the other nodes repeat a SCRIPT LOAD or SCRIPT FLUSH that succeeded here. Other calls are ignored.
@@ -98,6 +118,17 @@ impl Router {
     /// Who leads what, now.
     pub fn routes(&self) -> Routes {
         self.host.current_routes()
+    }
+
+    /// The id of the first command of a new batch. Nothing earlier of this connection may be under way to the same shard.
+    fn next_batch(&self, routes: &RouteTable) -> Option<RequestId> {
+        routes.request_id(self.client_id, self.batches.as_ref()?.fetch_add(1, Ordering::Relaxed) + 1, self.host.clock.monotonic_ms())
+    }
+
+    /// For a call that is a batch of its own.
+    fn attempts_of(&self, call: &Call) -> Attempts {
+        let is_write = call.spec.is_write();
+        Attempts::new(is_write.then(|| self.next_batch(&self.routes())).flatten(), is_write)
     }
 
     /// Where a call for one slot goes.
@@ -144,9 +175,10 @@ impl Router {
     async fn read_granted(&self, call: &Call, target: Target, grant: Box<Grant>) -> Option<Reply> {
         let (token, mut outcome) = Token::channel(&spans::current());
         let (shard, slots, room) = (target.shard, Some(target.slots), ReplyRoom::default());
-        let command = Command { shard, slots, call: call.clone().into(), is_beside_queue: true, grant: Some(grant), room, token };
+        let command =
+            Command { shard, slots, call: call.clone().into(), is_beside_queue: true, grant: Some(grant), room, token, tag: None };
         self.host.submit(vec![command]);
-        match outcome_of(call, &mut outcome, command_deadline()).await {
+        match timeout_at(command_deadline() + deadline::GRACE, &mut outcome).await.ok()?.ok()? {
             Outcome::Reply(reply) => Some(reply),
             Outcome::NotDone(_) | Outcome::Unknown(_) => None,
         }
@@ -165,7 +197,7 @@ impl Router {
             Run::Cursor(_) => self.route_cursor(port, call, deadline).await,
             Run::AnyShard(_) => self.route_anywhere(port, call, deadline).await,
             Run::UntilArchived(_) => self.wait_archived(&call).await,
-            Run::Exec | Run::Connection(_) => Reply::Error(ErrorReply::new("ERR this command is answered by the connection")),
+            Run::Exec | Run::Hop | Run::Connection(_) => Reply::Error(ErrorReply::new("ERR this command is answered by the connection")),
         }
     }
 
@@ -180,12 +212,18 @@ impl Router {
     }
 
     async fn route_slot(&self, port: Port, call: Call, slot: u16, deadline: Instant) -> Reply {
+        self.retry_slot(port, (&call, &mut self.attempts_of(&call)), slot, deadline).await
+    }
+
+    /// Goes on with the attempts of a call for one slot, across splits: a child has the marks of its parent.
+    async fn retry_slot(&self, port: Port, (call, attempts): (&Call, &mut Attempts), slot: u16, deadline: Instant) -> Reply {
         loop {
             let target = match self.await_table(port, deadline, |table| Some(Target::of(table.by_slot(slot)?, slot))).await {
                 Ok(target) => target,
-                Err(refusal) => return refusal,
+                Err(refusal) if refusal == REPLACED => return refusal,
+                Err(_) => return to_reply(port, attempts.give_up(NotDone::NotLeader(None))),
             };
-            if let Some(reply) = self.route_one(port, &call, target, deadline).await {
+            if let Some(reply) = self.retry_shard(port, (call, attempts), target, deadline).await {
                 return reply;
             }
         }
@@ -217,8 +255,16 @@ impl Router {
         scan::redirect(reply, next_of)
     }
 
-    /// Tries until the command is done, refused, of unknown fate, or overdue. None if it had no effect and its shard has split: it must be routed anew.
+    /// Routes one shard's part of a call for several slots. None if it had no effect and its shard has split: it must be divided anew.
     async fn route_one(&self, port: Port, call: &Call, target: Target, deadline: Instant) -> Option<Reply> {
+        let mut attempts = self.attempts_of(call);
+        let reply = self.retry_shard(port, (call, &mut attempts), target, deadline).await;
+        // Both halves would repeat the reply of the whole.
+        reply.or_else(|| attempts.is_uncertain().then(|| unknown("its leader was lost while its shard split")))
+    }
+
+    /// Tries until the command is done, refused, of unknown fate, or overdue. None if its shard has split.
+    async fn retry_shard(&self, port: Port, (call, attempts): (&Call, &mut Attempts), target: Target, deadline: Instant) -> Option<Reply> {
         let mut routes = self.host.routes.clone();
         loop {
             let leader = {
@@ -234,31 +280,58 @@ impl Router {
                     return Some(self.moved(target.slot, leader));
                 }
                 let attempt = child_span!(&spans::current(), "attempt", shard = %target.shard, %leader);
-                match self.try_once(call, &target, leader).instrument(attempt).await {
-                    Outcome::NotDone(refused) => why = refused,
-                    outcome => return Some(to_reply(outcome)),
+                let outcome = self.try_once((call, attempts), &target, leader).instrument(attempt).await;
+                match attempts.end(outcome) {
+                    // The next attempt has no tag, so there is nothing to wait for.
+                    ControlFlow::Continue(NotDone::Untracked) => continue,
+                    ControlFlow::Continue(refused) => why = refused,
+                    ControlFlow::Break(outcome) => return Some(to_reply(port, outcome)),
                 }
             }
             if deadline::has_come(deadline) {
-                return Some(overdue(port, why));
+                return Some(to_reply(port, attempts.give_up(why)));
             }
             hold(&mut routes, deadline).await;
         }
     }
 
-    async fn try_once(&self, call: &Call, target: &Target, leader: StoreId) -> Outcome {
+    async fn try_once(&self, (call, attempts): (&Call, &mut Attempts), target: &Target, leader: StoreId) -> Outcome {
         let (token, mut outcome) = Token::channel(&spans::current());
+        let tag = attempts.begin(leader != self.host.store);
         // This connection waits for each command in turn here, so nothing of its own can be ahead in that shard's queue.
-        let (shard, is_beside_queue, room) = (target.shard, !call.spec.is_write() && call.patience().is_none(), ReplyRoom::default());
+        let (shard, is_beside_queue, room) =
+            (target.shard, !call.spec.is_write() && call.patience().is_none() && tag.is_none(), ReplyRoom::default());
         // What waits is not to be given to a client that went away.
         let _abandoned = call.patience().map(|_| Abandoned(room.clone()));
-        let command = Command { shard, slots: Some(target.slots), call: call.clone().into(), is_beside_queue, grant: None, room, token };
+        let command =
+            Command { shard, slots: Some(target.slots), call: call.clone().into(), tag, is_beside_queue, grant: None, room, token };
         if leader == self.host.store {
             self.host.submit(self.host.read_now(command).into_iter().collect());
         } else {
             self.peers.forward(self.client_id, leader, vec![command]);
         }
-        outcome_of(call, &mut outcome, command_deadline()).await
+        let sent = Sent { shard, to: leader, is_repeatable: attempts.is_repeatable(), deadline: command_deadline() };
+        self.await_answer(sent, &mut outcome)
+            .await
+            .map_or_else(|| unanswered(call), |answer| answer.unwrap_or(Outcome::Unknown("the node is stopping")))
+    }
+
+    /// Waits for the answer to an attempt. None once it is overdue, or can be repeated at a new leader. Whoever has a command answers by its
+    /// deadline; one that hangs, on a disk perhaps, holds no client.
+    async fn await_answer<R>(&self, sent: Sent, answer: impl Future<Output = R>) -> Option<R> {
+        const LOOK: Duration = Duration::from_millis(limits::LEADER_LOOK_MILLIS);
+        let (mut answer, last) = (std::pin::pin!(answer), sent.deadline + deadline::GRACE);
+        let first = sent.deadline + LOOK - Duration::from_millis(limits::COMMAND_DEADLINE_MILLIS);
+        let mut look = if sent.is_repeatable && sent.to != self.host.store { first } else { last };
+        loop {
+            if let Ok(answer) = timeout_at(look, &mut answer).await {
+                return Some(answer);
+            }
+            if look == last || self.routes().by_shard(sent.shard).and_then(|route| route.leader).is_some_and(|leader| leader != sent.to) {
+                return None;
+            }
+            look = deadline::after(LOOK).min(last);
+        }
     }
 
     /// Waits until the routes of the router's table have something. The error is the client's reply.
@@ -305,53 +378,4 @@ async fn hold(routes: &mut watch::Receiver<Arc<RouteTable>>, deadline: Instant) 
 
 fn command_deadline() -> Instant {
     deadline::after(Duration::from_millis(limits::COMMAND_DEADLINE_MILLIS))
-}
-
-/// What became of a command. Whoever has it answers by its deadline; one that hangs, on a disk perhaps, holds no client.
-async fn outcome_of(call: &Call, outcome: &mut oneshot::Receiver<Outcome>, deadline: Instant) -> Outcome {
-    match timeout_at(deadline + deadline::GRACE, outcome).await {
-        Ok(Ok(outcome)) => outcome,
-        Ok(Err(_)) => Outcome::Unknown("the node is stopping"),
-        Err(_) => unanswered(call),
-    }
-}
-
-fn unanswered(call: &Call) -> Outcome {
-    if call.spec.is_write() { Outcome::Unknown("the node did not answer in time") } else { Outcome::NotDone(NotDone::Deadline) }
-}
-
-fn to_reply(outcome: Outcome) -> Reply {
-    match outcome {
-        Outcome::Reply(reply) => reply,
-        Outcome::Unknown(reason) => unknown(reason),
-        Outcome::NotDone(why) => overdue(Port::Plain, why),
-    }
-}
-
-fn unknown(reason: &str) -> Reply {
-    Reply::Error(ErrorReply::new(format!("UNKNOWN the command may have been applied: {reason}")))
-}
-
-fn nobody_leads(port: Port) -> Reply {
-    match port {
-        Port::Plain => Reply::Error(ErrorReply::fixed("ERR shard has no leader; the command was not executed, try again")),
-        Port::Cluster => Reply::Error(ErrorReply::fixed("CLUSTERDOWN Hash slot not served")),
-    }
-}
-
-/// The command certainly had no effect. Only cluster clients understand an invitation to try again.
-fn overdue(port: Port, why: NotDone) -> Reply {
-    match (port, why) {
-        (_, NotDone::NotLeader(_) | NotDone::Stopped) => nobody_leads(port),
-        (_, NotDone::Frozen) => Reply::Error(cold_values::UNAVAILABLE),
-        (_, NotDone::Loading) => Reply::Error(ErrorReply::fixed(
-            "LOADING the restore has not fetched this data yet; the command was not executed, try again or see the conditions of the KVCluster",
-        )),
-        (Port::Cluster, NotDone::Busy | NotDone::Deadline) => {
-            Reply::Error(ErrorReply::fixed("TRYAGAIN shard is busy; the command was not executed"))
-        }
-        (Port::Plain, NotDone::Busy | NotDone::Deadline) => {
-            Reply::Error(ErrorReply::fixed("ERR shard is busy; the command was not executed, try again"))
-        }
-    }
 }

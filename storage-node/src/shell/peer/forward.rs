@@ -1,7 +1,7 @@
 //! Forwarding: commands of plain clients on their way to the node that leads.
 //!
-//! What a client sends at once travels at once, and reaches the leader in its order. One hop, and a write is never sent twice once its bytes have left.
-//! Where the connection is lost, writes under way have an unknown outcome and reads had no effect.
+//! What a client sends at once travels at once, and reaches the leader in its order. There is one hop.
+//! Where the connection is lost, writes under way have an unknown outcome and reads had no effect. The router [retries](crate::pipeline::retry) both.
 //! The leader hears when the client of a command such as BLPOP goes away, and takes nothing for it from then on.
 
 use super::{connector::CONNECT, wire};
@@ -23,7 +23,7 @@ use strata_base::{ShardId, StoreId};
 use strata_kv::{
     ErrorReply, Reply,
     acl::Rights,
-    command::{self, Call, Run},
+    command::{Call, Run},
     record::DATABASES,
     transaction,
 };
@@ -104,14 +104,14 @@ impl ForwardLink {
         let (mut requests, mut under_way, mut bytes) = (Vec::new(), Vec::new(), 0);
         let deadline = deadline::after(Duration::from_millis(limits::COMMAND_DEADLINE_MILLIS) + deadline::GRACE);
         for command in batch {
-            let size = command.call.arguments.iter().map(Bytes::len).sum::<usize>();
+            let size = command.call.wrappers.iter().chain(&command.call.arguments).map(Bytes::len).sum::<usize>();
             if bytes + size > limits::ENVELOPE_BYTES_MAX && !requests.is_empty() {
                 self.send(std::mem::take(&mut requests), std::mem::take(&mut under_way));
                 bytes = 0;
             }
             bytes += size;
             self.next += 1;
-            let Command { shard, slots, call, is_beside_queue, room, mut token, .. } = command;
+            let Command { shard, slots, call, tag, is_beside_queue, room, mut token, .. } = command;
             token.enter("forward");
             let trace = token.stage().and_then(spans::context_of).map(Bytes::from);
             let token = if call.patience().is_some() { self.watch(self.next, token) } else { token };
@@ -122,7 +122,8 @@ impl ForwardLink {
                 shard: shard.0,
                 slots: slots.map(wire::slots_to_wire),
                 is_beside_queue,
-                arguments: call.arguments.clone(),
+                tag: tag.map(wire::tag_to_wire),
+                arguments: call.words(),
                 database: call.keyspace.database.into(),
                 rights: call.rights.as_ref().map(|rights| rights.encode()),
                 waits_since_ms: call.waits_since_ms,
@@ -241,12 +242,9 @@ pub(in crate::shell) async fn serve(
 /// The call that another node forwards: one for a shard. What a connection answers by itself is never forwarded, and no shard could evaluate it.
 pub fn call_of(arguments: Vec<Bytes>, database: u32) -> Result<Call, ErrorReply> {
     let database = u8::try_from(database).ok().filter(|database| *database < DATABASES).ok_or(ErrorReply::NO_SUCH_DATABASE)?;
-    let mut call = match transaction::call_of(&arguments) {
-        Some(transaction) => transaction,
-        None => command::parse(arguments)?,
-    };
+    let mut call = transaction::parse_part(arguments)?;
     call.keyspace.database = database;
-    if matches!(call.spec.run, Run::Connection(_) | Run::Exec) {
+    if matches!(call.spec.run, Run::Connection(_) | Run::Exec | Run::Hop) {
         return Err(ErrorReply::new(format!("ERR '{}' was forwarded, and cannot be executed by another node", call.spec.name)));
     }
     Ok(call)
@@ -295,8 +293,8 @@ impl Served {
                     // Such a command is the only one of its batch, and so of its room.
                     self.waiting.extend(call.patience().map(|_| (request.id, Abandoned(room.clone()))));
                     let (shard, room, is_beside_queue) = (ShardId(request.shard), room.clone(), request.is_beside_queue);
-                    let slots = request.slots.and_then(wire::slots_from_wire);
-                    let command = Command { shard, slots, call: call.into(), is_beside_queue, grant: None, room, token };
+                    let (slots, tag) = (request.slots.and_then(wire::slots_from_wire), request.tag.map(wire::tag_from_wire));
+                    let command = Command { shard, slots, call: call.into(), tag, is_beside_queue, grant: None, room, token };
                     if is_beside_queue {
                         reads.push(command)
                     } else {

@@ -3,14 +3,15 @@
 use crate::{
     host::{HeardSighting, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage},
     limits,
+    pipeline::retry::Tag,
     routes::Route,
-    shell::proto::{self, checkpoint_answer::State},
+    shell::proto::{self, checkpoint_answer::State, message::Kind},
 };
 use bytes::{Bytes, BytesMut};
 use std::sync::Arc;
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId};
 use strata_engine::tier::{Cut, layout::LifeId, retention::Horizon};
-use strata_kv::{ErrorReply, Reply, pubsub::Publication, reply_codec};
+use strata_kv::{ErrorReply, Reply, RequestId, pubsub::Publication, reply_codec};
 use strata_node_api::SplitPoint;
 
 /// Wall clocks from here on are none: the hybrid clock has 48 bits for milliseconds since the Unix epoch.
@@ -19,16 +20,12 @@ const WALL_MS_END: u64 = 1 << 48;
 /// A message, for the wire.
 pub fn to_wire(message: PeerMessage) -> proto::Message {
     let kind = match message {
-        PeerMessage::Raft { shard, from, to, bytes } => {
-            proto::message::Kind::Raft(proto::Raft { shard: shard.0, from: from.0, to: to.0, message: bytes })
-        }
-        PeerMessage::Gone { shard, peer, epoch } => {
-            proto::message::Kind::Gone(proto::Gone { shard: shard.0, peer: peer.0, epoch: epoch.0 })
-        }
+        PeerMessage::Raft { shard, from, to, bytes } => Kind::Raft(proto::Raft { shard: shard.0, from: from.0, to: to.0, message: bytes }),
+        PeerMessage::Gone { shard, peer, epoch } => Kind::Gone(proto::Gone { shard: shard.0, peer: peer.0, epoch: epoch.0 }),
         PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, horizon, log_objects } => {
             let routes = Bytes::from(serde_json::to_vec(&routes).expect("routes are plain data"));
             let registered = registered.map(|lives| proto::Registered { lives: lives.into_iter().map(|life| life.0).collect() });
-            proto::message::Kind::Gossip(proto::Gossip {
+            Kind::Gossip(proto::Gossip {
                 wall_ms,
                 routes,
                 life: life.0,
@@ -40,47 +37,46 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
                 log_objects,
             })
         }
+        PeerMessage::Received { shard, peer, term, index } => Kind::Received(proto::Received { shard: shard.0, peer: peer.0, term, index }),
         PeerMessage::Standing { time_ms, led } => {
-            proto::message::Kind::Standing(proto::Standing { time_ms, led: led.into_iter().map(led_to_wire).collect() })
+            Kind::Standing(proto::Standing { time_ms, led: led.into_iter().map(led_to_wire).collect() })
         }
-        PeerMessage::Confirm { round, leads } => proto::message::Kind::Confirm(leads_to_wire(round, leads)),
-        PeerMessage::Confirmed { round, leads } => proto::message::Kind::Confirmed(leads_to_wire(round, leads)),
+        PeerMessage::Confirm { round, leads } => Kind::Confirm(leads_to_wire(round, leads)),
+        PeerMessage::Confirmed { round, leads } => Kind::Confirmed(leads_to_wire(round, leads)),
         PeerMessage::AskCommitted { round, shards } => {
             let shards = shards.into_iter().map(|shard| shard.0).collect();
-            proto::message::Kind::AskCommitted(proto::AskCommitted { round, shards })
+            Kind::AskCommitted(proto::AskCommitted { round, shards })
         }
         PeerMessage::Committed { round, led } => {
-            proto::message::Kind::Committed(proto::Committed { round, led: led.into_iter().map(led_to_wire).collect() })
+            Kind::Committed(proto::Committed { round, led: led.into_iter().map(led_to_wire).collect() })
         }
-        PeerMessage::Archived { shard, index, hlc } => {
-            proto::message::Kind::Archived(proto::Archived { shard: shard.0, index, hlc: hlc.as_u64() })
+        PeerMessage::Archived { shard, index, hlc } => Kind::Archived(proto::Archived { shard: shard.0, index, hlc: hlc.as_u64() }),
+        PeerMessage::ArchiveEnds { ends } => {
+            Kind::ArchiveEnds(proto::ArchiveEnds { ends: ends.into_iter().map(|(shard, end)| end_to_wire(shard, end)).collect() })
         }
-        PeerMessage::ArchiveEnds { ends } => proto::message::Kind::ArchiveEnds(proto::ArchiveEnds {
-            ends: ends.into_iter().map(|(shard, end)| end_to_wire(shard, end)).collect(),
-        }),
-        PeerMessage::VolumesBehind { archived_until_ms } => proto::message::Kind::VolumesBehind(proto::VolumesBehind { archived_until_ms }),
+        PeerMessage::VolumesBehind { archived_until_ms } => Kind::VolumesBehind(proto::VolumesBehind { archived_until_ms }),
         PeerMessage::CheckpointAsk { shard, number, min_index } => {
-            proto::message::Kind::CheckpointAsk(proto::CheckpointAsk { shard: shard.0, number, min_index })
+            Kind::CheckpointAsk(proto::CheckpointAsk { shard: shard.0, number, min_index })
         }
         PeerMessage::CheckpointAnswer { shard, number, answer } => {
-            proto::message::Kind::CheckpointAnswer(proto::CheckpointAnswer { shard: shard.0, number, state: answer_to_wire(answer) })
+            Kind::CheckpointAnswer(proto::CheckpointAnswer { shard: shard.0, number, state: answer_to_wire(answer) })
         }
         PeerMessage::Published(Publication { is_sharded, channel, message }) => {
-            proto::message::Kind::Published(proto::Publication { is_sharded, channel, message })
+            Kind::Published(proto::Publication { is_sharded, channel, message })
         }
         PeerMessage::PublishedIn { table, publication: Publication { is_sharded, channel, message } } => {
             let publication = Some(proto::Publication { is_sharded, channel, message });
-            proto::message::Kind::PublishedIn(proto::PublishedIn { table, publication })
+            Kind::PublishedIn(proto::PublishedIn { table, publication })
         }
         PeerMessage::SplitMade { child, point: SplitPoint { index, term, hlc } } => {
-            proto::message::Kind::SplitMade(proto::SplitMade { child: child.0, index, term, hlc: hlc.as_u64() })
+            Kind::SplitMade(proto::SplitMade { child: child.0, index, term, hlc: hlc.as_u64() })
         }
         PeerMessage::Tables { version, closed } => {
-            proto::message::Kind::Tables(proto::Tables { version, closed: closed.into_iter().map(|shard| shard.0).collect() })
+            Kind::Tables(proto::Tables { version, closed: closed.into_iter().map(|shard| shard.0).collect() })
         }
         PeerMessage::Catalog { incarnation, catalog } => {
             let json = serde_json::to_vec(&*catalog).expect("a catalog is plain data").into();
-            proto::message::Kind::Catalog(proto::Catalog { incarnation: incarnation.0, json })
+            Kind::Catalog(proto::Catalog { incarnation: incarnation.0, json })
         }
     };
     proto::Message { kind: Some(kind) }
@@ -89,14 +85,12 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
 /// A message from the wire; `None` for one that this build does not know or that makes no sense, which counts as lost.
 pub fn from_wire(message: proto::Message) -> Option<PeerMessage> {
     Some(match message.kind? {
-        proto::message::Kind::Raft(raft) => {
+        Kind::Raft(raft) => {
             PeerMessage::Raft { shard: ShardId(raft.shard), from: PeerId(raft.from), to: PeerId(raft.to), bytes: raft.message }
         }
-        proto::message::Kind::Gone(gone) => {
-            PeerMessage::Gone { shard: ShardId(gone.shard), peer: PeerId(gone.peer), epoch: Epoch(gone.epoch) }
-        }
-        proto::message::Kind::Gossip(gossip) if gossip.wall_ms >= WALL_MS_END => return None,
-        proto::message::Kind::Gossip(gossip) => {
+        Kind::Gone(gone) => PeerMessage::Gone { shard: ShardId(gone.shard), peer: PeerId(gone.peer), epoch: Epoch(gone.epoch) },
+        Kind::Gossip(gossip) if gossip.wall_ms >= WALL_MS_END => return None,
+        Kind::Gossip(gossip) => {
             let routes: Vec<Route> = serde_json::from_slice(&gossip.routes).ok()?;
             let registered = gossip.registered.map(|registered| registered.lives.into_iter().map(LifeId).collect());
             let sighting = gossip.sighting.map(sighting_from_wire);
@@ -111,43 +105,40 @@ pub fn from_wire(message: proto::Message) -> Option<PeerMessage> {
                 log_objects: gossip.log_objects,
             }
         }
-        proto::message::Kind::Standing(standing) if standing.time_ms.is_some_and(|time_ms| time_ms >= WALL_MS_END) => return None,
-        proto::message::Kind::Standing(standing) => {
+        Kind::Standing(standing) if standing.time_ms.is_some_and(|time_ms| time_ms >= WALL_MS_END) => return None,
+        Kind::Standing(standing) => {
             PeerMessage::Standing { time_ms: standing.time_ms, led: standing.led.into_iter().map(led_from_wire).collect() }
         }
-        proto::message::Kind::AskCommitted(asked) => {
+        Kind::Received(proto::Received { shard, peer, term, index }) => {
+            PeerMessage::Received { shard: ShardId(shard), peer: PeerId(peer), term, index }
+        }
+        Kind::AskCommitted(asked) => {
             PeerMessage::AskCommitted { round: asked.round, shards: asked.shards.into_iter().map(ShardId).collect() }
         }
-        proto::message::Kind::Committed(told) => {
-            PeerMessage::Committed { round: told.round, led: told.led.into_iter().map(led_from_wire).collect() }
-        }
-        proto::message::Kind::Confirm(asked) => PeerMessage::Confirm { round: asked.round, leads: leads_from_wire(asked) },
-        proto::message::Kind::Confirmed(answer) => PeerMessage::Confirmed { round: answer.round, leads: leads_from_wire(answer) },
-        proto::message::Kind::Archived(archived) => {
+        Kind::Committed(told) => PeerMessage::Committed { round: told.round, led: told.led.into_iter().map(led_from_wire).collect() },
+        Kind::Confirm(asked) => PeerMessage::Confirm { round: asked.round, leads: leads_from_wire(asked) },
+        Kind::Confirmed(answer) => PeerMessage::Confirmed { round: answer.round, leads: leads_from_wire(answer) },
+        Kind::Archived(archived) => {
             PeerMessage::Archived { shard: ShardId(archived.shard), index: archived.index, hlc: Hlc::from_u64(archived.hlc) }
         }
-        proto::message::Kind::ArchiveEnds(told) => PeerMessage::ArchiveEnds { ends: told.ends.into_iter().map(end_from_wire).collect() },
-        proto::message::Kind::VolumesBehind(told) => PeerMessage::VolumesBehind { archived_until_ms: told.archived_until_ms },
-        proto::message::Kind::CheckpointAsk(ask) => {
-            PeerMessage::CheckpointAsk { shard: ShardId(ask.shard), number: ask.number, min_index: ask.min_index }
-        }
-        proto::message::Kind::CheckpointAnswer(told) => {
+        Kind::ArchiveEnds(told) => PeerMessage::ArchiveEnds { ends: told.ends.into_iter().map(end_from_wire).collect() },
+        Kind::VolumesBehind(told) => PeerMessage::VolumesBehind { archived_until_ms: told.archived_until_ms },
+        Kind::CheckpointAsk(ask) => PeerMessage::CheckpointAsk { shard: ShardId(ask.shard), number: ask.number, min_index: ask.min_index },
+        Kind::CheckpointAnswer(told) => {
             PeerMessage::CheckpointAnswer { shard: ShardId(told.shard), number: told.number, answer: answer_from_wire(told.state)? }
         }
-        proto::message::Kind::Published(proto::Publication { is_sharded, channel, message }) => {
+        Kind::Published(proto::Publication { is_sharded, channel, message }) => {
             PeerMessage::Published(Publication { is_sharded, channel, message })
         }
-        proto::message::Kind::PublishedIn(told) => {
+        Kind::PublishedIn(told) => {
             let proto::Publication { is_sharded, channel, message } = told.publication?;
             PeerMessage::PublishedIn { table: told.table, publication: Publication { is_sharded, channel, message } }
         }
-        proto::message::Kind::SplitMade(proto::SplitMade { child, index, term, hlc }) => {
+        Kind::SplitMade(proto::SplitMade { child, index, term, hlc }) => {
             PeerMessage::SplitMade { child: ShardId(child), point: SplitPoint { index, term, hlc: Hlc::from_u64(hlc) } }
         }
-        proto::message::Kind::Tables(told) => {
-            PeerMessage::Tables { version: told.version, closed: told.closed.into_iter().map(ShardId).collect() }
-        }
-        proto::message::Kind::Catalog(told) => PeerMessage::Catalog {
+        Kind::Tables(told) => PeerMessage::Tables { version: told.version, closed: told.closed.into_iter().map(ShardId).collect() },
+        Kind::Catalog(told) => PeerMessage::Catalog {
             incarnation: IncarnationId(told.incarnation),
             catalog: Arc::new(serde_json::from_slice(&told.json).ok()?),
         },
@@ -176,6 +167,14 @@ pub(super) fn slots_to_wire(slots: SlotRange) -> u32 {
 
 pub(super) fn slots_from_wire(slots: u32) -> Option<SlotRange> {
     SlotRange::new((slots >> 16) as u16, slots as u16)
+}
+
+pub(super) fn tag_to_wire(Tag { id: RequestId { connection, batch, number, sent_ms }, is_retry }: Tag) -> proto::Tag {
+    proto::Tag { connection, batch, number: number.into(), sent_ms, is_retry }
+}
+
+pub(super) fn tag_from_wire(proto::Tag { connection, batch, number, sent_ms, is_retry }: proto::Tag) -> Tag {
+    Tag { id: RequestId { connection, batch, number: number as u16, sent_ms }, is_retry }
 }
 
 fn led_to_wire(led: Led) -> proto::Led {
@@ -242,6 +241,9 @@ pub fn outcome_to_wire(id: u64, outcome: &Outcome) -> proto::ForwardReply {
                 NotDone::Stopped => (Why::Stopped, 0),
                 NotDone::Frozen => (Why::Frozen, 0),
                 NotDone::Loading => (Why::Loading, 0),
+                NotDone::Overtaken => (Why::Overtaken, 0),
+                NotDone::Untracked => (Why::Untracked, 0),
+                NotDone::OneZone => (Why::OneZone, 0),
             };
             proto::forward_reply::Outcome::NotDone(proto::NotDone { why: why.into(), leader })
         }
@@ -271,6 +273,9 @@ pub fn outcome_from_wire(reply: proto::ForwardReply) -> Outcome {
             Why::Stopped => NotDone::Stopped,
             Why::Frozen => NotDone::Frozen,
             Why::Loading => NotDone::Loading,
+            Why::Overtaken => NotDone::Overtaken,
+            Why::Untracked => NotDone::Untracked,
+            Why::OneZone => NotDone::OneZone,
         }),
         Some(proto::forward_reply::Outcome::Unknown(_)) => Outcome::Unknown("the leader does not know its fate"),
         None => Outcome::Unknown("the leader's answer is of an unknown kind"),
@@ -283,13 +288,12 @@ mod tests {
 
     fn gossip(wall_ms: u64, routes: &'static [u8]) -> Option<PeerMessage> {
         let gossip = proto::Gossip { wall_ms, routes: Bytes::from_static(routes), life: 1, ..proto::Gossip::default() };
-        from_wire(proto::Message { kind: Some(proto::message::Kind::Gossip(gossip)) })
+        from_wire(proto::Message { kind: Some(Kind::Gossip(gossip)) })
     }
 
     #[test]
     fn a_time_beyond_the_hybrid_clock_counts_as_lost() {
-        let standing =
-            |time_ms| from_wire(proto::Message { kind: Some(proto::message::Kind::Standing(proto::Standing { time_ms, led: vec![] })) });
+        let standing = |time_ms| from_wire(proto::Message { kind: Some(Kind::Standing(proto::Standing { time_ms, led: vec![] })) });
         assert!(standing(None).is_some() && standing(Some(1_700_000_000_000)).is_some());
         assert_eq!(standing(Some(WALL_MS_END)), None);
     }

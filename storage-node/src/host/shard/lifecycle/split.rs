@@ -124,8 +124,15 @@ pub(in crate::host::shard) fn awaits_child<T>(replica: &mut Replica<T>, cx: &mut
     if replica.attachment().is_none() {
         replica.split.child = Some((entry.child, false));
         let applied = Applied { index: next.index, term: next.term, hlc: entry.hlc, ..replica.applied };
-        let child =
-            Child { parent: replica.shard, peer: replica.group.peer(), campaigns: replica.group.is_leader(), tablet, descriptor, applied };
+        let child = Child {
+            parent: replica.shard,
+            peer: replica.group.peer(),
+            campaigns: replica.group.is_leader(),
+            tablet,
+            descriptor,
+            applied,
+            marks: replica.writes.marks.clone(),
+        };
         cx.env.post.relay(entry.child, Task::CreateChild(Box::new(child)));
         // Followers learn at once that the entry is committed.
         replica.group.beat();

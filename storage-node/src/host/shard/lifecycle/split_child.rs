@@ -8,7 +8,7 @@ use crate::{
     host::{
         Effect, Making,
         mail::message::Task,
-        shard::{ShardTurn, context::LoopContext},
+        shard::{ShardTurn, context::LoopContext, write::marks::Marks},
     },
 };
 use std::{collections::BTreeMap, sync::Arc};
@@ -25,13 +25,14 @@ pub(crate) struct Child {
     pub(super) tablet: Arc<dyn Tablet>,
     pub(super) descriptor: Descriptor,
     pub(super) applied: Applied,
+    pub(super) marks: Marks,
 }
 
 /// The children that a loop is making.
 #[derive(Default)]
 pub(crate) struct Children {
-    /// The parent of each child whose tablet is being linked, and whether the child shall campaign.
-    linking: BTreeMap<ShardId, (ShardId, bool)>,
+    /// The parent of each child whose tablet is being linked, whether the child shall campaign, and the marks that it inherits.
+    linking: BTreeMap<ShardId, (ShardId, bool, Marks)>,
     /// The append that each answer waits for, with parent and child.
     recording: Vec<(u64, ShardId, ShardId)>,
     /// The last Raft message for a child that was not here yet. Its loss would cost the child an election timeout.
@@ -46,12 +47,12 @@ impl Children {
 
 /// Begins to make the child, unless this store has or had a member of it.
 pub(in crate::host::shard) fn create<T>(turn: &mut ShardTurn<'_, T>, child: Child) {
-    let Child { parent, peer, campaigns, tablet, descriptor, applied } = child;
+    let Child { parent, peer, campaigns, tablet, descriptor, applied, marks } = child;
     let shard = descriptor.shard;
     if turn.replicas.contains_key(&shard) || turn.gone.contains_key(&shard) || descriptor.store_of(peer).is_none() {
         return answer_once_durable(&mut turn.cx, parent, shard);
     }
-    if turn.cx.shared.children.linking.insert(shard, (parent, campaigns)).is_none() {
+    if turn.cx.shared.children.linking.insert(shard, (parent, campaigns, marks)).is_none() {
         turn.cx.env.effects.push(Effect::Make(Box::new(Making::split(FIRST_GENERATION, tablet, &descriptor, applied))));
         turn.creations.insert(shard, Creation { peer, descriptor, tickets: Vec::new() });
     }
@@ -59,8 +60,9 @@ pub(in crate::host::shard) fn create<T>(turn: &mut ShardTurn<'_, T>, child: Chil
 
 /// A replica was created, or could not be.
 pub(super) fn on_made<T>(turn: &mut ShardTurn<'_, T>, child: ShardId, failure: Option<String>) {
-    let Some((parent, campaigns)) = turn.cx.shared.children.linking.remove(&child) else { return };
+    let Some((parent, campaigns, marks)) = turn.cx.shared.children.linking.remove(&child) else { return };
     let Some(replica) = turn.replicas.get_mut(&child) else { return turn.cx.env.post.relay(parent, Task::ChildCreated { child, failure }) };
+    replica.writes.marks = marks;
     if campaigns {
         replica.group.campaign();
     }

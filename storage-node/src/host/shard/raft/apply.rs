@@ -184,7 +184,10 @@ fn apply_entry<T>(
                 LogEntry::Commands(entry) => {
                     replica.last_write = index;
                     for effect in entry.effects {
-                        apply_effect(effect, changes, &mut applied.counts);
+                        match effect {
+                            strata_kv::Effect::Mark { id, reply } => replica.writes.marks.apply(id, &reply),
+                            effect => apply_effect(effect, changes, &mut applied.counts),
+                        }
                     }
                 }
                 LogEntry::Agreement(agreement) => agree(replica, agreement, changes),

@@ -4,7 +4,7 @@ use crate::{
     bridge::to_stored,
     host::{
         Effect, PeerMessage,
-        shard::{context::LoopContext, replica::Replica},
+        shard::{context::LoopContext, replica::Replica, write::durability},
     },
 };
 use bytes::Bytes;
@@ -67,6 +67,7 @@ impl<T> Replica<T> {
             self.release_in_flight(cx);
             return;
         }
+        ready.append.entries.last().into_iter().for_each(|last| durability::report_receipt(self, cx, last));
         let mut batch = ReplicaBatch { shard: self.shard, ..ReplicaBatch::default() };
         batch.entries = ready.append.entries.into_iter().map(to_stored).collect();
         self.raft.copies.appended(batch.entries.len(), || batch.entries.iter().map(|entry| entry.data.len() as u64).sum());

@@ -116,7 +116,7 @@ impl<T> Replica<T> {
         self.raft.flushed = applied.index;
         self.raft.is_flushing = false;
         self.raft.unflushed_bytes = 0;
-        self.writes.raise_hlc(applied.hlc);
+        self.writes.begin_after(applied.hlc);
         self.descriptor = Some(descriptor);
         self.agreed = agreed;
         self.last_write = applied.index;

@@ -93,7 +93,11 @@ impl<T> ShardTurn<'_, T> {
         };
         let replicas = shards.iter().filter_map(|shard| self.replicas.get(shard).map(|replica| &**replica)).filter(is_led);
         let led: Vec<Led> = replicas
-            .map(|replica| Led { shard: replica.shard, term: replica.group.term(), committed: replica.group.committed() })
+            .map(|replica| Led {
+                shard: replica.shard,
+                term: replica.group.term(),
+                committed: replica.writes.durability.acknowledged(replica.group.committed()),
+            })
             .collect();
         if !led.is_empty() {
             self.cx.env.queue_message(from, PeerMessage::Committed { round, led });

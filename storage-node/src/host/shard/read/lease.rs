@@ -14,7 +14,7 @@
 //! - The lease is looked at again after the read. The clocks count the time that a machine sleeps.
 //! - Time makes it end, so that a node which nobody hears serves nothing old. Nothing is asked for where nobody reads.
 //!
-//! What is read is what this leader has applied, and everything acknowledged is applied before its acknowledgement.
+//! What is read is what this leader has applied, so the lease is not used while an acknowledged write waits for the disks.
 
 use super::{
     budget::ReadBudget,
@@ -69,6 +69,8 @@ pub struct ReadLease {
     draws: AtomicU64,
     /// Whether somebody read, or wanted to, since the host looked last.
     pub(in crate::host::shard) is_wanted: AtomicBool,
+    /// Whether an acknowledged write is not applied yet.
+    pub(super) is_held: AtomicBool,
     /// Where reads are noted of values that nobody had used for a while.
     uses: Option<Arc<Uses>>,
     was_split: Arc<AtomicBool>,
@@ -110,7 +112,7 @@ impl ReadLease {
             self.is_wanted.store(true, Ordering::Relaxed);
         }
         let now_ms = clock();
-        if now_ms >= self.until_ms.load(Ordering::SeqCst) {
+        if now_ms >= self.until_ms.load(Ordering::SeqCst) || (self.is_held.load(Ordering::SeqCst) && !planted(Mistake::ReceivedUnread)) {
             return Leased::Host;
         }
         let applied = Hlc::from_u64(self.applied.load(Ordering::Acquire));
@@ -191,6 +193,7 @@ impl<T> LoopContext<'_, T> {
             script_clock: self.env.settings.script_clock,
             draws: AtomicU64::new(self.env.rng.u64(..)),
             is_wanted: AtomicBool::new(false),
+            is_held: AtomicBool::new(false),
             uses: replica.uses.clone(),
             was_split: replica.reads.was_split(),
         }
@@ -228,6 +231,7 @@ impl<T> Replica<T> {
             *lease.counts.lock().unwrap_or_else(PoisonError::into_inner) = counts;
             lease.applied.store(hlc.as_u64(), Ordering::Release);
         }
+        self.reads.hold_lease_reads(self.writes.durability.acknowledged(0) > self.applied.index);
     }
 
     /// Whether this member follows in the term; if so it helps nobody to lead in a later one until then.
@@ -330,6 +334,7 @@ mod tests {
             script_clock: None,
             draws: AtomicU64::new(0),
             is_wanted: AtomicBool::new(false),
+            is_held: AtomicBool::new(false),
             uses: None,
             was_split: Arc::default(),
         }
@@ -380,6 +385,7 @@ mod tests {
             room: ReplyRoom::default(),
             token: (),
             slots: None,
+            tag: None,
         };
         let read = DiskRead::by_lease(command(true), || 0).expect("it may pass the queue");
         let DiskReadDone::Answered { reply, .. } = read.perform(|| UNTIL_MS + 1) else { panic!("the disk answers, also after the lease") };

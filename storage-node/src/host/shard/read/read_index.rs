@@ -191,7 +191,8 @@ impl<T> LoopContext<'_, T> {
     }
 
     fn ask_for(&mut self, replica: &Replica<T>, is_for_lease: bool) -> Result<u64, Refusal> {
-        let claim = replica.group.lead()?;
+        let mut claim = replica.group.lead()?;
+        claim.committed = replica.writes.durability.acknowledged(claim.committed);
         let read_indexes = &mut self.shared.read_indexes;
         if read_indexes.turn != self.env.turns {
             (read_indexes.turn, read_indexes.number) = (self.env.turns, read_indexes.number + 1);

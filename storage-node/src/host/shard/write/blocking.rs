@@ -6,6 +6,8 @@
 //!
 //! A write wakes the first of those that wait for a key, and no other: many may wait for one list. What that one takes is a write, which wakes the next; where it takes nothing, or only
 //! reads, it passes the word on.
+//!
+//! LOCK waits for the record of its lock in the same way. The end of a lease writes nothing, so an *alarm* wakes the first waiter then, before any newcomer is evaluated.
 
 use super::queue::{Queued, size};
 use crate::{
@@ -17,8 +19,11 @@ use crate::{
 };
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
-use strata_base::SlotRange;
-use strata_kv::{Effect, Family, Reply, record::Keyspace};
+use strata_base::planted::{Mistake, planted};
+use strata_kv::{
+    Effect, Family, Reply,
+    record::{self, Keyspace, SideKind},
+};
 
 /// The order in which clients began to wait: by what their nodes say, so that a command that is asked again keeps its place; then by arrival here.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,22 +43,22 @@ pub(crate) struct Waiting<T> {
     arrivals: u64,
     commands: BTreeMap<WaitingPlace, WaitingCommand<T>>,
     by_key: BTreeMap<Bytes, BTreeSet<WaitingPlace>>,
+    /// The last millisecond of each lease that ends while somebody may wait for it, with the key of its lock.
+    alarms: BTreeSet<(u64, Bytes)>,
 }
 
 impl<T> Default for Waiting<T> {
     fn default() -> Waiting<T> {
-        Waiting { arrivals: 0, commands: BTreeMap::new(), by_key: BTreeMap::new() }
+        Waiting { arrivals: 0, commands: BTreeMap::new(), by_key: BTreeMap::new(), alarms: BTreeSet::new() }
     }
 }
 
 impl<T> Waiting<T> {
-    fn put(&mut self, mut queued: Queued<T>, slots: SlotRange, until_ms: u64) {
+    fn put(&mut self, mut queued: Queued<T>, meta_keys: Vec<Bytes>, until_ms: u64) {
         self.arrivals += 1;
         let new_place = WaitingPlace { since_ms: queued.command.call.waits_since_ms, arrival: self.arrivals };
         let place = *queued.waiting_place.get_or_insert(new_place);
-        let call = &queued.command.call;
-        let keyspace = Keyspace { database: call.keyspace.database, ..Keyspace::of(slots) };
-        let meta_keys: Vec<Bytes> = call.key_positions().map(|position| keyspace.meta_key(&call.arguments[position])).collect();
+
         for key in &meta_keys {
             self.by_key.entry(key.clone()).or_default().insert(place);
         }
@@ -95,8 +100,8 @@ impl<T> Waiting<T> {
 }
 
 impl<T> Replica<T> {
-    /// There is nothing for a command: it waits for its keys, as long as it says.
-    pub(super) fn let_wait(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>) {
+    /// There is nothing for a command: it waits for its keys, or for a lock with this end, as long as it says.
+    pub(super) fn let_wait(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, locked_until_ms: Option<u64>) {
         if self.writes.waiting.commands.len() >= limits::WAITING_COMMANDS_MAX {
             return cx.env.refuse(queued.command.token, NotDone::Busy);
         }
@@ -107,8 +112,19 @@ impl<T> Replica<T> {
             // It may have waited long for its turn, and there must be time left for what it takes.
             until_ms.min(queued.deadline_ms.saturating_sub(limits::WAITING_MILLIS_MAX / 2))
         });
-        let slots = self.slots();
-        self.writes.waiting.put(Queued { waiting_until_ms: Some(until_ms), woken_by: None, misses: 0, ..queued }, slots, until_ms);
+        let call = &queued.command.call;
+        let keyspace = Keyspace { database: call.keyspace.database, ..Keyspace::of(self.slots()) };
+        let mut keys: Vec<Bytes> = call.key_positions().map(|position| keyspace.meta_key(&call.arguments[position])).collect();
+        if let (Some(end_ms), [key]) = (locked_until_ms, &mut keys[..]) {
+            *key = record::lock_key(key);
+            // Before a later end, every waiter has been asked again.
+            if end_ms <= self.writes.hlc.next(cx.env.now_ms).millis() + 2 * limits::WAITING_MILLIS_MAX
+                && !planted(Mistake::LeaseEndUnnoticed)
+            {
+                self.writes.waiting.alarms.insert((end_ms, key.clone()));
+            }
+        }
+        self.writes.waiting.put(Queued { waiting_until_ms: Some(until_ms), woken_by: None, misses: 0, ..queued }, keys, until_ms);
     }
 
     /// Puts the first ones that wait for what these effects write in front of the queue.
@@ -117,9 +133,20 @@ impl<T> Replica<T> {
             return;
         }
         for effect in effects {
-            if let Effect::Put { family: Family::Meta, key, .. } = effect {
-                self.wake_next(key, WaitingPlace::default());
+            match effect {
+                Effect::Put { family: Family::Meta, key, .. } => self.wake_next(key, WaitingPlace::default()),
+                Effect::Delete { family: Family::Meta, key } if SideKind::of(key).is_some() => self.wake_next(key, WaitingPlace::default()),
+                _ => {}
             }
+        }
+    }
+
+    /// Wakes the first waiter of each lock whose lease has ended.
+    pub(super) fn ring_alarms(&mut self, now_ms: u64) {
+        while self.writes.waiting.alarms.first().is_some_and(|(end_ms, _)| *end_ms < self.writes.hlc.next(now_ms).millis())
+            && let Some((_, key)) = self.writes.waiting.alarms.pop_first()
+        {
+            self.wake_next(&key, WaitingPlace::default());
         }
     }
 
@@ -142,6 +169,7 @@ impl<T> Replica<T> {
 
     /// Answers those whose time is over: there was nothing.
     pub(super) fn end_waiting(&mut self, cx: &mut LoopContext<'_, T>) {
+        self.ring_alarms(cx.env.now_ms);
         for queued in self.writes.waiting.overdue(cx.env.now.monotonic_ms) {
             cx.env.done(queued.command.token, Outcome::Reply(Reply::NullArray));
         }
@@ -171,8 +199,9 @@ mod tests {
                 room: ReplyRoom::default(),
                 token,
                 slots: None,
+                tag: None,
             };
-            waiting.put(Queued::new(command, 0, 0), SlotRange::ALL, 0);
+            waiting.put(Queued::new(command, 0, 0), vec![meta_key(b"jobs")], 0);
         }
         let woken = std::iter::from_fn(|| waiting.wake(&meta_key(b"jobs"), WaitingPlace::default()));
         assert_eq!(woken.map(|queued| queued.command.token).collect::<Vec<_>>(), ["first, asked again", "second", "third"]);

@@ -2,6 +2,7 @@
 
 use super::{
     access_times::Uses,
+    marks::Verdict,
     prefetch::Purpose,
     queue::{Pending, Queued, size},
 };
@@ -22,7 +23,9 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 use strata_engine::tablet::Tablet;
-use strata_kv::{Effect, ErrorReply, Evaluation, Facts, Failure, ReadError, Reply, View, command::Run, entry::Entry, pubsub::Publication};
+use strata_kv::{
+    Effect, ErrorReply, Evaluation, Facts, Failure, ReadError, Reply, View, command::Run, entry::Entry, pubsub::Publication, reply_codec,
+};
 
 /// What one round came to.
 pub(crate) struct RoundResult<T> {
@@ -31,6 +34,10 @@ pub(crate) struct RoundResult<T> {
     replies: Vec<(T, Reply)>,
     /// Replies of commands that changed nothing.
     idle: Vec<(T, Reply, u64)>,
+    /// The marks of its tagged writes. Those of idle ones are no reason for an entry.
+    marks: Vec<Effect>,
+    /// See [`Pending::has_settings`].
+    has_settings: bool,
     /// What to tell of keys once the entry is applied.
     told: Vec<Publication>,
     /// About as many as the entry will have.
@@ -40,13 +47,23 @@ pub(crate) struct RoundResult<T> {
 
 impl<T> RoundResult<T> {
     pub(crate) fn new() -> RoundResult<T> {
-        RoundResult { effects: Vec::new(), replies: Vec::new(), idle: Vec::new(), told: Vec::new(), bytes: 0, deadline_ms: u64::MAX }
+        RoundResult {
+            effects: Vec::new(),
+            replies: Vec::new(),
+            idle: Vec::new(),
+            marks: Vec::new(),
+            has_settings: false,
+            told: Vec::new(),
+            bytes: 0,
+            deadline_ms: u64::MAX,
+        }
     }
 
     /// Adds a command whose reply waits for the round's entry.
     fn add(&mut self, hlc: Hlc, effects: Vec<Effect>, queued: Queued<T>, reply: Reply) {
         self.add_effects(hlc, effects);
         self.deadline_ms = self.deadline_ms.min(queued.deadline_ms);
+        self.has_settings |= queued.command.call.spec.name == "shared|change";
         self.replies.push((queued.command.token, reply));
     }
 
@@ -82,6 +99,10 @@ impl<T> Replica<T> {
             self.writes.overlay.clear();
             self.writes.must_drain = false;
         }
+        if self.writes.pending.is_empty() {
+            self.writes.marks.settle(Hlc::MAX);
+        }
+        self.ring_alarms(cx.env.now_ms);
         if self.writes.queue.is_empty() {
             return self.writes.prefetches.release(Purpose::Commands);
         }
@@ -117,7 +138,12 @@ impl<T> Replica<T> {
     /// Whether a round of commands may begin now.
     fn may_evaluate(&self, cx: &LoopContext<'_, T>) -> bool {
         let awaits_prefetch = self.writes.prefetches.is_running(Purpose::Commands) || self.writes.prefetches.is_journal_full();
-        self.may_step(cx) && cx.shared.group_commit.may_begin() && !awaits_prefetch && !self.writes.pause.lasts(cx.env.tick)
+        let is_its_turn = if self.writes.durability.is_early() {
+            self.writes.last_proposed() < self.writes.durability.acknowledged(self.applied.index) + limits::UNRECEIVED_ENTRIES_MAX
+        } else {
+            cx.shared.group_commit.may_begin()
+        };
+        self.may_step(cx) && is_its_turn && !awaits_prefetch && !self.writes.pause.lasts(cx.env.tick)
     }
 
     /// Whether anything may be evaluated now. What the leader does by itself does not wait for others to share its append: they may never leave it room.
@@ -148,14 +174,27 @@ impl<T> Replica<T> {
         {
             (cx.env.on_stage)(&mut queued.command.token, "evaluate");
             self.writes.queue_bytes -= size(&queued);
-            if let Some(why) = queued.command.room.refusal() {
-                self.pass_on(queued.woken());
-                cx.env.refuse(queued.command.token, why);
-                continue;
-            }
+
             let shares_hlc = planted(Mistake::OneHlcForRound) && result.needs_entry();
             let hlc = if shares_hlc { self.writes.hlc } else { self.writes.hlc.next(now_ms) };
             let refusal = refusals.of(queued.command.call.spec);
+            match self.screen(&queued, hlc, refusal.is_some()) {
+                Verdict::Evaluate => {}
+                Verdict::Wait => {
+                    self.writes.push_front(queued);
+                    self.writes.must_drain = true;
+                    break;
+                }
+                Verdict::Replay(reply) => {
+                    self.replay(cx, &mut result, (hlc, queued, reply));
+                    continue;
+                }
+                Verdict::Refuse(why) => {
+                    self.pass_on(queued.woken());
+                    cx.env.refuse(queued.command.token, why);
+                    continue;
+                }
+            }
             if let Some(error) = refusal.clone().filter(|_| !planted(Mistake::RefusedAndDone)) {
                 cx.env.done(queued.command.token, Outcome::Reply(Reply::Error(error)));
                 continue;
@@ -188,6 +227,40 @@ impl<T> Replica<T> {
             self.conclude(cx, &mut result, (hlc, queued, reply), evaluation);
         }
         Some(result)
+    }
+
+    /// Whether the next command is evaluated at all. `is_refused` says that the node admits no such write now.
+    fn screen(&self, Queued { command, .. }: &Queued<T>, hlc: Hlc, is_refused: bool) -> Verdict {
+        if self.writes.durability.refuses_writes() && command.call.spec.is_write() {
+            // It is tried again, so no read of its pipeline may pass it.
+            command.room.halt();
+            return Verdict::Refuse(NotDone::OneZone);
+        }
+        if let Some(why) = command.room.refusal() {
+            return Verdict::Refuse(why);
+        }
+        let Some(tag) = command.tag else { return Verdict::Evaluate };
+        match self.writes.marks.judge(tag.id, hlc) {
+            // An error would leave no mark, and the original might still succeed.
+            Verdict::Evaluate if is_refused && tag.is_retry => Verdict::Refuse(NotDone::Busy),
+            untracked @ Verdict::Refuse(NotDone::Untracked) => {
+                // It comes again without a tag, and nothing of its pipeline may pass it.
+                command.room.halt();
+                untracked
+            }
+            verdict => verdict,
+        }
+    }
+
+    /// Repeats the reply to a write that is applied.
+    fn replay(&mut self, cx: &mut LoopContext<'_, T>, result: &mut RoundResult<T>, (hlc, queued, reply): (Hlc, Queued<T>, Reply)) {
+        self.pass_on(queued.woken());
+        if self.writes.durability.needs_entry() {
+            self.writes.hlc = hlc;
+            result.add(hlc, Vec::new(), queued, reply);
+        } else {
+            cx.env.done(queued.command.token, Outcome::Reply(reply));
+        }
     }
 
     /// Evaluates a command over overlay, prefetched records and memory. A command that visits too many records fails with [`ReadError::Long`].
@@ -239,15 +312,19 @@ impl<T> Replica<T> {
         self.writes.tickets.note(&evaluation.effects);
         self.writes.tickets.hand_out(&queued.command.call, self.slots(), &mut reply, || cx.env.rng.u64(..));
         let woken = queued.woken();
-        if evaluation.waits && queued.command.call.patience().is_some() {
+        // A retry leaves a mark whatever it finds, or its delayed original could take effect after the reply. So it does not wait, either.
+        let tag = queued.command.tag.filter(|_| queued.command.call.spec.is_write());
+        let is_retry = tag.is_some_and(|tag| tag.is_retry) && !planted(Mistake::IdleRetryUnmarked);
+        if evaluation.waits && queued.command.call.patience().is_some() && !is_retry {
             if !is_idle {
                 self.writes.hlc = evaluation.hlc;
                 result.told.extend(evaluation.told);
                 result.add_effects(hlc, evaluation.effects);
             }
             (cx.env.on_stage)(&mut queued.command.token, "blocked");
-            self.let_wait(cx, queued);
-            return self.pass_on(woken);
+            self.let_wait(cx, queued, evaluation.locked_until_ms);
+            // A lock that is held is held for the next waiter, too.
+            return self.pass_on(woken.filter(|_| evaluation.locked_until_ms.is_none()));
         }
         queued.command.room.take(&reply);
         if is_idle {
@@ -256,10 +333,19 @@ impl<T> Replica<T> {
         if is_idle && !evaluation.told.is_empty() {
             cx.tell_subscribers(self.shard, std::mem::take(&mut evaluation.told));
         }
-        if is_idle && !evaluation.needs_tick {
+        // The long reply of a script that only reads is not worth its place in the log.
+        if let Some(tag) = tag.filter(|_| !is_idle || is_retry || reply.size() <= limits::IDLE_MARK_BYTES_MAX) {
+            let mark = Effect::Mark { id: tag.id, reply: reply_codec::keep(&reply) };
+            result.bytes += mark.size();
+            result.marks.push(mark);
+            self.writes.marks.propose(tag.id, hlc);
+        }
+        let needs_entry =
+            evaluation.needs_tick || is_retry || (self.writes.durability.needs_entry() && queued.command.call.spec.is_write());
+        if is_idle && !needs_entry {
             return result.idle.push((queued.command.token, reply, queued.deadline_ms));
         }
-        self.writes.hlc = evaluation.hlc;
+        self.writes.hlc = evaluation.hlc.max(hlc);
         result.told.extend(evaluation.told);
         self.wake(&evaluation.effects);
         result.add(hlc, evaluation.effects, queued, reply);
@@ -273,8 +359,7 @@ impl<T> Replica<T> {
             return ControlFlow::Continue(());
         }
         if is_long && queued.command.call.spec.is_write() && self.writes.pause.begin_if_due(cx.env.tick) {
-            self.writes.queue_bytes += size(&queued);
-            self.writes.queue.push_front(queued);
+            self.writes.push_front(queued);
             return ControlFlow::Break(());
         }
         if is_long && self.writes.overlay.is_empty() && queued.command.call.spec.is_write() {
@@ -286,8 +371,7 @@ impl<T> Replica<T> {
             self.read_this_moment(cx, queued, facts);
             return ControlFlow::Continue(());
         }
-        self.writes.queue_bytes += size(&queued);
-        self.writes.queue.push_front(Queued { misses: queued.misses.saturating_add(u8::from(!is_long)), ..queued });
+        self.writes.push_front(Queued { misses: queued.misses.saturating_add(u8::from(!is_long)), ..queued });
         if is_long {
             self.writes.must_drain = true;
         } else {
@@ -297,6 +381,7 @@ impl<T> Replica<T> {
     }
 
     fn propose_round(&mut self, cx: &mut LoopContext<'_, T>, round: u64, mut result: RoundResult<T>) {
+        result.effects.append(&mut result.marks);
         let entry = Entry { origin: 0, hlc: self.writes.hlc, effects: std::mem::take(&mut result.effects) };
         match self.group.propose(entry.encode()) {
             Ok(place) => {
@@ -304,13 +389,24 @@ impl<T> Replica<T> {
                 let idle = std::mem::take(&mut result.idle).into_iter().map(|(token, reply, _)| (token, reply));
                 let mut replies: Vec<_> = std::mem::take(&mut result.replies).into_iter().chain(idle).collect();
                 replies.iter_mut().for_each(|(token, _)| (cx.env.on_stage)(token, "replicate"));
-                cx.shared.group_commit.gather(replies.len(), self.group.configuration().voters.len());
+                // Rounds that do not wait for the log would never leave it to those that do.
+                if !self.writes.durability.is_early() {
+                    cx.shared.group_commit.gather(replies.len(), self.group.configuration().voters.len());
+                }
                 if planted(Mistake::AnswerBeforeCommit) {
                     replies.drain(..).for_each(|(token, reply)| cx.env.done(token, Outcome::Reply(reply)));
                 }
                 self.writes.note_proposed(place);
                 let told = std::mem::take(&mut result.told);
-                let pending = Pending { term: place.term, round, replies, told, deadline_ms: result.deadline_ms };
+                let pending = Pending {
+                    term: place.term,
+                    round,
+                    replies,
+                    told,
+                    has_settings: result.has_settings,
+                    proposed_ms: cx.env.now.monotonic_ms,
+                    deadline_ms: result.deadline_ms,
+                };
                 // An entry of an earlier term at this index was overwritten by the one just proposed.
                 if let Some(overwritten) = self.writes.pending.insert(place.index, pending) {
                     cx.refuse_pending(overwritten);

@@ -1,6 +1,6 @@
 //! The life of a leader's commands around their evaluation: they wait in the queue, and then for the fate of their entry.
 
-use super::blocking::WaitingPlace;
+use super::{blocking::WaitingPlace, durability};
 use crate::{
     descriptor::Applied,
     host::{
@@ -46,12 +46,16 @@ pub(crate) struct Pending<T> {
     pub(crate) round: Round,
     pub(super) replies: Vec<(T, Reply)>,
     pub(crate) told: Vec<Publication>,
+    /// When the entry was proposed, in monotonic milliseconds.
+    pub(super) proposed_ms: u64,
+    /// Whether it changes users or settings. These are of all tables, so it is never acknowledged before its commit.
+    pub(super) has_settings: bool,
     pub(crate) deadline_ms: u64,
 }
 
 pub(super) fn size<T>(queued: &Queued<T>) -> usize {
     const OVERHEAD: usize = 128;
-    OVERHEAD + queued.command.call.arguments.iter().map(Bytes::len).sum::<usize>()
+    OVERHEAD + queued.command.call.wrappers.iter().chain(&queued.command.call.arguments).map(Bytes::len).sum::<usize>()
 }
 
 impl<T> Replica<T> {
@@ -69,7 +73,10 @@ impl<T> Replica<T> {
         for pending in self.take_overtaken() {
             cx.refuse_pending(pending);
         }
-        let is_awaited = self.writes.staged.is_some() || self.writes.changes.is_asked();
+        self.writes.marks.settle(self.applied.hlc);
+        let is_awaited = self.writes.staged.is_some()
+            || self.writes.changes.is_asked()
+            || (self.writes.durability.is_early() && self.writes.has_queued());
         if is_awaited || (self.writes.must_drain && self.writes.pending.is_empty()) || self.writes.expiry.may_step(self.applied.index) {
             cx.touch(self.shard);
         }
@@ -87,8 +94,9 @@ impl<T> Replica<T> {
         if !pending.told.is_empty() {
             cx.tell_subscribers(self.shard, pending.told);
         }
+        let is_durable = durability::may_acknowledge(self, index);
         for (token, reply) in pending.replies {
-            cx.env.done(token, Outcome::Reply(reply));
+            cx.env.done(token, if is_durable { Outcome::Reply(reply) } else { Outcome::Unknown("no second zone confirmed it") });
         }
     }
 
@@ -123,6 +131,7 @@ impl<T> Replica<T> {
         let now = cx.env.now.monotonic_ms;
         self.writes.prefetches.drop_overdue(now);
         self.writes.tickets.age(now);
+        self.writes.marks.age(now);
         while let Some(queued) = self.writes.queue.pop_front_if(|front| front.deadline_ms <= now) {
             self.writes.queue_bytes -= size(&queued);
             cx.env.refuse(queued.command.token, NotDone::Deadline);
@@ -156,7 +165,15 @@ mod tests {
         let (mut host, shard) = host_over(vec![(LogState::Replica, here.encode())]);
         let replica = host.first_loop_mut().replicas.get_mut(&shard).expect("it is there");
         replica.applied = Applied { index: 7, term: 5, ..Applied::default() };
-        let pending = |term| Pending { term, round: Round::default(), replies: Vec::new(), told: Vec::new(), deadline_ms: 0 };
+        let pending = |term| Pending {
+            term,
+            round: Round::default(),
+            replies: Vec::new(),
+            told: Vec::new(),
+            proposed_ms: 0,
+            has_settings: false,
+            deadline_ms: 0,
+        };
         replica.writes.pending = [(6, 4), (8, 4), (9, 5), (10, 4)].map(|(index, term)| (index, pending(term))).into();
         assert_eq!(replica.take_overtaken().iter().map(|pending| pending.term).collect::<Vec<_>>(), [4, 4]);
         assert_eq!(replica.writes.pending.keys().collect::<Vec<_>>(), [&6, &9], "one may be done, one may commit");

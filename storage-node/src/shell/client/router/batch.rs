@@ -1,9 +1,9 @@
 //! The short ways, for calls of one shard: a read by a lease, and a batch of commands that go to their leaders together.
 
-use super::{Router, Target, command_deadline, overdue, to_reply, unanswered};
+use super::{Router, Sent, Target, command_deadline, to_reply, unanswered};
 use crate::{
     host::{Command, Grant, Leased, NotDone, Outcome, ReplyRoom},
-    pipeline::PipelineOrder,
+    pipeline::{PipelineOrder, retry::Attempts},
     shell::{
         client::completions::CompletionQueue,
         runtime::{
@@ -12,14 +12,13 @@ use crate::{
         },
     },
 };
-use std::sync::Arc;
+use std::{ops::ControlFlow, sync::Arc};
 use strata_base::{ShardId, StoreId};
 use strata_kv::{
-    Reply,
+    Reply, RequestId,
     command::{Call, Run},
     session::Port,
 };
-use tokio::time::{Instant, timeout_at};
 use tracing::{Instrument, Span};
 
 /// Commands that a connection begins before it waits for any. It is submitted once.
@@ -37,6 +36,12 @@ pub struct Batch {
     completions: Option<Arc<CompletionQueue>>,
     /// By the number of their command; none while it is under way.
     outcomes: Vec<Option<Outcome>>,
+    /// That of its first command, once one is begun.
+    id: Option<RequestId>,
+    /// Whether the last command that went the long way was done in time. Those behind it then have time for their turn.
+    is_moving: bool,
+    /// The shard and the number of the first command for it that was not waited for any longer.
+    given_up: Vec<(ShardId, usize)>,
 }
 
 /// A command of a batch.
@@ -45,7 +50,8 @@ pub struct Begun {
     pub call: Arc<Call>,
     number: usize,
     target: Target,
-    deadline: Instant,
+    sent: Sent,
+    attempts: Attempts,
 }
 
 impl Begun {
@@ -59,7 +65,18 @@ impl Batch {
     /// An empty batch.
     pub fn new(routes: Routes) -> Batch {
         let (room, order) = Default::default();
-        Batch { routes, room, argument_bytes: 0, order, outgoing: Vec::new(), completions: None, outcomes: Vec::new() }
+        Batch {
+            routes,
+            room,
+            argument_bytes: 0,
+            order,
+            outgoing: Vec::new(),
+            completions: None,
+            outcomes: Vec::new(),
+            id: None,
+            is_moving: false,
+            given_up: Vec::new(),
+        }
     }
 
     /// Ends this batch, which is returned, and begins the next.
@@ -77,35 +94,6 @@ impl Batch {
     /// Whether a read of a shard may be answered at once: it passes no command of the batch, and there is room for its reply.
     pub fn may_answer_at_once(&self, shard: ShardId) -> bool {
         !self.room.is_spent() && self.order.may_answer_at_once(shard)
-    }
-
-    /// What to answer where a command had no effect, and may not be tried again, since one of those behind it has passed it: a later one on the same
-    /// shard, either of them a write. `None` otherwise; waits until that is known.
-    pub async fn refusal(&mut self, port: Port, begun: &Begun, behind: impl Iterator<Item = &Begun>) -> Option<Reply> {
-        let &mut Outcome::NotDone(why) = self.outcome(begun).await else { return None };
-        if self.room.is_spent() {
-            return None;
-        }
-        for later in behind {
-            let conflicts = later.shard() == begun.shard() && (begun.call.spec.is_write() || later.call.spec.is_write());
-            if conflicts && !matches!(self.outcome(later).await, Outcome::NotDone(_)) {
-                return Some(overdue(port, why));
-            }
-        }
-        None
-    }
-
-    /// Waits for the outcome of a command. The first that it gets stays: an answer after the deadline changes nothing.
-    async fn outcome(&mut self, begun: &Begun) -> &mut Outcome {
-        while self.outcomes[begun.number].is_none()
-            && let Some(completions) = &self.completions
-            && let Ok(completed) = timeout_at(begun.deadline + deadline::GRACE, completions.take()).await
-        {
-            for (number, outcome) in completed {
-                self.outcomes[number as usize].get_or_insert(outcome);
-            }
-        }
-        self.outcomes[begun.number].get_or_insert_with(|| unanswered(&begun.call))
     }
 
     /// Keeps a write from passing the reads before it. One that a follower has granted here goes where the write goes.
@@ -166,10 +154,13 @@ impl Router {
         let token = Token::in_batch(batch.completions.get_or_insert_default().expect(number as u64), span);
         // Who was granted a read has it here.
         let to = if grant.is_some() { own } else { leader };
-        let (slots, room) = (Some(target.slots), batch.room.clone());
-        batch.outgoing.push((to, Command { shard, slots, call: call.clone(), is_beside_queue, grant, room, token }));
+        batch.id = batch.id.or_else(|| self.next_batch(&batch.routes));
+        let mut attempts = Attempts::new(batch.id.map(|id| RequestId { number: number as u16, ..id }), is_write);
+        let (slots, room, tag) = (Some(target.slots), batch.room.clone(), attempts.begin(to != own));
+        batch.outgoing.push((to, Command { shard, slots, call: call.clone(), tag, is_beside_queue, grant, room, token }));
         batch.outcomes.push(None);
-        Ok(Begun { call, number, target, deadline: command_deadline() })
+        let sent = Sent { shard, to: leader, is_repeatable: attempts.is_repeatable(), deadline: command_deadline() };
+        Ok(Begun { call, number, target, sent, attempts })
     }
 
     /// Gives what was begun to the leaders, to each in the order of calls.
@@ -181,23 +172,68 @@ impl Router {
         }
     }
 
-    /// Ends what was begun; what had no effect goes the long way. `None` where it had no room for its reply and the batch has writes: it would be
+    /// Waits for the outcome of a command. The first that it gets stays: a later answer changes nothing.
+    async fn outcome<'a>(&self, batch: &'a mut Batch, begun: &Begun) -> &'a mut Outcome {
+        // A late answer may have passed the command that is now repeated, so those behind that one are repeated too.
+        if begun.sent.is_repeatable && batch.given_up.iter().any(|(shard, number)| *shard == begun.shard() && *number < begun.number) {
+            return batch.outcomes[begun.number].insert(unanswered(&begun.call));
+        }
+        while batch.outcomes[begun.number].is_none()
+            && let Some(completions) = &batch.completions
+            && let Some(completed) = self.await_answer(begun.sent, completions.take()).await
+        {
+            for (number, outcome) in completed {
+                batch.outcomes[number as usize].get_or_insert(outcome);
+            }
+        }
+        batch.outcomes[begun.number].get_or_insert_with(|| {
+            batch.given_up.push((begun.shard(), begun.number));
+            unanswered(&begun.call)
+        })
+    }
+
+    /// What to answer where a command had no effect, and may not be tried again, since one of those behind it has passed it: a later one on the same
+    /// shard, either of them a write. `None` otherwise; waits until that is known.
+    pub async fn refusal(&self, port: Port, batch: &mut Batch, begun: &mut Begun, behind: impl Iterator<Item = &Begun>) -> Option<Reply> {
+        let &mut Outcome::NotDone(why) = self.outcome(batch, begun).await else { return None };
+        if batch.room.is_spent() {
+            return None;
+        }
+        let (shard, is_write) = (begun.shard(), begun.call.spec.is_write());
+        for later in behind.filter(|later| later.shard() == shard && (is_write || later.call.spec.is_write())) {
+            match self.outcome(batch, later).await {
+                Outcome::NotDone(_) => {}
+                Outcome::Unknown(_) if later.sent.is_repeatable => begun.attempts.note_uncertain_successor(),
+                _ => return Some(to_reply(port, Outcome::NotDone(why))),
+            }
+        }
+        None
+    }
+
+    /// Ends what was begun; what may be repeated goes the long way. `None` where it had no room for its reply and the batch has writes: it would be
     /// done after its successors.
     pub async fn finish(&self, port: Port, batch: &mut Batch, begun: &Begun, span: &Span) -> Option<Reply> {
-        let why = match std::mem::replace(batch.outcome(begun).await, Outcome::Reply(Reply::Null)) {
-            Outcome::NotDone(why) => why,
-            outcome => return Some(to_reply(outcome)),
+        let mut attempts = begun.attempts;
+        let why = match attempts.end(std::mem::replace(self.outcome(batch, begun).await, Outcome::Reply(Reply::Null))) {
+            ControlFlow::Continue(why) => why,
+            ControlFlow::Break(outcome) => return Some(to_reply(port, outcome)),
         };
         let deadline = match batch.room.is_spent() {
+            false if batch.is_moving => begun.sent.deadline.max(deadline::after(deadline::GRACE)),
             // Those behind it wait for their turns: none may take as long again.
             // What was refused behind one that needs the bucket has not been tried yet.
-            false if why != NotDone::Frozen && deadline::has_come(begun.deadline) => return Some(overdue(port, why)),
-            false => begun.deadline,
+            false if why != NotDone::Frozen && deadline::has_come(begun.sent.deadline) => {
+                return Some(to_reply(port, attempts.give_up(why)));
+            }
+            false => begun.sent.deadline,
             true if batch.order.has_writes() => return None,
             // It has waited for its client to take the replies before it, which is nobody else's delay.
             true => command_deadline(),
         };
         // Boxed, so that the future of every other command is small.
-        Some(Box::pin(self.route_slot(port, Call::clone(&begun.call), begun.target.slot, deadline).instrument(span.clone())).await)
+        let reply =
+            Box::pin(self.retry_slot(port, (&begun.call, &mut attempts), begun.target.slot, deadline).instrument(span.clone())).await;
+        batch.is_moving = !deadline::has_come(deadline);
+        Some(reply)
     }
 }

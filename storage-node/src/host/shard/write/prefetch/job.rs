@@ -9,7 +9,7 @@ use crate::{
 use bytes::Bytes;
 use std::sync::{Arc, Weak};
 use strata_base::{Hlc, ShardId};
-use strata_engine::tablet::{ReadSet, Recorder, Tablet, TabletFamily, TabletRead};
+use strata_engine::tablet::{ReadSet, Recorder, Tablet};
 use strata_kv::{Facts, Family, Overlay, Read, ReadError, View, Visitor, command::Call, expiry};
 
 /// The prefetch that a job belongs to.
@@ -79,7 +79,9 @@ impl PrefetchJob {
                 self.run_commands(&recorder, calls, *head_bytes, (&is_wanted, &is_in_time));
             }
             Reads::Keys(keys) => {
-                drop(keys.iter().take_while(|_| is_wanted()).try_for_each(|key| recorder.get(TabletFamily::Meta, key).map(drop)))
+                let (reader, mut overlay) = (While::new(&recorder, &is_wanted), Overlay::default());
+                let mut view = View::with_facts(&reader, &mut overlay, self.hlc, self.facts);
+                drop(keys.iter().try_for_each(|key| view.prefetch(key)));
             }
             Reads::Expiry(work) => {
                 // The first due entry must be read whatever the scan of the index took, or no step could begin.

@@ -73,6 +73,7 @@ impl Leader {
                 room: ReplyRoom::default(),
                 token: (),
                 slots: None,
+                tag: None,
             }
         };
         self.take(Event::Commands(lines.into_iter().map(command).collect()));
