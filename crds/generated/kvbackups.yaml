@@ -215,6 +215,7 @@ spec:
                     - TargetTooEarly
                     - QuorumLost
                     - UnderReplicated
+                    - SecondZoneMissing
                     - DiskFull
                     - DiskSlow
                     - CopyTooSlow
@@ -225,6 +226,7 @@ spec:
                     - InvalidSchedule
                     - InvalidTable
                     - InvalidSplit
+                    - InvalidDurability
                     - RecoveryRefused
                     - Superseded
                     - Internal

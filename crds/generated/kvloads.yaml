@@ -184,6 +184,7 @@ spec:
                     - TargetTooEarly
                     - QuorumLost
                     - UnderReplicated
+                    - SecondZoneMissing
                     - DiskFull
                     - DiskSlow
                     - CopyTooSlow
@@ -194,6 +195,7 @@ spec:
                     - InvalidSchedule
                     - InvalidTable
                     - InvalidSplit
+                    - InvalidDurability
                     - RecoveryRefused
                     - Superseded
                     - Internal

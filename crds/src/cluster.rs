@@ -1,12 +1,14 @@
 //! `KVCluster`: one cluster, declared.
 
 mod access;
+mod durability;
 mod recovery;
 mod split;
 mod status;
 mod tables;
 
 pub use access::{AccessStatus, Auth, ClientTls, TlsMode};
+pub use durability::{Acknowledge, DurabilityPolicy};
 pub use recovery::{LostQuorum, RecoveredShard, Repair};
 pub use split::{SplitPolicy, SplitStatus};
 pub use status::{
@@ -139,6 +141,9 @@ pub struct KVClusterSpec {
     /// a shard is split above 32Gi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split: Option<SplitPolicy>,
+    /// When a write to the default table is acknowledged. It needs feature level 5. Default: when a majority of the replicas has it on disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub durability: Option<DurabilityPolicy>,
     /// How keys are assigned to hash slots. With `All`, keys are spread over 16,384 slots, as in Redis Cluster. With `One`, all keys are in
     /// one slot and one shard, so a transaction or script may use any keys. Default: All. Immutable. A restored cluster keeps the setting
     /// of the cluster that it was restored from.

@@ -74,6 +74,8 @@ pub enum ErrorClass {
     QuorumLost,
     /// Shards have fewer replicas than declared.
     UnderReplicated,
+    /// Shards with `durability.zones: 2` refuse writes, because only one zone has up-to-date replicas of them.
+    SecondZoneMissing,
     /// A node's disk is below its reserve. Grow the volume or delete data.
     DiskFull,
     /// Fsyncs on a node's disk are slow.
@@ -95,6 +97,8 @@ pub enum ErrorClass {
     InvalidTable,
     /// A declared split is not possible: the data is in one slot, the feature level is too low, or the cluster has 512 shards. Nothing was changed.
     InvalidSplit,
+    /// A declared durability is not in effect: the feature level is too low, or the cluster has one zone or one replica. The table has the default.
+    InvalidDurability,
     /// `spec.repair.lostStores` names a store that lives, no quorum needs the named ones, or a survivor cannot go on. The message says which.
     RecoveryRefused,
     /// A newer KVLoad of the same table, or a restore of the cluster, has taken the place of this load.
@@ -107,7 +111,7 @@ pub enum ErrorClass {
 
 impl ErrorClass {
     /// The whole list.
-    pub const ALL: [ErrorClass; 45] = [
+    pub const ALL: [ErrorClass; 47] = [
         ErrorClass::AccessDenied,
         ErrorClass::NoSuchBucket,
         ErrorClass::NotFound,
@@ -140,6 +144,7 @@ impl ErrorClass {
         ErrorClass::TargetTooEarly,
         ErrorClass::QuorumLost,
         ErrorClass::UnderReplicated,
+        ErrorClass::SecondZoneMissing,
         ErrorClass::DiskFull,
         ErrorClass::DiskSlow,
         ErrorClass::CopyTooSlow,
@@ -150,6 +155,7 @@ impl ErrorClass {
         ErrorClass::InvalidSchedule,
         ErrorClass::InvalidTable,
         ErrorClass::InvalidSplit,
+        ErrorClass::InvalidDurability,
         ErrorClass::RecoveryRefused,
         ErrorClass::Superseded,
         ErrorClass::Internal,

@@ -59,11 +59,12 @@ mod service;
 
 pub use backup::{BackupCheckpoint, KVBackup, KVBackupSpec, KVBackupStatus};
 pub use cluster::{
-    AccessStatus, AddingArchive, Amounts, Archive, Auth, Balance, Bootstrap, BootstrapPolicy, Checkpoint, ClientTls, ClusterPhase,
-    DeclaredState, DeletionPolicy, FeatureLevelStatus, ImagePullPolicy, KVCluster, KVClusterSpec, KVClusterStatus, LeaderBalance, Limits,
-    LoadProgress, LostQuorum, MemberState, MemberStatus, NetworkPolicySettings, OnStoreDown, PodTemplate, ReadFrom, Reads, RecoveredShard,
-    RecoveryStatus, Repair, Resources, RestoreProgress, RolloutStatus, ShardsStatus, Slots, SourceDependency, SplitPolicy, SplitStatus,
-    Storage, TablePhase, TableSpec, TableStatus, Tiering, TieringStatus, TlsMode, Update, VolumePolicy, WorkStatus,
+    AccessStatus, Acknowledge, AddingArchive, Amounts, Archive, Auth, Balance, Bootstrap, BootstrapPolicy, Checkpoint, ClientTls,
+    ClusterPhase, DeclaredState, DeletionPolicy, DurabilityPolicy, FeatureLevelStatus, ImagePullPolicy, KVCluster, KVClusterSpec,
+    KVClusterStatus, LeaderBalance, Limits, LoadProgress, LostQuorum, MemberState, MemberStatus, NetworkPolicySettings, OnStoreDown,
+    PodTemplate, ReadFrom, Reads, RecoveredShard, RecoveryStatus, Repair, Resources, RestoreProgress, RolloutStatus, ShardsStatus, Slots,
+    SourceDependency, SplitPolicy, SplitStatus, Storage, TablePhase, TableSpec, TableStatus, Tiering, TieringStatus, TlsMode, Update,
+    VolumePolicy, WorkStatus,
 };
 pub use condition::{Condition, ErrorClass, JobPhase, Problem, time_of_millis};
 pub use generated::{definitions, yaml};

@@ -28,6 +28,7 @@ pub fn catalog(seen: &Observation) -> &Catalog {
         default_shards: Vec::new(),
         splits: Vec::new(),
         recoveries: Vec::new(),
+        durability: BTreeMap::new(),
     };
     reports(seen).map(|(_, report)| &report.catalog).max_by_key(|catalog| catalog.version).unwrap_or(&EMPTY)
 }

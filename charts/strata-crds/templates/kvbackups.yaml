@@ -217,6 +217,7 @@ spec:
                     - TargetTooEarly
                     - QuorumLost
                     - UnderReplicated
+                    - SecondZoneMissing
                     - DiskFull
                     - DiskSlow
                     - CopyTooSlow
@@ -227,6 +228,7 @@ spec:
                     - InvalidSchedule
                     - InvalidTable
                     - InvalidSplit
+                    - InvalidDurability
                     - RecoveryRefused
                     - Superseded
                     - Internal

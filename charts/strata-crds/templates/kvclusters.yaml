@@ -259,6 +259,26 @@ spec:
                     - Delete
                     type: string
                 type: object
+              durability:
+                description: 'When a write to the default table is acknowledged. It needs feature level 5. Default: when a majority of the replicas has it on disk.'
+                nullable: true
+                properties:
+                  acknowledge:
+                    default: Synced
+                    description: 'What a majority of the replicas must have done. With `Synced`, the write is on their disks. With `Received`, it is in their memory, and a crash can lose the last second of acknowledged writes. Default: Synced.'
+                    enum:
+                    - Synced
+                    - Received
+                    type: string
+                  zones:
+                    description: 'The number of zones that must have a write: 1 or 2. With 2, a shard refuses writes while only one zone has an up-to-date replica of it. Three replicas in three zones do not need this. Default: 1.'
+                    format: int32
+                    nullable: true
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: 'durability.zones is out of bounds: choose 1 or 2'
+                      rule: self == 1 || self == 2
+                type: object
               featureLevel:
                 description: 'Feature level of the cluster: a number that decides which data formats the nodes may write. The operator raises the cluster to this level once all nodes support it, without a restart. The level cannot be lowered. After a raise, Strata versions that do not support the new level can no longer run the cluster. By default, a new cluster starts at the highest level that the operator and the nodes support. An existing or restored cluster keeps its level by default.'
                 format: int32
@@ -2907,6 +2927,26 @@ spec:
                 items:
                   description: A keyspace with its own shards, replicas, users, channels and functions.
                   properties:
+                    durability:
+                      description: 'When a write to the table is acknowledged, as in `spec.durability`, which does not apply to it. Default: when a majority has it on disk.'
+                      nullable: true
+                      properties:
+                        acknowledge:
+                          default: Synced
+                          description: 'What a majority of the replicas must have done. With `Synced`, the write is on their disks. With `Received`, it is in their memory, and a crash can lose the last second of acknowledged writes. Default: Synced.'
+                          enum:
+                          - Synced
+                          - Received
+                          type: string
+                        zones:
+                          description: 'The number of zones that must have a write: 1 or 2. With 2, a shard refuses writes while only one zone has an up-to-date replica of it. Three replicas in three zones do not need this. Default: 1.'
+                          format: int32
+                          nullable: true
+                          type: integer
+                          x-kubernetes-validations:
+                          - message: 'durability.zones is out of bounds: choose 1 or 2'
+                            rule: self == 1 || self == 2
+                      type: object
                     name:
                       description: Name of the table. The user that `passwordSecretRef` creates has the same name.
                       maxLength: 63
@@ -3375,6 +3415,7 @@ spec:
                       - TargetTooEarly
                       - QuorumLost
                       - UnderReplicated
+                      - SecondZoneMissing
                       - DiskFull
                       - DiskSlow
                       - CopyTooSlow
@@ -3385,6 +3426,7 @@ spec:
                       - InvalidSchedule
                       - InvalidTable
                       - InvalidSplit
+                      - InvalidDurability
                       - RecoveryRefused
                       - Superseded
                       - Internal
@@ -3633,6 +3675,7 @@ spec:
                               - TargetTooEarly
                               - QuorumLost
                               - UnderReplicated
+                              - SecondZoneMissing
                               - DiskFull
                               - DiskSlow
                               - CopyTooSlow
@@ -3643,6 +3686,7 @@ spec:
                               - InvalidSchedule
                               - InvalidTable
                               - InvalidSplit
+                              - InvalidDurability
                               - RecoveryRefused
                               - Superseded
                               - Internal

@@ -186,6 +186,7 @@ spec:
                     - TargetTooEarly
                     - QuorumLost
                     - UnderReplicated
+                    - SecondZoneMissing
                     - DiskFull
                     - DiskSlow
                     - CopyTooSlow
@@ -196,6 +197,7 @@ spec:
                     - InvalidSchedule
                     - InvalidTable
                     - InvalidSplit
+                    - InvalidDurability
                     - RecoveryRefused
                     - Superseded
                     - Internal

@@ -263,6 +263,7 @@ spec:
                     - TargetTooEarly
                     - QuorumLost
                     - UnderReplicated
+                    - SecondZoneMissing
                     - DiskFull
                     - DiskSlow
                     - CopyTooSlow
@@ -273,6 +274,7 @@ spec:
                     - InvalidSchedule
                     - InvalidTable
                     - InvalidSplit
+                    - InvalidDurability
                     - RecoveryRefused
                     - Superseded
                     - Internal

@@ -1,6 +1,6 @@
 //! `spec.tables` and `status.tables` of a KVCluster.
 
-use super::{Slots, SplitPolicy, default_shards};
+use super::{DurabilityPolicy, Slots, SplitPolicy, default_shards};
 use crate::{Problem, SecretKeyReference, quantity::is_immutable};
 use kube::{KubeSchema, core::Rule};
 use schemars::JsonSchema;
@@ -24,6 +24,9 @@ pub struct TableSpec {
     /// When the table's shards are split, as in `spec.split`, which does not apply to it. Default: a shard is split above 32Gi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split: Option<SplitPolicy>,
+    /// When a write to the table is acknowledged, as in `spec.durability`, which does not apply to it. Default: when a majority has it on disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub durability: Option<DurabilityPolicy>,
     /// How keys are spread over slots, as in `spec.slots`. Default: All. Immutable.
     #[serde(default)]
     #[x_kube(validation = is_immutable("spec.tables[].slots", "declare another table, and copy the data into it"))]

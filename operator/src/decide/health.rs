@@ -29,6 +29,8 @@ pub(super) struct Health {
     pub(super) leaderless: Vec<u64>,
     /// Those with fewer voters that keep up than declared, and for how long, in milliseconds.
     pub(super) lacking: Vec<u64>,
+    /// Those that need a second zone for writes and lack it, and for how long, in milliseconds.
+    in_one_zone: Vec<u64>,
 }
 
 /// What the nodes say of the shards that any of them holds.
@@ -37,7 +39,9 @@ pub(super) fn of(seen: &Observation, life: &Life, policy: &Policy) -> Health {
     for (_, report) in life::ours(seen, life) {
         report.shards.iter().for_each(|replica| shards.entry(replica.shard).or_default().push((report.store, replica)));
     }
-    let gone = not_running(seen);
+    let (gone, stores) = (not_running(seen), seen.stores());
+    let zones: BTreeMap<StoreId, String> =
+        places(seen).into_iter().filter_map(|place| Some((*stores.get(&place.pod)?, place.zone))).collect();
     let mut health = Health::default();
     let catalog = tables::catalog(seen);
     for replicas in shards.values().filter(|replicas| tables::is_in_use(catalog, replicas[0].1.table)) {
@@ -48,6 +52,9 @@ pub(super) fn of(seen: &Observation, life: &Life, policy: &Policy) -> Health {
         }
         let own = catalog.table(replicas[0].1.table).and_then(|table| tables::replication_factor(seen, &table.name));
         health.lacking.extend(lacking(replicas, own.unwrap_or(policy.replication_factor)));
+        if catalog.durability_of(replicas[0].1.table).in_two_zones {
+            health.in_one_zone.extend(in_one_zone(replicas, &zones));
+        }
     }
     // With one replica, a shard that lost its volume is reported by nobody.
     if places(seen).iter().all(|place| seen.reports.contains_key(&place.pod)) {
@@ -86,10 +93,21 @@ fn leadership(replicas: &[(StoreId, &ShardReport)], gone: &BTreeSet<StoreId>) ->
     Leadership::None { millis: since.unwrap_or(u64::MAX) }
 }
 
+fn leader_among<'a>(replicas: &[(StoreId, &'a ShardReport)]) -> Option<(StoreId, &'a ShardReport)> {
+    replicas.iter().copied().filter(|(_, replica)| replica.role == ShardRole::Leader).max_by_key(|(_, replica)| replica.term)
+}
+
+/// For how long no voter outside the leader's zone has kept up; none if one does, or the leader is not heard.
+fn in_one_zone(replicas: &[(StoreId, &ShardReport)], zones: &BTreeMap<StoreId, String>) -> Option<u64> {
+    let (store, leader) = leader_among(replicas)?;
+    let remote = leader.members.iter().filter(|member| member.role == MemberRole::Voter && zones.get(&member.store) != zones.get(&store));
+    let behind = remote.map(|member| leader.progress.iter().find(|progress| progress.peer == member.peer)?.behind_millis);
+    behind.min().unwrap_or(Some(u64::MAX))
+}
+
 /// For how long a shard has had fewer replicas than declared, as its leader knows; none where it has them all, or the leader is not heard.
 fn lacking(replicas: &[(StoreId, &ShardReport)], replication_factor: u8) -> Option<u64> {
-    let leads = |replica: &&&ShardReport| replica.role == ShardRole::Leader;
-    let leader = replicas.iter().map(|(_, replica)| replica).filter(leads).max_by_key(|replica| replica.term)?;
+    let (_, leader) = leader_among(replicas)?;
     let voters = leader.members.iter().filter(|member| member.role == MemberRole::Voter).map(|member| member.peer);
     let voters: Vec<_> = voters.filter(|peer| *peer != leader.peer).collect();
     if voters.len() + 1 < usize::from(replication_factor) {
@@ -112,6 +130,11 @@ pub(super) fn problems(seen: &Observation, health: &Health, total: usize, status
     if is_finding(seen, ErrorClass::QuorumLost, &health.leaderless, LEADERLESS_MILLIS_MAX) {
         let message = format!("{} of {total} shards have no leader: too few of their replicas work for a quorum", health.leaderless.len());
         problems.push((ErrorClass::QuorumLost, message));
+    }
+    if is_finding(seen, ErrorClass::SecondZoneMissing, &health.in_one_zone, BEHIND_MILLIS_MAX) {
+        let remedy = "bring the other zone back, or remove durability.zones";
+        let message = format!("{} of {total} shards refuse writes, since only one zone is up to date: {remedy}", health.in_one_zone.len());
+        problems.push((ErrorClass::SecondZoneMissing, message));
     }
     problems.extend(empty_service(seen).map(|message| (ErrorClass::NoReadyPods, message)));
     let silent: Vec<String> =

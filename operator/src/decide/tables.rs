@@ -12,6 +12,7 @@
 //!
 //! Nodes refuse a version that does not follow theirs, so a pass that is repeated or late changes nothing.
 
+mod durability;
 mod load;
 mod report;
 mod split;
@@ -81,6 +82,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
     tables::active(seen).filter(|spec| catalog.tables.iter().all(|table| table.name != spec.name)).for_each(|spec| pass.create(spec));
     pass.begin_loads();
     pass.declare_users();
+    pass.declare_durability();
     pass.next.recoveries.extend(super::recovery::unlisted(seen, life));
     pass.go_on_splits();
     pass.report();

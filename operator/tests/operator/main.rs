@@ -6,6 +6,7 @@ mod bucket_access;
 mod builders;
 mod conflicts;
 mod decide;
+mod durability;
 mod jobs;
 mod lease;
 mod recovery;
