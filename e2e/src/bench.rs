@@ -45,6 +45,7 @@ mod conda;
 mod etcd;
 mod families;
 mod generator;
+mod keyrange;
 pub mod lab;
 #[cfg(feature = "disk")]
 mod load;
@@ -78,6 +79,7 @@ mod tiering;
 mod traces;
 mod walks;
 pub mod wear;
+mod write_path;
 
 /// Every row's name; the last four run on the lab, and only where they are named.
 pub const ROWS: &[&str] = &[
@@ -100,6 +102,9 @@ pub const ROWS: &[&str] = &[
     collections::NAME,
     queue::NAME,
     wear::NAME,
+    keyrange::NAME,
+    write_path::CPU,
+    write_path::RECEIVED,
     "get_cold_vs_rocksdb",
     "write_amplification",
     tiering::SPACE,
@@ -280,6 +285,7 @@ pub async fn run(wish: Wish) -> Result<(), Failure> {
         traces::cost(&ground).await?;
     }
     tiering::rows(&mut ground).await?;
+    write_path::rows(&ground).await?;
     of_large_shards(&ground).await?;
     #[cfg(feature = "disk")]
     of_disks_and_buckets(&mut ground).await?;
@@ -309,6 +315,9 @@ async fn of_data_types(ground: &mut Ground) -> Result<(), Failure> {
     }
     if ground.wish.has(queue::NAME) {
         queue::queue(ground).await?;
+    }
+    if ground.wish.has(keyrange::NAME) {
+        keyrange::pages(ground).await?;
     }
     if ground.wish.has(wear::NAME) {
         wear::wear(ground).await?;

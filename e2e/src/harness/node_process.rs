@@ -10,6 +10,7 @@ use super::{
 use crate::failure::Failure;
 use rustix::process::Signal;
 use std::{
+    ffi::OsString,
     net::{IpAddr, Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
     process::ExitStatus,
@@ -67,6 +68,8 @@ pub struct Settings {
     pub direct_io: bool,
     /// The numbers of shard loops of the nodes, in turn; without any, nodes choose.
     pub loops: Vec<usize>,
+    /// Further variables for each node's process.
+    pub environment: Vec<(&'static str, OsString)>,
     /// What is to stay free of the disk, in bytes.
     pub disk_reserve_bytes: u64,
     /// The file with the password of clients; none where all are let in.
@@ -101,6 +104,7 @@ impl Default for Settings {
             disk_reserve_bytes: 16 << 20,
             password_file: None,
             loopback: Ipv4Addr::LOCALHOST.into(),
+            environment: Vec::new(),
         }
     }
 }
@@ -168,6 +172,7 @@ pub struct NodeProcess {
     loops: Option<usize>,
     group: Option<u32>,
     clock: Option<WallClock>,
+    environment: Vec<(&'static str, OsString)>,
     ward: Option<Ward>,
 }
 
@@ -212,7 +217,16 @@ impl NodeProcess {
         );
         let auth = settings.password_file.as_ref().map(|file| format!("\n[auth]\npassword_file = {file:?}\n")).unwrap_or_default();
         let text = text + &auth + &settings.archive.as_ref().map(ArchiveSettings::sections).unwrap_or_default();
-        let node = NodeProcess { binary: binary.to_owned(), directory, ports, loops: None, group: None, clock: None, ward: None };
+        let node = NodeProcess {
+            binary: binary.to_owned(),
+            directory,
+            ports,
+            loops: None,
+            group: None,
+            clock: None,
+            environment: settings.environment.clone(),
+            ward: None,
+        };
         std::fs::create_dir_all(node.data()).map_err(Failure::of(format!("create {}", node.data().display())))?;
         std::fs::write(node.config(), text).map_err(Failure::of(format!("write {}", node.config().display())))?;
         Ok(node)
@@ -251,7 +265,7 @@ impl NodeProcess {
         assert!(self.ward.is_none(), "{} runs already", self.directory.display());
         // Older builds ignore the variable, and would refuse the key.
         let loops = self.loops.map(|loops| ("STRATA_LIMITS_LOOPS", loops.to_string().into()));
-        let environment = self.clock.iter().flat_map(WallClock::environment).chain(loops);
+        let environment = self.clock.iter().flat_map(WallClock::environment).chain(loops).chain(self.environment.clone());
         let arguments = [Path::new("--config"), &self.config()];
         self.ward = Some(Ward::start_in_group(&self.binary, arguments, &self.log(), self.group, environment)?);
         Ok(())

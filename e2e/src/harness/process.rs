@@ -13,8 +13,9 @@ use super::{
     node_client::NodeClient,
     node_process::{NodePorts, NodeProcess, Settings, node_binary, target_directory},
     ports::Ports,
+    preload::Library,
     wait,
-    wall_clock::{Library, WallClock},
+    wall_clock::WallClock,
 };
 use crate::{failure::Failure, workload::client::Endpoints};
 use std::{
@@ -41,8 +42,10 @@ const GRACE_PERIOD: Duration = Duration::from_secs(60);
 /// What a cluster is made of.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Nodes, each in a zone of its own.
+    /// The number of nodes.
     pub nodes: usize,
+    /// The number of zones that they lie in, in turn. By default each has its own.
+    pub zones: usize,
     /// Shards of the one table.
     pub shards: u16,
     /// Whether the only shard keeps all keys in one slot.
@@ -62,6 +65,7 @@ impl Options {
     pub fn three_nodes(shards: u16) -> Options {
         Options {
             nodes: 3,
+            zones: usize::MAX,
             shards,
             replication_factor: 3,
             settings: Settings::default(),
@@ -75,6 +79,7 @@ impl Options {
     pub fn one_node(shards: u16) -> Options {
         Options {
             nodes: 1,
+            zones: usize::MAX,
             shards,
             replication_factor: 1,
             settings: Settings::default(),
@@ -128,7 +133,7 @@ impl ProcessCluster {
             let certificates = Mounted::create(&folder, &[&authority], &identity)?;
             let (trusted, identity) = (certificates.trusted(), certificates.identity());
             let tls = (trusted.as_path(), &identity);
-            let zone = zone(index);
+            let zone = zone(index % options.zones);
             let group = options.first_group.map(|first| first + index as u32);
             let node =
                 NodeProcess::prepare(&binary, folder.clone(), NodePorts::take(&mut ports), (&cluster, &zone), tls, &options.settings)?;
@@ -239,7 +244,7 @@ impl ProcessCluster {
         let ports = self.ports(index);
         NodeAddress {
             store: self.stores[index],
-            zone: zone(index),
+            zone: zone(index % self.options.zones),
             peer: self.options.settings.address(ports.peer).to_string(),
             client_host: self.options.settings.loopback.to_string(),
             plain_port: ports.plain,

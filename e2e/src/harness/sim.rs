@@ -23,6 +23,7 @@
 
 mod account;
 mod added_archive;
+mod applications;
 mod backups;
 mod bucket;
 mod checks;
@@ -36,6 +37,7 @@ mod evidence;
 mod faults;
 mod files;
 mod followers;
+mod forwarding;
 mod frozen;
 mod hand;
 mod inheritance;
@@ -155,6 +157,7 @@ struct Simulation {
     nodes: Vec<Node>,
     network: Network,
     crowd: Crowd,
+    applications: applications::Applications,
     hand: Hand,
     loads: tables::Loads,
     /// Who founds and mends the cluster, where no hand does.
@@ -210,6 +213,7 @@ impl Simulation {
         let nodes = (0..options.nodes).map(node).collect();
         Simulation {
             crowd: Crowd::new(options.clients),
+            applications: Default::default(),
             archive_added_ms: None,
             is_archive_whole: options.adds_archive_micros.is_none(),
             options,
@@ -320,6 +324,9 @@ impl Simulation {
         }
         for number in 0..self.options.clients {
             self.queue.after(0, Action::Client { number });
+        }
+        if self.options.has_applications {
+            self.queue.after(0, Action::Application);
         }
         self.queue.after(0, Action::Hand);
         self.queue.after(0, Action::Look);
@@ -554,6 +561,7 @@ impl Simulation {
             Action::Order { node, life, order, ticket } if self.lives(node, life) => self.order_arrives(node, *order, ticket),
             Action::Client { number } => self.client_steps(number),
             Action::Abandon { token } => self.abandon(token),
+            Action::Application => self.run_application(),
             Action::Table => self.use_table(),
             Action::AddArchive => self.add_archive(),
             Action::Hand => self.hand_steps(),

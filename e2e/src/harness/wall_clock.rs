@@ -3,51 +3,20 @@
 //!
 //! Debian's libfaketime cannot do it: it allocates when it is first asked for the time, and jemalloc asks while it holds its lock.
 
-use super::process::test_folder;
+use super::preload::Library;
 use crate::failure::Failure;
 use std::{
     ffi::OsString,
     fs::{File, OpenOptions},
-    io::Write,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
     sync::Arc,
     time::Duration,
 };
 use tokio::task::JoinSet;
 
 /// The library's source.
-const SOURCE: &str = include_str!("wall_clock.c");
-
-/// The library, built; it goes with the last who has it.
-#[derive(Debug)]
-pub struct Library {
-    folder: tempfile::TempDir,
-}
-
-impl Library {
-    /// Builds it; `Lacking` where there is no C compiler.
-    pub fn build() -> Result<Library, Failure> {
-        let folder = tempfile::Builder::new().prefix("wall-clock-").tempdir_in(test_folder()?).map_err(Failure::of("make a folder"))?;
-        let library = Library { folder };
-        let mut compiler = Command::new("cc");
-        compiler.args(["-shared", "-fPIC", "-O2", "-x", "c", "-", "-o"]).arg(library.path());
-        let compiler = compiler.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-        let lacking =
-            |error| Failure::Lacking(format!("cc does not work here, which builds what makes clocks wrong (package g++): {error}"));
-        let mut compiler = compiler.map_err(lacking)?;
-        let written = compiler.stdin.take().expect("it was asked for above").write_all(SOURCE.as_bytes());
-        let output = compiler.wait_with_output().map_err(Failure::of("wait for cc"))?;
-        let words = String::from_utf8_lossy(&output.stderr);
-        Failure::unless(written.is_ok() && output.status.success(), || format!("cc failed: {}", words.trim()))?;
-        Ok(library)
-    }
-
-    fn path(&self) -> PathBuf {
-        self.folder.path().join("libwallclock.so")
-    }
-}
+pub const SOURCE: &str = include_str!("wall_clock.c");
 
 /// What a wall clock shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,14 +111,14 @@ mod tests {
 
     #[test]
     fn a_process_sees_its_own_wall_clock() {
-        let library = match Library::build() {
+        let library = match Library::build(SOURCE) {
             Err(Failure::Lacking(why)) => return say(format!("skipped: a_process_sees_its_own_wall_clock: {why}")),
             library => Arc::new(library.expect("the library is built")),
         };
         let folder = tempfile::tempdir().expect("a temporary folder");
         let clock = WallClock::right(library, folder.path()).expect("a clock");
         let seconds = || {
-            let output = Command::new("date").arg("+%s").envs(clock.environment()).output().expect("date runs");
+            let output = std::process::Command::new("date").arg("+%s").envs(clock.environment()).output().expect("date runs");
             String::from_utf8_lossy(&output.stdout).trim().parse::<i64>().expect("date prints a number")
         };
         let now = || UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs() as i64);

@@ -18,11 +18,12 @@ use crate::{
         archive::{Recovery, unix_millis},
         node_process::{ArchiveSettings, Settings},
         partition::{Cut, Cuts},
+        preload::Library,
         process::{Options, ProcessCluster},
         s3_proxy::Mode,
         small_disk::SmallDisk,
         wait,
-        wall_clock::{Jumps, Library, Shown, WallClock},
+        wall_clock::{self, Jumps, Shown, WallClock},
     },
     say::say,
     scene::Ground,
@@ -77,7 +78,7 @@ impl ProcessStage {
         let ground = Ground::start(seed ^ 0x5a5a).await?;
         let mut lacking = BTreeMap::new();
         let cuts = had(lack.map_or_else(Cuts::none, |why| Err(Failure::Lacking(why))), Kind::Partition, &mut lacking)?;
-        let clocks = had(Library::build(), Kind::Clock, &mut lacking)?.map(Arc::new);
+        let clocks = had(Library::build(wall_clock::SOURCE), Kind::Clock, &mut lacking)?.map(Arc::new);
         let (endpoint, credentials) = (ground.proxy.endpoint(), ground.store.credentials());
         let archive = ArchiveSettings::below("siege/archive");
         let archive = ArchiveSettings { endpoint, credentials, flush_interval_millis: 500, checkpoint_seconds: 20, ..archive };

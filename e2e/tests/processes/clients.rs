@@ -40,6 +40,28 @@ fn redis_py_works_while_nodes_come_and_go() -> Result<(), Failure> {
 }
 
 #[test]
+fn the_programs_of_the_guides_print_what_the_guides_say() -> Result<(), Failure> {
+    let Some(python) = python_with_redis() else {
+        say("skipped: the_programs_of_the_guides_print_what_the_guides_say: python3 has no module redis (Debian package python3-redis)");
+        return Ok(());
+    };
+    play("the_programs_of_the_guides_print_what_the_guides_say", Options::three_nodes(3), async |scene| {
+        scene.cluster.bootstrap().await?;
+        scene.cluster.raise_level().await?;
+        let guides = home().join("../docs/src/guides");
+        for (node, (guide, program)) in
+            [("retries", "stock_counter"), ("locks", "fenced_lock"), ("ordered-keys", "object_listing")].iter().enumerate()
+        {
+            let (program, url) = (guides.join(format!("programs/{program}.py")), format!("redis://{}", doors(scene, node).0));
+            let said = run(python, &[&program.to_string_lossy(), &url]).await?;
+            let guide = std::fs::read_to_string(guides.join(format!("{guide}.md"))).map_err(Failure::of("read a guide"))?;
+            Failure::unless(guide.contains(&format!("```text\n{said}```")), || format!("{} printed {said}", program.display()))?;
+        }
+        Ok(())
+    })
+}
+
+#[test]
 fn redis_cli_works_on_both_ports() -> Result<(), Failure> {
     play("redis_cli_works_on_both_ports", Options::three_nodes(16), async |scene| {
         scene.cluster.bootstrap().await?;

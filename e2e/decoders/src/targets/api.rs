@@ -66,6 +66,7 @@ pub(super) fn catalog() -> Catalog {
         default_shards: Vec::new(),
         splits: Vec::new(),
         recoveries: Vec::new(),
+        durability: Default::default(),
     }
 }
 

@@ -44,7 +44,7 @@ pub(super) const RECORDS: Target = Target {
 pub(super) const KEYS: Target = Target {
     name: "keys",
     from: "a tablet's files, and clients",
-    sources: &["storage-node/kv/src/record/keys.rs"],
+    sources: &["storage-node/kv/src/record/keys.rs", "storage-node/kv/src/record/side.rs"],
     play: keys,
     samples: key_samples,
 };
@@ -122,6 +122,7 @@ fn keys(bytes: &[u8]) -> Verdict {
     if let Some((due_ms, due)) = record::split_due_key(bytes) {
         assert_eq!(record::due_key(due_ms, due), bytes);
     }
+    exact(bytes, |value| record::SideRecord::decode(b"key", value).ok(), record::SideRecord::encode);
     // Whatever a client calls its key is one.
     Verdict::Taken
 }

@@ -2,9 +2,23 @@
 
 use super::{EFFECT_DEADLINE, ProcessCluster, wait};
 use crate::failure::Failure;
-use strata_node_api::{Catalog, OrderKind};
+use strata_base::FeatureLevel;
+use strata_node_api::{Catalog, Durability, OrderKind};
 
 impl ProcessCluster {
+    /// Raises the feature level to the newest one.
+    pub async fn raise_level(&self) -> Result<(), Failure> {
+        self.change_catalog(|catalog| catalog.feature_level = FeatureLevel::NEWEST).await
+    }
+
+    /// Sets the durability of the default table.
+    pub async fn set_durability(&self, durability: Durability) -> Result<(), Failure> {
+        self.change_catalog(|catalog| {
+            (catalog.feature_level, catalog.durability) = (FeatureLevel::NEWEST, [(String::new(), durability)].into())
+        })
+        .await
+    }
+
     /// The newest catalog that any node has.
     pub async fn catalog(&self) -> Catalog {
         let catalogs = self.view().await.reports.into_values().filter_map(|report| Some(report.tables?.catalog));

@@ -265,9 +265,9 @@ impl Simulation {
         if self.options.time_is_sound && ahead > AHEAD_MILLIS_MAX {
             return Err(Check::Clock.says(format!("shard {shard} on node {node} lives {ahead} ms ahead of the true time")));
         }
-        // Behind all slots lies what the shard knows of its segments.
+        // Behind all databases lie side records, and what the shard knows of its segments.
         let mut metas = 0;
-        tablet.for_each_record(TabletFamily::Meta, |key, _| metas += u64::from(key[0] != u8::MAX));
+        tablet.for_each_record(TabletFamily::Meta, |key, _| metas += u64::from(key[0] < strata_kv::record::DATABASES));
         if metas != replica.keys {
             let counted = replica.keys;
             return Err(Check::Replicas.says(format!("shard {shard} on node {node} holds {metas} keys and counts {counted}")));
@@ -339,9 +339,10 @@ impl Simulation {
 
 fn structure(tablet: &MemoryTablet, slots: SlotRange, counts: &AllCounts) -> Result<(), String> {
     let mut families = TabletFamily::CONTENT.map(|family| tablet.records(family));
+    let is_kept = |key: &[u8]| record::SideKind::of(key).is_some() || record::place(key).is_none_or(|(slot, _)| slots.contains(slot));
     // What a split has left of the other half goes when it is due. A due entry names its key behind a time and a kind.
     for (family, offset) in [(TabletFamily::Data, 0), (TabletFamily::Due, 9)] {
-        families[family as usize].retain(|(key, _)| record::place(&key[offset..]).is_none_or(|(slot, _)| slots.contains(slot)));
+        families[family as usize].retain(|(key, _)| is_kept(&key[offset..]));
     }
     check_structure(families.each_ref().map(|records| records.iter().map(|(key, value)| (&key[..], &value[..])).collect()), counts)
 }

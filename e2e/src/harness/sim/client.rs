@@ -98,6 +98,10 @@ impl Crowd {
         self.closing = Some(calls.into());
     }
 
+    pub(super) fn is_closing(&self) -> bool {
+        self.closing.is_some()
+    }
+
     /// Begins new commands again.
     pub(super) fn reopen(&mut self) {
         self.closing = None;
@@ -335,7 +339,16 @@ impl Simulation {
             let ((shard, slots), is_write) = (self.route_of(node, key), call.spec.is_write());
             // A read that was forwarded in vain goes through the queue the second time.
             let is_beside_queue = order.is_beside_queue(shard, is_write) && self.draws.clients.u8(..4) > 0;
-            commands.push(Command { shard, slots, call: call.into(), is_beside_queue, grant: None, room: room.clone(), token: *token });
+            commands.push(Command {
+                shard,
+                slots,
+                call: call.into(),
+                is_beside_queue,
+                grant: None,
+                room: room.clone(),
+                token: *token,
+                tag: None,
+            });
             order.begin(shard, is_write, &mut commands);
         }
         let life = self.nodes[node].life;
@@ -377,6 +390,9 @@ impl Simulation {
 
     /// A node says what became of a command.
     pub(super) fn command_done(&mut self, token: Token, outcome: &Outcome) {
+        if token & super::forwarding::TOKENS != 0 {
+            return self.applications.hear(token, outcome);
+        }
         let Some(pending) = self.crowd.pending.remove(&token) else { return self.table_answered(token, outcome) };
         let believed = self.planted == Some(Planted::RefusalsBelieved) && pending.call.name == "set";
         let fate = match outcome {

@@ -22,6 +22,8 @@ pub(super) struct Draws {
     pub(super) operator: Rng,
     /// The moments of scratch copies, and all that happens to them.
     pub(super) copies: Rng,
+    /// What the applications ask, and what becomes of their links.
+    pub(super) applications: Rng,
 }
 
 impl Draws {
@@ -37,6 +39,7 @@ impl Draws {
             looks: root.fork(),
             operator: root.fork(),
             copies: root.fork(),
+            applications: root.fork(),
         }
     }
 }

@@ -165,15 +165,15 @@ impl Simulation {
     }
 
     fn directory(&self) -> Vec<NodeAddress> {
-        let address = |node: &Node| NodeAddress {
+        let address = |(index, node): (usize, &Node)| NodeAddress {
             store: node.store(),
-            zone: String::new(),
+            zone: self.options.zone_of(index),
             peer: String::new(),
             client_host: String::new(),
             plain_port: 1,
             cluster_port: 2,
         };
-        self.nodes.iter().map(address).collect()
+        self.nodes.iter().enumerate().map(address).collect()
     }
 
     /// Gives every node the order that is due, again where no answer came.

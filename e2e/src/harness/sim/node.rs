@@ -179,7 +179,8 @@ impl Node {
         };
         // Without operators nobody orders a level.
         if options.starts_at_newest_level && options.operator.is_none() {
-            let catalog = Catalog { version: 1, feature_level: FeatureLevel::NEWEST, ..Catalog::default() };
+            let durability = [(String::new(), options.durability)].into();
+            let catalog = Catalog { version: 1, feature_level: FeatureLevel::NEWEST, durability, ..Catalog::default() };
             self.disk.identity.format = catalog.feature_level.0;
             self.disk.identity.catalog = serde_json::to_value(catalog).unwrap_or_default();
         }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use strata_engine::objects::PerMille;
 use strata_kv::Layout;
 use strata_node::limits;
+use strata_node_api::Durability;
 
 /// Where and how a run is played: everything that is neither a fault nor a draw.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,6 +92,12 @@ pub struct Options {
     /// Whether a majority of a shard is destroyed once the trouble is over, and operators recover it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub loses_quorum: bool,
+    /// Whether applications use retries, ONCE, locks and KEYRANGE, once the feature level allows it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_applications: bool,
+    /// That of the default table, in a run without operators that starts at the newest level.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub durability: Durability,
     /// The budget of each node's record cache, in bytes. Without one, every read meets the faults of its tablet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub record_cache_bytes: Option<u64>,
@@ -105,7 +112,16 @@ pub struct Options {
     pub adds_archive_micros: Option<u64>,
 }
 
+fn is_default(durability: &Durability) -> bool {
+    *durability == Durability::default()
+}
+
 impl Options {
+    /// The zone of a node in a run without operators.
+    pub(super) fn zone_of(&self, node: usize) -> String {
+        if self.durability.in_two_zones { (node % 2).to_string() } else { String::new() }
+    }
+
     /// Whether there are operators, and nodes to which they may move replicas.
     pub(super) fn has_room_to_move(&self) -> bool {
         self.operator.is_some() && self.nodes > self.replicas
@@ -271,7 +287,7 @@ impl Options {
             (swarm.only_victim, swarm.whole_crashes, swarm.replacement) = (Some(draws.usize(..nodes)), false, false);
             (swarm.moves, swarm.crashes, swarm.transfers) = (false, true, true);
         }
-        let mut options = Options {
+        let options = Options {
             nodes,
             replicas,
             shards: draws.u16(1..=most_shards),
@@ -303,14 +319,18 @@ impl Options {
             starts_at_newest_level: false,
             splits: None,
             loses_quorum: false,
+            has_applications: false,
+            durability: Durability::default(),
             record_cache_bytes: None,
             loops: Vec::new(),
             feed_bytes: None,
             adds_archive_micros: None,
         };
-        options.part_bytes = draw_part_bytes(draws).filter(|_| has_bucket);
-        options.store = options.store.map(|trouble| trouble.of_parts(options.part_bytes));
-        (options, swarm)
+        (options.with_parts(draw_part_bytes(draws).filter(|_| has_bucket)), swarm)
+    }
+
+    fn with_parts(self, part_bytes: Option<u64>) -> Options {
+        Options { part_bytes, store: self.store.map(|trouble| trouble.of_parts(part_bytes)), ..self }
     }
 
     /// How fast the monotonic clock of a node runs, in percent of the true rate.

@@ -106,6 +106,19 @@ impl Planted {
         matches!(self.rule(), Some(Mistake::LeaseInSplit | Mistake::SlotsUnchecked)) || self.needs_archived_splits()
     }
 
+    /// Whether only the applications can show it.
+    pub(super) fn needs_applications(self) -> bool {
+        use Mistake::{
+            IdleRetryUnmarked, LeaseEndUnnoticed, LockRevived, MarksWithoutFloor, RetryBesideOriginal, RetryOvertakes, SideRecordsLeaked,
+            UncertaintyForgotten,
+        };
+        let of_retries = matches!(
+            self.rule(),
+            Some(IdleRetryUnmarked | MarksWithoutFloor | RetryBesideOriginal | RetryOvertakes | UncertaintyForgotten)
+        );
+        of_retries || matches!(self.rule(), Some(LeaseEndUnnoticed | LockRevived | SideRecordsLeaked))
+    }
+
     fn needs_archived_splits(self) -> bool {
         use Mistake::{ChildArchivedEarly, LentSegmentDetached, SharedSegmentDeleted, TrimUnpublished};
         matches!(self.rule(), Some(ChildArchivedEarly | LentSegmentDetached | SharedSegmentDeleted | TrimUnpublished))
@@ -120,7 +133,7 @@ impl Planted {
     pub(super) fn needs_leases(self) -> Option<bool> {
         use Mistake::{LeaseInTransfer, PledgeForgotten, PledgeIgnored, ReadWithoutProof};
         match self.rule() {
-            Some(Mistake::LeaseInSplit | LeaseInTransfer | PledgeForgotten | PledgeIgnored) => Some(true),
+            Some(Mistake::ReceivedUnread | Mistake::LeaseInSplit | LeaseInTransfer | PledgeForgotten | PledgeIgnored) => Some(true),
             Some(ReadWithoutProof) => Some(false),
             _ => (self == Planted::LateClocks).then_some(true),
         }

@@ -142,6 +142,8 @@ pub(super) enum Action {
     Abandon {
         token: Token,
     },
+    /// One of the applications looks at its request.
+    Application,
     /// The operator's hand does what is next.
     Hand,
     /// The client of the named table takes a step.
@@ -284,6 +286,7 @@ impl Trace {
         for message in messages {
             match message {
                 PeerMessage::Raft { shard, from, to, bytes } => self.note((shard.0, from.0, to.0, &bytes[..])),
+                PeerMessage::Received { shard, peer, term, index } => self.note((shard.0, peer.0, term, index)),
                 PeerMessage::Gone { shard, peer, epoch } => self.note((shard.0, peer.0, epoch.0)),
                 PeerMessage::Archived { shard, index, hlc } => self.note((shard.0, index, hlc.as_u64())),
                 PeerMessage::Confirm { round, leads } | PeerMessage::Confirmed { round, leads } => {

@@ -115,6 +115,7 @@ impl Run {
         faults.extend(machines::draw(&mut options, &mut root.fork()));
         faults.extend(scenes::late_mail(&options, &faults, &mut root.fork()));
         super::splits::draw(&mut options, planted, &mut root.fork());
+        super::applications::draw(&mut options, &mut faults, planted, &mut root.fork());
         faults.sort_by_key(|timed| timed.at_micros);
         Run { about: format!("drawn from seed {seed}"), planted, expects: None, seed: draws, seeds: 1, options, faults, losses }
     }

@@ -188,7 +188,16 @@ impl Simulation {
             self.table_answered(token, &Outcome::Reply(reply));
             return None;
         }
-        let command = Command { shard, slots, call: call.into(), is_beside_queue: is_read, grant: None, room: ReplyRoom::default(), token };
+        let command = Command {
+            shard,
+            slots,
+            call: call.into(),
+            is_beside_queue: is_read,
+            grant: None,
+            room: ReplyRoom::default(),
+            token,
+            tag: None,
+        };
         self.queue.after(MILLI, Action::Arrive { node, life, event: Event::Commands(vec![command]) });
         Some(())
     }

@@ -2,11 +2,10 @@
 
 use super::{cell, commands::rows, head};
 use crate::repository::File;
-use std::collections::BTreeMap;
-use std::fmt::Write;
+use std::{collections::BTreeMap, fmt::Write};
 
 /// Commands that Redis does not have.
-const OWN: [&str; 1] = ["waitarchived"];
+const OWN: [&str; 8] = ["breaklock", "hop", "keyrange", "lock", "once", "unlock", "waitarchived", "withlock"];
 
 /// The page of all commands of Redis. `known` is the file with the lists `MISSING` and `DIFFERENT`, `files` are those of the commands: what has a row
 /// there is never missing.
