@@ -41,7 +41,7 @@ pub(super) fn size_pools() -> Result<(), EngineError> {
     Ok(())
 }
 
-/// Queues and what is due are removed where the next look begins: each would pass everything that was ever removed there, and so would KEYRANGE. So files with many removed records
+/// Queues and what is due are removed where the next look begins: each would pass everything that was ever removed there. So files with many removed records
 /// are compacted early. In every family, a memtable is flushed at the next write once a scan has met many in it: in one run, or scattered between the
 /// records that are left.
 pub(super) fn options_of(family: TabletFamily, shared: &Options) -> Options {
@@ -50,8 +50,10 @@ pub(super) fn options_of(family: TabletFamily, shared: &Options) -> Options {
     const REMOVED_IN_MEMTABLE: u32 = 10_000;
     const REMOVED_PER_RECORD: u32 = 10;
     let mut options = shared.clone();
-    if TabletFamily::CONTENT.contains(&family) {
+    if matches!(family, TabletFamily::Data | TabletFamily::Due) {
         options.add_compact_on_deletion_collector_factory_count_only(WINDOW, REMOVED_IN_WINDOW);
+    }
+    if TabletFamily::CONTENT.contains(&family) {
         options.set_memtable_op_scan_flush_trigger(REMOVED_IN_MEMTABLE);
         options.set_memtable_avg_op_scan_flush_trigger(REMOVED_PER_RECORD);
     }
