@@ -262,7 +262,8 @@ mod tests {
 
     #[test]
     fn one_fault_less_leaves_the_others_as_they_were() {
-        let run = Run::of(7, true, None);
+        // A run without a mutant also draws splits and applications.
+        let run = Run::of(7, true, Some(Planted::StrayRecord));
         let again = Run::of(7, true, Some(Planted::StaleReads));
         assert_eq!((&run.options, &run.faults, run.seed), (&again.options, &again.faults, again.seed));
         assert!(run.log().lines().count() > run.faults(), "{}", run.log());
