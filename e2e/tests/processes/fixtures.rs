@@ -216,7 +216,7 @@ fn level_of(data: &Path) -> Result<FeatureLevel, Failure> {
 }
 
 fn options(archive: ArchiveSettings) -> Options {
-    Options { settings: Settings { archive: Some(archive), ..Settings::default() }, ..Options::three_nodes(SHARDS) }
+    Options { settings: Settings { archive: Some(archive), tick_millis: 100, ..Settings::default() }, ..Options::three_nodes(SHARDS) }
 }
 
 fn layout(path: &str) -> Layout {

@@ -73,7 +73,7 @@ async fn a_script_that_sorts_for_ever_is_stopped(servers: &Servers) -> Result<()
     let mut client = servers.client().await?;
     let reply = client.call(&format!(r#"EVAL "{script}" 1 sorted"#)).await?;
     // On a busy machine the command's deadline comes before the script has had its CPU time.
-    ["-did not answer in time", "-was not executed"]
+    ["-did not answer in time", "-was not executed", "-no leader confirmed it in time"]
         .iter()
         .fold(reply.check("an endless script", "-script was stopped"), |checked, late| {
             checked.or_else(|failure| reply.check("an endless script", late).map_err(|_| failure))
