@@ -50,7 +50,11 @@ impl Archiver {
                 return;
             }
             let wanted = open.wanted.remove(0);
-            if cx.shards.status(wanted.shard).is_none() {
+            let Some(replica) = cx.shards.status(wanted.shard) else { continue };
+            // The status may be ahead of the mail. Entries that are archived already would get the HLC of the last such entry.
+            if wanted.from <= replica.archived.index {
+                let hint = ArchiveEvent::Hint { shard: wanted.shard, fork_epoch: replica.fork_epoch(), archived: replica.archived };
+                self.step_archive(cx, hint);
                 continue;
             }
             match self.read_committed(cx, wanted) {
