@@ -130,7 +130,9 @@ impl Simulation {
 
     /// Once everything is mended a disk that rotted is replaced by an empty one, when nothing else is under way.
     pub(super) fn replace_damaged(&mut self) {
-        if self.era == 0 || !self.hand.may_replace() || !self.crowd.is_idle() {
+        // Writers may be waiting for this very replica, as the only one in a second zone.
+        let is_due = self.crowd.is_idle() || self.options.durability.in_two_zones;
+        if self.era == 0 || !self.hand.may_replace() || !is_due {
             return;
         }
         if let Some(node) = self.damaged() {
