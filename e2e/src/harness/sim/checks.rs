@@ -255,7 +255,9 @@ impl Simulation {
         }
         let tablet = self.nodes[node].disk.tablets.newest(shard);
         let tablet = tablet.ok_or_else(|| Check::Replicas.says(format!("node {node} lost its tablet of shard {shard}")))?;
-        let applied = tablet.get(TabletFamily::System, APPLIED_KEY).ok().flatten().and_then(|bytes| Applied::decode(&bytes));
+        // `get` fails where the disk has rotted.
+        let applied = tablet.records(TabletFamily::System).into_iter().find(|(key, _)| key == APPLIED_KEY);
+        let applied = applied.and_then(|(_, bytes)| Applied::decode(&bytes));
         if applied.as_ref().is_some_and(|applied| applied.index > replica.applied) {
             // A snapshot is there, and its host has not heard of it.
             return Ok(());
