@@ -394,6 +394,8 @@ impl Simulation {
         match (leaving, coming) {
             _ if report.is_joint => Some(Vec::new()),
             (None, _) => None,
+            // The child of a split may have inherited a learner, which needs no successor.
+            (Some(leaving), None) if leaving.role == MemberRole::Learner => Some(vec![MemberChange::Remove { peer: leaving.peer }]),
             // Planned by the word of a leader of the past: nobody comes for the one that would go.
             (_, Some(coming)) if coming.role == MemberRole::Voter => None,
             // What stopped catches up no more: it goes, and comes anew.
