@@ -16,7 +16,7 @@ pub use mutants::planted;
 use crate::{
     checker,
     failure::Failure,
-    harness::sim::{Check, Counts, Planted, Played, Run, Violation},
+    harness::sim::{Check, Counts, Planted, Played, Run, StreamCounts, Violation},
     say::say,
 };
 use std::{
@@ -38,6 +38,9 @@ const PLAYED_TWICE: u64 = 20;
 /// One seed of so many loses every disk and is restored.
 const RESTORED: u64 = 6;
 
+/// Of the other seeds, one of so many has change streams.
+const STREAMED: u64 = 4;
+
 /// How often a run says how far it is.
 const PROGRESS: Duration = Duration::from_secs(30);
 
@@ -54,17 +57,33 @@ pub enum Story {
     Trouble,
     /// Trouble beside a bucket, then the loss of every disk, and restores.
     Loss,
+    /// Trouble beside a bucket, with consumers of change streams and a mirror.
+    Streams,
 }
 
 impl Story {
     /// The story of a seed.
     pub fn of(seed: u64) -> Story {
-        if seed.is_multiple_of(RESTORED) { Story::Loss } else { Story::Trouble }
+        match seed {
+            _ if seed.is_multiple_of(RESTORED) => Story::Loss,
+            // Options follow from small remainders of the seed, and each story must meet all of them.
+            _ if fastrand::Rng::with_seed(seed).u64(..STREAMED) == 0 => Story::Streams,
+            _ => Story::Trouble,
+        }
     }
 
     /// The story in which a mistake can show.
     fn for_mistake(mistake: Option<Planted>, seed: u64) -> Story {
-        if mistake.is_some_and(Planted::needs_bucket) { Story::Loss } else { Story::of(seed) }
+        match mistake {
+            Some(mistake) if mistake.needs_streams() => Story::Streams,
+            Some(mistake) if mistake.needs_bucket() => Story::Loss,
+            _ => Story::of(seed),
+        }
+    }
+
+    /// Other mutants are looked for without streams, which keeps their runs short.
+    fn has_streams(self, planted: Option<Planted>) -> bool {
+        self == Story::Streams && planted.is_none_or(Planted::needs_streams)
     }
 
     /// What is played.
@@ -72,12 +91,16 @@ impl Story {
         if planted.is_some_and(Planted::needs_operators) {
             return self.by_operators(seed, planted);
         }
-        Run::of(seed, self == Story::Loss, planted)
+        if self.has_streams(planted) { Run::with_streams(seed, planted, false) } else { Run::of(seed, self == Story::Loss, planted) }
     }
 
     /// Likewise, and operators look after the cluster in any case.
     fn by_operators(self, seed: u64, planted: Option<Planted>) -> Run {
-        Run::by_operators(seed, self == Story::Loss, planted)
+        if self.has_streams(planted) {
+            Run::with_streams(seed, planted, true)
+        } else {
+            Run::by_operators(seed, self == Story::Loss, planted)
+        }
     }
 }
 
@@ -150,6 +173,7 @@ pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool) -> Result<bool, Failur
     let rate = done as f64 * 3_600.0 / begun.elapsed().as_secs_f64();
     let of = |figure: fn(&Counts) -> u64| median(tally.counts.iter().map(figure));
     say(format!("sim: SEED_BASE={first} SEEDS={count}{operators}"));
+    say_streams(&tally.counts);
     say(format!(
         "sim: seeds={done} violations={} seeds_per_hour={rate:.0} ops_median={} faults_median={} leader_changes_median={} restores={} copied_tablets={} splits={} recoveries={}",
         tally.violations,
@@ -162,6 +186,21 @@ pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool) -> Result<bool, Failur
         tally.counts.iter().map(|counts| counts.recoveries).sum::<u64>(),
     ));
     Ok(tally.violations == 0)
+}
+
+fn say_streams(counts: &[Counts]) {
+    let sum = |figure: fn(&StreamCounts) -> u64| counts.iter().map(|counts| figure(&counts.streams)).sum::<u64>();
+    say(format!(
+        "sim: stream_seeds={} events={} resets={} bucket_reads={} changes_lost={} mirrored={} staged={} switchovers={}",
+        sum(|streams| u64::from(streams.events > 0)),
+        sum(|streams| streams.events),
+        sum(|streams| streams.resets),
+        sum(|streams| streams.bucket_reads),
+        sum(|streams| streams.lost),
+        sum(|streams| streams.mirrored),
+        sum(|streams| streams.staged),
+        sum(|streams| streams.switchovers),
+    ));
 }
 
 /// Plays a seed and judges what it leaves: its history, and now and then that it is the same run again.

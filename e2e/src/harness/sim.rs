@@ -65,6 +65,7 @@ mod scratch_copy;
 mod shrink;
 mod splits;
 mod steps;
+mod streams;
 mod tables;
 mod upkeep;
 mod violation;
@@ -101,6 +102,7 @@ use std::{
 pub use steps::Step;
 use strata_base::{ShardId, StoreId};
 use strata_node::host::Event;
+pub use streams::{StreamCounts, StreamOptions};
 pub use violation::{Check, Violation};
 pub use volumes::Mishap;
 
@@ -125,6 +127,8 @@ pub struct Counts {
     pub agreed: u64,
     /// Uploads of segments that succeeded, and those that failed.
     pub segment_uploads: (u64, u64),
+    /// What consumers and mirrors did.
+    pub streams: StreamCounts,
 }
 
 /// A simulation that ended well.
@@ -158,6 +162,7 @@ struct Simulation {
     network: Network,
     crowd: Crowd,
     applications: applications::Applications,
+    streams: streams::Streams,
     hand: Hand,
     loads: tables::Loads,
     /// Who founds and mends the cluster, where no hand does.
@@ -214,6 +219,7 @@ impl Simulation {
         Simulation {
             crowd: Crowd::new(options.clients),
             applications: Default::default(),
+            streams: Default::default(),
             archive_added_ms: None,
             is_archive_whole: options.adds_archive_micros.is_none(),
             options,
@@ -282,7 +288,7 @@ impl Simulation {
 
     fn played(self) -> Played {
         let (crowd, steps) = (&self.crowd, self.trace.steps());
-        let summary = format!(
+        let mut summary = format!(
             "{} nodes, {} shards: {} acknowledged, {} read by leases, {} from followers, {} from the bucket, {} unknown, {} refused by full disks, {} crashes, {} drained, {} replicas stopped, {} snapshots, {} restores ({} tablets compared), {} comparisons, {} loads, {steps} steps",
             self.nodes.len(),
             self.options.shards,
@@ -301,7 +307,12 @@ impl Simulation {
             self.witness.compared,
             self.loads.switches,
         );
+        let streams @ StreamCounts { events, bucket_reads, mirrored, switchovers, .. } = self.streams.counts;
+        if self.options.streams.is_some() {
+            summary += &format!("; {events} events, {bucket_reads} reads of history, {mirrored} mirrored, {switchovers} switchovers");
+        }
         let counts = Counts {
+            streams,
             operations: crowd.acknowledged,
             faults: self.faults + self.ends.len() as u64,
             leader_changes: self.witness.leader_changes(),
@@ -327,6 +338,9 @@ impl Simulation {
         }
         if self.options.has_applications {
             self.queue.after(0, Action::Application);
+        }
+        if self.options.streams.is_some() {
+            self.queue.after(0, Action::Streams);
         }
         self.queue.after(0, Action::Hand);
         self.queue.after(0, Action::Look);
@@ -354,6 +368,7 @@ impl Simulation {
 
         self.look_last(faults_end)?;
         self.converge(faults_end)?;
+        self.drain_streams()?;
         if self.lose_quorum_and_recover()? {
             self.lose_and_restore()?;
         }
@@ -439,6 +454,7 @@ impl Simulation {
 
     /// Every disk is lost, again and again, amid a restore too; what is restored must serve.
     fn lose_and_restore(&mut self) -> Result<(), Violation> {
+        self.end_streams();
         let losses = std::mem::take(&mut self.losses);
         let last = losses.len().saturating_sub(1);
         for (nth, loss) in losses.into_iter().enumerate() {
@@ -541,6 +557,10 @@ impl Simulation {
             }
             Action::Purge { node, life } if self.lives(node, life) => self.purged(node),
             Action::ReadCold { node, life, read } if self.lives(node, life) => self.read_cold(node, *read),
+            Action::ReadLog { node, life, read } if self.lives(node, life) => {
+                let (token, outcome) = read.perform();
+                self.command_done(token, &outcome);
+            }
             Action::ReadFrozen { node, life, read, wanted } if self.lives(node, life) => self.read_frozen(node, *read, wanted),
             Action::Prefetch { node, life, job } if self.lives(node, life) => {
                 // The snapshot is taken now, and writes may be applied before its records reach the host.
@@ -562,6 +582,7 @@ impl Simulation {
             Action::Client { number } => self.client_steps(number),
             Action::Abandon { token } => self.abandon(token),
             Action::Application => self.run_application(),
+            Action::Streams => self.step_streams(),
             Action::Table => self.use_table(),
             Action::AddArchive => self.add_archive(),
             Action::Hand => self.hand_steps(),

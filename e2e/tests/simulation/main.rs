@@ -142,6 +142,23 @@ fn walks_of_many_turns_keep_every_promise() -> Result<(), Failure> {
     Failure::unless(stored > 50 && failed > 0, || format!("only {stored} segments were stored, and {failed} uploads failed"))
 }
 
+/// With short logs and small entries, so that readers need the bucket and large values are staged.
+#[test]
+fn consumers_and_mirrors_keep_every_promise() -> Result<(), Failure> {
+    let (first, count) = (number("STRATA_SEED")?.unwrap_or(1), number("STRATA_SEEDS")?.unwrap_or(2));
+    let runs = (first..).map(|seed| Run::with_streams(seed, None, false)).filter(|Run { options, .. }| {
+        let is_small = options.log_bytes < 1 << 20 && options.command_bound.is_some() && options.value_bytes.is_some();
+        is_small && options.operator.is_none() && options.time_is_sound
+    });
+    let mut counts = Vec::new();
+    for (run, _) in runs.zip(0..count) {
+        counts.push(played(&run, &run.about)?.counts.streams);
+    }
+    say(format!("simulation: {counts:?}"));
+    let has_all = counts.iter().any(|of| of.events > 100 && of.bucket_reads > 0 && of.staged > 0 && of.switchovers >= 2);
+    Failure::unless(has_all, || format!("no run had events, history, staged values, and a switchover there and back: {counts:?}"))
+}
+
 #[test]
 fn a_life_goes_on_from_what_the_one_before_left() -> Result<(), Failure> {
     let mut gone_on = 0;

@@ -393,6 +393,9 @@ impl Simulation {
         if token & super::forwarding::TOKENS != 0 {
             return self.applications.hear(token, outcome);
         }
+        if token & super::streams::TOKENS != 0 {
+            return self.streams.replies.hear(token, outcome);
+        }
         let Some(pending) = self.crowd.pending.remove(&token) else { return self.table_answered(token, outcome) };
         let believed = self.planted == Some(Planted::RefusalsBelieved) && pending.call.name == "set";
         let fate = match outcome {

@@ -24,6 +24,8 @@ pub(super) struct Draws {
     pub(super) copies: Rng,
     /// What the applications ask, and what becomes of their links.
     pub(super) applications: Rng,
+    /// What consumers, mirrors and their writers do.
+    pub(super) streams: Rng,
 }
 
 impl Draws {
@@ -40,6 +42,7 @@ impl Draws {
             operator: root.fork(),
             copies: root.fork(),
             applications: root.fork(),
+            streams: root.fork(),
         }
     }
 }

@@ -42,6 +42,10 @@ impl Simulation {
                 self.queue.after(delay, Action::Flush { node, life, shard, generation, applied, tablet });
             }
             Effect::Read(read) => self.begin_cold_read(node, read),
+            Effect::ReadLog(read) => {
+                let delay = self.cold_read_delay(node).min(200 * MILLI);
+                self.queue.after(delay, Action::ReadLog { node, life, read });
+            }
             Effect::Prefetch(job) => {
                 let delay = self.cold_read_delay(node);
                 self.queue.after(delay, Action::Prefetch { node, life, job });

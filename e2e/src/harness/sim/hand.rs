@@ -188,6 +188,7 @@ impl Simulation {
             }
         }
         self.step_splits();
+        self.step_pair();
         self.step_replacement();
         self.replace_damaged();
         if self.options.compares && self.era == 0 {
@@ -279,6 +280,7 @@ impl Simulation {
         };
         if let Some((_, leader, _)) = self.nth_leader(0) {
             let before_millis = EPOCH_MILLIS + (self.queue.now() / MILLI).saturating_sub(retention_ms);
+            let before_millis = before_millis.min(self.mirror_floor_ms());
             self.hand.floor_ms = self.hand.floor_ms.max(before_millis);
             self.order(leader, OrderKind::TrimArchive { before_millis, keep: BTreeMap::new(), retention_millis: 0 });
             self.step_backups(leader);
@@ -360,7 +362,9 @@ impl Simulation {
     fn step_replacement(&mut self) {
         let Some(Replacement { new, old, only }) = self.hand.replacement else { return };
         let mut is_done = self.hand.desks.iter().all(|desk| desk.todo.is_empty()) && self.catalog().ordered_split().is_none();
-        for (shard, _) in self.hand.shards.clone().into_iter().filter(|(shard, _)| only.is_none_or(|only| only == *shard)) {
+        let mut shards: Vec<ShardId> = self.hand.shards.iter().map(|(shard, _)| *shard).collect();
+        shards.extend(self.catalog().tables.iter().flat_map(|table| table.shard_ids()));
+        for shard in shards.into_iter().filter(|shard| only.is_none_or(|only| only == *shard)) {
             let Some((leader, report)) = self.leader(shard) else {
                 is_done = false;
                 continue;

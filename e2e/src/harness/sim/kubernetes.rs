@@ -118,6 +118,9 @@ fn declared(options: &Options, zones: usize, uid: u64) -> KVCluster {
             "bootstrap": { "attachFirst": options.attach_first },
         },
     });
+    if options.streams.is_some() {
+        manifest["spec"]["changes"] = true.into();
+    }
     if options.has_table {
         manifest["spec"]["tables"] = json!([{ "name": super::tables::TABLE, "shards": 2 }]);
     }

@@ -37,6 +37,9 @@ pub(super) const ARCHIVED_BOUND: u64 = 340 * SECOND;
 /// some.
 pub(super) const RESTORED_BOUND: u64 = 270 * SECOND;
 
+/// How long a switchover may take on a cluster at rest, and then the readers of streams to reach their ends, in simulated microseconds.
+pub(super) const STREAMS_BOUND: u64 = 40 * SECOND;
+
 /// How many actions a simulation may take; one that needs more goes in circles.
 pub(super) const ACTIONS_MAX: u64 = 20_000_000;
 

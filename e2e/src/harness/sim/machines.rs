@@ -123,6 +123,7 @@ impl Simulation {
         let Some(host) = &mut self.nodes[node].host else { return };
         let effects = host.machine(machine).turn(moment, mailbox, events);
         self.trace.note((node, machine, effects.len()));
+        self.record_log(node, &effects);
         for effect in effects {
             let step = Step::of_effect(&effect);
             if self.lives(node, life) {

@@ -5,6 +5,7 @@ use super::{
     limits::{CLIENTS_MAX, NODES_MAX, PART_BYTES, RATES_PERCENT, SHARDS_MAX, THINK_MICROS, TROUBLE_MICROS},
     operator_faults::OperatorTrouble,
     queue::{MILLI, SECOND},
+    streams::StreamOptions,
 };
 use fastrand::Rng;
 use serde::{Deserialize, Serialize};
@@ -110,6 +111,9 @@ pub struct Options {
     /// When the archive is added to the manifest, in microseconds, where the cluster begins without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adds_archive_micros: Option<u64>,
+    /// What is done with change streams, where tables have them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub streams: Option<StreamOptions>,
 }
 
 fn is_default(durability: &Durability) -> bool {
@@ -325,6 +329,7 @@ impl Options {
             loops: Vec::new(),
             feed_bytes: None,
             adds_archive_micros: None,
+            streams: None,
         };
         (options.with_parts(draw_part_bytes(draws).filter(|_| has_bucket)), swarm)
     }
@@ -389,6 +394,11 @@ impl Options {
         within(part, format!("part_bytes is not within {PART_BYTES:?}"))?;
         let may_add = self.operator.is_some() && self.store.is_some();
         within(may_add || self.adds_archive_micros.is_none(), "only operators add an archive, and only to a store".to_owned())?;
+        let may_stream = self.store.is_some() && !self.has_table;
+        within(may_stream || self.streams.is_none(), "streams need a store, and no table that is loaded".to_owned())?;
+        let is_pair = |pair: [u16; 2]| self.operator.is_none() && pair.iter().all(|shards| (1..=SHARDS_MAX).contains(shards));
+        let pair = self.streams.and_then(|streams| streams.pair);
+        within(pair.is_none_or(is_pair), format!("a pair needs 1 to {SHARDS_MAX} shards in each table, and no operators"))?;
         let zones = self.operator.map_or(0, |operator| operator.zones);
         within(zones == 0 || (zones == 3 && nodes >= 3), format!("{zones} zones are neither none nor three of {nodes} nodes"))?;
         let rates = self.rates_percent.iter().all(|rate| RATES_PERCENT.contains(rate));

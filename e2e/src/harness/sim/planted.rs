@@ -119,6 +119,12 @@ impl Planted {
         of_retries || matches!(self.rule(), Some(LeaseEndUnnoticed | LockRevived | SideRecordsLeaked))
     }
 
+    /// Whether only a consumer or a mirror can show it.
+    pub fn needs_streams(self) -> bool {
+        use Mistake::{DuplicateRun, FreezeEmitted, PositionApart, StandbyExpires, WatermarkFromClock};
+        matches!(self.rule(), Some(DuplicateRun | FreezeEmitted | PositionApart | StandbyExpires | WatermarkFromClock))
+    }
+
     fn needs_archived_splits(self) -> bool {
         use Mistake::{ChildArchivedEarly, LentSegmentDetached, SharedSegmentDeleted, TrimUnpublished};
         matches!(self.rule(), Some(ChildArchivedEarly | LentSegmentDetached | SharedSegmentDeleted | TrimUnpublished))

@@ -10,7 +10,7 @@ use std::{
 use strata_base::{PeerId, ShardId, StoreId};
 use strata_engine::{tablet::Tablet, tier::Call};
 use strata_kv::tiering::Wanted;
-use strata_node::host::{DiskRead, Event, MachineId, Mail, Making, PeerMessage, PrefetchJob};
+use strata_node::host::{DiskRead, Event, LogRead, MachineId, Mail, Making, PeerMessage, PrefetchJob};
 use strata_node_api::Order;
 
 /// What names a command that a client waits for.
@@ -92,6 +92,12 @@ pub(super) enum Action {
         life: u64,
         read: Box<DiskRead<Token>>,
     },
+    /// The disk has read entries for a change stream.
+    ReadLog {
+        node: usize,
+        life: u64,
+        read: Box<LogRead<Token>>,
+    },
     /// The store has answered what a read needs.
     ReadFrozen {
         node: usize,
@@ -144,6 +150,8 @@ pub(super) enum Action {
     },
     /// One of the applications looks at its request.
     Application,
+    /// Consumers, mirrors and their writers look at their requests.
+    Streams,
     /// The operator's hand does what is next.
     Hand,
     /// The client of the named table takes a step.

@@ -73,7 +73,8 @@ impl Simulation {
             format!("after the recovery: {:?}", self.is_converged())
         })?;
         self.options.reads_followers = reads_followers;
-        self.work_on_recovered_data().map(|()| true)
+        self.work_on_recovered_data()?;
+        self.drain_streams().map(|()| true)
     }
 
     /// Amid faults, operators seldom find a shard well enough to split.
@@ -146,6 +147,7 @@ impl Simulation {
         }
         for (shard, (index, _)) in &ends {
             self.witness.forget_after(*shard, *index);
+            self.streams.log.forget_after(*shard, *index, lost);
             self.evidence.forget_log(*shard);
             self.applied_writes.remove(shard);
         }

@@ -80,6 +80,13 @@ impl Run {
         Run::drawn(seed, has_bucket, planted, true)
     }
 
+    /// A run beside a bucket in which consumers read change streams. Without operators, two tables also mirror each other.
+    pub fn with_streams(seed: u64, planted: Option<Planted>, by_operators: bool) -> Run {
+        let mut run = Run::drawn(seed, true, planted, by_operators);
+        super::streams::draw(&mut run, &mut Rng::with_seed(!seed));
+        run
+    }
+
     fn drawn(seed: u64, has_bucket: bool, planted: Option<Planted>, by_operators: bool) -> Run {
         let mut root = Rng::with_seed(seed);
         let (mut of_options, mut of_faults, mut of_losses) = (root.fork(), root.fork(), root.fork());
@@ -221,6 +228,8 @@ impl Run {
         within(self.faults() <= FAULTS_MAX, &format!("it has more than {FAULTS_MAX} faults"))?;
         within(self.losses.len() <= LOSSES_MAX, &format!("it has more than {LOSSES_MAX} losses"))?;
         within(self.losses.is_empty() || self.options.store.is_some(), "everything is lost and there is no store to restore from")?;
+        let has_pair = self.options.streams.is_some_and(|streams| streams.pair.is_some());
+        within(self.losses.is_empty() || !has_pair, "everything is lost and mirrored tables are not restored")?;
         let amid = self.losses.iter().flat_map(Loss::all_faults);
         self.faults.iter().chain(amid).try_for_each(|timed| timed.fault.check(&self.options))
     }

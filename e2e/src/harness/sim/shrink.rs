@@ -196,7 +196,7 @@ impl<P: FnMut(&Run) -> Option<Violation>, E: Fn(&Shrunk) -> bool> Search<P, E> {
             |run| run.options.rates_percent.fill(100),
             |run| run.options.log_bytes = 64 << 20,
             |run| run.options.store = run.options.store.map(|_| StoreTrouble::default()),
-            |run| run.options.store = run.options.store.filter(|_| !run.losses.is_empty()),
+            |run| run.options.store = run.options.store.filter(|_| !run.losses.is_empty() || run.options.streams.is_some()),
         ];
         for change in changes {
             let mut candidate = self.best.run.clone();

@@ -68,8 +68,8 @@ impl Simulation {
     /// The shard of a key and its slots, as a node's connections know them; at times as another node does that has not heard of a split.
     pub(super) fn route_of(&self, node: usize, key: &str) -> (ShardId, Option<SlotRange>) {
         let slot = slot_of(key.as_bytes());
-        let splits = &self.nodes[node].routes.catalog().splits;
-        if let Some(split) = splits.iter().find(|split| split.slots.contains(slot) && self.queue.now().is_multiple_of(7)) {
+        let mut splits = self.nodes[node].routes.catalog().splits.iter().filter(|split| split.table == TableId::DEFAULT);
+        if let Some(split) = splits.find(|split| split.slots.contains(slot) && self.queue.now().is_multiple_of(7)) {
             return (split.parent, Some(split.slots));
         }
         let route =

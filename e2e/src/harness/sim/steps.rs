@@ -94,6 +94,7 @@ impl Step {
             | Effect::Place(_)
             | Effect::Done { .. }
             | Effect::Read(_)
+            | Effect::ReadLog(_)
             | Effect::Prefetch(_)
             | Effect::Answer { .. }
             | Effect::Publish(_)

@@ -33,6 +33,10 @@ pub enum Check {
     Host,
     /// A cluster begins once, is restored where it can be, and obeys one operator at a time.
     Operator,
+    /// Readers of a change stream get the committed changes, once and in order, and nothing internal.
+    Stream,
+    /// A standby holds what its source held at its position, and a switchover loses nothing.
+    Mirror,
     /// Histories are linearizable, says the checker outside.
     Linearizability,
 }
@@ -54,6 +58,8 @@ impl Check {
             Check::Liveness => "liveness",
             Check::Host => "host",
             Check::Operator => "operator",
+            Check::Stream => "stream",
+            Check::Mirror => "mirror",
             Check::Linearizability => "linearizability",
         }
     }
