@@ -8,7 +8,7 @@
 use super::{node_process::ArchiveSettings, object_store::BUCKET, process::ProcessCluster, wait};
 use crate::{failure::Failure, workload::slot::slot_of};
 use std::{collections::BTreeMap, time::Duration};
-use strata_base::{Epoch, Hlc, IncarnationId, ShardId, SlotRange, TableId};
+use strata_base::{Epoch, Hlc, IncarnationId, ShardId, SlotRange, StreamRole, TableId};
 use strata_engine::{
     objects::ObjectError,
     tier::{
@@ -28,7 +28,7 @@ use strata_node::{
 };
 use strata_node_api::{
     Answer, ArchiveClaim, ArchivePlace, CheckpointReport, ClaimState, Member, MemberRole, OrderKind, Report, RestoreOrder, RestoreShard,
-    RestoreState, ShardArchive, ShardOrigin,
+    RestoreState, STREAMS_SETTING, ShardArchive, ShardOrigin,
 };
 
 /// How long what a bucket is asked for may take to be seen in reports.
@@ -57,6 +57,15 @@ pub struct Restoring {
     order: RestoreOrder,
     document: ClusterDocument,
     gone: String,
+}
+
+impl Restoring {
+    /// The same restore, whose default table has a change stream and a role before it serves.
+    #[must_use]
+    pub fn with_role(mut self, role: StreamRole) -> Restoring {
+        self.document.settings.insert(STREAMS_SETTING.to_owned(), serde_json::json!({ "": role }));
+        self
+    }
 }
 
 /// What the nodes said of their archive at about one moment, as an operator collects it.

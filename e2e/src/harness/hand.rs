@@ -3,6 +3,7 @@
 mod catalog;
 mod recovery;
 mod split;
+mod stream;
 
 use super::{process::ProcessCluster, wait};
 use crate::failure::Failure;

@@ -105,7 +105,7 @@ async fn run(program: &str, arguments: &[&str]) -> Result<String, Failure> {
 }
 
 /// The interpreter on the path, or the system's, if it has redis-py with its cluster client.
-fn python_with_redis() -> Option<&'static str> {
+pub fn python_with_redis() -> Option<&'static str> {
     ["python3", "/usr/bin/python3"].into_iter().find(|python| {
         let probe = std::process::Command::new(python).args(["-c", "import redis.cluster"]).stderr(Stdio::null()).status();
         probe.is_ok_and(|status| status.success())

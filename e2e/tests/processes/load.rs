@@ -127,7 +127,7 @@ async fn build(scene: &Scene, files: &[PathBuf]) -> Result<Output, Failure> {
 }
 
 /// A build that ends well, and what it says.
-async fn built_well(scene: &Scene, files: &[PathBuf]) -> Result<String, Failure> {
+pub async fn built_well(scene: &Scene, files: &[PathBuf]) -> Result<String, Failure> {
     let Output { status, stdout, stderr } = build(scene, files).await?;
     let (said, told) = (String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
     Failure::unless(status.success(), || format!("strata-load should end well, and said {told}"))?;
@@ -141,11 +141,11 @@ async fn refused(scene: &Scene, files: &[PathBuf], named: &str) -> Result<(), Fa
     Failure::unless(status.code() == Some(1) && told.contains(named), || format!("strata-load should say {named:?}, and said {told}"))
 }
 
-fn layout() -> Layout {
+pub fn layout() -> Layout {
     Layout::new(PATH).expect("it is a sensible path")
 }
 
-fn write(folder: &Path, name: &str, text: &str) -> Result<PathBuf, Failure> {
+pub fn write(folder: &Path, name: &str, text: &str) -> Result<PathBuf, Failure> {
     let path = folder.join(name);
     std::fs::write(&path, text).map_err(Failure::of(format!("write {}", path.display())))?;
     Ok(path)

@@ -27,7 +27,7 @@ async fn change(scene: &Scene, catalog: &mut Catalog, edit: impl FnOnce(&mut Cat
 }
 
 /// Waits until every node has so many replicas of a table, each with a leader.
-async fn until_held(scene: &Scene, table: TableId, count: usize) -> Result<(), Failure> {
+pub async fn until_held(scene: &Scene, table: TableId, count: usize) -> Result<(), Failure> {
     wait::until(DEADLINE, &format!("every node holds {count} shards of table {table}"), async || {
         for node in scene.cluster.indexes() {
             let report = scene.cluster.report(node).await?;
@@ -42,7 +42,7 @@ async fn until_held(scene: &Scene, table: TableId, count: usize) -> Result<(), F
 }
 
 /// An empty table begins to serve under a name, in place of the one that had it.
-async fn serve(scene: &Scene, catalog: &mut Catalog, name: &str, slots: Vec<SlotRange>) -> Result<(), Failure> {
+pub async fn serve(scene: &Scene, catalog: &mut Catalog, name: &str, slots: Vec<SlotRange>) -> Result<(), Failure> {
     let (id, count) = (TableId(catalog.last_table.0 + 1), slots.len());
     let shard = |(nth, slots): (u32, SlotRange)| {
         let shard = ShardId::derive(scene.cluster.incarnation().0, id.0, nth);
