@@ -38,6 +38,7 @@ mod attach;
 #[cfg(feature = "disk")]
 mod blobs;
 mod bulk;
+mod changes;
 #[cfg(feature = "disk")]
 pub mod cold;
 mod collections;
@@ -105,6 +106,10 @@ pub const ROWS: &[&str] = &[
     keyrange::NAME,
     write_path::CPU,
     write_path::RECEIVED,
+    changes::DELAY,
+    changes::CPU,
+    changes::STALLED,
+    changes::REPLAY,
     "get_cold_vs_rocksdb",
     "write_amplification",
     tiering::SPACE,
@@ -286,6 +291,7 @@ pub async fn run(wish: Wish) -> Result<(), Failure> {
     }
     tiering::rows(&mut ground).await?;
     write_path::rows(&ground).await?;
+    changes::rows(&ground).await?;
     of_large_shards(&ground).await?;
     #[cfg(feature = "disk")]
     of_disks_and_buckets(&mut ground).await?;

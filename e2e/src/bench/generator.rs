@@ -5,6 +5,7 @@
 //! keys are now.
 
 pub mod open_loop;
+pub mod paced;
 mod zipf;
 
 use super::{

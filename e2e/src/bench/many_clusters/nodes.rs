@@ -209,6 +209,7 @@ fn replica(order: &Order) -> Option<ShardReport> {
         needs_source: None,
         half_bytes: None,
         split_work: None,
+        stream: None,
         recoveries: Vec::new(),
         survivor: None,
     })
