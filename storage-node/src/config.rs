@@ -4,7 +4,7 @@
 
 mod archive;
 
-pub use archive::{Archive, Checkpoint, EncryptionKind, OnStoreDown, Tiering};
+pub use archive::{Archive, Checkpoint, EncryptionKind, OnStoreDown, SourceStore, Tiering};
 pub use strata_founding::STANDALONE;
 
 use serde::Deserialize;
@@ -68,6 +68,8 @@ pub struct Config {
     pub raft: Raft,
     /// Where the log archive and the checkpoints go. Default: nowhere.
     pub archive: Option<Archive>,
+    /// Another store that a restore reads from. Default: none.
+    pub source: Option<SourceStore>,
     /// When checkpoints are made.
     #[serde(default)]
     pub checkpoint: Checkpoint,
@@ -267,6 +269,7 @@ impl Config {
             limits,
             raft,
             archive: None,
+            source: None,
             checkpoint,
             tiering: None,
             traces_endpoint: None,
@@ -303,6 +306,9 @@ impl Config {
         }
         if let Some(archive) = &self.archive {
             archive.check_beside(self.limits.log_bytes.unwrap_or(LOG_BYTES_MIN))?;
+        }
+        if let Some(source) = &self.source {
+            source.check(self.archive.is_some())?;
         }
         if let Some(tiering) = &self.tiering {
             tiering.check(self.archive.is_some())?;
@@ -364,6 +370,18 @@ const OVERRIDES: &[(&str, &str)] = &[
     ("ARCHIVE_FLUSH_INTERVAL_MILLIS", "archive.flush_interval_millis"),
     ("ARCHIVE_LOCAL_LOG_BOUND_BYTES", "archive.local_log_bound_bytes"),
     ("ARCHIVE_ON_STORE_DOWN", "archive.on_store_down"),
+    ("SOURCE_ENDPOINT", "source.endpoint"),
+    ("SOURCE_REGION", "source.region"),
+    ("SOURCE_BUCKET", "source.bucket"),
+    ("SOURCE_ACCESS_KEY_ID_FILE", "source.access_key_id_file"),
+    ("SOURCE_SECRET_ACCESS_KEY_FILE", "source.secret_access_key_file"),
+    ("SOURCE_SESSION_TOKEN_FILE", "source.session_token_file"),
+    ("SOURCE_ROLE_ARN", "source.role_arn"),
+    ("SOURCE_WEB_IDENTITY_TOKEN_FILE", "source.web_identity_token_file"),
+    ("SOURCE_STS_ENDPOINT", "source.sts_endpoint"),
+    ("SOURCE_AMBIENT_CREDENTIALS", "source.ambient_credentials"),
+    ("SOURCE_CA_FILE", "source.ca_file"),
+    ("SOURCE_VIRTUAL_HOST", "source.virtual_host"),
     ("CHECKPOINT_INTERVAL_SECONDS", "checkpoint.interval_seconds"),
     ("TIERING_COLD_AFTER_SECONDS", "tiering.cold_after_seconds"),
     ("TRACES_ENDPOINT", "traces_endpoint"),
@@ -375,6 +393,8 @@ const NUMBERS: &[&str] = &["_bytes", "_millis", "_seconds", "_one_in", "connecti
 
 /// The keys that hold `true` or `false`.
 const SWITCHES: &[&str] = &[
+    "source.ambient_credentials",
+    "source.virtual_host",
     "archive.ambient_credentials",
     "archive.omit_multipart_checksums",
     "archive.virtual_host",

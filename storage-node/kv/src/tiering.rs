@@ -109,6 +109,7 @@ pub struct Segment {
     /// When the shard needed it no more; zero while it does.
     pub detached: Hlc,
     /// `bucket/path` where it lies elsewhere than in the cluster's own archive, as after a restore into another path; otherwise empty.
+    /// In another store than the archive's, it is `endpoint bucket/path`.
     pub origin: String,
 }
 
@@ -469,14 +470,25 @@ pub fn wanted_by(call: &Call, view: &mut View<'_>) -> Result<Vec<Wanted>, Failur
     Ok(wanted)
 }
 
+/// The endpoint in a [`Segment::origin`], if it has one, and its `bucket/path`.
+pub fn split_origin(origin: &str) -> (Option<&str>, &str) {
+    origin.split_once(' ').filter(|(store, _)| store.contains("://")).map_or((None, origin), |(store, rest)| (Some(store), rest))
+}
+
 /// What makes the segments of a restored shard findable from an archive elsewhere: those that lie in the archive that it was restored from are named with that
 /// place, `bucket/path`, as `origin` knows it of the incarnation that wrote them.
 pub fn name_origins(restored: &dyn Read, origin: &dyn Fn(u64) -> Option<String>) -> Result<Vec<Effect>, ReadError> {
     let mut effects = Vec::new();
     restored.scan(Family::Meta, &record::segment_key(0), record::SEGMENTS_END, &mut |key, row| {
-        if let Some(segment) = Segment::decode(row).filter(|segment| segment.origin.is_empty())
-            && let Some(origin) = origin(segment.incarnation)
+        if let Some(segment) = Segment::decode(row)
+            && let Some(parent) = origin(segment.incarnation)
         {
+            let origin = match (split_origin(&parent).0, split_origin(&segment.origin)) {
+                (_, (None, "")) => parent,
+                // The parent inherited it too, and meant its own store.
+                (Some(store), (None, place)) => format!("{store} {place}"),
+                _ => return ControlFlow::Continue(()),
+            };
             let value = Segment { origin, ..segment }.encode();
             effects.push(Effect::Put { family: Family::Meta, key: Bytes::copy_from_slice(key), value });
         }

@@ -427,8 +427,8 @@ fn start_host(
         tier: config.archive.as_ref().map(|archive| tier_settings(config, archive, is_scratch)),
     };
     clear_checkpoints(&config.data_dir);
-    let open = if is_scratch { ObjectStores::read_only } else { ObjectStores::new };
-    let stores = || config.archive.as_ref().map(|archive| open(archive, tokio::runtime::Handle::current()));
+    let open = |archive| ObjectStores::open(archive, config.source.as_ref(), tokio::runtime::Handle::current(), is_scratch);
+    let stores = || config.archive.as_ref().map(open);
     let (objects, cold_objects) = (stores(), stores());
     let (peers, clients) = (peers.clone(), clients.clone());
     let around = Surroundings { clock, peers, clients, data_dir: config.data_dir.clone(), objects, cold_objects, fatal };

@@ -60,6 +60,69 @@ pub struct Archive {
     pub on_store_down: OnStoreDown,
 }
 
+/// A second S3 store, with the archive that the cluster is restored from. The node only reads there, and sends these credentials nowhere else.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SourceStore {
+    /// URL of the S3 server. Required.
+    pub endpoint: String,
+    /// Region that requests are signed for. Default: `us-east-1`.
+    #[serde(default = "default_region")]
+    pub region: String,
+    /// Name of the bucket. If `archive.endpoint` is the same server, only this bucket is read with these credentials. Required.
+    pub bucket: String,
+    /// As `archive.access_key_id_file`. Default: none.
+    pub access_key_id_file: Option<PathBuf>,
+    /// As `archive.secret_access_key_file`. Default: none.
+    pub secret_access_key_file: Option<PathBuf>,
+    /// As `archive.session_token_file`. Default: none.
+    pub session_token_file: Option<PathBuf>,
+    /// As `archive.role_arn`. Default: none.
+    pub role_arn: Option<String>,
+    /// As `archive.web_identity_token_file`. Default: none.
+    pub web_identity_token_file: Option<PathBuf>,
+    /// As `archive.sts_endpoint`. Default: Amazon's for the region.
+    pub sts_endpoint: Option<String>,
+    /// As `archive.ambient_credentials`. Default: false.
+    #[serde(default)]
+    pub ambient_credentials: bool,
+    /// As `archive.ca_file`. Default: those of the system.
+    pub ca_file: Option<PathBuf>,
+    /// As `archive.virtual_host`. Default: false.
+    #[serde(default)]
+    pub virtual_host: bool,
+}
+
+impl SourceStore {
+    /// The settings of a client for this store. They have no path.
+    pub fn settings(&self) -> Archive {
+        let source = self.clone();
+        Archive {
+            endpoint: source.endpoint,
+            region: source.region,
+            bucket: source.bucket,
+            access_key_id_file: source.access_key_id_file,
+            secret_access_key_file: source.secret_access_key_file,
+            session_token_file: source.session_token_file,
+            role_arn: source.role_arn,
+            web_identity_token_file: source.web_identity_token_file,
+            sts_endpoint: source.sts_endpoint,
+            ambient_credentials: source.ambient_credentials,
+            ca_file: source.ca_file,
+            virtual_host: source.virtual_host,
+            ..Archive::default()
+        }
+    }
+
+    /// What is wrong with it, naming the key and the remedy.
+    pub(super) fn check(&self, has_archive: bool) -> Result<(), String> {
+        if !has_archive {
+            return Err("source is for restores, which need a bucket: add the section [archive], or remove [source]".to_owned());
+        }
+        self.settings().check_store().map_err(|message| message.replacen("archive", "source", 1))
+    }
+}
+
 /// Who keeps the keys of server-side encryption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, clap::ValueEnum)]
 pub enum EncryptionKind {
@@ -198,8 +261,8 @@ impl Archive {
         }
     }
 
-    /// What is wrong with it, naming the key and the remedy.
-    pub fn check(&self) -> Result<(), String> {
+    /// Every message begins with the name of the section.
+    fn check_store(&self) -> Result<(), String> {
         check_url("endpoint", &self.endpoint)?;
         self.sts_endpoint.iter().try_for_each(|url| check_url("sts_endpoint", url))?;
         self.credentials()?;
@@ -212,6 +275,12 @@ impl Archive {
         if self.bucket.is_empty() || self.bucket.contains('/') {
             return Err(format!("archive.bucket is {:?}: name one bucket, and put what lies below it into archive.path", self.bucket));
         }
+        Ok(())
+    }
+
+    /// What is wrong with it, naming the key and the remedy.
+    pub fn check(&self) -> Result<(), String> {
+        self.check_store()?;
         Layout::new(self.path.as_str()).map_err(|error| format!("archive.path: {error}"))?;
         if !(10..=60_000).contains(&self.flush_interval_millis) {
             return Err(format!(

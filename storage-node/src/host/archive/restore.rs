@@ -314,7 +314,7 @@ impl Archiver {
 
     fn begin_fetch<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, finished: &BTreeSet<ObjectId>) {
         let settings = self.settings.clone();
-        let (own, part_bytes) = ((&settings.place.bucket[..], settings.layout.path()), settings.part_bytes);
+        let (own, part_bytes) = ((&settings.place, settings.layout.path()), settings.part_bytes);
         let Some(restore) = self.restoring(attempt) else { return };
         let Some(plan) = restore.plan.take() else { return };
         restore.origins = plan.shards.iter().map(|shard| (shard.shard, Origins::of(shard, own))).collect();

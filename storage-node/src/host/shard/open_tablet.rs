@@ -20,7 +20,7 @@ use strata_base::ShardId;
 use strata_engine::{
     EngineError,
     tablet::{Tablet, TabletChange, TabletFamily, TabletStore},
-    tier::{documents::ParentReference, restore::ShardPlan},
+    tier::{Place, documents::ParentReference, restore::ShardPlan},
 };
 use strata_kv::{AllCounts, tiering};
 
@@ -47,7 +47,7 @@ pub(crate) struct Inherited {
     pub(super) origins: Origins,
 }
 
-/// Where the values of a restored tablet lie that are in the bucket, as `bucket/path`; none for the cluster's own archive.
+/// Where the values of a restored tablet lie that are in the bucket, as the origin of a segment names it; none for the cluster's own archive.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Origins {
     /// Of those that came with its checkpoint.
@@ -57,10 +57,13 @@ pub(crate) struct Origins {
 }
 
 impl Origins {
-    /// Of a shard that was restored by a plan, for a cluster whose archive lies at `bucket` and `path`.
-    pub(crate) fn of(plan: &ShardPlan, (bucket, path): (&str, &str)) -> Origins {
+    /// Of a shard that was restored by a plan, for a cluster whose archive lies at `own` and `path`.
+    pub(crate) fn of(plan: &ShardPlan, (own, path): (&Place, &str)) -> Origins {
         let place = |at: &ParentReference| {
-            let is_own = (&at.place.bucket[..], at.path.path()) == (bucket, path);
+            if at.place.store.trim_end_matches('/') != own.store.trim_end_matches('/') {
+                return Some(format!("{} {}/{}", at.place.store, at.place.bucket, at.path.path()));
+            }
+            let is_own = (&at.place.bucket, at.path.path()) == (&own.bucket, path);
             (!is_own).then(|| format!("{}/{}", at.place.bucket, at.path.path()))
         };
         let replayed = plan.steps.iter().map(|step| (step.place.at.incarnation.0, place(&step.place.at))).collect();
@@ -172,5 +175,11 @@ mod tests {
             assert_eq!(named(1), "backups/default/shop", "what came from elsewhere before still lies there");
             assert_eq!(named(2), "", "and what the cluster wrote itself lies in its own archive");
         }
+        let origins = Origins { base: Some("https://east other/path".to_owned()), replayed: BTreeMap::new() };
+        let found = Inherited { tablet, origins }.found().expect("it can be read");
+        let clone = ViewReader(found.snapshot());
+        let rows = [1, 2].map(|number| clone.get(strata_kv::Family::Meta, &key(number)).expect("it can be read").expect("it is there"));
+        let named = rows.map(|row| Segment::decode(&row).expect("it decodes").origin);
+        assert_eq!(named, ["https://east backups/default/shop", "https://east other/path"], "a clone in another store names both");
     }
 }

@@ -1,6 +1,6 @@
 //! The stores of objects: what the machines of the object tier ask is asked here, and the answer handed back.
 //!
-//! Credentials are those of the configuration, whatever the bucket; they are not shown to another endpoint than the configured one.
+//! Credentials go only to the endpoint that they are configured for, whichever places the documents in a bucket name.
 
 mod hedge;
 mod traces;
@@ -19,7 +19,7 @@ use tokio::{runtime::Handle, sync::Semaphore, task::JoinSet};
 use traces::{Traces, operation};
 use tracing::Instrument;
 
-/// The buckets of one store.
+/// The buckets of the archive's store, and of the store that the cluster is restored from.
 #[derive(Clone)]
 pub struct ObjectStores {
     inner: Arc<Inner>,
@@ -27,9 +27,10 @@ pub struct ObjectStores {
 
 struct Inner {
     settings: config::Archive,
+    source: Option<config::Archive>,
     is_read_only: bool,
     runtime: Handle,
-    buckets: Mutex<BTreeMap<String, Arc<dyn Objects>>>,
+    buckets: Mutex<BTreeMap<(String, String), Arc<dyn Objects>>>,
     under_way: Semaphore,
     hedges: Semaphore,
     tasks: Mutex<JoinSet<()>>,
@@ -39,20 +40,22 @@ struct Inner {
 impl ObjectStores {
     /// Stores that were not yet asked for anything; requests run on `runtime`.
     pub fn new(settings: &config::Archive, runtime: Handle) -> ObjectStores {
-        ObjectStores::open(settings, runtime, false)
+        ObjectStores::open(settings, None, runtime, false)
     }
 
     /// Likewise, but every request that would change a bucket is refused unsent.
     pub fn read_only(settings: &config::Archive, runtime: Handle) -> ObjectStores {
-        ObjectStores::open(settings, runtime, true)
+        ObjectStores::open(settings, None, runtime, true)
     }
 
-    fn open(settings: &config::Archive, runtime: Handle, is_read_only: bool) -> ObjectStores {
+    /// Either of these, with a second store that is only read.
+    pub fn open(settings: &config::Archive, source: Option<&config::SourceStore>, runtime: Handle, is_read_only: bool) -> ObjectStores {
         let (under_way, hedges) = (Semaphore::new(limits::OBJECT_REQUESTS_MAX), Semaphore::new(limits::HEDGES_MAX));
         let (buckets, tasks) = (Mutex::default(), Mutex::default());
         ObjectStores {
             inner: Arc::new(Inner {
                 settings: settings.clone(),
+                source: source.map(config::SourceStore::settings),
                 is_read_only,
                 runtime,
                 buckets,
@@ -96,7 +99,7 @@ impl ObjectStores {
 
     async fn ask_now(&self, call: Call) -> Answered {
         let request = &call.request;
-        if self.inner.is_read_only && request.is_write() {
+        if request.is_write() && (self.inner.is_read_only || self.source_of(&call.place).is_some()) {
             return Err(ObjectError::new(ErrorClass::AccessDenied, format!("{}: this node only reads the bucket", request.key())));
         }
         let span = child_span!(&spans::current(), "request", otel.name = operation(request), key = request.key(), bytes = request.size());
@@ -120,24 +123,37 @@ impl ObjectStores {
         answered
     }
 
+    /// The settings of the second store, if a bucket is asked with them.
+    fn source_of(&self, place: &Place) -> Option<&config::Archive> {
+        let own = &self.inner.settings;
+        let source = self.inner.source.as_ref().filter(|source| is_at(place, source))?;
+        (!is_at(place, own) || (place.bucket == source.bucket && place.bucket != own.bucket)).then_some(source)
+    }
+
     fn bucket(&self, place: &Place) -> Result<Arc<dyn Objects>, ObjectError> {
-        let ours = &self.inner.settings.endpoint;
-        if place.store.trim_end_matches('/') != ours.trim_end_matches('/') {
+        let settings = self.source_of(place).unwrap_or(&self.inner.settings);
+        let ours = &settings.endpoint;
+        if !is_at(place, settings) {
             let (bucket, store) = (&place.bucket, &place.store);
             let sentence = format!(
-                "bucket {bucket} lies at {store}, and this node has credentials for {ours} only: copy the archive to that store, or set \
-                 archive.endpoint"
+                "bucket {bucket} lies at {store}, and this node has no credentials for it: copy the archive to {ours}, or set \
+                 source.endpoint or archive.endpoint"
             );
             return Err(ObjectError::new(ErrorClass::AccessDenied, sentence));
         }
         let mut buckets = self.inner.buckets.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = buckets.get(&place.bucket) {
+        let name = (ours.clone(), place.bucket.clone());
+        if let Some(known) = buckets.get(&name) {
             return Ok(known.clone());
         }
-        let bucket = open(&self.inner.settings, &place.bucket)?;
-        buckets.insert(place.bucket.clone(), bucket.clone());
+        let bucket = open(settings, &place.bucket)?;
+        buckets.insert(name, bucket.clone());
         Ok(bucket)
     }
+}
+
+fn is_at(place: &Place, store: &config::Archive) -> bool {
+    place.store.trim_end_matches('/') == store.endpoint.trim_end_matches('/')
 }
 
 #[cfg(feature = "s3")]
@@ -200,6 +216,30 @@ mod tests {
         for (request, is_refused) in [(Request::put("key", bytes::Bytes::new()), true), (Request::get("key"), false)] {
             let error = stores.ask(Call { id: CallId(1), place: stores.place(), request }).await.expect_err("there are no credentials");
             assert_eq!(error.message.contains("only reads"), is_refused, "{error}");
+        }
+    }
+
+    #[cfg(feature = "s3")]
+    #[tokio::test]
+    async fn each_store_is_asked_with_its_own_credentials_and_the_source_is_only_read() {
+        let listeners = [(); 3].map(|()| std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free"));
+        let [own, other, third] = &listeners.each_ref().map(|at| format!("http://{}", at.local_addr().expect("it is bound")));
+        let settings = config::Archive { endpoint: own.clone(), ..stores(Handle::current()).inner.settings.clone() };
+        let (get, put) = (Request::get("key"), Request::put("key", bytes::Bytes::new()));
+        for (source_at, store, bucket, request, expected) in [
+            (other, other, "ours", &get, "/source/id"),
+            (other, other, "theirs", &put, "only reads"),
+            (other, own, "theirs", &get, "/nowhere/id"),
+            (other, third, "theirs", &get, "no credentials for it"),
+            (own, own, "theirs", &get, "/source/id"),
+            (own, own, "ours", &put, "/nowhere/id"),
+        ] {
+            let keys = "access_key_id_file = '/source/id'\nsecret_access_key_file = '/source/secret'";
+            let source = toml::from_str(&format!("endpoint = '{source_at}'\nbucket = 'theirs'\n{keys}")).expect("it is a section");
+            let stores = ObjectStores::open(&settings, Some(&source), Handle::current(), false);
+            let call = Call { id: CallId(1), place: Place { store: store.clone(), bucket: bucket.into() }, request: request.clone() };
+            let error = stores.ask(call).await.expect_err("the files do not exist");
+            assert!(error.message.contains(expected), "{bucket} at {store}: {error}");
         }
     }
 

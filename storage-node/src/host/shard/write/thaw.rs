@@ -44,9 +44,11 @@ pub(crate) enum Thawing {
 pub fn request_of(wanted: &Wanted, place: &Place, layout: &Layout) -> Option<Call> {
     let Segment { incarnation, shard, object, origin, .. } = &wanted.segment;
     let name = Name::Segment(IncarnationId(*incarnation), ShardId(*shard), u64::from(wanted.stub.segment), ObjectId(*object));
+    let (store, origin) = strata_kv::tiering::split_origin(origin);
+    let store = store.unwrap_or(&place.store).to_owned();
     let (place, key) = match origin.split_once('/') {
         None => (place.clone(), layout.key(name)),
-        Some((bucket, path)) => (Place { bucket: bucket.to_owned(), ..place.clone() }, Layout::new(path).ok()?.key(name)),
+        Some((bucket, path)) => (Place { store, bucket: bucket.to_owned() }, Layout::new(path).ok()?.key(name)),
     };
     let range = Range::From { offset: wanted.stub.offset.into(), length: u64::from(wanted.stub.bytes).max(1) };
     Some(Call { id: CallId(0), place, request: Request::Get { key, range } })
