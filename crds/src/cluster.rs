@@ -2,6 +2,7 @@
 
 mod access;
 mod durability;
+mod mirror;
 mod recovery;
 mod split;
 mod status;
@@ -9,6 +10,7 @@ mod tables;
 
 pub use access::{AccessStatus, Auth, ClientTls, TlsMode};
 pub use durability::{Acknowledge, DurabilityPolicy};
+pub use mirror::{CurrentRole, DEFAULT_TABLE, Mirror, MirrorLocal, MirrorStatus, MirrorTls, Role, StreamSpec, StreamStatus};
 pub use recovery::{LostQuorum, RecoveredShard, Repair};
 pub use split::{SplitPolicy, SplitStatus};
 pub use status::{
@@ -76,6 +78,7 @@ use std::collections::BTreeMap;
     validation = is_service_name(),
     validation = keeps_volumes(),
     validation = may_add_archive(),
+    validation = mirror::has_level_for_standby(),
     validation = keeps_archive()
 )]
 #[serde(rename_all = "camelCase")]
@@ -86,6 +89,10 @@ use std::collections::BTreeMap;
     validation = tables::keeps_tables(),
     validation = tables::tables_fit_nodes(),
     validation = has_bucket_for_tiering(),
+    validation = mirror::has_bucket_for_changes(),
+    validation = mirror::has_level_for_changes(),
+    validation = mirror::standby_has_mirror(),
+    validation = mirror::mirror_has_changes(),
     validation = leaves_room_for_data()
 )]
 pub struct KVClusterSpec {
@@ -144,6 +151,18 @@ pub struct KVClusterSpec {
     /// When a write to the default table is acknowledged. It needs feature level 5. Default: when a majority of the replicas has it on disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub durability: Option<DurabilityPolicy>,
+    /// Whether the default table has the change stream `__changes__`. It needs `spec.archive` and feature level 6. A change needs no
+    /// restart. Default: false.
+    #[serde(default)]
+    pub changes: bool,
+    /// Who writes to the default table. A standby needs `mirror`. If you change a standby to Primary, it takes over once the other cluster
+    /// is a standby and all its changes have arrived. If you also remove `mirror`, it takes over at once, and loses its lag. Default: Primary.
+    #[serde(default)]
+    pub role: Role,
+    /// The other cluster that has the default table. A standby follows it. A primary watches it for a second primary, and follows it after
+    /// a switchover. It needs `changes`. A change restarts no storage node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mirror: Option<Mirror>,
     /// How keys are assigned to hash slots. With `All`, keys are spread over 16,384 slots, as in Redis Cluster. With `One`, all keys are in
     /// one slot and one shard, so a transaction or script may use any keys. Default: All. Immutable. A restored cluster keeps the setting
     /// of the cluster that it was restored from.
@@ -202,7 +221,7 @@ pub struct KVClusterSpec {
     /// no more values move to the bucket. Values that are already in the bucket return to the volumes when clients use them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tiering: Option<Tiering>,
-    /// Where the data of a new cluster comes from. These settings have no effect once the cluster has started.
+    /// Where the data of a new cluster comes from. Except for `sourceStoreRef`, these settings have no effect once the cluster has started.
     #[serde(default)]
     pub bootstrap: Bootstrap,
     /// Authentication of clients. By default, clients need no password.
@@ -659,6 +678,11 @@ pub struct Bootstrap {
     /// restores the latest state from its own path in the bucket.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore_ref: Option<Reference>,
+    /// KVObjectStore with which the nodes read the archive that is restored. Set it to the KVRestore's store if that has another endpoint,
+    /// or its bucket needs other credentials. Remove it once the KVRestore is `Independent`. A change restarts the nodes one by one. By
+    /// default, the nodes read with the store of `spec.archive`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_store_ref: Option<Reference>,
     /// If true, a restored cluster serves clients before it has downloaded its large files. A command that needs a missing file waits for
     /// the download, and fails with `LOADING` if the file does not arrive within 5 s. If false, the cluster downloads and verifies every
     /// file before it serves clients. Default: false.

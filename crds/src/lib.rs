@@ -37,8 +37,7 @@
 //! # Ok::<(), serde_yaml_ng::Error>(())
 //! ```
 //!
-//! Not done here, and why: mirrors are not built yet, and
-//! a field that nothing obeys would be a lie. No defaults are computed here but those that the schema itself can state.
+//! Not done here: no defaults are computed but those that the schema itself can state.
 
 #![expect(
     clippy::duplicated_attributes,
@@ -60,11 +59,11 @@ mod service;
 pub use backup::{BackupCheckpoint, KVBackup, KVBackupSpec, KVBackupStatus};
 pub use cluster::{
     AccessStatus, Acknowledge, AddingArchive, Amounts, Archive, Auth, Balance, Bootstrap, BootstrapPolicy, Checkpoint, ClientTls,
-    ClusterPhase, DeclaredState, DeletionPolicy, DurabilityPolicy, FeatureLevelStatus, ImagePullPolicy, KVCluster, KVClusterSpec,
-    KVClusterStatus, LeaderBalance, Limits, LoadProgress, LostQuorum, MemberState, MemberStatus, NetworkPolicySettings, OnStoreDown,
-    PodTemplate, ReadFrom, Reads, RecoveredShard, RecoveryStatus, Repair, Resources, RestoreProgress, RolloutStatus, ShardsStatus, Slots,
-    SourceDependency, SplitPolicy, SplitStatus, Storage, TablePhase, TableSpec, TableStatus, Tiering, TieringStatus, TlsMode, Update,
-    VolumePolicy, WorkStatus,
+    ClusterPhase, CurrentRole, DEFAULT_TABLE, DeclaredState, DeletionPolicy, DurabilityPolicy, FeatureLevelStatus, ImagePullPolicy,
+    KVCluster, KVClusterSpec, KVClusterStatus, LeaderBalance, Limits, LoadProgress, LostQuorum, MemberState, MemberStatus, Mirror,
+    MirrorLocal, MirrorStatus, MirrorTls, NetworkPolicySettings, OnStoreDown, PodTemplate, ReadFrom, Reads, RecoveredShard, RecoveryStatus,
+    Repair, Resources, RestoreProgress, Role, RolloutStatus, ShardsStatus, Slots, SourceDependency, SplitPolicy, SplitStatus, Storage,
+    StreamSpec, StreamStatus, TablePhase, TableSpec, TableStatus, Tiering, TieringStatus, TlsMode, Update, VolumePolicy, WorkStatus,
 };
 pub use condition::{Condition, ErrorClass, JobPhase, Problem, time_of_millis};
 pub use generated::{definitions, yaml};

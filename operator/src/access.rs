@@ -10,6 +10,7 @@
 
 mod authority;
 mod check;
+mod mirror;
 
 pub use authority::{Generate, generate};
 
@@ -50,6 +51,10 @@ pub struct AccessFact {
     pub authorities: Option<String>,
     /// When nodes change to the newest of them, while they use an older one.
     pub switches: Option<Timestamp>,
+    /// The SHA-256 of the password with which each mirror logs in to this cluster, by table.
+    pub mirror_passwords: BTreeMap<String, String>,
+    /// The Secrets that mirrors lack, in a sentence, by table.
+    pub mirror_problems: BTreeMap<String, String>,
 }
 
 /// What follows from the Secrets.
@@ -94,7 +99,9 @@ pub fn secrets(cluster: &KVCluster) -> BTreeSet<String> {
     let certificate = tls.map(|tls| tls.secret_ref.as_ref().map_or_else(|| names.tls_authority(), |given| given.name.clone()));
     let others = [tls.and_then(|tls| tls.client_ca_secret_ref.as_ref()), users_of(cluster)];
     let password = password_of(cluster).map(|secret| secret.name.clone());
-    others.into_iter().flatten().map(|secret| secret.name.clone()).chain(certificate).chain(password).chain([names.access()]).collect()
+    let of_mirrors = cluster.spec.mirrors().flat_map(|(_, of)| mirror::referenced(cluster, of)).map(|(name, _)| name.clone());
+    let own = cluster.spec.mirrors().map(|_| names.mirror_logins()).chain([names.access()]);
+    others.into_iter().flatten().map(|secret| secret.name.clone()).chain(certificate).chain(password).chain(of_mirrors).chain(own).collect()
 }
 
 /// The SHA-256 of a file, as nodes report it.
@@ -123,6 +130,7 @@ pub fn review(cluster: &KVCluster, secrets: &Secrets, in_use: &BTreeMap<String, 
         pass.review.fact.problems.push((ErrorClass::SecretMissing, message));
         pass.review.fact.is_incomplete = true;
     }
+    pass.take_mirrors();
     pass.finish()
 }
 

@@ -15,7 +15,7 @@ use crate::{
 use k8s_openapi::{
     ByteString, NamespaceResourceScope,
     api::{
-        apps::v1::StatefulSet,
+        apps::v1::{Deployment, StatefulSet},
         coordination::v1::Lease,
         core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service},
         networking::v1::NetworkPolicy,
@@ -152,6 +152,7 @@ async fn apply(context: &Context, seen: &Seen, object: &DynamicObject) -> Result
 async fn remove(context: &Context, seen: &Seen, kind: &str, name: &str) -> Result<(), Error> {
     let (resource, options) = match kind {
         "StatefulSet" => (ApiResource::erase::<StatefulSet>(&()), DeleteParams::orphan()),
+        "Deployment" => (ApiResource::erase::<Deployment>(&()), DeleteParams::background()),
         "Service" => (ApiResource::erase::<Service>(&()), DeleteParams::background()),
         "ConfigMap" => (ApiResource::erase::<ConfigMap>(&()), DeleteParams::background()),
         _ => (ApiResource::erase::<NetworkPolicy>(&()), DeleteParams::background()),

@@ -71,6 +71,8 @@ pub struct Access {
     pub granted: Vec<Place>,
     /// Which version of the settings: other credentials are another question.
     pub version: String,
+    /// The store of `spec.bootstrap.sourceStoreRef`, where the parent of an archive may lie.
+    pub source: Option<Box<Access>>,
 }
 
 /// What is asked of a bucket.
@@ -233,8 +235,12 @@ async fn answer(question: Question, access: Access, progress: watch::Sender<Inqu
 
 /// The client for a place. Documents in a bucket name other places, and whoever wrote them must not choose where credentials go.
 pub fn objects(access: &Access, place: &Place) -> Arc<dyn Objects> {
-    let remedy = if place.store.trim_end_matches('/') != access.place.store {
-        format!("copy the archive to {}", access.place.store)
+    let is_at = |access: &Access| place.store.trim_end_matches('/') == access.place.store;
+    let is_for =
+        |source: &&Access| is_at(source) && (!is_at(access) || (place.bucket == source.place.bucket && source.place != access.place));
+    let access = access.source.as_deref().filter(is_for).unwrap_or(access);
+    let remedy = if !is_at(access) {
+        format!("copy the archive to {}, or name a KVObjectStore for it in spec.bootstrap.sourceStoreRef", access.place.store)
     } else if matches!(access.credentials, Credentials::Ambient) && !access.granted.contains(place) {
         "add it to s3.ambientBuckets of the operator's chart".to_owned()
     } else {
@@ -397,6 +403,7 @@ mod tests {
         let place = Place { store: "http://127.0.0.1:9".to_owned(), bucket: "strata".to_owned() };
         let credentials = Credentials::given("key", "secret");
         Access {
+            source: None,
             place,
             region: "us-east-1".to_owned(),
             credentials,

@@ -95,7 +95,7 @@ pub fn decide(spec: &KVObjectStoreSpec, found: &Found, namespace: &str, grants: 
         omits_multipart_checksums: spec.omit_multipart_checksums,
         object_bytes_max: Some(crate::limits::OBJECT_BYTES_MAX),
     };
-    Ok(Access { place, region: spec.region.clone(), credentials, options, granted, version })
+    Ok(Access { place, region: spec.region.clone(), credentials, options, granted, version, source: None })
 }
 
 /// The last spec that passed a probe, if the store was changed since; and why the change does not pass, once it was probed.

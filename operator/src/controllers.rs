@@ -20,7 +20,7 @@ use crate::{
 };
 use futures_util::{FutureExt, StreamExt, future::join_all, stream};
 use k8s_openapi::api::{
-    apps::v1::StatefulSet,
+    apps::v1::{Deployment, StatefulSet},
     core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service, ServiceAccount},
     networking::v1::NetworkPolicy,
     policy::v1::PodDisruptionBudget,
@@ -58,6 +58,7 @@ pub async fn run(context: Arc<Context>) {
         parts::<StatefulSet>(&context).triggers(&queue, its_cluster).run(caches).boxed(),
         parts::<Pod>(&context).triggers(&queue, its_cluster).run(caches).boxed(),
         parts::<PersistentVolumeClaim>(&context).run(caches).boxed(),
+        parts::<Deployment>(&context).run(caches).boxed(),
         parts::<Service>(&context).run(caches).boxed(),
         parts::<ConfigMap>(&context).run(caches).boxed(),
         parts::<ServiceAccount>(&context).run(caches).boxed(),

@@ -26,11 +26,13 @@ mod certificates;
 mod conflicts;
 mod epoch;
 mod health;
+mod mirror;
 mod objects;
 mod orders;
 mod recovery;
 mod restore;
 mod retention;
+mod roles;
 mod routine;
 mod scale;
 mod sizes;
@@ -44,6 +46,7 @@ mod work;
 pub(crate) use retention::{needs_its_source, record_backup};
 
 pub use conflicts::unclaimed;
+pub use mirror::{MIRRORING, forced_promotions};
 pub use routine::{is_news, is_routine, needs_live_objects};
 pub use sizes::LIMITS_FIT;
 pub use status::reject;
@@ -92,6 +95,8 @@ pub fn decide(seen: &Observation) -> Decision {
     let mut decision = Decision { acts, status, look_again: SOON };
     decision.status.waiting.extend(waiting.into_iter().chain(held));
     versions::tell(seen, &mut decision.status);
+    source::tell_store(seen, &mut decision.status);
+    mirror::tell(seen, &mut decision.status);
     match &seen.state {
         _ if conflicts::stop_all(seen) => decision.look_again = LATER,
         Err(error) => {
@@ -171,7 +176,8 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) {
     }
     let policy = view::policy(&seen.cluster);
     let is_created = seen.cluster.status.as_ref().is_some_and(|status| status.phase == ClusterPhase::Running);
-    let view = View { awaits_restore: !is_restored, is_created, ..view::view(seen, life, epoch, planned) };
+    let lacks_roles = !is_created && parts.as_ref().is_some_and(|parts| roles::are_unknown(seen, &parts.document));
+    let view = View { awaits_restore: !is_restored || lacks_roles, is_created, ..view::view(seen, life, epoch, planned) };
     decision.acts.extend(orders::directories(seen, life, epoch));
     let plan = plan(&view, &policy);
     let broken = check(&view, &policy, &plan);

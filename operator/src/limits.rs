@@ -153,3 +153,9 @@ pub const LOAD_AHEAD_MILLIS_MAX: u64 = 500;
 
 /// Maximum size of the operator's state with the outline of a restore, in bytes. A ConfigMap holds 1 MiB, and quoting makes the outline a fifth longer.
 pub const OUTLINED_STATE_BYTES_MAX: usize = 700 << 10;
+
+/// Maximum advance of a standby's position before the status is written for that alone, in seconds.
+pub const MIRROR_POSITION_SECONDS_MAX: u64 = 30;
+
+/// Minimum change of a standby's lag for which the status is written, in seconds. Every write calls for a pass.
+pub const MIRROR_LAG_STEP_SECONDS: u64 = 2;

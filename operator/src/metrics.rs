@@ -223,6 +223,18 @@ pub const METRICS: &[Metric<Scrape>] = &[
     Metric::gauge("strata_archive_at_risk_bytes", CLUSTER, "Bytes of log that are not archived yet.", |all, out| {
         all.each_cluster(out, |status| Some(status.recovery.as_ref()?.bytes_at_risk));
     }),
+    Metric::gauge(
+        "strata_mirror_lag_seconds",
+        &["namespace", "cluster", "table"],
+        "How far a standby table is behind its primary.",
+        |all, out| {
+            for (namespace, cluster, status) in all.clusters() {
+                for stream in status.mirror.iter().flat_map(|mirror| &mirror.tables) {
+                    stream.lag_seconds.into_iter().for_each(|lag| out.add(&[namespace, cluster, &stream.table], lag));
+                }
+            }
+        },
+    ),
     Metric::gauge("strata_restore_percent", CLUSTER, "Progress of a running restore, in percent.", |all, out| {
         all.each_cluster(out, |status| Some(status.restore.as_ref()?.percent.into()));
     }),

@@ -17,6 +17,8 @@ pub const PORT_STATUS: u16 = 9121;
 /// The label that every object of a cluster carries, with the cluster's name.
 pub const LABEL_CLUSTER: &str = "strata.dev/cluster";
 
+/// On the pod of a mirror, with the cluster's name. With [`LABEL_CLUSTER`], Services and policies would take it for a storage node.
+pub const LABEL_MIRROR_OF: &str = "strata.dev/mirror-of";
 /// The label that names the tool which made an object.
 pub const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
@@ -122,6 +124,26 @@ impl Names {
     /// The Secret with the certificates that nodes mount.
     pub fn certificates(&self) -> String {
         format!("{}-certificates", self.cluster)
+    }
+
+    /// The Deployment of a table's mirror.
+    pub fn mirror(&self, table: &str) -> String {
+        format!("{}-{table}-mirror", self.cluster)
+    }
+
+    /// Whether a name is that of such a Deployment of this cluster.
+    pub fn is_mirror(&self, name: &str) -> bool {
+        name.strip_prefix(&self.cluster).is_some_and(|rest| rest.starts_with('-') && rest.ends_with("-mirror"))
+    }
+
+    /// The user as which a table's mirror logs in to its own cluster. No table's own user has a dot in its name.
+    pub fn mirror_user(table: &str) -> String {
+        format!("strata-mirror.{table}")
+    }
+
+    /// The Secret with the passwords of those users, by table.
+    pub fn mirror_logins(&self) -> String {
+        format!("{}-mirror-logins", self.cluster)
     }
 
     /// The ServiceAccount of the nodes.

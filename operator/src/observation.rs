@@ -179,6 +179,11 @@ impl Observation {
         self.stores.get(&archive.object_store_ref.name)?.spec.as_ref()
     }
 
+    /// The store of `spec.bootstrap.sourceStoreRef`, where it is declared.
+    pub fn source_store(&self) -> Option<&StoreFact> {
+        self.stores.get(&self.cluster.spec.bootstrap.source_store_ref.as_ref()?.name)
+    }
+
     /// Whether a pod exists, and was made from another template than the declared one.
     pub fn is_outdated(&self, pod: &str) -> bool {
         self.pods.get(pod).is_some_and(|fact| fact.is_outdated)

@@ -5,6 +5,7 @@
 mod account;
 mod config_map;
 mod disruption_budget;
+mod mirror;
 mod network_policy;
 mod object_store;
 mod pod_template;
@@ -34,6 +35,27 @@ pub struct Kept {
     pub lacks_resources: bool,
 }
 
+/// The KVObjectStores that nodes use, where they are declared and known.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Stores<'a> {
+    /// That of `spec.archive`.
+    pub archive: Option<&'a KVObjectStoreSpec>,
+    /// That of `spec.bootstrap.sourceStoreRef`.
+    pub source: Option<&'a KVObjectStoreSpec>,
+}
+
+impl<'a> Stores<'a> {
+    /// Of a cluster that needs no second store.
+    pub fn of(archive: Option<&'a KVObjectStoreSpec>) -> Stores<'a> {
+        Stores { archive, source: None }
+    }
+
+    /// The ServiceAccount that a role trusts. A pod has only one, so the archive's comes first.
+    fn account(self) -> Option<&'a String> {
+        [self.archive, self.source].into_iter().find_map(|store| Some(&store?.web_identity.as_ref()?.service_account_name))
+    }
+}
+
 /// The budget for evictions: the one object that follows from how the nodes are.
 pub fn disruption_budget(cluster: &KVCluster, unavailable_max: u32) -> DynamicObject {
     dynamic(disruption_budget::disruption_budget(cluster, unavailable_max))
@@ -44,17 +66,19 @@ pub fn tls_authorities(cluster: &KVCluster, pem: &str) -> DynamicObject {
     dynamic(config_map::tls_authorities(cluster, pem))
 }
 
-/// Every object of a cluster but its Secrets and its budget for evictions, in the order of application; each with a fingerprint of itself. `store` is the
-/// bucket of its archive: while that is not known, what depends on it is left as it is. `kept` is what StatefulSets keep although something else is declared.
-pub fn objects(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>, defaults: &Defaults, kept: &Kept) -> Vec<DynamicObject> {
-    let is_known = cluster.spec.archive.is_none() || store.is_some();
-    let mut all = Vec::from_iter(account::account(cluster, store).map(dynamic));
-    all.extend(is_known.then(|| dynamic(config_map::config_map(cluster, store))));
+/// Every object of a cluster but its Secrets and its budget for evictions, in the order of application; each with a fingerprint of itself. While
+/// one of its `stores` is not known, what depends on it is left as it is. `kept` is what StatefulSets keep although something else is declared.
+pub fn objects(cluster: &KVCluster, stores: Stores<'_>, defaults: &Defaults, kept: &Kept) -> Vec<DynamicObject> {
+    let has_source = cluster.spec.bootstrap.source_store_ref.is_none() || stores.source.is_some();
+    let is_known = cluster.spec.archive.is_none() || (stores.archive.is_some() && has_source);
+    let mut all = Vec::from_iter(account::account(cluster, stores).map(dynamic));
+    all.extend(is_known.then(|| dynamic(config_map::config_map(cluster, stores))));
     all.extend([dynamic(services::headless(cluster)), dynamic(services::clients(cluster))]);
     all.extend(services::per_node(cluster, kept).into_iter().map(dynamic));
     all.extend(cluster.spec.network_policy.enabled.then(|| dynamic(network_policy::network_policy(cluster, defaults))));
+    all.extend(cluster.spec.mirrors().map(|(table, of)| dynamic(mirror::deployment(cluster, table, of, defaults))));
     if is_known {
-        all.extend(stateful_set::stateful_sets(cluster, store, defaults, kept).into_iter().map(dynamic));
+        all.extend(stateful_set::stateful_sets(cluster, stores, defaults, kept).into_iter().map(dynamic));
     }
     all
 }

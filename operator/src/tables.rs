@@ -29,6 +29,7 @@ pub fn catalog(seen: &Observation) -> &Catalog {
         splits: Vec::new(),
         recoveries: Vec::new(),
         durability: BTreeMap::new(),
+        streams: BTreeMap::new(),
     };
     reports(seen).map(|(_, report)| &report.catalog).max_by_key(|catalog| catalog.version).unwrap_or(&EMPTY)
 }

@@ -145,6 +145,34 @@ groups:
           summary: "The certificate or the users of {{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} need attention ({{ $labels.reason }})."
           runbook_url: docs/src/runbooks/StrataClientAccessNotReady.md
 
+      - alert: StrataTwoPrimaries
+        expr: |
+          max by (namespace, name) (strata_condition{job="strata-operator", type="Mirroring", reason="TwoPrimaries"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.name }} and another cluster both take writes for one table."
+          runbook_url: docs/src/runbooks/StrataTwoPrimaries.md
+
+      # Without the reason, which may change while the mirror stands still.
+      - alert: StrataMirrorStopped
+        expr: |
+          max by (namespace, name) (strata_condition{job="strata-operator", type="Mirroring", status="False", reason!="TwoPrimaries"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A mirror of {{ $labels.namespace }}/{{ $labels.name }} does not work, or a switchover is not finished."
+          runbook_url: docs/src/runbooks/StrataMirrorStopped.md
+
+      - alert: StrataStandbyLagging
+        expr: |
+          max by (namespace, cluster, table) (strata_mirror_lag_seconds{job="strata-operator"}) > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby table {{ $labels.table }} of {{ $labels.namespace }}/{{ $labels.cluster }} is more than a minute behind its primary."
+          runbook_url: docs/src/runbooks/StrataStandbyLagging.md
+
       # Whatever has no alert of its own.
       - alert: StrataResourceProblem
         expr: |

@@ -48,9 +48,9 @@ rules:
     resources: [namespaces]
     resourceNames: [{{ $namespace | quote }}]
     verbs: [get]
-  # What a cluster is made of. Deleted are StatefulSets whose volumes have grown, to be created anew, and NetworkPolicies and Services that are switched off.
+  # What a cluster is made of. Deleted are StatefulSets whose volumes have grown, to be created anew, and NetworkPolicies, Services and mirrors that are switched off.
   - apiGroups: [apps]
-    resources: [statefulsets]
+    resources: [statefulsets, deployments]
     verbs: [list, watch, create, patch, delete]
   - apiGroups: [""]
     resources: [services]

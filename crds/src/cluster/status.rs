@@ -1,6 +1,6 @@
 //! What is known of a cluster.
 
-use super::{LostQuorum, RecoveredShard, SplitStatus};
+use super::{LostQuorum, MirrorStatus, RecoveredShard, SplitStatus};
 use crate::{AccessStatus, Condition, Problem, Size, TableStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
@@ -47,6 +47,9 @@ pub struct KVClusterStatus {
     /// The tables other than the default table.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tables: Vec<TableStatus>,
+    /// Roles and lag of the tables that have a change stream.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mirror: Option<MirrorStatus>,
     /// State of the TLS certificate and of the Secret with users. Present only if the spec configures either of them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub access: Option<AccessStatus>,
@@ -85,7 +88,7 @@ pub struct KVClusterStatus {
     pub waiting: Vec<String>,
     /// The conditions `Ready`, `Available`, `Progressing` and `Degraded`. A cluster with `spec.tls` or `spec.auth.usersSecretRef` also has
     /// the condition `ClientAccessReady`. The condition `LimitsFit` appears, with the status False, only while the sizes in `spec.limits`
-    /// are far too small or too large for the nodes' memory.
+    /// are far too small or too large for the nodes' memory. A cluster with a `mirror` has the condition `Mirroring`.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }

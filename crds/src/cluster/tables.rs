@@ -1,6 +1,6 @@
 //! `spec.tables` and `status.tables` of a KVCluster.
 
-use super::{DurabilityPolicy, Slots, SplitPolicy, default_shards};
+use super::{DurabilityPolicy, Mirror, Role, Slots, SplitPolicy, default_shards, mirror};
 use crate::{Problem, SecretKeyReference, quantity::is_immutable};
 use kube::{KubeSchema, core::Rule};
 use schemars::JsonSchema;
@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 /// A keyspace with its own shards, replicas, users, channels and functions.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = mirror::standby_has_mirror(), validation = mirror::mirror_has_changes(), validation = mirror::mirror_has_user())]
 pub struct TableSpec {
     /// Name of the table. The user that `passwordSecretRef` creates has the same name.
     #[schemars(length(min = 1, max = 63))]
@@ -27,6 +28,15 @@ pub struct TableSpec {
     /// When a write to the table is acknowledged, as in `spec.durability`, which does not apply to it. Default: when a majority has it on disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub durability: Option<DurabilityPolicy>,
+    /// Whether the table has a change stream, as in `spec.changes`, which does not apply to it. Default: false.
+    #[serde(default)]
+    pub changes: bool,
+    /// Who writes to the table, as in `spec.role`, which does not apply to it. Default: Primary.
+    #[serde(default)]
+    pub role: Role,
+    /// The other cluster that has the table, as in `spec.mirror`, which does not apply to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mirror: Option<Mirror>,
     /// How keys are spread over slots, as in `spec.slots`. Default: All. Immutable.
     #[serde(default)]
     #[x_kube(validation = is_immutable("spec.tables[].slots", "declare another table, and copy the data into it"))]

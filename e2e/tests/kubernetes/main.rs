@@ -24,6 +24,7 @@ mod scale;
 mod schedules;
 mod serving;
 mod splits;
+mod standby;
 mod tables;
 mod tenants;
 mod upgrade;
@@ -75,6 +76,7 @@ const STORIES: &[&str] = &[
     "shards_split_under_load_and_are_backed_up",
     "two_of_three_disks_are_lost_and_the_third_recovers",
     "the_plugin_shows_a_cluster_and_backs_it_up",
+    "a_standby_follows_from_afar_and_takes_over",
     "a_schedule_makes_a_backup_and_deletes_an_old_one",
     "wrong_credentials_are_named_and_right_ones_heal",
     "a_path_with_a_living_owner_is_refused",
@@ -125,6 +127,7 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
         "a_table_is_replaced_under_load_and_restored" => tables::a_table_is_replaced_under_load_and_restored(world).await,
         "shards_split_under_load_and_are_backed_up" => splits::shards_split_under_load_and_are_backed_up(world).await,
         "two_of_three_disks_are_lost_and_the_third_recovers" => recovery::two_of_three_disks_are_lost_and_the_third_recovers(world).await,
+        "a_standby_follows_from_afar_and_takes_over" => standby::a_standby_follows_from_afar_and_takes_over(world).await,
         other => Err(Failure::broken(format!("no story is called {other}"))),
     }
 }
@@ -192,7 +195,7 @@ async fn play_all(stories: &[&str], lab: Lab) -> ExitCode {
     for story in stories {
         let start = Instant::now();
         world.begin(story);
-        let deadline = STORY_DEADLINE * trials().unwrap_or(1);
+        let deadline = STORY_DEADLINE * trials().unwrap_or(1) + 2 * standby::outage();
         let played = tokio::time::timeout(deadline, play(story, &mut world)).await;
         let late = || Failure::broken(format!("the story did not end within {} s", deadline.as_secs()));
         let played = played.unwrap_or_else(|_| Err(late()));

@@ -189,6 +189,35 @@ tests:
       - {eval_time: 15m, expr: *firing, exp_samples: []}
       - {eval_time: 16m, expr: *firing, exp_samples: [{labels: '{alertname="StrataCheckpointsOverdue"}', value: 1}]}
 
+  - name: two clusters take writes for one table
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_condition{job="strata-operator",kind="KVCluster",namespace="n",name="c",type="Mirroring",status="False",reason="TwoPrimaries"}', values: 1x7}
+    promql_expr_test:
+      - {eval_time: 0m, expr: *firing, exp_samples: []}
+      - {eval_time: 6m, expr: *firing, exp_samples: [{labels: '{alertname="StrataTwoPrimaries"}', value: 1}]}
+
+  - name: a mirror stops, for changing reasons
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_condition{job="strata-operator",kind="KVCluster",namespace="n",name="c",type="Mirroring",status="True",reason="Following"}', values: 1 stale}
+      - {series: 'strata_condition{job="strata-operator",kind="KVCluster",namespace="n",name="c",type="Mirroring",status="False",reason="SourceUnavailable"}', values: _ 1 1 stale}
+      - {series: 'strata_condition{job="strata-operator",kind="KVCluster",namespace="n",name="c",type="Mirroring",status="False",reason="MirrorSilent"}', values: _ _ _ 1x5}
+    promql_expr_test:
+      - {eval_time: 5m, expr: *firing, exp_samples: []}
+      - {eval_time: 6m, expr: *firing, exp_samples: [{labels: '{alertname="StrataMirrorStopped"}', value: 1}]}
+
+  - name: a standby falls behind
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_mirror_lag_seconds{job="strata-operator",namespace="n",cluster="c",table="default"}', values: 0+60x8}
+    promql_expr_test:
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+      - {eval_time: 7m, expr: *firing, exp_samples: [{labels: '{alertname="StrataStandbyLagging"}', value: 1}]}
+
   - name: a volume fills
     interval: 1m
     input_series:

@@ -68,12 +68,41 @@ pub enum Command {
         #[command(flatten)]
         deadline: Deadline,
     },
+    /// Make a standby table the primary, and its primary a standby. Nothing is lost, unless you force it.
+    Promote(Promote),
     /// Prepare a restore.
     #[command(subcommand)]
     Restore(Restore),
     /// Collect logs.
     #[command(subcommand)]
     Logs(Logs),
+}
+
+#[derive(Args)]
+pub struct Promote {
+    /// Name of the KVCluster that has the standby.
+    pub cluster: String,
+    /// The table.
+    #[arg(long, default_value = strata_crds::DEFAULT_TABLE)]
+    pub table: String,
+    /// Promote without the old primary. Its latest writes are lost, and it is not stopped.
+    #[arg(long, conflicts_with_all = ["from", "from_namespace", "from_context", "from_kubeconfig"])]
+    pub force: bool,
+    /// Name of the old primary's KVCluster. Default: the same name.
+    #[arg(long, value_name = "CLUSTER")]
+    pub from: Option<String>,
+    /// Namespace of the old primary. Default: as --namespace.
+    #[arg(long, value_name = "NAMESPACE")]
+    pub from_namespace: Option<String>,
+    /// Context of the old primary. Default: as --context.
+    #[arg(long, value_name = "CONTEXT")]
+    pub from_context: Option<String>,
+    /// Kubeconfig of the old primary. Default: as --kubeconfig.
+    #[arg(long, value_name = "FILE")]
+    pub from_kubeconfig: Option<String>,
+    /// How long to wait, such as 90s or 2h.
+    #[arg(long, default_value = "2m", value_parser = duration)]
+    pub timeout: Duration,
 }
 
 #[derive(Subcommand)]

@@ -18,8 +18,8 @@ use strata_node_api::REPLICAS_PATH;
 /// Kinds of which all objects in the namespace are collected.
 const OF_NAMESPACE: [&str; 7] = ["kvclusters", "kvobjectstores", "kvbackups", "kvscheduledbackups", "kvrestores", "kvloads", "events"];
 /// Kinds of which the objects with the cluster's label are collected.
-const OF_CLUSTER: [&str; 7] =
-    ["pods", "statefulsets", "persistentvolumeclaims", "services", "configmaps", "poddisruptionbudgets", "networkpolicies"];
+const OF_CLUSTER: [&str; 8] =
+    ["pods", "statefulsets", "deployments", "persistentvolumeclaims", "services", "configmaps", "poddisruptionbudgets", "networkpolicies"];
 const OPERATORS: &str = "app.kubernetes.io/name=strata-operator";
 
 /// What one file holds.
@@ -34,13 +34,16 @@ pub async fn collect(kubectl: &Kubectl, target: &Target, folder: &Path, operator
     let selector = &format!("strata.dev/cluster={}", name(&cluster));
     let operator = &Kubectl { namespace: operator_namespace.or(kubectl.namespace.clone()), ..kubectl.clone() };
     let (nodes, operators) = (pods(kubectl, selector).await, pods(operator, OPERATORS).await);
+    let mirrors = pods(kubectl, &format!("strata.dev/mirror-of={}", name(&cluster))).await;
     let mut bundle = Bundle { folder: folder.display().to_string(), files: Vec::new(), missing: Vec::new() };
     bundle.missing.extend(operators.is_empty().then(|| "the operator's log: no pod was found; set --operator-namespace".to_owned()));
 
     let kinds = OF_NAMESPACE.map(|kind| (kind, "")).into_iter().chain(OF_CLUSTER.map(|kind| (kind, selector.as_str())));
     let mut parts: Vec<_> = kinds.map(|(kind, selector)| (format!("{kind}.json"), Part::Objects { kubectl, kind, selector })).collect();
     parts.push(("operators.json".to_owned(), Part::Objects { kubectl: operator, kind: "pods", selector: OPERATORS }));
-    parts.extend(operators.iter().flat_map(|pod| logs(operator, pod)).chain(nodes.iter().flat_map(|pod| logs(kubectl, pod))));
+    parts.extend(
+        operators.iter().flat_map(|pod| logs(operator, pod)).chain(nodes.iter().chain(&mirrors).flat_map(|pod| logs(kubectl, pod))),
+    );
     for pod in nodes.iter().filter_map(|pod| pod["metadata"]["name"].as_str()) {
         let pages = [("metrics.txt", "/metrics"), ("replicas.json", REPLICAS_PATH)];
         parts.extend(pages.map(|(ending, path)| (format!("{pod}.{ending}"), Part::Page { kubectl, pod, path })));
@@ -73,7 +76,7 @@ async fn pods(kubectl: &Kubectl, selector: &str) -> Vec<Value> {
 fn logs<'a>(kubectl: &'a Kubectl, object: &'a Value) -> Vec<(String, Part<'a>)> {
     let (pod, mut parts) = (object["metadata"]["name"].as_str().unwrap_or_default(), Vec::new());
     for status in object["status"]["containerStatuses"].as_array().into_iter().flatten() {
-        let Some(container @ ("strata-node" | "operator")) = status["name"].as_str() else { continue };
+        let Some(container @ ("strata-node" | "operator" | "mirror")) = status["name"].as_str() else { continue };
         let log = |ending, is_previous| (format!("{pod}.{ending}"), Part::Log { kubectl, pod, container, is_previous });
         parts.push(log("log", false));
         parts.extend((status["restartCount"] != 0).then(|| log("previous.log", true)));

@@ -6,6 +6,7 @@ use crate::{
     bundle, jobs,
     kubectl::{Kubectl, from_json, name},
     limits::CALLS_MAX,
+    promote,
     terminal::{Format, note, print},
     views::{
         Nodes,
@@ -31,6 +32,7 @@ pub async fn run(Arguments { command, kubectl, output }: Arguments) -> Result<()
         Command::Backup { target, name, deadline } => output.render(&jobs::backup(&kubectl, &target, name, &deadline).await?),
         Command::Recover { target, confirm, .. } if confirm.is_empty() => output.render(&Recovery::of(kubectl.cluster(&target).await?)),
         Command::Recover { target, confirm, deadline } => output.render(&jobs::recover(&kubectl, &target, &confirm, &deadline).await?),
+        Command::Promote(arguments) => output.render(&promote::run(&kubectl, &arguments).await?),
         Command::Restore(Restore::Plan(plan)) => output.render(&jobs::plan(&kubectl, &plan).await?),
         Command::Logs(Logs::Bundle { target, to, operator_namespace }) => {
             output.render(&bundle::collect(&kubectl, &target, &to, operator_namespace).await?)

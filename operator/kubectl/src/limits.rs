@@ -19,3 +19,6 @@ pub const POLL: Duration = Duration::from_secs(1);
 
 /// Lines of one log in a bundle; older ones are left out.
 pub const LOG_LINES_MAX: usize = 50_000;
+
+/// Maximum lag at which a switchover demotes the primary, in seconds; above it, the command waits. Writes pause until the lag is gone.
+pub const SWITCHOVER_LAG_SECONDS_MAX: i64 = 3;

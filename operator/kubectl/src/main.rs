@@ -1,4 +1,4 @@
-//! `kubectl strata`: shows clusters, makes backups, plans restores and collects logs.
+//! `kubectl strata`: shows clusters, makes backups, plans restores, promotes standbys and collects logs.
 //!
 //! ```text
 //! arguments ─► commands, jobs, bundle ─► kubectl ─► API server ─► resources; by its proxy, the status port of each pod
@@ -16,6 +16,7 @@ mod completion;
 mod jobs;
 mod kubectl;
 mod limits;
+mod promote;
 mod redact;
 mod terminal;
 mod views;

@@ -8,6 +8,11 @@ cluster:
     nodesReady: 2/3
     featureLevel: {current: 1}
     shards: {total: 3, led: 3, underReplicated: 3}
+    mirror:
+      lagSeconds: 4
+      tables:
+        - {table: default, role: Standby, lagSeconds: 4, position: "2026-03-01T11:59:56Z", reason: Following, message: the standby follows its source}
+        - {table: carts, role: Primary}
     recovery: {earliest: "2026-02-22T12:00:00Z", latest: &now "2026-03-01T12:00:00Z", bytesAtRisk: 20480}
     update: {done: 1, total: 3, current: orders-a-0, blockedBy: [pod orders-c-0 is not running]}
     members:

@@ -31,6 +31,8 @@ pub enum Generate {
     Authority,
     /// A certificate for these names.
     Certificate(Vec<String>),
+    /// The passwords of mirrors.
+    MirrorPasswords,
 }
 
 /// The Secret to write next: its name and its entries.
@@ -38,6 +40,10 @@ pub fn generate(cluster: &KVCluster, secrets: &Secrets, review: &Review, now: Ti
     let (names, mut entries) = (Names::of(cluster), review.entries.clone());
     match (&review.generate, secrets.get(&names.tls_authority())) {
         (None, _) => {}
+        (Some(Generate::MirrorPasswords), _) => {
+            let known = secrets.get(&names.mirror_logins()).map(|(entries, _)| entries);
+            return Ok((names.mirror_logins(), super::mirror::passwords(cluster, known)));
+        }
         (Some(Generate::Certificate(subjects)), Some((authority, _))) => {
             entries.extend(certificates::issue_for_clients(&names, authority, subjects.clone())?);
         }

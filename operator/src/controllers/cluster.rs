@@ -20,7 +20,7 @@ use kube::{
     runtime::{controller::Action, events::EventType},
 };
 use std::sync::Arc;
-use strata_crds::{Condition, ErrorClass, KVCluster, KVClusterStatus, SplitStatus};
+use strata_crds::{Condition, ErrorClass, KVCluster, KVClusterStatus, SplitStatus, StreamStatus};
 use strata_telemetry::{child_span, spans};
 use tracing::Instrument;
 
@@ -111,9 +111,11 @@ async fn tell_unread(context: &Context, cluster: &KVCluster, error: &Error) {
     }
 }
 
-/// The changes that are worth an event: those of `Ready`, of `ClientAccessReady`, which follows rotations, and of `LimitsFit`.
+/// The changes that are worth an event: those of `Ready`, of `ClientAccessReady`, which follows rotations, of `LimitsFit` and of `Mirroring`.
 fn changes<'a>(before: &[Condition], now: &'a [Condition]) -> Vec<&'a Condition> {
-    let told = now.iter().filter(|now| ["Ready", "ClientAccessReady", decide::LIMITS_FIT].contains(&now.type_.as_str()));
+    let told = now.iter().filter(|now| ["Ready", "ClientAccessReady", decide::LIMITS_FIT, decide::MIRRORING].contains(&now.type_.as_str()));
+    // It has an event for each table.
+    let told = told.filter(|now| now.reason != StreamStatus::FORCED_PROMOTION);
     let mut changed: Vec<&Condition> = told.filter(|now| status::is_new(before, now)).collect();
     // Both may name the same problem.
     changed.dedup_by(|one, other| one.message == other.message);
@@ -148,11 +150,17 @@ async fn report(context: &Context, seen: &Seen, decision: &Decision) -> Result<(
         tracing::info!(cluster = decide::subject(&seen.observation), reason, message);
         act::tell(context, seen, EventType::Normal, reason.to_owned(), message).await?;
     }
+    for loss in seen.observation.cluster.status.iter().flat_map(|before| decide::forced_promotions(before, &decision.status)) {
+        tracing::warn!(cluster = decide::subject(&seen.observation), loss, "forced promotion");
+        act::tell(context, seen, EventType::Warning, StreamStatus::FORCED_PROMOTION.to_owned(), loss).await?;
+    }
     let before = seen.observation.cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
     for now in changes(before, &decision.status.conditions) {
         let Condition { type_: condition, status, reason, message, .. } = now;
         tracing::info!(cluster = decide::subject(&seen.observation), condition, status, reason, message, "condition changed");
-        let is_bad = !decision.status.problems.is_empty() || condition == decide::LIMITS_FIT;
+        let is_bad = !decision.status.problems.is_empty()
+            || condition == decide::LIMITS_FIT
+            || (condition == decide::MIRRORING && status == "False");
         let kind = if is_bad { EventType::Warning } else { EventType::Normal };
         act::tell(context, seen, kind, reason.clone(), message.clone()).await?;
     }

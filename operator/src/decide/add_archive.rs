@@ -92,7 +92,7 @@ pub(super) fn plan(seen: &Observation, life: &Life, plan: &PersistedPlan, found:
 }
 
 /// Whether a node may still run without the bucket. It would let tables change that the first document does not have.
-fn is_rolling_out(seen: &Observation) -> bool {
+pub(super) fn is_rolling_out(seen: &Observation) -> bool {
     seen.pods.values().any(|pod| pod.is_outdated) || !objects::are_sets_current(seen, &objects::wanted(seen).0)
 }
 

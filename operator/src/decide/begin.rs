@@ -13,8 +13,8 @@ use crate::{
     tables, view,
 };
 use std::collections::BTreeMap;
-use strata_base::{IncarnationId, SlotRange};
-use strata_crds::{AddingArchive, ClusterPhase, ErrorClass, KVClusterStatus, Slots};
+use strata_base::{FeatureLevel, IncarnationId, SlotRange};
+use strata_crds::{AddingArchive, ClusterPhase, ErrorClass, KVClusterStatus, KVObjectStoreSpec, Slots};
 use strata_engine::tier::documents::{Document, ParentReference, TableDocument};
 use strata_founding::{Beginning, STANDALONE, first_document, gaps};
 use strata_node_api::{NodeState, Report};
@@ -182,7 +182,52 @@ fn placed(
     }
 }
 
+/// Refuses to begin until the pods have other settings.
+fn refuse_pods(seen: &Observation, decision: &mut Decision, class: ErrorClass, message: String) {
+    decision.status.phase = ClusterPhase::Refused;
+    restart_outdated(seen, decision);
+    status::problem(seen, &mut decision.status, class, message, false);
+}
+
+/// There is no rollout before the cluster has begun, and these pods hold no data.
+fn restart_outdated(seen: &Observation, decision: &mut Decision) {
+    let outdated = seen.pods.iter().filter(|(_, fact)| fact.is_outdated);
+    decision.acts.extend(outdated.map(|(pod, _)| Act::Restart { pod: pod.clone() }));
+}
+
+/// Whether all nodes know the declared roles. An older one would serve a standby as a table that takes writes.
+fn are_nodes_able(seen: &Observation, decision: &mut Decision) -> bool {
+    let is_old = seen.reports.values().any(|report| report.newest_level < FeatureLevel::CHANGE_STREAMS);
+    let are_able = !is_old || !seen.cluster.spec.streams().any(|stream| stream.changes);
+    if !are_able {
+        let message = "changes needs feature level 6, which the nodes do not support: raise spec.version".to_owned();
+        refuse_pods(seen, decision, ErrorClass::WrongVersion, message);
+    }
+    are_able
+}
+
+/// Whether the nodes have credentials for the store that is restored from.
+fn can_nodes_read(seen: &Observation, decision: &mut Decision, Chosen { source, .. }: &Chosen) -> bool {
+    let endpoint = |store: Option<&KVObjectStoreSpec>| store.map(|store| crate::bucket::place(store).store);
+    let (name, second) = (&source.question.store, seen.source_store().and_then(|store| store.spec.as_ref()));
+    if ![seen.archive_store(), second].map(endpoint).contains(&endpoint(seen.stores.get(name).and_then(|store| store.spec.as_ref()))) {
+        let message =
+            format!("the archive to restore is at another endpoint than spec.archive: set spec.bootstrap.sourceStoreRef.name to {name}");
+        refuse_pods(seen, decision, ErrorClass::ReferenceMissing, message);
+        return false;
+    }
+    let is_early = second.is_some() && add_archive::is_rolling_out(seen);
+    if is_early {
+        restart_outdated(seen, decision);
+        decision.status.waiting.push("waiting for all pods to have spec.bootstrap.sourceStoreRef".to_owned());
+    }
+    !is_early
+}
+
 fn initialise(seen: &Observation, decision: &mut Decision) {
+    if !are_nodes_able(seen, decision) {
+        return;
+    }
     let cluster = seen.cluster.metadata.uid.clone().unwrap_or_default();
     let incarnation = new_incarnation(seen);
     let shards = seen.cluster.spec.shards.clamp(1, i32::from(strata_base::SLOT_COUNT)) as u16;
@@ -202,11 +247,10 @@ fn restore(seen: &Observation, decision: &mut Decision, chosen: &Chosen) {
     if let Some(newest) = seen.reports.values().map(|report| report.newest_level).min().filter(|newest| *newest < found.feature_level) {
         let message =
             format!("the archive is at feature level {}, and the nodes support up to {newest}: raise spec.version", found.feature_level);
-        decision.status.phase = ClusterPhase::Refused;
-        // There is no rollout before the cluster has begun, and these pods hold no data.
-        let outdated = seen.pods.iter().filter(|(_, fact)| fact.is_outdated);
-        decision.acts.extend(outdated.map(|(pod, _)| Act::Restart { pod: pod.clone() }));
-        return status::problem(seen, &mut decision.status, ErrorClass::WrongVersion, message, false);
+        return refuse_pods(seen, decision, ErrorClass::WrongVersion, message);
+    }
+    if !are_nodes_able(seen, decision) || !can_nodes_read(seen, decision, chosen) {
+        return;
     }
     let incarnation = new_incarnation(seen);
     let mut planned = Vec::new();
@@ -251,7 +295,8 @@ fn document(
     planned: &[PlannedShard],
 ) -> String {
     let beginning = restored.map_or(Beginning::Empty, |(parent, plan)| Beginning::Restored { parent, plan: Box::new(plan.clone()) });
-    let document = first_document(cluster, incarnation, seen.cluster.spec.replication_factor, &beginning, planned);
+    let mut document = first_document(cluster, incarnation, seen.cluster.spec.replication_factor, &beginning, planned);
+    super::roles::describe(seen, &mut document);
     String::from_utf8_lossy(&document.encode()).into_owned()
 }
 

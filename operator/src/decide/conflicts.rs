@@ -59,7 +59,11 @@ pub(super) fn hold_back(seen: &Observation, acts: &mut Vec<Act>) {
         }
         Act::Remove { .. } | Act::Grow { .. } => false,
         Act::Certificates(_) => are_free([names.authority(), names.certificates()]),
-        Act::ClientAccess => are_free([names.access(), names.tls_authority()]) && !is_foreign(seen, "ConfigMap", names.tls_ca()),
+        Act::ClientAccess => {
+            are_free([names.access(), names.tls_authority()])
+                && !is_foreign(seen, "Secret", names.mirror_logins())
+                && !is_foreign(seen, "ConfigMap", names.tls_ca())
+        }
         Act::Release { .. } | Act::Discard { .. } | Act::Persist(_) | Act::Order { .. } | Act::Restart { .. } => true,
     };
     acts.retain(|act| !stop_all(seen) && is_harmless(act));

@@ -48,9 +48,10 @@ pub(super) fn wanted(seen: &Observation) -> (Vec<DynamicObject>, Kept) {
     let lacks_resources = by_pods || seen.sets.values().any(|set| set.lacks_resources);
     let kept = Kept { claim_sizes: volumes::kept_sizes(seen), nodes: places::sizes(seen), lacks_resources };
     // Nodes keep the settings of the bucket that worked, until new ones do.
-    let store = seen.cluster.spec.archive.as_ref().and_then(|archive| seen.stores.get(&archive.object_store_ref.name));
-    let store = store.and_then(|store| store.verified.as_ref().or(store.spec.as_ref()));
-    (resources::objects(&seen.cluster, store, &seen.defaults, &kept), kept)
+    let store = |name: &String| seen.stores.get(name).and_then(|store| store.verified.as_ref().or(store.spec.as_ref()));
+    let archive = seen.cluster.spec.archive.as_ref().and_then(|archive| store(&archive.object_store_ref.name));
+    let source = seen.cluster.spec.bootstrap.source_store_ref.as_ref().and_then(|source| store(&source.name));
+    (resources::objects(&seen.cluster, resources::Stores { archive, source }, &seen.defaults, &kept), kept)
 }
 
 /// What the operator made, and is not declared any more. Copies that people made of it have other names.
@@ -60,6 +61,7 @@ fn unwanted(seen: &Observation, wanted: &[DynamicObject]) -> Vec<Act> {
     let is_mounted = |name: &String| seen.pods.values().any(|pod| pod.configuration.as_ref() == Some(name));
     let is_unwanted = |(kind, name): &&(String, String)| match kind.as_str() {
         "NetworkPolicy" => *name == names.cluster && !seen.cluster.spec.network_policy.enabled,
+        "Deployment" => names.is_mirror(name) && !is_wanted(name),
         "Service" => names.is_node_service(name) && !is_wanted(name),
         "ConfigMap" => names.is_configuration(name) && !is_wanted(name) && are_sets_current(seen, wanted) && !is_mounted(name),
         _ => false,

@@ -37,9 +37,11 @@ fn is_repeated(seen: &Observation, act: &Act) -> bool {
     }
 }
 
-/// Whether a status is to be written. `recovery.latest` moves all the time, even without writes, and alone is news only now and then.
+/// Whether a status is to be written. `recovery.latest` and the positions of standbys move all the time, even without writes, and alone are news only now and then.
 pub fn is_news(seen: &Observation, status: &KVClusterStatus) -> bool {
     let Some(old) = &seen.cluster.status else { return true };
+    let is_steady = old.mirror.as_ref().zip(status.mirror.as_ref()).is_some_and(|(written, now)| !super::mirror::has_moved(written, now));
+    let status = &KVClusterStatus { mirror: if is_steady { &old.mirror } else { &status.mirror }.clone(), ..status.clone() };
     let (Some(written), Some(now)) = (&old.recovery, &status.recovery) else { return old != status };
     KVClusterStatus { recovery: Some(written.clone()), ..status.clone() } != *old || has_moved(seen, written, now)
 }

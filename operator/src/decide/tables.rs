@@ -16,6 +16,7 @@ mod durability;
 mod load;
 mod report;
 mod split;
+mod streams;
 
 pub(super) use load::question;
 
@@ -83,8 +84,11 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
     pass.begin_loads();
     pass.declare_users();
     pass.declare_durability();
+    pass.declare_streams();
+    pass.declare_mirror_users();
     pass.next.recoveries.extend(super::recovery::unlisted(seen, life));
     pass.go_on_splits();
+    pass.put_roles_first();
     pass.report();
     if pass.next != *catalog && catalog.version == 0 && seen.pods.values().any(|pod| pod.is_outdated) {
         // A node of a version without tables would stop at the entry that agrees on them.
@@ -98,6 +102,9 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
 
 impl<'a> Pass<'a> {
     fn create(&mut self, spec: &TableSpec) {
+        if self.awaits_level(&spec.name) {
+            return self.wait(format!("the standby table {} is created at feature level 6", spec.name));
+        }
         let slots = SlotRange::of_table(spec.shards.clamp(1, SHARDS_MAX as i32) as u16, spec.slots == Slots::One);
         if let Err(message) = self.check_shards(&spec.name, slots.len()) {
             return status::problem(self.seen, &mut self.decision.status, ErrorClass::InvalidTable, message, false);
@@ -143,7 +150,7 @@ impl<'a> Pass<'a> {
 
     fn go_on_staged(&mut self, table: &Table) {
         let is_declared = tables::active(self.seen).any(|spec| spec.name == table.name);
-        if !is_declared || table.shards.iter().any(|shard| self.cannot_start(shard)) {
+        if !is_declared || self.awaits_level(&table.name) || table.shards.iter().any(|shard| self.cannot_start(shard)) {
             self.drop_table(table.id);
         } else if let Some(load) = &table.load {
             self.go_on_loading(table, load);

@@ -9,7 +9,7 @@ use crate::{
     seen::Seen,
 };
 use k8s_openapi::api::{
-    apps::v1::StatefulSet,
+    apps::v1::{Deployment, StatefulSet},
     core::v1::{ConfigMap, PersistentVolumeClaim, Service, ServiceAccount},
     networking::v1::NetworkPolicy,
     policy::v1::PodDisruptionBudget,
@@ -48,6 +48,11 @@ impl Applied {
         self.note(&list::<ServiceAccount>(reader, names).await?);
         self.note(&list::<PodDisruptionBudget>(reader, names).await?);
         self.note(&list::<NetworkPolicy>(reader, names).await?);
+        match list::<Deployment>(reader, names).await {
+            // A Role that was written for an older operator still serves clusters without mirrors. Applying a mirror names the missing right.
+            Err(Error::Kubernetes(error)) if matches!(&*error, kube::Error::Api(status) if status.code == 403) => {}
+            listed => self.note(&listed?),
+        }
         Ok(())
     }
 
@@ -72,6 +77,7 @@ pub async fn owners(reader: Reader<'_>, seen: &mut Seen, wanted: Vec<(String, St
     let claim = ApiResource::erase::<PersistentVolumeClaim>(&());
     let resources = [
         ApiResource::erase::<ConfigMap>(&()),
+        ApiResource::erase::<Deployment>(&()),
         ApiResource::erase::<NetworkPolicy>(&()),
         ApiResource::erase::<PodDisruptionBudget>(&()),
         ApiResource::erase::<Service>(&()),

@@ -28,7 +28,7 @@ pub(super) async fn review_access(reader: Reader<'_>, seen: &mut Observation) ->
     let (mut secrets, names) = (Secrets::new(), Names::of(&seen.cluster));
     let issues_certificate = seen.cluster.spec.tls.as_ref().is_some_and(|tls| tls.secret_ref.is_none());
     for name in access::secrets(&seen.cluster) {
-        let is_own = name == names.access() || (issues_certificate && name == names.tls_authority());
+        let is_own = [names.access(), names.mirror_logins()].contains(&name) || (issues_certificate && name == names.tls_authority());
         let secret =
             if is_own { own(reader, seen, name.clone()).await? } else { reader.secret(&name).await?.map(|secret| secret.versioned()) };
         secrets.extend(secret.map(|secret| (name, secret)));

@@ -25,11 +25,19 @@ pub(super) async fn of_cluster(
 ) -> Result<Stores, Error> {
     let archive = cluster.spec.archive.as_ref().map(|archive| archive.object_store_ref.name.clone());
     let source = restore.and_then(|fact| fact.found.as_ref()).map(|restore| restore.spec.source.object_store_ref.name.clone());
+    let second = cluster.spec.bootstrap.source_store_ref.as_ref().map(|store| store.name.clone());
     let (mut facts, mut all) = Stores::default();
-    for name in archive.into_iter().chain(source).collect::<BTreeSet<String>>() {
+    for name in [archive.clone(), source, second.clone()].into_iter().flatten().collect::<BTreeSet<String>>() {
         let (fact, access) = store(context, reader, &name).await?;
         all.extend(access.map(|access| (name.clone(), access)));
         facts.insert(name, fact);
+    }
+    // A clone that is lost before it is independent is restored from both stores.
+    if let Some(second) = second.and_then(|name| all.get(&name).cloned())
+        && let Some(own) = archive.and_then(|name| all.get_mut(&name))
+    {
+        own.version = format!("{},{}", own.version, second.version);
+        own.source = Some(Box::new(second));
     }
     Ok((facts, all))
 }

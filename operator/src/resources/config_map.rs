@@ -1,6 +1,6 @@
 //! The nodes' configuration file. One for all zones: a pod's zone comes from its environment.
 
-use super::{metadata, object_store};
+use super::{Stores, metadata, object_store};
 use crate::{
     access::{self, CLIENT_CA, USERS},
     bucket,
@@ -26,15 +26,17 @@ pub(super) const PASSWORD: &str = "/etc/strata/password";
 
 /// Where the credentials of the object store are mounted. Nodes read them anew for each request, so rotation restarts nothing.
 pub(super) const OBJECT_STORE: &str = "/etc/strata/object-store";
+/// Likewise, for the store of `spec.bootstrap.sourceStoreRef`.
+pub(super) const SOURCE_STORE: &str = "/etc/strata/source-store";
 
 /// The file, with the cluster's UUID in front once that is known. The UUID is no part of what pods are restarted for: those that run were told
 /// by an order, and whoever starts later refuses a disk of another cluster at once. Nor are the bounds of the log that follow from the size of the
 /// volumes: they grow while nodes run, which keep the lower bounds until they start again.
-pub(super) fn config_map(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>) -> ConfigMap {
-    let metadata = metadata(cluster, Names::of(cluster).configuration(&configuration(cluster, store)));
+pub(super) fn config_map(cluster: &KVCluster, stores: Stores<'_>) -> ConfigMap {
+    let metadata = metadata(cluster, Names::of(cluster).configuration(&configuration(cluster, stores)));
     let known = cluster.status.as_ref().and_then(|status| status.cluster_id.as_ref());
     let text =
-        known.map(|uuid| format!("cluster = \"{uuid}\"\n")).unwrap_or_default() + &file(cluster, store, cluster.spec.storage.size.bytes());
+        known.map(|uuid| format!("cluster = \"{uuid}\"\n")).unwrap_or_default() + &file(cluster, stores, cluster.spec.storage.size.bytes());
     ConfigMap { metadata, data: Some([(FILE.to_owned(), text)].into()), ..ConfigMap::default() }
 }
 
@@ -44,12 +46,12 @@ pub(super) fn tls_authorities(cluster: &KVCluster, pem: &str) -> ConfigMap {
 }
 
 /// What a change of restarts pods.
-pub fn configuration(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>) -> String {
-    file(cluster, store, None)
+pub fn configuration(cluster: &KVCluster, stores: Stores<'_>) -> String {
+    file(cluster, stores, None)
 }
 
 /// The file for volumes of this size.
-fn file(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>, volume_bytes: Option<u64>) -> String {
+fn file(cluster: &KVCluster, stores: Stores<'_>, volume_bytes: Option<u64>) -> String {
     let limits = &cluster.spec.limits;
     // A key that is left out gets the node's own default.
     let size = |key: &str, bytes: Option<u64>| bytes.map(|bytes| format!("{key} = {bytes}\n")).unwrap_or_default();
@@ -79,7 +81,10 @@ fn file(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>, volume_bytes: Op
         size("write_buffer_bytes", sizing::write_buffer_bytes(&cluster.spec)),
         size("log_bytes", Some(sizing::log_bytes(&cluster.spec, volume_bytes))),
         size("disk_reserve_bytes", limits.disk_reserve.bytes()),
-        store.map(|store| archive(cluster, store, volume_bytes)).unwrap_or_default(),
+        stores
+            .archive
+            .map(|store| archive(cluster, store, volume_bytes) + &stores.source.map(source).unwrap_or_default())
+            .unwrap_or_default(),
     )
 }
 
@@ -125,9 +130,18 @@ fn archive(cluster: &KVCluster, store: &KVObjectStoreSpec, volume_bytes: Option<
         store.region,
         place.bucket,
         origin::path(cluster),
-        object_store::settings(store),
+        object_store::settings(store, OBJECT_STORE),
         millis(&archive.flush_interval).unwrap_or_default(),
         interval.map(|seconds| format!("\n[checkpoint]\ninterval_seconds = {seconds}\n")).unwrap_or_default(),
         cold_after.map(|seconds| format!("\n[tiering]\ncold_after_seconds = {seconds}\n")).unwrap_or_default(),
     )
+}
+
+/// The store that a restore reads from. Settings for uploads are left out.
+fn source(store: &KVObjectStoreSpec) -> String {
+    let (place, read_only) =
+        (bucket::place(store), KVObjectStoreSpec { encryption: None, omit_multipart_checksums: false, ..store.clone() });
+    // TOML reads the escapes of JSON.
+    let [endpoint, region, bucket] = [place.store, store.region.clone(), place.bucket].map(serde_json::Value::String);
+    format!("\n[source]\nendpoint = {endpoint}\nregion = {region}\nbucket = {bucket}\n{}", object_store::settings(&read_only, SOURCE_STORE))
 }

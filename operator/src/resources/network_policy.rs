@@ -3,7 +3,7 @@
 
 use super::metadata;
 use crate::{
-    names::{Names, PORT_API, PORT_CLUSTER, PORT_PEER, PORT_PLAIN, PORT_STATUS},
+    names::{LABEL_MIRROR_OF, Names, PORT_API, PORT_CLUSTER, PORT_PEER, PORT_PLAIN, PORT_STATUS},
     observation::Defaults,
 };
 use k8s_openapi::{
@@ -37,11 +37,13 @@ pub(super) fn network_policy(cluster: &KVCluster, defaults: &Defaults) -> Networ
         None => vec![rule(&[PORT_PLAIN, PORT_CLUSTER, PORT_STATUS], None)],
         clients => vec![rule(&[PORT_PLAIN, PORT_CLUSTER], clients), rule(&[PORT_STATUS], None)],
     };
+    let mirrors = pods([(LABEL_MIRROR_OF.to_owned(), names.cluster.clone())].into());
+    let mirrors = cluster.spec.mirrors().next().map(|_| rule(&[PORT_PLAIN], Some(vec![mirrors])));
     let insiders = NetworkPolicyIngressRule { ports: ports(&[PORT_PEER, PORT_API]), from: Some(vec![pods(names.selector()), operator]) };
     let spec = NetworkPolicySpec {
         pod_selector: Some(selector(names.selector())),
         policy_types: Some(vec!["Ingress".to_owned()]),
-        ingress: Some(outsiders.into_iter().chain([insiders]).collect()),
+        ingress: Some(outsiders.into_iter().chain([insiders]).chain(mirrors).collect()),
         egress: None,
     };
     NetworkPolicy { metadata: metadata(cluster, names.cluster), spec: Some(spec) }

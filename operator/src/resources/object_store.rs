@@ -2,7 +2,6 @@
 //!
 //! A Secret that is missing keeps no pod from serving what its disk holds: the archive says so instead.
 
-use super::config_map::OBJECT_STORE;
 use crate::{
     bucket::{ACCESS_KEY, SECRET_KEY},
     bucket_access::{CA, SESSION_TOKEN},
@@ -15,9 +14,9 @@ use strata_crds::{KVObjectStoreSpec, Reference};
 /// The file with the ServiceAccount's token, which the kubelet renews.
 const TOKEN: &str = "token";
 
-/// Lines of the section `[archive]`. Only what is used is written: an older node rejects keys that it does not know.
-pub(super) fn settings(store: &KVObjectStoreSpec) -> String {
-    let file = |is_used: bool, name: &str| is_used.then(|| format!("\"{OBJECT_STORE}/{name}\""));
+/// Lines of the section `[archive]` or `[source]`. Only what is used is written: an older node rejects keys that it does not know.
+pub(super) fn settings(store: &KVObjectStoreSpec, folder: &str) -> String {
+    let file = |is_used: bool, name: &str| is_used.then(|| format!("\"{folder}/{name}\""));
     let text = |text: Option<&String>| text.map(|text| format!("{text:?}"));
     let switch = |is_on: bool| is_on.then(|| "true".to_owned());
     let (has_keys, role, encryption) = (store.credentials_secret_ref.is_some(), store.web_identity.as_ref(), store.encryption.as_ref());
@@ -38,14 +37,14 @@ pub(super) fn settings(store: &KVObjectStoreSpec) -> String {
     settings.into_iter().filter_map(|(key, value)| Some(format!("{key} = {}\n", value?))).collect()
 }
 
-pub(super) fn volume(store: &KVObjectStoreSpec) -> Volume {
+pub(super) fn volume(store: &KVObjectStoreSpec, name: &str) -> Volume {
     let entries = |secret: &Reference, keys: &[&str]| {
         let items = keys.iter().map(|&key| KeyToPath { key: key.to_owned(), path: key.to_owned(), mode: None }).collect();
         SecretProjection { name: secret.name.clone(), optional: Some(true), items: Some(items) }
     };
     let keys: &[&str] = if store.session_token { &[ACCESS_KEY, SECRET_KEY, SESSION_TOKEN] } else { &[ACCESS_KEY, SECRET_KEY] };
     let keys = store.credentials_secret_ref.as_ref().map(|secret| entries(secret, keys));
-    let volume = Volume { name: "object-store".to_owned(), ..Volume::default() };
+    let volume = Volume { name: name.to_owned(), ..Volume::default() };
     match (keys, store.ca_secret_ref.as_ref().map(|secret| entries(secret, &[CA]))) {
         // As earlier operators made it: a projection would restart their pods.
         (Some(SecretProjection { name, optional, items }), None) => {

@@ -1,8 +1,8 @@
 //! One StatefulSet per zone. Pods start in parallel, and only the operator restarts them.
 
 use super::{
-    Kept,
-    config_map::{ACCESS, CERTIFICATES, CONFIGURATION, DATA, FILE, OBJECT_STORE, PASSWORD},
+    Kept, Stores,
+    config_map::{ACCESS, CERTIFICATES, CONFIGURATION, DATA, FILE, OBJECT_STORE, PASSWORD, SOURCE_STORE},
     configuration, metadata, object_store, pod_template,
 };
 use crate::access;
@@ -29,7 +29,7 @@ use k8s_openapi::{
     },
 };
 use std::collections::BTreeMap;
-use strata_crds::{Amounts, KVCluster, KVObjectStoreSpec, Size, VolumePolicy};
+use strata_crds::{Amounts, KVCluster, Size, VolumePolicy};
 
 /// The user that nodes run as. It owns nothing in the image.
 const USER: i64 = 65_532;
@@ -45,13 +45,13 @@ const END_SECONDS: i64 = 60;
 #[derive(Clone, Copy)]
 struct Given<'a> {
     cluster: &'a KVCluster,
-    store: Option<&'a KVObjectStoreSpec>,
+    stores: Stores<'a>,
     defaults: &'a Defaults,
     kept: &'a Kept,
 }
 
-pub(super) fn stateful_sets(cluster: &KVCluster, store: Option<&KVObjectStoreSpec>, defaults: &Defaults, kept: &Kept) -> Vec<StatefulSet> {
-    let given = Given { cluster, store, defaults, kept };
+pub(super) fn stateful_sets(cluster: &KVCluster, stores: Stores<'_>, defaults: &Defaults, kept: &Kept) -> Vec<StatefulSet> {
+    let given = Given { cluster, stores, defaults, kept };
     zones(cluster).into_iter().map(|(zone, nodes)| stateful_set(given, &zone, nodes)).collect()
 }
 
@@ -107,9 +107,8 @@ fn template(given: Given<'_>, zone: &str, selector: BTreeMap<String, String>) ->
     annotations.insert(ANNOTATION_PROTECTION.to_owned(), access::protection(cluster).join(","));
     let secrets = &overlay.image_pull_secrets;
     let secrets: Vec<LocalObjectReference> = secrets.iter().map(|secret| LocalObjectReference { name: secret.name.clone() }).collect();
-    let role = given.store.and_then(|store| store.web_identity.as_ref());
     let spec = PodSpec {
-        service_account_name: Some(role.map_or_else(|| names.account(), |role| role.service_account_name.clone())),
+        service_account_name: Some(given.stores.account().cloned().unwrap_or_else(|| names.account())),
         automount_service_account_token: Some(false),
         enable_service_links: Some(false),
         termination_grace_period_seconds: Some(END_SECONDS),
@@ -135,7 +134,7 @@ fn template(given: Given<'_>, zone: &str, selector: BTreeMap<String, String>) ->
 }
 
 fn container(given: Given<'_>, zone: &str) -> Container {
-    let Given { cluster, store, defaults, .. } = given;
+    let Given { cluster, stores, defaults, .. } = given;
     let port = |name: &str, port: u16| ContainerPort {
         name: Some(name.to_owned()),
         container_port: i32::from(port),
@@ -152,15 +151,15 @@ fn container(given: Given<'_>, zone: &str) -> Container {
         vec![mount("data", DATA, false), mount(VOLUME_CONFIGURATION, CONFIGURATION, true), mount("certificates", CERTIFICATES, true)];
     mounts.extend(access::is_declared(cluster).then(|| mount("access", ACCESS, true)));
     mounts.extend(access::password_of(cluster).map(|_| mount("password", PASSWORD, true)));
-    mounts.extend(store.map(|_| mount("object-store", OBJECT_STORE, true)));
+    mounts.extend(stores.archive.map(|_| mount("object-store", OBJECT_STORE, true)));
+    mounts.extend(stores.source.map(|_| mount("source-store", SOURCE_STORE, true)));
     let zone = if zone.is_empty() { "default" } else { zone };
-    let image = cluster.spec.image.clone().unwrap_or_else(|| format!("{}:{}", defaults.node_image, cluster.spec.version));
     let variable = |name: &str, value: String| EnvVar { name: name.to_owned(), value: Some(value), ..EnvVar::default() };
     // Not in the configuration file: a node of an older version refuses keys that it does not know, and ignores such variables.
     let loops = cluster.spec.limits.loops.map(|loops| variable("STRATA_LIMITS_LOOPS", loops.to_string()));
     Container {
         name: CONTAINER_NODE.to_owned(),
-        image: Some(image),
+        image: Some(image(cluster, defaults)),
         image_pull_policy: Some(format!("{:?}", cluster.spec.pod_template.image_pull_policy)),
         command: Some(vec!["/usr/local/bin/strata-node".to_owned()]),
         args: Some(vec!["--config".to_owned(), format!("{CONFIGURATION}/{FILE}")]),
@@ -182,6 +181,10 @@ fn container(given: Given<'_>, zone: &str) -> Container {
         volume_mounts: Some(mounts),
         ..Container::default()
     }
+}
+
+pub(super) fn image(cluster: &KVCluster, defaults: &Defaults) -> String {
+    cluster.spec.image.clone().unwrap_or_else(|| format!("{}:{}", defaults.node_image, cluster.spec.version))
 }
 
 fn probe(path: &str, period_seconds: i32, failure_threshold: i32) -> Probe {
@@ -212,11 +215,11 @@ fn default_requests() -> ResourceRequirements {
 }
 
 fn volumes(given: Given<'_>) -> Vec<Volume> {
-    let Given { cluster, store, .. } = given;
+    let Given { cluster, stores, .. } = given;
     let names = Names::of(cluster);
     let secret = |name: &str, secret: SecretVolumeSource| Volume { name: name.to_owned(), secret: Some(secret), ..Volume::default() };
     let configuration =
-        ConfigMapVolumeSource { name: names.configuration(&configuration(cluster, store)), ..ConfigMapVolumeSource::default() };
+        ConfigMapVolumeSource { name: names.configuration(&configuration(cluster, stores)), ..ConfigMapVolumeSource::default() };
     let certificates = SecretVolumeSource { secret_name: Some(names.certificates()), ..SecretVolumeSource::default() };
     let mut volumes = vec![
         Volume { name: VOLUME_CONFIGURATION.to_owned(), config_map: Some(configuration), ..Volume::default() },
@@ -231,11 +234,12 @@ fn volumes(given: Given<'_>) -> Vec<Volume> {
             SecretVolumeSource { secret_name: Some(reference.name.clone()), items: Some(vec![item]), ..SecretVolumeSource::default() },
         )
     }));
-    volumes.extend(store.map(object_store::volume));
+    volumes.extend(stores.archive.map(|store| object_store::volume(store, "object-store")));
+    volumes.extend(stores.source.map(|store| object_store::volume(store, "source-store")));
     volumes
 }
 
-fn pod_security() -> PodSecurityContext {
+pub(super) fn pod_security() -> PodSecurityContext {
     PodSecurityContext {
         run_as_non_root: Some(true),
         run_as_user: Some(USER),
@@ -247,7 +251,7 @@ fn pod_security() -> PodSecurityContext {
     }
 }
 
-fn container_security() -> SecurityContext {
+pub(super) fn container_security() -> SecurityContext {
     SecurityContext {
         allow_privilege_escalation: Some(false),
         read_only_root_filesystem: Some(true),

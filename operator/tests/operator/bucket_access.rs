@@ -8,7 +8,7 @@ use strata_operator::{
     bucket_access::{Found, decide},
     observation::Defaults,
     origin::Trouble,
-    resources::{Kept, configuration, objects},
+    resources::{Kept, Stores, configuration, objects},
 };
 
 fn store(fields: &str) -> KVObjectStoreSpec {
@@ -74,9 +74,9 @@ fn nodes_get_the_files_that_their_settings_name() {
     ]
     .map(|fields| {
         let store = store(&format!("bucket: ours, {fields}"));
-        let file = configuration(&cluster, Some(&store));
+        let file = configuration(&cluster, Stores::of(Some(&store)));
         let section = file.split("\n\n").find(|section| section.starts_with("[archive]")).expect("there is an archive");
-        let set = objects(&cluster, Some(&store), &defaults, &Kept::default()).pop().expect("StatefulSets come last");
+        let set = objects(&cluster, Stores::of(Some(&store)), &defaults, &Kept::default()).pop().expect("StatefulSets come last");
         let pod = &set.data["spec"]["template"]["spec"];
         let volume =
             pod["volumes"].as_array().into_iter().flatten().find(|volume| volume["name"] == "object-store").expect("it is mounted");

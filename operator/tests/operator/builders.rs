@@ -6,7 +6,7 @@ use strata_crds::{KVCluster, KVClusterStatus, KVObjectStoreSpec};
 use strata_golden::{compare, expect_all, files};
 use strata_operator::{
     observation::Defaults,
-    resources::{Kept, configuration, disruption_budget, objects},
+    resources::{Kept, Stores, configuration, disruption_budget, objects},
 };
 
 fn defaults() -> Defaults {
@@ -20,12 +20,15 @@ fn cluster(text: &str) -> KVCluster {
 #[test]
 fn objects_are_what_was_recorded() {
     let store: KVObjectStoreSpec = serde_yaml_ng::from_str(STORE).expect("the fixture is a KVObjectStore's spec");
+    let source: KVObjectStoreSpec = serde_yaml_ng::from_str(SOURCE).expect("the fixture is a KVObjectStore's spec");
     let check = |path: &PathBuf| {
         let text = fs::read_to_string(path).expect("a fixture is readable");
         assert!(text.starts_with("# "), "{}: the first line must say the intent", path.display());
         let cluster = cluster(&text);
         let mut built = vec![disruption_budget(&cluster, 1)];
-        built.extend(objects(&cluster, cluster.spec.archive.as_ref().map(|_| &store), &defaults(), &Kept::default()));
+        let (archive, source) =
+            (cluster.spec.archive.as_ref().map(|_| &store), cluster.spec.bootstrap.source_store_ref.as_ref().map(|_| &source));
+        built.extend(objects(&cluster, Stores { archive, source }, &defaults(), &Kept::default()));
         let documents: Vec<String> = built.iter().map(|object| serde_yaml_ng::to_string(object).expect("an object is YAML")).collect();
         let recorded = path.to_string_lossy().replace(".in.yaml", ".out.yaml");
         compare(recorded, &documents.join("---\n"))
@@ -34,6 +37,8 @@ fn objects_are_what_was_recorded() {
 }
 
 const STORE: &str = "{bucket: strata, endpoint: 'http://s3.example:7070/', credentialsSecretRef: {name: s3-credentials}}";
+
+const SOURCE: &str = r#"{bucket: 'a"b', region: eu-west-1, credentialsSecretRef: {name: east-credentials}, encryption: {type: SSE-S3}}"#;
 
 const MINIMAL: &str = "
 apiVersion: strata.dev/v1alpha1
@@ -44,7 +49,7 @@ spec: {version: 0.1.0, nodes: 3, zones: [a, b, c], storage: {size: 20Gi}}
 
 /// The templates of all pods, as JSON.
 fn templates(cluster: &KVCluster) -> Vec<String> {
-    let sets = objects(cluster, None, &defaults(), &Kept::default())
+    let sets = objects(cluster, Stores::of(None), &defaults(), &Kept::default())
         .into_iter()
         .filter(|object| object.types.as_ref().is_some_and(|types| types.kind == "StatefulSet"));
     let template = |set: StatefulSet| serde_json::to_string(&set.spec.expect("a set has a spec").template).expect("a template is JSON");
@@ -70,7 +75,7 @@ fn what_does_not_concern_a_pod_restarts_none() {
 #[test]
 fn the_network_policy_lets_an_operator_of_another_namespace_in() {
     let defaults = Defaults { operator_namespace: Some("operators".to_owned()), ..defaults() };
-    let built = objects(&cluster(MINIMAL), None, &defaults, &Kept::default());
+    let built = objects(&cluster(MINIMAL), Stores::of(None), &defaults, &Kept::default());
     let operator = built.iter().find_map(|object| object.data.pointer("/spec/ingress/1/from/1")).expect("there is a policy");
     assert_eq!(operator["namespaceSelector"]["matchLabels"]["kubernetes.io/metadata.name"], "operators");
     assert_eq!(operator["podSelector"]["matchLabels"]["app.kubernetes.io/name"], "strata-operator");
@@ -87,7 +92,7 @@ fn our_labels_cannot_be_overridden() {
 fn nothing_that_needs_the_bucket_is_made_before_it_is_known() {
     let text = MINIMAL.replace("20Gi}}", "20Gi}, archive: {objectStoreRef: {name: s3}}}");
     let kinds = |store: Option<&KVObjectStoreSpec>| -> Vec<String> {
-        let built = objects(&cluster(&text), store, &defaults(), &Kept::default());
+        let built = objects(&cluster(&text), Stores::of(store), &defaults(), &Kept::default());
         built.into_iter().filter_map(|object| object.types.map(|types| types.kind)).collect()
     };
     assert!(!kinds(None).iter().any(|kind| kind == "StatefulSet" || kind == "ConfigMap"), "{:?}", kinds(None));
@@ -99,7 +104,7 @@ fn nothing_that_needs_the_bucket_is_made_before_it_is_known() {
 fn the_configuration_names_the_cluster_once_it_is_known() {
     let mut cluster = cluster(MINIMAL);
     let text = |cluster: &KVCluster| {
-        let built = objects(cluster, None, &defaults(), &Kept::default());
+        let built = objects(cluster, Stores::of(None), &defaults(), &Kept::default());
         let map = built.into_iter().find(|object| object.types.as_ref().is_some_and(|types| types.kind == "ConfigMap"));
         map.expect("there is a ConfigMap").data["data"]["node.toml"].as_str().expect("text").to_owned()
     };
@@ -115,7 +120,7 @@ fn the_archive_may_lag_by_a_quarter_of_the_volume() {
         cluster(&MINIMAL.replace("20Gi}}", &format!("{size}}}, archive: {{objectStoreRef: {{name: s3}}{more}}}}}")))
     };
     let bound = |cluster: &KVCluster| -> u64 {
-        let built = objects(cluster, Some(&store), &defaults(), &Kept::default());
+        let built = objects(cluster, Stores::of(Some(&store)), &defaults(), &Kept::default());
         let map = built.into_iter().find(|object| object.types.as_ref().is_some_and(|types| types.kind == "ConfigMap"));
         let text = map.expect("there is a ConfigMap").data["data"]["node.toml"].as_str().expect("text").to_owned();
         let line = text.lines().find_map(|line| line.strip_prefix("local_log_bound_bytes = ")).expect("there is a bound");
@@ -124,6 +129,6 @@ fn the_archive_may_lag_by_a_quarter_of_the_volume() {
     assert_eq!(bound(&archived("20Gi", "")), 5 << 30);
     assert_eq!(bound(&archived("20Gi", ", localLogBound: 7Gi")), 7 << 30);
     assert_eq!(bound(&archived("20Gi", ", localLogBound: 64Mi")), 512 << 20, "no less than the log itself may have");
-    let template = |cluster: &KVCluster| configuration(cluster, Some(&store));
+    let template = |cluster: &KVCluster| configuration(cluster, Stores::of(Some(&store)));
     assert_eq!(template(&archived("20Gi", "")), template(&archived("40Gi", "")), "a volume that grows restarts nobody");
 }

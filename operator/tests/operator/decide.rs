@@ -16,6 +16,8 @@
 //! bucket holds 7 of old-uid until 9000   an incarnation of two shards, its KVCluster, and its last write; `at PATH` for another path
 //! bucket loses KEY                       an object is gone; `damages KEY` for one that is no longer what was stored
 //! restoreRef Latest from PATH            the cluster names a KVRestore of this target: Latest, or a time in milliseconds; `or latest`
+//! source at URL                          that KVRestore names the object store east, at this endpoint; `sourceStoreRef` gives it to the nodes
+//! standby                                the default table is declared one
 //! kvcluster old-uid lives                another KVCluster of the namespace exists; `goes` when it is deleted
 //! pod orders-a-0 restores 40/100         how far its restore is; `restores ready`, `restores failed Damaged KEY`
 //! attachFirst                            restores serve before all files are there
@@ -220,9 +222,29 @@ impl World {
                 let shard = self.shard(ordinal.parse().expect("an ordinal"));
                 self.elect(shard, id(store));
             }
+            _ if self.declares_standby(words) => {}
             _ if self.declares(words) => {}
             _ => self.trouble(words),
         }
+    }
+
+    /// Whether the sentence is about a standby or its source.
+    fn declares_standby(&mut self, words: &[&str]) -> bool {
+        let (spec, east) = (&mut self.seen.cluster.spec, Reference { name: "east".to_owned() });
+        match words {
+            ["standby"] => {
+                (spec.feature_level, spec.changes, spec.role, spec.mirror) = (None, true, yaml("Standby"), yaml("{address: 'a:1'}"))
+            }
+            ["sourceStoreRef"] => spec.bootstrap.source_store_ref = Some(east),
+            ["source", "at", url] => {
+                let spec = yaml(&format!("{{bucket: strata, endpoint: '{url}', credentialsSecretRef: {{name: east}}}}"));
+                self.seen.stores.insert(east.name.clone(), StoreFact { spec, problem: None, verified: None });
+                let restore = self.seen.restore.as_mut().and_then(|fact| fact.found.as_mut()).expect("restoreRef comes first");
+                restore.spec.source.object_store_ref = east;
+            }
+            _ => return false,
+        }
+        true
     }
 
     /// A node whose disk survived, with both shards of an incarnation; the first one leads them.

@@ -14,6 +14,7 @@ mod routine;
 mod schedules;
 mod sizes;
 mod splits;
+mod standby;
 mod status;
 mod tables;
 mod versions;

@@ -5,7 +5,7 @@ use strata_crds::KVCluster;
 use strata_operator::{
     decide::{LIMITS_FIT, decide},
     observation::Observation,
-    resources::{Kept, configuration, objects},
+    resources::{Kept, Stores, configuration, objects},
 };
 
 /// What the API server wrote into a KVCluster while these fields had fixed defaults.
@@ -21,7 +21,7 @@ fn declaring(resources: &str, limits: &str) -> Observation {
 
 /// Block cache, memtables and log in the nodes' file, in MiB.
 fn configured(seen: &Observation) -> [Option<u64>; 3] {
-    let built = objects(&seen.cluster, seen.stores["s3"].spec.as_ref(), &seen.defaults, &Kept::default());
+    let built = objects(&seen.cluster, Stores::of(seen.stores["s3"].spec.as_ref()), &seen.defaults, &Kept::default());
     let text = built.iter().find_map(|object| object.data["data"]["node.toml"].as_str()).expect("there is a ConfigMap");
     let mib = |key: &str| Some(text.lines().find_map(|line| line.strip_prefix(key))?.parse::<u64>().ok()? >> 20);
     ["block_cache_bytes = ", "write_buffer_bytes = ", "log_bytes = "].map(mib)
@@ -46,7 +46,7 @@ fn the_log_fits_the_volume_and_a_volume_that_grows_restarts_nobody() {
     let mut small = large.clone();
     small.cluster.spec.storage.size = yaml("2Gi");
     assert_eq!([configured(&small)[2], configured(&large)[2]], [Some(256), Some(2_048)]);
-    let restarts_for = |seen: &Observation| configuration(&seen.cluster, seen.stores["s3"].spec.as_ref());
+    let restarts_for = |seen: &Observation| configuration(&seen.cluster, Stores::of(seen.stores["s3"].spec.as_ref()));
     assert_eq!(restarts_for(&small), restarts_for(&large));
 }
 
@@ -58,7 +58,7 @@ fn a_cluster_with_the_earlier_defaults_keeps_its_configuration() {
     ));
     let limits = "\n[limits]\nconnections = 10000\nblock_cache_bytes = 134217728\nwrite_buffer_bytes = 67108864\nlog_bytes = 536870912\n\
                   disk_reserve_bytes = 268435456\n";
-    assert!(configuration(&cluster, None).ends_with(limits), "{}", configuration(&cluster, None));
+    assert!(configuration(&cluster, Stores::of(None)).ends_with(limits), "{}", configuration(&cluster, Stores::of(None)));
 }
 
 #[test]
@@ -100,10 +100,10 @@ fn limits_that_do_not_fit_the_memory_get_a_condition_until_they_are_removed() {
 fn loops_are_a_variable_which_older_nodes_ignore() {
     for (limits, expected) in [("{}", None), ("{loops: 6}", Some("6"))] {
         let seen = declaring("{}", limits);
-        let built = objects(&seen.cluster, seen.stores["s3"].spec.as_ref(), &seen.defaults, &Kept::default());
+        let built = objects(&seen.cluster, Stores::of(seen.stores["s3"].spec.as_ref()), &seen.defaults, &Kept::default());
         let variables = built.iter().find_map(|object| object.data["spec"]["template"]["spec"]["containers"][0]["env"].as_array());
         let loops = variables.expect("there is a StatefulSet").iter().find(|variable| variable["name"] == "STRATA_LIMITS_LOOPS");
         assert_eq!(loops.and_then(|variable| variable["value"].as_str()), expected);
-        assert!(!configuration(&seen.cluster, None).contains("loops"));
+        assert!(!configuration(&seen.cluster, Stores::of(None)).contains("loops"));
     }
 }

@@ -54,11 +54,11 @@ fn has_problem(seen: &Observation, class: ErrorClass) -> bool {
     seen.cluster.status.iter().flat_map(|status| &status.problems).any(|problem| problem.class == class)
 }
 
-fn request(name: &str, table: &str) -> KVLoad {
+pub fn request(name: &str, table: &str) -> KVLoad {
     yaml(&format!("{{metadata: {{name: {name}, uid: {name}}}, spec: {{clusterRef: {{name: orders}}, table: {table}, path: loads/a}}}}"))
 }
 
-fn status(seen: &Observation) -> KVLoadStatus {
+pub fn status(seen: &Observation) -> KVLoadStatus {
     load::decide(seen.now, &seen.loads[0], &seen.loads, Some(&seen.cluster))
 }
 

@@ -2,7 +2,7 @@
 
 use super::{View, cell, fields, section, size, table};
 use serde::Serialize;
-use strata_crds::{KVCluster, KVClusterStatus, MemberStatus, RecoveryStatus, ShardsStatus, WorkStatus};
+use strata_crds::{KVCluster, KVClusterStatus, MemberStatus, RecoveryStatus, ShardsStatus, StreamStatus, WorkStatus};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -51,6 +51,7 @@ impl View for Status {
             summary + "\n",
             table(["POD", "ZONE", "STATE", "VERSION", "LEADERS", "REPLICAS", "DISK"], status.members.iter().map(member)),
             section("Tables", status.tables.iter().map(|table| format!("{}: {:?}, {} shards", table.name, table.phase, table.shards))),
+            section("Roles", status.mirror.iter().flat_map(|mirror| &mirror.tables).map(role)),
             section("Problems", problems),
             section("Gaps in the archive", status.recovery.iter().flat_map(|recovery| &recovery.gaps)),
             section(
@@ -65,6 +66,12 @@ impl View for Status {
 
 fn shards(ShardsStatus { total, led, unknown, under_replicated, .. }: &ShardsStatus) -> String {
     format!("{led} of {total} have a leader, {under_replicated} under-replicated, {unknown} unknown")
+}
+
+fn role(StreamStatus { table, role, lag_seconds, reason, message, .. }: &StreamStatus) -> String {
+    let lag = lag_seconds.map(|lag| format!(", {lag} s behind")).unwrap_or_default();
+    let mirror = if reason.is_empty() { String::new() } else { format!(" ({reason}: {message})") };
+    format!("{table}: {role:?}{lag}{mirror}")
 }
 
 fn recovery(recovery: &RecoveryStatus) -> String {

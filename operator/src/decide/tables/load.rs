@@ -91,6 +91,10 @@ impl Pass<'_> {
         for (request, serving) in open_loads(self.seen) {
             if let Some(failed) = failure(self.seen, request) {
                 self.loads.insert(serving.name.clone(), failed.clone());
+            } else if self.is_standby(&serving.name) {
+                let message =
+                    format!("table {} is a standby, which only its mirror writes to: load the primary, and clone it anew", serving.name);
+                self.tell(request, Step::Fails(ErrorClass::InvalidTable, message));
             } else if may_begin(self.catalog, request) && self.next.loading().is_none() {
                 let (Ok(step) | Err(step)) = self.begin_load(request, serving);
                 self.tell(request, step);
@@ -142,7 +146,7 @@ impl Pass<'_> {
     /// Takes the next step for the table that a load fills.
     pub(super) fn go_on_loading(&mut self, table: &Table, load: &Load) {
         let is_its = |(request, _): &(&KVLoad, &Table)| {
-            request.metadata.uid.as_ref() == Some(&load.request) && failure(self.seen, request).is_none()
+            request.metadata.uid.as_ref() == Some(&load.request) && failure(self.seen, request).is_none() && !self.is_standby(&table.name)
         };
         let Some((request, old)) = open_loads(self.seen).into_iter().find(is_its) else { return self.drop_table(table.id) };
         let step = self.fetching(table).or_else(|| self.archiving(table)).unwrap_or_else(|| self.switch(old, table));

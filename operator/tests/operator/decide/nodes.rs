@@ -36,6 +36,7 @@ impl World {
                 assert_eq!(origin.is_some(), node.restore.is_some(), "what was restored is continued");
                 let own = members.iter().find(|member| member.store == order.store).expect("a node creates its own replica");
                 let held = ShardReport {
+                    stream: None,
                     shard: *shard,
                     table: *table,
                     slots: *slots,

@@ -1,0 +1,13 @@
+# refused: role Standby needs a primary to follow: set mirror
+apiVersion: strata.dev/v1alpha1
+kind: KVCluster
+metadata:
+  name: refused
+spec:
+  version: 0.1.0
+  nodes: 3
+  storage:
+    size: 20Gi
+  archive: {objectStoreRef: {name: s3}}
+  changes: true
+  role: Standby

@@ -1,0 +1,45 @@
+//! The role of each table, from its declaration, and how a new incarnation gets it before it serves.
+//!
+//! ```text
+//! role: Standby                    Standby
+//! role: Primary, with a mirror     Successor: a standby's shards take over when the source is demoted, and they have all its changes
+//! role: Primary, without one       Primary: they take over at once, which is the forced promotion
+//! ```
+
+use crate::observation::Observation;
+use std::collections::BTreeMap;
+use strata_base::{FeatureLevel, StreamRole};
+use strata_crds::{DEFAULT_TABLE, Role, StreamSpec};
+use strata_engine::tier::documents::ClusterDocument;
+use strata_node_api::STREAMS_SETTING;
+
+/// None without a change stream.
+pub(super) fn declared(stream: &StreamSpec<'_>) -> Option<StreamRole> {
+    match (stream.role, stream.mirror) {
+        (Role::Standby, _) => Some(StreamRole::Standby),
+        (Role::Primary, Some(_)) => Some(StreamRole::Successor),
+        (Role::Primary, None) => stream.changes.then_some(StreamRole::Primary),
+    }
+}
+
+/// The name of a table in the catalog.
+pub(super) fn key(table: &str) -> &str {
+    if table == DEFAULT_TABLE { "" } else { table }
+}
+
+/// Puts the roles of its tables into `cluster/0`, with the feature level that they need.
+pub(super) fn describe(seen: &Observation, first: &mut ClusterDocument) {
+    if seen.cluster.spec.streams().any(|stream| declared(&stream).is_some()) {
+        let exists = |stream: &StreamSpec<'_>| first.tables.iter().any(|table| table.name == stream.table);
+        let streams = seen.cluster.spec.streams().filter(exists);
+        let roles: BTreeMap<_, _> = streams.filter_map(|stream| Some((key(stream.table), declared(&stream)?))).collect();
+        first.raise_level(FeatureLevel::CHANGE_STREAMS);
+        first.settings.insert(STREAMS_SETTING.to_owned(), serde_json::json!(roles));
+    }
+}
+
+/// Whether a node has yet to learn the roles of `cluster/0`. It must get no shard before: the order that tells it may be lost.
+pub(super) fn are_unknown(seen: &Observation, first: &ClusterDocument) -> bool {
+    let is_member = |store| first.shards.iter().flat_map(|shard| &shard.members).any(|member| member.store == store);
+    first.settings.contains_key(STREAMS_SETTING) && seen.reports.values().any(|report| report.tables.is_none() && is_member(report.store))
+}
