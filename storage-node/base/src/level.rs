@@ -11,6 +11,8 @@ use std::{fmt, str::FromStr};
 /// | 2 | the catalog, volumes and cluster documents record their level |
 /// | 3 | what the constants of level 3 below name |
 /// | 4 | shards that split, and forced recoveries |
+/// | 5 | retry marks, locks, and durability settings |
+/// | 6 | change streams, and standbys |
 ///
 /// A change that the previous release cannot read gets a new level, and is used only once the catalog has that level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -21,7 +23,7 @@ impl FeatureLevel {
     /// The level of anything that names none.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest level that this build supports. New clusters and new standalone folders start at it.
-    pub const NEWEST: FeatureLevel = FeatureLevel(5);
+    pub const NEWEST: FeatureLevel = FeatureLevel(6);
 
     /// A sorted set or a stream may keep stale rows, so that a removal of any size is one small entry.
     pub const STALE_ROWS: FeatureLevel = FeatureLevel(3);
@@ -45,6 +47,8 @@ impl FeatureLevel {
     pub const SIDE_RECORDS: FeatureLevel = FeatureLevel(5);
     /// The catalog says when the writes of each table are acknowledged.
     pub const DURABILITY: FeatureLevel = FeatureLevel(5);
+    /// Entries may carry the notes of a change stream, and a table may be a standby.
+    pub const CHANGE_STREAMS: FeatureLevel = FeatureLevel(6);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

@@ -30,10 +30,12 @@ mod id;
 mod level;
 pub mod planted;
 mod range;
+mod role;
 mod text;
 
 pub use hlc::{Hlc, rfc3339};
 pub use id::{Epoch, IncarnationId, ParseIdError, PeerId, ShardId, StoreId, TableId};
 pub use level::{FeatureLevel, UnsupportedLevel};
 pub use range::{NotARange, SLOT_COUNT, SlotRange};
+pub use role::StreamRole;
 pub use text::{NotText, file_bytes, file_password, file_text};

@@ -235,6 +235,16 @@ mistakes! {
     SideRecordsLeaked = "side-records-leaked",
     /// A read by the lease misses a write that was acknowledged on receipt.
     ReceivedUnread = "received-unread",
+    /// A leader says that its change stream is complete up to its clock, and not up to its last applied entry.
+    WatermarkFromClock = "watermark-from-clock",
+    /// A value that moves to the bucket or back appears in the change stream.
+    FreezeEmitted = "freeze-emitted",
+    /// Entries that two log objects hold are replayed twice.
+    DuplicateRun = "duplicate-run",
+    /// A standby removes expired keys by its own clock.
+    StandbyExpires = "standby-expires",
+    /// A standby applies changes in one entry, and stores its position in a later one.
+    PositionApart = "position-apart",
 }
 
 #[cfg(feature = "planted")]

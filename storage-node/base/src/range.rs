@@ -57,6 +57,11 @@ impl SlotRange {
         self.first <= slot && slot <= self.last
     }
 
+    /// The slots that both ranges have.
+    pub fn overlap(self, other: SlotRange) -> Option<SlotRange> {
+        SlotRange::new(self.first.max(other.first), self.last.min(other.last))
+    }
+
     /// The slots whose clients the shard of this range serves: all of them where it keeps every key in one.
     pub const fn served(self) -> SlotRange {
         if self.first == Self::ONE.first && self.last == Self::ONE.last { SlotRange::ALL } else { self }

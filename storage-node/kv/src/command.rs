@@ -134,6 +134,7 @@ mod lset;
 mod ltrim;
 mod memory;
 mod mget;
+pub mod mirror;
 pub mod monitor;
 mod r#move;
 mod mset;
@@ -228,7 +229,7 @@ mod xgroup;
 mod xinfo;
 mod xlen;
 mod xpending;
-mod xrange;
+pub(crate) mod xrange;
 pub mod xread;
 mod xreadgroup;
 mod xrevrange;
@@ -486,6 +487,7 @@ impl Call {
     /// Evaluates the call in its database; whoever calls it undoes what a call that fails had written.
     pub(crate) fn evaluate_part(&self, view: &mut View<'_>) -> Result<Reply, Failure> {
         view.begin(self);
+        view.check_role(self)?;
         if self.wrappers.is_empty() { self.evaluate_command(view) } else { self.evaluate_wrapped(view) }
     }
 

@@ -1,5 +1,6 @@
 //! Effects: what evaluation decided, as bytes.
 
+use crate::{change_stream::Note, record::Prefix};
 use bytes::Bytes;
 use strata_base::Hlc;
 
@@ -96,9 +97,21 @@ pub enum Effect {
         /// Encoded by [`crate::reply_codec::keep`].
         reply: Bytes,
     },
+    /// Makes the effects before it a change of the stream. Applying ignores it.
+    Note(Note),
 }
 
 impl Effect {
+    /// The payload whose rows it changes.
+    pub(crate) fn payload(&self) -> Option<Prefix> {
+        match self {
+            Effect::Put { family: Family::Data, key, .. }
+            | Effect::Delete { family: Family::Data, key }
+            | Effect::DeleteRange { family: Family::Data, from: key, .. } => Prefix::of(key),
+            _ => None,
+        }
+    }
+
     /// The most bytes that the effect takes in an entry.
     pub fn size(&self) -> usize {
         // A tag, a family and two lengths.
@@ -109,6 +122,7 @@ impl Effect {
                 Effect::Delete { key, .. } => key.len(),
                 Effect::DeleteRange { from, to, .. } => from.len() + to.len(),
                 Effect::Mark { reply, .. } => size_of::<RequestId>() + reply.len(),
+                Effect::Note(_) => Note::BYTES_MAX,
                 Effect::Command { .. } | Effect::Count { .. } | Effect::ResetCounts { .. } => 8,
             }
     }

@@ -8,6 +8,7 @@
 //!         6 count    database(1) keys(8) expires(8)
 //!         7 reset    database(1)
 //!         8 mark     connection(8) batch(8) number(2) sent_ms(8) reply      from feature level 5 on
+//!         9 note     see [`Note`]                                           from feature level 6 on
 //! key, value, from, to, reply: length(4) bytes
 //! ```
 //!
@@ -15,7 +16,7 @@
 //! A range ends no earlier than it begins: whoever applies an entry need not ask. Tag 5 was one of version 1, which no release wrote.
 //! An entry without effects is a clock tick. `origin` names the cluster that a write came from; 0 is this one.
 
-use crate::{Effect, Family, RequestId, record::DATABASES};
+use crate::{Effect, Family, RequestId, change_stream::Note, record::DATABASES};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use strata_base::Hlc;
 
@@ -29,6 +30,7 @@ const DELETE_RANGE: u8 = 4;
 const COUNT: u8 = 6;
 const RESET_COUNTS: u8 = 7;
 const MARK: u8 = 8;
+const NOTE: u8 = 9;
 
 /// The effects of one round of commands.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -59,6 +61,11 @@ impl Entry {
         out.freeze()
     }
 
+    /// The HLC of an encoded entry, from its head alone; none for other bytes.
+    pub fn hlc_of(bytes: &[u8]) -> Option<Hlc> {
+        bytes.strip_prefix(&[VERSION])?.get(2..)?.try_get_u64().ok().map(Hlc::from_u64)
+    }
+
     /// Reads an entry. Keys and values share the memory of `bytes`.
     pub fn decode(mut bytes: Bytes) -> Result<Entry, NotAnEntry> {
         const SHORT: NotAnEntry = NotAnEntry("it ends within its head");
@@ -75,12 +82,12 @@ impl Entry {
     }
 }
 
-fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
+pub(crate) fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
     out.put_u32(u32::try_from(bytes.len()).expect("a key or value is far below 4 GiB by limits.rs"));
     out.put_slice(bytes);
 }
 
-fn encode_effect(effect: &Effect, out: &mut BytesMut) {
+pub(crate) fn encode_effect(effect: &Effect, out: &mut BytesMut) {
     match effect {
         Effect::Command { hlc } => {
             out.put_u8(COMMAND);
@@ -106,6 +113,10 @@ fn encode_effect(effect: &Effect, out: &mut BytesMut) {
             out.put_i64(*expires);
         }
         Effect::ResetCounts { database } => out.put_slice(&[RESET_COUNTS, *database]),
+        Effect::Note(note) => {
+            out.put_u8(NOTE);
+            note.encode(out);
+        }
         Effect::Mark { id, reply } => {
             out.put_u8(MARK);
             out.put_u64(id.connection);
@@ -117,7 +128,7 @@ fn encode_effect(effect: &Effect, out: &mut BytesMut) {
     }
 }
 
-fn decode_effect(from: &mut Bytes) -> Result<Effect, NotAnEntry> {
+pub(crate) fn decode_effect(from: &mut Bytes) -> Result<Effect, NotAnEntry> {
     let number = |from: &mut Bytes| from.try_get_u64().map_err(|_| NotAnEntry("it ends within a number"));
     Ok(match from.try_get_u8().map_err(|_| NotAnEntry("it ends before a tag"))? {
         COMMAND => Effect::Command { hlc: Hlc::from_u64(number(from)?) },
@@ -132,6 +143,7 @@ fn decode_effect(from: &mut Bytes) -> Result<Effect, NotAnEntry> {
         }
         COUNT => Effect::Count { database: take_database(from)?, keys: number(from)? as i64, expires: number(from)? as i64 },
         RESET_COUNTS => Effect::ResetCounts { database: take_database(from)? },
+        NOTE => Effect::Note(Note::decode(from).ok_or(NotAnEntry("a note is malformed"))?),
         MARK => {
             let (connection, batch, place) =
                 (number(from)?, number(from)?, from.try_get_u16().map_err(|_| NotAnEntry("it ends within a mark"))?);
@@ -150,7 +162,7 @@ fn take_family(from: &mut Bytes) -> Result<Family, NotAnEntry> {
     from.try_get_u8().ok().and_then(Family::from_number).ok_or(NotAnEntry("it names no family"))
 }
 
-fn take_bytes(from: &mut Bytes) -> Result<Bytes, NotAnEntry> {
+pub(crate) fn take_bytes(from: &mut Bytes) -> Result<Bytes, NotAnEntry> {
     const SHORT: NotAnEntry = NotAnEntry("it ends within a key or value");
     let length = from.try_get_u32().map_err(|_| SHORT)? as usize;
     if length > from.remaining() { Err(SHORT) } else { Ok(from.split_to(length)) }

@@ -18,11 +18,14 @@
 //! ```
 
 use crate::{
-    Failure, ReadError, View, limits,
+    Failure, ReadError, View,
+    change_stream::Role,
+    limits,
     record::{self, Due, Prefix},
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;
+use strata_base::planted::{Mistake, planted};
 
 /// Where a step begins and what it may do.
 #[derive(Clone, Debug)]
@@ -186,6 +189,8 @@ fn run_task(view: &mut View<'_>, due_ms: u64, task: &Task, left: &mut Budget, st
     match task {
         Task::Key(meta_key) if view.is_foreign(meta_key) => view.drop_due(due_ms, Due::Key(meta_key))?,
         Task::Fields(meta_key) if view.is_foreign(meta_key) => view.drop_due(due_ms, Due::Fields(meta_key))?,
+        // Its source says when they go: a PERSIST may be on its way. The entries stay, for the time after a promotion.
+        Task::Key(_) | Task::Fields(_) if view.role()? == Role::Standby && !planted(Mistake::StandbyExpires) => {}
         Task::Key(meta_key) if view.expire(due_ms, meta_key)? => step.removed += 1,
         Task::Key(_) => step.stale += 1,
         Task::Side(key) => view.remove_side(key.clone(), due_ms)?,

@@ -57,6 +57,7 @@
 //! Not done here, and why: tables. Each has shards of its own, so evaluation never sees more than one.
 
 pub mod acl;
+pub mod change_stream;
 pub mod changes;
 pub mod command;
 mod counts;
@@ -71,6 +72,7 @@ mod glob;
 mod hyperloglog;
 mod key_specs;
 pub mod limits;
+pub mod mirror;
 pub mod notifications;
 mod number;
 mod overlay;

@@ -193,3 +193,15 @@ pub const HOP_READS_MAX: usize = 1_000;
 
 /// Maximum size of the arguments of these reads together, and of their replies, in bytes.
 pub const HOP_BYTES_MAX: usize = 16 << 20;
+
+/// Maximum size of the effects of one MIRROR APPLY, in bytes. The largest command of the source must fit, beside the standby's own rows.
+pub const MIRRORED_BYTES_MAX: usize = EFFECT_BYTES_MAX + (2 << 20);
+
+/// A mirror puts no further command into a MIRROR APPLY beyond this many bytes, so that the standby's loop is not held for long.
+pub const MIRROR_BATCH_BYTES: usize = 256 << 10;
+
+/// Maximum number of keys that one MIRROR APPLY counts and removes, when a flush covers only a part of its shard.
+pub const MIRROR_FLUSH_KEYS_MAX: u64 = 100_000;
+
+/// How long a standby keeps the first parts of a staged value, in milliseconds. If the rest comes later, it must be cloned again.
+pub const MIRROR_STAGED_MILLIS: u64 = 7 * 86_400_000;

@@ -184,6 +184,11 @@ pub(crate) const HSET: Event = ("hset", Class::Hash);
 /// The name of an event, and its class.
 pub(crate) type Event = (&'static str, Class);
 
+/// What the change stream calls a call's write to a key: its first event, or else the command.
+pub(crate) fn operation_of(call: &Call, key: &Bytes, exists: bool) -> &'static str {
+    events_of(call, key, exists).first().map_or(call.spec.name, |(event, _)| event)
+}
+
 /// What a call did to one of its keys, as Redis calls it.
 fn events_of(call: &Call, key: &Bytes, exists: bool) -> Vec<Event> {
     let (name, arguments) = (call.spec.name, &call.arguments);

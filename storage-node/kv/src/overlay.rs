@@ -174,7 +174,7 @@ impl Overlay {
                 let (round, database) = (self.round, *database);
                 *self.count_of_round(database) = CountChange { round, database, resets: true, keys: 0, expires: 0 };
             }
-            Effect::Command { .. } | Effect::Mark { .. } => {}
+            Effect::Command { .. } | Effect::Mark { .. } | Effect::Note(_) => {}
         }
     }
 

@@ -12,7 +12,9 @@
 //! Only new values can be staged. Changes to values that exist are seen at once, and must fit the last entry.
 
 use crate::{
-    Effect, ErrorReply, Family, limits,
+    Effect, ErrorReply, Family,
+    change_stream::{Note, NoteKind},
+    limits,
     record::{self, Due, Prefix},
 };
 use bytes::Bytes;
@@ -39,12 +41,7 @@ pub enum Staging {
 
 /// The payload that an effect writes to, if the command of this HLC has created it.
 pub(crate) fn new_payload(effect: &Effect, hlc: Hlc) -> Option<Prefix> {
-    match effect {
-        Effect::Put { family: Family::Data, key, .. }
-        | Effect::Delete { family: Family::Data, key }
-        | Effect::DeleteRange { family: Family::Data, from: key, .. } => Prefix::of(key).filter(|prefix| prefix.id() >= hlc),
-        _ => None,
-    }
+    effect.payload().filter(|prefix| prefix.id() >= hlc)
 }
 
 /// The entries that must be applied, in order, before what is left in `effects`; none if one entry does. `hlc` is that of the command, and
@@ -83,6 +80,9 @@ pub fn split(effects: &mut Vec<Effect>, hlc: Hlc, entry_bytes_max: usize) -> Res
             parts.push(Effect::Put { family: Family::Due, key: guard(prefix), value: Bytes::copy_from_slice(&rows.to_be_bytes()) });
         }
         parts.push(effect);
+    }
+    if let Some(origin) = last.iter().find_map(|effect| if let Effect::Note(note) = effect { Some(note.origin) } else { None }) {
+        parts.all.iter_mut().for_each(|part| part.push(Effect::Note(Note { kind: NoteKind::Staged, operation: Bytes::new(), origin })));
     }
     *effects = last;
     Ok(parts.all)

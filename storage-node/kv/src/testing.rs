@@ -44,7 +44,7 @@ impl MapStore {
                 self.families[*family as usize].retain(|key, _| !(**from <= **key && **key < **to));
             }
             Effect::Count { .. } | Effect::ResetCounts { .. } => self.counts.apply(effect),
-            Effect::Command { .. } | Effect::Mark { .. } => {}
+            Effect::Command { .. } | Effect::Mark { .. } | Effect::Note(_) => {}
         }
     }
 

@@ -14,7 +14,7 @@
 use crate::{
     ErrorReply, Failure, Reply, View,
     acl::Rights,
-    changes,
+    change_stream, changes,
     command::{self, Call, Further, Keys, Run, Spec, scan, select},
     limits,
     record::{DATABASES, Keyspace},
@@ -238,6 +238,7 @@ pub fn call_of(arguments: &[Bytes]) -> Option<Call> {
         &shared::READ,
         &shared::CHANGE,
         &changes::READ,
+        &change_stream::READ_LOG,
         &scan::FROM_KEY,
     ];
     let spec = rows.into_iter().find(|spec| arguments.first().is_some_and(|name| name == spec.name))?;

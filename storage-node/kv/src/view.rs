@@ -3,6 +3,7 @@
 use crate::{
     Counts, Effect, ErrorReply, Failure, Family, Layered, Overlay, Read, ReadError,
     acl::Rights,
+    change_stream::NoteKind,
     command::{Call, waitarchived::LogArchived},
     expiry::Budget,
     limits,
@@ -10,7 +11,7 @@ use crate::{
     overlay,
     pubsub::Publication,
     random::Stream,
-    record::{self, Body, DATABASES, Due, Head, Keyspace, Payload, Prefix, Record},
+    record::{self, Body, Due, Head, Keyspace, Payload, Prefix, Record},
     slot,
     staging::{self, Staging},
 };
@@ -24,6 +25,7 @@ use strata_base::{
 mod elements;
 mod expiring;
 mod facts;
+mod flush;
 mod foreign;
 mod frozen;
 mod groups;
@@ -32,6 +34,8 @@ mod key_scans;
 mod libraries;
 mod lists;
 mod lookup;
+mod mirrored;
+mod notes;
 mod notices;
 mod renewal;
 mod runs;
@@ -49,12 +53,14 @@ mod values;
 pub use elements::Members;
 pub use facts::{Evaluation, Facts, Layout, LocalNode, Lookups};
 pub(crate) use groups::Group;
+pub(crate) use hashes::split_element;
 pub use hashes::{Field, FieldVisitor};
 pub(crate) use lists::ITEM_BYTES;
 pub use lists::{ItemVisitor, Position, Side};
 pub use sets::SetVisitor;
 pub use sorted_sets::{FallibleVisitor, MemberVisitor, NameCut, Span, score_bytes, score_of};
 pub use sparse::{PartVisitor, SparseString};
+pub(crate) use streams::split_fields;
 pub use strings::string_length;
 pub use values::ValueVisitor;
 
@@ -70,6 +76,7 @@ pub struct View<'a> {
     /// What the user of the command may do, unless it is everything.
     pub(crate) rights: Option<Arc<Rights>>,
     pub(crate) locks: side::Locks,
+    notes: notes::Notes,
     keyspace: Keyspace,
     effects: Vec<Effect>,
     effect_bytes: usize,
@@ -131,6 +138,7 @@ impl<'a> View<'a> {
             facts,
             rights: None,
             locks: side::Locks::default(),
+            notes: notes::Notes::default(),
             keyspace: Keyspace::of(facts.slots),
             effects: Vec::new(),
             effect_bytes: 0,
@@ -192,6 +200,7 @@ impl<'a> View<'a> {
 
     /// A call has ended well: what it wrote is told as its work.
     pub(crate) fn notice(&mut self, call: &Call) {
+        self.name_notes(|key, exists| notifications::operation_of(call, key, exists).into());
         if !self.written.is_empty() {
             let notices = notifications::notices(call, std::mem::take(&mut self.written));
             self.told.extend(notices.into_iter().flat_map(|notice| notice.publications(self.facts.notifications)));
@@ -223,6 +232,7 @@ impl<'a> View<'a> {
     pub fn undo(&mut self) {
         self.overlay.rewind();
         self.effects.clear();
+        self.notes.unnamed = None;
         self.written.clear();
         self.told.clear();
         (self.effect_bytes, self.staged_bytes, self.ids, self.keys, self.expires, self.last) = (0, 0, 0, 0, 0, None);
@@ -258,6 +268,7 @@ impl<'a> View<'a> {
     pub(crate) fn restore(&mut self, savepoint: Savepoint) {
         self.overlay.restore(&savepoint.overlay);
         self.effects.truncate(savepoint.effects);
+        self.notes.unnamed = None;
         self.told.truncate(savepoint.told);
         self.written.clear();
         (self.keyspace, self.effect_bytes, self.last) = (savepoint.keyspace, savepoint.effect_bytes, None);
@@ -389,8 +400,11 @@ impl<'a> View<'a> {
         if planted(Mistake::ReclaimLiving) {
             self.release(&meta_key, &record.body)?;
         }
-        self.remove_record(meta_key, &record)?;
-        self.put_record(new_key, Record { hlc: self.hlc, body, ..record })
+        let keeps_payload = record.body.id().is_some();
+        self.erase_record(meta_key, &record)?;
+        self.note(if keeps_payload { NoteKind::RenamedAway } else { NoteKind::Whole })?;
+        self.store_record(new_key, Record { hlc: self.hlc, body, ..record })?;
+        self.note(if keeps_payload { NoteKind::Renamed } else { NoteKind::Whole })
     }
 
     /// Changes when an existing key expires. `record` is what [`View::load`] gave.
@@ -424,6 +438,7 @@ impl<'a> View<'a> {
             Some(record) if record.expire_ms == Some(expire_ms) => {
                 self.release(meta_key, &record.body)?;
                 self.remove_record(meta_key.clone(), &record)?;
+                self.name_notes(|_, _| "expired".into());
                 let expired = |Written { database, key, .. }| Notice { database, key, event: "expired", class: Class::Expired };
                 let notices = std::mem::take(&mut self.written).into_iter().map(expired);
                 self.told.extend(notices.flat_map(|notice| notice.publications(self.facts.notifications)));
@@ -467,42 +482,20 @@ impl<'a> View<'a> {
         Ok(is_whole)
     }
 
-    /// Removes every key of the selected database, in one range however many there are. What was due for them stays, and is found to be stale in its time.
-    pub fn clear_database(&mut self) -> Result<(), Failure> {
-        self.settle_counts();
-        let selected = self.keyspace.database;
-        if (0..DATABASES).all(|database| database == selected || self.counts_of(database).keys == 0) {
-            return self.clear();
-        }
-        // The counts include the keys that a split has left behind, so these go too.
-        let (from, to) = self.keyspace.slot_bounds(SlotRange::ALL);
-        self.clear_range(from, to)?;
-        self.write(Effect::ResetCounts { database: selected })
-    }
-
-    /// Removes every key of the shard, and what is due, as far as no side record may be among it.
-    pub fn clear(&mut self) -> Result<(), Failure> {
-        self.settle_counts();
-        self.clear_range(Bytes::from_static(record::CLIENTS_BEGIN), Bytes::from_static(record::CLIENTS_END))?;
-        let (from, to) = (self.due_after_sides()?, Bytes::from_static(DUE_END));
-        self.write(Effect::DeleteRange { family: Family::Due, from, to })?;
-        let counted = (0..DATABASES).filter(|database| self.counts_of(*database) != Counts::default()).collect::<Vec<_>>();
-        counted.into_iter().try_for_each(|database| self.write(Effect::ResetCounts { database }))
-    }
-
-    fn clear_range(&mut self, from: Bytes, to: Bytes) -> Result<(), Failure> {
-        self.last = None;
-        self.write(Effect::DeleteRange { family: Family::Meta, from: from.clone(), to: to.clone() })?;
-        self.write(Effect::DeleteRange { family: Family::Data, from, to })
-    }
-
     /// Makes the key hold `record`, whatever it held before: a payload that the new record does not name is reclaimed; what is due and the counts follow.
     fn put_record(&mut self, key: &[u8], record: Record) -> Result<(), Failure> {
+        let keeps_payload = self.store_record(key, record)?;
+        self.note(if keeps_payload { NoteKind::Patch } else { NoteKind::Whole })
+    }
+
+    /// The same without a note. Returns whether the key has kept its payload.
+    fn store_record(&mut self, key: &[u8], record: Record) -> Result<bool, Failure> {
         check_key(key)?;
         let old = self.load_stored(key)?;
         let meta_key = self.locate(key);
         self.check_unlocked(&meta_key)?;
         self.keys += i64::from(old.is_none());
+        let keeps_payload = old.as_ref().and_then(|old| old.body.payload()).is_some_and(|old| Some(old) == record.body.payload());
         if let Some(old) = &old {
             if old.body.payload() != record.body.payload() && !planted(Mistake::PayloadLeaked) {
                 self.release(&meta_key, &old.body)?;
@@ -517,11 +510,17 @@ impl<'a> View<'a> {
         self.note_written(&meta_key, old.is_some_and(|old| !old.is_expired_at(self.now_ms())), true);
         self.write(Effect::Put { family: Family::Meta, key: meta_key.clone(), value: record.encode() })?;
         self.last = Some((meta_key, Some(record)));
-        Ok(())
+        Ok(keeps_payload)
     }
 
     /// Removes a record. Its payload stays: it has none, or another record names it, or [`View::release`] saw to it.
     fn remove_record(&mut self, meta_key: Bytes, old: &Record) -> Result<(), Failure> {
+        self.erase_record(meta_key, old)?;
+        self.note(NoteKind::Whole)
+    }
+
+    /// The same without a note.
+    fn erase_record(&mut self, meta_key: Bytes, old: &Record) -> Result<(), Failure> {
         self.check_unlocked(&meta_key)?;
         self.forget_expiry(&meta_key, old, None)?;
         self.settle_fields_due(&meta_key, Some(old), None)?;
@@ -599,9 +598,6 @@ impl<'a> View<'a> {
         is_past
     }
 }
-
-/// After everything that is due: no time is that late.
-const DUE_END: &[u8] = &[0xff; 10];
 
 /// Refuses a key that is too long to write. A command that writes several keys asks for each before it writes the first.
 pub fn check_key(key: &[u8]) -> Result<(), ErrorReply> {

@@ -66,6 +66,7 @@ fn meaning_of_record(record: &Record) -> String {
 fn meaning_of_effect(effect: &Effect) -> String {
     match effect {
         Effect::Command { hlc } => format!("command {hlc}"),
+        Effect::Note(note) => format!("note {:?} {} from {}", note.kind, quoted(&note.operation), note.origin),
         Effect::Mark { id, reply } => format!(
             "mark {} {}.{} at {} {:?}",
             id.connection,
@@ -182,4 +183,20 @@ fn hlc(text: &str) -> Hlc {
 /// The bytes of a quoted word; `\x00` and `\x01` are its only escapes here.
 fn unquoted(text: &str) -> Vec<u8> {
     text.trim_matches('"').replace("\\x00", "\0").replace("\\x01", "\u{1}").into_bytes()
+}
+
+#[test]
+fn messages_of_mirrors_and_states_of_streams() {
+    use strata_kv::mirror::{Batch, ReadRequest, ShardStatus};
+    strata_golden::check_fixture(concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/format/v2/mirror.txt"), |line| {
+        let (kind, bytes) = line.split_once(':').map(|(kind, hex)| (kind, Bytes::from(unhex(hex)))).expect("a line names its kind");
+        let (meaning, encoded) = match kind {
+            "status" => ShardStatus::decode(bytes.clone()).map(|status| (format!("{status:?}"), status.encode())),
+            "read" => ReadRequest::decode(bytes.clone()).map(|read| (format!("{read:?}"), read.encode())),
+            _ => Batch::decode(bytes.clone()).map(|batch| (format!("{batch:?}"), batch.encode())),
+        }
+        .expect("it decodes");
+        assert_eq!(encoded, bytes);
+        meaning
+    });
 }

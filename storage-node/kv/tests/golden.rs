@@ -293,7 +293,7 @@ fn show_effect(effect: &Effect) -> String {
         Effect::DeleteRange { family, from, to } => format!("delete-range {family:?} {} .. {}", text(from), text(to)),
         Effect::Count { database: 0, keys, expires } => format!("count keys{keys:+} expires{expires:+}"),
         Effect::Count { database, keys, expires } => format!("count database={database} keys{keys:+} expires{expires:+}"),
-        Effect::Command { .. } | Effect::Mark { .. } | Effect::ResetCounts { .. } => format!("{effect:?}"),
+        Effect::Command { .. } | Effect::Note(_) | Effect::Mark { .. } | Effect::ResetCounts { .. } => format!("{effect:?}"),
     }
 }
 

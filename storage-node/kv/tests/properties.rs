@@ -24,12 +24,16 @@ use strata_kv::{
 };
 use stream::{Random, Requests};
 
+#[path = "properties/changes.rs"]
+mod changes;
 #[path = "properties/dumps.rs"]
 mod dumps;
 #[path = "properties/fields.rs"]
 mod fields;
 #[path = "properties/keyrange.rs"]
 mod keyrange;
+#[path = "properties/mirror.rs"]
+mod mirror;
 #[path = "properties/sets.rs"]
 mod sets;
 #[path = "properties/sorted_sets.rs"]
@@ -40,6 +44,8 @@ mod stores;
 mod stream;
 #[path = "properties/streams.rs"]
 mod streams;
+#[path = "properties/table.rs"]
+mod table;
 
 fn bytes() -> impl Strategy<Value = Bytes> {
     vec(prop_oneof![Just(0), Just(0xff), Just(b'{'), Just(b'}'), any::<u8>()], 0..40).prop_map(Bytes::from)

@@ -15,7 +15,7 @@ pub use split::{SHARDS_MAX, Split, SplitPoint, SplitWork};
 use crate::{ArchivePlace, Member, RestoreReport, ShardOrigin};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use strata_base::{Epoch, FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange, TableId};
+use strata_base::{Epoch, FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange, StreamRole, TableId};
 
 /// One version of the catalog.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +44,9 @@ pub struct Catalog {
     /// The tables that have another durability than the default, by name. The default table has the empty one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub durability: BTreeMap<String, Durability>,
+    /// The tables that have a change stream, by name. The default table has the empty one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub streams: BTreeMap<String, StreamRole>,
 }
 
 /// When the writes of a table are acknowledged. By default that is when a majority has them on disk.
@@ -146,8 +149,16 @@ impl Catalog {
 
     /// The durability of a table.
     pub fn durability_of(&self, id: TableId) -> Durability {
-        let name = if id == TableId::DEFAULT { Some("") } else { self.table(id).map(|table| &table.name[..]) };
-        name.and_then(|name| self.durability.get(name)).copied().unwrap_or_default()
+        self.name_of(id).and_then(|name| self.durability.get(name)).copied().unwrap_or_default()
+    }
+
+    /// The role of a table; none if it has no change stream.
+    pub fn role_of(&self, id: TableId) -> Option<StreamRole> {
+        self.streams.get(self.name_of(id)?).copied()
+    }
+
+    fn name_of(&self, id: TableId) -> Option<&str> {
+        if id == TableId::DEFAULT { Some("") } else { self.table(id).map(|table| &table.name[..]) }
     }
 
     /// The tables in a state.
@@ -176,6 +187,7 @@ impl Catalog {
         require(self.feature_level <= next.feature_level, "the feature level cannot be lowered")?;
         next.feature_level.check().map_err(|error| format!("cannot use the catalog: {error}"))?;
         require(next.durability.is_empty() || next.feature_level >= FeatureLevel::DURABILITY, "durability settings need feature level 5")?;
+        require(next.streams.is_empty() || next.feature_level >= FeatureLevel::CHANGE_STREAMS, "change streams need feature level 6")?;
         require(next.recoveries.starts_with(&self.recoveries), "a forced recovery cannot be taken back")?;
         require(self.last_table <= next.last_table && next.tables.is_sorted_by(|one, other| one.id < other.id), "ids of tables must rise")?;
         require(next.in_state(TableState::Staged).filter(|table| table.load.is_some()).count() <= 1, "two tables would load at once")?;

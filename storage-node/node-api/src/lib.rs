@@ -19,6 +19,7 @@ mod order;
 mod replicas;
 mod report;
 pub mod sizing;
+mod stream;
 
 pub use catalog::{
     Catalog, Durability, Load, Recovery, SHARDS_MAX, Split, SplitPoint, SplitWork, Table, TableShard, TableState, TablesReport,
@@ -33,6 +34,7 @@ pub use report::{
     NodeState, ObjectProblem, Problem, ProblemClass, Progress, Report, RestoreReport, RestoreState, ShardArchive, ShardReport, ShardRole,
     SourceNeed, Survivor, Trust,
 };
+pub use stream::{MirrorReport, STREAMS_SETTING, StreamReport};
 
 /// Where a node serves its report.
 pub const REPORT_PATH: &str = "/v1/report";

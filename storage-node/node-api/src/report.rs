@@ -1,6 +1,6 @@
 //! Reports: what a node says of itself. Every number is as of one moment.
 
-use crate::{Member, Recovery, ShardOrigin, SplitWork, TablesReport};
+use crate::{Member, Recovery, ShardOrigin, SplitWork, StreamReport, TablesReport};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use strata_base::{Epoch, FeatureLevel, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
@@ -305,6 +305,9 @@ pub struct ShardReport {
     /// What it has left to do after a split.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split_work: Option<SplitWork>,
+    /// Of a leader whose table has a change stream.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stream: Option<StreamReport>,
     /// The forced recoveries of its shard.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recoveries: Vec<Recovery>,

@@ -215,6 +215,9 @@ impl Selector {
         }
         if let Scope::Some(patterns) = &self.keys {
             let (first, others) = access::of(call);
+            if call.spec.name == "mirror|apply" && !patterns.iter().any(|known| known.allows.writes && known.pattern == b"*") {
+                return Err(Denial::Key(0, "*".into()));
+            }
             for (place, position) in call.key_positions().enumerate() {
                 let (key, wanted) = (&call.arguments[position], if place == 0 { first } else { others });
                 let allows = |known: &KeyPattern| {

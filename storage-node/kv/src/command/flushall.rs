@@ -19,7 +19,7 @@ pub static SPEC: Spec = Spec {
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     check_mode(arguments)?;
-    view.clear()?;
+    view.flush(None)?;
     Ok(Reply::OK)
 }
 

@@ -19,6 +19,6 @@ pub static SPEC: Spec = Spec {
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     check_mode(arguments)?;
-    view.clear_database()?;
+    view.flush(Some(view.keyspace().database))?;
     Ok(Reply::OK)
 }

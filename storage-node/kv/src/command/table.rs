@@ -240,6 +240,7 @@ pub static TABLE: &[&Spec] = &[
     &super::ltrim::SPEC,
     &super::memory::SPEC,
     &super::mget::SPEC,
+    &super::mirror::SPEC,
     &super::monitor::SPEC,
     &super::r#move::SPEC,
     &super::mset::SPEC,

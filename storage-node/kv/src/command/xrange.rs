@@ -24,7 +24,7 @@ pub static SPEC: Spec = Spec {
 pub(super) const INVALID_ID: ErrorReply = ErrorReply::fixed("ERR Invalid stream ID specified as stream command argument");
 
 /// An id, whose number may be missing.
-pub(super) fn parse_id(text: &[u8], missing_number: u64) -> Result<StreamId, ErrorReply> {
+pub(crate) fn parse_id(text: &[u8], missing_number: u64) -> Result<StreamId, ErrorReply> {
     StreamId::parse(text, missing_number).ok_or(INVALID_ID)
 }
 
@@ -34,14 +34,14 @@ pub(super) fn parse_ids(words: &[Bytes]) -> Result<Vec<StreamId>, ErrorReply> {
 }
 
 /// The first id of a range.
-pub(super) fn parse_start(text: &[u8]) -> Result<StreamId, ErrorReply> {
+pub(crate) fn parse_start(text: &[u8]) -> Result<StreamId, ErrorReply> {
     const NO_START: ErrorReply = ErrorReply::fixed("ERR invalid start ID for the interval");
     let (id, is_left_out) = parse_end_of_range(text, 0)?;
     if is_left_out { id.next().ok_or(NO_START) } else { Ok(id) }
 }
 
 /// The last id of a range.
-pub(super) fn parse_end(text: &[u8]) -> Result<StreamId, ErrorReply> {
+pub(crate) fn parse_end(text: &[u8]) -> Result<StreamId, ErrorReply> {
     const NO_END: ErrorReply = ErrorReply::fixed("ERR invalid end ID for the interval");
     let (id, is_left_out) = parse_end_of_range(text, u64::MAX)?;
     if is_left_out { id.previous().ok_or(NO_END) } else { Ok(id) }
@@ -60,21 +60,24 @@ fn parse_end_of_range(text: &[u8], missing_number: u64) -> Result<(StreamId, boo
 pub(super) fn range(arguments: &[Bytes], is_reversed: bool, view: &mut View<'_>) -> Result<Reply, Failure> {
     let (start, end) = if is_reversed { (&arguments[3], &arguments[2]) } else { (&arguments[2], &arguments[3]) };
     let (start, end) = (parse_start(start)?, parse_end(end)?);
-    let (mut count, mut rest) = (None, &arguments[4..]);
-    while let [word, number, after @ ..] = rest
-        && word.eq_ignore_ascii_case(b"count")
-    {
-        (count, rest) = (Some(parse_count(number)?), after);
-    }
-    if !rest.is_empty() {
-        return Err(ErrorReply::SYNTAX.into());
-    }
+    let count = parse_options(&arguments[4..])?;
     let Some(stream) = view.load_stream(&arguments[1])? else { return Ok(Reply::Array(Vec::new())) };
     if count == Some(0) {
         return Ok(Reply::NullArray);
     }
     let entries = gather(&stream, (start, end), is_reversed, count.unwrap_or(u64::MAX), view)?;
     Ok(Reply::Array(entries.into_iter().map(|(_, entry)| entry).collect()))
+}
+
+/// The count among the words behind the range.
+pub(crate) fn parse_options(mut rest: &[Bytes]) -> Result<Option<u64>, ErrorReply> {
+    let mut count = None;
+    while let [word, number, after @ ..] = rest
+        && word.eq_ignore_ascii_case(b"count")
+    {
+        (count, rest) = (Some(parse_count(number)?), after);
+    }
+    if rest.is_empty() { Ok(count) } else { Err(ErrorReply::SYNTAX) }
 }
 
 /// How many entries are wanted at most; a negative number is none.

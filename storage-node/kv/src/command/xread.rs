@@ -49,9 +49,9 @@ pub fn last_id(info: Reply) -> Result<Bytes, Reply> {
 }
 
 /// The arguments of XREAD or XREADGROUP.
-pub(super) struct Options<'a> {
+pub(crate) struct Options<'a> {
     /// The most entries of each stream.
-    pub(super) count: u64,
+    pub(crate) count: u64,
     /// Group and consumer.
     pub(super) group: Option<(&'a Bytes, &'a Bytes)>,
     /// Whether what is delivered counts as acknowledged.
@@ -62,7 +62,7 @@ pub(super) struct Options<'a> {
 
 impl Options<'_> {
     /// The keys, each with the id that belongs to it.
-    pub(super) fn streams(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
+    pub(crate) fn streams(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
         self.keys.iter().zip(self.ids)
     }
 }
@@ -75,7 +75,7 @@ pub(crate) fn key_positions(arguments: &[Bytes]) -> Range<usize> {
 }
 
 /// Reads the arguments of XREAD, or of XREADGROUP if that is the name before them.
-pub(super) fn parse(arguments: &[Bytes]) -> Result<Options<'_>, ErrorReply> {
+pub(crate) fn parse(arguments: &[Bytes]) -> Result<Options<'_>, ErrorReply> {
     const GROUP_REFUSED: ErrorReply = ErrorReply::fixed("ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.");
     const NOACK_REFUSED: ErrorReply = ErrorReply::fixed("ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead.");
     const NO_GROUP: ErrorReply = ErrorReply::fixed("ERR Missing GROUP option for XREADGROUP");

@@ -1,8 +1,9 @@
-//! Side records: locks, and the replies that ONCE keeps. From feature level 5 on.
+//! Side records: locks, the replies that ONCE keeps, and a standby's ids of staged values. From feature level 5 on; the ids from level 6.
 //!
 //! ```text
 //! lock     key    16+database(1) slot(2) h(4) user-key      value  version(1)=1 expire_ms(8) token(8) owner
 //! once     key    32(1) slot(2) 00000000 user ' ' client    value  version(1)=1 expire_ms(8) sequence(8) reply
+//! staged   key    33(1) slot(2) 00000000 source's prefix     value  version(1)=1 expire_ms(8) id(8)
 //! horizon  key    ff 00 02 00000000 kind(1)                 value  time_ms(8)
 //! ```
 //!
@@ -11,7 +12,7 @@
 //!
 //! No side record of a kind outlives that kind's *horizon*. So one cached row spares the writes of a shard without locks the search for one.
 
-use super::DATABASES;
+use super::{DATABASES, Prefix};
 use crate::ReadError;
 use bytes::{Buf, Bytes};
 
@@ -24,6 +25,8 @@ pub enum SideKind {
     Lock = 16,
     /// A client's last command in a slot.
     Once = 32,
+    /// The id under which a standby gathers a staged value of its source.
+    Staged = 33,
 }
 
 impl SideKind {
@@ -32,6 +35,7 @@ impl SideKind {
         match key.first()?.checked_sub(SideKind::Lock as u8)? {
             ..DATABASES => Some(SideKind::Lock),
             DATABASES => Some(SideKind::Once),
+            next if next == DATABASES + 1 => Some(SideKind::Staged),
             _ => None,
         }
     }
@@ -40,6 +44,7 @@ impl SideKind {
         match self {
             SideKind::Lock => &[0xff, 0, 2, 0, 0, 0, 0, SideKind::Lock as u8],
             SideKind::Once => &[0xff, 0, 2, 0, 0, 0, 0, SideKind::Once as u8],
+            SideKind::Staged => &[0xff, 0, 2, 0, 0, 0, 0, SideKind::Staged as u8],
         }
     }
 }
@@ -54,6 +59,12 @@ pub fn lock_key(meta_key: &[u8]) -> Bytes {
 /// The key of a client's last command in a slot.
 pub(crate) fn once_key(slot: u16, client: &[u8]) -> Bytes {
     [&[SideKind::Once as u8][..], &slot.to_be_bytes(), &[0; 4], client].concat().into()
+}
+
+/// The key of a standby's id for a payload of its source.
+pub(crate) fn staged_key(source: Prefix) -> Bytes {
+    let prefix = source.key(&[]);
+    [&[SideKind::Staged as u8][..], &prefix[1..3], &[0; 4], &prefix].concat().into()
 }
 
 /// The value of a side record.

@@ -133,7 +133,7 @@ impl Pending {
     }
 }
 
-fn take_id(from: &mut impl Buf) -> Option<StreamId> {
+pub(crate) fn take_id(from: &mut impl Buf) -> Option<StreamId> {
     Some(StreamId::from_be_bytes(from.try_get_u128().ok()?.to_be_bytes()))
 }
 

@@ -65,7 +65,7 @@ impl<'a> Walk<'a> {
             let SideRecord { expire_ms, .. } = SideRecord::decode(key, Bytes::copy_from_slice(value)).map_err(|_| "it does not decode")?;
             return require(self.due.remove(&record::due_key(expire_ms, Due::Side(key))[..]), "a side record has no due entry");
         }
-        if [SideKind::Lock, SideKind::Once].iter().any(|kind| kind.horizon_key() == key) {
+        if [SideKind::Lock, SideKind::Once, SideKind::Staged].iter().any(|kind| kind.horizon_key() == key) {
             self.horizon_ms = self.horizon_ms.max(number(value));
         }
         if database >= DATABASES {

@@ -59,11 +59,9 @@ impl View<'_> {
             self.write(Effect::Delete { family: Family::Due, key: record::due_key(due_ms, Due::Fields(meta_key)) })?;
             return Ok(None);
         };
-        let next_ms = if members.has_stale_rows() {
-            self.sweep(&key, record, members, left)
-        } else {
-            self.remove_expired(&key, members, due_ms, left)
-        };
+        let is_sweep = members.has_stale_rows();
+        let next_ms = if is_sweep { self.sweep(&key, record, members, left) } else { self.remove_expired(&key, members, due_ms, left) };
+        self.name_notes(|_, _| if is_sweep { Bytes::new() } else { "hexpired".into() });
         // The key itself has not expired, and nobody is told so.
         self.written.clear();
         next_ms.map(Some)

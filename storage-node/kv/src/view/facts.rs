@@ -33,6 +33,10 @@ pub struct Facts {
     pub node: Option<(&'static dyn LocalNode, TableId)>,
     /// The feature level in effect. It decides which formats are written; all are read.
     pub level: FeatureLevel,
+    /// The id that the table's change stream has, or would have.
+    pub stream: u64,
+    /// False if the host knows that the shard has no change stream. Writes then do not look its state up.
+    pub may_stream: bool,
     /// Where values are written to.
     pub layout: Layout,
     /// How far the shard's log is archived; none where the cluster has no archive.
@@ -80,6 +84,8 @@ impl Default for Facts {
             staging: Staging::Off,
             node: None,
             level: FeatureLevel::FIRST,
+            stream: 0,
+            may_stream: false,
             layout: Layout::default(),
             log_archived: None,
             notifications: Notifications::NONE,

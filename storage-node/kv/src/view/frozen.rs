@@ -8,7 +8,10 @@ use crate::{
 };
 use bytes::Bytes;
 use std::sync::Arc;
-use strata_base::Hlc;
+use strata_base::{
+    Hlc,
+    planted::{Mistake, planted},
+};
 
 impl View<'_> {
     /// A frozen payload, where it was fetched for this command. Otherwise the command ends here, and says what it needs.
@@ -61,7 +64,10 @@ impl View<'_> {
     /// Writes the record of a key whose value stays what it is: where its payload lies has changed, or a read was noted. It is no write of the key.
     pub(crate) fn amend(&mut self, meta_key: &Bytes, record: Record) -> Result<(), Failure> {
         let key = record::user_key(meta_key).map(Bytes::copy_from_slice).unwrap_or_default();
-        self.put_record(&key, record)
+        if planted(Mistake::FreezeEmitted) {
+            return self.put_record(&key, record).map(|()| self.name_notes(|_, _| "set".into()));
+        }
+        self.store_record(&key, record).map(drop)
     }
 
     /// What is known of a segment, if the shard has one of this number.

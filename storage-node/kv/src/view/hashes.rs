@@ -161,7 +161,7 @@ impl View<'_> {
 }
 
 /// When a field expires, its number, and its value.
-fn split_element(mut element: &[u8]) -> Option<(Option<u64>, u32, &[u8])> {
+pub(crate) fn split_element(mut element: &[u8]) -> Option<(Option<u64>, u32, &[u8])> {
     let flags = element.try_get_u8().ok().filter(|flags| flags & !(EXPIRES | NUMBERED) == 0)?;
     let expire_ms = (flags & EXPIRES != 0).then(|| element.try_get_u64()).transpose().ok()?;
     let number = (flags & NUMBERED != 0).then(|| element.try_get_u32()).transpose().ok()?;

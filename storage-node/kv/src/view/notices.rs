@@ -5,10 +5,14 @@ use crate::{
     notifications::{self, Event, Notice},
     record,
 };
+use bytes::Bytes;
 
 impl View<'_> {
     /// Names the events of every key that the command has written. `new` and `del` are added for a key that appeared or is gone.
     pub(crate) fn notice_as(&mut self, events: &[Event]) {
+        if let Some((name, _)) = events.first() {
+            self.name_notes(|_, _| Bytes::from_static(name.as_bytes()));
+        }
         let notices = notifications::notices_by(std::mem::take(&mut self.written), |_, _| events.to_vec());
         self.told.extend(notices.into_iter().flat_map(|notice| notice.publications(self.facts.notifications)));
     }

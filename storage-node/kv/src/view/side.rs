@@ -38,7 +38,7 @@ impl View<'_> {
         self.living_side(key)
     }
 
-    fn living_side(&self, key: &[u8]) -> Result<Option<SideRecord>, Failure> {
+    pub(super) fn living_side(&self, key: &[u8]) -> Result<Option<SideRecord>, Failure> {
         let is_past = |expire_ms| if planted(Mistake::LockRevived) { self.now_ms() > expire_ms } else { self.is_past(expire_ms) };
         Ok(self.stored_side(key)?.filter(|side| !is_past(side.expire_ms)))
     }
@@ -76,7 +76,7 @@ impl View<'_> {
 
     /// The key of the due family from which on no entry is that of a side record.
     pub(super) fn due_after_sides(&self) -> Result<Bytes, Failure> {
-        let horizon_ms = self.horizon_ms(SideKind::Lock)?.max(self.horizon_ms(SideKind::Once)?);
+        let horizon_ms = self.horizon_ms(SideKind::Lock)?.max(self.horizon_ms(SideKind::Once)?).max(self.horizon_ms(SideKind::Staged)?);
         let has_none = horizon_ms == 0 || planted(Mistake::SideRecordsLeaked);
         Ok(if has_none { Bytes::new() } else { Bytes::copy_from_slice(&horizon_ms.to_be_bytes()) })
     }

@@ -53,6 +53,7 @@ impl Members {
 impl View<'_> {
     /// The stream of a key, if there is one; refused where the key holds another type.
     pub(crate) fn load_stream(&mut self, key: &[u8]) -> Result<Option<Members>, Failure> {
+        self.check_not_virtual(key)?;
         let Some(record) = self.load(key)? else { return Ok(None) };
         let stream = self.members(key, &record).filter(|members| members.state.kind == Kind::Stream);
         stream.map(Some).ok_or_else(|| ErrorReply::WRONG_TYPE.into())
@@ -230,7 +231,7 @@ impl View<'_> {
 }
 
 /// The fields and values of a stored entry.
-fn split_fields(mut element: &[u8]) -> Option<Vec<&[u8]>> {
+pub(crate) fn split_fields(mut element: &[u8]) -> Option<Vec<&[u8]>> {
     if element.try_get_u8().ok()? != PLAIN {
         return None;
     }

@@ -1,0 +1,92 @@
+//! A command's part in the [change stream](crate::change_stream): it obeys the shard's role, and leaves a note behind each record.
+
+use super::View;
+use crate::{
+    Effect, ErrorReply, Failure, Family, Read, ReadError,
+    change_stream::{self, Note, NoteKind, Role, STATE_KEY, State},
+    command::Call,
+    mirror::ShardStatus,
+    record,
+};
+use bytes::Bytes;
+
+/// What a command remembers for its notes.
+#[derive(Debug, Default)]
+pub(super) struct Notes {
+    /// The shard's role, once it was read.
+    role: Option<Role>,
+    /// The place among the effects of the first note that awaits its operation.
+    pub(super) unnamed: Option<usize>,
+    /// See [`Note::origin`].
+    pub(super) origin: u64,
+}
+
+impl View<'_> {
+    /// The row of the stream's state, which may be that of a restore's source.
+    pub(crate) fn stored_stream(&self) -> Result<State, Failure> {
+        let Some(value) = self.layered().get(Family::Meta, STATE_KEY)? else { return Ok(State::default()) };
+        let corrupt = || ReadError::Corrupt { key: STATE_KEY.to_vec(), reason: "it is no state of a change stream that this build knows" };
+        Ok(State::decode(&value).ok_or_else(corrupt)?)
+    }
+
+    pub(crate) fn put_stream(&mut self, state: &State) -> Result<(), Failure> {
+        self.write(Effect::Put { family: Family::Meta, key: Bytes::from_static(STATE_KEY), value: state.encode() })
+    }
+
+    /// None if the shard has no stream.
+    pub(crate) fn stream_status(&self) -> Result<Option<ShardStatus>, Failure> {
+        let state = Some(self.stored_stream()?).filter(|state| state.stream == self.facts.stream && state.role != Role::Off);
+        Ok(state.map(|state| ShardStatus { slots: self.facts.slots, applied: self.facts.applied, state }))
+    }
+
+    pub(crate) fn role(&mut self) -> Result<Role, Failure> {
+        if self.facts.may_stream && self.notes.role.is_none() {
+            self.notes.role = Some(self.stream_status()?.map_or(Role::Off, |status| status.state.role));
+        }
+        Ok(self.notes.role.unwrap_or_default())
+    }
+
+    /// Refuses a client's write to a standby. Scripts and transactions are judged by their calls; users and functions are each cluster's own.
+    pub(crate) fn check_role(&mut self, call: &Call) -> Result<(), Failure> {
+        const READ_ONLY: ErrorReply = ErrorReply::fixed("READONLY this table is a standby: write to its primary, or promote it");
+        let is_exempt =
+            || matches!(call.spec.group, "scripting" | "transactions") || matches!(call.spec.name, "shared|change" | "mirror|apply");
+        let is_refused = self.facts.may_stream && call.spec.is_write() && !is_exempt() && self.role()? == Role::Standby;
+        if is_refused { Err(READ_ONLY.into()) } else { Ok(()) }
+    }
+
+    /// Refuses to take the change stream for a stored one, which would look empty.
+    pub(super) fn check_not_virtual(&self, key: &[u8]) -> Result<(), Failure> {
+        const VIRTUAL: ErrorReply =
+            ErrorReply::fixed("ERR __changes__ is the change stream: use XREAD, XRANGE or XINFO STREAM, outside transactions and scripts");
+        if change_stream::is_name(key) && self.stream_status()?.is_some() { Err(VIRTUAL.into()) } else { Ok(()) }
+    }
+
+    /// Makes the last effects a change. [`View::name_notes`] must follow.
+    pub(super) fn note(&mut self, kind: NoteKind) -> Result<(), Failure> {
+        if self.role()? == Role::Off {
+            return Ok(());
+        }
+        self.notes.unnamed.get_or_insert(self.effects.len());
+        self.write(Effect::Note(Note { kind, operation: Bytes::new(), origin: self.notes.origin }))
+    }
+
+    /// Gives the new notes their operations, by the key of each and whether it exists now.
+    pub(super) fn name_notes(&mut self, operation: impl Fn(&Bytes, bool) -> Bytes) {
+        let Some(first) = self.notes.unnamed.take() else { return };
+        // A key that was removed to be written anew has one event.
+        let mut replaced = None;
+        for at in (first..self.effects.len()).rev() {
+            let (before, [Effect::Note(note), ..]) = self.effects.split_at_mut(at) else { continue };
+            let (meta_key, exists) = match before.last() {
+                Some(Effect::Put { key, .. }) => (key.clone(), true),
+                Some(Effect::Delete { key, .. }) => (key.clone(), false),
+                _ => (Bytes::new(), false),
+            };
+            if replaced.as_ref() != Some(&meta_key) {
+                note.operation = operation(&meta_key.slice_ref(record::user_key(&meta_key).unwrap_or_default()), exists);
+                replaced = (note.kind == NoteKind::Whole).then_some(meta_key);
+            }
+        }
+    }
+}

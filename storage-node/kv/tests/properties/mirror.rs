@@ -1,0 +1,149 @@
+//! A standby has what its source has, and follows only a source whose history it shares.
+
+use super::table::{Client, Table};
+use strata_base::{
+    FeatureLevel, SlotRange,
+    StreamRole::{self, Primary, Standby, Successor},
+};
+use strata_kv::{
+    Reply,
+    change_stream::{NoteKind, Wanted, end_of},
+    limits::MIRROR_FLUSH_KEYS_MAX,
+    mirror::{Batch, Page, Plan, ShardStatus, Trouble, plan},
+};
+
+fn table(stream: u64, shards: u16, role: StreamRole) -> Table {
+    Table::new(stream, SlotRange::of_table(shards.max(1), shards == 0), Some(role))
+}
+
+fn planned(source: &mut Table, standby: &mut Table) -> Result<Plan, Trouble> {
+    let [standby, source] = [standby, source].map(|table| ShardStatus::all_of(&table.ask("MIRROR STATUS")).expect("it has a stream"));
+    plan(&standby, &source)
+}
+
+/// The batches of one pass, and whether all shards were at the source's end before it.
+fn read(source: &mut Table, standby: &mut Table) -> (Vec<Batch>, bool) {
+    let Ok(Plan::Pass(pass)) = planned(source, standby) else { panic!("{:?}", planned(source, standby)) };
+    let until = pass.read.until.min(end_of(source.hlc));
+    let later = source.changes[source.changes.partition_point(|change| change.id <= pass.read.after.id)..].iter();
+    let changes = later.filter(|change| change.id <= until && change.note.origin == 0 && change.slots().overlap(pass.read.slots).is_some());
+    (pass.batches(&Page { level: FeatureLevel::NEWEST, until, changes: changes.cloned().collect() }), until == pass.read.after.id)
+}
+
+fn code(reply: Reply) -> String {
+    if let Reply::Error(error) = reply { error.text().split(' ').next().unwrap_or_default().to_owned() } else { "OK".to_owned() }
+}
+
+/// Returns the number of passes.
+fn catch_up(source: &mut Table, standby: &mut Table) -> usize {
+    let mut pass = || {
+        let (batches, is_done) = read(source, standby);
+        batches
+            .iter()
+            .map(|batch| code(standby.send(batch.words())))
+            .for_each(|code| assert!(code == "OK" || code == "MIRRORPOSITION", "{code}"));
+        is_done
+    };
+    (0..100).find(|_| pass()).expect("it catches up")
+}
+
+fn switch_over(source: &mut Table, standby: &mut Table) {
+    standby.declare(Some(Successor));
+    assert_eq!(code(standby.ask("SET k v")), "READONLY");
+    source.declare(Some(Standby));
+    assert_eq!(planned(standby, source), Ok(Plan::AwaitPromotion));
+    catch_up(source, standby);
+    standby.declare(Some(Successor));
+    assert_eq!(planned(source, standby), Ok(Plan::Idle));
+}
+
+#[test]
+fn a_standby_equals_its_source_through_lost_batches_and_switchovers() {
+    let mut staged = 0;
+    for seed in 0..12 {
+        let (of_source, of_standby) = [(0, 0), (3, 2)][seed as usize % 2];
+        let (mut source, mut standby) = (table(1, of_source, Primary), table(2, of_standby, Standby));
+        (source.seed, standby.seed, source.entry_bytes_max) = (Some(seed), Some(seed), 700);
+        let (mut client, mut late) = (Client::new(seed, &source), Vec::new());
+        for step in 1..=300 {
+            let sent = [(); 4].map(|()| client.write(&mut source));
+            let batches = read(&mut source, &mut standby).0;
+            for batch in late.iter().chain(&batches).filter(|_| client.random.below(2) == 0) {
+                standby.send(Batch::words(batch));
+            }
+            late = batches;
+            client.write(&mut standby);
+            catch_up(&mut source, &mut standby);
+            assert_eq!(standby.contents(), source.contents(), "seed {seed}: {sent:?}");
+            assert_eq!(standby.ask("DBSIZE"), source.ask("DBSIZE"));
+            if step % 100 == 0 {
+                staged += source.changes.iter().filter(|change| change.note.kind == NoteKind::Staged).count();
+                switch_over(&mut source, &mut standby);
+                std::mem::swap(&mut source, &mut standby);
+            }
+        }
+        // After this long no entry is left that a flush has made stale, and no part that nothing has adopted.
+        source.wait(10_000_000_000_000);
+        source.shards.iter().for_each(|(_, store)| assert_eq!(store.check_structure(), Ok(()), "seed {seed}"));
+    }
+    assert!(staged > 50, "only {staged} parts were staged");
+}
+
+#[test]
+fn a_standby_hides_an_expired_key_and_keeps_it_for_a_late_persist() {
+    let (mut source, mut standby) = (table(1, 1, Primary), table(2, 1, Standby));
+    source.ask(&format!("SET k {} PX 50", "x".repeat(2_000)));
+    catch_up(&mut source, &mut standby);
+    source.ask("PERSIST k");
+    standby.wait(100);
+    assert_eq!(standby.ask("STRLEN k"), Reply::Integer(0));
+    catch_up(&mut source, &mut standby);
+    assert_eq!(standby.ask("STRLEN k"), Reply::Integer(2_000));
+}
+
+#[test]
+fn a_flush_of_half_a_shard_takes_several_steps_and_keeps_the_counts() {
+    let mut source = table(1, 2, Primary);
+    let mut standby = table(2, 1, Standby);
+    for thousand in 0..=MIRROR_FLUSH_KEYS_MAX / 1_000 {
+        source.ask(&(0..1_000).fold("MSET".to_owned(), |line, key| line + &format!(" {{a}}{thousand}-{key} v")));
+    }
+    assert_eq!(catch_up(&mut source, &mut standby), 1);
+    source.ask("FLUSHALL");
+    source.ask("SET {a} later");
+    assert_eq!(catch_up(&mut source, &mut standby), 2);
+    assert_eq!((standby.contents(), standby.shards[0].1.check_structure()), (source.contents(), Ok(())));
+}
+
+#[test]
+fn a_standby_follows_only_a_source_whose_history_it_shares() {
+    let clone = |table: &Table, stream, role| {
+        let mut clone = table.clone();
+        clone.stream = stream;
+        clone.declare(Some(role));
+        clone
+    };
+    let mut source = Table::new(1, vec![SlotRange::ALL], None);
+    source.ask("SET old v");
+    let mut too_early = clone(&source, 2, Standby);
+    source.declare(Some(Primary));
+    assert_eq!(planned(&mut source, &mut too_early), Err(Trouble::Diverged));
+    assert_eq!(planned(&mut source, &mut table(2, 1, Standby)), Err(Trouble::NeedsClone));
+    assert_eq!(planned(&mut source, &mut table(2, 0, Standby)), Err(Trouble::Incompatible));
+
+    let mut standby = clone(&source, 2, Standby);
+    source.ask("APPEND old w");
+    catch_up(&mut source, &mut standby);
+    assert_eq!(standby.ask("GET old"), Reply::bulk("vw"));
+    assert_eq!(planned(&mut clone(&source, 3, Primary), &mut standby), Err(Trouble::SourceReplaced));
+
+    standby.settle(Wanted { stream: 2, catalog_version: 1, role: Some(Primary), cut: None });
+    assert_eq!(code(standby.ask("DEL old")), "READONLY", "an old catalog promotes nobody");
+    source.ask("SET lost v");
+    let late = read(&mut source, &mut standby).0;
+    standby.declare(Some(Primary));
+    assert_eq!(code(standby.send(late[0].words())), "MIRRORPOSITION");
+    assert_eq!(planned(&mut source, &mut standby), Err(Trouble::TwoPrimaries));
+    source.declare(Some(Standby));
+    assert_eq!(planned(&mut standby, &mut source), Err(Trouble::Diverged));
+}
