@@ -19,6 +19,7 @@
 //! | [`lineage`] | which log and checkpoints make up the past of a shard | pure |
 //! | [`restore`] | which of them reach a target, up to which cut | pure |
 //! | [`fetch`] | brings a plan's files and entries to a node | machine |
+//! | [`history`] | reads the log onwards from a time, for the change stream | machine |
 //! | [`retention`] | what of an archive nobody can restore any more, and its removal | machines |
 //! | [`verify`] | reads a bucket alone and says what it is worth | machine |
 //! | [`segment`] | values that nobody used for long as one object | pure |
@@ -42,6 +43,7 @@ pub mod checkpoint;
 pub mod documents;
 pub mod ends;
 pub mod fetch;
+pub mod history;
 pub mod layout;
 pub mod limits;
 pub mod lineage;

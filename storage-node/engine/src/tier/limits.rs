@@ -126,6 +126,12 @@ pub const DOCUMENT_BYTES_MAX: usize = 64 << 20;
 /// The largest file of a tablet, in bytes: 10,000 parts, which is what S3 takes.
 pub const FILE_BYTES_MAX: u64 = PART_BYTES * 10_000;
 
+/// A shard with a change stream writes an entry at least this often, so every moment has one shortly before it.
+pub const STREAM_HEARTBEAT_MS: u64 = 60_000;
+
+/// Maximum number of runs that a reader of history knows of. Beyond it, only those of the shard that it looks for are kept.
+pub const HISTORY_RUNS_MAX: usize = 100_000;
+
 const _: () = assert!(PART_BYTES >= 5 << 20, "S3 refuses smaller parts");
 const _: () = assert!(ARCHIVE_BUFFER_BYTES_MAX >= LOG_OBJECT_BYTES, "a full log object must fit into the buffer");
 const _: () = assert!(RETRY_MS_MAX * 2 < BEAT_PERIOD_MS, "a beat is not missed for a pause");

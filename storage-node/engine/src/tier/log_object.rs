@@ -299,6 +299,11 @@ pub fn decode(bytes: &Bytes, at: LogPlace) -> Result<(Footer, Vec<Vec<Entry>>), 
 }
 
 impl RunSummary {
+    /// Whether it has any entry but Raft's own, whose HLCs are only rough.
+    pub(crate) fn has_payload(&self) -> bool {
+        self.length > (self.last - self.first + 1) * ENTRY_HEAD_BYTES as u64
+    }
+
     /// Its bytes within those of the whole object that its footer was read from.
     pub fn slice(&self, object: &Bytes) -> Bytes {
         let end = self.offset.saturating_add(self.length).min(object.len() as u64);

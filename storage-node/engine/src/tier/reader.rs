@@ -183,6 +183,16 @@ impl<T> Task<T> {
         }
     }
 
+    /// Runs other code, once the last has finished. Handles that the last one returned stay usable.
+    pub(crate) fn restart<F: Future<Output = T> + Send + 'static>(&mut self, code: impl FnOnce(Reader) -> F) {
+        (self.code, self.outcome) = (Box::pin(code(self.reader.clone())), None);
+        self.woken.0.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn finished_mut(&mut self) -> Option<&mut T> {
+        self.outcome.as_mut()
+    }
+
     pub(crate) fn finished(&self) -> Option<&T> {
         self.outcome.as_ref()
     }

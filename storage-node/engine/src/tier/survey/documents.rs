@@ -41,6 +41,14 @@ pub(crate) async fn read_lineage(reader: &Reader, place: Place, layout: Layout) 
 }
 
 impl Survey {
+    /// Reads the documents of one incarnation, and of no other.
+    pub(crate) async fn of_one(reader: &Reader, at: &ParentReference) -> Survey {
+        let (owner, incarnations, children, damaged, unsupported) = Default::default();
+        let mut survey = Survey { place: at.place.clone(), layout: at.path.clone(), owner, incarnations, children, damaged, unsupported };
+        survey.read_parent(reader, at.clone()).await;
+        survey
+    }
+
     /// Reads the documents of a parent that lies elsewhere.
     pub(crate) async fn read_parent(&mut self, reader: &Reader, parent: ParentReference) {
         let documents = Source::new(reader, parent.clone()).documents().await;

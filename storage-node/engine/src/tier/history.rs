@@ -1,0 +1,159 @@
+//! History: the archived log of a running cluster, read onwards from a time, for the change stream.
+//!
+//! ```text
+//! a shard's runs   ▪ ▪ ▪ ▪ ▪ │ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ▪ ┤ the leader's own log
+//!                          ▲ position
+//!                       anchor
+//! ```
+//!
+//! Time finds the objects, and indexes prove that nothing is missing: reading begins behind an *anchor*, an entry that is not later than the
+//! position, and takes each index once. The objects are found by bisection, so the first answer costs the same at any age of the archive.
+
+mod window;
+
+use super::{
+    Answered, Call, CallId, Entry,
+    documents::ParentReference,
+    limits::{CLOCK_ERROR_MS, HOLE_PATIENCE_MS, STREAM_HEARTBEAT_MS},
+    log_object,
+    reader::{Object, Task},
+    survey::Source,
+};
+use crate::objects::{ObjectError, Range, Request, Response};
+use futures_util::future::join_all;
+use strata_base::{
+    Hlc, ShardId,
+    planted::{Mistake, planted},
+};
+use window::{Piece, Search, Window};
+
+/// How far before a position its anchor is looked for first.
+const NEAR_MS: u64 = 4 * CLOCK_ERROR_MS;
+
+/// What is wanted of one shard, and of those that it was split from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Query {
+    /// The shard.
+    pub shard: ShardId,
+    /// Its current history. A cluster document that lacks this fork is too old to say which runs count.
+    pub fork_epoch: u64,
+    /// The asker has all entries up to this HLC. The answer may repeat some.
+    pub after: Hlc,
+    /// The last index that it has, if it knows that.
+    pub index: Option<u64>,
+    /// The last index that it wants.
+    pub last: u64,
+    /// No further run is read beyond this many bytes.
+    pub bytes: u64,
+}
+
+/// What the archive has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Found {
+    /// With these entries, the asker has all up to this index.
+    Entries(u64, Vec<Entry>),
+    /// The next entry is not archived yet.
+    Pending,
+    /// It is gone. Reading can go on behind this HLC.
+    Lost(Hlc),
+}
+
+/// One reader of history. Between its rounds it keeps the footers that it has read ahead.
+#[derive(Debug)]
+pub struct History {
+    at: ParentReference,
+    task: Task<(Option<Window>, Option<Vec<Found>>)>,
+}
+
+impl History {
+    /// A reader of one incarnation.
+    pub fn new(at: ParentReference) -> History {
+        History { at, task: Task::new(|_| async { (None, None) }) }
+    }
+
+    /// Begins a round, once the last has finished. No query of this round or a later one should be for less than `position`.
+    pub fn ask(&mut self, position: Hlc, queries: Vec<Query>) {
+        let (at, mut window) = (self.at.clone(), self.task.finished_mut().and_then(|(window, _)| window.take()));
+        self.task.restart(|reader| async move {
+            let (source, mut located) = (Source::new(&reader, at), Vec::new());
+            window.take_if(|window| !window.advance(position));
+            for query in &queries {
+                located.push(locate(&source, &mut window, position, query).await);
+            }
+            let found = join_all(located.into_iter().map(|located| read(&source, located))).await;
+            // Retention may have removed what the window names, and new objects may follow it.
+            (window.filter(|_| !found.contains(&Found::Pending)), Some(found))
+        });
+    }
+
+    /// Takes an answer or a tick at `now_ms`, in milliseconds of a clock that never falls back, and returns what to ask.
+    pub fn step(&mut self, now_ms: u64, answer: Option<(CallId, Answered)>) -> Vec<Call> {
+        self.task.step(now_ms, answer)
+    }
+
+    /// The answers of the round in the order of its queries, once all is read.
+    pub fn take_found(&mut self) -> Option<Vec<Found>> {
+        self.task.finished_mut()?.1.take()
+    }
+
+    /// What keeps it from going on, while the store fails.
+    pub fn problem(&self) -> Option<&ObjectError> {
+        self.task.problem()
+    }
+}
+
+/// The next runs of a shard, or the answer without any. A hole counts only when a window that was opened after it was seen has it, too: an
+/// earlier one may have passed one node's objects before another's arrived.
+async fn locate(source: &Source, kept: &mut Option<Window>, position: Hlc, query: &Query) -> Result<Vec<Piece>, Found> {
+    if let Some(window) = kept.as_mut().filter(|window| window.is_whole()) {
+        match window.search(query, 0).await {
+            Search::Done(Err(Found::Pending)) if !window.is_fresh() => {}
+            Search::Done(done) => return done,
+            Search::NoAnchor | Search::Hole(_) => {}
+        }
+    }
+    for before_ms in [NEAR_MS, NEAR_MS + STREAM_HEARTBEAT_MS] {
+        let window = kept.insert(Window::open(source, position).await.ok_or(Found::Pending)?);
+        window.seek(window.position().millis().saturating_sub(before_ms)).await;
+        if let Search::Done(done) = window.search(query, 0).await {
+            return done;
+        }
+    }
+    // The shard had no leader at that time, or retention has kept little before it. A checkpoint is an anchor, too.
+    let base = kept.as_ref().ok_or(Found::Pending)?.base(query.shard).await;
+    let (query, mut lost) = (Query { index: query.index.max(Some(base.index)), ..*query }, Hlc::ZERO);
+    for patience_ms in [0, HOLE_PATIENCE_MS] {
+        let window = kept.insert(Window::open(source, position).await.ok_or(Found::Pending)?);
+        window.seek(base.hlc.min(position).millis().saturating_sub(NEAR_MS)).await;
+        match window.search(&query, patience_ms).await {
+            Search::Done(done) => return done,
+            Search::NoAnchor => return Err(Found::Pending),
+            Search::Hole(behind) => lost = behind,
+        }
+    }
+    Err(Found::Lost(lost))
+}
+
+async fn read(source: &Source, located: Result<Vec<Piece>, Found>) -> Found {
+    let pieces = match located {
+        Ok(pieces) => pieces,
+        Err(found) => return found,
+    };
+    let mut entries = Vec::new();
+    for (piece, run) in pieces.iter().zip(join_all(pieces.iter().map(|piece| read_run(source, piece))).await) {
+        let counts = |entry: &Entry| piece.indexes.contains(&entry.index) || planted(Mistake::DuplicateRun);
+        match run {
+            Object::Whole(run) => entries.extend(run.into_iter().filter(counts)),
+            Object::Damaged if entries.is_empty() => return Found::Lost(piece.run.last_hlc),
+            Object::Damaged | Object::Absent => break,
+        }
+    }
+    entries.last().map(|last| last.index).map_or(Found::Pending, |index| Found::Entries(index, entries))
+}
+
+async fn read_run(source: &Source, Piece { object, run, .. }: &Piece) -> Object<Vec<Entry>> {
+    let request =
+        Request::Get { key: source.log_key(object.life, object.seq), range: Range::From { offset: run.offset, length: run.length } };
+    let decode = |response: Response| log_object::decode_run(run, response.into_bytes()).map_err(|error| error.to_string());
+    source.reader.read(&source.at.place, request, decode).await
+}
