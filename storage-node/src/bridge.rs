@@ -130,6 +130,6 @@ pub fn apply_effect(effect: Effect, changes: &mut Vec<TabletChange>, counts: &mu
         Effect::Delete { family, key } => changes.push(TabletChange::Delete(to_tablet_family(family), key)),
         Effect::DeleteRange { family, from, to } => changes.push(TabletChange::DeleteRange(to_tablet_family(family), from, to)),
         Effect::Count { .. } | Effect::ResetCounts { .. } => counts.apply(&effect),
-        Effect::Command { .. } | Effect::Mark { .. } => {}
+        Effect::Command { .. } | Effect::Mark { .. } | Effect::Note(_) => {}
     }
 }

@@ -46,7 +46,7 @@ pub use peer_message::{HeardSighting, KeeperAnswer, LeadTerm, Led, PeerMessage};
 pub use placement::Placement;
 pub use settings::{HostSettings, Stores, TierSettings};
 pub use shard::{
-    ChangeContext, Departure, DiskRead, DiskReadDone, DiskReadReturn, FIRST_GENERATION, Grant, Leased, Made, Making, PrefetchJob,
+    ChangeContext, Departure, DiskRead, DiskReadDone, DiskReadReturn, FIRST_GENERATION, Grant, Leased, LogRead, Made, Making, PrefetchJob,
     Prefetched, ReadLease, merge_appends, opened, request_of,
 };
 

@@ -2,6 +2,7 @@
 
 pub mod agreement;
 pub mod bridge;
+pub mod change_stream;
 pub mod cli;
 pub mod clock;
 pub mod config;

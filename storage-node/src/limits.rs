@@ -76,7 +76,7 @@ pub const WAITING_MILLIS_MAX: u64 = 2_000;
 
 /// The longest entry of commands, in bytes: a round that was nearly full, and one more command.
 pub const ENTRY_BYTES_LONGEST: usize =
-    ENTRY_BYTES_MAX + strata_kv::limits::EFFECT_BYTES_MAX + strata_kv::limits::KEPT_REPLY_BYTES_MAX + ENTRY_HEADS_BYTES;
+    ENTRY_BYTES_MAX + strata_kv::limits::MIRRORED_BYTES_MAX + strata_kv::limits::KEPT_REPLY_BYTES_MAX + ENTRY_HEADS_BYTES;
 
 /// What an entry has beside its effects, in bytes: its own head, those of Raft and of its messages, and what ends a command.
 const ENTRY_HEADS_BYTES: usize = 4 << 10;

@@ -70,6 +70,7 @@ async fn serve(arguments: &Arguments, config: Config) -> Result<(), Failure> {
         None if archived.is_some() => tracing::warn!("feature level {level} takes effect when the bucket records it"),
         None => return Err(format!("feature level {level} does not take effect: check that the disk is not full").into()),
     }
+    set_streams(&director, arguments.changes).await?;
     if archived.is_some() {
         node.run_beside(director.keep_archive());
     }
@@ -158,4 +159,12 @@ fn listen(flag: &str, address: SocketAddr) -> Result<TcpListener, Failure> {
         _ => format!("cannot listen on {address}: {error}"),
     };
     Ok(run::listen_on(address).map_err(refused)?)
+}
+
+async fn set_streams(director: &Director, are_on: bool) -> Result<(), Failure> {
+    if !are_on && !director.host.current_routes().catalog().streams.is_empty() {
+        tracing::warn!("the change stream ends here, since --changes is missing: its consumers will have to read all keys again");
+    }
+    let is_set = director.set_streams(are_on).await?;
+    if is_set { Ok(()) } else { Err("the change stream cannot be turned on or off: check the disk, and the bucket".into()) }
 }

@@ -1,7 +1,7 @@
 //! What a host is told, and what it asks for.
 
 use super::{
-    Command, FilesDone, FilesWork, HostEvent, MachineId, Mail, Outcome, PeerMessage, Placement,
+    Command, FilesDone, FilesWork, HostEvent, LogRead, MachineId, Mail, Outcome, PeerMessage, Placement,
     shard::{DiskRead, DiskReadReturn, Made, Making, PrefetchJob, Prefetched},
 };
 use crate::routes::RouteTable;
@@ -254,6 +254,8 @@ pub enum Effect<T> {
     },
     /// Read from the disk, and answer the client; what has no reply comes back as [`Event::DiskReadReturned`].
     Read(Box<DiskRead<T>>),
+    /// Read the Raft log for a change stream, and answer who asked.
+    ReadLog(Box<LogRead<T>>),
     /// Read records from the disk for the host; comes back as [`Event::Prefetched`].
     Prefetch(Box<PrefetchJob>),
     /// Tell clients that listen, on all nodes, what became of keys.

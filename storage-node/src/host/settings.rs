@@ -60,7 +60,7 @@ impl HostSettings {
     }
 
     /// The bucket that the node archives to. A scratch copy has a bucket, and no archive.
-    pub(super) fn archive(&self) -> Option<&TierSettings> {
+    pub(crate) fn archive(&self) -> Option<&TierSettings> {
         self.tier.as_ref().filter(|tier| !tier.read_only)
     }
 }

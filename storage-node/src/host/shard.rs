@@ -42,6 +42,7 @@ pub(super) use read::disk::evaluate_read;
 pub use read::{
     disk::{DiskRead, DiskReadDone, DiskReadReturn, Grant},
     lease::{Leased, ReadLease},
+    log::LogRead,
 };
 pub(super) use start::stored_shards;
 pub(super) use status::{AgreedCatalog, LoopStatus, ReplicaStatus, Usage, loops::Loops};

@@ -54,6 +54,9 @@ pub struct Arguments {
     /// Raise the data folder to this feature level; builds without it then refuse the folder [default: the folder's level; the newest for a new one]
     #[arg(long, value_name = "N")]
     pub(super) feature_level: Option<FeatureLevel>,
+    /// Serve the change stream `__changes__`. Its history is in the bucket; without one, only the last few thousand writes are kept
+    #[arg(long)]
+    pub(super) changes: bool,
     /// File with the password that clients must use
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,

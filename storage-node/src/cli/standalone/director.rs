@@ -2,7 +2,7 @@
 
 use crate::{cli::run::Failure, config::STANDALONE, limits, shell::runtime::threads::HostHandle};
 use std::time::Duration;
-use strata_base::{Epoch, FeatureLevel, IncarnationId};
+use strata_base::{Epoch, FeatureLevel, IncarnationId, StreamRole};
 use strata_founding::{Founder, Step};
 use strata_node_api::{Answer, Catalog, Order, OrderKind, RefusalClass};
 use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
@@ -78,22 +78,38 @@ impl Director {
 
     /// Whether the catalog has this level, or a higher one, in time.
     pub async fn raise_level(&self, level: FeatureLevel) -> Result<bool, Failure> {
+        let raise = |catalog: &mut Catalog| catalog.feature_level = catalog.feature_level.max(level);
+        self.change_catalog(&format!("raise the feature level to {level}"), raise).await
+    }
+
+    /// Whether all tables have a change stream, or none has, in time.
+    pub async fn set_streams(&self, are_on: bool) -> Result<bool, Failure> {
+        let set = |catalog: &mut Catalog| {
+            let names = catalog.tables.iter().map(|table| table.name.clone()).chain([String::new()]);
+            catalog.streams = names.filter(|_| are_on).map(|name| (name, StreamRole::Primary)).collect();
+        };
+        self.change_catalog("use --changes without a higher --feature-level", set).await
+    }
+
+    async fn change_catalog(&self, purpose: &str, change: impl Fn(&mut Catalog)) -> Result<bool, Failure> {
         let mut routes = self.host.routes.clone();
-        let raised = async {
+        let changed = async {
             loop {
-                let current = Catalog::clone(routes.borrow_and_update().catalog());
-                if current.feature_level >= level {
+                let current = routes.borrow_and_update().catalog().clone();
+                let mut catalog = Catalog::clone(&current);
+                change(&mut catalog);
+                if catalog == *current {
                     return Ok(true);
                 }
-                let catalog = Catalog { version: current.version + 1, feature_level: level, ..current };
+                catalog.version += 1;
                 // Other refusals pass: the shard has yet to apply its log, which may hold a raise of an earlier start.
                 if let Answer::Refused { class: RefusalClass::Invalid, message } = self.ask(OrderKind::ChangeCatalog { catalog }).await? {
-                    return Err(Failure::from(format!("cannot raise the feature level to {level}: {message}")));
+                    return Err(Failure::from(format!("cannot {purpose}: {message}")));
                 }
                 let _ = timeout(ORDER_AGAIN, routes.changed()).await;
             }
         };
-        timeout(RAISED, raised).await.unwrap_or(Ok(false))
+        timeout(RAISED, changed).await.unwrap_or(Ok(false))
     }
 
     async fn ask(&self, order: OrderKind) -> Result<Answer, Failure> {

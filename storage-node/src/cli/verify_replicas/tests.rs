@@ -41,6 +41,7 @@ fn replica(peer: u64) -> ShardReport {
         needs_source: None,
         half_bytes: None,
         split_work: None,
+        stream: None,
         recoveries: Vec::new(),
         survivor: None,
     }

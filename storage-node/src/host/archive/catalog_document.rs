@@ -7,7 +7,7 @@ use strata_engine::tier::{
     Cut,
     documents::{ClusterDocument, Lifetime, MemberDocument, ShardDocument, TableDocument},
 };
-use strata_node_api::{Catalog, Table, TableShard, TableState};
+use strata_node_api::{Catalog, STREAMS_SETTING, Table, TableShard, TableState};
 use strata_raft_group::Start;
 
 /// The setting of a table that says what it was loaded from.
@@ -76,7 +76,7 @@ fn shard_document(table: TableId, shard: &TableShard) -> ShardDocument {
     }
 }
 
-/// The catalog that an incarnation begins with: the tables and the feature level that were restored.
+/// The catalog that an incarnation begins with: the tables and the feature level that were restored, and their roles.
 pub fn first_catalog(first: &ClusterDocument) -> Catalog {
     if first.added_at().is_some() {
         // The cluster had its catalog before this document.
@@ -92,7 +92,15 @@ pub fn first_catalog(first: &ClusterDocument) -> Catalog {
     let tables: Vec<Table> = first.tables.iter().filter(|table| table.table != TableId::DEFAULT).map(table).collect();
     let last_table = tables.last().map_or(TableId::DEFAULT, |table| table.id);
     let feature_level = first.feature_level();
-    Catalog { version: u64::from(!tables.is_empty() || !feature_level.is_first()), feature_level, last_table, tables, ..Catalog::default() }
+    let streams = first.settings.get(STREAMS_SETTING).and_then(|streams| serde_json::from_value(streams.clone()).ok()).unwrap_or_default();
+    Catalog {
+        version: u64::from(!tables.is_empty() || !feature_level.is_first()),
+        feature_level,
+        last_table,
+        tables,
+        streams,
+        ..Catalog::default()
+    }
 }
 
 impl Archiver {

@@ -3,6 +3,7 @@
 use super::{
     ShardTurn,
     lifecycle::split_child,
+    read::log,
     read::{barrier::Reading, disk::DiskReadReturn},
     replica::Replica,
     write::{durability, queue::Queued, trim},
@@ -17,7 +18,7 @@ use strata_engine::{
     tablet::{Tablet, TabletDigest},
     tier::archive::Position,
 };
-use strata_kv::{changes, command::Run};
+use strata_kv::{change_stream, changes, command::Run};
 use strata_raft_group::Place;
 
 impl<T> ShardTurn<'_, T> {
@@ -93,6 +94,10 @@ impl<T> ShardTurn<'_, T> {
         }
         if !replica.has_room() || !is_routed_to(command.slots, replica.slots()) {
             return self.cx.env.refuse(command.token, NotDone::Busy);
+        }
+        if change_stream::is_for_host(&command.call) {
+            log::on_call(replica, &mut self.cx, command);
+            return self.cx.touch(shard);
         }
         // Only the queue hands out the tickets of WATCH.
         let is_plain_read =

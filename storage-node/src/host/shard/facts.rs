@@ -2,7 +2,8 @@
 
 use super::{context::LoopContext, replica::Replica};
 use crate::limits;
-use strata_kv::{Evaluation, Facts, staging::Staging};
+use strata_base::TableId;
+use strata_kv::{Evaluation, Facts, change_stream, staging::Staging};
 
 impl<T> LoopContext<'_, T> {
     /// What anything knows that is evaluated in a shard.
@@ -15,8 +16,15 @@ impl<T> LoopContext<'_, T> {
             random,
             level: self.node.routes.catalog().feature_level,
             node: self.env.settings.node.zip(table),
+            stream: table.map_or(0, |table| self.stream_of(table)),
+            may_stream: replica.writes.stream.may_be_on(),
             ..Facts::default()
         }
+    }
+
+    /// The id of a table's change stream.
+    pub(super) fn stream_of(&self, table: TableId) -> u64 {
+        self.node.incarnation().map_or(0, |incarnation| change_stream::stream_of(incarnation, table))
     }
 
     /// What a command knows and may take while the event loop evaluates it.

@@ -5,6 +5,7 @@ pub(super) mod budget;
 pub(super) mod disk;
 pub(super) mod follower;
 pub(super) mod lease;
+pub(super) mod log;
 pub(super) mod read_index;
 
 use barrier::{Barrier, Reading};

@@ -12,6 +12,7 @@ use super::{
     raft::RaftState,
     read::ReadState,
     status::ReplicaStatus,
+    write::role,
     write::{WriteState, access_times::Uses, durability, trim},
 };
 use crate::{
@@ -176,10 +177,12 @@ impl<T> Replica<T> {
     pub(super) fn run(&mut self, cx: &mut LoopContext<'_, T>) {
         if self.stopped.is_none() {
             self.watch_lead(cx);
+            role::watch(self, cx);
             durability::watch(self, cx);
             self.stage(cx);
             self.evaluate_queue(cx);
             self.expire_due(cx);
+            role::tick_if_due(self, cx);
             trim::propose_counted(self, cx);
             self.tell_changes(cx);
             self.raise_barrier(cx);
@@ -188,6 +191,7 @@ impl<T> Replica<T> {
         }
         if self.stopped.is_none() {
             self.watch_lead(cx);
+            role::watch(self, cx);
             durability::acknowledge_received(self, cx);
             self.answer_readings(cx);
             advance_step(self, cx);

@@ -12,6 +12,7 @@ pub(super) mod marks;
 pub(super) mod offload;
 pub(super) mod prefetch;
 pub(super) mod queue;
+pub(super) mod role;
 pub(super) mod staging;
 pub(super) mod thaw;
 pub(super) mod trim;
@@ -70,6 +71,7 @@ pub(super) struct WriteState<T> {
     trim: Trim,
     pub(super) marks: Marks,
     pub(super) durability: DurabilityState,
+    pub(super) stream: role::Stream,
     /// Values that come home from the bucket, since a command needs them.
     thaws: BTreeMap<Stub, Thawing>,
 }
@@ -96,6 +98,7 @@ impl<T> WriteState<T> {
             trim: Trim::After(0),
             marks: Marks::default(),
             durability: DurabilityState::default(),
+            stream: role::Stream::default(),
             thaws: BTreeMap::new(),
         }
     }
@@ -129,6 +132,7 @@ impl<T> WriteState<T> {
         self.prefetches.apply(changes);
         self.expiry.apply(changes);
         self.changes.apply(changes);
+        self.stream.apply(changes);
     }
 
     /// Forgets what holds only within one term as the leader. Proposed entries may still commit.
@@ -136,7 +140,7 @@ impl<T> WriteState<T> {
         if !planted(Mistake::OverlayKept) {
             self.overlay.clear();
         }
-        (self.tickets, self.prefetches) = Default::default();
+        (self.tickets, self.prefetches, self.stream) = Default::default();
         (self.last_place, self.must_drain, self.offloaded) = (None, false, None);
         self.expiry.rewind();
         self.thaws.clear();

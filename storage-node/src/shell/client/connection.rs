@@ -1,6 +1,7 @@
 //! One client connection: requests in, replies out in their order.
 
 mod blocked;
+mod change_stream;
 mod hop;
 mod observers;
 mod own;
@@ -274,7 +275,7 @@ impl Connection {
         let routed = Box::pin(self.route(call.clone(), follower_deadline, output).instrument(timer.span.clone()));
         let Some(reply) = routed.await? else { return Ok(ControlFlow::Break(())) };
         // How long a client wanted to wait for its keys says nothing of the node.
-        if call.patience().is_some() {
+        if call.patience().is_some() || call.spec.name == "mirror|read" {
             timer.begun_micros = self.node.clock.micros();
         }
         self.record(&call, timer, self.router.shard_of(&call), &reply);
@@ -290,7 +291,8 @@ impl Connection {
         timer: Timer,
         Pipeline { waiting, batch, .. }: &mut Pipeline,
     ) -> Option<(Call, Timer)> {
-        let target = self.router.target(batch, self.session.port, &call).filter(|_| !self.has_tickets_for(&call));
+        let target =
+            self.router.target(batch, self.session.port, &call).filter(|_| !self.has_tickets_for(&call) && !self.reads_stream(&call));
         let Some(target) = target else { return Some((call, timer)) };
         let leased = match !call.spec.is_write() && batch.may_answer_at_once(target.shard) {
             true => self.router.read_at_once(&call, target, self.reads_followers(&call), &mut self.rng),
@@ -351,6 +353,10 @@ impl Connection {
 
     /// The long way of a call, while nothing else of the connection is under way. None if the connection ends before there is a reply.
     async fn route(&mut self, call: Call, follower_deadline: Instant, output: &mut BytesMut) -> io::Result<Option<Reply>> {
+        if self.reads_stream(&call) {
+            self.socket.send(output).await?;
+            return Ok(self.read_stream(&call).await);
+        }
         if self.reads_followers(&call)
             && let Some(reply) = self.router.read_follower(&call, follower_deadline).await
         {

@@ -43,6 +43,8 @@ use tracing::Instrument;
 
 mod archived;
 mod batch;
+mod change_stream;
+mod cursors;
 mod fan_out;
 mod replies;
 mod table;
@@ -66,6 +68,8 @@ pub struct Router {
     client_id: u64,
     /// The number of batches that its connection has begun. None for the node's own router, whose tasks send side by side.
     batches: Option<Arc<AtomicU64>>,
+    /// Shared by all routers of the node.
+    cursors: Arc<cursors::Cursors>,
 }
 
 /// Where a part of a call goes.
@@ -97,7 +101,7 @@ impl Target {
 impl Router {
     /// A router for the default table, over a host and its peers.
     pub fn new(host: HostHandle, peers: Peers) -> Router {
-        Router { host, peers, table: Binding::DEFAULT, client_id: 0, batches: None }
+        Router { host, peers, table: Binding::DEFAULT, client_id: 0, batches: None, cursors: Arc::default() }
     }
 
     /// The router of one client connection.

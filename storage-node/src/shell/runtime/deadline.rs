@@ -16,3 +16,10 @@ pub fn after(span: Duration) -> Instant {
 pub fn has_come(moment: Instant) -> bool {
     moment <= after(Duration::ZERO)
 }
+
+/// Returns when a moment has come.
+pub async fn wait_until(moment: Instant) {
+    if !has_come(moment) {
+        let _elapsed = tokio::time::timeout_at(moment, std::future::pending::<()>()).await;
+    }
+}

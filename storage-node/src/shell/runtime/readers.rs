@@ -11,6 +11,8 @@ use super::{
     threads::{Inboxes, Token},
 };
 use crate::{
+    change_stream::limits::LOG_READERS,
+    host::LogRead,
     host::{DiskRead, DiskReadDone, DiskReadReturn, Event, NotDone, Outcome, PrefetchJob, Prefetched},
     limits,
     shell::s3::cold_values::{Segments, Thawed, UNAVAILABLE},
@@ -28,6 +30,7 @@ pub struct Readers {
     reads: Vec<Sender<Box<DiskRead<Token>>>>,
     walks: Sender<Box<DiskRead<Token>>>,
     prefetches: Sender<Box<PrefetchJob>>,
+    logs: Sender<Box<LogRead<Token>>>,
 }
 
 impl Readers {
@@ -44,7 +47,11 @@ impl Readers {
             let prefetched = Box::new(job.perform(|| clock.monotonic_ms()));
             host.give(Event::Prefetched(prefetched));
         };
-        Readers { reads, walks, prefetches: threads("prefetch", limits::PREFETCH_THREADS, prefetch) }
+        let logs = threads("log-reader", LOG_READERS, |read: Box<LogRead<Token>>| {
+            let (token, outcome) = read.perform();
+            drop(token.send(outcome));
+        });
+        Readers { reads, walks, logs, prefetches: threads("prefetch", limits::PREFETCH_THREADS, prefetch) }
     }
 
     /// Reads, and tells who waits; refused where too many wait. What comes back is for the host.
@@ -57,6 +64,13 @@ impl Readers {
                 let _ = token.send(Outcome::NotDone(NotDone::Busy));
                 None
             }
+        }
+    }
+
+    /// Reads the Raft log, and tells who waits; refused where too many wait.
+    pub fn read_log(&self, read: Box<LogRead<Token>>) {
+        if let Err(full) = self.logs.try_send(read) {
+            drop(full.into_inner().into_token().send(Outcome::NotDone(NotDone::Busy)));
         }
     }
 

@@ -25,7 +25,7 @@ use crate::{
     shell::{
         client::registry::Clients,
         peer::client::Peers,
-        s3::{cold_values::Segments, object_stores::ObjectStores},
+        s3::{cold_values::Segments, history::ArchivedLog, object_stores::ObjectStores},
     },
 };
 use crossbeam_channel::{Receiver, Sender};
@@ -84,6 +84,8 @@ impl Fatal {
 pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Result<HostHandle, EngineError> {
     let segments =
         around.cold_objects.clone().zip(settings.tier.as_ref()).map(|(objects, tier)| Segments::new(objects, tier.layout.clone()));
+    let archive = around.cold_objects.clone().zip(settings.tier.as_ref()).filter(|_| settings.archive().is_some());
+    let archived_log = archive.map(|(objects, tier)| Arc::new(ArchivedLog::new(objects, tier.layout.clone(), around.clock)));
     let (tick, clock, fatal, data_dir) =
         (Duration::from_millis(settings.tick_millis), around.clock, around.fatal.clone(), around.data_dir.clone());
     let (log, tablets, store) = (stores.log.clone(), stores.tablets.clone(), stores.identity.store);
@@ -91,7 +93,7 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
     let inboxes = Arc::new(Inboxes::new(host.placement()));
     let (publish, routes) = watch::channel(Arc::new(RouteTable::default()));
     let readers = Arc::new(Readers::start(inboxes.clone(), clock, segments));
-    let handle = HostHandle { inboxes: inboxes.clone(), readers, routes, current_routes: Arc::default(), store, clock };
+    let handle = HostHandle { inboxes: inboxes.clone(), readers, routes, current_routes: Arc::default(), store, clock, archived_log };
 
     let writer = LogWriter { log: log.clone(), inboxes, clock, fatal: fatal.clone() };
     let pace = Arc::new(Pace::new(clock));

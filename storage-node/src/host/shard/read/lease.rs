@@ -40,7 +40,7 @@ use strata_base::{
 };
 use strata_engine::tablet::{Reach, Tablet};
 use strata_kv::{
-    AllCounts, Facts, ReadError, Reply, changes,
+    AllCounts, Facts, ReadError, Reply, change_stream, changes,
     command::{Call, Run},
     watches,
 };
@@ -105,7 +105,11 @@ impl ReadLease {
             return Leased::Host;
         }
         // What is archived, and what has changed, only the host knows.
-        if call.spec.is_write() || changes::is_read(call) || matches!(call.spec.run, Run::UntilArchived(_)) {
+        if call.spec.is_write()
+            || changes::is_read(call)
+            || change_stream::is_for_host(call)
+            || matches!(call.spec.run, Run::UntilArchived(_))
+        {
             return Leased::Host;
         }
         if !self.is_wanted.load(Ordering::Relaxed) {

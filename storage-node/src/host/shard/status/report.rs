@@ -100,5 +100,6 @@ fn report<T>(replica: &Replica<T>, env: &Env<T>, node: &NodeState) -> ShardRepor
         survivor: recovery::survivor(replica, node),
         half_bytes: split::half_bytes(replica),
         split_work: split::work_left(replica, node),
+        stream: replica.writes.stream.report(env),
     }
 }

@@ -150,6 +150,7 @@ impl<T> Replica<T> {
     pub(crate) fn may_step(&self, cx: &LoopContext<'_, T>) -> bool {
         let is_held = self.raft.is_transferring()
             || self.split.is_paused()
+            || self.writes.stream.holds_steps
             || (self.writes.offloaded.is_some() && !planted(Mistake::AsideOvertaken))
             || self.writes.must_drain
             || self.writes.overlay.bytes() > limits::OVERLAY_BYTES_MAX;

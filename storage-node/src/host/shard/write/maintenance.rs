@@ -7,7 +7,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 use strata_base::planted::{Mistake, planted};
 use strata_kv::{
-    Evaluation, Facts, Failure, ReadError, View, expiry,
+    Evaluation, Facts, Failure, ReadError, View, change_stream, expiry,
     tiering::{self, Frame, Segment, Uploaded, Wanted},
     trim::{self, ForeignKeys},
 };
@@ -31,6 +31,8 @@ pub(crate) enum Maintenance {
     NoteUses(Arc<Vec<Bytes>>),
     /// Remove keys that belong to the other half of a split.
     Trim(ForeignKeys),
+    /// Take the role that the catalog gives. A new stream begins `lead_ms` ahead of the clock.
+    Stream { wanted: change_stream::Wanted, lead_ms: u64 },
 }
 
 /// What a step came to.
@@ -39,6 +41,7 @@ pub(crate) enum Kept {
     Due(expiry::Step),
     /// So many values.
     Frozen(usize),
+    Stream(Box<change_stream::State>),
     Done,
 }
 
@@ -52,6 +55,7 @@ impl Maintenance {
             Maintenance::NoteRead(..) => Purpose::NoteRead,
             Maintenance::NoteUses(_) => Purpose::NoteUses,
             Maintenance::Trim(_) => Purpose::Trim,
+            Maintenance::Stream { .. } => Purpose::Stream,
         }
     }
 
@@ -61,6 +65,7 @@ impl Maintenance {
             Maintenance::Freeze(step) => tiering::freeze(view, step.0, &step.1, &step.2).map(Kept::Frozen),
             Maintenance::Detach(unneeded) => tiering::detach(view, unneeded).map(|()| Kept::Done),
             Maintenance::Trim(foreign) => trim::remove(view, foreign).map(|()| Kept::Done),
+            Maintenance::Stream { wanted, .. } => change_stream::settle(view, wanted).map(|state| Kept::Stream(state.into())),
             Maintenance::Forget(removed) => tiering::forget(view, removed).map(|()| Kept::Done),
             Maintenance::Thaw(value) => tiering::thaw(view, &value.0, &value.1).map(|_| Kept::Done),
             Maintenance::NoteUses(meta_keys) => tiering::note_uses(view, meta_keys).map(|()| Kept::Done),
@@ -83,7 +88,8 @@ impl<T> Replica<T> {
             return None;
         }
         let reader = self.writes.prefetches.reader(purpose, &*tablet);
-        let hlc = self.writes.hlc.next(cx.env.now_ms);
+        let lead_ms = if let Maintenance::Stream { lead_ms, .. } = step { *lead_ms } else { 0 };
+        let hlc = self.writes.hlc.next(cx.env.now_ms + lead_ms);
         let round = self.writes.overlay.begin_round();
         let facts = Facts { notifications: cx.shared.notifications, ..cx.facts(self, 0) };
         let mut view = View::with_facts(&reader, &mut self.writes.overlay, hlc, facts);

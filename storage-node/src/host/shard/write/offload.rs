@@ -94,8 +94,8 @@ pub(crate) fn evaluate(reader: &dyn Read, call: &Call, (hlc, facts): (Hlc, Facts
         Err(Failure::Reply(error)) => Reply::Error(error),
         Err(Failure::Read(error)) => return Err(error),
     };
-    let mut evaluation = view.finish();
-    Ok(match staging::split(&mut evaluation.effects, hlc, facts.effect_bytes_max) {
+    let (entry_bytes_max, mut evaluation) = (view.effect_bytes_max(), view.finish());
+    Ok(match staging::split(&mut evaluation.effects, hlc, entry_bytes_max) {
         Ok(parts) => Found { reply, evaluation, parts },
         Err(error) => Found { reply: Reply::Error(error), evaluation: Evaluation::default(), parts: VecDeque::new() },
     })

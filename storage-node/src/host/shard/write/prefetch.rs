@@ -43,6 +43,7 @@ pub(crate) enum Purpose {
     NoteRead,
     NoteUses,
     Trim,
+    Stream,
 }
 
 /// The prefetches of a leader, at most one for each purpose.

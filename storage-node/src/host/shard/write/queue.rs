@@ -76,6 +76,7 @@ impl<T> Replica<T> {
         self.writes.marks.settle(self.applied.hlc);
         let is_awaited = self.writes.staged.is_some()
             || self.writes.changes.is_asked()
+            || self.writes.stream.holds_steps
             || (self.writes.durability.is_early() && self.writes.has_queued());
         if is_awaited || (self.writes.must_drain && self.writes.pending.is_empty()) || self.writes.expiry.may_step(self.applied.index) {
             cx.touch(self.shard);

@@ -15,14 +15,14 @@ use strata_kv::{ErrorReply, Protocol, Reply, command::Call};
 use tokio::sync::oneshot::error::TryRecvError;
 
 /// Counts a client that waits, and its keys.
-struct Blocked {
+pub(super) struct Blocked {
     node: Arc<NodeView>,
     table: Bytes,
     call: Call,
 }
 
 impl Blocked {
-    fn new(node: &Arc<NodeView>, table: &Bytes, call: &Call) -> Blocked {
+    pub(super) fn new(node: &Arc<NodeView>, table: &Bytes, call: &Call) -> Blocked {
         node.counters.blocked_keys.count(table, call, 1);
         node.counters.blocked.fetch_add(1, Relaxed);
         Blocked { node: node.clone(), table: table.clone(), call: call.clone() }
@@ -73,7 +73,12 @@ impl Connection {
 }
 
 /// Awaits something, and sends the client its messages meanwhile. None if the client leaves first.
-async fn attend<T>(socket: &mut Socket, messages: &mut Messages, protocol: Protocol, awaited: impl Future<Output = T>) -> Option<T> {
+pub(super) async fn attend<T>(
+    socket: &mut Socket,
+    messages: &mut Messages,
+    protocol: Protocol,
+    awaited: impl Future<Output = T>,
+) -> Option<T> {
     let (mut awaited, mut output) = (pin!(awaited), BytesMut::new());
     loop {
         tokio::select! {

@@ -111,6 +111,7 @@ impl Router {
             Run::Keyed { .. } => call.patience().is_none(),
             // On the cluster port the walk of a node may have to begin in another shard.
             Run::Cursor(_) => port == Port::Plain,
+            Run::Slot(_) => call.spec.is_write(),
             _ => false,
         };
         let slot = is_of_one_shard.then(|| call.slot())?.ok()??;

@@ -95,7 +95,7 @@ impl Router {
         replies
     }
 
-    async fn covering(&self, slots: SlotRange, deadline: Instant) -> Result<Vec<Target>, Reply> {
+    pub(super) async fn covering(&self, slots: SlotRange, deadline: Instant) -> Result<Vec<Target>, Reply> {
         self.await_table(Port::Plain, deadline, |table| {
             Some(table.covering(slots)?.iter().map(|route| Target::of(route, route.slots.first())).collect())
         })

@@ -52,6 +52,7 @@ impl Performer {
             Effect::StoreIdentity(identity) => identity.store(&self.around.data_dir).map_err(|error| error.to_string())?,
             Effect::Done { token, outcome } => drop(token.send(outcome)),
             Effect::Read(read) => readers.read(*read).into_iter().for_each(|returned| inboxes.reply(Event::DiskReadReturned(returned))),
+            Effect::ReadLog(read) => readers.read_log(read),
             Effect::Prefetch(job) => readers.prefetch(job).into_iter().for_each(|refused| inboxes.reply(Event::Prefetched(refused))),
             Effect::Answer { ticket, answer } => inboxes.answer(ticket, answer),
             Effect::Call(call) => {

@@ -6,6 +6,7 @@ use crate::{
     limits,
     routes::RouteTable,
     shell::runtime::{clock::SystemClock, inbox::Kind, readers::Readers},
+    shell::s3::history::ArchivedLog,
 };
 use arc_swap::{ArcSwap, Guard};
 use std::{sync::Arc, time::Duration};
@@ -30,6 +31,8 @@ pub struct HostHandle {
     pub store: StoreId,
     /// The clocks that the host lives by.
     pub clock: SystemClock,
+    /// The cluster's log in the bucket, if it has one.
+    pub archived_log: Option<Arc<ArchivedLog>>,
 }
 
 impl HostHandle {

@@ -1,0 +1,300 @@
+//! The reading side of the [change stream](strata_kv::change_stream): a cursor on the client's node merges the logs of a table's shards.
+//!
+//! ```text
+//! shard 1   ▪──▪────▪──▪┊─▪──┤ applied      from its leader's log, or from the bucket where that is cut
+//! shard 2   ──▪───▪─────┤ applied
+//!                   watermark
+//! ```
+//!
+//! A change is handed out once every shard was read up to its HLC. Only applied entries move the watermark: a clock, or a promise that is not in
+//! the log, would not bind the next leader. So even a deposed leader's answer is true.
+//!
+//! A cursor is only a cache. It can be made anew from its position on any node.
+
+pub mod limits;
+mod question;
+
+pub use question::{Answer, Log, Question};
+
+use crate::{agreement::LogEntry, routes::Route};
+use bytes::Bytes;
+use std::collections::VecDeque;
+use strata_base::{Hlc, IncarnationId, ShardId, SlotRange};
+use strata_engine::tier::history::{Found, Query};
+use strata_kv::{
+    ErrorReply, StreamId,
+    change_stream::{Change, NoteKind, changes_of, end_of, hlc_before, hlc_of, read_log_call},
+    command::Call,
+};
+
+/// Who reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Audience {
+    /// A client, which gets events.
+    Consumer,
+    /// A mirror, which gets every change that this table has made itself.
+    Mirror {
+        /// The stream that it takes this one for.
+        source: u64,
+        /// The stream of its standby.
+        standby: u64,
+    },
+}
+
+/// Why a cursor cannot go on.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+pub enum Stop {
+    /// Changes behind its position are gone. It has the earliest id behind which its shard has all.
+    #[error(
+        "CHANGESLOST {0} is the earliest usable id: earlier changes are past the retention, were not archived, or precede a restore, a load or the start of the stream; read all keys again"
+    )]
+    Lost(StreamId),
+    /// A standby cannot follow what comes next.
+    #[error("CHANGESLOST the source {0}: clone the standby again")]
+    Unfollowable(&'static str),
+    /// An entry or an answer does not decode.
+    #[error("ERR cannot read the log for the change stream: {0}")]
+    Unreadable(String),
+}
+
+impl From<Stop> for ErrorReply {
+    fn from(stop: Stop) -> ErrorReply {
+        ErrorReply::new(stop.to_string())
+    }
+}
+
+/// A call for the leader of a shard.
+#[derive(Debug)]
+pub struct Ask {
+    /// The shard.
+    pub shard: ShardId,
+    /// The slots by which it must be routed. A shard that has split refuses it.
+    pub slots: SlotRange,
+    /// The call.
+    pub call: Call,
+}
+
+/// What only the bucket has of a shard.
+#[derive(Clone, Copy, Debug)]
+pub struct Archived {
+    /// Whose archive.
+    pub incarnation: IncarnationId,
+    /// What to ask it.
+    pub query: Query,
+    /// The leader has all behind this HLC.
+    earliest: Hlc,
+}
+
+/// A reader's place in the stream. In each round it asks, takes the answers, and merges.
+#[derive(Debug)]
+pub struct Cursor {
+    slots: SlotRange,
+    audience: Audience,
+    /// The last id that was handed out, or the first position.
+    position: StreamId,
+    /// All changes up to here were handed out, or are ready.
+    merged: StreamId,
+    ready: VecDeque<Change>,
+    /// The log that the changes of the last round keep in memory.
+    bytes: usize,
+    lanes: Vec<Lane>,
+}
+
+/// What was read of one shard.
+#[derive(Debug)]
+struct Lane {
+    shard: ShardId,
+    slots: SlotRange,
+    /// Every entry up to this HLC was read.
+    after: Hlc,
+    /// The last index that was read, and the number of forced recoveries before it.
+    place: Option<(u64, u64)>,
+    recoveries: u64,
+    /// Whether it was read up to the leader's last applied entry.
+    is_caught_up: bool,
+    changes: VecDeque<Change>,
+    bytes: usize,
+}
+
+impl Cursor {
+    /// A cursor for the changes of some slots behind an id.
+    pub fn new(slots: SlotRange, audience: Audience, after: StreamId) -> Cursor {
+        Cursor { slots, audience, position: after, merged: after, ready: VecDeque::new(), bytes: 0, lanes: Vec::new() }
+    }
+
+    /// Whether it would hand out the same as a new one with these arguments.
+    pub fn continues(&self, slots: SlotRange, audience: Audience, after: StreamId) -> bool {
+        (self.slots, self.audience) == (slots, audience) && (self.position..=self.passed()).contains(&after)
+    }
+
+    /// The slots that it reads.
+    pub fn slots(&self) -> SlotRange {
+        self.slots
+    }
+
+    /// All changes up to this id were handed out.
+    pub fn passed(&self) -> StreamId {
+        self.ready.front().and_then(|next| next.id.previous()).unwrap_or(self.merged)
+    }
+
+    /// Every shard was read up to this HLC.
+    pub fn watermark(&self) -> Hlc {
+        self.lanes.iter().map(|lane| lane.after).min().unwrap_or(hlc_before(self.merged))
+    }
+
+    /// Whether the next round can bring only what is written meanwhile.
+    pub fn is_caught_up(&self) -> bool {
+        let watermark = self.watermark();
+        self.lanes.iter().any(|lane| lane.after == watermark && lane.is_caught_up)
+    }
+
+    /// About how much memory it holds, in bytes.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Begins a round with the shards that cover its slots. Idle ones are asked for a clock tick if they are behind `goal`, or behind a change that waits.
+    pub fn asks(&mut self, routes: &[&Route], goal: Hlc) -> Vec<Ask> {
+        if !self.lanes.iter().map(|lane| (lane.shard, lane.slots)).eq(routes.iter().map(|route| (route.shard, route.slots))) {
+            self.lanes = routes.iter().map(|route| Lane::new(route, hlc_before(self.merged))).collect();
+        }
+        let wanted = self.lanes.iter().filter_map(|lane| lane.changes.back()).map(|last| hlc_of(last.id)).fold(goal, Hlc::max);
+        // The clocks of idle shards lag, and the next event can be on any other.
+        let ahead_ms = if self.is_caught_up() { u64::MAX } else { self.watermark().millis() + limits::READ_AHEAD_MILLIS };
+        let bytes = self.lane_bytes();
+        let is_due = |lane: &&Lane| (lane.bytes as u64) < bytes && lane.after.millis() <= ahead_ms;
+        let ask = |lane: &Lane| {
+            let question = Question { after: lane.after, place: lane.place, wanted, bytes };
+            Ask { shard: lane.shard, slots: lane.slots, call: read_log_call(lane.slots.first(), question.encode()) }
+        };
+        self.lanes.iter().filter(is_due).map(ask).collect()
+    }
+
+    fn lane_bytes(&self) -> u64 {
+        (limits::ROUND_BYTES / self.lanes.len().max(1)) as u64
+    }
+
+    /// Takes a leader's answer. If only the bucket has the next entries, [`Cursor::on_history`] may follow.
+    pub fn on_answer(&mut self, shard: ShardId, answer: Answer) -> Result<Option<Archived>, Stop> {
+        let bytes = self.lane_bytes();
+        let Some(lane) = self.lanes.iter_mut().find(|lane| lane.shard == shard) else { return Ok(None) };
+        if matches!(self.audience, Audience::Mirror { source, .. } if source != answer.stream) {
+            return Err(Stop::Unfollowable("was restored or loaded"));
+        }
+        // A recovery may have given the same indexes to other entries.
+        lane.place.take_if(|(_, recoveries)| *recoveries != answer.recoveries);
+        (lane.recoveries, lane.is_caught_up) = (answer.recoveries, false);
+        match answer.log {
+            // Only a mirror names the stream, and so knows that nothing came before.
+            Log::Begins { since, is_empty: true } if self.audience != Audience::Consumer => (lane.after, lane.place) = (since, None),
+            Log::Begins { since, .. } => return Err(Stop::Lost(end_of(since))),
+            Log::Cut { incarnation, fork_epoch, last, earliest } => {
+                let query = Query { shard, fork_epoch, after: lane.after, index: lane.place.map(|(index, _)| index), last, bytes };
+                return Ok(Some(Archived { incarnation, query, earliest }));
+            }
+            Log::Entries { last, applied, payloads } => {
+                lane.read(last, payloads, (self.slots, self.audience, self.merged))?;
+                (lane.after, lane.is_caught_up) = (lane.after.max(applied.unwrap_or_default()), applied.is_some());
+            }
+        }
+        Ok(None)
+    }
+
+    /// Takes what the bucket has.
+    pub fn on_history(&mut self, asked: &Archived, found: Found) -> Result<(), Stop> {
+        match (self.lanes.iter_mut().find(|lane| lane.shard == asked.query.shard), found) {
+            (Some(lane), Found::Entries(last, entries)) => {
+                lane.read(last, entries.into_iter().map(|entry| entry.payload), (self.slots, self.audience, self.merged))
+            }
+            (Some(_), Found::Lost(behind)) => Err(Stop::Lost(end_of(behind.min(asked.earliest)))),
+            (None, _) | (_, Found::Pending) => Ok(()),
+        }
+    }
+
+    /// Ends a round: the changes up to the watermark become ready.
+    pub fn merge(&mut self) {
+        let (merged, mut changes) = (self.merged.max(end_of(self.watermark())), Vec::new());
+        self.bytes = self.lanes.iter().map(|lane| lane.bytes).sum();
+        for lane in &mut self.lanes {
+            changes.extend(lane.changes.drain(..lane.changes.partition_point(|change| change.id <= merged)));
+            if lane.changes.is_empty() {
+                lane.bytes = 0;
+            }
+        }
+        changes.sort_by_key(|change| change.id);
+        // Both halves of a split find the flushes and resets of their parent.
+        changes.dedup_by(|one, other| one.id == other.id && one.key.is_empty());
+        self.ready.extend(changes);
+        self.merged = merged;
+    }
+
+    /// Hands out ready changes up to an id: at most `count`, and whole commands up to about [`limits::PAGE_BYTES`].
+    pub fn take(&mut self, count: usize, until: StreamId) -> Vec<Change> {
+        let (mut taken, mut bytes) = (Vec::<Change>::new(), 0);
+        while taken.len() < count
+            && let Some(next) = self.ready.pop_front_if(|next| {
+                next.id <= until && (bytes < limits::PAGE_BYTES || taken.last().is_some_and(|last| last.shares_command(next)))
+            })
+        {
+            (self.position, bytes) = (next.id, bytes + next.size());
+            taken.push(next);
+        }
+        taken
+    }
+}
+
+impl Lane {
+    fn new(route: &Route, after: Hlc) -> Lane {
+        Lane {
+            shard: route.shard,
+            slots: route.slots,
+            after,
+            place: None,
+            recoveries: 0,
+            is_caught_up: false,
+            changes: VecDeque::new(),
+            bytes: 0,
+        }
+    }
+
+    /// Reads the entries up to an index. Those from before a split hold the keys of both halves.
+    fn read(
+        &mut self,
+        last: u64,
+        payloads: impl IntoIterator<Item = Bytes>,
+        (slots, audience, merged): (SlotRange, Audience, StreamId),
+    ) -> Result<(), Stop> {
+        let (after, slots, before, mut bytes) = (merged.max(end_of(self.after)), slots.overlap(self.slots), self.changes.len(), 0);
+        for payload in payloads.into_iter().filter(|payload| !payload.is_empty()) {
+            bytes += payload.len();
+            let entry = LogEntry::decode(payload).map_err(Stop::Unreadable)?;
+            self.after = self.after.max(entry.hlc());
+            let changes = match entry {
+                LogEntry::Commands(entry) => changes_of(entry.effects),
+                LogEntry::Recovery(recovery) => vec![Change::reset(recovery.hlc)],
+                LogEntry::Agreement(_) | LogEntry::Comparison(_) | LogEntry::Split(_) => continue,
+            };
+            for change in changes {
+                if change.id > after && slots.is_some_and(|slots| slots.overlap(change.slots()).is_some()) && audience.wants(&change)? {
+                    self.changes.push_back(change);
+                }
+            }
+        }
+        if self.changes.len() > before {
+            self.bytes += bytes + (self.changes.len() - before) * size_of::<Change>();
+        }
+        self.place = Some((last, self.recoveries));
+        Ok(())
+    }
+}
+
+impl Audience {
+    fn wants(self, change: &Change) -> Result<bool, Stop> {
+        match (self, change.note.origin) {
+            (Audience::Consumer, _) => Ok(change.is_event()),
+            _ if change.note.kind == NoteKind::Reset => Err(Stop::Unfollowable("was recovered by force, and may have lost writes")),
+            (Audience::Mirror { standby, .. }, origin) if origin == 0 || origin == standby => Ok(origin == 0),
+            _ => Err(Stop::Unfollowable("has followed a third cluster")),
+        }
+    }
+}

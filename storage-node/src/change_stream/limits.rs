@@ -1,0 +1,64 @@
+//! The bounds of the change stream's readers.
+
+/// How much log a cursor reads in one round, in bytes. Its shards share this, and each gets at least one entry or archived run.
+pub const ROUND_BYTES: usize = 2 << 20;
+
+/// A shard that is this far ahead of the slowest one is not asked, in milliseconds.
+pub const READ_AHEAD_MILLIS: u64 = 1_000;
+
+/// A reply to XREAD or MIRROR READ takes no further command beyond this many bytes.
+pub const PAGE_BYTES: usize = 4 << 20;
+
+/// Maximum size of a reply to XRANGE, in bytes. A larger one is refused, since a short one would look complete.
+pub const RANGE_BYTES_MAX: usize = 64 << 20;
+
+/// The least time between two rounds of a cursor that has caught up, in milliseconds. Longer rounds cost the writers less.
+pub const POLL_MILLIS: u64 = 20;
+
+/// The same after a second without a change.
+pub const IDLE_POLL_MILLIS: u64 = 60;
+
+/// The same while the next entries are neither in a leader's log nor in the bucket.
+pub const ARCHIVE_POLL_MILLIS: u64 = 250;
+
+/// The least time between two clock ticks of an idle shard that holds up the events of others, in milliseconds.
+pub const TICK_MILLIS: u64 = 50;
+
+/// How long MIRROR READ waits for a change before it returns only a later position, in milliseconds.
+pub const MIRROR_WAIT_MILLIS: u64 = 400;
+
+/// How long a leader repeats what a mirror has reported, in milliseconds. It outlasts the mirror's wait for a silent source.
+pub const MIRROR_REPORT_MILLIS: u64 = 90_000;
+
+/// Maximum length of the reason and of the message in that report, in bytes. The rest is cut off.
+pub const MIRROR_REPORT_BYTES_MAX: usize = 1_024;
+
+/// How long a read goes on without any progress, in milliseconds. Then it fails, unless it blocks.
+pub const STALL_MILLIS_MAX: u64 = 30_000;
+
+/// How long a read goes on behind its BLOCK time, to finish its search for events that are written already, in milliseconds.
+pub const OVERTIME_MILLIS: u64 = 2_000;
+
+/// Maximum number of cursors that a node keeps between calls. The oldest goes, and its consumer's next call searches its position again.
+pub const KEPT_CURSORS_MAX: usize = 256;
+
+/// Likewise their size, in bytes.
+pub const KEPT_BYTES_MAX: usize = 128 << 20;
+
+/// Likewise how long they are kept, in milliseconds.
+pub const KEPT_MILLIS_MAX: u64 = 60_000;
+
+/// What the footers of a cursor in the bucket count for, in bytes.
+pub const HISTORY_BYTES: usize = 4 << 20;
+
+/// Maximum number of cursors of a node that read the bucket at one time. Others wait.
+pub const HISTORY_READERS_MAX: usize = 4;
+
+/// Maximum number of requests to the bucket that they have under way, so that reads of cold values find room.
+pub const HISTORY_REQUESTS_MAX: usize = 32;
+
+/// The number of threads that read the Raft log for cursors.
+pub const LOG_READERS: usize = 4;
+
+/// How long a cursor waits for any good answer of the bucket, in milliseconds.
+pub const BUCKET_SILENCE_MILLIS_MAX: u64 = 10_000;

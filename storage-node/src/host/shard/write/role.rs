@@ -1,0 +1,134 @@
+//! The leader keeps its shard's [stream state](State) in line with the catalog, and the stream's clock moving.
+//!
+//! While a table has a stream, a leader evaluates nothing until its shard has the right role. So a clone takes no write and removes no expired
+//! key before it is a standby.
+
+use super::maintenance::{Kept, Maintenance};
+use crate::{
+    change_stream::limits,
+    host::{
+        env::Env,
+        shard::{context::LoopContext, replica::Replica},
+    },
+};
+use bytes::Bytes;
+use strata_base::{Hlc, StreamRole};
+use strata_engine::{
+    tablet::{TabletChange, TabletFamily},
+    tier::limits::{CLOCK_ERROR_MS, STREAM_HEARTBEAT_MS},
+};
+use strata_kv::change_stream::{Role, State, Wanted};
+use strata_node_api::{MirrorReport, StreamReport, TableState};
+
+/// What a leader knows of its shard's stream, in this term.
+#[derive(Default)]
+pub(crate) struct Stream {
+    /// None until it was read.
+    state: Option<State>,
+    /// That state holds once this index is applied.
+    valid_from: u64,
+    /// Whether it holds, and is what the catalog wants.
+    is_settled: bool,
+    /// Whether everything else waits for that.
+    pub(super) holds_steps: bool,
+    /// A reader waits for an entry with this HLC.
+    wanted: Hlc,
+    /// When the last clock tick was proposed, in monotonic milliseconds.
+    ticked_ms: u64,
+    /// The mirror's last report, and when it came.
+    mirror: Option<(u64, MirrorReport)>,
+}
+
+impl Stream {
+    /// Whether commands must look the state up.
+    pub(crate) fn may_be_on(&self) -> bool {
+        !self.is_settled || self.settled().is_some()
+    }
+
+    /// The applied state, if the stream is on.
+    pub(crate) fn settled(&self) -> Option<&State> {
+        self.state.as_ref().filter(|state| self.is_settled && state.role != Role::Off)
+    }
+
+    /// Follows a batch that is written to the tablet.
+    pub(super) fn apply(&mut self, changes: &[TabletChange]) {
+        if let Some(state) = self.state.as_mut().filter(|state| state.role == Role::Standby || !self.is_settled) {
+            let written = |change: &TabletChange| {
+                if let TabletChange::Put(TabletFamily::Meta, key, value) = change { State::written_by(key, value) } else { None }
+            };
+            *state = changes.iter().rev().find_map(written).unwrap_or(*state);
+        }
+    }
+
+    pub(crate) fn want_tick(&mut self, hlc: Hlc) {
+        self.wanted = self.wanted.max(hlc);
+    }
+
+    pub(crate) fn hear_mirror(&mut self, now_ms: u64, reason: &Bytes, message: &Bytes) {
+        let text = |bytes: &Bytes| String::from_utf8_lossy(&bytes[..bytes.len().min(limits::MIRROR_REPORT_BYTES_MAX)]).into_owned();
+        self.mirror = Some((now_ms, MirrorReport { reason: text(reason), message: text(message) }));
+    }
+
+    pub(crate) fn report<T>(&self, env: &Env<T>) -> Option<StreamReport> {
+        let &State { role, stream, position, demoted, is_drained, .. } = self.settled()?;
+        let (is_standby, name) = (role == Role::Standby, |stream: u64| format!("{stream:016x}"));
+        let position_ms = if [0, stream].contains(&position.stream) { demoted.millis() } else { position.id.millis() };
+        let is_recent = |(heard_ms, _): &&(u64, _)| env.now.monotonic_ms < heard_ms + limits::MIRROR_REPORT_MILLIS;
+        Some(StreamReport {
+            id: name(stream),
+            is_standby,
+            follows: (is_standby && position.stream != 0).then(|| name(position.stream)),
+            position_ms,
+            lag_millis: if is_standby { env.now_ms.saturating_sub(position_ms) } else { 0 },
+            is_drained,
+            mirror: self.mirror.as_ref().filter(is_recent).map(|(_, report)| report.clone()),
+        })
+    }
+}
+
+/// In each turn of a replica, before anything is evaluated.
+pub(in crate::host::shard) fn watch<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>) {
+    if !replica.is_serving() {
+        return;
+    }
+    let (catalog, table) = (cx.node.routes.catalog(), cx.node.table_of(replica.shard));
+    let loaded = catalog.table(table).filter(|table| table.load.is_some());
+    // Its stream must begin behind every id of the table that it replaces, or a consumer would miss the switch.
+    let is_early = loaded.is_some_and(|table| table.state == TableState::Staged || cx.node.routes.is_switching(table.name.as_bytes()));
+    let role = catalog.role_of(table).filter(|_| !is_early);
+    let wanted = Wanted { stream: cx.stream_of(table), catalog_version: catalog.version, role, cut: None };
+    let is_met = |stream: &Stream| stream.state.is_some_and(|state| wanted.is_met_by(&state));
+    if replica.applied.index >= replica.writes.stream.valid_from && !is_met(&replica.writes.stream) {
+        settle(replica, cx, wanted, loaded.is_some());
+    }
+    let stream = &mut replica.writes.stream;
+    stream.is_settled = replica.applied.index >= stream.valid_from && is_met(stream);
+    // A node that may not propose refuses all writes, and must go on saying why.
+    stream.holds_steps = !stream.is_settled && role.is_some() && cx.may_propose();
+}
+
+fn settle<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, mut wanted: Wanted, is_loaded: bool) {
+    let is_archive_opening = !cx.node.identity.archive.is_null() && cx.archive.first.is_none() && cx.env.settings.tier.is_some();
+    if is_archive_opening && wanted.role == Some(StreamRole::Standby) {
+        return;
+    }
+    wanted.cut = cx.archive.first.as_ref().and_then(|first| first.shard(replica.shard)?.origin).map(|origin| origin.cut.hlc);
+    (replica.writes.stream.is_settled, replica.writes.stream.holds_steps) = (false, false);
+    let lead_ms = if is_loaded && wanted.role.is_some() { CLOCK_ERROR_MS } else { 0 };
+    if let Some(Kept::Stream(state)) = replica.run_maintenance(cx, &Maintenance::Stream { wanted, lead_ms }) {
+        (replica.writes.stream.state, replica.writes.stream.valid_from) = (Some(*state), replica.writes.last_proposed());
+        // A standby has passed over the keys that were due.
+        replica.writes.expiry.rewind();
+        cx.touch(replica.shard);
+    }
+}
+
+/// After the queue was evaluated: proposes a clock tick if a reader waits for one, or the shard has been silent for long.
+pub(in crate::host::shard) fn tick_if_due<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>) {
+    let (stream, last) = (&replica.writes.stream, replica.applied.hlc.max(replica.writes.proposed_hlc));
+    let is_due = last < stream.wanted || last.millis() + STREAM_HEARTBEAT_MS <= cx.env.now_ms;
+    let now_ms = cx.env.now.monotonic_ms;
+    if stream.settled().is_some() && is_due && now_ms >= stream.ticked_ms + limits::TICK_MILLIS && replica.propose_stamp(cx).is_some() {
+        (replica.writes.stream.ticked_ms, replica.writes.stream.wanted) = (now_ms, Hlc::ZERO);
+    }
+}

@@ -1,0 +1,59 @@
+//! A connection that reads the change stream. Any node serves it, on either port.
+
+use super::{
+    Connection,
+    blocked::{Blocked, attend},
+};
+use crate::shell::client::{registry::Seat, router::Router};
+use std::sync::atomic::Ordering::Relaxed;
+use strata_kv::{
+    ErrorReply, Reply,
+    change_stream::{self, Request},
+    command::Call,
+    mirror::{MALFORMED, ReadRequest},
+};
+
+impl Connection {
+    /// Without a stream, `__changes__` is a key like any other.
+    pub(super) fn reads_stream(&self, call: &Call) -> bool {
+        call.spec.name == "mirror|read" || (change_stream::is_request(call) && self.router.has_stream())
+    }
+
+    /// None if the connection ends before there is a reply. All earlier replies are sent.
+    pub(super) async fn read_stream(&mut self, call: &Call) -> Option<Reply> {
+        // A consumer that reads the key of an event must not get an older value from a follower.
+        self.writes.begin();
+        let _counted = call.patience().map(|_| Blocked::new(&self.node, self.router.table_name(), call));
+        loop {
+            let Connection { socket, router, session, seat: Seat { closing, unblocked, is_waiting, messages, .. }, .. } = self;
+            while unblocked.try_recv().is_ok() {}
+            is_waiting.store(call.patience().is_some(), Relaxed);
+            let reply = tokio::select! {
+                biased;
+                reply = attend(socket, messages, session.protocol, read(router, call)) => reply.map(|reply| reply.unwrap_or_else(Reply::Error)),
+                Some(is_error) = unblocked.recv() => Some(if is_error { Reply::Error(ErrorReply::UNBLOCKED) } else { Reply::NullArray }),
+                _ = closing => None,
+            };
+            is_waiting.store(false, Relaxed);
+            session.is_closing |= reply.is_none();
+            // `$` would mean another position in the successor, and hide the switch.
+            if !reply.as_ref().is_some_and(|reply| router.is_replaced(reply)) || call.arguments.last().is_some_and(|id| id == "$") {
+                return reply;
+            }
+            if let Err(refusal) = self.enter_successor().await {
+                return Some(refusal);
+            }
+        }
+    }
+}
+
+async fn read(router: &Router, call: &Call) -> Result<Reply, ErrorReply> {
+    const NO_RIGHT: ErrorReply = ErrorReply::fixed("NOPERM the change stream shows all keys: give the user ~* or %R~*");
+    if call.rights.as_ref().is_some_and(|rights| !rights.allow_with_any_key(call, router.routes().catalog().feature_level)) {
+        return Err(NO_RIGHT);
+    }
+    Ok(match call.spec.name {
+        "mirror|read" => router.read_page(ReadRequest::decode(call.arguments[2].clone()).ok_or(MALFORMED)?).await,
+        _ => router.read_events(&Request::parse(call)?).await,
+    })
+}

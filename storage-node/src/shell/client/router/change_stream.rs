@@ -1,0 +1,160 @@
+//! Serves the calls that read the change stream: when each has its answer.
+
+use super::{
+    HOLD, Router, command_deadline,
+    cursors::{Failed, Reader},
+};
+use crate::{
+    change_stream::{Audience, Stop, limits},
+    shell::runtime::deadline,
+};
+use std::time::Duration;
+use strata_base::{Hlc, SlotRange};
+use strata_kv::{
+    ErrorReply, Reply, StreamId,
+    change_stream::{OFF, Request, Start, Wants, end_of, hlc_of},
+    command::mirror::status_call,
+    mirror::{Page, ReadRequest, ShardStatus},
+};
+
+impl Router {
+    /// Serves a consumer.
+    pub async fn read_events(&self, request: &Request) -> Reply {
+        let mut after = match request.start {
+            Start::Earliest => StreamId::ZERO,
+            Start::After(id) => id,
+            Start::Latest => match self.head(request.slots).await {
+                Ok(head) => head,
+                Err(failed) => return failed.into(),
+            },
+        };
+        let (mut is_lost, mut events) = (false, Vec::new());
+        loop {
+            let mut reader = self.reader_at(request.slots, Audience::Consumer, after);
+            let read = match request.wants {
+                // Another shard, or the bucket, may begin later still. The error must name an id that works.
+                _ if is_lost => self.advance(&mut reader, Hlc::ZERO).await,
+                Wants::Any(Some(patience)) => self.await_events(&mut reader, request, patience, &mut events).await,
+                Wants::Any(None) => self.gather_events(&mut reader, request, StreamId::MAX, &mut events).await,
+                Wants::All(end) => self.gather_events(&mut reader, request, end, &mut events).await,
+                Wants::Position => self.close_up_to(request.slots, hlc_of(after)).await,
+            };
+            match read {
+                Err(Failed::Stopped(Stop::Lost(earliest))) if earliest > after => {
+                    (after, is_lost) = (earliest, is_lost || request.start != Start::Earliest || !events.is_empty());
+                }
+                _ if is_lost => return Failed::Stopped(Stop::Lost(after)).into(),
+                Err(failed) => return failed.into(),
+                Ok(()) => {
+                    self.keep_reader(reader);
+                    return request.reply(events, after);
+                }
+            }
+        }
+    }
+
+    /// Reads up to an id, or to all that was acknowledged when the call came.
+    async fn gather_events(&self, reader: &mut Reader, request: &Request, end: StreamId, events: &mut Vec<Reply>) -> Result<(), Failed> {
+        const TOO_LARGE: ErrorReply = ErrorReply::fixed("ERR these changes take more than 64 MiB: ask for fewer with COUNT");
+        let (mut head, mut bytes) = (None, 0);
+        loop {
+            let taken = reader.cursor.take(request.count - events.len(), end);
+            events.extend(taken.iter().map(|change| change.to_event(request.slots)).inspect(|event| bytes += event.size()));
+            let has_enough = events.len() == request.count || (!events.is_empty() && matches!(request.wants, Wants::Any(_)));
+            if has_enough || reader.cursor.passed() >= head.unwrap_or(end) {
+                return Ok(());
+            }
+            match head {
+                _ if bytes > limits::RANGE_BYTES_MAX => return Err(Failed::Refused(Reply::Error(TOO_LARGE))),
+                _ if !taken.is_empty() => {}
+                None => head = Some(self.head(request.slots).await?.min(end)),
+                Some(head) => self.advance(reader, hlc_of(head)).await?,
+            }
+        }
+    }
+
+    /// Waits for events. A stall only makes it wait, until its time is over.
+    async fn await_events(
+        &self,
+        reader: &mut Reader,
+        request: &Request,
+        patience: Duration,
+        events: &mut Vec<Reply>,
+    ) -> Result<(), Failed> {
+        let is_over = {
+            let until = (!patience.is_zero()).then(|| deadline::after(patience));
+            move |overtime_ms| until.is_some_and(|until| deadline::has_come(until + Duration::from_millis(overtime_ms)))
+        };
+        let mut is_empty = false;
+        loop {
+            events.extend(reader.cursor.take(request.count, StreamId::MAX).iter().map(|change| change.to_event(request.slots)));
+            if !events.is_empty() || is_over(if is_empty { 0 } else { limits::OVERTIME_MILLIS }) {
+                return Ok(());
+            }
+            match self.advance(reader, Hlc::ZERO).await {
+                Err(Failed::Stalled(_)) if !is_over(0) => {}
+                done => done?,
+            }
+            is_empty = reader.cursor.is_caught_up() && reader.cursor.bytes() == 0;
+        }
+    }
+
+    /// Serves a mirror. An idle table answers with a later position, by which the standby knows its lag.
+    pub async fn read_page(&self, ReadRequest { slots, standby, after, until }: ReadRequest) -> Reply {
+        let mut reader = self.reader_at(slots, Audience::Mirror { source: after.stream, standby }, after.id);
+        let [tick, last] =
+            [limits::MIRROR_WAIT_MILLIS, limits::OVERTIME_MILLIS].map(|millis| deadline::after(Duration::from_millis(millis)));
+        let mut goal = (until < StreamId::MAX).then_some(until);
+        loop {
+            let (changes, passed) = (reader.cursor.take(usize::MAX, until), reader.cursor.passed().min(until));
+            if !changes.is_empty() || goal.is_some_and(|goal| passed >= goal) || deadline::has_come(last) {
+                self.keep_reader(reader);
+                return Reply::Bulk(Page { level: self.routes().catalog().feature_level, until: passed, changes }.encode());
+            }
+            if goal.is_none() && deadline::has_come(tick) {
+                let now_ms = self.host.clock.monotonic_ms().wrapping_add(self.routes().ahead_ms);
+                goal = Some(StreamId::new(now_ms.saturating_sub(limits::TICK_MILLIS), 0));
+            }
+            if let Err(failed) = self.advance(&mut reader, goal.map_or(Hlc::ZERO, hlc_of)).await {
+                return failed.into();
+            }
+        }
+    }
+
+    /// An id that no acknowledged write of these slots is behind.
+    async fn head(&self, slots: SlotRange) -> Result<StreamId, Failed> {
+        Ok(end_of(self.applied(slots).await?.into_iter().max().unwrap_or_default()))
+    }
+
+    /// Returns when no shard can write up to an HLC any more, whatever its clock shows.
+    async fn close_up_to(&self, slots: SlotRange, hlc: Hlc) -> Result<(), Failed> {
+        const BEHIND: ErrorReply = ErrorReply::fixed("ERR the clock or the disk of a shard is behind; try again");
+        let (mut reader, deadline) = (self.reader_at(slots, Audience::Consumer, StreamId::MAX), command_deadline());
+        while self.applied(slots).await?.into_iter().any(|applied| applied < hlc) {
+            if deadline::has_come(deadline) {
+                return Err(Failed::Stalled(BEHIND));
+            }
+            // A cursor at the end of time reads nothing, and only asks for clock ticks.
+            self.advance(&mut reader, hlc).await?;
+        }
+        Ok(())
+    }
+
+    /// The HLC of each shard's last applied entry, by linearizable reads.
+    async fn applied(&self, slots: SlotRange) -> Result<Vec<Hlc>, Failed> {
+        let (call, deadline) = (status_call(), command_deadline());
+        loop {
+            let targets = self.covering(slots, deadline).await.map_err(|reply| self.failure_of(reply))?;
+            let reply =
+                call.merge(self.ask_each(&call, targets, deadline).await.into_iter().map(|(_, reply)| (Vec::new(), reply)).collect());
+            match ShardStatus::all_of(&reply) {
+                Some(shards) => return Ok(shards.iter().map(|shard| shard.applied.max(shard.state.since)).collect()),
+                // A shard has yet to hear that the stream is on.
+                None if reply == Reply::Error(OFF) && self.has_stream() && !deadline::has_come(deadline) => {
+                    deadline::wait_until(deadline::after(HOLD)).await
+                }
+                None => return Err(self.failure_of(reply)),
+            }
+        }
+    }
+}
