@@ -55,6 +55,11 @@ impl Connection {
         }
     }
 
+    /// Changes how long a reply may take.
+    pub fn set_patience(&self, patience: std::time::Duration) -> io::Result<()> {
+        self.output.socket.set_read_timeout(Some(patience))
+    }
+
     /// Sends a request for the current database, and reads no reply.
     pub fn write(&mut self, request: &Request) -> io::Result<()> {
         let mut bytes = BytesMut::new();

@@ -13,6 +13,7 @@
 //! | [`compare`] | compares every key of both sides |
 //! | [`cut_over`] | stops writes on the source, and ends `sync` once the target has all of them |
 //! | [`copy`] | copies by SCAN, with DUMP or plain reads, for sources without PSYNC and for the way back |
+//! | [`mirror`] | keeps a standby in step with its primary, both of them Strata |
 //!
 //! - No command of the source is sent twice. Where its effect is not certain, its keys are copied again.
 //! - The target must be empty at the start, unless `sync` resumes an earlier run. The program never empties it to make room.
@@ -37,6 +38,7 @@ mod key;
 mod limits;
 mod link;
 mod marker;
+pub mod mirror;
 pub mod output;
 mod plain;
 mod replay;

@@ -77,6 +77,12 @@ pub const PROGRESS: Duration = Duration::from_secs(5);
 /// A target that is less than this behind is ready for the cut-over.
 pub const READY_LAG_MAX: Duration = Duration::from_secs(1);
 
+/// How long a mirror waits for a reply before it connects again. Nodes answer within half of it.
+pub const MIRROR_SILENCE_MAX: Duration = Duration::from_secs(30);
+
+/// The pause of a mirror that has nothing to do, or cannot go on.
+pub const MIRROR_REST: Duration = Duration::from_millis(500);
+
 const _: () = assert!(
     3 * PIECE_BYTES + strata_kv::limits::STRING_BYTES_MAX < strata_kv::limits::EFFECT_BYTES_MAX,
     "a piece that ends with the largest element fits into one command"

@@ -2,7 +2,7 @@
 
 use clap::Parser;
 use std::process::ExitCode;
-use strata_follow::{compare, copy, cut_over, output, report, sync};
+use strata_follow::{compare, copy, cut_over, mirror, output, report, sync};
 
 /// Moves a live Redis or Valkey into Strata: report, sync, compare, cut-over.
 ///
@@ -20,6 +20,8 @@ enum Command {
     CutOver(cut_over::Arguments),
     /// Copies a source that takes no writes into an empty target without replication: from Kvrocks, from an older Strata, or from Strata back to Redis.
     Copy(copy::Arguments),
+    /// Keeps a standby table in step with its primary in another Strata cluster. The operator runs it for `spec.mirror`.
+    Mirror(mirror::Arguments),
 }
 
 fn main() -> ExitCode {
@@ -29,6 +31,7 @@ fn main() -> ExitCode {
         Command::Compare(arguments) => compare::run(&arguments),
         Command::CutOver(arguments) => cut_over::run(&arguments),
         Command::Copy(arguments) => copy::run(&arguments),
+        Command::Mirror(arguments) => mirror::run(&arguments),
     };
     done.inspect_err(|error| output::log(error)).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
