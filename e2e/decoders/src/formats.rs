@@ -73,6 +73,7 @@ pub const FORMATS: &[Format] = &[
     format("outcomes of forwarded commands", Wire, &["storage-node/testdata/format/v1/forward_replies.txt"], "forward_replies"),
     format("replies on their way", Wire, &["storage-node/testdata/format/v1/replies.txt"], "replies"),
     format("snapshots on their way", Wire, &["storage-node/testdata/format/v1/snapshot_pieces.txt"], "snapshot_pieces"),
+    format("messages of mirrors, and the state of a stream", Wire, &["storage-node/kv/testdata/format/v2/mirror.txt"], "mirror_messages"),
     format("orders", Wire, &["storage-node/node-api/testdata/format/v1/orders.txt"], "orders"),
     format("reports", Wire, &["storage-node/node-api/testdata/format/v1/reports.txt"], "reports"),
     format("answers to orders", Wire, &["storage-node/node-api/testdata/format/v1/answers.txt"], "answers"),

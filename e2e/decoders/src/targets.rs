@@ -69,6 +69,7 @@ pub static TARGETS: &[Target] = &[
     load::JSON_ROWS,
     load::RDB_FILES,
     follow::SERVER_REPLIES,
+    follow::MIRROR_MESSAGES,
     values::DUMPED_VALUES,
     values::LIBRARIES,
     values::USERS,

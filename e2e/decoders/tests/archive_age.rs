@@ -1,4 +1,4 @@
-//! What planning a restore asks for and holds, as an archive ages. The bucket is synthetic: it makes each object when it is asked for.
+//! What planning a restore, and replaying changes, asks for and holds as an archive ages. The bucket is synthetic: it makes each object when it is asked for.
 //!
 //! Three nodes upload one log object a second each, and restart every week. They lead 16 shards, of which one is idle. There is a backup every
 //! day, and no retention.
@@ -12,9 +12,10 @@ use strata_engine::{
     tier::{
         Answered, Call, Cut, Entry, Place,
         documents::{
-            Backup, CheckpointDocument, ClusterDocument, Document, FileDocument, LifeDocument, OwnedIncarnation, Owner, Retention,
-            ShardDocument,
+            Backup, CheckpointDocument, ClusterDocument, Document, FileDocument, LifeDocument, OwnedIncarnation, Owner, ParentReference,
+            Retention, ShardDocument,
         },
+        history::{Found, History, Query},
         layout::{Layout, LifeId, Name, ObjectId},
         log_object::{self, LogPlace, Run},
         restore::{Options, Planner, PlannerEvent, Target},
@@ -175,6 +176,22 @@ impl Archive {
         (requests, peak_bytes)
     }
 
+    /// Reads the first entries of all busy shards after a second. Returns the requests, and how many of them follow one another.
+    fn replay(&self, second: u64, lost: &[String]) -> (Vec<Found>, usize, usize) {
+        let mut history = History::new(ParentReference { place: Place::default(), path: layout(), incarnation: INCARNATION });
+        let query = |shard| Query { shard: ShardId(shard), fork_epoch: 0, after: hlc(second), index: None, last: u64::MAX, bytes: 1 };
+        history.ask(hlc(second), (0..IDLE).map(query).collect());
+        let (mut calls, mut requests, mut round_trips) = (history.step(0, None), 0, 0);
+        while !calls.is_empty() {
+            (requests, round_trips) = (requests + calls.len(), round_trips + 1);
+            let answer = |request: &Request| {
+                if lost.iter().any(|key| key == request.key()) { Err(ObjectError::not_found(request.key())) } else { self.answer(request) }
+            };
+            calls = calls.iter().flat_map(|call| history.step(0, Some((call.id, answer(&call.request))))).collect();
+        }
+        (history.take_found().expect("all is answered"), requests, round_trips)
+    }
+
     /// The latest state, a time at half its age, and its oldest backup.
     fn plan_all(&self) -> [(usize, usize); 3] {
         let (middle, day) = (between_checkpoints(self.age / 2), (self.age / DAY).saturating_sub(BACKUPS_KEPT) + 1);
@@ -211,4 +228,29 @@ fn an_idle_shard_without_stamps_costs_requests_but_no_memory() {
     let (short, long) = (short.plan(Target::Latest, short.age), long.plan(Target::Latest, long.age));
     say(format!("plan latest without stamps: {} requests, {} KiB; {} requests, {} KiB", short.0, short.1 >> 10, long.0, long.1 >> 10));
     assert!(long.0 > 7 * short.0 && long.1 * 10 <= short.1 * 11);
+}
+
+#[test]
+fn the_first_change_after_a_year_costs_about_as_much_as_after_a_day() {
+    let cost = |days, ago: u64| {
+        let archive = Archive::of_days(days, true);
+        let second = archive.age - ago;
+        let (found, requests, round_trips) = archive.replay(second, &[]);
+        assert!(
+            found.iter().all(|found| matches!(found, Found::Entries(last, entries) if *last == second + 2 && entries.len() == 1)),
+            "{found:?}"
+        );
+        say(format!("first change of {} hours ago, after {days} days: {requests} requests, {round_trips} round trips", ago / 3_600));
+        round_trips
+    };
+    let young = cost(1, DAY / 2);
+    assert!([DAY / 2, 180 * DAY, 364 * DAY].map(|ago| cost(365, ago)).iter().all(|old| *old <= 2 * young));
+}
+
+#[test]
+fn history_names_a_lost_object_and_waits_at_the_end() {
+    let archive = Archive::of_days(1, true);
+    let (found, ..) = archive.replay(100, &[layout().key(Name::Log(INCARNATION, LifeId(0), 101))]);
+    assert!(matches!(found[..2], [Found::Lost(behind), Found::Entries(102, _)] if behind == hlc(102)), "{found:?}");
+    assert_eq!(archive.replay(archive.age, &[]).0, vec![Found::Pending; IDLE as usize]);
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! e2e/fixtures/<release>/standalone-<level>.tar.xz    data/                       expected/latest
-//!                        cluster-<level>.tar.xz       node-0/ to node-2/, bucket/ expected/{latest,backup,load}
+//!                        cluster-<level>.tar.xz       node-0/ to node-2/, bucket/ expected/{latest,backup,load,changes}
 //! ```
 //!
 //! `expected` holds reads of all keys, with the replies that the release gave. `make fixtures` adds a release; none is ever changed or removed.
@@ -138,6 +138,9 @@ fn open_volumes(fixture: &Fixture) -> Result<(), Failure> {
         let cluster = &mut scene.cluster;
         cluster.restart_all().await?;
         cluster.until_published().await?;
+        if fixture.level >= FeatureLevel::CHANGE_STREAMS {
+            Contents::load(fixture.unpack()?.path(), "changes")?.compare(cluster.ports(0).plain).await?;
+        }
         // Leaders answer the reads, so each replica leads once.
         for node in cluster.indexes() {
             for shard in all_shards(cluster).await? {

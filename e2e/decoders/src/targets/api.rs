@@ -66,6 +66,7 @@ pub(super) fn catalog() -> Catalog {
         default_shards: Vec::new(),
         splits: Vec::new(),
         recoveries: Vec::new(),
+        streams: [(String::new(), strata_base::StreamRole::Standby)].into(),
         durability: Default::default(),
     }
 }
@@ -210,6 +211,7 @@ fn shard_report() -> ShardReport {
         frozen: Some(Frozen { keys: 3, bytes: 9_000, dead_bytes: 70, elsewhere_bytes: 9, age_millis: 60_000 }),
         needs_source: None,
         half_bytes: None,
+        stream: Some(Default::default()),
         split_work: None,
         recoveries: Vec::new(),
         survivor: None,
