@@ -487,12 +487,13 @@ impl Call {
     /// Evaluates the call in its database; whoever calls it undoes what a call that fails had written.
     pub(crate) fn evaluate_part(&self, view: &mut View<'_>) -> Result<Reply, Failure> {
         view.begin(self);
-        view.check_role(self)?;
+
         if self.wrappers.is_empty() { self.evaluate_command(view) } else { self.evaluate_wrapped(view) }
     }
 
     /// Evaluates what follows the wrappers.
     pub(crate) fn evaluate_command(&self, view: &mut View<'_>) -> Result<Reply, Failure> {
+        view.check_role(self)?;
         let evaluate = match self.spec.run {
             Run::Keyed { evaluate, .. } | Run::EveryShard { evaluate, .. } => evaluate,
             Run::Cursor(evaluate) | Run::Slot(evaluate) | Run::AnyShard(evaluate) => evaluate,

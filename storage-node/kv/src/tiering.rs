@@ -109,7 +109,7 @@ pub struct Segment {
     /// When the shard needed it no more; zero while it does.
     pub detached: Hlc,
     /// `bucket/path` where it lies elsewhere than in the cluster's own archive, as after a restore into another path; otherwise empty.
-    /// In another store than the archive's, it is `endpoint bucket/path`.
+    /// In another store than the archive's, it is `endpoint bucket/path`, from feature level 6 on.
     pub origin: String,
 }
 

@@ -4,7 +4,9 @@
 
 use super::{Call, Further, Keys, Spec, withlock};
 use crate::{
-    ErrorReply, Failure, Reply, View, limits, number,
+    ErrorReply, Failure, Reply, View,
+    change_stream::Role,
+    limits, number,
     record::{self, SideKind, SideRecord},
     reply_codec, wrappers,
 };
@@ -42,6 +44,10 @@ pub(crate) fn evaluate(call: &Call, client: &[u8], sequence: &[u8], view: &mut V
         _ => {}
     }
 
+    // A demoted primary still replays what it has done. Its refusals are not final.
+    if view.role()? == Role::Standby {
+        return withlock::evaluate(call, view);
+    }
     let before = view.savepoint();
     let reply = match withlock::evaluate(call, view) {
         // An error is kept too, or a delayed attempt could succeed after it. These two are not final: the client sends its script, and the

@@ -35,7 +35,7 @@ pub enum Trouble {
     SourceReplaced,
     /// The standby has writes that the source lacks.
     #[error(
-        "the standby holds data that did not come from the source's change stream: clone it again, from a time at which that stream was on"
+        "the standby holds data that did not come from the source's change stream: force its promotion if it is the copy to keep, or else clone it again, from a time at which that stream was on"
     )]
     Diverged,
     /// The standby is empty, and the source's stream lacks some of its data.

@@ -3,6 +3,7 @@
 
 use crate::{
     AllCounts, StreamId,
+    change_stream::State,
     record::{self, Body, Chunks, Collection, DATABASES, Due, Elements, Kind, Prefix, Record, SideKind, SideRecord},
     tiering::Segment,
 };
@@ -67,6 +68,11 @@ impl<'a> Walk<'a> {
         }
         if [SideKind::Lock, SideKind::Once, SideKind::Staged].iter().any(|kind| kind.horizon_key() == key) {
             self.horizon_ms = self.horizon_ms.max(number(value));
+        }
+        // A mirrored flush of some slots leaves their due entries behind.
+        let has_mirrored = |state: State| [state.position, state.inherited].iter().any(|of| ![0, state.stream].contains(&of.stream));
+        if State::written_by(key, value).is_some_and(has_mirrored) {
+            self.horizon_ms = u64::MAX;
         }
         if database >= DATABASES {
             return require(slot < SLOT_COUNT || Segment::decode(value).is_some(), "the row of a segment does not decode");

@@ -109,7 +109,7 @@ fn a_consumer_rebuilds_the_table_from_its_events() {
 #[test]
 fn events_name_key_type_operation_and_new_data() {
     let mut table = Table::new(1, vec![SlotRange::ALL], Some(StreamRole::Primary));
-    table.ask(&format!("HSET {{h}}1 large {}", "x".repeat(1_000)));
+    table.ask(&(0..2_000).fold("HSET {h}1".to_owned(), |line, field| line + &format!(" {field} v")));
     table.changes.clear();
     for (line, expected) in [
         ("SET k v PX 5", "db 0 key k type string op set expires 1700000000005 whole 1 value v"),

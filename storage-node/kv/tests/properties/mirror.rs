@@ -82,8 +82,7 @@ fn a_standby_equals_its_source_through_lost_batches_and_switchovers() {
                 std::mem::swap(&mut source, &mut standby);
             }
         }
-        // After this long no entry is left that a flush has made stale, and no part that nothing has adopted.
-        source.wait(10_000_000_000_000);
+
         source.shards.iter().for_each(|(_, store)| assert_eq!(store.check_structure(), Ok(()), "seed {seed}"));
     }
     assert!(staged > 50, "only {staged} parts were staged");
@@ -146,4 +145,15 @@ fn a_standby_follows_only_a_source_whose_history_it_shares() {
     assert_eq!(planned(&mut source, &mut standby), Err(Trouble::TwoPrimaries));
     source.declare(Some(Standby));
     assert_eq!(planned(&mut standby, &mut source), Err(Trouble::Diverged));
+}
+
+#[test]
+fn a_demoted_primary_replays_once_and_does_not_store_its_refusals() {
+    let mut table = table(1, 1, Primary);
+    table.ask("ONCE client 1 INCR k");
+    table.declare(Some(Standby));
+    assert_eq!(table.ask("ONCE client 1 INCR k"), Reply::Integer(1));
+    assert_eq!(code(table.ask("ONCE client 2 INCR k")), "READONLY");
+    table.declare(Some(Primary));
+    assert_eq!(table.ask("ONCE client 2 INCR k"), Reply::Integer(2));
 }
