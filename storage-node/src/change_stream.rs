@@ -127,6 +127,11 @@ impl Cursor {
         (self.slots, self.audience) == (slots, audience) && (self.position..=self.passed()).contains(&after)
     }
 
+    /// Who reads.
+    pub fn audience(&self) -> Audience {
+        self.audience
+    }
+
     /// The slots that it reads.
     pub fn slots(&self) -> SlotRange {
         self.slots

@@ -8,6 +8,7 @@ pub mod clock;
 pub mod config;
 pub mod descriptor;
 #[cfg(test)]
+#[path = "formats/tests.rs"]
 mod formats;
 pub mod host;
 pub mod limits;

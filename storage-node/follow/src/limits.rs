@@ -77,7 +77,7 @@ pub const PROGRESS: Duration = Duration::from_secs(5);
 /// A target that is less than this behind is ready for the cut-over.
 pub const READY_LAG_MAX: Duration = Duration::from_secs(1);
 
-/// How long a mirror waits for a reply before it connects again. Nodes answer within half of it.
+/// How long a mirror waits for a reply before it connects again.
 pub const MIRROR_SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// The pause of a mirror that has nothing to do, or cannot go on.

@@ -12,6 +12,9 @@ pub const PAGE_BYTES: usize = 4 << 20;
 /// Maximum size of a reply to XRANGE, in bytes. A larger one is refused, since a short one would look complete.
 pub const RANGE_BYTES_MAX: usize = 64 << 20;
 
+/// Maximum number of replies that a node gathers beyond [`PAGE_BYTES`] at one time. Further ones are refused.
+pub const LARGE_RANGES_MAX: usize = 4;
+
 /// The least time between two rounds of a cursor that has caught up, in milliseconds. Longer rounds cost the writers less.
 pub const POLL_MILLIS: u64 = 20;
 
@@ -51,7 +54,7 @@ pub const KEPT_MILLIS_MAX: u64 = 60_000;
 /// What the footers of a cursor in the bucket count for, in bytes.
 pub const HISTORY_BYTES: usize = 4 << 20;
 
-/// Maximum number of cursors of a node that read the bucket at one time. Others wait.
+/// Maximum number of consumers of a node that read the bucket at one time. Others wait, but no mirror does.
 pub const HISTORY_READERS_MAX: usize = 4;
 
 /// Maximum number of requests to the bucket that they have under way, so that reads of cold values find room.

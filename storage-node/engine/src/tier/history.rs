@@ -128,7 +128,14 @@ async fn locate(source: &Source, kept: &mut Option<Window>, position: Hlc, query
         match window.search(&query, patience_ms).await {
             Search::Done(done) => return done,
             Search::NoAnchor => return Err(Found::Pending),
-            Search::Hole(behind) => lost = behind,
+            Search::Hole(later) => {
+                // The hole may lie before the position. Only the entries of the run behind it can tell.
+                let entries = read_run(source, &later).await.whole().unwrap_or_default();
+                if let Some(anchor) = entries.iter().rfind(|entry| !entry.payload.is_empty() && entry.hlc <= query.after) {
+                    return Err(Found::Entries(anchor.index.min(*later.indexes.end()).min(query.last), Vec::new()));
+                }
+                lost = later.run.last_hlc;
+            }
         }
     }
     Err(Found::Lost(lost))

@@ -2,7 +2,7 @@
 
 use super::object_stores::ObjectStores;
 use crate::{
-    change_stream::limits,
+    change_stream::{Audience, limits},
     shell::runtime::{clock::SystemClock, deadline},
 };
 use futures_util::{StreamExt, stream::FuturesUnordered};
@@ -40,8 +40,10 @@ impl ArchivedLog {
     }
 
     /// Runs a reader until its round is finished. After an error it is of no further use.
-    pub async fn finish(&self, history: &mut History) -> Result<Vec<Found>, ErrorReply> {
-        let _reader = self.readers.acquire().await;
+    pub async fn finish(&self, history: &mut History, audience: Audience) -> Result<Vec<Found>, ErrorReply> {
+        const CROWDED: ErrorReply = ErrorReply::fixed("ERR too many consumers of this node read changes from the object store; try again");
+        let turn = tokio::time::timeout(Duration::from_millis(limits::STALL_MILLIS_MAX), self.readers.acquire());
+        let _reader = if audience == Audience::Consumer { Some(turn.await.map_err(|_| CROWDED)?) } else { None };
         let (mut under_way, mut answer, mut heard_ms) = (FuturesUnordered::new(), None, self.clock.monotonic_ms());
         loop {
             let (now_ms, is_answered) = (self.clock.monotonic_ms(), answer.is_some());

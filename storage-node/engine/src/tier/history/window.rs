@@ -27,8 +27,8 @@ pub(super) enum Search {
     Done(Result<Vec<Piece>, Found>),
     /// No entry of the shard lies between the window's beginning and the position.
     NoAnchor,
-    /// The next entry is missing, and a later run ends with this HLC.
-    Hole(Hlc),
+    /// The next entry is missing, and this is the first later run.
+    Hole(Box<Piece>),
 }
 
 pub(super) struct Window {
@@ -99,10 +99,8 @@ impl Window {
     /// Finds each life's first object from a time on.
     pub(super) async fn seek(&mut self, start_ms: u64) {
         let oldest = self.found().newest().map_or(0, |newest| newest.first_document());
-        for some in Vec::from_iter(self.source.lives_since(self.found(), oldest, start_ms).await).chunks(4 * LIVES_READ_AT_ONCE) {
-            let lives = join_all(some.iter().map(|life| self.seek_life(*life, start_ms))).await;
-            self.lives.extend(lives);
-        }
+        let lives = self.source.lives_since(self.found(), oldest, start_ms).await;
+        self.lives = join_all(lives.into_iter().map(|life| self.seek_life(life, start_ms))).await;
     }
 
     async fn seek_life(&self, life: LifeId, start_ms: u64) -> Life {
@@ -158,7 +156,7 @@ impl Window {
                 Some(index) if index >= query.last => return Search::Done(Err(Found::Entries(query.last, Vec::new()))),
                 Some(index) => match (self.chain(&past, index, query), self.behind_hole(&past, index)) {
                     (pieces, _) if !pieces.is_empty() => return Search::Done(Ok(pieces)),
-                    (_, Some(hlc)) => (hlc.millis() + patience_ms, Search::Hole(hlc)),
+                    (_, Some(later)) => (later.run.last_hlc.millis() + patience_ms, Search::Hole(later.into())),
                     (_, None) => (u64::MAX, Search::Done(Err(Found::Pending))),
                 },
             };
@@ -194,12 +192,15 @@ impl Window {
         pieces
     }
 
-    /// The end of the first later run in the log that should have the next index. A split's child is archived apart from its parent, and proves nothing.
-    fn behind_hole(&self, past: &[Stretch], index: u64) -> Option<Hlc> {
+    /// The first later run in the log that should have the next index. A split's child is archived apart from its parent, and proves nothing.
+    fn behind_hole(&self, past: &[Stretch], index: u64) -> Option<Piece> {
         let stretch = past.iter().find(|stretch| index < stretch.until)?;
         let logs = self.logs_of(std::slice::from_ref(stretch)).filter(|(.., until)| index < *until);
-        let later = logs.filter_map(|(log, ..)| log.runs.range((index + 1, 0)..).map(|(_, (_, run))| run).find(|run| run.has_payload()));
-        later.map(|run| run.last_hlc).min()
+        let later = logs.filter_map(|(log, _, until)| {
+            let (_, (object, run)) = log.runs.range((index + 1, 0)..).find(|(_, (_, run))| run.has_payload())?;
+            Some(Piece { object: *object, run: run.clone(), indexes: run.first..=run.last.min(until) })
+        });
+        later.min_by_key(|piece| piece.run.last_hlc)
     }
 
     /// Whether there is room for more runs.

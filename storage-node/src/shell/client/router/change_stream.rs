@@ -56,13 +56,18 @@ impl Router {
     /// Reads up to an id, or to all that was acknowledged when the call came.
     async fn gather_events(&self, reader: &mut Reader, request: &Request, end: StreamId, events: &mut Vec<Reply>) -> Result<(), Failed> {
         const TOO_LARGE: ErrorReply = ErrorReply::fixed("ERR these changes take more than 64 MiB: ask for fewer with COUNT");
-        let (mut head, mut bytes) = (None, 0);
+        const CROWDED: ErrorReply =
+            ErrorReply::fixed("ERR this node gathers too many large ranges of changes: ask for fewer with COUNT, or try again");
+        let (mut head, mut bytes, mut permit) = (None, 0, None);
         loop {
             let taken = reader.cursor.take(request.count - events.len(), end);
             events.extend(taken.iter().map(|change| change.to_event(request.slots)).inspect(|event| bytes += event.size()));
             let has_enough = events.len() == request.count || (!events.is_empty() && matches!(request.wants, Wants::Any(_)));
             if has_enough || reader.cursor.passed() >= head.unwrap_or(end) {
                 return Ok(());
+            }
+            if bytes > limits::PAGE_BYTES && permit.is_none() {
+                permit = Some(self.cursors.large_ranges.try_acquire().map_err(|_| Failed::Stalled(CROWDED))?);
             }
             match head {
                 _ if bytes > limits::RANGE_BYTES_MAX => return Err(Failed::Refused(Reply::Error(TOO_LARGE))),

@@ -14,7 +14,7 @@ use std::{
 use strata_base::{Hlc, SlotRange, TableId};
 use strata_engine::tier::history::{Found, History};
 use strata_kv::{ErrorReply, Reply, StreamId, change_stream::OFF, session::Port};
-use tokio::time::Instant;
+use tokio::{sync::Semaphore, time::Instant};
 
 /// A cursor, and what its rounds need.
 pub(super) struct Reader {
@@ -55,15 +55,24 @@ impl Reader {
     }
 }
 
-/// The cursors that no call uses, oldest first.
-#[derive(Default)]
-pub(super) struct Cursors(Mutex<VecDeque<Reader>>);
+/// What the readers of a node share.
+pub(super) struct Cursors {
+    /// The cursors that no call uses, oldest first.
+    kept: Mutex<VecDeque<Reader>>,
+    pub(super) large_ranges: Semaphore,
+}
+
+impl Default for Cursors {
+    fn default() -> Cursors {
+        Cursors { kept: Mutex::default(), large_ranges: Semaphore::new(limits::LARGE_RANGES_MAX) }
+    }
+}
 
 impl Router {
     /// The cursor that an earlier call has left at a position, or a new one.
     pub(super) fn reader_at(&self, slots: SlotRange, audience: Audience, after: StreamId) -> Reader {
         let (table, now) = (self.table(&self.routes()).map(|table| table.id), deadline::after(Duration::ZERO));
-        let mut kept = self.cursors.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.cursors.kept.lock().unwrap_or_else(PoisonError::into_inner);
         let found = kept.iter().rposition(|reader| reader.table == table && reader.cursor.continues(slots, audience, after));
         match found.and_then(|at| kept.remove(at)) {
             Some(reader) => Reader { moved: now, ..reader },
@@ -72,7 +81,7 @@ impl Router {
     }
 
     pub(super) fn keep_reader(&self, reader: Reader) {
-        let mut kept = self.cursors.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.cursors.kept.lock().unwrap_or_else(PoisonError::into_inner);
         kept.retain(|reader| !reader.has_rested(limits::KEPT_MILLIS_MAX));
         let mut bytes = reader.bytes() + kept.iter().map(Reader::bytes).sum::<usize>();
         while (kept.len() >= limits::KEPT_CURSORS_MAX || bytes > limits::KEPT_BYTES_MAX)
@@ -145,7 +154,7 @@ impl Router {
             (Some(first), Some(log)) => {
                 let mut history = reader.history.take().unwrap_or_else(|| log.open(first.incarnation));
                 history.ask(reader.cursor.watermark(), archived.iter().map(|wanted| wanted.query).collect());
-                let found = log.finish(&mut history).await.map_err(Failed::Stalled)?;
+                let found = log.finish(&mut history, reader.cursor.audience()).await.map_err(Failed::Stalled)?;
                 reader.history = Some(history);
                 found
             }

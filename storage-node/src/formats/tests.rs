@@ -20,7 +20,7 @@ fn check(read: &dyn Debug, meaning: &str, written: &str, encoding: &str) {
 
 #[test]
 fn binary_encodings_of_version_1_mean_what_they_meant() {
-    for (encoding, meaning) in fixture(include_str!("../testdata/format/v1/binary.txt")) {
+    for (encoding, meaning) in fixture(include_str!("../../testdata/format/v1/binary.txt")) {
         let bytes = Bytes::from(unhex(encoding));
         match meaning.split([' ', '(']).next() {
             Some("Agreement") => {
@@ -48,7 +48,7 @@ fn binary_encodings_of_version_1_mean_what_they_meant() {
 
 #[test]
 fn json_of_version_1_means_what_it_meant() {
-    for (encoding, meaning) in fixture(include_str!("../testdata/format/v1/json.txt")) {
+    for (encoding, meaning) in fixture(include_str!("../../testdata/format/v1/json.txt")) {
         if meaning.starts_with("Descriptor") {
             let descriptor = Descriptor::decode(encoding.as_bytes()).expect("an old descriptor decodes");
             check(&descriptor, meaning, &String::from_utf8_lossy(&descriptor.encode()), encoding);
