@@ -189,7 +189,7 @@ spec:
                   attachFirst: false
                   lostVolumes: []
                   policy: RestoreIfExists
-                description: Where the data of a new cluster comes from. These settings have no effect once the cluster has started.
+                description: Where the data of a new cluster comes from. Except for `sourceStoreRef`, these settings have no effect once the cluster has started.
                 properties:
                   attachFirst:
                     default: false
@@ -225,11 +225,27 @@ spec:
                     required:
                     - name
                     type: object
+                  sourceStoreRef:
+                    description: KVObjectStore with which the nodes read the archive that is restored. Set it to the KVRestore's store if that has another endpoint, or its bucket needs other credentials. Remove it once the KVRestore is `Independent`. A change restarts the nodes one by one. By default, the nodes read with the store of `spec.archive`.
+                    nullable: true
+                    properties:
+                      name:
+                        description: Name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
                 type: object
                 x-kubernetes-validations:
                 - fieldPath: .restoreRef
                   message: 'spec.bootstrap.restoreRef contradicts spec.bootstrap.policy InitOnly: remove it, or choose RestoreOnly'
                   rule: '!has(self.restoreRef) || self.policy != ''InitOnly'''
+              changes:
+                default: false
+                description: 'Whether the default table has the change stream `__changes__`. It needs `spec.archive` and feature level 6. A change needs no restart. Default: false.'
+                type: boolean
               checkpoint:
                 default:
                   interval: 6h
@@ -346,6 +362,89 @@ spec:
                     - message: 'spec.limits.writeBuffer is not a size: write a whole number above zero with a unit, such as 20Gi'
                       rule: self.matches('^[1-9][0-9]*(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
                 type: object
+              mirror:
+                description: The other cluster that has the default table. A standby follows it. A primary watches it for a second primary, and follows it after a switchover. It needs `changes`. A change restarts no storage node.
+                nullable: true
+                properties:
+                  address:
+                    description: Host and port of the other cluster for plain clients, such as `orders.east.example:6379`.
+                    maxLength: 260
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'the address of a mirror is not HOST:PORT: write it like orders.east.example:6379, without a scheme or a user'
+                      rule: self.matches(r'^([A-Za-z0-9][-A-Za-z0-9.]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$')
+                  local:
+                    description: How the mirror reaches its own cluster. You need it only with `spec.tls.secretRef` or `spec.tls.clientCASecretRef`.
+                    nullable: true
+                    properties:
+                      address:
+                        description: 'Host and port of this cluster. Its certificate must be valid for the host. Default: `NAME.NAMESPACE.svc:6379`.'
+                        maxLength: 260
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'the address of a mirror is not HOST:PORT: write it like orders.east.example:6379, without a scheme or a user'
+                          rule: self.matches(r'^([A-Za-z0-9][-A-Za-z0-9.]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$')
+                      tlsSecretRef:
+                        description: Secret with a client certificate in `tls.crt` and `tls.key`. With `spec.tls.secretRef`, it also has this cluster's CA in `ca.crt`. By default, the mirror shows no certificate, and trusts the operator's CA or the `ca.crt` of `spec.tls.secretRef`.
+                        nullable: true
+                        properties:
+                          name:
+                            description: Name of the object.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                    type: object
+                  secretRef:
+                    description: Secret entry with the password of that user. A new password needs no restart. By default, the mirror does not log in.
+                    nullable: true
+                    properties:
+                      key:
+                        default: password
+                        description: 'Entry of the Secret. Default: password.'
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      name:
+                        description: Name of the Secret.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  tls:
+                    description: 'TLS to the other cluster. Write `tls: {}` to trust the public certificate authorities. By default, the mirror connects without TLS.'
+                    nullable: true
+                    properties:
+                      secretRef:
+                        description: Secret with the CA of the other cluster in `ca.crt`, and with `tls.crt` and `tls.key` if that cluster wants a client certificate.
+                        nullable: true
+                        properties:
+                          name:
+                            description: Name of the object.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                    type: object
+                  user:
+                    description: 'User in the other cluster. Its table is the one that is mirrored. It needs the rules `%R~* +mirror|status +mirror|read`. A table of `spec.tables` must name one. Default: the user `default`.'
+                    maxLength: 128
+                    nullable: true
+                    pattern: ^[A-Za-z0-9._-]+$
+                    type: string
+                required:
+                - address
+                type: object
+                x-kubernetes-validations:
+                - message: 'mirror.user needs a password: set mirror.secretRef'
+                  rule: '!has(self.user) || has(self.secretRef)'
               networkPolicy:
                 default:
                   enabled: true
@@ -2798,6 +2897,13 @@ spec:
                           rule: isQuantity(self)
                     type: object
                 type: object
+              role:
+                default: Primary
+                description: 'Who writes to the default table. A standby needs `mirror`. If you change a standby to Primary, it takes over once the other cluster is a standby and all its changes have arrived. If you also remove `mirror`, it takes over at once, and loses its lag. Default: Primary.'
+                enum:
+                - Primary
+                - Standby
+                type: string
               service:
                 default:
                   annotations: {}
@@ -2925,6 +3031,10 @@ spec:
                 items:
                   description: A keyspace with its own shards, replicas, users, channels and functions.
                   properties:
+                    changes:
+                      default: false
+                      description: 'Whether the table has a change stream, as in `spec.changes`, which does not apply to it. Default: false.'
+                      type: boolean
                     durability:
                       description: 'When a write to the table is acknowledged, as in `spec.durability`, which does not apply to it. Default: when a majority has it on disk.'
                       nullable: true
@@ -2945,6 +3055,89 @@ spec:
                           - message: 'durability.zones is out of bounds: choose 1 or 2'
                             rule: self == 1 || self == 2
                       type: object
+                    mirror:
+                      description: The other cluster that has the table, as in `spec.mirror`, which does not apply to it.
+                      nullable: true
+                      properties:
+                        address:
+                          description: Host and port of the other cluster for plain clients, such as `orders.east.example:6379`.
+                          maxLength: 260
+                          type: string
+                          x-kubernetes-validations:
+                          - message: 'the address of a mirror is not HOST:PORT: write it like orders.east.example:6379, without a scheme or a user'
+                            rule: self.matches(r'^([A-Za-z0-9][-A-Za-z0-9.]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$')
+                        local:
+                          description: How the mirror reaches its own cluster. You need it only with `spec.tls.secretRef` or `spec.tls.clientCASecretRef`.
+                          nullable: true
+                          properties:
+                            address:
+                              description: 'Host and port of this cluster. Its certificate must be valid for the host. Default: `NAME.NAMESPACE.svc:6379`.'
+                              maxLength: 260
+                              nullable: true
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'the address of a mirror is not HOST:PORT: write it like orders.east.example:6379, without a scheme or a user'
+                                rule: self.matches(r'^([A-Za-z0-9][-A-Za-z0-9.]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$')
+                            tlsSecretRef:
+                              description: Secret with a client certificate in `tls.crt` and `tls.key`. With `spec.tls.secretRef`, it also has this cluster's CA in `ca.crt`. By default, the mirror shows no certificate, and trusts the operator's CA or the `ca.crt` of `spec.tls.secretRef`.
+                              nullable: true
+                              properties:
+                                name:
+                                  description: Name of the object.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                          type: object
+                        secretRef:
+                          description: Secret entry with the password of that user. A new password needs no restart. By default, the mirror does not log in.
+                          nullable: true
+                          properties:
+                            key:
+                              default: password
+                              description: 'Entry of the Secret. Default: password.'
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            name:
+                              description: Name of the Secret.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        tls:
+                          description: 'TLS to the other cluster. Write `tls: {}` to trust the public certificate authorities. By default, the mirror connects without TLS.'
+                          nullable: true
+                          properties:
+                            secretRef:
+                              description: Secret with the CA of the other cluster in `ca.crt`, and with `tls.crt` and `tls.key` if that cluster wants a client certificate.
+                              nullable: true
+                              properties:
+                                name:
+                                  description: Name of the object.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                          type: object
+                        user:
+                          description: 'User in the other cluster. Its table is the one that is mirrored. It needs the rules `%R~* +mirror|status +mirror|read`. A table of `spec.tables` must name one. Default: the user `default`.'
+                          maxLength: 128
+                          nullable: true
+                          pattern: ^[A-Za-z0-9._-]+$
+                          type: string
+                      required:
+                      - address
+                      type: object
+                      x-kubernetes-validations:
+                      - message: 'mirror.user needs a password: set mirror.secretRef'
+                        rule: '!has(self.user) || has(self.secretRef)'
                     name:
                       description: Name of the table. The user that `passwordSecretRef` creates has the same name.
                       maxLength: 63
@@ -2978,6 +3171,13 @@ spec:
                       minimum: 1.0
                       nullable: true
                       type: integer
+                    role:
+                      default: Primary
+                      description: 'Who writes to the table, as in `spec.role`, which does not apply to it. Default: Primary.'
+                      enum:
+                      - Primary
+                      - Standby
+                      type: string
                     shards:
                       default: 16
                       description: 'Number of shards that the table is created with. After a KVLoad, the table has as many shards as the loaded data set. A cluster can have at most 512 shards in all its tables together. Default: 16. Immutable.'
@@ -3029,6 +3229,16 @@ spec:
                   required:
                   - name
                   type: object
+                  x-kubernetes-validations:
+                  - fieldPath: .role
+                    message: 'role Standby needs a primary to follow: set mirror'
+                    rule: self.role != 'Standby' || has(self.mirror)
+                  - fieldPath: .changes
+                    message: 'mirror needs the table''s change stream: set changes to true'
+                    rule: '!has(self.mirror) || self.changes'
+                  - fieldPath: .mirror
+                    message: 'spec.tables[].mirror needs a user, who selects the table in the other cluster: set mirror.user'
+                    rule: '!has(self.mirror) || has(self.mirror.user)'
                 maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
@@ -3175,6 +3385,17 @@ spec:
             - fieldPath: .tiering
               message: 'spec.tiering needs a bucket: add spec.archive, or remove spec.tiering'
               rule: '!has(self.tiering) || has(self.archive)'
+            - message: 'changes needs a bucket: add spec.archive, or remove changes'
+              rule: has(self.archive) || !(self.changes || self.tables.exists(t, t.changes))
+            - fieldPath: .featureLevel
+              message: 'changes needs feature level 6: raise spec.featureLevel, or remove changes'
+              rule: '!has(self.featureLevel) || self.featureLevel >= 6 || !(self.changes || self.tables.exists(t, t.changes))'
+            - fieldPath: .role
+              message: 'role Standby needs a primary to follow: set mirror'
+              rule: self.role != 'Standby' || has(self.mirror)
+            - fieldPath: .changes
+              message: 'mirror needs the table''s change stream: set changes to true'
+              rule: '!has(self.mirror) || self.changes'
             - fieldPath: .archive.localLogBound
               message: 'spec.archive.localLogBound is more than half of spec.storage.size: lower it, or leave it out for a quarter of the volume'
               rule: '!has(self.archive) || !has(self.archive.localLogBound) || !isQuantity(self.archive.localLogBound) || !isQuantity(self.storage.size) || quantity(self.archive.localLogBound).add(quantity(self.archive.localLogBound)).compareTo(quantity(self.storage.size)) <= 0'
@@ -3212,7 +3433,7 @@ spec:
                 type: string
               conditions:
                 default: []
-                description: The conditions `Ready`, `Available`, `Progressing` and `Degraded`. A cluster with `spec.tls` or `spec.auth.usersSecretRef` also has the condition `ClientAccessReady`. The condition `LimitsFit` appears, with the status False, only while the sizes in `spec.limits` are far too small or too large for the nodes' memory.
+                description: The conditions `Ready`, `Available`, `Progressing` and `Degraded`. A cluster with `spec.tls` or `spec.auth.usersSecretRef` also has the condition `ClientAccessReady`. The condition `LimitsFit` appears, with the status False, only while the sizes in `spec.limits` are far too small or too large for the nodes' memory. A cluster with a `mirror` has the condition `Mirroring`.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -3344,6 +3565,64 @@ spec:
                   - zone
                   type: object
                 type: array
+              mirror:
+                description: Roles and lag of the tables that have a change stream.
+                nullable: true
+                properties:
+                  lagSeconds:
+                    description: The largest lag of any standby table, in seconds.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  tables:
+                    default: []
+                    description: The tables that have a change stream.
+                    items:
+                      description: A table that has a change stream.
+                      properties:
+                        follows:
+                          description: Id of the stream that a standby follows. Right after a demotion, this is its own.
+                          nullable: true
+                          type: string
+                        id:
+                          description: Id of the table's change stream. A restore or a load begins another one.
+                          nullable: true
+                          type: string
+                        lagSeconds:
+                          description: How far a standby is behind its primary, in whole seconds.
+                          format: int64
+                          nullable: true
+                          type: integer
+                        message:
+                          default: ''
+                          description: What the reason means, and what to do about it.
+                          type: string
+                        position:
+                          description: A standby has all changes of its primary up to this time. While the lag is steady, this field is updated about every 30 seconds.
+                          format: date-time
+                          nullable: true
+                          type: string
+                        reason:
+                          default: ''
+                          description: State of the table's mirror, as a reason of the condition `Mirroring`. It is empty without a mirror.
+                          type: string
+                        role:
+                          default: Unknown
+                          description: The role that its shards have now.
+                          enum:
+                          - Unknown
+                          - Primary
+                          - Standby
+                          - Promoting
+                          - Demoting
+                          type: string
+                        table:
+                          default: ''
+                          description: Name of the table.
+                          type: string
+                      type: object
+                    type: array
+                type: object
               nodes:
                 default: 0
                 description: Number of pods that exist. The scale subresource reports this number.
@@ -3869,6 +4148,8 @@ spec:
         - fieldPath: .spec.archive
           message: 'spec.archive cannot be added before status.addingArchive is Possible: upgrade the operator and all nodes, and wait until they respond; if these volumes had an archive before, create a new cluster and load the data into it'
           rule: '!has(self.spec.archive) || has(oldSelf.spec.archive) || !(has(oldSelf.status) && has(oldSelf.status.incarnation)) || (has(oldSelf.status) && has(oldSelf.status.addingArchive) && oldSelf.status.addingArchive != ''Uploading'')'
+        - message: 'role Standby needs feature level 6: raise spec.featureLevel first, and wait until status.featureLevel.current shows it'
+          rule: '!(has(oldSelf.status) && has(oldSelf.status.featureLevel) && oldSelf.status.featureLevel.current < 6) || !(self.spec.role == ''Standby'' || self.spec.tables.exists(t, t.role == ''Standby'')) || (oldSelf.spec.role == ''Standby'' || oldSelf.spec.tables.exists(t, t.role == ''Standby''))'
         - fieldPath: .spec.archive
           message: 'spec.archive cannot be removed once archiving has begun: create a new cluster and load the data into it'
           rule: has(self.spec.archive) || !has(oldSelf.spec.archive) || (has(oldSelf.status) && has(oldSelf.status.addingArchive) && oldSelf.status.addingArchive != 'Uploading')

@@ -1,6 +1,7 @@
 //! `KVCluster`: one cluster, declared.
 
 mod access;
+mod balance;
 mod durability;
 mod mirror;
 mod recovery;
@@ -9,6 +10,7 @@ mod status;
 mod tables;
 
 pub use access::{AccessStatus, Auth, ClientTls, TlsMode};
+pub use balance::{Balance, LeaderBalance};
 pub use durability::{Acknowledge, DurabilityPolicy};
 pub use mirror::{CurrentRole, DEFAULT_TABLE, Mirror, MirrorLocal, MirrorStatus, MirrorTls, Role, StreamSpec, StreamStatus};
 pub use recovery::{LostQuorum, RecoveredShard, Repair};
@@ -21,7 +23,7 @@ pub use tables::{DeclaredState, LoadProgress, TablePhase, TableSpec, TableStatus
 
 use crate::{
     Period, Reference, ServiceSettings, Size,
-    quantity::{is_bytes, is_days, is_immutable, is_minutes, is_period, is_quantity, is_rate},
+    quantity::{is_bytes, is_days, is_immutable, is_minutes, is_period, is_quantity},
 };
 use k8s_openapi::api::{
     core::v1::{
@@ -495,41 +497,6 @@ pub struct Update {
 impl Default for Update {
     fn default() -> Update {
         Update { leader_drain_timeout: Period("60s".to_owned()) }
-    }
-}
-
-/// How leaders and replicas are spread over the nodes.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", default)]
-pub struct Balance {
-    /// Settings for spreading shard leaders evenly over the nodes. Leaders do more work than followers.
-    pub leaders: LeaderBalance,
-    /// Maximum rate, in bytes per second, at which each node copies replicas to other nodes. The value must be at least 1M. Uploads of
-    /// checkpoints and backups count against the same limit. A lower rate disturbs clients less; a higher rate replaces lost replicas
-    /// sooner. A change applies at once, without a restart. Default: 100Mi.
-    #[schemars(extend("x-kubernetes-validations" = [is_rate("spec.balance.rate")]))]
-    pub rate: Size,
-}
-
-impl Default for Balance {
-    fn default() -> Balance {
-        Balance { leaders: LeaderBalance::default(), rate: Size("100Mi".to_owned()) }
-    }
-}
-
-/// When leaders are moved.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", default)]
-pub struct LeaderBalance {
-    /// Number of leaders that a node may have above or below its even share. If the difference is larger, the operator moves leaders
-    /// between nodes. Default: 1.
-    #[schemars(range(min = 1, max = 1_024))]
-    pub tolerance: i32,
-}
-
-impl Default for LeaderBalance {
-    fn default() -> LeaderBalance {
-        LeaderBalance { tolerance: 1 }
     }
 }
 

@@ -297,6 +297,10 @@ fn document(
     let beginning = restored.map_or(Beginning::Empty, |(parent, plan)| Beginning::Restored { parent, plan: Box::new(plan.clone()) });
     let mut document = first_document(cluster, incarnation, seen.cluster.spec.replication_factor, &beginning, planned);
     super::roles::describe(seen, &mut document);
+    // Older builds cannot read the row of a segment that lies in another store.
+    if seen.source_store().is_some() {
+        document.raise_level(FeatureLevel::CHANGE_STREAMS);
+    }
     String::from_utf8_lossy(&document.encode()).into_owned()
 }
 

@@ -52,6 +52,7 @@
 
 mod kubernetes;
 mod nodes;
+mod standby;
 mod trouble;
 
 pub use kubernetes::subject;
@@ -226,25 +227,6 @@ impl World {
             _ if self.declares(words) => {}
             _ => self.trouble(words),
         }
-    }
-
-    /// Whether the sentence is about a standby or its source.
-    fn declares_standby(&mut self, words: &[&str]) -> bool {
-        let (spec, east) = (&mut self.seen.cluster.spec, Reference { name: "east".to_owned() });
-        match words {
-            ["standby"] => {
-                (spec.feature_level, spec.changes, spec.role, spec.mirror) = (None, true, yaml("Standby"), yaml("{address: 'a:1'}"))
-            }
-            ["sourceStoreRef"] => spec.bootstrap.source_store_ref = Some(east),
-            ["source", "at", url] => {
-                let spec = yaml(&format!("{{bucket: strata, endpoint: '{url}', credentialsSecretRef: {{name: east}}}}"));
-                self.seen.stores.insert(east.name.clone(), StoreFact { spec, problem: None, verified: None });
-                let restore = self.seen.restore.as_mut().and_then(|fact| fact.found.as_mut()).expect("restoreRef comes first");
-                restore.spec.source.object_store_ref = east;
-            }
-            _ => return false,
-        }
-        true
     }
 
     /// A node whose disk survived, with both shards of an incarnation; the first one leads them.

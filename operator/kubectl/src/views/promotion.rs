@@ -93,6 +93,9 @@ pub fn planned(new: &Side<'_>, old: &Side<'_>) -> Result<Next> {
     let wait = |what: &str, of: &StreamStatus| Ok(Next::Wait(format!("waiting for {what} ({}: {})", of.reason, of.message)));
     let is_following = [StreamStatus::FOLLOWING, StreamStatus::PROMOTION_PENDING].contains(&&heir.reason[..]);
     match (new.spec.role, old.spec.role) {
+        (Role::Primary, Role::Standby) if heir.follows == heir.id && source.follows == heir.id => {
+            Ok(Next::Wait(format!("{new} was demoted, and {old} has not taken over: finish that switchover before you switch back")))
+        }
         (Role::Primary, Role::Standby) if heir.role != CurrentRole::Primary => wait("the last changes to arrive", heir),
         (Role::Primary, Role::Standby) if source.follows != heir.id => wait("the old primary to follow the new one", source),
         (Role::Primary, Role::Standby) => Ok(Next::Done),

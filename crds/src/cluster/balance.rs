@@ -1,0 +1,40 @@
+//! `spec.balance`: how replicas and leaders are spread over the nodes.
+
+use crate::{Size, quantity::is_rate};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// How leaders and replicas are spread over the nodes.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Balance {
+    /// Settings for spreading shard leaders evenly over the nodes. Leaders do more work than followers.
+    pub leaders: LeaderBalance,
+    /// Maximum rate, in bytes per second, at which each node copies replicas to other nodes. The value must be at least 1M. Uploads of
+    /// checkpoints and backups count against the same limit. A lower rate disturbs clients less; a higher rate replaces lost replicas
+    /// sooner. A change applies at once, without a restart. Default: 100Mi.
+    #[schemars(extend("x-kubernetes-validations" = [is_rate("spec.balance.rate")]))]
+    pub rate: Size,
+}
+
+impl Default for Balance {
+    fn default() -> Balance {
+        Balance { leaders: LeaderBalance::default(), rate: Size("100Mi".to_owned()) }
+    }
+}
+
+/// When leaders are moved.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct LeaderBalance {
+    /// Number of leaders that a node may have above or below its even share. If the difference is larger, the operator moves leaders
+    /// between nodes. Default: 1.
+    #[schemars(range(min = 1, max = 1_024))]
+    pub tolerance: i32,
+}
+
+impl Default for LeaderBalance {
+    fn default() -> LeaderBalance {
+        LeaderBalance { tolerance: 1 }
+    }
+}
