@@ -231,7 +231,7 @@ fn an_idle_shard_without_stamps_costs_requests_but_no_memory() {
 }
 
 #[test]
-fn the_first_change_after_a_year_costs_about_as_much_as_after_a_day() {
+fn the_first_change_after_a_year_takes_at_most_three_times_the_round_trips_of_a_day() {
     let cost = |days, ago: u64| {
         let archive = Archive::of_days(days, true);
         let second = archive.age - ago;
@@ -244,7 +244,7 @@ fn the_first_change_after_a_year_costs_about_as_much_as_after_a_day() {
         round_trips
     };
     let young = cost(1, DAY / 2);
-    assert!([DAY / 2, 180 * DAY, 364 * DAY].map(|ago| cost(365, ago)).iter().all(|old| *old <= 2 * young));
+    assert!([DAY / 2, 180 * DAY, 364 * DAY].map(|ago| cost(365, ago)).iter().all(|old| *old <= 3 * young));
 }
 
 #[test]

@@ -195,6 +195,7 @@ const NO_TARGET: &[(&str, &str)] = &[
     ("storage-node/kv/src/float.rs", "arguments of commands: golden scripts, and streams against redis-server"),
     ("storage-node/kv/src/command/client.rs", "arguments of commands, likewise"),
     ("storage-node/kv/src/command/expire.rs", "arguments of commands, likewise"),
+    ("storage-node/kv/src/change_stream/request.rs", "arguments of XREAD and XRANGE, which their own parsers read"),
     ("storage-node/lua/src/json.rs", "texts that scripts decode, likewise"),
     ("storage-node/load/src/parquet/metadata.rs", "a part of Parquet's footer: the loader's tests flip each bit of a file"),
     ("storage-node/src/shell/peer/snapshot/kept.rs", "a map of numbers that serde reads alone: without it, all files are verified"),

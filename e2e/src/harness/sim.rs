@@ -55,6 +55,7 @@ mod operator_faults;
 mod options;
 mod pairs;
 mod planted;
+mod played;
 mod queue;
 mod recovery;
 mod rival;
@@ -72,7 +73,7 @@ mod violation;
 mod volumes;
 mod window;
 
-use crate::history::{Call, History};
+use crate::history::Call;
 use bucket::Bucket;
 use checks::Witness;
 use client::Crowd;
@@ -89,6 +90,7 @@ use operator::Operators;
 pub use operator_faults::{OperatorFault, OperatorTrouble};
 pub use options::{Options, StoreTrouble};
 pub use planted::Planted;
+pub use played::{Counts, Played};
 use queue::{Action, MILLI, Queue, SECOND, Trace};
 use rival::Rival;
 pub use run::{Run, VERSION};
@@ -105,45 +107,6 @@ use strata_node::host::Event;
 pub use streams::{StreamCounts, StreamOptions};
 pub use violation::{Check, Violation};
 pub use volumes::Mishap;
-
-/// How much happened.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
-    /// Commands that were acknowledged.
-    pub operations: u64,
-    /// Faults that made a difference, those of the store's requests aside.
-    pub faults: u64,
-    /// Leaders beyond the first of each shard.
-    pub leader_changes: u64,
-    /// Restores after the loss of everything.
-    pub restores: u64,
-    /// Tablets of scratch copies that were compared with their parents.
-    pub copied_tablets: u64,
-    /// Splits that were published.
-    pub splits: u64,
-    /// Shards that went on from a survivor.
-    pub recoveries: u64,
-    /// Digests that two replicas told of the same entry.
-    pub agreed: u64,
-    /// Uploads of segments that succeeded, and those that failed.
-    pub segment_uploads: (u64, u64),
-    /// What consumers and mirrors did.
-    pub streams: StreamCounts,
-}
-
-/// A simulation that ended well.
-pub struct Played {
-    /// The hash of everything that happened.
-    pub trace: u64,
-    /// What the clients saw.
-    pub history: History,
-    /// What happened, in one line.
-    pub summary: String,
-    /// How much happened.
-    pub counts: Counts,
-    /// The steps at which processes ended, and whether those were done.
-    pub ends: Vec<(Step, bool)>,
-}
 
 struct Simulation {
     options: Options,

@@ -28,6 +28,8 @@ const ID_KEY: &str = "__changes__:id";
 #[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize)]
 pub struct Event {
     id: String,
+    /// Empty for a line in base64.
+    #[serde(default)]
     pub fields: BTreeMap<String, String>,
 }
 

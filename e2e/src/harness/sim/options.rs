@@ -258,6 +258,12 @@ fn size(draws: &mut Rng) -> (usize, usize) {
     (nodes, replicas)
 }
 
+/// Only one node's clock goes wrong, and the others stay a majority.
+fn skew_only(swarm: &mut Swarm, victim: usize) {
+    (swarm.only_victim, swarm.whole_crashes, swarm.replacement) = (Some(victim), false, false);
+    (swarm.moves, swarm.crashes, swarm.transfers) = (false, true, true);
+}
+
 impl Options {
     pub(super) fn draw(has_bucket: bool, draws: &mut Rng) -> (Options, Swarm) {
         let (nodes, replicas) = size(draws);
@@ -288,8 +294,7 @@ impl Options {
             swarm.skew_millis = if is_wild { draws.choice([700, 3_000, 100_000, 3_600_000]).unwrap_or(700) } else { 450 };
         }
         if is_skewed && is_wild && keeps_time {
-            (swarm.only_victim, swarm.whole_crashes, swarm.replacement) = (Some(draws.usize(..nodes)), false, false);
-            (swarm.moves, swarm.crashes, swarm.transfers) = (false, true, true);
+            skew_only(&mut swarm, draws.usize(..nodes));
         }
         let options = Options {
             nodes,

@@ -72,7 +72,12 @@ fn the_bucket_has_the_same_events_until_the_retention_ends() -> Result<(), Failu
             range[0].items().iter().map(|entry| entry.items()[0].to_string()).eq(live[1..3].concat().into_iter().map(|event| event.id))
         );
         Program::json(cluster.folder(), port, &[times_ms[1], times_ms[3]])?.expect_end(None).await?;
-        expect_same("as JSON", &json_events(cluster.folder())?.collect::<Result<Vec<_>, _>>()?, &live[1..3].concat())?;
+        let mut as_text = live[1..3].concat();
+        as_text
+            .iter_mut()
+            .filter(|event| event.fields.values().any(|value| value.contains(char::REPLACEMENT_CHARACTER)))
+            .for_each(|event| event.fields.clear());
+        expect_same("as JSON", &json_events(cluster.folder())?.collect::<Result<Vec<_>, _>>()?, &as_text)?;
         lose_to_retention(cluster, &start, floor_ms).await
     })
 }
@@ -138,7 +143,7 @@ fn a_load_ends_the_stream_of_the_table_that_it_replaces() -> Result<(), Failure>
         tables::serve(scene, &mut cluster.catalog().await, "feeds", SlotRange::split_evenly(2)).await?;
         cluster.change_catalog(|catalog| catalog.streams.extend([("feeds".to_owned(), Primary)])).await?;
         let (mut client, mut blocked) = (Connection::open(port).await?, Connection::open(port).await?);
-        client.run(&["SET of-default 1", "AUTH feeds secret", "SET old 1"]).await?;
+        client.run(&["SET of-default 1", "AUTH feeds secret", "XINFO STREAM __changes__", "SET old 1"]).await?;
         let events = read_all(&mut client, "__changes__", "0").await?;
         assert_eq!(Vec::from_iter(events.iter().map(|event| &event.fields["key"])), ["old"]);
         blocked.expect("AUTH feeds secret", "OK").await?;
@@ -150,6 +155,7 @@ fn a_load_ends_the_stream_of_the_table_that_it_replaces() -> Result<(), Failure>
             .change_catalog(|catalog| (catalog.tables[0].state, catalog.tables[1].state) = (TableState::Closing, TableState::Serving))
             .await?;
         blocked.read().await?.check("the blocked XREAD", "-CHANGESLOST")?;
+        position(&mut client).await?;
         client.expect_each(&[("MGET old loaded", "[nil 1]"), ("SET new 1", "OK")]).await?;
         expect_lost(&mut client, &last, &["new"]).await
     })

@@ -5,7 +5,7 @@ use crate::repository::File;
 use std::{collections::BTreeMap, fmt::Write};
 
 /// Commands that Redis does not have.
-const OWN: [&str; 8] = ["breaklock", "hop", "keyrange", "lock", "once", "unlock", "waitarchived", "withlock"];
+const OWN: [&str; 9] = ["breaklock", "hop", "keyrange", "lock", "mirror", "once", "unlock", "waitarchived", "withlock"];
 
 /// The page of all commands of Redis. `known` is the file with the lists `MISSING` and `DIFFERENT`, `files` are those of the commands: what has a row
 /// there is never missing.
@@ -16,7 +16,7 @@ pub fn redis(known: &File, files: &[&File]) -> Result<String, String> {
         return Err("no command has a row".to_owned());
     }
     let mut states: BTreeMap<&str, String> = missing.into_iter().map(|(name, instead)| (name, format!("no | {}", cell(instead)))).collect();
-    for name in existing.iter().filter(|name| !OWN.contains(&name.as_str())) {
+    for name in existing.iter().filter(|name| !OWN.contains(&name.split(['|', ' ']).next().unwrap_or_default())) {
         states.insert(name, different.get(name.as_str()).map_or("yes |".to_owned(), |what| format!("differs | {}", cell(what))));
     }
     let missing = states.values().filter(|state| state.starts_with("no ")).count();
