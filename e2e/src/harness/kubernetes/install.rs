@@ -54,7 +54,9 @@ pub async fn load_image(lab: &Lab) -> Result<(), Failure> {
 /// Installs the custom resources and the operator, and waits until it is ready.
 pub async fn install() -> Result<(), Failure> {
     helm("strata-crds", "charts/strata-crds", &[]).await?;
-    helm("strata", "charts/strata", &["--set", &format!("image.repository={REPOSITORY}"), "--wait"]).await
+    // On a busy machine, pods get CPU by their requests. With the chart's, a development build can starve until it loses its lease.
+    let values = format!("image.repository={REPOSITORY},resources.requests.cpu=500m");
+    helm("strata", "charts/strata", &["--set", &values, "--wait"]).await
 }
 
 /// Installs one more operator, with a file of values, in a namespace that exists.
