@@ -19,8 +19,6 @@ pub struct StreamReport {
     pub position_ms: u64,
     /// How far that time is behind the leader's, in milliseconds; 0 on a primary.
     pub lag_millis: u64,
-    /// Whether the source is demoted, and the standby has all its changes.
-    pub is_drained: bool,
     /// What the mirror has said of late. It tells the shard of slot 0.
     pub mirror: Option<MirrorReport>,
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! key       ff 00 03 00000000
-//! value     version(1)=1 role(1) began_empty(1) is_drained(1) stream(8) catalog_version(8) since(8) demoted(8) promoted(8) position inherited
+//! value     version(1)=1 role(1) began_empty(1) takeover(1) stream(8) catalog_version(8) since(8) demoted(8) promoted(8) position inherited
 //! position  stream(8) id(16)
 //! ```
 //!
@@ -34,6 +34,18 @@ pub enum Role {
     Standby = 2,
 }
 
+/// How far the planned promotion of a standby is. A demotion of its source counts only while it is awaited: an earlier one may be over.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Takeover {
+    /// None is declared.
+    #[default]
+    Unplanned = 0,
+    /// The source is demoted, and has no later change.
+    Ready = 1,
+    /// It waits for that.
+    Awaited = 2,
+}
+
 /// A place in some table's stream. The default is that of an empty shard, before every stream.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
@@ -60,8 +72,8 @@ pub struct State {
     pub demoted: Hlc,
     /// The data of a standby is that of a stream up to here: of its own, right after a demotion.
     pub position: Position,
-    /// Whether that stream's table is demoted, and has no later change.
-    pub is_drained: bool,
+    /// Whether it is to take over from that stream's table.
+    pub takeover: Takeover,
     /// When it last took over from another table.
     pub promoted: Hlc,
     /// Its position at that time. The old primary may follow it if it has written nothing later.
@@ -83,26 +95,28 @@ pub struct Wanted {
 
 impl Wanted {
     /// The role that a shard is to have now.
-    fn role_after(&self, state: &State) -> Role {
+    fn role_after(&self, state: &State) -> (Role, Takeover) {
         let is_own = state.stream == self.stream;
+        let is_following = is_own && state.role == Role::Standby && state.takeover != Takeover::Ready;
         match self.role {
-            _ if is_own && state.catalog_version > self.catalog_version => state.role,
-            None => Role::Off,
-            Some(StreamRole::Successor) if is_own && state.role == Role::Standby && !state.is_drained => Role::Standby,
-            Some(StreamRole::Primary | StreamRole::Successor) => Role::Primary,
-            Some(StreamRole::Standby) => Role::Standby,
+            _ if is_own && state.catalog_version > self.catalog_version => (state.role, state.takeover),
+            None => (Role::Off, Takeover::Unplanned),
+            Some(StreamRole::Successor) if is_following => (Role::Standby, Takeover::Awaited),
+            Some(StreamRole::Primary | StreamRole::Successor) => (Role::Primary, Takeover::Unplanned),
+            Some(StreamRole::Standby) => (Role::Standby, Takeover::Unplanned),
         }
     }
 
     /// Whether a shard needs no entry.
     pub fn is_met_by(&self, state: &State) -> bool {
+        let has_role = self.role_after(state) == (state.role, state.takeover);
         // A node that has no catalog yet cannot tell.
-        self.catalog_version == 0 || (self.role_after(state) == state.role && (state.stream == self.stream || state.role == Role::Off))
+        self.catalog_version == 0 || (has_role && (state.stream == self.stream || state.role == Role::Off))
     }
 
     fn next(&self, old: State, hlc: Hlc, is_empty: bool) -> State {
-        let (stream, role) = (self.stream, self.role_after(&old));
-        let next = State { role, stream, catalog_version: self.catalog_version, is_drained: false, ..old };
+        let (stream, (role, takeover)) = (self.stream, self.role_after(&old));
+        let next = State { role, stream, catalog_version: self.catalog_version, takeover, ..old };
         if old.stream != stream || old.role == Role::Off {
             let position = match (old.role, self.cut) {
                 (Role::Standby, _) => old.position,
@@ -115,9 +129,9 @@ impl Wanted {
             return State { since: hlc, began_empty, demoted: hlc, position, inherited: Position::default(), ..next };
         }
         match role {
-            Role::Standby => State { demoted: hlc, position: Position { stream, id: end_of(hlc) }, ..next },
+            Role::Standby if old.role != role => State { demoted: hlc, position: Position { stream, id: end_of(hlc) }, ..next },
             Role::Primary if old.position.stream != stream => State { promoted: hlc, inherited: old.position, ..next },
-            Role::Primary | Role::Off => next,
+            Role::Standby | Role::Primary | Role::Off => next,
         }
     }
 }
@@ -151,7 +165,7 @@ impl State {
 
     /// Its stored form.
     pub fn encode(&self) -> Bytes {
-        let mut out = BytesMut::from(&[VERSION, self.role as u8, self.began_empty.into(), self.is_drained.into()][..]);
+        let mut out = BytesMut::from(&[VERSION, self.role as u8, self.began_empty.into(), self.takeover as u8][..]);
         [self.stream, self.catalog_version].into_iter().for_each(|number| out.put_u64(number));
         [self.since, self.demoted, self.promoted].into_iter().for_each(|hlc| out.put_u64(hlc.as_u64()));
         [self.position, self.inherited].into_iter().for_each(|position| position.encode(&mut out));
@@ -160,14 +174,15 @@ impl State {
 
     /// Reads the stored form.
     pub fn decode(value: &[u8]) -> Option<State> {
-        let (&[VERSION, role, began_empty @ 0..=1, is_drained @ 0..=1], mut rest) = value.split_first_chunk()? else { return None };
+        let (&[VERSION, role, began_empty @ 0..=1, takeover], mut rest) = value.split_first_chunk()? else { return None };
         let role = *[Role::Off, Role::Primary, Role::Standby].get(usize::from(role))?;
         let (stream, catalog_version) = (rest.try_get_u64().ok()?, rest.try_get_u64().ok()?);
         let mut hlc = || rest.try_get_u64().ok().map(Hlc::from_u64);
         let (since, demoted, promoted) = (hlc()?, hlc()?, hlc()?);
         let (position, inherited) = (Position::decode(&mut rest)?, Position::decode(&mut rest)?);
-        let (began_empty, is_drained) = (began_empty == 1, is_drained == 1);
-        let state = State { role, stream, catalog_version, since, began_empty, demoted, position, is_drained, promoted, inherited };
+        let takeover = *[Takeover::Unplanned, Takeover::Ready, Takeover::Awaited].get(usize::from(takeover))?;
+        let began_empty = began_empty == 1;
+        let state = State { role, stream, catalog_version, since, began_empty, demoted, position, takeover, promoted, inherited };
         rest.is_empty().then_some(state)
     }
 }

@@ -5,7 +5,7 @@
 use super::{Call, Keys, Merge, Run, Spec};
 use crate::{
     ErrorReply, Failure, Reply, View,
-    change_stream::{OFF, Position, Role, State},
+    change_stream::{OFF, Position, Role, State, Takeover},
     mirror::{Batch, MALFORMED, ShardStatus},
     session,
 };
@@ -138,6 +138,11 @@ fn apply(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
             break;
         }
     }
-    view.put_stream(&State { position, is_drained, ..state })?;
+    let takeover = match state.takeover {
+        Takeover::Unplanned => Takeover::Unplanned,
+        Takeover::Awaited | Takeover::Ready if is_drained => Takeover::Ready,
+        Takeover::Awaited | Takeover::Ready => Takeover::Awaited,
+    };
+    view.put_stream(&State { position, takeover, ..state })?;
     Ok(Reply::OK)
 }

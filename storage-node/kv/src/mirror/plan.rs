@@ -3,7 +3,7 @@
 use super::{Batch, Page, ReadRequest, ShardStatus};
 use crate::{
     StreamId,
-    change_stream::{Change, Position, Role, end_of},
+    change_stream::{Change, Position, Role, Takeover, end_of},
     limits,
 };
 use strata_base::{
@@ -131,8 +131,9 @@ impl Pass {
     /// A command stays in one batch, so a reader of the standby sees no half of a transaction.
     fn batches_of(&self, shard: &ShardStatus, changes: &[Change], page: &Page) -> Vec<Batch> {
         let (stream, mut expected, mut batches) = (self.read.after.stream, shard.state.position, Vec::new());
+        let end = self.end.filter(|_| shard.state.takeover != Takeover::Unplanned);
         let mut push = |changes, until| {
-            let (is_drained, page) = (self.end.is_some_and(|end| until >= end), Page { level: page.level, until, changes });
+            let (is_drained, page) = (end.is_some_and(|end| until >= end), Page { level: page.level, until, changes });
             let expected = std::mem::replace(&mut expected, Position { stream, id: until });
             batches.push(Batch { slots: shard.slots, expected, stream, is_drained, page });
         };

@@ -66,7 +66,7 @@ pub struct Batch {
     pub expected: Position,
     /// The stream of the page.
     pub stream: u64,
-    /// See [`State::is_drained`].
+    /// Whether the source was demoted while the shard awaited that, and has no later change.
     pub is_drained: bool,
     /// The changes.
     pub page: Page,

@@ -157,3 +157,18 @@ fn a_demoted_primary_replays_once_and_does_not_store_its_refusals() {
     table.declare(Some(Primary));
     assert_eq!(table.ask("ONCE client 2 INCR k"), Reply::Integer(2));
 }
+
+#[test]
+fn a_demotion_that_is_over_promotes_nobody() {
+    let (mut source, mut standby) = (table(1, 1, Primary), table(2, 1, Standby));
+    source.declare(Some(Standby));
+    catch_up(&mut source, &mut standby);
+    let late = read(&mut source, &mut standby).0;
+    source.declare(Some(Primary));
+    source.ask("SET k kept");
+    standby.declare(Some(Successor));
+    assert_eq!(code(standby.ask("SET k v")), "READONLY");
+    assert_eq!(code(standby.send(late[0].words())), "OK");
+    switch_over(&mut source, &mut standby);
+    assert_eq!(standby.ask("GETDEL k"), Reply::bulk("kept"));
+}

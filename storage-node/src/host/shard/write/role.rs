@@ -70,7 +70,7 @@ impl Stream {
     }
 
     pub(crate) fn report<T>(&self, env: &Env<T>) -> Option<StreamReport> {
-        let &State { role, stream, position, demoted, is_drained, .. } = self.settled()?;
+        let &State { role, stream, position, demoted, .. } = self.settled()?;
         let (is_standby, name) = (role == Role::Standby, |stream: u64| format!("{stream:016x}"));
         let position_ms = if [0, stream].contains(&position.stream) { demoted.millis() } else { position.id.millis() };
         let is_recent = |(heard_ms, _): &&(u64, _)| env.now.monotonic_ms < heard_ms + limits::MIRROR_REPORT_MILLIS;
@@ -80,7 +80,6 @@ impl Stream {
             follows: (is_standby && position.stream != 0).then(|| name(position.stream)),
             position_ms,
             lag_millis: if is_standby { env.now_ms.saturating_sub(position_ms) } else { 0 },
-            is_drained,
             mirror: self.mirror.as_ref().filter(is_recent).map(|(_, report)| report.clone()),
         })
     }
