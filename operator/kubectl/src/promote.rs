@@ -45,7 +45,7 @@ async fn follow(kubectl: &Kubectl, arguments: &Promote, progress: &mut String) -
             Next::Wait(what) => what,
             Next::Promote => {
                 loss = loss.or_else(|| force.then(|| StreamStatus { table: table.clone(), ..StreamStatus::default() }.loss()));
-                loss.iter().for_each(|loss| note(&format!("warning: {loss}")));
+                loss.iter().chain(&new.dependency()).for_each(|warning| note(&format!("warning: {warning}")));
                 set_role(kubectl, &heir, table, Role::Primary, *force).await?
             }
             Next::Demote => set_role(&other, source.as_ref().expect("only a switchover demotes"), table, Role::Standby, false).await?,

@@ -50,6 +50,12 @@ impl<'a> Side<'a> {
         Some(self.cluster.status.as_ref()?.feature_level?.current)
     }
 
+    /// A warning if the cluster still needs the bucket that it was cloned from.
+    pub fn dependency(&self) -> Option<String> {
+        self.cluster.status.as_ref()?.depends_on_source.as_ref()?;
+        Some(format!("some data of {self} lies only in the bucket of its source: keep that bucket until its KVRestore is Independent"))
+    }
+
     /// A JSON patch that sets the role. It fails if the spec has changed since it was read.
     pub fn patch(&self, role: Role, removes_mirror: bool) -> Value {
         let index = self.cluster.spec.tables.iter().position(|table| table.name == self.spec.table);
@@ -180,6 +186,7 @@ mod tests {
             (PRIMARY, DEMOTED, "follow the new one"),
             (PRIMARY, "Standby Standby west 0 Following", "Ok(Done)"),
             (STANDBY, DEMOTED, "Ok(Promote)"),
+            ("Primary Promoting west 0 AwaitingPromotion", "Standby Standby west 0 Following", "finish that switchover"),
             ("Standby Standby north 0 Following", PRIMARY, "does not follow"),
             ("Primary Promoting east 60 PromotionPending", PRIMARY, "lag of 60 s"),
             ("Primary Promoting east 0 SourceUnavailable", PRIMARY, "SourceUnavailable"),
@@ -195,6 +202,14 @@ mod tests {
         check(&new, &old, "both operators");
         old.spec.tables[1].mirror = None;
         check(&new, &old, "has no mirror");
+    }
+
+    #[test]
+    fn a_clone_that_needs_its_source_is_warned_of() {
+        let mut west = cluster("west", STANDBY);
+        assert_eq!(side(&west).dependency(), None);
+        west.status.get_or_insert_default().depends_on_source = serde_yaml_ng::from_str("{absentBytes: 3, deferredBytes: 4}").ok();
+        assert!(side(&west).dependency().is_some_and(|warning| warning.contains("keep that bucket")));
     }
 
     #[test]
