@@ -231,7 +231,7 @@ fn an_idle_shard_without_stamps_costs_requests_but_no_memory() {
 }
 
 #[test]
-fn the_first_change_after_a_year_takes_at_most_three_times_the_round_trips_of_a_day() {
+fn the_first_change_after_years_takes_at_most_twice_the_round_trips_of_a_day() {
     let cost = |days, ago: u64| {
         let archive = Archive::of_days(days, true);
         let second = archive.age - ago;
@@ -244,7 +244,21 @@ fn the_first_change_after_a_year_takes_at_most_three_times_the_round_trips_of_a_
         round_trips
     };
     let young = cost(1, DAY / 2);
-    assert!([DAY / 2, 180 * DAY, 364 * DAY].map(|ago| cost(365, ago)).iter().all(|old| *old <= 3 * young));
+    let old = [(365, DAY / 2), (365, 180 * DAY), (365, 364 * DAY), (3_650, 3_649 * DAY)].map(|(days, ago)| cost(days, ago));
+    assert!(old.iter().all(|old| *old <= 2 * young));
+}
+
+#[test]
+fn history_goes_on_across_a_restart_even_if_the_search_for_its_lives_is_misled() {
+    let archive = Archive::of_days(100, true);
+    let newest = archive.age / WEEK * NODES;
+    // Without their first objects, the newest lives look older than any position.
+    for lost in [Vec::new(), (0..NODES).map(|node| layout().key(Name::Log(INCARNATION, LifeId(newest + node), 0))).collect()] {
+        for second in WEEK - 3..WEEK + 4 {
+            let (found, ..) = archive.replay(second, &lost);
+            assert!(found.iter().all(|found| matches!(found, Found::Entries(last, _) if *last == second + 2)), "{second}: {found:?}");
+        }
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Time finds the objects, and indexes prove that nothing is missing: reading begins behind an *anchor*, an entry that is not later than the
-//! position, and takes each index once. The objects are found by bisection, so the first answer costs the same at any age of the archive.
+//! position, and takes each index once. The objects are found by bisection, so the cost of the first answer grows with the logarithm of the archive's age.
 
 mod window;
 
@@ -25,7 +25,7 @@ use strata_base::{
     Hlc, ShardId,
     planted::{Mistake, planted},
 };
-use window::{Piece, Search, Window};
+use window::{Piece, Scope, Search, Window};
 
 /// How far before a position its anchor is looked for first.
 const NEAR_MS: u64 = 4 * CLOCK_ERROR_MS;
@@ -107,23 +107,29 @@ impl History {
 async fn locate(source: &Source, kept: &mut Option<Window>, position: Hlc, query: &Query) -> Result<Vec<Piece>, Found> {
     if let Some(window) = kept.as_mut().filter(|window| window.is_whole()) {
         match window.search(query, 0).await {
-            Search::Done(Err(Found::Pending)) if !window.is_fresh() => {}
+            Search::Done(Err(Found::Pending)) if !window.sees_end() => {}
             Search::Done(done) => return done,
             Search::NoAnchor | Search::Hole(_) => {}
         }
     }
     for before_ms in [NEAR_MS, NEAR_MS + STREAM_HEARTBEAT_MS] {
-        let window = kept.insert(Window::open(source, position).await.ok_or(Found::Pending)?);
-        window.seek(window.position().millis().saturating_sub(before_ms)).await;
-        if let Search::Done(done) = window.search(query, 0).await {
-            return done;
+        for scope in [Scope::Near, Scope::All] {
+            let window = kept.insert(Window::open(source, position, scope).await.ok_or(Found::Pending)?);
+            window.seek(window.position().millis().saturating_sub(before_ms)).await;
+            match window.search(query, 0).await {
+                Search::Done(Err(Found::Pending)) if !window.sees_end() => {}
+                Search::Done(done) => return done,
+                // Most likely the shard was idle.
+                Search::NoAnchor if before_ms == NEAR_MS => break,
+                Search::NoAnchor | Search::Hole(_) => {}
+            }
         }
     }
     // The shard had no leader at that time, or retention has kept little before it. A checkpoint is an anchor, too.
     let base = kept.as_ref().ok_or(Found::Pending)?.base(query.shard).await;
     let (query, mut lost) = (Query { index: query.index.max(Some(base.index)), ..*query }, Hlc::ZERO);
     for patience_ms in [0, HOLE_PATIENCE_MS] {
-        let window = kept.insert(Window::open(source, position).await.ok_or(Found::Pending)?);
+        let window = kept.insert(Window::open(source, position, Scope::All).await.ok_or(Found::Pending)?);
         window.seek(base.hlc.min(position).millis().saturating_sub(NEAR_MS)).await;
         match window.search(&query, patience_ms).await {
             Search::Done(done) => return done,

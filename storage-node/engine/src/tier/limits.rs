@@ -61,6 +61,9 @@ pub const DOCUMENTS_READ_AT_ONCE: u64 = 16;
 /// How far the clocks of two processes may differ without hiding a life from a restore, in milliseconds. A further life costs about 50 requests.
 pub const LIVES_MARGIN_MS: u64 = 3_600_000;
 
+/// How many objects a search asks for at once while a client waits for it.
+pub const SEARCH_WIDTH: u64 = 8;
+
 /// How many lives are read together. A year of weekly restarts has hundreds.
 pub const LIVES_READ_AT_ONCE: usize = 8;
 

@@ -1,5 +1,8 @@
 //! Finds the end of densely numbered objects by doubling and halving: about 2 log₂ n requests, and no list.
 
+use super::limits::SEARCH_WIDTH;
+use futures_util::future::join_all;
+
 /// One such search.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct EndSearch {
@@ -48,6 +51,27 @@ impl EndSearch {
     }
 }
 
+/// Finds such an end in a fifth of the round trips, with `width` probes at once. It is not beyond `end`, if that is given.
+/// A lost object can make the result too low, so an [`EndSearch`] must go on from it where that matters.
+pub(super) async fn guess_end<F: Future<Output = bool>>(
+    mut first: u64,
+    mut end: Option<u64>,
+    width: u64,
+    is_present: impl Fn(u64) -> F,
+) -> u64 {
+    while end.is_none_or(|end| first < end) {
+        let mut probes: Vec<u64> = match end {
+            None => (0..SEARCH_WIDTH as u32).map(|power| first + SEARCH_WIDTH.pow(power) - 1).collect(),
+            Some(end) => (1..=width).map(|nth| first + (end - first) * nth / (width + 1)).collect(),
+        };
+        probes.dedup();
+        let answers = join_all(probes.iter().copied().map(&is_present).collect::<Vec<F>>()).await;
+        let (present, absent) = probes.split_at(answers.iter().rposition(|is_present| *is_present).map_or(0, |last| last + 1));
+        (first, end) = (present.last().map_or(first, |last| last + 1), absent.first().copied().or(end));
+    }
+    first
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -68,6 +92,16 @@ mod tests {
             for count in [0, 1, 2, 3, 100, 1_000] {
                 let (end, probes) = run(EndSearch::from(first), |number| number < first + count);
                 assert!(end == first + count && probes <= 21, "{count} from {first}: end {end} by {probes} probes");
+            }
+        }
+    }
+
+    #[test]
+    fn a_guess_is_exact_while_no_object_is_lost() {
+        for (width, end) in [(1, None), (8, None), (8, Some(9_000_007))] {
+            for count in (0..100).chain([9_000_000]) {
+                let guess = guess_end(7, end, width, |number| std::future::ready(number < 7 + count));
+                assert_eq!(futures_util::FutureExt::now_or_never(guess), Some(7 + count));
             }
         }
     }

@@ -6,9 +6,10 @@ use crate::{
     tier::{
         Cut,
         layout::LifeId,
-        limits::{FOOTER_GUESS_BYTES, HISTORY_RUNS_MAX, LIVES_READ_AT_ONCE, STREAM_HEARTBEAT_MS},
+        limits::{FOOTER_GUESS_BYTES, HISTORY_RUNS_MAX, LIVES_READ_AT_ONCE, SEARCH_WIDTH, STREAM_HEARTBEAT_MS, SURVEY_CALLS_MAX},
         lineage::{self, Stretch},
         log_object::{LogPlace, RunSummary},
+        search::guess_end,
         survey::{IncarnationSurvey, Limit, LogCursor, LogItem, Source, Survey},
     },
 };
@@ -31,12 +32,22 @@ pub(super) enum Search {
     Hole(Box<Piece>),
 }
 
+/// Whose objects a window reads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// The lives around its position. What it finds there is right, but what it lacks may be elsewhere.
+    Near,
+    /// All lives since then, which costs more with each restart of a node.
+    All,
+}
+
 pub(super) struct Window {
     source: Source,
     survey: Survey,
     floor: Hlc,
     position: Hlc,
     lives: Vec<Life>,
+    scope: Scope,
     /// By shard and fork epoch.
     logs: BTreeMap<(ShardId, u64), Log>,
     /// The time of the latest entry that it has seen.
@@ -73,11 +84,11 @@ impl Log {
 
 impl Window {
     /// Reads the cluster document; none if there is none yet. [`Window::seek`] must follow.
-    pub(super) async fn open(source: &Source, position: Hlc) -> Option<Window> {
+    pub(super) async fn open(source: &Source, position: Hlc, scope: Scope) -> Option<Window> {
         let survey = Survey::of_one(&source.reader, &source.at).await;
         let floor = Hlc::from_millis(survey.incarnations.get(&source.at)?.newest()?.floor_ms());
         let (source, position, (lives, logs)) = (source.clone(), position.max(floor), Default::default());
-        Some(Window { source, survey, floor, position, lives, logs, reached_ms: 0, is_fresh: true, is_whole: true })
+        Some(Window { source, survey, floor, position, lives, scope, logs, reached_ms: 0, is_fresh: true, is_whole: true })
     }
 
     fn found(&self) -> &IncarnationSurvey {
@@ -88,8 +99,9 @@ impl Window {
         self.position
     }
 
-    pub(super) fn is_fresh(&self) -> bool {
-        self.is_fresh
+    /// Whether it reaches to the present end of the archive.
+    pub(super) fn sees_end(&self) -> bool {
+        self.is_fresh && self.scope == Scope::All
     }
 
     pub(super) fn is_whole(&self) -> bool {
@@ -99,15 +111,25 @@ impl Window {
     /// Finds each life's first object from a time on.
     pub(super) async fn seek(&mut self, start_ms: u64) {
         let oldest = self.found().newest().map_or(0, |newest| newest.first_document());
-        let lives = self.source.lives_since(self.found(), oldest, start_ms).await;
-        self.lives = join_all(lives.into_iter().map(|life| self.seek_life(life, start_ms))).await;
+        let nodes = self.found().newest().map_or(1, |newest| newest.lives.len().max(1));
+        let width = ((SURVEY_CALLS_MAX / nodes) as u64).clamp(1, SEARCH_WIDTH);
+        let lives = match self.scope {
+            Scope::Near => self.source.lives_near(self.found(), start_ms, width).await,
+            Scope::All => self.source.lives_since(self.found(), oldest, start_ms).await,
+        };
+        self.lives = join_all(lives.into_iter().map(|life| self.seek_life(life, start_ms, width))).await;
     }
 
-    async fn seek_life(&self, life: LifeId, start_ms: u64) -> Life {
+    async fn seek_life(&self, life: LifeId, start_ms: u64, width: u64) -> Life {
         let first = self.source.first_log(self.found(), life).await;
         // Most lives begin long after an old position, and cost this one request.
         let later = self.source.footer(life, first).await.whole().filter(|footer| footer.made.millis() >= start_ms);
-        let from = if later.is_some() { first } else { self.source.seek_log(life, first, start_ms).await };
+        let is_earlier =
+            |seq| async move { self.source.footer(life, seq).await.whole().is_some_and(|footer| footer.made.millis() < start_ms) };
+        let from = match later {
+            Some(_) => first,
+            None => self.source.seek_log(life, guess_end(first, None, width, is_earlier).await, start_ms).await,
+        };
         let position_ms = later.and_then(|footer| oldest_ms(&footer.runs)).unwrap_or(0);
         Life { cursor: LogCursor::new(self.source.clone(), life, from, Range::Last(FOOTER_GUESS_BYTES)), position_ms }
     }
@@ -150,6 +172,7 @@ impl Window {
         if past.last().is_none_or(|own| own.forks.last().map_or(0, |fork| fork.epoch) < query.fork_epoch) {
             return Search::Done(Err(Found::Pending));
         }
+        let horizon_ms = if self.scope == Scope::Near { query.after.millis() + STREAM_HEARTBEAT_MS } else { u64::MAX };
         loop {
             let (until_ms, otherwise) = match query.index.max(self.anchor(&past)) {
                 None => (self.position.millis(), Search::NoAnchor),
@@ -157,7 +180,7 @@ impl Window {
                 Some(index) => match (self.chain(&past, index, query), self.behind_hole(&past, index)) {
                     (pieces, _) if !pieces.is_empty() => return Search::Done(Ok(pieces)),
                     (_, Some(later)) => (later.run.last_hlc.millis() + patience_ms, Search::Hole(later.into())),
-                    (_, None) => (u64::MAX, Search::Done(Err(Found::Pending))),
+                    (_, None) => (horizon_ms, Search::Done(Err(Found::Pending))),
                 },
             };
             if !self.make_room(&past) || !self.read_more(until_ms.saturating_add(NEAR_MS)).await {

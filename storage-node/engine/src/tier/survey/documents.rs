@@ -7,9 +7,9 @@ use crate::{
         Place,
         documents::{ChildDocument, ClusterDocument, Document, DocumentError, Owner, ParentReference},
         layout::{Layout, LifeId, NUMBER_MAX, Name},
-        limits::{DOCUMENTS_READ_AT_ONCE, LIVES_MARGIN_MS},
+        limits::{DOCUMENTS_READ_AT_ONCE, LIVES_MARGIN_MS, SEARCH_WIDTH},
         reader::{Object, Reader},
-        search::EndSearch,
+        search::{EndSearch, guess_end},
     },
 };
 use futures_util::future::{join, join_all};
@@ -27,7 +27,7 @@ pub(crate) async fn read_lineage(reader: &Reader, place: Place, layout: Layout) 
     while !wanted.is_empty() {
         let sources: Vec<Source> = wanted.iter().map(|id| Source::new(reader, survey.at(*id))).collect();
         seen.append(&mut wanted);
-        let read = join_all(sources.iter().map(|source| join(source.documents(), source.children()))).await;
+        let read = join_all(sources.iter().map(|source| join(source.documents(1), source.children()))).await;
         for (source, (documents, children)) in sources.into_iter().zip(read) {
             let parent = documents.0.newest().and_then(|newest| newest.parent.as_ref()).filter(|parent| survey.is_here(parent));
             wanted.extend(parent.map(|parent| parent.incarnation).into_iter().chain(children.iter().map(|child| child.child)));
@@ -45,13 +45,15 @@ impl Survey {
     pub(crate) async fn of_one(reader: &Reader, at: &ParentReference) -> Survey {
         let (owner, incarnations, children, damaged, unsupported) = Default::default();
         let mut survey = Survey { place: at.place.clone(), layout: at.path.clone(), owner, incarnations, children, damaged, unsupported };
-        survey.read_parent(reader, at.clone()).await;
+        let source = Source::new(reader, at.clone());
+        let end = guess_end(1, None, SEARCH_WIDTH, |number| source.has_cluster(number)).await;
+        survey.add(at.clone(), source.documents(end).await);
         survey
     }
 
     /// Reads the documents of a parent that lies elsewhere.
     pub(crate) async fn read_parent(&mut self, reader: &Reader, parent: ParentReference) {
-        let documents = Source::new(reader, parent.clone()).documents().await;
+        let documents = Source::new(reader, parent.clone()).documents(1).await;
         self.add(parent, documents);
         self.damaged = reader.damaged();
     }
@@ -80,6 +82,10 @@ impl Source {
         self.key(Name::Cluster(self.at.incarnation, number))
     }
 
+    async fn has_cluster(&self, number: u64) -> bool {
+        self.reader.ask(&self.at.place, Request::Head { key: self.cluster_key(number) }).await.is_some()
+    }
+
     async fn children(&self) -> Vec<ChildDocument> {
         let (incarnation, mut children) = (self.at.incarnation, Vec::new());
         for number in 0.. {
@@ -93,18 +99,17 @@ impl Source {
         children
     }
 
-    /// The first document and the newest one that can be read; and the level of a later one that a newer build wrote.
-    async fn documents(&self) -> (IncarnationSurvey, Option<UnsupportedLevel>) {
+    /// The first document and the newest one that can be read; and the level of a later one that a newer build wrote. They do not end before `from`.
+    async fn documents(&self, from: u64) -> (IncarnationSurvey, Option<UnsupportedLevel>) {
         let (mut found, mut unsupported) = (IncarnationSurvey::default(), None);
         match self.cluster(0).await {
             Object::Whole(first) => found.clusters.extend([(0, first)]),
             Object::Damaged => {}
             Object::Absent => return (found, None),
         }
-        let mut search = EndSearch::confirming(1);
+        let mut search = EndSearch::confirming(from);
         while let Some(number) = search.next() {
-            let size = self.reader.ask(&self.at.place, Request::Head { key: self.cluster_key(number) }).await;
-            search.note(number, size.is_some());
+            search.note(number, self.has_cluster(number).await);
         }
         for number in (0..search.end()).rev() {
             if found.clusters.contains_key(&number) {
@@ -159,6 +164,22 @@ impl Source {
             lives.extend(self.listed_lives().await);
         }
         lives
+    }
+
+    /// The lives that ran at a time, and the next to begin, by a search among the documents. Clocks and lost objects can make it miss some.
+    pub(crate) async fn lives_near(&self, found: &IncarnationSurvey, start_ms: u64, width: u64) -> BTreeSet<LifeId> {
+        let Some(newest) = found.newest() else { return BTreeSet::new() };
+        let is_earlier = |number| async move {
+            let lives = self.lives_in(found, number).await.unwrap_or_default();
+            let footers = join_all(lives.into_iter().map(|life| self.footer(life, newest.first_log(life)))).await;
+            footers.into_iter().filter_map(Object::whole).all(|first| first.made.millis() < start_ms)
+        };
+        if is_earlier(newest.number).await {
+            return lives_of(newest);
+        }
+        let later = guess_end(newest.first_document(), Some(newest.number), width, is_earlier).await;
+        let numbers = later.saturating_sub(1)..=newest.number.min(later + SEARCH_WIDTH / 2);
+        join_all(numbers.map(|number| self.lives_in(found, number))).await.into_iter().flatten().flatten().collect()
     }
 
     /// The lives in a document before the newest; none where it cannot be read.
