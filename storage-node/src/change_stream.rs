@@ -98,6 +98,8 @@ pub struct Cursor {
     /// The log that the changes of the last round keep in memory.
     bytes: usize,
     lanes: Vec<Lane>,
+    /// The changes of these slots are left out up to these HLCs.
+    heads: Vec<(SlotRange, Hlc)>,
 }
 
 /// What was read of one shard.
@@ -119,12 +121,20 @@ struct Lane {
 impl Cursor {
     /// A cursor for the changes of some slots behind an id.
     pub fn new(slots: SlotRange, audience: Audience, after: StreamId) -> Cursor {
-        Cursor { slots, audience, position: after, merged: after, ready: VecDeque::new(), bytes: 0, lanes: Vec::new() }
+        Cursor { slots, audience, position: after, merged: after, ready: VecDeque::new(), bytes: 0, lanes: Vec::new(), heads: Vec::new() }
+    }
+
+    /// A consumer's cursor behind the last entry of each shard. No single id says that: a shard with a slower clock writes below the others.
+    pub fn behind(slots: SlotRange, heads: Vec<(SlotRange, Hlc)>) -> Cursor {
+        let after = end_of(heads.iter().map(|(_, head)| *head).min().unwrap_or_default());
+        Cursor { heads, ..Cursor::new(slots, Audience::Consumer, after) }
     }
 
     /// Whether it would hand out the same as a new one with these arguments.
     pub fn continues(&self, slots: SlotRange, audience: Audience, after: StreamId) -> bool {
-        (self.slots, self.audience) == (slots, audience) && (self.position..=self.passed()).contains(&after)
+        (self.slots, self.audience) == (slots, audience)
+            && (self.position..=self.passed()).contains(&after)
+            && self.heads.iter().all(|(_, head)| end_of(*head) <= after)
     }
 
     /// Who reads.
@@ -153,6 +163,11 @@ impl Cursor {
         self.lanes.iter().any(|lane| lane.after == watermark && lane.is_caught_up)
     }
 
+    /// The number of shards that it reads.
+    pub fn shards(&self) -> usize {
+        self.lanes.len()
+    }
+
     /// About how much memory it holds, in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
@@ -161,7 +176,7 @@ impl Cursor {
     /// Begins a round with the shards that cover its slots. Idle ones are asked for a clock tick if they are behind `goal`, or behind a change that waits.
     pub fn asks(&mut self, routes: &[&Route], goal: Hlc) -> Vec<Ask> {
         if !self.lanes.iter().map(|lane| (lane.shard, lane.slots)).eq(routes.iter().map(|route| (route.shard, route.slots))) {
-            self.lanes = routes.iter().map(|route| Lane::new(route, hlc_before(self.merged))).collect();
+            self.lanes = routes.iter().map(|route| Lane::new(route, self.start_of(route.slots))).collect();
         }
         let wanted = self.lanes.iter().filter_map(|lane| lane.changes.back()).map(|last| hlc_of(last.id)).fold(goal, Hlc::max);
         // The clocks of idle shards lag, and the next event can be on any other.
@@ -173,6 +188,11 @@ impl Cursor {
             Ask { shard: lane.shard, slots: lane.slots, call: read_log_call(lane.slots.first(), question.encode()) }
         };
         self.lanes.iter().filter(is_due).map(ask).collect()
+    }
+
+    fn start_of(&self, slots: SlotRange) -> Hlc {
+        let heads = self.heads.iter().filter(|(of, _)| of.overlap(slots).is_some());
+        heads.map(|(_, head)| *head).min().unwrap_or_default().max(hlc_before(self.merged))
     }
 
     fn lane_bytes(&self) -> u64 {
@@ -301,5 +321,45 @@ impl Audience {
             (Audience::Mirror { standby, .. }, origin) if origin == 0 || origin == standby => Ok(origin == 0),
             _ => Err(Stop::Unfollowable("has followed a third cluster")),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use strata_base::{Epoch, TableId};
+    use strata_kv::{Effect, change_stream::Note, entry::Entry};
+
+    fn flush(slots: SlotRange, millis: u64) -> Bytes {
+        let (hlc, kind) = (Hlc::from_millis(millis), NoteKind::Flush { database: None, slots });
+        let effects = vec![Effect::Command { hlc }, Effect::Note(Note { kind, operation: "flushall".into(), origin: 0 })];
+        Entry { origin: 0, hlc, effects }.encode()
+    }
+
+    #[test]
+    fn a_cursor_from_now_on_has_the_writes_of_a_slower_clock_and_no_earlier_ones() {
+        let route = |(shard, slots)| Route {
+            shard: ShardId(shard),
+            table: TableId::DEFAULT,
+            slots,
+            epoch: Epoch(1),
+            term: 1,
+            leader: None,
+            stores: Vec::new(),
+        };
+        let routes = Vec::from_iter((0..).zip(SlotRange::split_evenly(2)).map(route));
+        let heads = routes.iter().map(|route| route.slots).zip([100, 400].map(Hlc::from_millis));
+        let mut cursor = Cursor::behind(SlotRange::ALL, heads.collect());
+        for (ask, written) in cursor.asks(&Vec::from_iter(&routes), Hlc::ZERO).into_iter().zip([[100, 110], [400, 410]]) {
+            let log =
+                Log::Entries { last: 2, applied: Some(Hlc::from_millis(500)), payloads: written.map(|at| flush(ask.slots, at)).into() };
+            cursor.on_answer(ask.shard, Answer { stream: 1, recoveries: 0, log }).expect("it decodes");
+        }
+        cursor.merge();
+        let taken = [(); 2].map(|()| {
+            let id = cursor.take(1, StreamId::MAX)[0].id;
+            (id.millis(), cursor.continues(SlotRange::ALL, Audience::Consumer, id))
+        });
+        assert_eq!(taken, [(110, false), (410, true)], "another consumer at 110 must get the change at 400");
     }
 }

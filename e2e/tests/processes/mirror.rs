@@ -20,6 +20,7 @@ use strata_e2e::{
         child::Ward,
         node_process::built,
         process::{Options, ProcessCluster},
+        s3_proxy::S3Proxy,
         wait,
     },
     say::say,
@@ -34,9 +35,9 @@ const DEADLINE: Duration = Duration::from_secs(60);
 fn play_pair(
     name: &'static str,
     options: Options,
-    body: impl AsyncFn(&mut ProcessCluster, &mut ProcessCluster, u64) -> Result<(), Failure>,
+    body: impl AsyncFn(&mut ProcessCluster, &mut ProcessCluster, (u64, &S3Proxy)) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    play_archived(name, options, async |scene, _| {
+    play_archived(name, options, async |scene, ground| {
         let east = &mut scene.cluster;
         east.bootstrap_archived().await?;
         Client::connect(port(east)).await?.repeat(50, ALL_TYPES).await?;
@@ -47,7 +48,7 @@ fn play_pair(
         let mut west = ProcessCluster::start(scene.seed ^ 0x1000, options).await?;
         let played = async {
             restore(&west, east, Standby).await?;
-            body(east, &mut west, scene.seed).await?;
+            body(east, &mut west, (scene.seed, &ground.proxy)).await?;
             west.check_alive()
         };
         played.await.map_err(|failure| failure.and(&west.autopsy()))
@@ -102,41 +103,45 @@ async fn until_caught_up(standby: &ProcessCluster) -> Result<(), Failure> {
 
 #[test]
 fn a_clone_with_other_shards_follows_all_types_while_its_mirror_dies() -> Result<(), Failure> {
-    play_pair("a_clone_with_other_shards_follows_all_types_while_its_mirror_dies", Options::three_nodes(2), async |east, west, seed| {
-        for line in ["INCR n:1", "DEL n:1 n:2", "FLUSHALL", "BLPOP l:1 0", "EVAL \"return redis.call('DEL', KEYS[1])\" 1 n:1"] {
-            expect(west, &[(line, "-READONLY"), ("GET n:1", "1")]).await?;
-        }
-        let mut source = Client::connect(port(east)).await?;
-        let mut writers = write(&[port(east)], [ORDINARY, AWKWARD].concat(), 50, seed).await?;
-        for round in 0..4 {
-            let _mirror = mirror(east, west)?;
-            until_caught_up(west).await?;
-            match round {
-                0 => west.begin_split(west.shards()[0]).await.map(drop)?,
-                1 => west.restart(west.view().await.busiest()).await.map(drop)?,
-                2 => east.begin_split(east.shards()[1]).await.map(drop)?,
-                _ => {
-                    west.finish_splits().await?;
-                    west.begin_split(west.shards()[0]).await?;
+    play_pair(
+        "a_clone_with_other_shards_follows_all_types_while_its_mirror_dies",
+        Options::three_nodes(2),
+        async |east, west, (seed, _)| {
+            for line in ["INCR n:1", "DEL n:1 n:2", "FLUSHALL", "BLPOP l:1 0", "EVAL \"return redis.call('DEL', KEYS[1])\" 1 n:1"] {
+                expect(west, &[(line, "-READONLY"), ("GET n:1", "1")]).await?;
+            }
+            let mut source = Client::connect(port(east)).await?;
+            let mut writers = write(&[port(east)], [ORDINARY, AWKWARD].concat(), 50, seed).await?;
+            for round in 0..4 {
+                let _mirror = mirror(east, west)?;
+                until_caught_up(west).await?;
+                match round {
+                    0 => west.begin_split(west.shards()[0]).await.map(drop)?,
+                    1 => west.restart(west.view().await.busiest()).await.map(drop)?,
+                    2 => east.begin_split(east.shards()[1]).await.map(drop)?,
+                    _ => {
+                        west.finish_splits().await?;
+                        west.begin_split(west.shards()[0]).await?;
+                    }
                 }
             }
-        }
-        // Now some shards of the standby are parts of one of the source, and one spans two.
-        let _mirror = mirror(east, west)?;
-        source.repeat(50, "SELECT 1; SET flushed:# #; SELECT 0").await?;
-        source.run("SELECT 1; FLUSHDB; SET kept 1; SELECT 0").await?;
-        source.run(&format!("SET {{large}}1 {}", payload(13 << 20))).await?;
-        source.run("RENAME {large}1 {large}2; SETRANGE {large}2 7000000 changed").await?;
-        source.repeat(600, "HSET big:h f# #; SADD big:s m#; ZADD big:z # m#; RPUSH big:l #; XADD big:x * f #").await?;
-        source.run("LTRIM big:l 100 -100; ZREMRANGEBYRANK big:z 0 300; XTRIM big:x MAXLEN 100; HPEXPIRE big:h 1 FIELDS 1 f1").await?;
-        assert!(writers.try_join_next().is_none(), "the load has ended early");
-        drop(writers);
-        until_caught_up(west).await?;
-        hold_the_same(&[port(east)], port(west)).await?;
-        source.run("FLUSHALL; SET last 1").await?;
-        until_caught_up(west).await?;
-        expect(west, &[("DBSIZE", "1"), ("KEYS *", "[last]"), ("SELECT 1", "OK"), ("DBSIZE", "0")]).await
-    })
+            // Now some shards of the standby are parts of one of the source, and one spans two.
+            let _mirror = mirror(east, west)?;
+            source.repeat(50, "SELECT 1; SET flushed:# #; SELECT 0").await?;
+            source.run("SELECT 1; FLUSHDB; SET kept 1; SELECT 0").await?;
+            source.run(&format!("SET {{large}}1 {}", payload(13 << 20))).await?;
+            source.run("RENAME {large}1 {large}2; SETRANGE {large}2 7000000 changed").await?;
+            source.repeat(600, "HSET big:h f# #; SADD big:s m#; ZADD big:z # m#; RPUSH big:l #; XADD big:x * f #").await?;
+            source.run("LTRIM big:l 100 -100; ZREMRANGEBYRANK big:z 0 300; XTRIM big:x MAXLEN 100; HPEXPIRE big:h 1 FIELDS 1 f1").await?;
+            assert!(writers.try_join_next().is_none(), "the load has ended early");
+            drop(writers);
+            until_caught_up(west).await?;
+            hold_the_same(&[port(east)], port(west)).await?;
+            source.run("FLUSHALL; SET last 1").await?;
+            until_caught_up(west).await?;
+            expect(west, &[("DBSIZE", "1"), ("KEYS *", "[last]"), ("SELECT 1", "OK"), ("DBSIZE", "0")]).await
+        },
+    )
 }
 
 #[test]
@@ -234,5 +239,23 @@ fn after_a_forced_promotion_neither_side_changes_the_other() -> Result<(), Failu
         until_reason(west, "Primary", "takes writes").await?;
         expect(east, &[("MGET a b c", "[east east nil]"), ("DBSIZE", "402")]).await?;
         expect(west, &[("MGET a b c", "[nil west west]"), ("DBSIZE", "402")]).await
+    })
+}
+
+#[test]
+fn a_mirror_outlasts_a_slow_search_in_the_bucket_beside_many_consumers() -> Result<(), Failure> {
+    const NAME: &str = "a_mirror_outlasts_a_slow_search_in_the_bucket_beside_many_consumers";
+    play_pair(NAME, Options::one_node(1), async |east, west, (_, bucket)| {
+        expect(east, &[("INCR n:1", "2")]).await?;
+        east.cut_logs().await?;
+        // A search has more than a dozen round trips, and the mirror waits 30 s for a reply.
+        bucket.set_delay(Duration::from_millis(2_500));
+        let mut consumers = try_join_all((0..8).map(|_| Connection::open(port(east)))).await?;
+        try_join_all(consumers.iter_mut().map(|consumer| consumer.send(&["XREAD BLOCK 0 STREAMS __changes__ 0"]))).await?;
+        let (_mirror, mut reader) = (mirror(east, west)?, Connection::open(port(west)).await?);
+        let has_write = async || reader.expect("GET n:1", "2").await.map_err(|failure| failure.to_string());
+        wait::until(3 * DEADLINE, "the standby has the archived write", has_write).await?;
+        let said = std::fs::read_to_string(west.folder().join("mirror.log")).map_err(Failure::of("read the mirror's log"))?;
+        Failure::unless(!said.contains("SourceUnavailable"), || format!("the mirror was turned away: {said}"))
     })
 }

@@ -24,6 +24,9 @@ pub const IDLE_POLL_MILLIS: u64 = 60;
 /// The same while the next entries are neither in a leader's log nor in the bucket.
 pub const ARCHIVE_POLL_MILLIS: u64 = 250;
 
+/// Maximum number of questions to leaders per second by all consumers of a node that wait for an event. Beyond it, they take turns.
+pub const IDLE_QUESTIONS_PER_SECOND_MAX: u32 = 4_000;
+
 /// The least time between two clock ticks of an idle shard that holds up the events of others, in milliseconds.
 pub const TICK_MILLIS: u64 = 50;
 

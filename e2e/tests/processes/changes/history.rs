@@ -95,6 +95,23 @@ async fn lose_to_retention(cluster: &ProcessCluster, start: &str, floor_ms: u64)
 }
 
 #[test]
+fn a_range_that_is_too_large_is_refused_and_frees_its_place() -> Result<(), Failure> {
+    play_archived("a_range_that_is_too_large_is_refused_and_frees_its_place", Options::one_node(1), async |scene, _| {
+        scene.cluster.bootstrap_archived().await?;
+        scene.cluster.set_role(Some(Primary)).await?;
+        let mut client = Connection::open(scene.cluster.ports(0).plain).await?;
+        for _ in 0..80 {
+            client.expect(&format!("SET large {}", "x".repeat(1 << 20)), "OK").await?;
+        }
+        for _ in 0..5 {
+            client.expect("XRANGE __changes__ - +", "-more than 64 MiB").await?;
+        }
+        assert_eq!(client.run(&["XRANGE __changes__ - + COUNT 10"]).await?[0].items().len(), 10);
+        Ok(())
+    })
+}
+
+#[test]
 fn a_cache_is_rebuilt_after_a_restore_and_after_a_forced_recovery() -> Result<(), Failure> {
     const NAME: &str = "a_cache_is_rebuilt_after_a_restore_and_after_a_forced_recovery";
     if lacks_tools(NAME) {

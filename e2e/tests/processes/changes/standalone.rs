@@ -1,6 +1,7 @@
 //! The commands of the stream, on `strata-node standalone --changes`.
 
 use super::{DEADLINE, entries, expect_lost, position, read_all};
+use futures_util::future::try_join_all;
 use strata_e2e::{
     bench::{resp::Connection, standalone::StandaloneNode},
     failure::Failure,
@@ -122,4 +123,19 @@ async fn wrong_requests_and_readers_of_some_keys_are_refused() -> Result<(), Fai
         client.expect(read, "-NOPERM").await?;
     }
     Ok(())
+}
+
+#[tokio::test]
+async fn hundreds_of_waiting_readers_take_turns_and_all_get_the_event() -> Result<(), Failure> {
+    let folder = folder()?;
+    let (mut client, node) = start(&folder, "--changes").await?;
+    let read = [format!("XREAD BLOCK 0 STREAMS __changes__ {}", position(&mut client).await?)];
+    let mut readers = try_join_all((0..400).map(|_| Connection::open(node.port))).await?;
+    try_join_all(readers.iter_mut().map(|reader| reader.send(&read))).await?;
+    client.expect("XREAD BLOCK 300 STREAMS __changes__ $", "nil").await?;
+    // Those that leave the queue must not hold it up.
+    readers.drain(..200);
+    client.expect("SET awaited 1", "OK").await?;
+    let replies = try_join_all(readers.iter_mut().map(Connection::read)).await?;
+    replies.iter().try_for_each(|reply| entries(reply)[0].items()[1].items()[3].check("XREAD", "awaited"))
 }

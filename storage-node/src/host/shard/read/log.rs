@@ -142,3 +142,33 @@ impl<T> LogRead<T> {
         Ok(None)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::Arc;
+    use strata_engine::log::{LogBatch, LogStore, MemoryLogStore, ReplicaBatch, StoredEntry};
+
+    #[test]
+    fn entries_that_the_disk_cannot_read_come_from_the_bucket() {
+        let (store, shard, incarnation) = (Arc::new(MemoryLogStore::default()), ShardId(1), IncarnationId(1));
+        let data = |index| Entry { origin: 0, hlc: Hlc::from_millis(index), effects: Vec::new() }.encode();
+        let entries =
+            (1..=3).map(|index| StoredEntry { index, term: 1, kind: 0, context: Default::default(), data: data(index) }).collect();
+        store
+            .write(LogBatch { replicas: vec![ReplicaBatch { shard, entries, ..ReplicaBatch::default() }], sync: true })
+            .expect("it is in memory");
+        let (question, applied) =
+            (Question { after: Hlc::from_millis(1), place: None, wanted: Hlc::ZERO, bytes: 1 << 20 }, (3, Hlc::from_millis(3)));
+        let read = || {
+            let (log, (token, stream, recoveries, fork_epoch, truncated)) = (ReadOnlyLog::new(store.clone()), Default::default());
+            let read =
+                LogRead::<()> { token, log, shard, question, stream, recoveries, incarnation, fork_epoch, truncated, last: 3, applied };
+            let ((), Outcome::Reply(reply)) = read.perform() else { return None };
+            Some(Answer::from_reply(reply)?.log)
+        };
+        assert_eq!(read(), Some(Log::Entries { last: 3, applied: Some(applied.1), payloads: vec![data(2), data(3)] }));
+        store.rot(shard, 2);
+        assert_eq!(read(), Some(Log::Cut { incarnation, fork_epoch: 0, last: 3, earliest: applied.1 }));
+    }
+}

@@ -5,7 +5,7 @@ use super::{
     cursors::{Failed, Reader},
 };
 use crate::{
-    change_stream::{Audience, Stop, limits},
+    change_stream::{Audience, Cursor, Stop, limits},
     shell::runtime::deadline,
 };
 use std::time::Duration;
@@ -20,17 +20,12 @@ use strata_kv::{
 impl Router {
     /// Serves a consumer.
     pub async fn read_events(&self, request: &Request) -> Reply {
-        let mut after = match request.start {
-            Start::Earliest => StreamId::ZERO,
-            Start::After(id) => id,
-            Start::Latest => match self.head(request.slots).await {
-                Ok(head) => head,
-                Err(failed) => return failed.into(),
-            },
+        let (mut reader, mut after) = match self.first_reader(request).await {
+            Ok(first) => first,
+            Err(failed) => return failed.into(),
         };
         let (mut is_lost, mut events) = (false, Vec::new());
         loop {
-            let mut reader = self.reader_at(request.slots, Audience::Consumer, after);
             let read = match request.wants {
                 // Another shard, or the bucket, may begin later still. The error must name an id that works.
                 _ if is_lost => self.advance(&mut reader, Hlc::ZERO).await,
@@ -42,6 +37,7 @@ impl Router {
             match read {
                 Err(Failed::Stopped(Stop::Lost(earliest))) if earliest > after => {
                     (after, is_lost) = (earliest, is_lost || request.start != Start::Earliest || !events.is_empty());
+                    reader = self.reader_at(request.slots, Audience::Consumer, after);
                 }
                 _ if is_lost => return Failed::Stopped(Stop::Lost(after)).into(),
                 Err(failed) => return failed.into(),
@@ -51,6 +47,21 @@ impl Router {
                 }
             }
         }
+    }
+
+    /// The reader with which a request begins, and its position.
+    async fn first_reader(&self, request: &Request) -> Result<(Reader, StreamId), Failed> {
+        let after = match (request.start, request.wants) {
+            (Start::Earliest, _) => StreamId::ZERO,
+            (Start::After(id), _) => id,
+            (Start::Latest, Wants::Any(Some(_))) => {
+                let cursor = Cursor::behind(request.slots, self.applied(request.slots).await?);
+                let after = cursor.passed();
+                return Ok((self.reader_of(cursor), after));
+            }
+            (Start::Latest, _) => self.head(request.slots).await?,
+        };
+        Ok((self.reader_at(request.slots, Audience::Consumer, after), after))
     }
 
     /// Reads up to an id, or to all that was acknowledged when the call came.
@@ -86,15 +97,16 @@ impl Router {
         patience: Duration,
         events: &mut Vec<Reply>,
     ) -> Result<(), Failed> {
-        let is_over = {
-            let until = (!patience.is_zero()).then(|| deadline::after(patience));
-            move |overtime_ms| until.is_some_and(|until| deadline::has_come(until + Duration::from_millis(overtime_ms)))
-        };
+        let until = (!patience.is_zero()).then(|| deadline::after(patience));
+        let is_over = |overtime_ms| until.is_some_and(|until| deadline::has_come(until + Duration::from_millis(overtime_ms)));
         let mut is_empty = false;
         loop {
             events.extend(reader.cursor.take(request.count, StreamId::MAX).iter().map(|change| change.to_event(request.slots)));
             if !events.is_empty() || is_over(if is_empty { 0 } else { limits::OVERTIME_MILLIS }) {
                 return Ok(());
+            }
+            if is_empty {
+                self.cursors.await_poll(reader.cursor.shards(), until).await;
             }
             match self.advance(reader, Hlc::ZERO).await {
                 Err(Failed::Stalled(_)) if !is_over(0) => {}
@@ -128,14 +140,14 @@ impl Router {
 
     /// An id that no acknowledged write of these slots is behind.
     async fn head(&self, slots: SlotRange) -> Result<StreamId, Failed> {
-        Ok(end_of(self.applied(slots).await?.into_iter().max().unwrap_or_default()))
+        Ok(end_of(self.applied(slots).await?.into_iter().map(|(_, applied)| applied).max().unwrap_or_default()))
     }
 
     /// Returns when no shard can write up to an HLC any more, whatever its clock shows.
     async fn close_up_to(&self, slots: SlotRange, hlc: Hlc) -> Result<(), Failed> {
         const BEHIND: ErrorReply = ErrorReply::fixed("ERR the clock or the disk of a shard is behind; try again");
         let (mut reader, deadline) = (self.reader_at(slots, Audience::Consumer, StreamId::MAX), command_deadline());
-        while self.applied(slots).await?.into_iter().any(|applied| applied < hlc) {
+        while self.applied(slots).await?.into_iter().any(|(_, applied)| applied < hlc) {
             if deadline::has_come(deadline) {
                 return Err(Failed::Stalled(BEHIND));
             }
@@ -146,14 +158,14 @@ impl Router {
     }
 
     /// The HLC of each shard's last applied entry, by linearizable reads.
-    async fn applied(&self, slots: SlotRange) -> Result<Vec<Hlc>, Failed> {
+    async fn applied(&self, slots: SlotRange) -> Result<Vec<(SlotRange, Hlc)>, Failed> {
         let (call, deadline) = (status_call(), command_deadline());
         loop {
             let targets = self.covering(slots, deadline).await.map_err(|reply| self.failure_of(reply))?;
             let reply =
                 call.merge(self.ask_each(&call, targets, deadline).await.into_iter().map(|(_, reply)| (Vec::new(), reply)).collect());
             match ShardStatus::all_of(&reply) {
-                Some(shards) => return Ok(shards.iter().map(|shard| shard.applied.max(shard.state.since)).collect()),
+                Some(shards) => return Ok(shards.iter().map(|shard| (shard.slots, shard.applied.max(shard.state.since))).collect()),
                 // A shard has yet to hear that the stream is on.
                 None if reply == Reply::Error(OFF) && self.has_stream() && !deadline::has_come(deadline) => {
                     deadline::wait_until(deadline::after(HOLD)).await

@@ -14,16 +14,25 @@ use std::{
 use strata_base::{Hlc, SlotRange, TableId};
 use strata_engine::tier::history::{Found, History};
 use strata_kv::{ErrorReply, Reply, StreamId, change_stream::OFF, session::Port};
-use tokio::{sync::Semaphore, time::Instant};
+use tokio::{sync::Semaphore, task::JoinSet, time::Instant};
 
 /// A cursor, and what its rounds need.
 pub(super) struct Reader {
     pub(super) cursor: Cursor,
     table: Option<TableId>,
     history: Option<History>,
+    /// The round in the bucket, while there is one. It goes on between the calls of a mirror, which waits for no reply that long.
+    search: JoinSet<Result<Searched, ErrorReply>>,
     next_round: Instant,
     /// When it last moved on, or its call began.
     moved: Instant,
+}
+
+/// What the bucket was asked, and has answered.
+struct Searched {
+    history: Option<History>,
+    asked: Vec<Archived>,
+    found: Vec<Found>,
 }
 
 /// Why a round has failed.
@@ -47,7 +56,24 @@ impl From<Failed> for Reply {
 
 impl Reader {
     fn bytes(&self) -> usize {
-        self.cursor.bytes() + self.history.as_ref().map_or(0, |_| limits::HISTORY_BYTES)
+        self.cursor.bytes() + if self.history.is_some() || !self.search.is_empty() { limits::HISTORY_BYTES } else { 0 }
+    }
+
+    /// Returns whether a shard's next entries are not found yet, or not archived yet.
+    async fn await_bucket(&mut self) -> Result<bool, Failed> {
+        let is_mirror = self.cursor.audience() != Audience::Consumer;
+        let ended = tokio::select! {
+            biased;
+            ended = self.search.join_next() => ended,
+            () = deadline::wait_until(deadline::after(Duration::from_millis(limits::OVERTIME_MILLIS))), if is_mirror => return Ok(true),
+        };
+        let Some(ended) = ended else { return Ok(false) };
+        let searched = ended.map_err(|error| Failed::Stopped(Stop::Unreadable(error.to_string())))?;
+        let Searched { history, asked, found } = searched.map_err(Failed::Stalled)?;
+        self.history = history;
+        let is_pending = found.contains(&Found::Pending);
+        let stop = asked.iter().zip(found).filter_map(|(asked, found)| self.cursor.on_history(asked, found).err()).max();
+        stop.map_or(Ok(is_pending), |stop| Err(Failed::Stopped(stop)))
     }
 
     fn has_rested(&self, millis: u64) -> bool {
@@ -60,11 +86,30 @@ pub(super) struct Cursors {
     /// The cursors that no call uses, oldest first.
     kept: Mutex<VecDeque<Reader>>,
     pub(super) large_ranges: Semaphore,
+    /// When the next consumer without events may ask again. The lock is their queue.
+    next_poll: tokio::sync::Mutex<Instant>,
 }
 
 impl Default for Cursors {
     fn default() -> Cursors {
-        Cursors { kept: Mutex::default(), large_ranges: Semaphore::new(limits::LARGE_RANGES_MAX) }
+        let next_poll = deadline::after(Duration::ZERO).into();
+        Cursors { kept: Mutex::default(), large_ranges: Semaphore::new(limits::LARGE_RANGES_MAX), next_poll }
+    }
+}
+
+impl Cursors {
+    /// Returns when it is the turn of a consumer that has found nothing, or its time is over.
+    pub(super) async fn await_poll(&self, shards: usize, until: Option<Instant>) {
+        let cost = Duration::from_secs(shards as u64) / limits::IDLE_QUESTIONS_PER_SECOND_MAX;
+        let turn = async {
+            let mut next = self.next_poll.lock().await;
+            deadline::wait_until(*next).await;
+            *next = deadline::after(cost);
+        };
+        match until {
+            Some(until) => tokio::time::timeout_at(until, turn).await.unwrap_or_default(),
+            None => turn.await,
+        }
     }
 }
 
@@ -76,8 +121,13 @@ impl Router {
         let found = kept.iter().rposition(|reader| reader.table == table && reader.cursor.continues(slots, audience, after));
         match found.and_then(|at| kept.remove(at)) {
             Some(reader) => Reader { moved: now, ..reader },
-            None => Reader { cursor: Cursor::new(slots, audience, after), table, history: None, next_round: now, moved: now },
+            None => self.reader_of(Cursor::new(slots, audience, after)),
         }
+    }
+
+    pub(super) fn reader_of(&self, cursor: Cursor) -> Reader {
+        let (table, now) = (self.table(&self.routes()).map(|table| table.id), deadline::after(Duration::ZERO));
+        Reader { cursor, table, history: None, search: JoinSet::new(), next_round: now, moved: now }
     }
 
     pub(super) fn keep_reader(&self, reader: Reader) {
@@ -108,8 +158,11 @@ impl Router {
         let (begun, before) = (deadline::after(Duration::ZERO), reader.cursor.watermark());
         // This pause holds if the round fails.
         reader.next_round = begun + Duration::from_millis(limits::ARCHIVE_POLL_MILLIS);
-        let archived = self.ask_leaders(&mut reader.cursor, goal).await?;
-        let is_pending = self.ask_bucket(reader, &archived).await?;
+        if reader.search.is_empty() {
+            let archived = self.ask_leaders(&mut reader.cursor, goal).await?;
+            self.ask_bucket(reader, archived);
+        }
+        let is_pending = reader.await_bucket().await?;
         reader.cursor.merge();
         if reader.cursor.watermark() > before {
             reader.moved = deadline::after(Duration::ZERO);
@@ -148,24 +201,19 @@ impl Router {
         stop.map(Failed::Stopped).or(failed).map_or(Ok(archived), Err)
     }
 
-    /// Returns whether a shard's next entries are not archived yet.
-    async fn ask_bucket(&self, reader: &mut Reader, archived: &[Archived]) -> Result<bool, Failed> {
-        let found = match (archived.first(), &self.host.archived_log) {
-            (Some(first), Some(log)) => {
-                let mut history = reader.history.take().unwrap_or_else(|| log.open(first.incarnation));
-                history.ask(reader.cursor.watermark(), archived.iter().map(|wanted| wanted.query).collect());
-                let found = log.finish(&mut history, reader.cursor.audience()).await.map_err(Failed::Stalled)?;
-                reader.history = Some(history);
-                found
-            }
-            _ => {
-                reader.history.take_if(|_| reader.cursor.is_caught_up());
-                vec![Found::Lost(Hlc::MAX); archived.len()]
-            }
+    fn ask_bucket(&self, reader: &mut Reader, asked: Vec<Archived>) {
+        let Some(incarnation) = asked.first().map(|first| first.incarnation) else {
+            return drop(reader.history.take_if(|_| reader.cursor.is_caught_up()));
         };
-        let is_pending = found.contains(&Found::Pending);
-        let stop = archived.iter().zip(found).filter_map(|(asked, found)| reader.cursor.on_history(asked, found).err()).max();
-        stop.map_or(Ok(is_pending), |stop| Err(Failed::Stopped(stop)))
+        let (log, history) = (self.host.archived_log.clone(), reader.history.take());
+        let (position, audience) = (reader.cursor.watermark(), reader.cursor.audience());
+        reader.search.spawn(async move {
+            let Some(log) = log else { return Ok(Searched { history, found: vec![Found::Lost(Hlc::MAX); asked.len()], asked }) };
+            let mut history = history.unwrap_or_else(|| log.open(incarnation));
+            history.ask(position, asked.iter().map(|wanted| wanted.query).collect());
+            let found = log.finish(&mut history, audience).await?;
+            Ok(Searched { history: Some(history), asked, found })
+        });
     }
 
     pub(super) fn failure_of(&self, reply: Reply) -> Failed {
