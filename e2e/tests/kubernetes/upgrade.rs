@@ -30,6 +30,8 @@ pub async fn a_cluster_is_upgraded_under_load(world: &mut World) -> Result<(), F
     let (load, patient) = (world.load(&cluster).await?, PatientClients::start(&cluster.endpoints().await?.into()));
     let mut is_too_old = false;
     if old.is_some() {
+        // A Role that somebody wrote for an operator without mirrors.
+        rename_in_role(world, "deployments", "nothings").await?;
         set_operator(world, &install::image()).await?;
         for version in [install::VERSION, OLD, install::VERSION] {
             let level = roll_out(&cluster, version).await?.feature_level;
@@ -37,6 +39,7 @@ pub async fn a_cluster_is_upgraded_under_load(world: &mut World) -> Result<(), F
             is_too_old |= level.is_some_and(|level| level.supported < Some(NEWEST));
             load.turn_page();
         }
+        rename_in_role(world, "nothings", "deployments").await?;
     }
     let level = level_of(&cluster).await?;
     Failure::unless(level == begun_at, || format!("the level went from {begun_at:?} to {level:?} although nobody raised it"))?;
@@ -80,6 +83,12 @@ async fn begin_old(world: &World, programs: &Path) -> Result<Cluster, Failure> {
     world.kube.apply(&manifest(&cluster.name, "").replace(install::VERSION, OLD)).await?;
     cluster.until_whole().await?;
     Ok(cluster)
+}
+
+async fn rename_in_role(world: &World, old: &str, new: &str) -> Result<(), Failure> {
+    let role = world.kube.kubectl(&["get", "roles", "--output=json"]).await?;
+    Failure::unless(role.contains(old), || format!("no Role names {old}"))?;
+    world.kube.kubectl_with(&["replace", "--filename=-"], &role.replace(old, new)).await.map(drop)
 }
 
 async fn set_operator(world: &World, image: &str) -> Result<(), Failure> {

@@ -164,8 +164,11 @@ fn a_clone_from_another_endpoint_begins_once_its_pods_have_that_store() {
     let script = format!("{CLONE}source at http://east.example\n{NODES}> pass\n");
     let refused = status(&seen_after(&script));
     assert!(refused.phase == ClusterPhase::Refused && refused.problems[0].message.contains("sourceStoreRef.name to east"), "{refused:?}");
-    let begun = [1, 2].map(|passes| seen_after(&format!("{script}sourceStoreRef\n{}", "> pass\n".repeat(passes))).state().is_some());
-    assert_eq!(begun, [false, true]);
+    let levels = [1, 2].map(|passes| {
+        let text = seen_after(&format!("{script}sourceStoreRef\n{}", "> pass\n".repeat(passes))).state()?.plan.document.clone()?;
+        Some(ClusterDocument::decode(text.as_bytes()).expect("it is a document").feature_level())
+    });
+    assert_eq!(levels, [None, Some(FeatureLevel(6))]);
 }
 
 #[test]

@@ -6,12 +6,13 @@ use bytes::Bytes;
 use strata_base::Hlc;
 use strata_golden::{check_fixture, fixture, hex, unhex};
 use strata_kv::{
-    Effect,
+    Effect, Family,
     entry::Entry,
     rdb::{self, Dumped},
     record::{self, Body, Due, Elements, Kind, Payload, Prefix, Record, StreamState, Stub},
     script::Library,
-    tiering::{Frame, Segment},
+    testing::MapStore,
+    tiering::{Frame, Segment, name_origins},
 };
 
 /// Encoding and meaning of every line of a fixture.
@@ -199,4 +200,17 @@ fn messages_of_mirrors_and_states_of_streams() {
         assert_eq!(encoded, bytes);
         meaning
     });
+}
+
+#[test]
+fn a_clone_in_another_store_names_the_endpoint_of_each_inherited_segment() {
+    let row = |(number, origin): (u32, &str)| {
+        let (incarnation, shard, object, bytes, attached, detached) = Default::default();
+        let value = Segment { incarnation, shard, object, bytes, attached, detached, origin: origin.to_owned() }.encode();
+        Effect::Put { family: Family::Meta, key: record::segment_key(number), value }
+    };
+    let mut store = MapStore::default();
+    (1..).zip(["", "bucket/grandparent", "https://north bucket/far"]).map(row).for_each(|row| store.apply(&row));
+    let named = name_origins(&store, &|_| Some("https://east bucket/parent".to_owned())).expect("a map is readable");
+    assert_eq!(named, [(1, "https://east bucket/parent"), (2, "https://east bucket/grandparent")].map(row));
 }
