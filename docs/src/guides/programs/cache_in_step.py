@@ -39,9 +39,10 @@ class Follower:
     def __init__(self, source_url: str, cache_url: str) -> None:
         self.sources = [connect(source_url, "SOURCE_PASSWORD", database) for database in DATABASES]
         self.caches = [connect(cache_url, "CACHE_PASSWORD", database) for database in DATABASES]
+        self.stored = self.caches[0].get(ID_KEY)
 
     def follow(self) -> None:
-        after = self.caches[0].get(ID_KEY)
+        after = self.stored
         if after is None and any(cache.dbsize() for cache in self.caches):
             sys.exit("the cache holds other data, which a rebuild would delete: name an empty Redis")
         while True:
@@ -131,6 +132,10 @@ class Follower:
 
     def commit(self, commands: list[Command], last: bytes) -> None:
         transaction = self.caches[0].pipeline(transaction=True)
+        transaction.watch(ID_KEY)
+        if self.caches[0].get(ID_KEY) != self.stored:
+            raise redis.WatchError("the cache was emptied, or has gone back to an older state")
+        transaction.multi()
         for command in [*commands, ("SELECT", 0), ("SET", ID_KEY, last)]:
             transaction.execute_command(*command)
         for reply in transaction.execute(raise_on_error=False):
@@ -138,6 +143,7 @@ class Follower:
                 # Redis has no rollback.
                 self.caches[0].set(ID_KEY, b"")
                 sys.exit(f"the cache refuses a change, and will be rebuilt at the next start: {reply}")
+        self.stored = last
 
 
 if len(sys.argv) != 3:

@@ -26,13 +26,15 @@ def position(source: redis.Redis) -> bytes:
     try:
         return bytes(source.xinfo_stream(STREAM)["last-generated-id"])
     except redis.ResponseError as error:
-        if "no such key" in str(error):
+        if "no such key" in str(error) or "WRONGTYPE" in str(error):
             sys.exit("the table has no change stream: set spec.changes, or --changes of a standalone node")
         raise
 
 
 def pages(source: redis.Redis, after: bytes) -> Iterator[tuple[list[tuple[bytes, Event]], bytes]]:
     """Yields the next events and the id to resume from, for ever. That id moves on while the table is idle, too."""
+    # Without a stream, XREAD would read an ordinary key.
+    position(source)
     while True:
         reply = source.xread({STREAM: after}, count=1000, block=5000)
         if not reply:
@@ -57,7 +59,7 @@ def run(consumer: Callable[[], None]) -> None:
         except redis.AuthenticationError as error:
             sys.exit(f"cannot log in: {error}")
         except (redis.RedisError, OSError, ValueError) as error:
-            is_broken = isinstance(error, redis.ConnectionError | redis.TimeoutError)
+            is_broken = isinstance(error, redis.ConnectionError | redis.TimeoutError | redis.WatchError)
             if not is_broken and not any(sign in str(error) for sign in ("try again", "not executed", "UNKNOWN")):
                 sys.exit(str(error))
             print(f"retrying: {error}", file=sys.stderr)

@@ -60,12 +60,14 @@ fn the_cache_follows_renames_expiry_and_flushes() -> Result<(), Failure> {
         source.run("FLUSHALL; MSET a 1 b 2 c 3").await?;
         Program::cache(folder, port, &cache)?.compare(port, &mut cache, 1).await?;
 
-        let (idle, _program) = (position(&mut Connection::open(port).await?).await?, Program::cache(folder, port, &cache)?);
+        let (idle, program) = (position(&mut Connection::open(port).await?).await?, Program::cache(folder, port, &cache)?);
         wait::until(DEADLINE, "the id moves on without an event", async || {
             let id: String = cache.client.get(&format!("GET {ID_KEY}")).await.map_err(|failure| failure.to_string())?;
             if numbers(&id) >= numbers(&idle) { Ok(()) } else { Err(id) }
         })
-        .await
+        .await?;
+        cache.client.run("FLUSHALL").await?;
+        program.compare(port, &mut cache, 2).await
     })
 }
 
@@ -91,8 +93,8 @@ async fn the_json_program_keeps_bytes_resumes_and_names_mistakes() -> Result<(),
     let lines: Vec<serde_json::Value> = whole.lines().map(|line| serde_json::from_str(line).expect("a line is JSON")).collect();
     assert_eq!(lines.len(), 2);
     assert_eq!([&lines[0]["fields"]["value"], &lines[1]["fields_base64"]["dmFsdWU="]], ["Zoë", "/wA="]);
-    for length in [3, whole.len() - 1, whole.len()] {
-        write(folder, "changes.jsonl", &whole[..length])?;
+    for text in [&whole[..3], &whole[..whole.len() - 1], &whole, &format!("{whole} \n")] {
+        write(folder, "changes.jsonl", text)?;
         assert_eq!(run("reader", "secret", &times, None).await?, whole);
     }
     for (user, password, times, error) in [
