@@ -33,6 +33,9 @@ spec:
   auth:
     passwordSecretRef:
       name: orders-password
+    # It has the user mirror, for the mirror back.
+    usersSecretRef:
+      name: orders-users
   tls:
     names: [orders.west.example]
   # The bucket of this region.

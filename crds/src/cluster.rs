@@ -68,6 +68,7 @@ use std::collections::BTreeMap;
         description = "Age of the newest state that can be restored from the bucket alone."
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(name = "Mirroring", type_ = "string", json_path = r#".status.conditions[?(@.type=="Mirroring")].reason"#),
     printcolumn(
         name = "Message",
         type_ = "string",

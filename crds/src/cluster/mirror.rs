@@ -199,7 +199,12 @@ impl StreamStatus {
 
     /// What a forced promotion of this standby loses, in a sentence.
     pub fn loss(&self) -> String {
-        let since = self.position.as_ref().map_or_else(|| "an unknown time".to_owned(), |time| time.0.to_string());
+        let since = match &self.position {
+            None => "an unknown time".to_owned(),
+            // The position is that of its own demotion, and the other table may have taken writes long before.
+            Some(_) if self.follows.is_some() && self.follows == self.id => "this table last followed it".to_owned(),
+            Some(time) => time.0.to_string(),
+        };
         format!(
             "table {} may lack the writes that the old primary acknowledged after {since}; the old primary is not fenced: move its clients, \
              and clone it anew before it becomes a standby",

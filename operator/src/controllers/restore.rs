@@ -204,6 +204,11 @@ fn follow(fact: &RestoreFact, cluster: Option<&KVCluster>, status: &mut KVRestor
         }
         (_, _, Some(problem)) => (JobPhase::Waiting, Some(problem.class), problem.message.clone()),
         (true, ..) => (JobPhase::Running, None, format!("{}% fetched", status.percent)),
+        (false, ClusterPhase::Running, _) => {
+            let message = "the KVCluster serves other data, since its own volumes and archive come first: create it without the old \
+                           volume claims, and with a new spec.archive.path";
+            (JobPhase::Pending, None, message.to_owned())
+        }
         (false, ..) => (JobPhase::Running, None, "the cluster has not started".to_owned()),
     }
 }

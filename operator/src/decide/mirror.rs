@@ -96,6 +96,9 @@ fn reason(seen: &Observation, spec: &StreamSpec<'_>, stream: &StreamStatus, repo
             "it takes writes once the other cluster has role Standby and all its changes have arrived; kubectl strata promote does that"
                 .to_owned(),
         ),
+        (None, Some(report)) if report.reason == "SourceAccessDenied" => {
+            (report.reason.clone(), format!("{}; see mirror.user, and the Secret of mirror.secretRef", report.message))
+        }
         (None, Some(report)) => (report.reason.clone(), report.message.clone()),
         (None, None) => {
             let name = Names::of(&seen.cluster).mirror(spec.table);

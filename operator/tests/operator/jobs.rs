@@ -431,3 +431,11 @@ fn a_probe_writes_nothing_to_a_bucket_that_does_not_exist() {
     assert_eq!(probed.map_err(|error| error.class), Err(ErrorClass::NoSuchBucket));
     assert_eq!(bucket.0.undeleted().keys(), Vec::<String>::new());
 }
+
+#[test]
+fn a_restore_says_that_its_cluster_began_from_something_else() {
+    let (fact, answer) = asked("NewCluster", "{type: Latest}", "");
+    let cluster = yaml("{metadata: {name: orders}, spec: {version: 0.1.0, nodes: 3, storage: {size: 1Gi}}, status: {phase: Running}}");
+    let status = restore::decide(at(1), &fact, &StoreFact::default(), Some(&answer), Some(&cluster));
+    assert!(status.phase == JobPhase::Pending && status.conditions[0].message.contains("a new spec.archive.path"), "{status:?}");
+}

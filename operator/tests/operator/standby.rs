@@ -76,6 +76,14 @@ fn a_promotion_waits_while_there_is_a_mirror_and_says_once_what_it_loses_without
 }
 
 #[test]
+fn a_table_that_never_followed_since_its_demotion_names_no_time_for_its_loss() {
+    let mut seen = standby();
+    report(&mut seen, |stream| stream.follows = Some(stream.id.clone()));
+    let loss = decide(&seen).status.stream("default").expect("it has a stream").loss();
+    assert!(loss.contains("after this table last followed it"), "{loss}");
+}
+
+#[test]
 fn the_condition_has_the_reason_of_the_mirror() {
     let mut seen = standby();
     for (said, expected) in [(says("ChangesLost"), "ChangesLost"), (None, "MirrorSilent"), (says("no \"word\""), "MirrorSilent")] {

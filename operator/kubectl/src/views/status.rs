@@ -28,7 +28,11 @@ impl View for Status {
         let ready = status.conditions.iter().find(|condition| condition.type_ == "Ready");
         let summary = fields([
             ("Cluster", Some(format!("{}/{}", self.namespace, self.name))),
-            ("Warning", (!self.is_current).then(|| "the operator has not seen the current spec; check that it runs".to_owned())),
+            (
+                "Warning",
+                (!self.is_current)
+                    .then(|| "the operator has not seen the current spec; check that it runs and watches this namespace".to_owned()),
+            ),
             ("Phase", Some(format!("{:?}", status.phase))),
             ("Ready", ready.map(|ready| format!("{} ({})", ready.status, ready.reason))),
             ("Nodes", status.nodes_ready.clone()),
