@@ -202,7 +202,7 @@ fn a_planned_switchover_and_back_loses_nothing() -> Result<(), Failure> {
 fn wrong_credentials_and_a_restored_source_stop_the_mirror() -> Result<(), Failure> {
     play_pair("wrong_credentials_and_a_restored_source_stop_the_mirror", Options::one_node(2), async |east, west, _| {
         expect(east, &[("ACL SETUSER west on >secret ~public:* +@all", "OK"), ("INCR n:1", "2")]).await?;
-        for (password, words) in [("wrong", "password"), ("secret", "NOPERM")] {
+        for (password, words) in [("wrong", "password"), ("secret", "NOPERM"), ("", "password")] {
             let _mirror = mirror_as("west@", password, east, west)?;
             until_reason(west, "SourceAccessDenied", words).await?;
             expect(west, &[("GET n:1", "1")]).await?;

@@ -5,7 +5,7 @@
 use crate::{
     Result,
     clock::{Timer, pause},
-    connection::{Connection, explain},
+    connection::Connection,
     endpoint::{BothArguments, Endpoint},
     limits::{MIRROR_REST, MIRROR_SILENCE_MAX, POLL, PROGRESS},
     output::log,
@@ -123,13 +123,22 @@ impl Cluster<'_> {
     }
 
     fn connect(&self) -> Outcome<(Endpoint, Connection)> {
-        let endpoint = (self.endpoint)().map_err(|error| condition(&format!("{}AccessDenied", self.side), error))?;
+        let mut endpoint = (self.endpoint)().map_err(|error| condition(&format!("{}AccessDenied", self.side), error))?;
+        if endpoint.user.is_some() {
+            // Without a login, it would get the default table.
+            endpoint.password.get_or_insert_default();
+        }
         let opened = Connection::open(&endpoint).and_then(|connection| connection.set_patience(MIRROR_SILENCE_MAX).map(|()| connection));
         opened.map_err(|error| self.broken(&endpoint, &error)).map(|connection| (endpoint, connection))
     }
 
+    /// The message names no flag, since it is read in the status of a KVCluster.
     fn broken(&self, endpoint: &Endpoint, error: &io::Error) -> Condition {
-        let kind = if error.kind() == ErrorKind::PermissionDenied { "AccessDenied" } else { "Unavailable" };
-        condition(&format!("{}{kind}", self.side), explain(endpoint, error))
+        let (kind, what, remedy) = match error.kind() {
+            ErrorKind::PermissionDenied => ("AccessDenied", "refuses the login", "the mirror's user and password"),
+            _ if endpoint.tls.is_some() => ("Unavailable", "cannot be reached", "the address, that it runs with TLS, and the certificates"),
+            _ => ("Unavailable", "cannot be reached", "the address, and that it runs without TLS"),
+        };
+        condition(&format!("{}{kind}", self.side), format!("{endpoint} {what} ({error}): check {remedy}"))
     }
 }
