@@ -241,12 +241,12 @@ impl Cursor {
         let (merged, mut changes) = (self.merged.max(end_of(self.watermark())), Vec::new());
         self.bytes = self.lanes.iter().map(|lane| lane.bytes).sum();
         for lane in &mut self.lanes {
+            let before = lane.changes.len().max(1);
             changes.extend(lane.changes.drain(..lane.changes.partition_point(|change| change.id <= merged)));
-            if lane.changes.is_empty() {
-                lane.bytes = 0;
-            }
+            // A lane that is nearly empty is asked again, so that shards are read together and not in turn.
+            lane.bytes = (lane.bytes * lane.changes.len()).div_ceil(before);
         }
-        changes.sort_by_key(|change| change.id);
+        changes.sort_by_cached_key(|change| change.id);
         // Both halves of a split find the flushes and resets of their parent.
         changes.dedup_by(|one, other| one.id == other.id && one.key.is_empty());
         self.ready.extend(changes);

@@ -185,7 +185,12 @@ impl Archive {
         while !calls.is_empty() {
             (requests, round_trips) = (requests + calls.len(), round_trips + 1);
             let answer = |request: &Request| {
-                if lost.iter().any(|key| key == request.key()) { Err(ObjectError::not_found(request.key())) } else { self.answer(request) }
+                let is_lost = |key: &str| lost.iter().any(|lost| key.starts_with(lost));
+                match request {
+                    Request::List { prefix, .. } if is_lost(prefix) => Ok(Response::Page { objects: Vec::new(), more: false }),
+                    _ if is_lost(request.key()) => Err(ObjectError::not_found(request.key())),
+                    _ => self.answer(request),
+                }
             };
             calls = calls.iter().flat_map(|call| history.step(0, Some((call.id, answer(&call.request))))).collect();
         }
@@ -252,8 +257,8 @@ fn the_first_change_after_years_takes_at_most_twice_the_round_trips_of_a_day() {
 fn history_goes_on_across_a_restart_even_if_the_search_for_its_lives_is_misled() {
     let archive = Archive::of_days(100, true);
     let newest = archive.age / WEEK * NODES;
-    // Without their first objects, the newest lives look older than any position.
-    for lost in [Vec::new(), (0..NODES).map(|node| layout().key(Name::Log(INCARNATION, LifeId(newest + node), 0))).collect()] {
+    // Without objects, the newest lives look older than any position.
+    for lost in [Vec::new(), (0..NODES).map(|node| layout().log_prefix(INCARNATION, LifeId(newest + node))).collect()] {
         for second in WEEK - 3..WEEK + 4 {
             let (found, ..) = archive.replay(second, &lost);
             assert!(found.iter().all(|found| matches!(found, Found::Entries(last, _) if *last == second + 2)), "{second}: {found:?}");

@@ -165,7 +165,11 @@ fn put_one_line(out: &mut BytesMut, mark: u8, text: &[u8]) {
 }
 
 fn put_number(out: &mut BytesMut, mark: u8, number: i64) {
-    put_line(out, mark, Digits::of(number).as_bytes());
+    match u8::try_from(number) {
+        // Most lengths in a large reply have one digit, and a copy of fixed size needs no call.
+        Ok(digit @ 0..=9) => out.extend_from_slice(&[mark, b'0' + digit, b'\r', b'\n']),
+        _ => put_line(out, mark, Digits::of(number).as_bytes()),
+    }
 }
 
 fn put_bulk(out: &mut BytesMut, mark: u8, bytes: &[u8]) {

@@ -9,22 +9,18 @@
 //! Time finds the objects, and indexes prove that nothing is missing: reading begins behind an *anchor*, an entry that is not later than the
 //! position, and takes each index once. The objects are found by bisection, so the cost of the first answer grows with the logarithm of the archive's age.
 
+mod runs;
 mod window;
 
 use super::{
     Answered, Call, CallId, Entry,
     documents::ParentReference,
     limits::{CLOCK_ERROR_MS, HOLE_PATIENCE_MS, STREAM_HEARTBEAT_MS},
-    log_object,
-    reader::{Object, Task},
+    reader::Task,
     survey::Source,
 };
-use crate::objects::{ObjectError, Range, Request, Response};
-use futures_util::future::join_all;
-use strata_base::{
-    Hlc, ShardId,
-    planted::{Mistake, planted},
-};
+use crate::objects::ObjectError;
+use strata_base::{Hlc, ShardId};
 use window::{Piece, Scope, Search, Window};
 
 /// How far before a position its anchor is looked for first.
@@ -80,7 +76,7 @@ impl History {
             for query in &queries {
                 located.push(locate(&source, &mut window, position, query).await);
             }
-            let found = join_all(located.into_iter().map(|located| read(&source, located))).await;
+            let found = runs::read_all(&source, located).await;
             // Retention may have removed what the window names, and new objects may follow it.
             (window.filter(|_| !found.contains(&Found::Pending)), Some(found))
         });
@@ -116,6 +112,7 @@ async fn locate(source: &Source, kept: &mut Option<Window>, position: Hlc, query
         for scope in [Scope::Near, Scope::All] {
             let window = kept.insert(Window::open(source, position, scope).await.ok_or(Found::Pending)?);
             window.seek(window.position().millis().saturating_sub(before_ms)).await;
+
             match window.search(query, 0).await {
                 Search::Done(Err(Found::Pending)) if !window.sees_end() => {}
                 Search::Done(done) => return done,
@@ -136,7 +133,7 @@ async fn locate(source: &Source, kept: &mut Option<Window>, position: Hlc, query
             Search::NoAnchor => return Err(Found::Pending),
             Search::Hole(later) => {
                 // The hole may lie before the position. Only the entries of the run behind it can tell.
-                let entries = read_run(source, &later).await.whole().unwrap_or_default();
+                let entries = runs::read(source, &later).await.whole().unwrap_or_default();
                 if let Some(anchor) = entries.iter().rfind(|entry| !entry.payload.is_empty() && entry.hlc <= query.after) {
                     return Err(Found::Entries(anchor.index.min(*later.indexes.end()).min(query.last), Vec::new()));
                 }
@@ -145,28 +142,4 @@ async fn locate(source: &Source, kept: &mut Option<Window>, position: Hlc, query
         }
     }
     Err(Found::Lost(lost))
-}
-
-async fn read(source: &Source, located: Result<Vec<Piece>, Found>) -> Found {
-    let pieces = match located {
-        Ok(pieces) => pieces,
-        Err(found) => return found,
-    };
-    let mut entries = Vec::new();
-    for (piece, run) in pieces.iter().zip(join_all(pieces.iter().map(|piece| read_run(source, piece))).await) {
-        let counts = |entry: &Entry| piece.indexes.contains(&entry.index) || planted(Mistake::DuplicateRun);
-        match run {
-            Object::Whole(run) => entries.extend(run.into_iter().filter(counts)),
-            Object::Damaged if entries.is_empty() => return Found::Lost(piece.run.last_hlc),
-            Object::Damaged | Object::Absent => break,
-        }
-    }
-    entries.last().map(|last| last.index).map_or(Found::Pending, |index| Found::Entries(index, entries))
-}
-
-async fn read_run(source: &Source, Piece { object, run, .. }: &Piece) -> Object<Vec<Entry>> {
-    let request =
-        Request::Get { key: source.log_key(object.life, object.seq), range: Range::From { offset: run.offset, length: run.length } };
-    let decode = |response: Response| log_object::decode_run(run, response.into_bytes()).map_err(|error| error.to_string());
-    source.reader.read(&source.at.place, request, decode).await
 }

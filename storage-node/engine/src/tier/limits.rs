@@ -64,6 +64,9 @@ pub const LIVES_MARGIN_MS: u64 = 3_600_000;
 /// How many objects a search asks for at once while a client waits for it.
 pub const SEARCH_WIDTH: u64 = 8;
 
+/// Runs of one log object are fetched by one request if at most this many bytes lie between them.
+pub const RUN_GAP_BYTES_MAX: u64 = 64 << 10;
+
 /// How many lives are read together. A year of weekly restarts has hundreds.
 pub const LIVES_READ_AT_ONCE: usize = 8;
 

@@ -3,6 +3,7 @@
 use super::{Change, NoteKind};
 use crate::{
     Effect, Protocol, Reply,
+    number::Digits,
     record::{self, Body, Chunks, Collection, Elements, Kind, NAMED_BEGIN, Prefix, Record},
     view::{score_of, split_element, split_fields},
 };
@@ -63,7 +64,9 @@ impl Change {
             }
             NoteKind::Whole | NoteKind::Patch | NoteKind::RenamedAway | NoteKind::Renamed => self.describe_key(&mut fields),
         }
-        Reply::Array(vec![Reply::bulk(self.id.to_string()), Reply::Array(fields.0)])
+        // Both numbers are below 2⁶³. `to_string` would grow its text twice.
+        let [millis, number] = [self.id.millis(), self.id.number()].map(|part| Digits::of(part.cast_signed()));
+        Reply::Array(vec![Reply::bulk([millis.as_bytes(), b"-", number.as_bytes()].concat()), Reply::Array(fields.0)])
     }
 
     fn describe_key(&self, fields: &mut Fields) {
