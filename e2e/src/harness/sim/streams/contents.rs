@@ -119,7 +119,11 @@ impl Contents {
             return Err(Check::Stream.says(format!("{key:?} becomes {value:?}, and the stream does not say so")));
         }
         match (before.role, effects.first()) {
-            _ if !PAIR.contains(&shard.table) || (changed.is_empty() && shard.state == *before) => Ok(()),
+            _ if !PAIR.contains(&shard.table)
+                || (changed.is_empty() && (shard.state.role, shard.state.position) == (before.role, before.position)) =>
+            {
+                Ok(())
+            }
             (Role::Primary, Some(Effect::Command { hlc })) => {
                 let at = Position { stream: before.stream, id: end_of(*hlc) };
                 changed.into_iter().for_each(|(key, value)| self.versions.entry(key).or_default().push((at, value)));
