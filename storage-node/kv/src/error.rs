@@ -112,9 +112,9 @@ pub enum ReadError {
     /// It takes longer than it may here: evaluate again where nobody waits for it.
     #[error("it takes too long")]
     Long,
-    /// A payload lies in the bucket: evaluate again once it was fetched.
+    /// One payload or more lie in the bucket: evaluate again once they were fetched.
     #[error("the value lies in the object store")]
-    Frozen(Box<Wanted>),
+    Frozen(Vec<Wanted>),
     /// A file of the tablet is still in the bucket, and was asked for: evaluate again later.
     #[error("the restore has not fetched the record yet")]
     Absent,

@@ -203,5 +203,8 @@ pub const MIRROR_BATCH_BYTES: usize = 256 << 10;
 /// Maximum number of keys that one MIRROR APPLY counts and removes, when a flush covers only a part of its shard.
 pub const MIRROR_FLUSH_KEYS_MAX: u64 = 100_000;
 
+/// Maximum number of cold values that a standby's shard fetches at once for a batch.
+pub const MIRROR_THAWS_MAX: usize = 64;
+
 /// How long a standby keeps the first parts of a staged value, in milliseconds. If the rest comes later, it must be cloned again.
 pub const MIRROR_STAGED_MILLIS: u64 = 7 * 86_400_000;

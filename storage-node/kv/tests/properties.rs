@@ -303,9 +303,10 @@ impl Shard {
                 Ok(reply) => return reply,
                 Err(Failure::Reply(error)) => return Reply::Error(error),
                 Err(Failure::Read(ReadError::Frozen(wanted))) if call.spec.is_write() => {
+                    let wanted = &wanted[0];
                     let frame = self.frames.iter().find(|(stub, _)| *stub == wanted.stub).map(|(_, frame)| frame.clone());
                     let frame = frame.expect("a segment has what was written to it");
-                    let is_needed = self.evaluate(self.hlc.max(hlc).next(0), 0, false, |view| tiering::thaw(view, &wanted, &frame));
+                    let is_needed = self.evaluate(self.hlc.max(hlc).next(0), 0, false, |view| tiering::thaw(view, wanted, &frame));
                     assert_eq!(is_needed, Ok(true));
                     // The command comes again, later.
                     hlc = self.hlc.next(0);

@@ -56,7 +56,8 @@ pub(super) fn ask_whole(tablet: &Arc<dyn Tablet>, bucket: Option<&Bucket>, hlc: 
         match call.try_evaluate(&mut View::new(&whole, &mut nothing, hlc)) {
             Ok(reply) => return reply,
             Err(Failure::Reply(error)) => return Reply::Error(error),
-            Err(Failure::Read(ReadError::Frozen(wanted))) => {
+            Err(Failure::Read(ReadError::Frozen(mut wanted))) => {
+                let wanted = wanted.swap_remove(0);
                 assert_eq!(
                     wanted.segment.detached,
                     Hlc::ZERO,

@@ -4,7 +4,7 @@
 
 use super::{Call, Keys, Merge, Run, Spec};
 use crate::{
-    ErrorReply, Failure, Reply, View,
+    ErrorReply, Failure, ReadError, Reply, View,
     change_stream::{OFF, Position, Role, State, Takeover},
     mirror::{Batch, MALFORMED, ShardStatus},
     session,
@@ -132,8 +132,12 @@ fn apply(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     if page.level > view.level() {
         return Err(OLDER.into());
     }
-    for change in &page.changes {
-        if !view.apply_mirrored(stream, change)? {
+    for (nth, change) in page.changes.iter().enumerate() {
+        let mut is_applied = view.apply_mirrored(stream, change);
+        if let Err(Failure::Read(ReadError::Frozen(wanted))) = &mut is_applied {
+            view.add_wanted(wanted, &page.changes[nth..])?;
+        }
+        if !is_applied? {
             (position.id, is_drained) = (change.id.previous().ok_or(MALFORMED)?, false);
             break;
         }

@@ -21,7 +21,7 @@ impl View<'_> {
         }
         let corrupt = |reason| ReadError::Corrupt { key: meta_key.to_vec(), reason };
         let segment = self.segment(stub.segment)?.ok_or_else(|| corrupt("its value lies in a segment that the shard does not know"))?;
-        Err(ReadError::Frozen(Box::new(Wanted { meta_key: meta_key.clone(), stub, segment })))
+        Err(ReadError::Frozen(vec![Wanted { meta_key: meta_key.clone(), stub, segment }]))
     }
 
     /// Remembers that the record read last is used, where it may count as old soon.
@@ -41,7 +41,7 @@ impl View<'_> {
     pub(crate) fn wanted(&mut self, key: &[u8]) -> Result<Option<Wanted>, Failure> {
         let Some(Payload::Frozen(stub)) = self.load(key)?.and_then(|record| record.body.payload()) else { return Ok(None) };
         match self.frame(&self.locate(key), stub) {
-            Err(ReadError::Frozen(wanted)) => Ok(Some(*wanted)),
+            Err(ReadError::Frozen(mut wanted)) => Ok(wanted.pop()),
             found => found.map(|_| None).map_err(Failure::Read),
         }
     }

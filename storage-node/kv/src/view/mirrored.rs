@@ -4,13 +4,14 @@
 
 use super::View;
 use crate::{
-    Effect, ErrorReply, Failure, Family,
+    Effect, ErrorReply, Failure, Family, ReadError,
     change_stream::{Change, NoteKind},
     error::shown,
     limits,
     mirror::MALFORMED,
     record::{self, Due, Payload, Prefix, Record, SideKind, SideRecord},
     staging::Staging,
+    tiering::Wanted,
 };
 use bytes::Bytes;
 use strata_base::Hlc;
@@ -49,6 +50,25 @@ impl View<'_> {
         self.name_notes(|_, _| change.note.operation.clone());
         self.written.clear();
         Ok(true)
+    }
+
+    /// Adds the cold values that later changes will need. One by one, a large batch could take so long that the first are cold again.
+    pub(crate) fn add_wanted(&mut self, wanted: &mut Vec<Wanted>, later: &[Change]) -> Result<(), Failure> {
+        for change in later.iter().filter(|change| change.note.kind == NoteKind::Patch && !change.rows.is_empty()) {
+            if wanted.len() >= limits::MIRROR_THAWS_MAX {
+                break;
+            }
+            let key = self.enter(&change.key)?;
+            if let Some(Payload::Frozen(stub)) = self.load_stored(key)?.and_then(|record| record.body.payload())
+                && wanted.iter().all(|known| known.stub != stub)
+            {
+                match self.frame(&change.key, stub) {
+                    Err(ReadError::Frozen(more)) => wanted.extend(more),
+                    fetched => drop(fetched?),
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Selects the database of a meta key, and returns its user key.

@@ -6,10 +6,13 @@ use strata_base::{
     StreamRole::{self, Primary, Standby, Successor},
 };
 use strata_kv::{
-    Reply,
+    Failure, ReadError, Reply,
     change_stream::{NoteKind, Wanted, end_of},
-    limits::MIRROR_FLUSH_KEYS_MAX,
+    command,
+    limits::{MIRROR_FLUSH_KEYS_MAX, MIRROR_THAWS_MAX},
     mirror::{Batch, Page, Plan, ShardStatus, Trouble, plan},
+    record::Stub,
+    tiering::{self, Old, Search, Segment, Uploaded},
 };
 
 fn table(stream: u64, shards: u16, role: StreamRole) -> Table {
@@ -171,4 +174,31 @@ fn a_demotion_that_is_over_promotes_nobody() {
     assert_eq!(code(standby.send(late[0].words())), "OK");
     switch_over(&mut source, &mut standby);
     assert_eq!(standby.ask("GETDEL k"), Reply::bulk("kept"));
+}
+
+#[test]
+fn a_batch_asks_for_its_cold_values_together() {
+    let (mut source, mut standby) = (table(1, 1, Primary), table(2, 1, Standby));
+    let append =
+        |source: &mut Table, bytes| (0..200).for_each(|nth| drop(source.ask(&format!("RPUSH list:{} {}", nth / 2, "x".repeat(bytes)))));
+    append(&mut source, 3_000);
+    catch_up(&mut source, &mut standby);
+    let (from, now_ms, number_min, sparse) = Default::default();
+    let search = Search { from, now_ms, unused_since_ms: u64::MAX, bytes_max: 1 << 20, keys_max: 1_000, number_min, sparse };
+    let found = tiering::find(&standby.shards[0].1, &search).expect("a map is readable");
+    let (incarnation, shard, object, bytes, attached, detached, origin) = Default::default();
+    let segment = Segment { incarnation, shard, object, bytes, attached, detached, origin };
+    let stub = |offset| Stub { segment: found.number, offset, bytes: 1, crc32: 0 };
+    let uploaded =
+        Vec::from_iter((0..).zip(found.old).map(|(nth, Old { meta_key, record, .. })| Uploaded { meta_key, record, stub: stub(nth) }));
+    standby.evaluate(0, |view| tiering::freeze(view, found.number, &segment, &uploaded).map(|_| Reply::OK).expect("a map is readable"));
+
+    append(&mut source, 1);
+    let call = command::parse(read(&mut source, &mut standby).0[0].words()).expect("it is a call");
+    standby.evaluate(0, |view| {
+        let Err(Failure::Read(ReadError::Frozen(mut wanted))) = call.try_evaluate(view) else { panic!("the lists are cold") };
+        wanted.dedup();
+        assert_eq!(wanted.len(), MIRROR_THAWS_MAX);
+        Reply::OK
+    });
 }

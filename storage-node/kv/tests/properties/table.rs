@@ -50,7 +50,7 @@ impl Table {
             .for_each(|shard| drop(self.evaluate(shard, |view| settle(view, &wanted).map(|_| Reply::OK).expect("a map is readable"))));
     }
 
-    fn evaluate(&mut self, shard: usize, run: impl FnOnce(&mut View<'_>) -> Reply) -> Reply {
+    pub fn evaluate(&mut self, shard: usize, run: impl FnOnce(&mut View<'_>) -> Reply) -> Reply {
         let ((slots, store), mut overlay, hlc) = (&mut self.shards[shard], Overlay::default(), self.hlc.next(0));
         let facts = Facts {
             level: FeatureLevel::NEWEST,

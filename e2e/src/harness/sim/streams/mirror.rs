@@ -90,8 +90,10 @@ impl Simulation {
                 None => Stage::Read(pass, since),
             }),
             Stage::Apply(batches, _) => {
+                // A router repeats what was not executed, for a while.
+                let is_repeated = replies.contains(&None) && self.draws.streams.u8(..8) > 0;
                 batches.iter().zip(replies).try_for_each(|(batch, reply)| self.judge_apply(batch, reply))?;
-                None
+                is_repeated.then(|| self.send_batches(own, batches))
             }
         };
         Ok(next.unwrap_or_default())

@@ -225,7 +225,7 @@ impl<T> DiskRead<T> {
             Err(ReadError::Frozen(first)) => {
                 let all = wanted_by(&ViewReader(tablet.snapshot()), &command.call, hlc, facts);
                 let wanted = all.into_iter().filter(|wanted| frames.iter().all(|(stub, _)| *stub != wanted.stub)).collect::<Vec<_>>();
-                let wanted = if wanted.is_empty() { vec![*first] } else { wanted };
+                let wanted = if wanted.is_empty() { first } else { wanted };
                 let grant = Grant { tablet, generation, hlc, facts, moment: None, length, uses, was_split };
                 DiskReadDone::Frozen(Box::new(DiskRead { grant, deadline_ms, command, frames }), wanted)
             }

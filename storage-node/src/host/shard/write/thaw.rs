@@ -97,7 +97,7 @@ impl<T> Replica<T> {
         queued.command.room.halt();
         let ReadError::Frozen(wanted) = lacks else { return cx.env.refuse(queued.command.token, NotDone::Loading) };
         cx.env.refuse(queued.command.token, NotDone::Frozen);
-        self.begin_thaw(cx, *wanted);
+        wanted.into_iter().for_each(|wanted| self.begin_thaw(cx, wanted));
     }
 
     /// A command in the queue needs a value from the bucket.
