@@ -31,6 +31,10 @@ use bytes::Bytes;
 pub const OFF: ErrorReply =
     ErrorReply::fixed("CHANGESOFF the table has no change stream: set spec.changes, or --changes of a standalone node");
 
+/// A shard was asked for the stream as if it were a key.
+pub const VIRTUAL: ErrorReply =
+    ErrorReply::fixed("ERR __changes__ is the change stream: use XREAD, XRANGE or XINFO STREAM, outside transactions and scripts");
+
 /// The row by which a node asks a leader for its log. Clients cannot name it, and the host answers it without evaluation.
 pub static READ_LOG: Spec = Spec {
     name: "changes|log",

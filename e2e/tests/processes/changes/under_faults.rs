@@ -2,7 +2,7 @@
 //!
 //! `STRATA_SCALE=50 STRATA_SCENARIO_SECONDS=1800` makes it a million writes.
 
-use super::{Program, json_events, lacks_tools, next_millisecond, numbers};
+use super::{DEADLINE, Program, entries, json_events, lacks_tools, next_millisecond, numbers};
 use crate::{
     follow::servers::Redis,
     retries::{Persistent, kill_leader, scale, until_counted},
@@ -112,7 +112,8 @@ fn consumers_get_every_change_once_while_leaders_die_and_shards_split() -> Resul
         let start_ms = next_millisecond(&mut Connection::open(ports[0]).await?).await?;
 
         let (ledger, deaths) = (Ledger::default(), 3 + scale() / 4);
-        let writers = try_join_all((0..WRITERS).map(|writer| ledger.write(writer, Persistent::new(cluster, writer), scene.seed)));
+        let writers = 0..WRITERS * scale().isqrt();
+        let writers = try_join_all(writers.map(|writer| ledger.write(writer, Persistent::new(cluster, writer), scene.seed)));
         let trouble = async {
             for death in 0..deaths {
                 // Each program loses its own node in one round of three.
@@ -126,7 +127,10 @@ fn consumers_get_every_change_once_while_leaders_die_and_shards_split() -> Resul
                     cluster.begin_split(cluster.shards()[death / 2]).await?;
                 }
                 kill_leader(cluster, death % 3, false).await?;
-                until_counted(&ledger.changes, (ledger.changes.get() + 2_000).max((death + 1) * 20_000 * scale() / deaths)).await?;
+                let goal = (ledger.changes.get() + 2_000).max((death + 1) * 20_000 * scale() / deaths);
+                while ledger.changes.get() < goal {
+                    until_counted(&ledger.changes, goal.min(ledger.changes.get() + 2_000)).await?;
+                }
                 programs.iter_mut().try_for_each(Program::check_alive)?;
             }
             ledger.is_over.set(true);
@@ -142,5 +146,33 @@ fn consumers_get_every_change_once_while_leaders_die_and_shards_split() -> Resul
         say(format!("changes: the cache equals the source in all {} keys", cache.client.get::<usize>("DBSIZE").await? - 1));
         Program::json(folder, ports[1], &[start_ms, end_ms])?.expect_end(None).await?;
         ledger.check(folder)
+    })
+}
+
+#[test]
+fn a_node_serves_the_stream_from_its_first_connection() -> Result<(), Failure> {
+    play_archived("a_node_serves_the_stream_from_its_first_connection", Options::three_nodes(3), async |scene, _| {
+        let cluster = &mut scene.cluster;
+        cluster.bootstrap_archived().await?;
+        cluster.set_role(Some(StreamRole::Primary)).await?;
+        Connection::open(cluster.ports(0).plain).await?.expect("SET only 1", "OK").await?;
+        for node in [0, 1, 2] {
+            let port = cluster.ports(node).plain;
+            cluster.kill(node);
+            // Without a pause, so that the call comes before the node has read its catalog.
+            let read = tokio::time::timeout(DEADLINE, async {
+                loop {
+                    match Connection::open(port).await {
+                        Ok(mut client) => return client.call("XREAD BLOCK 0 STREAMS __changes__ 0").await,
+                        Err(_) => tokio::task::yield_now().await,
+                    }
+                }
+            });
+            let (restarted, read) = tokio::join!(cluster.restart(node), read);
+            let reply = restarted.and(read.map_err(Failure::of("wait for the node"))?)?;
+            let is_temporary = ["try again", "not executed"].iter().any(|words| reply.to_string().contains(words));
+            Failure::unless(entries(&reply).len() == 1 || is_temporary, || format!("node {node} answers {reply}"))?;
+        }
+        Ok(())
     })
 }

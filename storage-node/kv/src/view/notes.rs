@@ -3,7 +3,7 @@
 use super::View;
 use crate::{
     Effect, ErrorReply, Failure, Family, Read, ReadError,
-    change_stream::{self, Note, NoteKind, Role, STATE_KEY, State},
+    change_stream::{self, Note, NoteKind, Role, STATE_KEY, State, VIRTUAL},
     command::Call,
     mirror::ShardStatus,
     record,
@@ -57,8 +57,6 @@ impl View<'_> {
 
     /// Refuses to take the change stream for a stored one, which would look empty.
     pub(super) fn check_not_virtual(&self, key: &[u8]) -> Result<(), Failure> {
-        const VIRTUAL: ErrorReply =
-            ErrorReply::fixed("ERR __changes__ is the change stream: use XREAD, XRANGE or XINFO STREAM, outside transactions and scripts");
         if change_stream::is_name(key) && self.stream_status()?.is_some() { Err(VIRTUAL.into()) } else { Ok(()) }
     }
 

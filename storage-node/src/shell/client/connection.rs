@@ -292,7 +292,7 @@ impl Connection {
         Pipeline { waiting, batch, .. }: &mut Pipeline,
     ) -> Option<(Call, Timer)> {
         let target =
-            self.router.target(batch, self.session.port, &call).filter(|_| !self.has_tickets_for(&call) && !self.reads_stream(&call));
+            self.router.target(batch, self.session.port, &call).filter(|_| !self.has_tickets_for(&call) && !change_stream::may_read(&call));
         let Some(target) = target else { return Some((call, timer)) };
         let leased = match !call.spec.is_write() && batch.may_answer_at_once(target.shard) {
             true => self.router.read_at_once(&call, target, self.reads_followers(&call), &mut self.rng),
@@ -353,10 +353,13 @@ impl Connection {
 
     /// The long way of a call, while nothing else of the connection is under way. None if the connection ends before there is a reply.
     async fn route(&mut self, call: Call, follower_deadline: Instant, output: &mut BytesMut) -> io::Result<Option<Reply>> {
-        if self.reads_stream(&call) {
-            self.socket.send(output).await?;
-            return Ok(self.read_stream(&call).await);
+        if change_stream::may_read(&call) {
+            return Box::pin(self.route_stream(call, follower_deadline, output)).await;
         }
+        self.route_to_shards(call, follower_deadline, output).await
+    }
+
+    async fn route_to_shards(&mut self, call: Call, follower_deadline: Instant, output: &mut BytesMut) -> io::Result<Option<Reply>> {
         if self.reads_followers(&call)
             && let Some(reply) = self.router.read_follower(&call, follower_deadline).await
         {

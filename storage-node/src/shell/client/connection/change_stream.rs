@@ -5,22 +5,45 @@ use super::{
     blocked::{Blocked, attend},
 };
 use crate::shell::client::{registry::Seat, router::Router};
-use std::sync::atomic::Ordering::Relaxed;
+use bytes::BytesMut;
+use std::{io, sync::atomic::Ordering::Relaxed};
 use strata_kv::{
     ErrorReply, Reply,
     change_stream::{self, Request},
     command::Call,
     mirror::{MALFORMED, ReadRequest},
 };
+use tokio::time::Instant;
+
+/// Whether a call reads the stream, if its table has one.
+pub(super) fn may_read(call: &Call) -> bool {
+    call.spec.name == "mirror|read" || change_stream::is_request(call)
+}
 
 impl Connection {
-    /// Without a stream, `__changes__` is a key like any other.
-    pub(super) fn reads_stream(&self, call: &Call) -> bool {
-        call.spec.name == "mirror|read" || (change_stream::is_request(call) && self.router.has_stream())
+    /// Without a stream, `__changes__` is a key like any other. A node that has just started hears from that key's shard that there is one.
+    pub(super) async fn route_stream(
+        &mut self,
+        call: Call,
+        follower_deadline: Instant,
+        output: &mut BytesMut,
+    ) -> io::Result<Option<Reply>> {
+        const UNHEARD: ErrorReply = ErrorReply::fixed("ERR the change stream is being turned on or off; try again");
+        if !self.router.has_stream() && change_stream::is_request(&call) {
+            let reply = self.route_to_shards(call.clone(), follower_deadline, output).await?;
+            if reply != Some(Reply::Error(change_stream::VIRTUAL)) {
+                return Ok(reply);
+            }
+            if !self.router.await_stream().await {
+                return Ok(Some(Reply::Error(UNHEARD)));
+            }
+        }
+        self.socket.send(output).await?;
+        Ok(self.read_stream(&call).await)
     }
 
     /// None if the connection ends before there is a reply. All earlier replies are sent.
-    pub(super) async fn read_stream(&mut self, call: &Call) -> Option<Reply> {
+    async fn read_stream(&mut self, call: &Call) -> Option<Reply> {
         // A consumer that reads the key of an event must not get an older value from a follower.
         self.writes.begin();
         let _counted = call.patience().map(|_| Blocked::new(&self.node, self.router.table_name(), call));

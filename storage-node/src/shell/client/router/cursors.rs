@@ -147,6 +147,11 @@ impl Router {
         str::from_utf8(self.table_name()).is_ok_and(|name| self.routes().catalog().streams.contains_key(name))
     }
 
+    /// Whether it has one within the deadline of a command.
+    pub async fn await_stream(&self) -> bool {
+        self.await_route(command_deadline(), |_| self.has_stream().then_some(())).await.is_some()
+    }
+
     /// One round. The caller waits for the watermark to reach `goal`, unless that is zero.
     pub(super) async fn advance(&self, reader: &mut Reader, goal: Hlc) -> Result<(), Failed> {
         const STALLED: ErrorReply =
