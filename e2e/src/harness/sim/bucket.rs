@@ -55,6 +55,8 @@ pub(super) struct Bucket {
     pub(super) is_down: bool,
     /// Whether it forgets the next upload in several parts, once it has one of them.
     pub(super) forgets_upload: bool,
+    /// The keys of writes that have timed out, and so may still take effect.
+    pub(super) timed_out: BTreeSet<String>,
     pub(super) restores: u64,
     /// Whether a life was lost that had promised nothing yet, but may have left its first document.
     has_unborn: bool,
@@ -135,6 +137,7 @@ impl Bucket {
             last_owner: None,
             is_down: false,
             forgets_upload: false,
+            timed_out: BTreeSet::new(),
             restores: 0,
             has_unborn: false,
             compared: 0,
@@ -188,6 +191,9 @@ impl Bucket {
     /// Answers a request, and forgets the upload that it belongs to where that was to happen. Whether it did.
     fn answer(&mut self, now_ms: u64, request: &Request) -> (Answer, bool) {
         let answer = self.store.answer(now_ms, request.clone());
+        if request.is_write() && answer.result.as_ref().is_err_and(|error| error.class == ErrorClass::Timeout) {
+            self.timed_out.insert(request.key().to_owned());
+        }
         if matches!(request, Request::Put { key, .. } if matches!(layout().parse(key), Ok(Name::Segment(..)))) {
             *if answer.result.is_ok() { &mut self.segment_uploads.0 } else { &mut self.segment_uploads.1 } += 1;
         }

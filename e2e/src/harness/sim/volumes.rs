@@ -19,7 +19,7 @@ use super::{
 };
 use fastrand::Rng;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 use strata_engine::{
     objects::{FaultyObjects, MemoryObjects, PerMille, Request, SimulatedObjects},
     tier::{Answered, layout::Name},
@@ -88,13 +88,14 @@ impl Simulation {
         }
         self.are_volumes_old = true;
         let before = self.archived_names();
+        let late = self.bucket.as_ref().map(|bucket| bucket.timed_out.clone()).unwrap_or_default();
         self.start_all();
         let is_noticed = |simulation: &Simulation| simulation.reports().iter().all(|report| has_problem(report, "VolumesBehind"));
         let noticed = self.until(self.queue.now() + ARCHIVED_BOUND, is_noticed)?;
         must_live(noticed, || format!("all volumes went back, and not every node says so: {}", self.restoring()))?;
         self.until(self.queue.now() + 10 * SECOND, |_| false)?;
-        if self.archived_names() != before {
-            return Err(Check::Bucket.says("volumes that went back were archived"));
+        if let Some(key) = self.archived_names().symmetric_difference(&before).find(|key| !late.contains(*key)) {
+            return Err(Check::Bucket.says(format!("volumes that went back were archived: {key}")));
         }
         Ok(())
     }
@@ -212,7 +213,7 @@ impl Simulation {
     }
 
     /// What is in the bucket, but for signs of life.
-    fn archived_names(&self) -> Vec<String> {
+    fn archived_names(&self) -> BTreeSet<String> {
         let keys = self.bucket.as_ref().map(|bucket| bucket.store.inner().keys()).unwrap_or_default();
         keys.into_iter().filter(|key| !matches!(layout().parse(key), Ok(Name::Owner | Name::Beat(_)))).collect()
     }
