@@ -248,8 +248,8 @@ fn a_mirror_outlasts_a_slow_search_in_the_bucket_beside_many_consumers() -> Resu
     play_pair(NAME, Options::one_node(1), async |east, west, (_, bucket)| {
         expect(east, &[("INCR n:1", "2")]).await?;
         east.cut_logs().await?;
-        // A search has more than a dozen round trips, and the mirror waits 30 s for a reply.
-        bucket.set_delay(Duration::from_millis(2_500));
+        // A search has more than ten round trips, and the mirror waits 30 s for a reply.
+        bucket.set_delay(Duration::from_millis(3_500));
         let mut consumers = try_join_all((0..8).map(|_| Connection::open(port(east)))).await?;
         try_join_all(consumers.iter_mut().map(|consumer| consumer.send(&["XREAD BLOCK 0 STREAMS __changes__ 0"]))).await?;
         let (_mirror, mut reader) = (mirror(east, west)?, Connection::open(port(west)).await?);
