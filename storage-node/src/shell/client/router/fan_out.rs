@@ -1,6 +1,6 @@
 //! Calls for several shards. A part whose shard splits before it is done is divided again, so no slot is missed and none is asked twice.
 
-use super::{Router, Target};
+use super::{Router, Target, replies::merge};
 use futures_util::future::{BoxFuture, join_all};
 use strata_base::SlotRange;
 use strata_kv::{command::Call, resp::Reply, session::Port};
@@ -29,7 +29,7 @@ impl Router {
                     None => (part.key_order, self.route_split(part.call, deadline).await),
                 }
             });
-            call.merge(join_all(under_way).await)
+            merge(&call, join_all(under_way).await)
         })
     }
 
@@ -38,7 +38,7 @@ impl Router {
         match self.shards_for(port, deadline).await {
             Ok(targets) => {
                 let replies = self.ask_each(&call, targets, deadline).await;
-                call.merge(replies.into_iter().map(|(_, reply)| (Vec::new(), reply)).collect())
+                merge(&call, replies.into_iter().map(|(_, reply)| (Vec::new(), reply)).collect())
             }
             Err(refusal) => refusal,
         }

@@ -1,5 +1,6 @@
 //! What a client hears of a command that was not executed, or may have been.
 
+use super::REPLACED;
 use crate::{
     host::{NotDone, Outcome},
     shell::s3::cold_values,
@@ -20,6 +21,24 @@ pub(super) fn to_reply(port: Port, outcome: Outcome) -> Reply {
 
 pub(super) fn unknown(reason: &str) -> Reply {
     Reply::Error(ErrorReply::new(format!("UNKNOWN the command may have been applied: {reason}")))
+}
+
+/// One reply from those of several shards. A write counts as not executed only if no shard can have executed its part.
+pub(super) fn merge(call: &Call, replies: Vec<(Vec<usize>, Reply)>) -> Reply {
+    let is_unknown = |reply: &&Reply| matches!(reply, Reply::Error(error) if error.text().starts_with("UNKNOWN "));
+    let lost = replies.iter().map(|(_, reply)| reply).find(is_unknown).cloned();
+    let has_executed_part = replies.iter().any(|(_, reply)| !matches!(reply, Reply::Error(_)));
+    let merged = call.merge(replies);
+    match &merged {
+        // After `REPLACED` the whole call is repeated in the new table, so the parts in the old one do not count.
+        Reply::Error(error) if call.spec.is_write() && merged != REPLACED => {
+            match error.text().split_once("; the command was not executed") {
+                Some((cause, _)) if has_executed_part => unknown(&format!("only some shards executed it ({cause}), try again")),
+                _ => lost.unwrap_or(merged),
+            }
+        }
+        _ => merged,
+    }
 }
 
 pub(super) fn nobody_leads(port: Port) -> Reply {
@@ -48,6 +67,30 @@ fn overdue(port: Port, why: NotDone) -> Reply {
         }
         (Port::Plain, NotDone::Busy | NotDone::Deadline) => {
             Reply::Error(ErrorReply::fixed("ERR shard is busy; the command was not executed, try again"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_that_some_shards_executed_is_not_called_unexecuted() {
+        let (refused, lost) = (nobody_leads(Port::Plain), unknown("the node did not answer in time"));
+        let partly = unknown("only some shards executed it (ERR shard has no leader), try again");
+        let full = Reply::Error(ErrorReply::fixed("OOM the disk is full"));
+        for (request, parts, expected) in [
+            ("MSET a 1 b 2", [&refused, &Reply::OK], &partly),
+            ("FLUSHALL", [&Reply::OK, &refused], &partly),
+            ("DEL a b", [&refused, &lost], &lost),
+            ("DEL a b", [&refused, &refused], &refused),
+            ("EXISTS a b", [&refused, &Reply::Integer(1)], &refused),
+            ("MSET a 1 b 2", [&Reply::OK, &full], &full),
+            ("MSET a 1 b 2", [&Reply::OK, &REPLACED], &REPLACED),
+        ] {
+            let call = strata_kv::command::parse(request.split(' ').map(Into::into).collect()).expect("a well-formed call");
+            assert_eq!(&merge(&call, parts.map(|part| (Vec::new(), part.clone())).into()), expected, "{request}: {parts:?}");
         }
     }
 }
