@@ -143,3 +143,16 @@ fn a_script_ends_at_its_limits_and_leaves_nothing() {
         assert_eq!(shard.tablet, MapStore::default());
     }
 }
+
+#[test]
+fn a_stream_after_the_limit_of_deliveries_still_shows_that_it_has_pending_entries() {
+    let mut shard = Shard::default();
+    for (key, entries) in [("{t}long", 49_152), ("{t}short", 3)] {
+        shard.ask(["XGROUP", "CREATE", key, "g", "0", "MKSTREAM"]);
+        (0..entries).for_each(|_| drop(shard.ask(["XADD", key, "*", "f", "v"])));
+    }
+    shard.ask("XREADGROUP GROUP g c STREAMS {t}short >".split(' '));
+    let Reply::Named(streams) = shard.ask("XREADGROUP GROUP g c STREAMS {t}long {t}short > 0".split(' ')) else { panic!("no streams") };
+    let counts: Vec<_> = streams.iter().map(|(_, entries)| if let Reply::Array(entries) = entries { entries.len() } else { 0 }).collect();
+    assert_eq!(counts, [49_152, 1]);
+}

@@ -55,9 +55,10 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
     }
     let (mut found, mut left) = (Vec::new(), deliveries_max(view));
     for (key, after) in wanted {
-        let count = options.count.min(left);
+        // An empty history would tell the consumer that it has no pending entries.
+        let count = options.count.min(left.max(u64::from(after.is_some())));
         if let Some(entries) = read(key, (group, consumer), after, (count, options.is_acknowledged), view)? {
-            left -= entries.len() as u64;
+            left = left.saturating_sub(entries.len() as u64);
             found.push((Reply::Bulk(key.clone()), Reply::Array(entries)));
         }
     }
