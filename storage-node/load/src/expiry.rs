@@ -13,6 +13,9 @@ const YEAR_MILLIS: f64 = 366.0 * 86_400_000.0;
 /// Maximum time to live of a number whose unit neither a flag nor its column's name gives. A week in milliseconds reads as 19 years, and a time since 1970 as more than 50.
 pub(crate) const UNMARKED_TTL_MILLIS_MAX: f64 = 10.0 * YEAR_MILLIS;
 
+/// The start of the year 1980, in milliseconds since the Unix epoch.
+pub(crate) const YEAR_1980_MILLIS: u64 = 315_532_800_000;
+
 /// The end of the year 9999, in milliseconds since the Unix epoch.
 const UNIX_MILLIS_MAX: f64 = 253_402_300_800_000.0;
 
@@ -100,7 +103,7 @@ pub(crate) fn ttl_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, Str
     within(millis).ok_or_else(|| format!("{}is not a time to live: write seconds from 0 on, a duration such as PT30M, or null", is(cell)))
 }
 
-/// The unit of a time to live without `--time-unit`: seconds in a column named like `ttl_seconds`. A number in one like `ttl_ms`, `ttlMillis` or
+/// The unit of a number without `--time-unit`: seconds in a column named like `ttl_seconds`. A number in one like `ttl_ms`, `ttlMillis` or
 /// `TTL (days)` is refused.
 pub(crate) fn named_unit(column: &[u8], cell: &Cell) -> Result<Option<Unit>, String> {
     let is_same_word = |one: &u8, next: &u8| {

@@ -89,12 +89,21 @@ impl<'a> Table<'a> {
                 let unit = self.options.time_unit.map_or_else(|| expiry::named_unit(&column.name, &cell), |unit| Ok(Some(unit)))?;
                 row.expire_ms = expiry::ttl_ms(&cell, unit)?.map(|ttl_ms| self.now_ms + ttl_ms);
             }
-            (Role::ExpiresAt, cell) => match (row.expire_ms, expiry::unix_ms(&cell, self.options.time_unit)?) {
+            (Role::ExpiresAt, cell) => match (row.expire_ms, self.expire_time(column, &cell)?) {
                 (Some(_), Some(_)) => return Err("is set beside \"ttl_seconds\": set only one of them in a row".to_owned()),
                 (by_ttl, by_time) => row.expire_ms = by_ttl.or(by_time),
             },
         }
         Ok(())
+    }
+
+    fn expire_time(&self, column: &Used, cell: &Cell) -> Result<Option<u64>, String> {
+        let unix_ms = expiry::unix_ms(cell, self.options.time_unit)?;
+        // Days, hours or minutes since 1970 would pass for seconds in the 1970s, and their rows for expired.
+        if self.options.time_unit.is_none() && unix_ms.is_some_and(|unix_ms| (1..expiry::YEAR_1980_MILLIS).contains(&unix_ms)) {
+            expiry::named_unit(&column.name, cell)?;
+        }
+        Ok(unix_ms)
     }
 
     fn key(&self, text: Bytes) -> Bytes {

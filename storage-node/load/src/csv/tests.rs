@@ -95,6 +95,15 @@ fn a_row_that_resembles_the_header_is_not_dropped() {
 }
 
 #[test]
+fn days_since_1970_do_not_pass_for_expired_rows() {
+    let (days, flag) = ("key,value,expiry_day\na,x,21915\n", "--expires-at-column expiry_day");
+    let error = load(days.as_bytes(), flag).expect_err("the unit is not given").to_string();
+    assert!(error.contains("--time-unit d"), "{error}");
+    check(days, &format!("{flag} --time-unit d"), &["a 'x' @1893456000000"]);
+    check(&days.replace("21915", "1893456000"), flag, &["a 'x' @1893456000000"]);
+}
+
+#[test]
 fn rounded_keys_and_escaped_backslashes_are_counted() {
     let (flags, text) = (Flags::of(""), "key,value\n7.0,a\n1.23457E+15,a\n7,a\nv1.0,\"C:\\\\dir,x\"\n8,\\\\host\n");
     let mut rows = Rows::open(text.as_bytes(), flags.table(), &flags.csv).expect("it has a header").expect("it has rows");
