@@ -116,7 +116,7 @@ impl Server {
                 Some("NOPERM" | "NOAUTH") => "use a user that may run it",
                 Some("MOVED" | "ASK") => "do not move slots or fail over meanwhile",
                 Some("READONLY") => "name the primary",
-                Some("NOREPLICAS") => "allow writes with CONFIG SET min-replicas-to-write 0",
+                Some("NOREPLICAS") if !reply.is_temporary() => "allow writes with CONFIG SET min-replicas-to-write 0",
                 _ => continue,
             };
             return Err(self.endpoint.fails(format!("refuses {} ({}): {remedy}", request.name(), reply.error().unwrap_or_default())));

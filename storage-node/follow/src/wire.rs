@@ -108,7 +108,8 @@ impl Reply {
     /// Whether it is an error that is about the state of the server, and not about the command.
     pub(crate) fn is_temporary(&self) -> bool {
         const CODES: &[&str] = &["UNKNOWN", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "BUSY", "OOM", "MISCONF"];
-        self.code().is_some_and(|code| CODES.contains(&code)) || self.error().is_some_and(|error| error.ends_with("try again"))
+        self.code().is_some_and(|code| CODES.contains(&code))
+            || self.error().is_some_and(|error| error.ends_with("try again") || error.contains("not executed, try again"))
     }
 }
 
@@ -155,4 +156,17 @@ pub(crate) fn closed() -> io::Error {
 
 fn not_resp() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "the reply is not in the Redis protocol")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_zone_is_temporary_and_a_fenced_redis_is_not() {
+        let of_strata =
+            "NOREPLICAS no replica in a second zone is up to date; the command was not executed, try again or lower durability.zones";
+        assert!(Reply::Error(of_strata.into()).is_temporary());
+        assert!(!Reply::Error("NOREPLICAS Not enough good replicas to write.".into()).is_temporary());
+    }
 }
