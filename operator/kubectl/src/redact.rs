@@ -24,10 +24,17 @@ pub fn object(value: &mut Value) {
 pub fn urls(text: &str) -> String {
     let mut pieces = text.split("://");
     let first = pieces.next().unwrap_or_default().to_owned();
-    pieces.fold(first, |done, piece| match piece.split(['/', '"', ' ', '\n']).next().and_then(|authority| authority.rfind('@')) {
+    pieces.fold(first, |done, piece| match end_of_credentials(piece) {
         Some(at) => done + "://" + REDACTED + &piece[at..],
         None => done + "://" + piece,
     })
+}
+
+/// The position of the `@` in the text after `://`. People leave the `/` of a password unencoded, so after a colon the path counts too.
+fn end_of_credentials(text: &str) -> Option<usize> {
+    let url = text.split(['"', ' ', '\n']).next()?;
+    let authority = url.split('/').next()?;
+    if authority.contains(':') { url.rfind('@') } else { authority.rfind('@') }
 }
 
 #[cfg(test)]
@@ -43,8 +50,10 @@ mod tests {
                 "message": format!("https://{secret}@s3.example and http://s3.example/a@b"),
             }]})
         };
-        let mut list = with("user:p@ss");
-        object(&mut list);
-        assert_eq!(urls(&list.to_string()), with(REDACTED).to_string());
+        for secret in ["user:p@ss", "user:ab/cd+ef==", "user:12/p@ss", "token"] {
+            let mut list = with(secret);
+            object(&mut list);
+            assert_eq!(urls(&list.to_string()), with(REDACTED).to_string());
+        }
     }
 }
