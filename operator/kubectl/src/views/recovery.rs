@@ -82,9 +82,9 @@ impl View for Recovery {
         let bucket = self
             .archived_until
             .as_ref()
-            .map_or("There is no archive.".to_owned(), |time| format!("The bucket adds all up to {time} at least."));
+            .map_or("The status shows no archived writes.".to_owned(), |time| format!("The bucket adds all up to {time} at least."));
         format!(
-            "{}{}\nWrites after LAST-WRITE may be lost. {bucket}\nIf one of these stores can come back, wait for it: then nothing is lost.\n\
+            "{}{}\nWrites after LAST-WRITE may be lost. {bucket}\nIf enough stores for a majority can come back, wait for them: then nothing is lost.\n\
              Otherwise make sure that their machines are off. They can never return, and their volumes are deleted:\n\n  \
              kubectl strata recover {} --namespace {} --confirm {}\n",
             table(["SHARD", "SLOTS", "SURVIVOR", "LAST-WRITE", "MISSING-STORES"], self.quorum_lost.iter().map(row)),
