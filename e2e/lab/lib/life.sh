@@ -8,12 +8,13 @@ up() {
   nodes=3 disks=4 disk_size=''
   while (($#)); do
     case $1 in
-      --owner) owner=${2:-} && shift 2 ;;
-      --nodes) nodes=${2:-} && shift 2 ;;
-      --disks) disks=${2:-} && shift 2 ;;
-      --disk-size) disk_size=${2:-} && shift 2 ;;
+      --owner) owner=${2:-} ;;
+      --nodes) nodes=${2:-} ;;
+      --disks) disks=${2:-} ;;
+      --disk-size) disk_size=${2:-} ;;
       *) misuse "up does not know '$1'" ;;
     esac
+    shift 2 || misuse "$1 needs a value"
   done
   [[ $nodes =~ ^[1-9]$ ]] || misuse "--nodes is a number from 1 to 9, not '$nodes'"
   [[ $disks =~ ^[1-9]$ ]] || misuse "--disks is a number from 1 to 9, not '$disks'"

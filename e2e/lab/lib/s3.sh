@@ -12,9 +12,10 @@ s3() {
   shift || true
   while (($#)); do
     case $1 in
-      --data) data=${2:-} && shift 2 ;;
+      --data) data=${2:-} ;;
       *) misuse "s3 does not know '$1'" ;;
     esac
+    shift 2 || misuse "$1 needs a value"
   done
   case $verb in
     start) s3_start "$data" ;;
