@@ -63,7 +63,7 @@ fn a_server_without_dump_is_copied_page_by_page() -> Result<(), Failure> {
 fn peer(variable: &str) -> Option<PathBuf> {
     let program = std::env::var_os(variable).map(PathBuf::from);
     if program.is_none() {
-        say(format!("skipped: {variable} is not set; `make peers` runs this test"));
+        say(format!("skipped: the copy from {variable}: that variable is not set; `make peers` runs this test"));
     }
     program
 }

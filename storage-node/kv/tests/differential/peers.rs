@@ -106,10 +106,11 @@ const NEW_STREAM: &[&str] = &[
 ];
 
 #[expect(clippy::disallowed_methods, reason = "the servers are optional, so the environment names them")]
-#[expect(clippy::print_stdout, reason = "a test that compares nothing must say so")]
 fn start(variable: &str) -> Option<Server> {
     let Some(binary) = std::env::var_os(variable) else {
-        println!("skipped: {variable} is not set; `make peers` runs this test");
+        // Not by `eprintln!`, which libtest hides from the suite.
+        let skipped = format!("skipped: the comparison with {variable}: that variable is not set; `make peers` runs this test\n");
+        std::io::Write::write_all(&mut std::io::stderr(), skipped.as_bytes()).expect("standard error is open");
         return None;
     };
     Some(Server::start_other(Path::new(&binary), variable))
