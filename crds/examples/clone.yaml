@@ -23,7 +23,7 @@ spec:
   zones: [a, b, c]
   storage:
     size: 20Gi
-  # If the source has auth or tables, declare them here, too, with Secrets for staging.
+  # If the source has auth or tables, declare them here, too, with Secrets for staging, and without role or mirror.
   archive:
     objectStoreRef:
       name: s3

@@ -8,7 +8,7 @@ spec:
   source:
     objectStoreRef:
       name: s3
-    # NAMESPACE/NAME of the lost cluster.
+    # NAMESPACE/NAME of the cluster to restore.
     path: shop/orders
   target:
     type: Time
