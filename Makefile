@@ -12,6 +12,11 @@ VERSION := $(shell sed -nE 's/^version = "(.+)"/\1/p' Cargo.toml)
 # What users run, and what is measured. Always these packages together, whichever program is built, so that their dependencies are compiled once.
 RELEASE := e2e/cached cargo build --release --locked $(PROGRAMS:%=--package %)
 
+# The variables on the command line.
+GIVEN := $(foreach name,$(.VARIABLES),$(if $(filter command,$(origin $(name))),$(name)))
+# Shells leave the ~ of DATA=~/… alone in quotes, and zsh does so anyway. Data that already lies in a folder named ~ stays in use.
+DATA_FOLDER = $$(folder="$(DATA)"; [[ -e $$folder || $$folder/ != '~/'* ]] || folder=$$HOME$${folder:1}; printf %s "$$folder")
+
 # Cargo is content with a filter that matches nothing.
 SOME_RAN := { ran=; while IFS= read -r line; do echo "$$line"; [[ $$line != 'running '[1-9]* ]] || ran=1; done; [ "$$ran" ] || ! echo "no test ran: check ONLY"; }
 SHELL := bash
@@ -40,10 +45,11 @@ build: ## Compile everything into the cache's target directory
 	@e2e/needs build
 	$(BUILD)
 
-standalone: ## One node by itself, on port 6379 of this machine: `make standalone DATA=DIR PORT=7000`
+standalone: ## One node by itself, on ports 6379 and 6380, with its data in ./strata-data; or `make standalone DATA=~/data PORT=7000`
+	@$(foreach name,$(filter-out DATA PORT STRATA_% CARGO_% RUST%,$(GIVEN)),echo "warning: $(name) is no setting of the node: use DATA and PORT" >&2;)
 	@e2e/needs build
 	$(RELEASE) --bin strata-node
-	@exec "$(CARGO_TARGET_DIR)/release/strata-node" standalone $(if $(DATA),--data "$(DATA)") $(if $(PORT),--port "$(PORT)")
+	@exec "$(CARGO_TARGET_DIR)/release/strata-node" standalone $(if $(DATA),--data "$(DATA_FOLDER)") $(if $(PORT),--port "$(PORT)")
 
 image: ## The container image of node, operator and tools, as an archive for `docker load` and `kind load image-archive`
 	@e2e/needs build image

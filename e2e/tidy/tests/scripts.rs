@@ -72,6 +72,15 @@ fn an_edit_during_a_run_and_a_failed_case_are_kept() {
 }
 
 #[test]
+fn a_data_folder_with_a_tilde_lies_at_home_unless_it_exists_here() {
+    let lines = r#"cp "$0"/../{Makefile,Cargo.toml} . && install /dev/null e2e/cached && export HOME=/mine && mkdir -p './~/old'
+        install -D /dev/stdin "$STRATA_CACHE/target/release/strata-node" <<<'printf "%s|" "$@"; echo'
+        for setting in 'DATA=~/my data' 'DATA=~/old' 'DATA=a~/b' DIR=x; do make --silent standalone "$setting"; done"#;
+    let warning = "warning: DIR is no setting of the node: use DATA and PORT";
+    check(lines, &["standalone|--data|/mine/my data|", "standalone|--data|~/old|", "standalone|--data|a~/b|", warning]);
+}
+
+#[test]
 fn a_gate_that_fails_or_runs_nothing_fails_the_suite() {
     check("e2e/suite good", &["2 passed, 0 failed, 0 skipped", "exit 0"]);
     check("e2e/suite good empty bad", &["2 passed, 2 failed, 0 skipped", "exit 1"]);
