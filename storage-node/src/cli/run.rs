@@ -360,7 +360,8 @@ pub(crate) const TABLETS_FOLDER: &str = "tablets";
 pub(crate) fn open_disk(config: &Config) -> Result<Disk, Failure> {
     let (data_dir, clock) = (&config.data_dir, SystemClock::start());
     let folder = data_dir.display();
-    std::fs::create_dir_all(data_dir).map_err(|error| format!("cannot create the data folder {folder}: {error}"))?;
+    std::fs::create_dir_all(data_dir)
+        .map_err(|error| format!("cannot create the data folder {folder}: {error}; choose a folder that this user can write to"))?;
     let lock = File::open(data_dir).map_err(|error| format!("cannot open the data folder {folder}: {error}"))?;
     rustix::fs::access(data_dir, rustix::fs::Access::WRITE_OK)
         .map_err(|error| format!("cannot write to the data folder {folder}: {error}; run the node as the user that owns the folder"))?;

@@ -107,8 +107,8 @@ async fn until_outdated(config: &Config, restoring: Option<&Founding>) -> Failur
 fn introduce(arguments: &Arguments, config: &Config) {
     match arguments.wish(config).map(|wish| (wish.role, wish.archive.path)) {
         None => tracing::info!(
-            "standalone node: one copy of the data, on this disk only; it is not replicated and not archived. Add --path, or deploy a KVCluster, for \
-             data that must outlive this machine"
+            "standalone node: one copy of the data, on this disk only; it is not replicated and not archived. Add --bucket and --path, or deploy a \
+             KVCluster, for data that must outlive this machine"
         ),
         Some((Role::Archived, path)) if arguments.settings().serves_unarchived => {
             tracing::warn!("standalone node: with --serve-unarchived, writes may never reach {path}")
@@ -152,7 +152,9 @@ fn describe_copy(copy: &Founding) {
 fn listen(flag: &str, address: SocketAddr) -> Result<TcpListener, Failure> {
     let refused = |error: io::Error| match error.kind() {
         io::ErrorKind::AddrInUse => {
-            format!("cannot listen on {address}: {error}; stop the server that uses it, or choose another port with {flag}")
+            format!(
+                "cannot listen on {address}: {error}; stop the server that uses it, or choose another port with {flag} (by default, a node also takes its --port plus 1)"
+            )
         }
         io::ErrorKind::AddrNotAvailable => format!("cannot listen on {address}: {error}; choose an address of this machine with --bind"),
         io::ErrorKind::PermissionDenied => format!("cannot listen on {address}: {error}; choose a port above 1023 with {flag}"),

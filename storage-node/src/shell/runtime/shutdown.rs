@@ -42,7 +42,7 @@ impl Leaver {
         let led = self.departure().await.leaders;
         self.tell(|| Event::Leave).await;
         let left = until(after(limits::HANDOVER_MILLIS_MAX), async || self.departure().await.leaders == 0).await;
-        tracing::info!(leaders = led, complete = left, "shard leadership transferred to other nodes");
+        tracing::info!(leaders = led, complete = left, "leadership handover ended");
         // Nodes that have not heard of the new leaders still forward to this one.
         let farewell = deadline::after(Duration::from_millis(if led > 0 { limits::FAREWELL_MILLIS } else { 0 }));
         // New clients arrive until Kubernetes has taken this node out of the Service. Where there is no other node, none of it helps them.
