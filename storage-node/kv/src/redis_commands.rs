@@ -101,7 +101,7 @@ pub const DIFFERENT: &[(&str, &str)] = &[
     ("wait", "returns at once how many followers surely hold the write: a majority does before every reply"),
     ("xadd", "no `KEEPREF`, `DELREF` or `ACKED`"),
     ("xinfo|consumers", "`idle` of a consumer that polls in vain is renewed once a second"),
-    ("xreadgroup", "returns at most 49,152 entries at once; no `CLAIM`"),
+    ("xreadgroup", "returns at most 49,152 new entries at once; no `CLAIM`"),
     ("xtrim", "no `KEEPREF`, `DELREF` or `ACKED`"),
 ];
 
