@@ -12,8 +12,8 @@ use std::{
     time::Duration,
 };
 
-/// How long it may take to serve, on a machine whose cores and disk have other work. One that cannot start ends, and is not waited for.
-const START_DEADLINE: Duration = Duration::from_secs(60);
+/// Maximum time until the server answers. One that cannot start ends, and is not waited for.
+const START_DEADLINE: Duration = Duration::from_secs(10);
 
 /// The file, in its folder, that it says everything in.
 const LOG: &str = "redis-server.log";
