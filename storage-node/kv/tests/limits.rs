@@ -156,3 +156,18 @@ fn a_stream_after_the_limit_of_deliveries_still_shows_that_it_has_pending_entrie
     let counts: Vec<_> = streams.iter().map(|(_, entries)| if let Reply::Array(entries) = entries { entries.len() } else { 0 }).collect();
     assert_eq!(counts, [49_152, 1]);
 }
+
+#[test]
+fn the_limit_of_a_reply_covers_all_of_its_streams() {
+    let mut shard = Shard::default();
+    shard.ask(["XADD", "s", "1", "f", &"v".repeat(1 << 20)]);
+    shard.ask("XGROUP CREATE s g 0".split(' '));
+    shard.ask("XREADGROUP GROUP g c STREAMS s >".split(' '));
+    for head in ["XREAD", "XREADGROUP GROUP g c"] {
+        let request = |times| format!("{head} STREAMS{}{}", " s".repeat(times), " 0".repeat(times));
+        let before = shard.tablet.clone();
+        assert!(shard.ask(request(257).split(' ')) == Reply::Error(ErrorReply::REPLY_TOO_LARGE), "{head}");
+        assert!(shard.tablet == before, "{head} delivers nothing");
+        assert!(matches!(shard.ask(request(255).split(' ')), Reply::Named(streams) if streams.len() == 255), "{head}");
+    }
+}

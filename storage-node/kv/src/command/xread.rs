@@ -9,7 +9,7 @@ use super::{
     waiting::Timeout,
     xrange::{gather, parse_count, parse_id},
 };
-use crate::{ErrorReply, Failure, Reply, StreamId, View, number};
+use crate::{ErrorReply, Failure, Reply, StreamId, View, limits, number};
 use bytes::Bytes;
 use std::ops::Range;
 
@@ -150,18 +150,36 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
 
 /// The entries of streams that follow an id each; streams without such entries are left out.
 fn read(wanted: &[(&Bytes, StreamId)], count: u64, view: &mut View<'_>) -> Result<Reply, Failure> {
-    let mut found = Vec::new();
+    let mut found = Streams::default();
     for (key, after) in wanted {
         let (Some(stream), Some(from)) = (view.load_stream(key)?, after.next()) else { continue };
         let entries = gather(&stream, (from, StreamId::MAX), false, count, view)?;
         if !entries.is_empty() {
-            let entries = entries.into_iter().map(|(_, entry)| entry).collect();
-            found.push((Reply::Bulk((*key).clone()), Reply::Array(entries)));
+            found.push(key, entries.into_iter().map(|(_, entry)| entry).collect())?;
         }
     }
-    if found.is_empty() {
-        view.wait();
-        return Ok(Reply::NullArray);
+    Ok(found.reply_or_wait(view))
+}
+
+/// The streams of a reply, within its limit. A short request can name one large stream many times.
+#[derive(Default)]
+pub(super) struct Streams {
+    streams: Vec<(Reply, Reply)>,
+    bytes: usize,
+}
+
+impl Streams {
+    pub(super) fn push(&mut self, key: &Bytes, entries: Vec<Reply>) -> Result<(), ErrorReply> {
+        self.bytes += key.len() + entries.iter().map(Reply::size).sum::<usize>();
+        self.streams.push((Reply::Bulk(key.clone()), Reply::Array(entries)));
+        if self.bytes > limits::REPLY_BYTES_MAX { Err(ErrorReply::REPLY_TOO_LARGE) } else { Ok(()) }
     }
-    Ok(Reply::Named(found))
+
+    pub(super) fn reply_or_wait(self, view: &mut View<'_>) -> Reply {
+        if self.streams.is_empty() {
+            view.wait();
+            return Reply::NullArray;
+        }
+        Reply::Named(self.streams)
+    }
 }

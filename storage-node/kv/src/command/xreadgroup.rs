@@ -8,7 +8,7 @@ use super::{
     Further, Keys, Run, Spec, Split,
     waiting::Timeout,
     xrange::{gather, parse_id, show_id},
-    xread::parse,
+    xread::{Streams, parse},
 };
 use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, error::shown, limits, record::Pending, view::Group};
 use bytes::Bytes;
@@ -53,20 +53,16 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         };
         wanted.push((key, after));
     }
-    let (mut found, mut left) = (Vec::new(), deliveries_max(view));
+    let (mut found, mut left) = (Streams::default(), deliveries_max(view));
     for (key, after) in wanted {
         // An empty history would tell the consumer that it has no pending entries.
         let count = options.count.min(left.max(u64::from(after.is_some())));
         if let Some(entries) = read(key, (group, consumer), after, (count, options.is_acknowledged), view)? {
             left = left.saturating_sub(entries.len() as u64);
-            found.push((Reply::Bulk(key.clone()), Reply::Array(entries)));
+            found.push(key, entries)?;
         }
     }
-    if found.is_empty() {
-        view.wait();
-        return Ok(Reply::NullArray);
-    }
-    Ok(Reply::Named(found))
+    Ok(found.reply_or_wait(view))
 }
 
 fn no_group(key: &[u8], group: &[u8]) -> ErrorReply {
