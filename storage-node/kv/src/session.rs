@@ -221,7 +221,7 @@ impl Session {
 
     /// The call, if it is to be dispatched now. After MULTI most calls wait for EXEC instead, and the client reads [`QUEUED`].
     pub fn take(&mut self, mut call: Call) -> Result<Option<Call>, ErrorReply> {
-        const WATCHES_TOO_MUCH: ErrorReply = ErrorReply::fixed("ERR a connection watches at most 65536 keys");
+        const WATCHES_TOO_MUCH: ErrorReply = ErrorReply::fixed("ERR a connection watches at most 65535 keys");
         if matches!(call.spec.run, Run::Watch(_)) && self.watched.len() + call.arguments.len() > limits::WATCHED_KEYS_MAX {
             return Err(WATCHES_TOO_MUCH);
         }
