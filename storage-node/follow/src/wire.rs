@@ -109,7 +109,7 @@ impl Reply {
     pub(crate) fn is_temporary(&self) -> bool {
         const CODES: &[&str] = &["UNKNOWN", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "BUSY", "OOM", "MISCONF"];
         self.code().is_some_and(|code| CODES.contains(&code))
-            || self.error().is_some_and(|error| error.ends_with("try again") || error.contains("not executed, try again"))
+            || self.error().is_some_and(|error| error.ends_with("try again") || error.contains("the command was not executed"))
     }
 }
 
@@ -168,5 +168,11 @@ mod tests {
             "NOREPLICAS no replica in a second zone is up to date; the command was not executed, try again or lower durability.zones";
         assert!(Reply::Error(of_strata.into()).is_temporary());
         assert!(!Reply::Error("NOREPLICAS Not enough good replicas to write.".into()).is_temporary());
+    }
+
+    #[test]
+    fn an_overtaken_write_is_temporary() {
+        let overtaken = "ERR the leader was lost, and a later write of the pipeline may have passed this one; the command was not executed";
+        assert!(Reply::Error(overtaken.into()).is_temporary());
     }
 }
