@@ -5,6 +5,7 @@
 use crate::{row::shown, table::Cell};
 use clap::ValueEnum;
 use jiff::{Span, SpanRelativeTo, civil, fmt::temporal::Pieces};
+use std::ops::Range;
 
 const MILLI_NANOS: i128 = 1_000_000;
 const SECOND_NANOS: i128 = 1_000 * MILLI_NANOS;
@@ -13,8 +14,9 @@ const YEAR_MILLIS: f64 = 366.0 * 86_400_000.0;
 /// Maximum time to live of a number whose unit neither a flag nor its column's name gives. A week in milliseconds reads as 19 years, and a time since 1970 as more than 50.
 pub(crate) const UNMARKED_TTL_MILLIS_MAX: f64 = 10.0 * YEAR_MILLIS;
 
-/// The start of the year 1980, in milliseconds since the Unix epoch.
-pub(crate) const YEAR_1980_MILLIS: u64 = 315_532_800_000;
+/// Expire times in the 1970s, in seconds. Such a number is more likely a year, a date such as 20300131, or days since 1970. People write
+/// smaller ones to mean "expired".
+const DOUBTFUL_UNIX_SECONDS: Range<f64> = 2_000.0..315_532_800.0;
 
 /// The end of the year 9999, in milliseconds since the Unix epoch.
 const UNIX_MILLIS_MAX: f64 = 253_402_300_800_000.0;
@@ -143,6 +145,16 @@ pub(crate) fn unix_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, St
     };
     let remedy = "write a timestamp such as 2030-01-31T12:00:00Z, seconds since 1970, or null";
     within(millis).ok_or_else(|| format!("{}is not a time between 1970 and 9999: {remedy}", is(cell)))
+}
+
+/// Refuses an expire time without `--time-unit` whose row would pass for expired only because it is read as seconds.
+pub(crate) fn check_unmarked_time(column: &[u8], cell: &Cell) -> Result<(), String> {
+    match time(cell) {
+        Time::Number(number) if DOUBTFUL_UNIX_SECONDS.contains(&number) && named_unit(column, cell)?.is_none() => Err(format!(
+            "is {number}, which as seconds is in the 1970s: write a date such as 2030-01-31, or give its unit with --time-unit d, h, min or s"
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// Whether a cell needs a unit.

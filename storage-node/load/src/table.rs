@@ -98,12 +98,10 @@ impl<'a> Table<'a> {
     }
 
     fn expire_time(&self, column: &Used, cell: &Cell) -> Result<Option<u64>, String> {
-        let unix_ms = expiry::unix_ms(cell, self.options.time_unit)?;
-        // Days, hours or minutes since 1970 would pass for seconds in the 1970s, and their rows for expired.
-        if self.options.time_unit.is_none() && unix_ms.is_some_and(|unix_ms| (1..expiry::YEAR_1980_MILLIS).contains(&unix_ms)) {
-            expiry::named_unit(&column.name, cell)?;
+        if self.options.time_unit.is_none() {
+            expiry::check_unmarked_time(&column.name, cell)?;
         }
-        Ok(unix_ms)
+        expiry::unix_ms(cell, self.options.time_unit)
     }
 
     fn key(&self, text: Bytes) -> Bytes {

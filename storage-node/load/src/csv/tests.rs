@@ -104,6 +104,18 @@ fn days_since_1970_do_not_pass_for_expired_rows() {
 }
 
 #[test]
+fn a_time_in_the_1970s_needs_a_unit_whatever_its_column_is_called() {
+    let rows = |time: &str| format!("key,value,expires_at\na,x,{time}\n");
+    for time in ["2030", "21915", "20300131"] {
+        let error = load(rows(time).as_bytes(), "").expect_err(time).to_string();
+        assert!(error.contains("--time-unit"), "{error}");
+        check(&rows(time), "--time-unit s", &[&format!("a 'x' @{time}000")]);
+    }
+    check(&rows("1"), "", &["a 'x' @1000"]);
+    check(&rows("1970-01-02"), "", &["a 'x' @86400000"]);
+}
+
+#[test]
 fn rounded_keys_and_escaped_backslashes_are_counted() {
     let (flags, text) = (Flags::of(""), "key,value\n7.0,a\n1.23457E+15,a\n7,a\nv1.0,\"C:\\\\dir,x\"\n8,\\\\host\n");
     let mut rows = Rows::open(text.as_bytes(), flags.table(), &flags.csv).expect("it has a header").expect("it has rows");
