@@ -32,7 +32,7 @@ pub fn urls(text: &str) -> String {
 
 /// The position of the `@` in the text after `://`. People leave the `/` of a password unencoded, so after a colon the path counts too.
 fn end_of_credentials(text: &str) -> Option<usize> {
-    let url = text.split(['"', ' ', '\n']).next()?;
+    let url = text.split(['"', ' ', '\n']).next()?.split("@sha256:").next()?;
     let authority = url.split('/').next()?;
     if authority.contains(':') { url.rfind('@') } else { authority.rfind('@') }
 }
@@ -55,5 +55,12 @@ mod tests {
             object(&mut list);
             assert_eq!(urls(&list.to_string()), with(REDACTED).to_string());
         }
+    }
+
+    #[test]
+    fn the_digest_of_an_image_ends_no_password() {
+        let image = "docker-pullable://images.example:5000/strata@sha256:1f";
+        assert_eq!(urls(image), image);
+        assert_eq!(urls(&image.replace("//", "//user:a/b@")), image.replace("//", "//REDACTED@"));
     }
 }
