@@ -2,7 +2,7 @@
 
 use crate::bulk;
 use redis::{Value, cmd};
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{cell::Cell, collections::BTreeSet, sync::Arc, time::Duration};
 use strata_base::SlotRange;
 use strata_e2e::{
     failure::Failure,
@@ -73,6 +73,32 @@ fn scans_watches_and_blocked_clients_go_on_across_a_split() -> Result<(), Failur
         scene.cluster.finish_splits().await?;
         assert_eq!(ask::<usize>(&mut client, &cmd("DBSIZE")).await?, keys.len());
         Ok(())
+    })
+}
+
+#[test]
+fn mget_keeps_the_order_of_its_keys_while_shards_split() -> Result<(), Failure> {
+    play("mget_keeps_the_order_of_its_keys_while_shards_split", Options::three_nodes(2), async |scene| {
+        scene.cluster.bootstrap().await?;
+        let mut clients = [0, 1, 2].map(|node| scene.client(Door::Plain, node));
+        let keys: Vec<String> = (0..40).map(|number| format!("key-{number}")).collect();
+        ask::<()>(&mut clients[0], cmd("MSET").arg(keys.iter().zip(&keys).collect::<Vec<_>>())).await?;
+        let is_splitting = Cell::new(true);
+        let reads = clients.map(async |mut client| {
+            while is_splitting.get() {
+                assert_eq!(ask::<Vec<String>>(&mut client, cmd("MGET").arg(&keys)).await?, keys);
+            }
+            Ok::<(), Failure>(())
+        });
+        let splits = async {
+            for ordinal in [0, 1] {
+                scene.cluster.begin_split(scene.cluster.shards()[ordinal]).await?;
+                scene.cluster.finish_splits().await?;
+            }
+            is_splitting.set(false);
+            Ok(())
+        };
+        tokio::try_join!(futures_util::future::try_join_all(reads), splits).map(drop)
     })
 }
 

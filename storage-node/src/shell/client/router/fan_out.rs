@@ -8,7 +8,12 @@ use tokio::time::Instant;
 
 impl Router {
     /// A call such as MGET, whose keys lie in several slots.
-    pub(super) fn route_split(&self, call: Call, deadline: Instant) -> BoxFuture<'_, Reply> {
+    pub(super) async fn route_split(&self, call: Call, deadline: Instant) -> Reply {
+        merge(&call, self.ask_parts(&call, deadline).await)
+    }
+
+    /// The reply of each shard, with the positions of its keys among those of the call. Merging halves early would hide that one was executed.
+    fn ask_parts<'a>(&'a self, call: &'a Call, deadline: Instant) -> BoxFuture<'a, Vec<(Vec<usize>, Reply)>> {
         Box::pin(async move {
             let divided = self.await_table(Port::Plain, deadline, |table| {
                 // Shards are numbered by their first slots.
@@ -21,15 +26,19 @@ impl Router {
             });
             let parts = match divided.await.flatten() {
                 Ok(parts) => parts,
-                Err(refusal) => return refusal,
+                Err(refusal) => return vec![(Vec::new(), refusal)],
             };
             let under_way = parts.into_iter().map(|(target, part)| async move {
                 match self.route_one(Port::Plain, &part.call, target, deadline).await {
-                    Some(reply) => (part.key_order, reply),
-                    None => (part.key_order, self.route_split(part.call, deadline).await),
+                    Some(reply) => vec![(part.key_order, reply)],
+                    None => {
+                        let mut halves = self.ask_parts(&part.call, deadline).await;
+                        halves.iter_mut().flat_map(|(key_order, _)| key_order).for_each(|key| *key = part.key_order[*key]);
+                        halves
+                    }
                 }
             });
-            merge(&call, join_all(under_way).await)
+            join_all(under_way).await.into_iter().flatten().collect()
         })
     }
 
