@@ -1,14 +1,16 @@
 //! Loopback ports that nobody else takes while a cluster lives.
 //!
 //! Asking the kernel for port 0, noting the number and closing the socket would race with every other test and with outgoing connections.
-//! So ports come from below the ephemeral range, in blocks; a block is held by a lock on a file, which ends with the process whatever
-//! becomes of it; and every port of a block is tried once, in case that a stranger uses it.
+//! So ports come from below the ephemeral range, in blocks; a block is held by an abstract Unix socket, which any user may bind and
+//! which ends with the process; and every port of a block is tried once, in case that a stranger uses it.
 
 use crate::failure::Failure;
 use std::{
-    fs::{File, OpenOptions},
     net::{Ipv4Addr, TcpListener},
-    path::PathBuf,
+    os::{
+        linux::net::SocketAddrExt,
+        unix::net::{SocketAddr, UnixListener},
+    },
 };
 
 /// The first port of the first block: below Kubernetes' node ports and Linux's ephemeral ports, above what services are usually given.
@@ -27,21 +29,19 @@ const _: () = assert!(FIRST as u32 + BLOCK as u32 * BLOCKS as u32 <= 30_000, "bl
 pub struct Ports {
     next: u16,
     end: u16,
-    _lock: File,
+    _lock: UnixListener,
 }
 
 impl Ports {
     /// Reserves a block. `seed` only spreads the search, so that parallel tests do not all try the same block first.
     pub fn reserve(seed: u64) -> Result<Ports, Failure> {
-        let folder = PathBuf::from("/tmp/strata-test-ports");
-        std::fs::create_dir_all(&folder).map_err(Failure::of(format!("create {}", folder.display())))?;
         for offset in 0..BLOCKS {
             let block = ((seed % u64::from(BLOCKS)) as u16 + offset) % BLOCKS;
-            let path = folder.join(format!("{block}.lock"));
-            let open = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
-            let lock = open.map_err(Failure::of(format!("open {}", path.display())))?;
+            let name = SocketAddr::from_abstract_name(format!("strata-test-ports/{block}")).map_err(Failure::of("name a socket"))?;
             let first = FIRST + block * BLOCK;
-            if lock.try_lock().is_ok() && (first..first + BLOCK).all(is_free) {
+            if let Ok(lock) = UnixListener::bind_addr(&name)
+                && (first..first + BLOCK).all(is_free)
+            {
                 return Ok(Ports { next: first, end: first + BLOCK, _lock: lock });
             }
         }
