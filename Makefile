@@ -11,6 +11,10 @@ BINS := $(PROGRAMS:%=--bin %)
 VERSION := $(shell sed -nE 's/^version = "(.+)"/\1/p' Cargo.toml)
 # What users run, and what is measured. Always these packages together, whichever program is built, so that their dependencies are compiled once.
 RELEASE := e2e/cached cargo build --release --locked $(PROGRAMS:%=--package %)
+# For programs that generate load.
+OPTIMISED := $(BUILD) --config e2e/bench/optimised.toml
+# The benchmarks that run on Kubernetes.
+LAB_ROWS := many_clusters old_archive scale_out set_lab_p16_plain split_lab
 
 # The variables on the command line.
 GIVEN := $(foreach name,$(.VARIABLES),$(if $(filter command,$(origin $(name))),$(name)))
@@ -57,7 +61,7 @@ image: ## The container image of node, operator and tools, as an archive for `do
 	@e2e/lab/lab image strata:$(VERSION) --out "$(CURDIR)/target/strata-$(VERSION).tar" --debug-out "$(CURDIR)/target/strata-debug-$(VERSION).tar.gz" $(foreach program,$(PROGRAMS),--binary "$(CARGO_TARGET_DIR)/release/$(program)")
 
 release: ## Images for amd64 and arm64, charts, manifests, the kubectl plugin, checksums and notes: `make release REPOSITORY=…`, `DRAFT=1` to try it
-	@e2e/needs build image
+	@e2e/needs build helm image
 	@e2e/release
 
 .PHONY: installed
@@ -66,13 +70,13 @@ installed: ## Install outside the checkout as the guide says, and use it: the fi
 	@e2e/installed $(ONLY)
 
 upgrade: ## Upgrade from an older build and roll back, under load: `make upgrade FROM=REF`, or `STRATA_OLD_BIN=FOLDER` for prebuilt programs
-	@e2e/needs lab || echo "the half on Kubernetes will be skipped"
 	@e2e/needs build go
+	@e2e/needs lab || echo "the half on Kubernetes will be skipped"
 	@e2e/upgrade $(FROM)
 
 .PHONY: fixtures
 fixtures: ## Store data written by a release, for all later builds to open: `make fixtures NAME=1.2.0 BIN=FOLDER`, `LEVELS="1 2"` for more than its newest level
-	@e2e/needs build go
+	@e2e/needs build scenarios
 	@e2e/fixtures/write "$(NAME)" "$(BIN)" $(LEVELS)
 
 book: ## The documentation as HTML, in target/book; needs mdbook
@@ -97,7 +101,7 @@ unit: ## Unit tests of one crate: `make unit CRATE=kv ONLY=glob`; without `CRATE
 	@e2e/cached cargo test --locked $(if $(CRATE),--package strata-$(CRATE:strata-%=%),--workspace) --lib -- $(ONLY) | $(SOME_RAN)
 
 scenario: ## Scenarios over real processes, by parts of their names: `make scenario ONLY=restore::`
-	@e2e/needs build test
+	@e2e/needs build scenarios
 	@ulimit -n "$$(ulimit -Hn)"; e2e/cached cargo test --locked --workspace --test processes -- $(ONLY) | $(SOME_RAN)
 
 sim: ## Seeds of the simulation: `make sim SEEDS=1000`, from `SEED_BASE=…` on; `SEED=…` tells one, `SCHEDULE=FILE` plays a kept one, `OPERATORS=1` has operators in all
@@ -107,7 +111,7 @@ sim: ## Seeds of the simulation: `make sim SEEDS=1000`, from `SEED_BASE=…` on;
 
 .PHONY: trials
 trials: ## Repeat the scenarios in which processes crash, with fresh seeds: `make trials TRIALS=6`, or `ONLY=restore` for others
-	@e2e/needs build test
+	@e2e/needs build scenarios
 	@ulimit -n "$$(ulimit -Hn)"; STRATA_TRIALS=$(or $(TRIALS),6) exec e2e/cached cargo test --locked --workspace --test processes -- $(or $(ONLY),crashes)
 
 planted: ## Break rules of the nodes on purpose, one by one: each must be found within 1,000 seeds
@@ -117,18 +121,18 @@ planted: ## Break rules of the nodes on purpose, one by one: each must be found 
 
 siege: ## Real processes under all faults: `make siege MINUTES=30`, `SEED=…` for the same schedule again
 	@e2e/needs build go faults
-	$(BUILD) --bin strata-node --bin strata-siege
+	$(OPTIMISED) --bin strata-node --bin strata-siege
 	@ulimit -n "$$(ulimit -Hn)"; exec "$(CARGO_TARGET_DIR)/debug/strata-siege" --minutes $(or $(MINUTES),30) $(if $(SEED),--seed $(SEED)) $(SIEGE)
 
 siege-kubernetes: ## A cluster on a real Kubernetes under all faults: `make siege-kubernetes MINUTES=20`, `SEED=…` for the same schedule again
 	@e2e/needs build lab
-	$(BUILD) $(BINS) --bin strata-siege
+	$(OPTIMISED) $(BINS) --bin strata-siege
 	@ulimit -n "$$(ulimit -Hn)"; exec "$(CARGO_TARGET_DIR)/debug/strata-siege" --kubernetes --minutes $(or $(MINUTES),20) $(if $(SEED),--seed $(SEED)) $(SIEGE)
 
 .PHONY: alerts
 alerts: ## Each fault on a Kubernetes fires its alert, and quiet minutes fire none; an hour, or `make alerts ONLY=disk,quiet MINUTES=5`
 	@e2e/needs build test lab
-	$(BUILD) $(BINS) --bin strata-alerts
+	$(OPTIMISED) $(BINS) --bin strata-alerts
 	@ulimit -n "$$(ulimit -Hn)"; exec "$(CARGO_TARGET_DIR)/debug/strata-alerts" $(if $(ONLY),--only $(ONLY)) $(if $(MINUTES),--minutes $(MINUTES))
 
 coverage: ## The share of lines that seeds of the simulation alone come to: `make coverage SEEDS=1000`
@@ -141,13 +145,13 @@ conformance: ## Redis's own tests of strings, hashes and keys, against a standal
 	@e2e/conformance $(UNIT)
 
 clients: ## redis-py, go-redis, Jedis and ioredis while leaders change, then Celery, BullMQ, Sidekiq and node-redis; needs Node.js, Maven and Ruby, too
-	@e2e/needs build test
+	@e2e/needs build scenarios clients
 	e2e/clients/install "$(STRATA_CACHE)/clients"
 	STRATA_CLIENTS="$(STRATA_CACHE)/clients" e2e/cached cargo test --locked --workspace --test processes libraries
 
 .PHONY: peers
 peers: ## Newer commands, ACL rules and migrations against Redis 7.2, Redis 8.8, Valkey 9.1 and Kvrocks; needs micromamba
-	@e2e/needs build test
+	@e2e/needs build scenarios
 	@e2e/cached e2e/peers/run
 
 .PHONY: first-format
@@ -158,7 +162,7 @@ first-format: ## Copy data of record format 1 into today's node: `make first-for
 
 .PHONY: stores
 stores: ## The archive's scenarios against MinIO and SeaweedFS; needs micromamba. `make stores STORES=minio ONLY=restore::`
-	@e2e/needs build test
+	@e2e/needs build scenarios
 	@e2e/cached e2e/stores/run $(ONLY)
 
 fuzz: ## libFuzzer over every decoder in turn, or over one: `make fuzz TARGET=records SECONDS=600`
@@ -175,16 +179,16 @@ demo-down: ## End what `make demo` left running, and leave nothing of it
 	rm -rf "$(STRATA_CACHE)/demo"
 
 bench: ## Ratios to etcd and redis-server, in turn on one disk; `BENCH="--help"` lists rows and settings
-	@e2e/needs build go redis
+	@e2e/needs build go redis $(if $(filter $(LAB_ROWS),$(BENCH)),lab)
 	e2e/lab/lab build etcd
 	$(RELEASE) --bin strata-node --bin strata-load
-	$(BUILD) --config e2e/bench/optimised.toml $(BINS) --bin strata-bench
+	$(OPTIMISED) $(BINS) --bin strata-bench
 	@ulimit -n "$$(ulimit -Hn)"; STRATA_LOAD_BIN="$${STRATA_LOAD_BIN:-$(CARGO_TARGET_DIR)/release/strata-load}" STRATA_NODE_BIN="$${STRATA_NODE_BIN:-$(CARGO_TARGET_DIR)/release/strata-node}" exec "$(CARGO_TARGET_DIR)/debug/strata-bench" --etcd "$$(e2e/lab/lab bin)/etcd-3.6" $(BENCH)
 
 bench-size: ## 100 million rows under a memory limit, beside Kvrocks; takes hours and needs root; `BENCH="--help"` lists rows and sizes
 	@e2e/needs build go redis
 	$(RELEASE) --bin strata-node
-	$(BUILD) --config e2e/bench/optimised.toml $(BINS) --bin strata-bench
+	$(OPTIMISED) $(BINS) --bin strata-bench
 	@ulimit -n "$$(ulimit -Hn)"; STRATA_NODE_BIN="$${STRATA_NODE_BIN:-$(CARGO_TARGET_DIR)/release/strata-node}" exec "$(CARGO_TARGET_DIR)/debug/strata-bench" size $(BENCH)
 
 endif
