@@ -27,12 +27,14 @@ image() {
   shift
   while (($#)); do
     case $1 in
-      --binary) binaries+=("${2:?--binary needs a path}") && shift 2 ;;
-      --arch) arch=${2:?--arch needs amd64 or arm64} && shift 2 ;;
-      --out) out=${2:?--out needs a path} && shift 2 ;;
-      --debug-out) debug_out=${2:?--debug-out needs a path} && shift 2 ;;
+      --binary) binaries+=("${2:-}") ;;
+      --arch) arch=${2:-} ;;
+      --out) out=${2:-} ;;
+      --debug-out) debug_out=${2:-} ;;
       *) misuse "image does not know '$1'" ;;
     esac
+    [[ ${2:-} ]] || misuse "$1 needs a value"
+    shift 2
   done
   ((${#binaries[@]})) || misuse "image needs at least one --binary PATH"
   [[ $out ]] || misuse "image needs --out TAR"
