@@ -150,6 +150,8 @@ pub(crate) fn unix_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, St
 /// Refuses an expire time without `--time-unit` whose row would pass for expired only because it is read as seconds.
 pub(crate) fn check_unmarked_time(column: &[u8], cell: &Cell) -> Result<(), String> {
     match time(cell) {
+        // In a column named like `expiry_days`, a small number is a time to live.
+        Time::Number(number) if number > 0.0 && number < DOUBTFUL_UNIX_SECONDS.start => named_unit(column, cell).map(drop),
         Time::Number(number) if DOUBTFUL_UNIX_SECONDS.contains(&number) && named_unit(column, cell)?.is_none() => Err(format!(
             "is {number}, which as seconds is in the 1970s: write a date such as 2030-01-31, or give its unit with --time-unit d, h, min or s"
         )),

@@ -99,6 +99,7 @@ fn days_since_1970_do_not_pass_for_expired_rows() {
     let (days, flag) = ("key,value,expiry_day\na,x,21915\n", "--expires-at-column expiry_day");
     let error = load(days.as_bytes(), flag).expect_err("the unit is not given").to_string();
     assert!(error.contains("--time-unit d"), "{error}");
+    load(days.replace("21915", "30").as_bytes(), flag).expect_err("a few days are no seconds either");
     check(days, &format!("{flag} --time-unit d"), &["a 'x' @1893456000000"]);
     check(&days.replace("21915", "1893456000"), flag, &["a 'x' @1893456000000"]);
 }
