@@ -32,7 +32,10 @@ pub fn urls(text: &str) -> String {
 
 /// The position of the `@` in the text after `://`. People leave the `/` of a password unencoded, so after a colon the path counts too.
 fn end_of_credentials(text: &str) -> Option<usize> {
-    let url = text.split(['"', ' ', '\n']).next()?.split("@sha256:").next()?;
+    let url = text.split(['"', ' ', '\n']).next()?;
+    let image =
+        url.rsplit_once("@sha256:").filter(|(_, digest)| digest.len() == 64 && digest.chars().all(|digit| digit.is_ascii_hexdigit()));
+    let url = image.map_or(url, |(name, _)| name);
     let authority = url.split('/').next()?;
     if authority.contains(':') { url.rfind('@') } else { authority.rfind('@') }
 }
@@ -50,7 +53,7 @@ mod tests {
                 "message": format!("https://{secret}@s3.example and http://s3.example/a@b"),
             }]})
         };
-        for secret in ["user:p@ss", "user:ab/cd+ef==", "user:12/p@ss", "token"] {
+        for secret in ["user:p@ss", "user:ab/cd+ef==", "user:12/p@ss", "user:p@sha256:x", "token"] {
             let mut list = with(secret);
             object(&mut list);
             assert_eq!(urls(&list.to_string()), with(REDACTED).to_string());
@@ -59,8 +62,8 @@ mod tests {
 
     #[test]
     fn the_digest_of_an_image_ends_no_password() {
-        let image = "docker-pullable://images.example:5000/strata@sha256:1f";
-        assert_eq!(urls(image), image);
+        let image = format!("docker-pullable://images.example:5000/strata@sha256:{}", "1f".repeat(32));
+        assert_eq!(urls(&image), image);
         assert_eq!(urls(&image.replace("//", "//user:a/b@")), image.replace("//", "//REDACTED@"));
     }
 }
