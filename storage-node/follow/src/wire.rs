@@ -108,8 +108,10 @@ impl Reply {
     /// Whether it is an error that is about the state of the server, and not about the command.
     pub(crate) fn is_temporary(&self) -> bool {
         const CODES: &[&str] = &["UNKNOWN", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "BUSY", "OOM", "MISCONF"];
+        // A table that was dropped has lost what was copied before, which a retry would hide.
+        let was_put_off = |error: &str| error.contains("the command was not executed") && !error.contains("the table was dropped");
         self.code().is_some_and(|code| CODES.contains(&code))
-            || self.error().is_some_and(|error| error.ends_with("try again") || error.contains("the command was not executed"))
+            || self.error().is_some_and(|error| error.ends_with("try again") || was_put_off(error))
     }
 }
 
@@ -171,8 +173,9 @@ mod tests {
     }
 
     #[test]
-    fn an_overtaken_write_is_temporary() {
+    fn an_overtaken_write_is_temporary_and_a_dropped_table_is_not() {
         let overtaken = "ERR the leader was lost, and a later write of the pipeline may have passed this one; the command was not executed";
         assert!(Reply::Error(overtaken.into()).is_temporary());
+        assert!(!Reply::Error("ERR the table was dropped; the command was not executed".into()).is_temporary());
     }
 }
