@@ -1,5 +1,6 @@
 //! The group: raft-rs behind plain events and effects.
 
+mod activity;
 mod members;
 mod recovery;
 
@@ -12,6 +13,7 @@ use crate::{
     log::{EntryKind, LogEntry, LogRead, LogReadError},
     wire,
 };
+use activity::Activity;
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::{
@@ -289,6 +291,7 @@ pub struct RaftGroup<L: LogRead> {
     is_pledged: bool,
     /// Where the log ended when a change of members was last applied.
     changed_below: u64,
+    activity: Activity,
 }
 
 impl<L: LogRead> RaftGroup<L> {
@@ -340,6 +343,7 @@ impl<L: LogRead> RaftGroup<L> {
             installing: None,
             is_pledged: false,
             changed_below: 0,
+            activity: Activity::default(),
         };
         group.redraw_timeout();
         Ok(group)
@@ -351,6 +355,7 @@ impl<L: LogRead> RaftGroup<L> {
         if self.installing.is_some() || self.is_pledged {
             return self.tick_without_campaign();
         }
+        self.activity.tick(self.settings.election_ticks);
         if self.is_alone() && !self.is_leader() {
             // Nobody else could lead, so there is nobody to wait for.
             self.campaign();
@@ -378,6 +383,7 @@ impl<L: LogRead> RaftGroup<L> {
 
     /// Time goes on by one tick for a member that must not ask for votes: it still notices that its leader fell silent, and helps others up.
     pub fn tick_without_campaign(&mut self) {
+        self.activity.tick(self.settings.election_ticks);
         if self.is_leader() {
             self.node.tick();
             return self.redraw_timeout();
@@ -407,6 +413,7 @@ impl<L: LogRead> RaftGroup<L> {
         if !self.node.store().can_compare(message.get_entries()) {
             return;
         }
+        self.activity.note(&message);
         // A stranger's answer is an error of theirs, not of ours.
         let _ = self.node.step(message);
         self.redraw_timeout();

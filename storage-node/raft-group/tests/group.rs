@@ -308,3 +308,22 @@ fn a_group_of_one_waits_for_nobody() {
     alone.tick();
     assert!(alone.is_leader());
 }
+
+#[test]
+fn a_member_is_active_until_it_has_been_silent_for_an_election_timeout() {
+    let (mut leader, mut other, mut third) = (member(1, 1), member(2, 2), member(3, 3));
+    leader.campaign();
+    pass(&mut [&mut leader, &mut other, &mut third]);
+    let last_answer = 33;
+    for tick in 1..60 {
+        if tick % 3 == 0 {
+            leader.tick_without_campaign()
+        } else {
+            leader.tick()
+        }
+        let active: Vec<bool> = leader.progress().iter().map(|member| member.is_active).collect();
+        assert_eq!(active, [true, tick < last_answer + Settings::default().election_ticks], "tick {tick}");
+        leader.beat();
+        if tick <= last_answer { pass(&mut [&mut leader, &mut other, &mut third]) } else { pass(&mut [&mut leader, &mut other]) }
+    }
+}

@@ -22,7 +22,7 @@ pub struct MemberProgress {
     pub matched: u64,
     /// Whether it is being sent a snapshot.
     pub in_snapshot: bool,
-    /// Whether it answered of late.
+    /// Whether it answered within the last election timeout, or was just added.
     pub is_active: bool,
 }
 
@@ -99,7 +99,7 @@ impl<L: LogRead> RaftGroup<L> {
                 peer: PeerId(*id),
                 matched: progress.matched,
                 in_snapshot: progress.state == raft::ProgressState::Snapshot,
-                is_active: progress.recent_active,
+                is_active: progress.recent_active || self.activity.has_answered(PeerId(*id), self.term()),
             })
             .collect();
         all.sort_unstable_by_key(|progress| progress.peer);

@@ -78,7 +78,6 @@ mod tests {
     #[test]
     fn a_member_that_lacks_the_entries_of_a_moment_keeps_up() {
         assert_eq!(behind(|tick| (tick * 10).saturating_sub(9), |_| true), None);
-        // Every tenth tick raft-rs takes all members for silent, until they answer the next heartbeat.
         assert_eq!(behind(|tick| tick * 10, |tick| !tick.is_multiple_of(10)), None);
     }
 
