@@ -37,12 +37,12 @@ mod testing;
 
 pub use archive::{first_catalog, required_files};
 pub use command::{Command, NotDone, Outcome, ReplyRoom};
-pub use event::{AppendId, Effect, Event, Wants};
+pub use event::{AppendId, Effect, Event, Restart, Wants};
 pub use event_log::{HostEvent, InTerm};
 pub use files::{FilesDone, FilesWork, count_foreign, digest, pack, replay, seal, supply_file};
 pub use machine::{Machine, MachineId, ReportPart};
 pub use mail::{Mail, Mailbox};
-pub use peer_message::{HeardSighting, KeeperAnswer, LeadTerm, Led, PeerMessage};
+pub use peer_message::{HeardSighting, KeeperAnswer, LeadTerm, Led, PeerMessage, SyncGossip};
 pub use placement::Placement;
 pub use settings::{HostSettings, Stores, TierSettings};
 pub use shard::{
@@ -56,7 +56,7 @@ use node_state::NodeState;
 use shard::stored_shards;
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::planted::{Mistake, planted};
-use strata_engine::EngineError;
+use strata_engine::{EngineError, log::sync_history::SyncHistory};
 use strata_node_api::Report;
 
 /// All machines of a node. `T` tells whose command an outcome belongs to.
@@ -67,13 +67,14 @@ pub struct Host<T> {
 impl<T> Host<T> {
     /// A host over what the disk holds. Each machine knows the first state of the others.
     pub fn new(settings: HostSettings, stores: Stores, now: Moment) -> Result<Host<T>, EngineError> {
-        let (mut rng, log) = (fastrand::Rng::with_seed(settings.seed), ReadOnlyLog::new(stores.log));
+        let (mut rng, log) = (fastrand::Rng::with_seed(settings.seed), ReadOnlyLog::new(stores.log.clone()));
         let mut node = NodeState::new(&settings, stores.identity, rng.u64(..), now);
         node.placement = Arc::new(Placement::new(&settings, stored_shards(&log, &*stores.tablets, &node)?));
-        let node = Arc::new(node);
+        node.quarantine = stores.quarantine.map(Arc::from);
+        let (history, node) = (SyncHistory::begin_boot(&*stores.log, node.life)?, Arc::new(node));
         let open = |id| {
             let env = Env::new(HostSettings { seed: rng.u64(..), ..settings.clone() }, log.clone(), now);
-            Ok((id, Machine::open(id, env, node.clone(), &*stores.tablets)?))
+            Ok((id, Machine::open(id, env, node.clone(), &*stores.tablets, &history)?))
         };
         let mut host = Host { machines: node.placement.machines().map(open).collect::<Result<_, EngineError>>()? };
         if !planted(Mistake::StartWithoutStates) {

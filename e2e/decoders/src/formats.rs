@@ -53,6 +53,7 @@ pub const FORMATS: &[Format] = &[
         "member_changes",
     ),
     format("the absent files of a tablet", Disk, &["storage-node/engine/testdata/format/v1/attachment.json"], "attachments"),
+    format("the sync history of a log", Disk, &["storage-node/engine/testdata/format/v1/sync_histories.txt"], "sync_histories"),
     format("the identity of a store", Disk, &["storage-node/engine/testdata/format/v1/identities.txt"], "identities"),
     format("the founding of a standalone node", Disk, &["storage-node/founding/testdata/format/v1"], "foundings"),
     Format {

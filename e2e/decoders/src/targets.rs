@@ -44,6 +44,7 @@ pub static TARGETS: &[Target] = &[
     disk::AGREED_DOCUMENTS,
     disk::DESCRIPTORS,
     disk::REPLICA_RECORDS,
+    disk::SYNC_HISTORIES,
     disk::IDENTITIES,
     disk::FOUNDINGS,
     disk::CONFIGURATIONS,

@@ -18,6 +18,7 @@ use crate::{
     },
     schedule::steps::Step,
     time::MILLI,
+    violation::Check,
 };
 use observer::Observer;
 use strata_node::host::{Effect, Event, MachineId};
@@ -125,6 +126,12 @@ fn execute(cx: &mut Context, cluster: &mut Cluster, observer: &mut impl Observer
             cluster.nodes[node].schedule(cx, delay, Task::Make { making });
         }
         Effect::StoreIdentity(identity) => cluster.nodes[node].disk.identity = identity,
+        Effect::StoreSyncHistory(history) => {
+            if let Err(error) = history.store(&*cluster.nodes[node].disk.log) {
+                cx.fail(Check::Host.says(error.to_string()));
+            }
+        }
+        Effect::Restart(purpose) => cx.fail(Check::Host.says(format!("node {node} has a sound disk, and asks for {purpose:?}"))),
         Effect::Done { token, outcome } => {
             cx.trace.note((token, format!("{outcome:?}")));
             observer.command_done(cx, cluster, token, &outcome);

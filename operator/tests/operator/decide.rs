@@ -97,6 +97,7 @@ fn empty_node(store: StoreId, pod: &str) -> Report {
         newest_level: strata_base::FeatureLevel::NEWEST,
         takes_outlines: true,
         may_add_archive: true,
+        integrity: Default::default(),
         store,
         life: 1,
         state: NodeState::Empty,

@@ -13,6 +13,7 @@ use std::{fmt, str::FromStr};
 /// | 4 | shards that split, and forced recoveries |
 /// | 5 | retry marks, locks, and durability settings |
 /// | 6 | change streams, and standbys |
+/// | 7 | checksums for the small files of a store, and a record of which files it must have |
 ///
 /// A change that the previous release cannot read gets a new level, and is used only once the catalog has that level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -23,7 +24,7 @@ impl FeatureLevel {
     /// The level of anything that names none.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest level that this build supports. New clusters and new standalone folders start at it.
-    pub const NEWEST: FeatureLevel = FeatureLevel(6);
+    pub const NEWEST: FeatureLevel = FeatureLevel(7);
 
     /// A sorted set or a stream may keep stale rows, so that a removal of any size is one small entry.
     pub const STALE_ROWS: FeatureLevel = FeatureLevel(3);
@@ -49,6 +50,8 @@ impl FeatureLevel {
     pub const DURABILITY: FeatureLevel = FeatureLevel(5);
     /// Entries may carry the notes of a change stream, and a table may be a standby.
     pub const CHANGE_STREAMS: FeatureLevel = FeatureLevel(6);
+    /// The small files of a store have checksums, and no build opens it that would not keep its durable mark.
+    pub const CHECKED_FILES: FeatureLevel = FeatureLevel(7);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

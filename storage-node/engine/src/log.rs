@@ -8,6 +8,7 @@ mod memory;
 #[cfg(feature = "disk")]
 mod raft_engine;
 pub mod stored;
+pub mod sync_history;
 
 pub use memory::MemoryLogStore;
 #[cfg(feature = "disk")]
@@ -35,10 +36,17 @@ pub enum LogState {
     HardState = 1,
     /// That the replica exists, or existed; its generation, and where its log begins.
     Replica = 2,
+    /// Of the whole store: the number of its syncs.
+    Syncs = 3,
+    /// Of the whole store: its [`sync_history::SyncHistory`].
+    SyncHistory = 4,
 }
 
+/// The place of records that belong to no replica.
+const WHOLE_STORE: ShardId = ShardId(u64::MAX);
+
 impl LogState {
-    /// Every kind of record.
+    /// Every kind of record that a replica has.
     pub const ALL: [LogState; 2] = [LogState::HardState, LogState::Replica];
 }
 

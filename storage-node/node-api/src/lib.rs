@@ -15,6 +15,7 @@
 //! Not done here, and why: no client and no server. Both sides own their I/O; this crate is what they must agree on.
 
 mod catalog;
+mod integrity;
 mod order;
 mod replicas;
 mod report;
@@ -24,6 +25,7 @@ mod stream;
 pub use catalog::{
     Catalog, Durability, Load, Recovery, SHARDS_MAX, Split, SplitPoint, SplitWork, Table, TableShard, TableState, TablesReport,
 };
+pub use integrity::{DamagedReplica, Integrity, ScrubReport};
 pub use order::{
     Answer, ArchiveClaim, ArchivePlace, Member, MemberChange, MemberRole, NodeAddress, Order, OrderKind, RecordedBackup, RefusalClass,
     RestoreOrder, RestoreShard, ShardOrigin,

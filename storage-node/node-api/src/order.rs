@@ -49,6 +49,16 @@ pub enum OrderKind {
         /// The epoch of the descriptor that it was decided on.
         shard_epoch: Epoch,
     },
+    /// Delete all that this quarantined store holds. The process ends, and the next one has an empty store with a new id.
+    DiscardStore {
+        /// The reason, as reported.
+        quarantine: String,
+    },
+    /// Go on with what is left of this quarantined store, although acknowledged writes may be lost. The process ends, and the next one does so.
+    AcceptLoss {
+        /// The reason, as reported.
+        quarantine: String,
+    },
     /// Belong to the cluster and incarnation of this order. Only an empty store obeys; one that already belongs there is done.
     Join,
     /// Know these nodes: where peers are reached, and what clients are told. Replaces what was known.

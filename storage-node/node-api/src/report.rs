@@ -1,6 +1,6 @@
 //! Reports: what a node says of itself. Every number is as of one moment.
 
-use crate::{Member, Recovery, ShardOrigin, SplitWork, StreamReport, TablesReport};
+use crate::{Integrity, Member, Recovery, ShardOrigin, SplitWork, StreamReport, TablesReport};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use strata_base::{Epoch, FeatureLevel, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
@@ -63,6 +63,9 @@ pub struct Report {
     /// None while the catalog is empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tables: Option<TablesReport>,
+    /// Damage on its disk.
+    #[serde(default, skip_serializing_if = "Integrity::is_default")]
+    pub integrity: Integrity,
 }
 
 /// The certificate that a node shows to other nodes and to the operator, and whose certificates it accepts. Certificates are told by their

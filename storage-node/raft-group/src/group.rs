@@ -1,9 +1,11 @@
 //! The group: raft-rs behind plain events and effects.
 
 mod activity;
+mod contradiction;
 mod members;
 mod recovery;
 
+pub use contradiction::Contradiction;
 pub use members::MemberProgress;
 
 use crate::{
@@ -399,24 +401,26 @@ impl<L: LogRead> RaftGroup<L> {
     }
 
     /// Takes a message of another member. What does not decode, or is not for this member, has no effect.
-    pub fn receive(&mut self, bytes: &[u8]) {
-        let Ok(message) = wire::parse_own::<RaftMessage>(bytes) else { return };
+    pub fn receive(&mut self, bytes: &[u8]) -> Result<(), Contradiction> {
+        let Ok(message) = wire::parse_own::<RaftMessage>(bytes) else { return Ok(()) };
         if message.get_to() != self.node.raft.id || is_local(message.get_msg_type()) {
-            return;
+            return Ok(());
         }
         if message.get_msg_type() == MessageType::MsgTimeoutNow && self.installing.is_some() {
-            return;
+            return Ok(());
         }
         if self.is_pledged && is_of_election(&message) {
-            return;
+            return Ok(());
         }
         if !self.node.store().can_compare(message.get_entries()) {
-            return;
+            return Ok(());
         }
+        self.check_leader(&message)?;
         self.activity.note(&message);
         // A stranger's answer is an error of theirs, not of ours.
         let _ = self.node.step(message);
         self.redraw_timeout();
+        Ok(())
     }
 
     /// Why the log could not be read, if it could not: the member must stop, and nothing that this group says since then may be sent.

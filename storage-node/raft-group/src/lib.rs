@@ -56,7 +56,7 @@ mod wire;
 
 pub use configuration::{Change, Configuration, Standing};
 pub use group::{
-    Append, Committed, Damage, HardState, LeadClaim, MemberProgress, Message, Payload, Place, RaftGroup, Ready, Refusal, Role, Settings,
-    SnapshotInstall, Start,
+    Append, Committed, Contradiction, Damage, HardState, LeadClaim, MemberProgress, Message, Payload, Place, RaftGroup, Ready, Refusal,
+    Role, Settings, SnapshotInstall, Start,
 };
 pub use log::{EntryKind, LogEntry, LogRead, LogReadError, NoLog};

@@ -36,7 +36,7 @@ fn pass(groups: &mut [&mut RaftGroup<NoLog>]) {
         }
         for message in messages {
             if let Some(to) = groups.iter_mut().find(|group| group.peer() == message.to) {
-                to.receive(&message.bytes);
+                to.receive(&message.bytes).expect("no member has lost anything");
             }
         }
     }
@@ -176,12 +176,12 @@ fn who_asked_for_votes_before_it_pledged_does_not_go_on() {
         Some(drain(&mut other)).filter(|messages| !messages.is_empty())
     });
     for message in asked.expect("it asks whether it would be elected").iter().filter(|message| message.to == PeerId(3)) {
-        third.receive(&message.bytes);
+        third.receive(&message.bytes).expect("no member has lost anything");
     }
     let answers = drain(&mut third);
     assert!(!answers.is_empty(), "who has not heard a leader for long says yes");
     other.set_pledged(true);
-    answers.iter().for_each(|message| other.receive(&message.bytes));
+    answers.iter().for_each(|message| other.receive(&message.bytes).expect("no member has lost anything"));
     assert_eq!((drain(&mut other), other.term()), (Vec::new(), term));
 }
 
@@ -213,8 +213,11 @@ fn a_leader_is_settled_once_a_majority_has_heard_who_the_members_are() {
     pass(&mut [&mut first, &mut leader, &mut third]);
     assert!(leader.is_settled());
     leader.propose_change(&[Change::Remove(PeerId(1))], "context".into()).expect("a leader takes proposals");
-    drain(&mut leader).iter().filter(|message| message.to == PeerId(3)).for_each(|message| third.receive(&message.bytes));
-    drain(&mut third).iter().for_each(|message| leader.receive(&message.bytes));
+    drain(&mut leader)
+        .iter()
+        .filter(|message| message.to == PeerId(3))
+        .for_each(|message| third.receive(&message.bytes).expect("no member has lost anything"));
+    drain(&mut third).iter().for_each(|message| leader.receive(&message.bytes).expect("no member has lost anything"));
     // What the leader says of the end is lost, and were its disk lost, too, the third could be elected by the first alone.
     drop(drain(&mut leader));
     let voters = |member: &RaftGroup<NoLog>| member.configuration().voters.clone();
@@ -246,8 +249,8 @@ fn a_member_that_was_just_installed_can_campaign_and_not_before() {
         leader.tick();
         let messages = drain(&mut leader).into_iter().filter(|message| message.to == PeerId(3));
         let (snapshots, others): (Vec<Message>, Vec<Message>) = messages.partition(|message| message.snapshot.is_some());
-        others.iter().for_each(|message| late.receive(&message.bytes));
-        drain(&mut late).iter().for_each(|message| leader.receive(&message.bytes));
+        others.iter().for_each(|message| late.receive(&message.bytes).expect("no member has lost anything"));
+        drain(&mut late).iter().for_each(|message| leader.receive(&message.bytes).expect("no member has lost anything"));
         snapshots.into_iter().next()
     });
     let snapshot = snapshot.expect("a member whose entries are cut gets a snapshot");
@@ -291,8 +294,8 @@ fn a_log_that_cannot_be_read_is_told_and_nothing_panics() {
         leader.tick();
         leader.beat();
         let messages: Vec<Message> = drain(&mut leader).into_iter().filter(|message| message.to == PeerId(3)).collect();
-        messages.iter().for_each(|message| follower.receive(&message.bytes));
-        drain(&mut follower).iter().for_each(|message| leader.receive(&message.bytes));
+        messages.iter().for_each(|message| follower.receive(&message.bytes).expect("no member has lost anything"));
+        drain(&mut follower).iter().for_each(|message| leader.receive(&message.bytes).expect("no member has lost anything"));
     }
     assert!(follower.log_failure().is_some(), "it cannot compare what it is sent");
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     config::{Archive, Config, OnStoreDown},
-    host::{HostSettings, Stores, TierSettings},
+    host::{HostSettings, Restart, Stores, TierSettings},
     limits,
     shell::{
         admin::{
@@ -28,7 +28,7 @@ use crate::{
         runtime::{
             clock::SystemClock,
             files::clear_checkpoints,
-            resources,
+            resources, restart,
             shutdown::Leaver,
             threads::{self, Fatal, HostHandle, Surroundings},
         },
@@ -50,7 +50,7 @@ use std::{
 use strata_base::StoreId;
 use strata_engine::{
     identity::Identity,
-    log::{Compression, RaftEngineLogStore},
+    log::{Compression, RaftEngineLogStore, sync_history::SyncHistory},
     tablet::{RocksSettings, RocksTabletStore},
     tier::{Place, archive::WhenFull, layout::Layout, limits::PART_BYTES},
 };
@@ -366,6 +366,10 @@ pub(crate) fn open_disk(config: &Config) -> Result<Disk, Failure> {
     rustix::fs::access(data_dir, rustix::fs::Access::WRITE_OK)
         .map_err(|error| format!("cannot write to the data folder {folder}: {error}; run the node as the user that owns the folder"))?;
     lock.try_lock().map_err(|_| format!("another process uses the data folder {folder}: stop it, or choose another folder"))?;
+    if restart::requested(data_dir)? == Some(Restart::Discard) {
+        tracing::warn!(data = %folder, "discarding the quarantined store");
+        restart::discard(data_dir).map_err(|error| format!("cannot empty the data folder {folder}: {error}; replace the volume"))?;
+    }
     if let Some(identity) = Identity::load(data_dir)? {
         // Before the log is opened, which writes to it.
         RocksTabletStore::check_format(&data_dir.join(TABLETS_FOLDER))
@@ -403,7 +407,20 @@ fn start_host(
 ) -> Result<(HostHandle, oneshot::Receiver<String>), Failure> {
     let log_bytes = sizes.budgets.log_bytes;
     let compression = if sizes.loops <= limits::COMPRESSING_LOOPS_MAX { Compression::Usual } else { Compression::OnlyLarge };
-    let log = Arc::new(RaftEngineLogStore::open_with(&config.data_dir.join(LOG_FOLDER), log_bytes, compression)?);
+    let disk = match restart::requested(&config.data_dir)? {
+        Some(Restart::Quarantine(reason)) => {
+            tracing::error!("the store is quarantined: {reason}");
+            Stores::quarantined(identity, reason)
+        }
+        requested => {
+            let log = Arc::new(RaftEngineLogStore::open_with(&config.data_dir.join(LOG_FOLDER), log_bytes, compression)?);
+            if requested == Some(Restart::AcceptLoss) {
+                SyncHistory::reset(&*log, clock.now().wall_ms)?;
+                restart::clear(&config.data_dir)?;
+            }
+            Stores { log, tablets, identity, quarantine: None }
+        }
+    };
     let (fatal, ended) = Fatal::channel();
     let settings = HostSettings {
         loops: sizes.loops,
@@ -433,7 +450,7 @@ fn start_host(
     let (objects, cold_objects) = (stores(), stores());
     let (peers, clients) = (peers.clone(), clients.clone());
     let around = Surroundings { clock, peers, clients, data_dir: config.data_dir.clone(), objects, cold_objects, fatal };
-    let host = threads::start(settings, Stores { log, tablets, identity }, around)?;
+    let host = threads::start(settings, disk, around)?;
     Ok((host, ended))
 }
 

@@ -7,6 +7,7 @@ mod events;
 mod gossip;
 mod health;
 mod orders;
+mod quarantine;
 mod readiness;
 mod report;
 mod splits;
@@ -24,7 +25,7 @@ use super::{
 use crate::routes::Leases;
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::ShardId;
-use strata_engine::identity::Identity;
+use strata_engine::{identity::Identity, log::sync_history::SyncHistory};
 
 /// The control machine of a node.
 pub(crate) struct Control {
@@ -34,6 +35,9 @@ pub(crate) struct Control {
     /// Whether connections have older routes.
     routes_changed: bool,
     agreed_catalog: AgreedCatalog,
+    history: SyncHistory,
+    /// Whether the log has an older history.
+    history_changed: bool,
     /// The number of halves of the ordered split that this node led at the last turn.
     led_halves: usize,
     /// Whether all replicas had caught up with their leaders at some moment since the start.
@@ -45,7 +49,7 @@ pub(crate) struct Control {
 }
 
 impl Control {
-    pub(super) fn new(state: NodeState) -> Control {
+    pub(super) fn new(state: NodeState, history: SyncHistory) -> Control {
         let mail_ticks = state.placement.machines().filter(|id| *id != MachineId::Control).map(|id| (id, 0)).collect();
         let (leases, follower_leases, agreed_catalog) = Default::default();
         Control {
@@ -54,6 +58,8 @@ impl Control {
             follower_leases,
             routes_changed: true,
             agreed_catalog,
+            history,
+            history_changed: false,
             was_ready: false,
             led_halves: 0,
             step_version: 0,
@@ -100,7 +106,9 @@ impl Control {
     /// Changes the identity. Mail leaves at the end of the turn, so no other machine acts on a change before it is durable.
     fn store_identity<T>(&mut self, cx: &mut ControlContext<'_, T>, change: impl FnOnce(&mut Identity)) {
         change(Arc::make_mut(&mut self.state.identity));
-        cx.env.effects.push(Effect::StoreIdentity(Identity::clone(&self.state.identity)));
+        if self.state.quarantine.is_none() {
+            cx.env.effects.push(Effect::StoreIdentity(Identity::clone(&self.state.identity)));
+        }
         cx.env.post.announce_state();
     }
 

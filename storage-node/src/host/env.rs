@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use strata_base::{ShardId, StoreId};
 use strata_engine::{
     EngineError,
-    log::{LogState, LogStore, StoredEntry},
+    log::{LogState, LogStore, StoredEntry, sync_history},
 };
 use strata_node_api::Answer;
 
@@ -112,6 +112,10 @@ impl ReadOnlyLog {
 
     pub(super) fn shards(&self) -> Vec<ShardId> {
         self.0.shards()
+    }
+
+    pub(super) fn syncs(&self) -> u64 {
+        sync_history::syncs(&*self.0)
     }
 
     pub(super) fn reader(&self, shard: ShardId) -> LogReader {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use strata_base::{PeerId, ShardId, StoreId};
 use strata_engine::{
     identity::Identity,
-    log::LogBatch,
+    log::{LogBatch, sync_history::SyncHistory},
     tablet::Tablet,
     tier::{self, Answered, CallId},
 };
@@ -245,6 +245,10 @@ pub enum Effect<T> {
     },
     /// Write the identity, durably, before any effect that follows.
     StoreIdentity(Identity),
+    /// Write the sync history to the log, in the order given. Nobody waits for it.
+    StoreSyncHistory(SyncHistory),
+    /// Leave this for the next process, durably, and end this one. No effect that follows is done.
+    Restart(Restart),
     /// Tell a client what became of its command.
     Done {
         /// Whose.
@@ -280,6 +284,17 @@ pub enum Effect<T> {
     Files(FilesWork),
     /// Write a line into the node's log.
     Log(HostEvent),
+}
+
+/// What the next process does with the store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Restart {
+    /// It leaves the files alone, for this reason. So do later processes.
+    Quarantine(String),
+    /// It deletes them, and is a new store.
+    Discard,
+    /// It opens what is left of them.
+    AcceptLoss,
 }
 
 pub(crate) fn refused(class: RefusalClass, message: impl Into<String>) -> Answer {

@@ -17,7 +17,7 @@ use super::{
 use crate::clock::{FollowingClock, Moment};
 use std::{fmt, sync::Arc};
 use strata_base::planted::{Mistake, planted};
-use strata_engine::{EngineError, tablet::TabletStore};
+use strata_engine::{EngineError, log::sync_history::SyncHistory, tablet::TabletStore};
 
 /// Names a machine within its node. Mail is sent, and read, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -66,10 +66,16 @@ pub(super) enum Working<'a, T> {
 }
 
 impl<T> Machine<T> {
-    pub(super) fn open(id: MachineId, env: Env<T>, node: Arc<NodeState>, tablets: &dyn TabletStore) -> Result<Machine<T>, EngineError> {
+    pub(super) fn open(
+        id: MachineId,
+        env: Env<T>,
+        node: Arc<NodeState>,
+        tablets: &dyn TabletStore,
+        history: &SyncHistory,
+    ) -> Result<Machine<T>, EngineError> {
         let core = match id {
             MachineId::Loop(number) => Core::Loop(Box::new(ShardLoop::new(number, env.settings.loops, node.life))),
-            MachineId::Control => Core::Control(Box::new(Control::new(NodeState::clone(&node)))),
+            MachineId::Control => Core::Control(Box::new(Control::new(NodeState::clone(&node), history.clone()))),
             MachineId::Archiver => Core::Archiver(Box::new(Archiver::new(env.settings.tier.clone().expect("an archiver has a bucket")))),
         };
         let (loops, clock) = (Loops::new(env.settings.loops), FollowingClock::new(&node.clock));

@@ -8,7 +8,7 @@ use crate::{
 };
 use bytes::Bytes;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
         atomic::{AtomicU64, AtomicUsize, Ordering},
@@ -31,6 +31,10 @@ pub(crate) struct NodeState {
     pub(super) tick: u64,
     /// Which disk this is, and whose.
     pub(super) identity: Arc<Identity>,
+    /// Why the store takes no part in Raft.
+    pub(super) quarantine: Option<Arc<str>>,
+    /// The peers that remember nothing which this store lacks. None if it was empty at the start, and so has nothing to lack.
+    pub(super) checked_peers: Option<BTreeSet<StoreId>>,
     /// The boot id of this process.
     pub(super) life: u64,
     /// The directory, as the operator last told it.
@@ -86,6 +90,8 @@ impl NodeState {
         NodeState {
             version: 0,
             tick: 0,
+            quarantine: None,
+            checked_peers: identity.membership.is_some().then(BTreeSet::new),
             identity: Arc::new(identity),
             life,
             nodes,
@@ -114,6 +120,11 @@ impl NodeState {
     /// Whether a store was declared lost.
     pub(super) fn is_banned(&self, store: StoreId) -> bool {
         self.identity.banned.contains(&store)
+    }
+
+    /// Whether the shard loops listen to a peer.
+    pub(super) fn may_replicate_with(&self, peer: StoreId) -> bool {
+        self.quarantine.is_none() && !self.is_banned(peer) && self.checked_peers.as_ref().is_none_or(|checked| checked.contains(&peer))
     }
 
     /// Whether a node was heard of late.

@@ -4,7 +4,10 @@ use crate::routes::Route;
 use bytes::Bytes;
 use std::sync::Arc;
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId};
-use strata_engine::tier::{Cut, layout::LifeId, ownership::Sighting, retention::Horizon};
+use strata_engine::{
+    log::sync_history::SyncPoint,
+    tier::{Cut, layout::LifeId, ownership::Sighting, retention::Horizon},
+};
 use strata_kv::pubsub::Publication;
 use strata_node_api::{Catalog, Checkpointing, SplitPoint};
 
@@ -65,6 +68,8 @@ pub enum PeerMessage {
         time_ms: Option<u64>,
         /// What it leads.
         led: Vec<Led>,
+        /// How far the logs of both nodes are.
+        syncs: SyncGossip,
     },
     /// The sender leads these shards in these terms, as far as it knows: are the named voters still there?
     Confirm {
@@ -161,6 +166,15 @@ pub enum PeerMessage {
         /// All of it.
         catalog: Arc<Catalog>,
     },
+}
+
+/// The latest syncs that a node knows of, by which a volume that was rolled back is found out.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SyncGossip {
+    /// Of its own log.
+    pub sender: Option<SyncPoint>,
+    /// Of the receiver's log.
+    pub receiver: Option<SyncPoint>,
 }
 
 /// How far a shard is, as its leader tells the other nodes.

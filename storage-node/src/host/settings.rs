@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use strata_engine::{
     identity::Identity,
-    log::LogStore,
-    tablet::TabletStore,
+    log::{LogStore, MemoryLogStore},
+    tablet::{MemoryTabletStore, TabletStore},
     tier::{Place, archive::WhenFull, layout::Layout},
 };
 
@@ -73,6 +73,20 @@ pub struct Stores {
     pub tablets: Arc<dyn TabletStore>,
     /// Which disk this is, and whose.
     pub identity: Identity,
+    /// Why the store must take no part in Raft.
+    pub quarantine: Option<String>,
+}
+
+impl Stores {
+    /// Empty stores in memory, in the place of a disk that must stay as it is.
+    pub fn quarantined(identity: Identity, reason: String) -> Stores {
+        Stores {
+            log: Arc::new(MemoryLogStore::default()),
+            tablets: Arc::new(MemoryTabletStore::default()),
+            identity,
+            quarantine: Some(reason),
+        }
+    }
 }
 
 /// What the configuration says of the object tier.

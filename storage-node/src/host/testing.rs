@@ -28,7 +28,7 @@ pub(super) fn host_over(states: Vec<(LogState, Bytes)>) -> (Host<()>, ShardId) {
 }
 
 pub(super) fn host_over_log(log: Arc<MemoryLogStore>) -> Host<()> {
-    let stores = Stores { log, tablets: Arc::new(MemoryTabletStore::default()), identity: Identity::new(StoreId(1)) };
+    let stores = Stores { log, tablets: Arc::new(MemoryTabletStore::default()), identity: Identity::new(StoreId(1)), quarantine: None };
     Host::new(settings(), stores, Moment::default()).expect("it starts")
 }
 
@@ -96,7 +96,8 @@ pub(super) fn add_bucket(host: &mut Host<()>, tier: TierSettings) {
     host.machines.values_mut().for_each(|machine| machine.env.settings.tier = Some(tier.clone()));
     let env = Env::new(host.env().settings.clone(), host.env().log.clone(), host.env().now);
     host.state_mut().placement = Arc::new(Placement::new(&env.settings, vec![ShardId(1)]));
-    let archiver = Machine::open(MachineId::Archiver, env, Arc::new(host.state_mut().clone()), &MemoryTabletStore::default());
+    let archiver =
+        Machine::open(MachineId::Archiver, env, Arc::new(host.state_mut().clone()), &MemoryTabletStore::default(), &Default::default());
     host.machines.insert(MachineId::Archiver, archiver.expect("it opens nothing"));
     host.share_state();
     host.exchange_states(Moment::default());

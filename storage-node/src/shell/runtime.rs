@@ -11,6 +11,7 @@ pub mod per_cpu;
 pub mod rate_limit;
 pub mod readers;
 pub mod resources;
+pub mod restart;
 mod retired_tablets;
 pub mod shutdown;
 pub mod slowest_turn;

@@ -238,6 +238,7 @@ fn report() -> Report {
         newest_level: Default::default(),
         takes_outlines: false,
         may_add_archive: false,
+        integrity: Default::default(),
         store: StoreId(101),
         life: 11,
         state: NodeState::Member { cluster: "6f1c9a54".to_owned(), incarnation: IncarnationId(2) },

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 use strata_engine::{
     identity::{Identity, Membership},
+    log::sync_history::SyncHistory,
     tablet::FileChecksums,
     tier::documents::Document,
 };
@@ -44,6 +45,14 @@ pub(super) const DESCRIPTORS: Target = Target {
     sources: &["storage-node/src/descriptor.rs", "storage-node/base/src/range.rs", "storage-node/base/src/id.rs"],
     play: |bytes| steady(bytes, |bytes| Descriptor::decode(&bytes).ok(), Descriptor::encode),
     samples: descriptor_samples,
+};
+
+pub(super) const SYNC_HISTORIES: Target = Target {
+    name: "sync_histories",
+    from: "the Raft log",
+    sources: &["storage-node/engine/src/log/sync_history.rs"],
+    play: |bytes| steady(bytes, |bytes| SyncHistory::decode(&bytes).ok(), SyncHistory::encode),
+    samples: || vec![("one_peer", br#"{"boots":[{"boot":7,"number":1}],"peers":{"0000000000000002":{"boot":9,"number":40}}}"#.to_vec())],
 };
 
 pub(super) const REPLICA_RECORDS: Target = Target {

@@ -295,7 +295,7 @@ fn pass(groups: &mut [RaftGroup<NoLog>], said: &mut Vec<Vec<u8>>) {
         }
         for message in messages {
             if let Some(to) = groups.iter_mut().find(|group| group.peer() == message.to) {
-                to.receive(&message.bytes);
+                to.receive(&message.bytes).expect("no member has lost anything");
             }
             said.push(message.bytes);
         }
@@ -321,12 +321,12 @@ fn raft_samples() -> Vec<(&'static str, Vec<u8>)> {
         groups[0].tick();
         for message in drain(&mut groups[0]) {
             if message.to == late.peer() && message.snapshot.is_none() {
-                late.receive(&message.bytes);
+                late.receive(&message.bytes).expect("no member has lost anything");
             }
             said.push(message.bytes);
         }
         for message in drain(&mut late) {
-            groups[0].receive(&message.bytes);
+            groups[0].receive(&message.bytes).expect("no member has lost anything");
             said.push(message.bytes);
         }
     }

@@ -139,8 +139,15 @@ fn envelope_samples() -> Vec<(&'static str, Vec<u8>)> {
         ("gone", PeerMessage::Gone { shard, peer, epoch: Epoch(4) }),
         ("gossip", gossip(None)),
         ("gossip_sighting", gossip(Some(sighting))),
-        ("standing", PeerMessage::Standing { time_ms: Some(1_700_000_000_000), led: vec![Led { shard, term: 9, committed: 40 }] }),
-        ("standing_guess", PeerMessage::Standing { time_ms: None, led: Vec::new() }),
+        (
+            "standing",
+            PeerMessage::Standing {
+                time_ms: Some(1_700_000_000_000),
+                led: vec![Led { shard, term: 9, committed: 40 }],
+                syncs: Default::default(),
+            },
+        ),
+        ("standing_guess", PeerMessage::Standing { time_ms: None, led: Vec::new(), syncs: Default::default() }),
         ("confirm", PeerMessage::Confirm { round: 1, leads: leads.clone() }),
         ("confirmed", PeerMessage::Confirmed { round: 1, leads }),
         ("archived", PeerMessage::Archived { shard, index: 40, hlc: Hlc::from_millis(1_700_000_000_000) }),

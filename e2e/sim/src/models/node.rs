@@ -172,7 +172,12 @@ impl Node {
         }
         self.routes = Arc::default();
         self.disk.log.purge_beyond(options.log_bytes);
-        let stores = Stores { log: self.disk.log.clone(), tablets: self.disk.tablets.clone(), identity: self.disk.identity.clone() };
+        let stores = Stores {
+            log: self.disk.log.clone(),
+            tablets: self.disk.tablets.clone(),
+            identity: self.disk.identity.clone(),
+            quarantine: None,
+        };
         let (host, mut rng) = (Host::new(settings, stores, self.moment(now))?, Rng::with_seed(!seed));
         self.threads = host.placement().machines().map(|machine| (machine, Thread::new(rng.fork()))).collect();
         (self.placement, self.host) = (Some(host.placement()), Some(host));

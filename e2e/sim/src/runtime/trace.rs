@@ -30,7 +30,7 @@ impl Trace {
                     leads.iter().for_each(|lead| self.note((lead.shard.0, lead.peer.0, lead.term)));
                 }
                 PeerMessage::Gossip { wall_ms, routes, .. } => self.note((wall_ms, routes.len())),
-                PeerMessage::Standing { time_ms, led } => {
+                PeerMessage::Standing { time_ms, led, .. } => {
                     self.note(*time_ms);
                     led.iter().for_each(|led| self.note((led.shard.0, led.term, led.committed)));
                 }

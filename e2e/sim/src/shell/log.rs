@@ -9,7 +9,7 @@ use crate::{
     time::MILLI,
     violation::Check,
 };
-use strata_engine::log::LogStore;
+use strata_engine::log::{LogStore, sync_history::write_counted};
 use strata_node::host::{Event, merge_appends};
 
 /// An idle disk begins one write of all appends that wait, whichever loops made them.
@@ -43,7 +43,7 @@ fn end_write(cx: &mut Context, cluster: &mut Cluster, node: usize, is_lost: bool
     let at = &mut cluster.nodes[node];
     let (mut batch, last) = merge_appends(at.writes.drain(..std::mem::take(&mut at.writing)));
     batch.sync &= cx.planted != Some(Planted::ForgetfulLog);
-    if !is_lost && let Err(error) = at.disk.log.write(batch) {
+    if !is_lost && let Err(error) = write_counted(&*at.disk.log, batch) {
         return cx.fail(Check::Host.says(error.to_string()));
     }
     cx.trace.note((node, &last));

@@ -13,6 +13,7 @@ impl World {
         match &order.order {
             OrderKind::Join => node.state = NodeState::Member { cluster: order.cluster.clone(), incarnation: order.incarnation },
             OrderKind::Directory { .. } => {}
+            OrderKind::DiscardStore { .. } | OrderKind::AcceptLoss { .. } => node.integrity.quarantine = None,
             OrderKind::Ban { stores } => node.banned.extend(stores),
             OrderKind::ForceMembers { .. } => {}
             OrderKind::ChangeCatalog { catalog } => node.tables.get_or_insert_default().catalog = catalog.clone(),

@@ -1,7 +1,7 @@
 //! A log in memory, with the crash behaviour of the real one: what was not synced is gone, whole batches from the end; after a failed write no
 //! other succeeds; files are removed from the oldest on, and replicas whose entries keep them are named.
 
-use super::{LogBatch, LogState, LogStore, ReplicaBatch, StoredEntry, WRITE, missing, poisoned};
+use super::{LogBatch, LogState, LogStore, ReplicaBatch, StoredEntry, WHOLE_STORE, WRITE, missing, poisoned};
 use crate::EngineError;
 use bytes::Bytes;
 use std::{
@@ -310,7 +310,7 @@ impl LogStore for MemoryLogStore {
     fn shards(&self) -> Vec<ShardId> {
         let state = self.lock();
         let known = state.now.replicas.iter().filter(|(_, replica)| !replica.entries.is_empty() || !replica.states.is_empty());
-        known.map(|(shard, _)| *shard).collect()
+        known.map(|(shard, _)| *shard).filter(|shard| *shard != WHOLE_STORE).collect()
     }
 
     fn purge(&self) -> Result<Vec<ShardId>, EngineError> {

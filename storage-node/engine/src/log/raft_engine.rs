@@ -1,7 +1,7 @@
 //! The log on disk: one raft-engine. The only module that names it.
 
 use self::synced_rewrites::SyncedRewrites;
-use super::{LogBatch, LogState, LogStore, ReplicaBatch, StoredEntry, WRITE, missing, poisoned, stored::WireEntry};
+use super::{LogBatch, LogState, LogStore, ReplicaBatch, StoredEntry, WHOLE_STORE, WRITE, missing, poisoned, stored::WireEntry};
 use crate::EngineError;
 use bytes::Bytes;
 use raft_engine::{
@@ -65,9 +65,6 @@ impl RaftEngineLogStore {
 }
 
 impl<F: FileSystem> RaftEngineLogStore<F> {
-    /// A replica that is none, for what must be written although there is nothing to write.
-    const NOBODY: u64 = u64::MAX;
-
     fn open_on(
         file_system: F,
         folder: &Path,
@@ -189,7 +186,7 @@ impl<F: FileSystem> LogStore for RaftEngineLogStore<F> {
             // Files go by what memory holds. A cut or a record that a crash takes would not bring back what it replaced. An empty batch would
             // not be synced.
             let mut mark = EngineBatch::default();
-            mark.add_command(Self::NOBODY, Command::Compact { index: 0 });
+            mark.add_command(WHOLE_STORE.0, Command::Compact { index: 0 });
             self.write_alone("cannot sync the log", &mut mark, true)?;
             *has_unsynced = false;
         }

@@ -64,13 +64,16 @@ impl Control {
     fn on_message<T>(&mut self, cx: &mut ControlContext<'_, T>, store: StoreId, message: PeerMessage) {
         match message {
             PeerMessage::Gossip { wall_ms, routes, .. } => self.on_gossip(cx, store, wall_ms, &routes),
-            PeerMessage::Standing { time_ms, led } => self.on_standing(cx, store, time_ms, &led),
+            PeerMessage::Standing { time_ms, led, syncs } => {
+                self.on_sync_gossip(cx, store, syncs);
+                self.on_standing(cx, store, time_ms, &led);
+            }
             PeerMessage::Tables { version, closed } => self.on_tables(cx, store, version, &closed),
             PeerMessage::Catalog { incarnation, catalog } => self.on_catalog(cx, incarnation, catalog),
             PeerMessage::SplitMade { child, point } => self.publish_split(cx, child, point),
             // A leader speaks to a member that it has added.
             PeerMessage::Raft { shard, from, to, bytes }
-                if self.state.may_create_member(shard, &bytes) && !self.state.is_dropped(shard) =>
+                if self.state.may_replicate_with(store) && self.state.may_create_member(shard, &bytes) && !self.state.is_dropped(shard) =>
             {
                 self.relay(cx, shard, Task::Raft { store, from, to, bytes });
             }
@@ -84,13 +87,14 @@ impl Control {
         self.state.tick = cx.env.tick;
         self.tick_time(cx);
         self.watch_readiness(cx);
-        if cx.env.tick.is_multiple_of(limits::GOSSIP_TICKS) {
+        if cx.env.tick.is_multiple_of(limits::GOSSIP_TICKS) && self.state.quarantine.is_none() {
             self.repeat_tables(cx);
             self.tell_split_made(cx);
             self.gossip(cx);
         }
         // The loops have cut their logs at about the tick before.
         if cx.env.tick % limits::MAINTENANCE_TICKS == 1 && cx.env.tick > 1 {
+            self.store_history(cx);
             cx.env.effects.push(Effect::PurgeLog);
         }
         cx.env.write_event_log();

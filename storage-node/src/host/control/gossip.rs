@@ -25,7 +25,8 @@ impl Control {
             }
             let (routes, ArchiveGossip { registered, sighting, horizon, log_objects }) = (routes.clone(), archive.clone());
             cx.env.queue_message(store, PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, horizon, log_objects });
-            cx.env.queue_message(store, PeerMessage::Standing { time_ms, led: led.clone() });
+            let syncs = self.sync_gossip(cx, store);
+            cx.env.queue_message(store, PeerMessage::Standing { time_ms, led: led.clone(), syncs });
         }
     }
 

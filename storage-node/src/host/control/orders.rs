@@ -1,6 +1,6 @@
 //! Orders of the operator.
 
-use super::{Control, context::ControlContext};
+use super::{Control, context::ControlContext, quarantine};
 use crate::{
     descriptor::Descriptor,
     host::{
@@ -27,6 +27,9 @@ impl Control {
         if let Some(refusal) = self.check_order(&order) {
             return cx.env.answer(ticket, refusal);
         }
+        if let Some(reason) = &self.state.quarantine {
+            return quarantine::obey(cx, reason, &order.order, ticket);
+        }
         if order.epoch > self.state.identity.epoch && planted(Mistake::EpochUnstored) {
             Arc::make_mut(&mut self.state.identity).epoch = order.epoch;
         } else if order.epoch > self.state.identity.epoch {
@@ -50,6 +53,9 @@ impl Control {
                 return Some(Answer::Done);
             }
             OrderKind::Ban { stores } => return Some(self.ban(cx, stores)),
+            OrderKind::DiscardStore { .. } | OrderKind::AcceptLoss { .. } => {
+                return Some(refused(RefusalClass::Conflict, "the store is not quarantined: read the report again"));
+            }
             OrderKind::ChangeCatalog { catalog } => return self.order_catalog(cx, ticket, &catalog),
             OrderKind::OpenArchive { claim } => return self.order_archive(cx, Some(ticket), claim).err(),
 
@@ -101,7 +107,7 @@ impl Control {
                 );
                 Some(refused(RefusalClass::WrongIdentity, message))
             }
-            None if order.order != OrderKind::Join => {
+            None if order.order != OrderKind::Join && self.state.quarantine.is_none() => {
                 Some(refused(RefusalClass::NotReady, "this store belongs to no cluster yet: order it to join first"))
             }
             _ => None,
@@ -194,7 +200,9 @@ impl Control {
 
     /// Opens the archive that an earlier life was ordered to open.
     pub(crate) fn reopen_archive<T>(&mut self, cx: &mut ControlContext<'_, T>) {
-        if let Ok(claim) = serde_json::from_value::<ArchiveClaim>(self.state.identity.archive.clone()) {
+        if self.state.quarantine.is_none()
+            && let Ok(claim) = serde_json::from_value::<ArchiveClaim>(self.state.identity.archive.clone())
+        {
             // What was taken once is taken again, unless the configuration lost its section: then reports show no archive.
             let _ = self.order_archive(cx, None, claim);
         }

@@ -4,13 +4,16 @@
 //! is no reason to send clients of all others away, on all nodes at once. While it is not ready Kubernetes evicts no other node, so an empty store,
 //! which may be what a machine's replacement came with, is not.
 
-use super::{Control, context::ControlContext};
+use super::{Control, context::ControlContext, quarantine};
 use crate::{host::shard::Loops, limits};
 use strata_base::{ShardId, SlotRange, StoreId};
 
 impl Control {
     /// Why the node is not ready, if it is not.
     pub(crate) fn unready(&self, shards: &Loops) -> Option<String> {
+        if let Some(reason) = &self.state.quarantine {
+            return Some(quarantine::describe(reason));
+        }
         if self.state.is_banned(self.state.identity.store) {
             return Some("the store was declared lost".to_owned());
         }

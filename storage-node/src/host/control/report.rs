@@ -3,7 +3,7 @@
 use super::Control;
 use crate::{host::env::Env, limits};
 use strata_base::FeatureLevel;
-use strata_node_api::{Heard, Problem, ProblemClass, Report, Trust};
+use strata_node_api::{Heard, Integrity, Problem, ProblemClass, Report, Trust};
 
 impl Control {
     /// A report without the parts of the other machines.
@@ -44,6 +44,7 @@ impl Control {
             // The shell knows it.
             trust: Trust::default(),
             tables: self.report_tables(),
+            integrity: Integrity { quarantine: self.state.quarantine.as_deref().map(str::to_owned), ..Integrity::default() },
         }
     }
 

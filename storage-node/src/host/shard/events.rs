@@ -28,7 +28,7 @@ impl<T> ShardTurn<'_, T> {
         match event {
             Event::Tick => self.on_tick(),
             Event::Commands(commands) => commands.into_iter().for_each(|command| self.on_command(command)),
-            Event::Messages { from, .. } if self.cx.node.is_banned(from) => {}
+            Event::Messages { from, .. } if !self.cx.node.may_replicate_with(from) => {}
             Event::Messages { from, messages } => {
                 self.cx.shared.heard.insert(from, self.cx.env.now.monotonic_ms);
                 messages.into_iter().for_each(|message| self.on_message(from, message));

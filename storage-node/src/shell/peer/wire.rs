@@ -1,7 +1,7 @@
 //! Between the host's messages and those of the protocol.
 
 use crate::{
-    host::{HeardSighting, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage},
+    host::{HeardSighting, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage, SyncGossip},
     limits,
     pipeline::retry::Tag,
     routes::Route,
@@ -10,7 +10,10 @@ use crate::{
 use bytes::{Bytes, BytesMut};
 use std::sync::Arc;
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId};
-use strata_engine::tier::{Cut, layout::LifeId, retention::Horizon};
+use strata_engine::{
+    log::sync_history::SyncPoint,
+    tier::{Cut, layout::LifeId, retention::Horizon},
+};
 use strata_kv::{ErrorReply, Reply, RequestId, pubsub::Publication, reply_codec};
 use strata_node_api::SplitPoint;
 
@@ -38,9 +41,7 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
             })
         }
         PeerMessage::Received { shard, peer, term, index } => Kind::Received(proto::Received { shard: shard.0, peer: peer.0, term, index }),
-        PeerMessage::Standing { time_ms, led } => {
-            Kind::Standing(proto::Standing { time_ms, led: led.into_iter().map(led_to_wire).collect() })
-        }
+        PeerMessage::Standing { time_ms, led, syncs } => Kind::Standing(standing_to_wire(time_ms, led, syncs)),
         PeerMessage::Confirm { round, leads } => Kind::Confirm(leads_to_wire(round, leads)),
         PeerMessage::Confirmed { round, leads } => Kind::Confirmed(leads_to_wire(round, leads)),
         PeerMessage::AskCommitted { round, shards } => {
@@ -106,9 +107,7 @@ pub fn from_wire(message: proto::Message) -> Option<PeerMessage> {
             }
         }
         Kind::Standing(standing) if standing.time_ms.is_some_and(|time_ms| time_ms >= WALL_MS_END) => return None,
-        Kind::Standing(standing) => {
-            PeerMessage::Standing { time_ms: standing.time_ms, led: standing.led.into_iter().map(led_from_wire).collect() }
-        }
+        Kind::Standing(standing) => standing_from_wire(standing),
         Kind::Received(proto::Received { shard, peer, term, index }) => {
             PeerMessage::Received { shard: ShardId(shard), peer: PeerId(peer), term, index }
         }
@@ -175,6 +174,18 @@ pub(super) fn tag_to_wire(Tag { id: RequestId { connection, batch, number, sent_
 
 pub(super) fn tag_from_wire(proto::Tag { connection, batch, number, sent_ms, is_retry }: proto::Tag) -> Tag {
     Tag { id: RequestId { connection, batch, number: number as u16, sent_ms }, is_retry }
+}
+
+fn standing_to_wire(time_ms: Option<u64>, led: Vec<Led>, syncs: SyncGossip) -> proto::Standing {
+    let point = |SyncPoint { boot, number }| proto::SyncPoint { boot, number };
+    let (sender_sync, receiver_sync) = (syncs.sender.map(point), syncs.receiver.map(point));
+    proto::Standing { time_ms, led: led.into_iter().map(led_to_wire).collect(), sender_sync, receiver_sync }
+}
+
+fn standing_from_wire(standing: proto::Standing) -> PeerMessage {
+    let point = |proto::SyncPoint { boot, number }| SyncPoint { boot, number };
+    let syncs = SyncGossip { sender: standing.sender_sync.map(point), receiver: standing.receiver_sync.map(point) };
+    PeerMessage::Standing { time_ms: standing.time_ms, led: standing.led.into_iter().map(led_from_wire).collect(), syncs }
 }
 
 fn led_to_wire(led: Led) -> proto::Led {
@@ -293,7 +304,8 @@ mod tests {
 
     #[test]
     fn a_time_beyond_the_hybrid_clock_counts_as_lost() {
-        let standing = |time_ms| from_wire(proto::Message { kind: Some(Kind::Standing(proto::Standing { time_ms, led: vec![] })) });
+        let standing =
+            |time_ms| from_wire(proto::Message { kind: Some(Kind::Standing(proto::Standing { time_ms, ..Default::default() })) });
         assert!(standing(None).is_some() && standing(Some(1_700_000_000_000)).is_some());
         assert_eq!(standing(Some(WALL_MS_END)), None);
     }

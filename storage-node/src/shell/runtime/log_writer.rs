@@ -7,7 +7,7 @@ use super::{
 use crate::host::{AppendId, Event, merge_appends};
 use crossbeam_channel::Receiver;
 use std::sync::Arc;
-use strata_engine::log::{LogBatch, LogStore};
+use strata_engine::log::{LogBatch, LogStore, sync_history::write_counted};
 
 pub(super) struct LogWriter {
     pub(super) log: Arc<dyn LogStore>,
@@ -23,7 +23,7 @@ impl LogWriter {
             let (batch, last) = merge_appends(std::iter::once(first).chain(appends.try_iter()));
             let _append = tracing::trace_span!("append", loops = last.len(), shards = batch.replicas.len(), sync = batch.sync).entered();
             let begun = self.clock.micros();
-            if let Err(error) = self.log.write(batch) {
+            if let Err(error) = write_counted(&*self.log, batch) {
                 return self.fatal.raise(format!("cannot write to the Raft log, exiting: {error}"));
             }
             self.inboxes.offer(Event::Synced { micros: self.clock.micros() - begun }, drop);

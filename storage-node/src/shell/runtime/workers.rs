@@ -12,7 +12,7 @@ use std::{
 };
 use strata_base::ShardId;
 use strata_engine::{
-    log::LogStore,
+    log::{LogStore, sync_history::SyncHistory},
     tablet::{Tablet, TabletStore},
 };
 
@@ -22,6 +22,7 @@ pub(super) enum Slow {
     Retain { shard: ShardId, keep: Option<u64>, closes: Option<Arc<dyn Tablet>> },
     Make(Box<Making>),
     Purge,
+    StoreSyncHistory(SyncHistory),
 }
 
 pub(super) struct SlowWorker {
@@ -54,6 +55,12 @@ impl SlowWorker {
                 }
                 Slow::Make(making) => self.handle.give(Event::Made(Box::new(making.perform(&*self.tablets)))),
                 Slow::Purge => self.purge(),
+                Slow::StoreSyncHistory(history) => {
+                    // The log then fails the next append too, which ends the process.
+                    if let Err(error) = history.store(&*self.log) {
+                        tracing::error!(%error, "cannot store the sync history");
+                    }
+                }
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Raft's messages from other nodes, and what they say about members that were added or removed.
 
 use crate::host::{
-    PeerMessage,
+    Effect, PeerMessage, Restart,
     mail::message::Task,
     shard::{ShardTurn, replica::Replica},
 };
@@ -10,7 +10,7 @@ use strata_base::{
     Epoch, PeerId, ShardId, StoreId,
     planted::{Mistake, planted},
 };
-use strata_raft_group::{RaftGroup, Start, peek};
+use strata_raft_group::{Contradiction, RaftGroup, Start, peek};
 
 impl<T> ShardTurn<'_, T> {
     pub(crate) fn on_raft_message(&mut self, from_store: StoreId, shard: ShardId, from: PeerId, to: PeerId, bytes: &Bytes) {
@@ -46,7 +46,18 @@ impl<T> ShardTurn<'_, T> {
             // Its leader sees by the next heartbeat what is missing, and sends it again.
             return;
         }
-        replica.group.receive(bytes);
+        match replica.group.receive(bytes) {
+            Ok(()) => {}
+            Err(Contradiction::Forgotten(index)) => {
+                let reason =
+                    format!("the Raft log was rolled back or cut: it lacks entry {index} of shard {shard}, which it had acknowledged");
+                self.cx.env.effects.push(Effect::Restart(Restart::Quarantine(reason)));
+            }
+            Err(Contradiction::Overwritten(index)) => {
+                replica.stopped =
+                    Some(format!("the leader lacks the committed entry {index}: the volumes of other replicas were rolled back"));
+            }
+        }
         self.cx.touch(shard);
     }
 

@@ -7,7 +7,7 @@ use crate::{
     routes::RouteTable,
     shell::{
         peer::snapshot::{self, SnapshotError},
-        runtime::{rate_limit::Pace, workers::Slow},
+        runtime::{rate_limit::Pace, restart, workers::Slow},
     },
 };
 use crossbeam_channel::Sender;
@@ -50,6 +50,8 @@ impl Performer {
             Effect::Make(making) => send(&self.slow, Slow::Make(making))?,
             Effect::PurgeLog => send(&self.slow, Slow::Purge)?,
             Effect::StoreIdentity(identity) => identity.store(&self.around.data_dir).map_err(|error| error.to_string())?,
+            Effect::StoreSyncHistory(history) => send(&self.slow, Slow::StoreSyncHistory(history))?,
+            Effect::Restart(purpose) => return Err(restart::request(&self.around.data_dir, &purpose)),
             Effect::Done { token, outcome } => drop(token.send(outcome)),
             Effect::Read(read) => readers.read(*read).into_iter().for_each(|returned| inboxes.reply(Event::DiskReadReturned(returned))),
             Effect::ReadLog(read) => readers.read_log(read),

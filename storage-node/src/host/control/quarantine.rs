@@ -1,0 +1,69 @@
+//! Quarantine: a store that may have forgotten a vote or an acknowledged entry takes no part in Raft.
+//!
+//! ```text
+//! the log is damaged or lost ───────────────┐                  ┌─ DiscardStore ─► restart ─► an empty store, with a new id
+//! a peer remembers a later sync ─► restart ─┴─► quarantined ───┤
+//!                                                              └─ AcceptLoss ───► restart ─► the same store, with what is left
+//! ```
+//!
+//! A process is quarantined from its start or not at all, so no machine has to undo anything. It runs over empty stores in memory, listens to
+//! gossip, and forwards the commands of its clients.
+//!
+//! Nodes gossip their latest sync, and the one that they remember of the receiver. After a start, the shard loops ignore each peer until control has
+//! checked that peer's memory.
+
+use super::{Control, context::ControlContext};
+use crate::host::{Effect, Restart, SyncGossip, event::refused};
+use strata_base::StoreId;
+use strata_node_api::{Answer, OrderKind, RefusalClass};
+
+impl Control {
+    /// What a peer is told. It hears of new syncs only after its memory was checked, because they replace that memory.
+    pub(super) fn sync_gossip<T>(&self, cx: &ControlContext<'_, T>, peer: StoreId) -> SyncGossip {
+        let sender = self.history.latest(cx.env.log.syncs()).filter(|_| self.state.may_replicate_with(peer));
+        SyncGossip { sender, receiver: self.history.peers.get(&peer).copied() }
+    }
+
+    pub(super) fn on_sync_gossip<T>(&mut self, cx: &mut ControlContext<'_, T>, peer: StoreId, gossip: SyncGossip) {
+        if self.state.quarantine.is_some() {
+            return;
+        }
+        if let Some(lost) = gossip.receiver.filter(|remembered| self.history.lacks(cx.env.log.syncs(), *remembered)) {
+            let reason = format!("the volume was rolled back: its Raft log lacks write {}, which store {peer} has seen", lost.number);
+            return cx.env.effects.push(Effect::Restart(Restart::Quarantine(reason)));
+        }
+        if self.state.checked_peers.as_mut().is_some_and(|checked| checked.insert(peer)) {
+            cx.env.post.announce_state();
+        }
+        let known = self.history.peers.get(&peer).map_or(0, |known| known.number);
+        if let Some(latest) = gossip.sender.filter(|latest| latest.number > known) {
+            self.history.peers.insert(peer, latest);
+            self.history_changed = true;
+        }
+    }
+
+    /// Stores what is remembered of the peers that the directory or a shard still names.
+    pub(super) fn store_history<T>(&mut self, cx: &mut ControlContext<'_, T>) {
+        if !std::mem::take(&mut self.history_changed) {
+            return;
+        }
+        let members = || cx.shards.statuses().filter_map(|replica| replica.descriptor.as_ref()).flat_map(|shard| &shard.stores);
+        self.history.peers.retain(|peer, _| self.state.routes.node(*peer).is_some() || members().any(|(_, store)| store == peer));
+        cx.env.effects.push(Effect::StoreSyncHistory(self.history.clone()));
+    }
+}
+
+/// Answers an order to a store that is quarantined for `reason`. An order names the reason, so that a late one cannot end another quarantine.
+pub(super) fn obey<T>(cx: &mut ControlContext<'_, T>, reason: &str, order: &OrderKind, ticket: u64) {
+    let restart = match order {
+        OrderKind::DiscardStore { quarantine } if quarantine == reason => Restart::Discard,
+        OrderKind::AcceptLoss { quarantine } if quarantine == reason => Restart::AcceptLoss,
+        _ => return cx.env.answer(ticket, refused(RefusalClass::NotReady, describe(reason))),
+    };
+    cx.env.answer(ticket, Answer::Done);
+    cx.env.effects.push(Effect::Restart(restart));
+}
+
+pub(super) fn describe(reason: &str) -> String {
+    format!("the store is quarantined: {reason}")
+}
