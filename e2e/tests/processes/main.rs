@@ -31,6 +31,7 @@ mod locks;
 mod lost_stores;
 mod mirror;
 mod payloads;
+mod quarantine;
 mod queues;
 mod recovery;
 mod replicas;

@@ -31,3 +31,39 @@ impl<L: LogRead> RaftGroup<L> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Configuration, NoLog, Settings, Start};
+    use protobuf::Message as _;
+    use raft::eraftpb::Entry;
+    use strata_base::PeerId;
+
+    const NEXT: u64 = Start::ORIGIN + 1;
+
+    fn follower() -> RaftGroup<NoLog> {
+        let start = Start::empty(PeerId(1), Configuration::of_voters([1, 2, 3].map(PeerId)));
+        RaftGroup::new(Settings::default(), start, NoLog).expect("a fresh member starts")
+    }
+
+    /// A message from the leader of `term` that commits the next entry, which is of `entry_term`.
+    fn commit(msg_type: MessageType, term: u64, entry_term: u64) -> Vec<u8> {
+        let (entries, index) = (vec![Entry { index: NEXT, term: entry_term, ..Entry::default() }].into(), Start::ORIGIN);
+        let message = Message { msg_type, from: 2, to: 1, term, index, log_term: index, entries, commit: NEXT, ..Message::default() };
+        message.write_to_bytes().expect("it encodes")
+    }
+
+    #[test]
+    fn a_heartbeat_that_commits_an_absent_entry_shows_that_it_was_forgotten() {
+        assert_eq!(follower().receive(&commit(MessageType::MsgHeartbeat, 10, 10)), Err(Contradiction::Forgotten(NEXT)));
+    }
+
+    #[test]
+    fn a_later_leader_may_repeat_a_committed_entry_and_not_replace_it() {
+        let mut follower = follower();
+        let received =
+            [(10, 10), (11, 10), (12, 12)].map(|(term, of_entry)| follower.receive(&commit(MessageType::MsgAppend, term, of_entry)));
+        assert_eq!(received, [Ok(()), Ok(()), Err(Contradiction::Overwritten(NEXT))]);
+    }
+}

@@ -1,0 +1,124 @@
+//! One volume is rolled back to a snapshot of the same boot. Its store has forgotten acknowledged writes, and must not vote again.
+
+use std::{path::PathBuf, process::Command, time::Duration};
+use strata_e2e::{
+    failure::Failure,
+    harness::{
+        process::{Options, ProcessCluster},
+        wait,
+    },
+    scene::{Scene, play},
+    workload::{Load, Size},
+};
+use strata_node_api::{Answer, NodeState, OrderKind};
+
+const DEADLINE: Duration = Duration::from_secs(30);
+
+/// The only node that keeps all writes.
+const LEADER: usize = 0;
+const ROLLED_BACK: usize = 1;
+/// Misses the last writes, so with the vote of the rolled-back node it would lose them.
+const LAGGING: usize = 2;
+
+/// Twice the time within which a node stores what it has heard of its peers.
+const REMEMBERED_MILLIS: u64 = 2_400;
+
+#[test]
+fn a_rolled_back_store_that_has_met_the_leader_elects_nobody_and_is_replaced() -> Result<(), Failure> {
+    play("a_rolled_back_store_that_has_met_the_leader_elects_nobody_and_is_replaced", Options::three_nodes(2), async |scene| {
+        let load = begin(scene).await?;
+        scene.cluster.kill(LAGGING);
+        let snapshot = take_snapshot(&scene.cluster)?;
+        load.until_acknowledged(300).await?;
+        scene.cluster.kill(ROLLED_BACK);
+        scene.cluster.replace_disk(ROLLED_BACK, &snapshot)?;
+        scene.cluster.launch(ROLLED_BACK)?;
+        until_it_exits(&mut scene.cluster).await?;
+        scene.cluster.kill(LEADER);
+        scene.cluster.restart(LAGGING).await?;
+        let quarantine = restart_without_quorum(&mut scene.cluster).await?;
+
+        scene.cluster.restart(LEADER).await?;
+        load.until_acknowledged(100).await?;
+        let late = scene.cluster.order(ROLLED_BACK, OrderKind::DiscardStore { quarantine: "an earlier one".to_owned() }).await;
+        Failure::unless(matches!(late, Ok(Answer::Refused { .. })), || format!("an order for another quarantine got {late:?}"))?;
+        let state = end_quarantine(&mut scene.cluster, OrderKind::DiscardStore { quarantine }).await?;
+        Failure::unless(state == NodeState::Empty, || format!("a discarded store is {state:?}"))?;
+        scene.cluster.replace_store(ROLLED_BACK).await?;
+        scene.judge(load).await
+    })
+}
+
+#[test]
+fn a_restarted_follower_finds_a_rollback_and_the_loss_can_be_accepted() -> Result<(), Failure> {
+    play("a_restarted_follower_finds_a_rollback_and_the_loss_can_be_accepted", Options::three_nodes(2), async |scene| {
+        let load = begin(scene).await?;
+        let snapshot = take_snapshot(&scene.cluster)?;
+        load.until_acknowledged(100).await?;
+        until_it_has_run(&scene.cluster, LAGGING, REMEMBERED_MILLIS).await?;
+        scene.cluster.kill(LAGGING);
+        load.until_acknowledged(300).await?;
+        scene.cluster.kill_all(&[LEADER, ROLLED_BACK]);
+        scene.cluster.replace_disk(ROLLED_BACK, &snapshot)?;
+        scene.cluster.restart(LAGGING).await?;
+        scene.cluster.launch(ROLLED_BACK)?;
+        until_it_exits(&mut scene.cluster).await?;
+        let quarantine = restart_without_quorum(&mut scene.cluster).await?;
+
+        // Once the others have all writes again, accepting the loss loses nothing.
+        scene.cluster.restart(LEADER).await?;
+        scene.cluster.until_led(&[LEADER, LAGGING]).await?;
+        end_quarantine(&mut scene.cluster, OrderKind::AcceptLoss { quarantine }).await?;
+        scene.cluster.until_whole().await?;
+        scene.judge(load).await
+    })
+}
+
+async fn begin(scene: &mut Scene) -> Result<Load, Failure> {
+    scene.cluster.bootstrap().await?;
+    let load = scene.load(Size::default());
+    load.until_acknowledged(100).await?;
+    scene.cluster.until_whole().await?;
+    Ok(load)
+}
+
+fn take_snapshot(cluster: &ProcessCluster) -> Result<PathBuf, Failure> {
+    let snapshot = cluster.folder().join("snapshot");
+    cluster.stop(ROLLED_BACK)?;
+    let copied = Command::new("cp").arg("-a").arg(cluster.disk(ROLLED_BACK)).arg(&snapshot).status().map_err(Failure::of("run cp"))?;
+    cluster.cont(ROLLED_BACK)?;
+    Failure::unless(copied.success(), || format!("cp ended with {copied}")).map(|()| snapshot)
+}
+
+/// Restarts the rolled-back node beside the lagging one, and returns why it is quarantined.
+async fn restart_without_quorum(cluster: &mut ProcessCluster) -> Result<String, Failure> {
+    let reason = cluster.restart(ROLLED_BACK).await?.integrity.quarantine.unwrap_or_default();
+    until_it_has_run(cluster, ROLLED_BACK, REMEMBERED_MILLIS).await?;
+    let led = cluster.view_of(&[LAGGING]).await.led_by(LAGGING);
+    Failure::unless(led.is_empty(), || format!("the node that lacks acknowledged writes leads {led:?}"))?;
+    let readiness = cluster.readiness(ROLLED_BACK).await;
+    let is_named = reason.contains("rolled back") && readiness.as_ref().is_err_and(|why| why.contains(&reason));
+    Failure::unless(is_named, || format!("the report says {reason:?}, and the probe {readiness:?}")).map(|()| reason)
+}
+
+async fn end_quarantine(cluster: &mut ProcessCluster, order: OrderKind) -> Result<NodeState, Failure> {
+    // The process may end before its answer has left.
+    let answer = cluster.order(ROLLED_BACK, order).await;
+    Failure::unless(!matches!(answer, Ok(Answer::Refused { .. })), || format!("the order got {answer:?}"))?;
+    until_it_exits(cluster).await?;
+    let report = cluster.restart(ROLLED_BACK).await?;
+    Failure::unless(report.integrity.quarantine.is_none(), || format!("it still reports {:?}", report.integrity)).map(|()| report.state)
+}
+
+async fn until_it_exits(cluster: &mut ProcessCluster) -> Result<(), Failure> {
+    wait::until(DEADLINE, "the rolled-back node exits", async || cluster.check_alive().err().map(drop).ok_or("it runs".to_owned())).await
+}
+
+async fn until_it_has_run(cluster: &ProcessCluster, node: usize, millis: u64) -> Result<(), Failure> {
+    let end = cluster.report(node).await.map_err(Failure::Broken)?.uptime_millis + millis;
+    wait::until(DEADLINE, &format!("node {node} has run for {end} ms"), async || {
+        let uptime = cluster.report(node).await?.uptime_millis;
+        if uptime >= end { Ok(()) } else { Err(format!("{uptime} ms")) }
+    })
+    .await
+}
