@@ -131,7 +131,7 @@ fn execute(cx: &mut Context, cluster: &mut Cluster, observer: &mut impl Observer
                 cx.fail(Check::Host.says(error.to_string()));
             }
         }
-        Effect::Restart(purpose) => cx.fail(Check::Host.says(format!("node {node} has a sound disk, and asks for {purpose:?}"))),
+        Effect::Restart(purpose) => process::restart(cx, cluster, observer, node, purpose),
         Effect::Done { token, outcome } => {
             cx.trace.note((token, format!("{outcome:?}")));
             observer.command_done(cx, cluster, token, &outcome);

@@ -9,8 +9,9 @@ use std::{
 };
 use strata_base::{ShardId, StoreId};
 use strata_engine::{
+    EngineError,
     identity::Identity,
-    log::MemoryLogStore,
+    log::{MemoryLogStore, sync_history::SyncHistory},
     tablet::{MemoryTabletStore, TabletStore},
     tier::{
         checkpoint::LocalFile,
@@ -19,7 +20,7 @@ use strata_engine::{
         limits::{PART_BYTES, SMALL_FILES_PER_PART},
     },
 };
-use strata_node::host::{FIRST_GENERATION, FilesDone, FilesWork, count_foreign, digest, pack, replay, seal, supply_file};
+use strata_node::host::{FIRST_GENERATION, FilesDone, FilesWork, Restart, Stores, count_foreign, digest, pack, replay, seal, supply_file};
 
 /// What survives a crash, less what was not synced.
 pub(crate) struct Disk {
@@ -29,6 +30,10 @@ pub(crate) struct Disk {
     pub(crate) files: Files,
     /// Shards of which something on it cannot be read.
     pub(crate) damaged: BTreeSet<ShardId>,
+    /// The marker file by which a process tells the next one what to do with the store.
+    pub(crate) marker: Option<Restart>,
+    /// Whether the log lacks a write that it had synced. Nothing else justifies a quarantine.
+    pub(crate) has_forgotten: bool,
 }
 
 /// What a node keeps of files.
@@ -68,6 +73,8 @@ impl Disk {
             identity: Identity::new(store),
             files: Files::default(),
             damaged: BTreeSet::new(),
+            marker: None,
+            has_forgotten: false,
         }
     }
 
@@ -79,7 +86,40 @@ impl Disk {
             identity: self.identity.clone(),
             files: Files::default(),
             damaged: self.damaged.clone(),
+            marker: self.marker.clone(),
+            has_forgotten: self.has_forgotten,
         }
+    }
+
+    /// Deletes everything. It is another store from then on.
+    pub(crate) fn wipe(&mut self) {
+        *self = Disk::empty(StoreId(self.identity.store.0 + 100));
+    }
+
+    /// Does what the last process has asked for, before the store is opened.
+    pub(crate) fn follow_marker(&mut self, wall_ms: u64) -> Result<(), EngineError> {
+        match self.marker {
+            Some(Restart::Discard) => self.wipe(),
+            Some(Restart::AcceptLoss) => {
+                SyncHistory::reset(&*self.log, wall_ms)?;
+                self.marker = None;
+            }
+            Some(Restart::Quarantine(_)) | None => {}
+        }
+        Ok(())
+    }
+
+    /// The stores that a process runs on.
+    pub(crate) fn open(&self) -> Stores {
+        match self.quarantine() {
+            Some(reason) => Stores::quarantined(self.identity.clone(), reason.to_owned()),
+            None => Stores { log: self.log.clone(), tablets: self.tablets.clone(), identity: self.identity.clone(), quarantine: None },
+        }
+    }
+
+    /// Why the store is quarantined, if it is.
+    pub(crate) fn quarantine(&self) -> Option<&str> {
+        if let Some(Restart::Quarantine(reason)) = &self.marker { Some(reason) } else { None }
     }
 
     fn build(&self, shard: ShardId, files: &[FileDocument], absent: Option<Box<AttachmentDocument>>) -> FilesDone {

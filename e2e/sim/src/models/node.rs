@@ -22,11 +22,11 @@ use std::{
 use strata_base::{FeatureLevel, ShardId, StoreId};
 use strata_engine::{
     EngineError,
-    log::{LogBatch, LogStore},
+    log::{LogBatch, sync_history::write_counted},
 };
 use strata_node::{
     clock::Moment,
-    host::{AppendId, Event, Host, HostSettings, MachineId, Mail, Placement, Stores, TierSettings},
+    host::{AppendId, Event, Host, HostSettings, MachineId, Mail, Placement, TierSettings},
     limits,
     routes::RouteTable,
 };
@@ -136,6 +136,7 @@ impl Node {
 
     /// Starts the process on its disk.
     pub(crate) fn start(&mut self, options: &Options, tier: Option<TierSettings>, seed: u64, now: u64) -> Result<(), EngineError> {
+        self.disk.follow_marker(self.moment(now).wall_ms)?;
         let usual = CommandBound { effect_bytes: strata_kv::limits::EFFECT_BYTES_MAX, records: limits::RECORDS_AT_ONCE };
         let bound = options.command_bound.unwrap_or(usual);
         // Where bounds are felt many writes need more than one look, and are evaluated aside.
@@ -172,13 +173,7 @@ impl Node {
         }
         self.routes = Arc::default();
         self.disk.log.purge_beyond(options.log_bytes);
-        let stores = Stores {
-            log: self.disk.log.clone(),
-            tablets: self.disk.tablets.clone(),
-            identity: self.disk.identity.clone(),
-            quarantine: None,
-        };
-        let (host, mut rng) = (Host::new(settings, stores, self.moment(now))?, Rng::with_seed(!seed));
+        let (host, mut rng) = (Host::new(settings, self.disk.open(), self.moment(now))?, Rng::with_seed(!seed));
         self.threads = host.placement().machines().map(|machine| (machine, Thread::new(rng.fork()))).collect();
         (self.placement, self.host) = (Some(host.placement()), Some(host));
         self.life += 1;
@@ -195,7 +190,7 @@ impl Node {
         self.disk.files.crash();
         let written = rng.usize(..=self.writes.len());
         for (_, batch) in self.writes.drain(..).take(written) {
-            self.disk.log.write(batch).unwrap_or_else(|error| unreachable!("a log in memory does not fail: {error}"));
+            write_counted(&*self.disk.log, batch).unwrap_or_else(|error| unreachable!("a log in memory does not fail: {error}"));
         }
         let unsynced = self.disk.log.unsynced();
         let kept = if is_forgetful { unsynced.saturating_sub(rng.usize(1..5)) } else { rng.usize(..=unsynced) };

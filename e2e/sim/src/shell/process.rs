@@ -2,15 +2,17 @@
 
 use super::observer::Connections;
 use crate::{
-    models::{bucket, cluster::Cluster, disk::Disk, node::Node},
+    models::{bucket, cluster::Cluster, node::Node},
     planted::Planted,
     runtime::{Context, action::Task},
     schedule::steps::{CrashPoint, Step},
-    time::MILLI,
+    time::{MILLI, SECOND},
     violation::Check,
 };
-use strata_base::StoreId;
-use strata_node::{host::Event, limits};
+use strata_node::{
+    host::{Event, Restart},
+    limits,
+};
 
 /// How often it is looked whether a process that shall end has handed its leaders over, in microseconds.
 const LOOK: u64 = 20 * MILLI;
@@ -51,7 +53,20 @@ pub(crate) fn crash_for(cx: &mut Context, cluster: &mut Cluster, connections: &m
 pub(crate) fn wipe_disk(cx: &mut Context, cluster: &mut Cluster, connections: &mut impl Connections, node: usize) {
     crash(cx, cluster, connections, node);
     let at = &mut cluster.nodes[node];
-    (at.disk, at.full_until) = (Disk::empty(StoreId(at.store().0 + 100)), 0);
+    at.disk.wipe();
+    at.full_until = 0;
+}
+
+/// A process leaves a marker for the next one, and ends. The kubelet starts that one.
+pub(super) fn restart(cx: &mut Context, cluster: &mut Cluster, connections: &mut impl Connections, node: usize, purpose: Restart) {
+    let disk = &mut cluster.nodes[node].disk;
+    if !disk.has_forgotten {
+        return cx.fail(Check::Host.says(format!("the log of node {node} has lost nothing, and the node asks for {purpose:?}")));
+    }
+    cx.tell(format!("node {node} ends for {purpose:?}"));
+    disk.marker = Some(purpose);
+    let micros = cx.rng.nodes.u64(10 * MILLI..SECOND);
+    crash_for(cx, cluster, connections, node, micros);
 }
 
 /// A process is told to shut down. Whether there was one.
