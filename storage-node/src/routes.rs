@@ -148,11 +148,6 @@ impl RouteTable {
         self.nodes.get(&store)
     }
 
-    /// Whether a store has a member of some shard, or the members of a shard are not known yet.
-    pub fn may_have_member(&self, store: StoreId) -> bool {
-        self.routes.values().any(|route| route.stores.is_empty() || route.stores.contains(&store))
-    }
-
     /// The shards of the default table that still have their first members, one of them on this store.
     pub fn founded_with(&self, store: StoreId) -> impl Iterator<Item = &ShardId> {
         let founded = self.routes.values().filter(|route| route.table == TableId::DEFAULT && route.epoch == Epoch(1));

@@ -4,8 +4,10 @@ mod archived;
 mod copies;
 mod inputs;
 mod splits;
+mod twins;
 
 use redis::Value;
+use rustix::process::Signal;
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
@@ -20,6 +22,9 @@ use strata_e2e::{
 
 /// How long a node may take until it serves or refuses to; a takeover alone takes 90 s.
 const START_DEADLINE: Duration = Duration::from_secs(150);
+
+/// How long a node may take to find out that it must not write.
+const FENCED_DEADLINE: Duration = Duration::from_secs(40);
 
 /// A data folder, its ports, and the node that runs on it, if one does.
 struct Site {
@@ -97,6 +102,18 @@ impl Site {
         let reason = said.lines().rfind(|line| line.starts_with("strata-node: ")).unwrap_or_default();
         let is_refused = status.is_some_and(|status| status.code() == Some(1)) && words.iter().all(|word| reason.contains(word));
         Failure::unless(is_refused, || format!("it should exit with 1 and {words:?}, and its status is {status:?}: {said}"))
+    }
+
+    fn signal(&self, signal: Signal) -> Result<(), Failure> {
+        self.ward.iter().try_for_each(|ward| ward.signal(signal))
+    }
+
+    /// Waits until the node refuses writes with these words. It stays idle meanwhile, since the key does not exist.
+    async fn until_fenced(&self, words: &str) -> Result<(), Failure> {
+        wait::until(FENCED_DEADLINE, "the node refuses writes", async || {
+            self.expect(&[("DEL nothing", &format!("-{words}"))]).await.map_err(|failure| failure.to_string())
+        })
+        .await
     }
 
     fn client(&self) -> RedisClient {

@@ -1,13 +1,17 @@
 //! What people do with volumes and stores: an older snapshot of all volumes comes back, and a cluster is pointed at a store without its archive.
 
 use std::{path::Path, process::Command, time::Duration};
+use strata_base::IncarnationId;
 use strata_e2e::{
     failure::Failure,
-    harness::{process::Options, wait},
+    harness::{process::Options, s3_proxy::Mode, wait},
     scene::{Scene, play_archived},
     workload::client::{Door, RedisClient},
 };
-use strata_engine::tier::restore::Target;
+use strata_engine::tier::{
+    documents::{Document, Owner},
+    restore::Target,
+};
 
 /// How long it may take until all nodes know what is wrong with the archive.
 const NOTICED_DEADLINE: Duration = Duration::from_secs(60);
@@ -99,4 +103,38 @@ fn a_store_without_the_archive_is_named_until_the_archive_is_copied_there() -> R
         let report = scene.cluster.verify_bucket().await?;
         Failure::unless(report.is_sound(), || format!("the bucket is not sound: {report:?}"))
     })
+}
+
+#[test]
+fn a_cluster_whose_path_was_taken_over_refuses_writes_also_after_a_restart_without_its_store() -> Result<(), Failure> {
+    const NAME: &str = "a_cluster_whose_path_was_taken_over_refuses_writes_also_after_a_restart_without_its_store";
+    play_archived(NAME, Options::three_nodes(4), async |scene, ground| {
+        scene.cluster.bootstrap_archived().await?;
+        scene.cluster.until_archived().await?;
+        let (key, nodes) = (format!("{PATH}/OWNER"), Vec::from_iter(scene.cluster.indexes()));
+        let owner = Owner::decode(&ground.store.read(&key)?).map_err(Failure::of("decode OWNER"))?;
+        ground.store.write(&key, &Owner { incarnation: IncarnationId(99), ..owner.clone() }.encode())?;
+        until_reported(scene, "ForeignOwner", nodes.len()).await?;
+        all_shards_refuse_writes(scene).await?;
+
+        scene.cluster.kill_all(&nodes);
+        ground.proxy.set_mode(Mode::Refuse);
+        scene.cluster.restart_all().await?;
+        all_shards_refuse_writes(scene).await?;
+
+        ground.store.write(&key, &owner.encode())?;
+        ground.proxy.set_mode(Mode::Pass);
+        set(&mut scene.client(Door::Plain, 0), "key", "the path is its own again").await?;
+        scene.cluster.until_archived().await.map(drop)
+    })
+}
+
+async fn all_shards_refuse_writes(scene: &Scene) -> Result<(), Failure> {
+    let mut client = scene.client(Door::Plain, 0);
+    for key in 0..20 {
+        wait::until(NOTICED_DEADLINE, "a read is served", async || client.ask(redis::cmd("GET").arg(key)).await).await?;
+        let reply = client.ask(redis::cmd("SET").arg(key).arg("lost")).await;
+        Failure::unless(reply.as_ref().is_err_and(|why| why.contains("MISCONF")), || format!("a write was answered {reply:?}"))?;
+    }
+    Ok(())
 }

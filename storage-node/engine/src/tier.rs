@@ -14,7 +14,7 @@
 //! | [`archive`] | uploads what a node's shards commit, and says what would be lost | machine |
 //! | [`ownership`] | who may write below a path | machine |
 //! | [`checkpoint`] | uploads a tablet's files and then the document that makes them count | machine |
-//! | [`ends`] | reads where the archive ends, to notice volumes that were rolled back | machine |
+//! | [`audit`] | whether the bucket continues a cluster's volumes, and not another copy of them | machine |
 //! | [`survey`] | reads what a bucket says of a cluster | searches, run by a machine |
 //! | [`lineage`] | which log and checkpoints make up the past of a shard | pure |
 //! | [`restore`] | which of them reach a target, up to which cut | pure |
@@ -38,10 +38,10 @@
 //! Not done here, and why: no sockets, files, clocks or randomness: shells own them.
 
 pub mod archive;
+pub mod audit;
 mod calls;
 pub mod checkpoint;
 pub mod documents;
-pub mod ends;
 pub mod fetch;
 pub mod history;
 pub mod layout;

@@ -227,6 +227,10 @@ impl Founder {
             return Ok(None);
         };
         if let Some(conflict) = self.conflict(archive) {
+            // The node remembers it from its last run, and the bucket may know better; or it has yet to make way for the other node.
+            if archive.problem.as_ref().is_some_and(|problem| problem.attempts == 0) && self.waited_ms(now_ms) < limits::CHECK_MILLIS_MAX {
+                return Ok(Some(format!("checking the archive {}", self.path())));
+            }
             return Err(format!("{conflict}; to read the folder all the same, add --serve-unarchived"));
         }
         let is_compared = |shard: &ShardReport| shard.archive.as_ref().is_some_and(|archive| archive.recovery_latest_millis > 0);
@@ -246,11 +250,12 @@ impl Founder {
         let class = if matches!(archive.claim, ClaimState::Refused { .. }) { "ForeignOwner" } else { &problem?.class };
         match class {
             "ForeignOwner" => Some(format!(
-                "another node has taken {path} over, so this folder is not archived any more: use that node, or restore into an empty folder"
+                "another node has taken {path} over, so this folder takes no writes any more: use that node, or restore into an empty folder"
             )),
-            "VolumesBehind" => {
-                Some(format!("the data folder is older than its archive {path}: restore the latest state into an empty folder"))
-            }
+            "VolumesBehind" => Some(format!(
+                "the data folder is older than its archive {path}, since it was rolled back or a copy of it was started, and takes no writes \
+                 any more: use the node on that copy, or restore the latest state into an empty folder"
+            )),
             "ArchiveMissing" => Some(problem?.message.clone()),
             _ => None,
         }

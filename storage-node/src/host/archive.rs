@@ -43,7 +43,10 @@ use open::Open;
 use restore::Restore;
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::{ShardId, StoreId};
-use strata_engine::tier::{archive::ArchiveEvent, layout::LifeId};
+use strata_engine::tier::{
+    archive::{ArchiveEvent, ArchiveMemory},
+    layout::LifeId,
+};
 
 /// The archiver of a node.
 pub(crate) struct Archiver {
@@ -69,9 +72,9 @@ pub(crate) struct Archiver {
 }
 
 impl Archiver {
-    pub(super) fn new(settings: TierSettings) -> Archiver {
+    pub(super) fn new(settings: TierSettings, memory: ArchiveMemory) -> Archiver {
         Archiver {
-            state: ArchiveState::default(),
+            state: ArchiveState { memory, ..ArchiveState::default() },
             settings,
             open: None,
             restore: None,

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 use strata_base::ShardId;
-use strata_engine::tier::{documents::ClusterDocument, layout::LifeId, retention::Horizon};
+use strata_engine::tier::{archive::ArchiveMemory, documents::ClusterDocument, layout::LifeId, retention::Horizon};
 
 /// The state that the archiver publishes.
 #[derive(Clone, Default)]
@@ -30,6 +30,8 @@ pub(crate) struct ArchiveState {
     pub(super) refuses_writes: bool,
     /// If the volumes lack what the archive holds: when the last of that was written, in milliseconds since the Unix epoch.
     pub(super) behind_until_ms: Option<u64>,
+    /// Whether writes are refused because of another writer, and the last upload. Control stores it.
+    pub(super) memory: ArchiveMemory,
     /// The age at which the values of each led shard move into the bucket, in milliseconds. It shrinks while the disk is nearly full.
     pub(super) cold_ages_ms: BTreeMap<ShardId, u64>,
     /// The shards that are being restored on this node, and have no replica yet.

@@ -76,7 +76,9 @@ impl<T> Machine<T> {
         let core = match id {
             MachineId::Loop(number) => Core::Loop(Box::new(ShardLoop::new(number, env.settings.loops, node.life))),
             MachineId::Control => Core::Control(Box::new(Control::new(NodeState::clone(&node), history.clone()))),
-            MachineId::Archiver => Core::Archiver(Box::new(Archiver::new(env.settings.tier.clone().expect("an archiver has a bucket")))),
+            MachineId::Archiver => {
+                Core::Archiver(Box::new(Archiver::new(env.settings.tier.clone().expect("an archiver has a bucket"), history.archive)))
+            }
         };
         let (loops, clock) = (Loops::new(env.settings.loops), FollowingClock::new(&node.clock));
         let mut machine = Machine { id, env, core, node, archive: Arc::default(), loops, clock };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId};
 use strata_engine::{
     log::sync_history::SyncPoint,
-    tier::{Cut, layout::LifeId, ownership::Sighting, retention::Horizon},
+    tier::{Cut, archive::Fence, layout::LifeId, ownership::Sighting, retention::Horizon},
 };
 use strata_kv::pubsub::Publication;
 use strata_node_api::{Catalog, Checkpointing, SplitPoint};
@@ -118,6 +118,8 @@ pub enum PeerMessage {
         /// When the last archived entry was written, in milliseconds since the Unix epoch.
         archived_until_ms: u64,
     },
+    /// Another writer has the archive's path, says the leader of the first shard. It holds until a leader says that the receiver is registered.
+    Fenced(Fence),
     /// The leader of a shard wants a checkpoint of the receiver's tablet.
     CheckpointAsk {
         /// The shard.

@@ -116,6 +116,7 @@ impl Placement {
                 give(MachineId::Control, message)
             }
             PeerMessage::ArchiveEnds { .. }
+            | PeerMessage::Fenced(_)
             | PeerMessage::VolumesBehind { .. }
             | PeerMessage::CheckpointAsk { .. }
             | PeerMessage::CheckpointAnswer { .. } => give(MachineId::Archiver, message),

@@ -10,10 +10,10 @@ use strata_e2e::{
     scene::{Ground, play_archived},
 };
 
-const ARCHIVED: (&str, &str) = ("WAITARCHIVED 30000", "1");
+pub(super) const ARCHIVED: (&str, &str) = ("WAITARCHIVED 30000", "1");
 
 /// Copies a folder with the attributes of its files.
-fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
+pub(super) fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
     let status = Command::new("cp").arg("-a").args([from, to]).status().map_err(Failure::of("run cp"))?;
     Failure::unless(status.success(), || format!("cp of {} ended with {status}", from.display()))
 }
@@ -45,7 +45,7 @@ fn a_standalone_node_restores_itself_after_the_loss_of_its_folder() -> Result<()
         lost.expect(&[("MSET a 1 b 2 gone 3", "OK"), ("RPUSH list x y", "2"), ("INCR count", "1")]).await?;
         lost.start(&flags).await?;
         lost.expect(&[("DEL gone", "1"), ("INCR count", "2"), ARCHIVED]).await?;
-        lost.ward = None;
+        lost.signal(Signal::STOP)?;
 
         kill_at(&mut heir, &flags, &STEPS).await?;
         heir.start(&flags).await?;
@@ -55,8 +55,10 @@ fn a_standalone_node_restores_itself_after_the_loss_of_its_folder() -> Result<()
         heir.expect(&[("RENAME a c", "OK"), ARCHIVED]).await?;
         heir.ward = None;
 
-        // The lost folder turns up again, when nobody else runs.
+        // The lost node turns up again, when nobody else runs.
         let before = ground.proxy.traffic();
+        lost.signal(Signal::CONT)?;
+        lost.until_fenced("has taken the archive's path over").await?;
         lost.refuses(&flags, &["has taken alone over", "--serve-unarchived"]).await?;
         let mut look = Site::new(parent, "look")?;
         look.start(&bucket(ground, "--from alone")).await?;
@@ -180,7 +182,7 @@ fn a_clean_stop_archives_the_last_write_and_a_copy_keeps_the_stored_password() -
         })
         .await?;
         node.expect(&[("SET last 2", "OK"), ("ACL SETUSER default resetpass >secret", "OK")]).await?;
-        node.ward.as_ref().map(|ward| ward.signal(Signal::TERM)).transpose()?;
+        node.signal(Signal::TERM)?;
         node.until_said("exiting").await?;
 
         copy.launch(&bucket(ground, "--from alone"))?;

@@ -6,7 +6,7 @@
 //! The records lie in the log, and so share its checksums and its fate in a crash. Older builds keep them and do not read them.
 
 use super::{LogBatch, LogState, LogStore, ReplicaBatch, WHOLE_STORE};
-use crate::EngineError;
+use crate::{EngineError, tier::archive::ArchiveMemory};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -34,6 +34,9 @@ pub struct SyncHistory {
     boots: Vec<SyncPoint>,
     /// The latest sync that each peer has told of.
     pub peers: BTreeMap<StoreId, SyncPoint>,
+    /// How far the bucket was seen to be.
+    #[serde(default)]
+    pub archive: ArchiveMemory,
 }
 
 impl SyncHistory {

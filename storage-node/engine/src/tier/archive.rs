@@ -11,6 +11,7 @@
 //!   reads back; no seq is skipped, and the archived position follows confirmed seqs without a gap.
 //! - Nothing is uploaded before the life stands in a cluster document ([`ArchiveEvent::Registered`]), and this process has itself read that document
 //!   and an OWNER that names its incarnation ([`Archive::may_write`]). While OWNER names another one or is absent, uploads stop.
+//! - An object counts only if both still hold after it was stored. So whoever replaces this process finds it ([`super::audit`]).
 //! - Nothing of a shard is uploaded before its log was compared with where the archive ends ([`ArchiveEvent::Compared`]): a volume that was rolled
 //!   back would add a second history. Where one is found, the archive halts for good.
 //! - What waits is uploaded after the flush interval or at 4 MiB. What an earlier leader left has waited already, and is uploaded at once.
@@ -28,12 +29,15 @@
 //! Not done here, and why: the archived position of followers. It travels as a hint ([`ArchiveEvent::Hint`]), and it is the host that keeps
 //! each log up to it.
 
+mod fence;
 mod guard;
 mod lane;
 mod registration;
 mod status;
 mod upload;
 
+pub(crate) use fence::object_missing;
+pub use fence::{ArchiveMemory, Fence, archive_missing};
 pub use lane::Gap;
 pub use status::{ArchiveStatus, Problem, ShardStatus};
 
@@ -42,9 +46,10 @@ use super::{
     calls::Calls,
     layout::{Layout, LifeId},
     limits,
+    log_object::LogPlace,
 };
-use crate::objects::{ErrorClass, ObjectError};
-use guard::Guard;
+use crate::objects::ObjectError;
+use guard::{Guard, Probe};
 use lane::{Lane, Taken};
 use std::collections::BTreeMap;
 use strata_base::{Hlc, IncarnationId, ShardId};
@@ -121,6 +126,13 @@ pub enum ArchiveEvent {
     Compared {
         /// The shard.
         shard: ShardId,
+    },
+    /// Upload the entries up to this one without waiting for others; see [`Archive::is_flushed`].
+    Flush {
+        /// The shard.
+        shard: ShardId,
+        /// A committed index.
+        index: u64,
     },
     /// The volumes lack entries that are archived: nothing is uploaded or promised from now on.
     Halt,
@@ -255,7 +267,7 @@ pub enum Pressure {
 enum Ask {
     Put(u64),
     ReadBack(u64),
-    Owner,
+    Probe(Probe),
     Registration,
     Beat,
 }
@@ -272,6 +284,8 @@ pub struct Archive {
     calls: Calls<Ask>,
     pressure: Pressure,
     problem: Option<Problem>,
+    /// Why the last upload or heartbeat failed. Reads that succeed do not refute it.
+    write_error: Option<ObjectError>,
     /// The shard whose lane the next object begins with, so that a busy one starves nobody.
     turn: ShardId,
     /// Since when something waits for its object, in milliseconds.
@@ -291,9 +305,17 @@ impl Archive {
             calls: Calls::default(),
             pressure: Pressure::Normal,
             problem: None,
+            write_error: None,
             turn: ShardId(0),
             waiting_since_ms: None,
         }
+    }
+
+    /// The archive of a store whose earlier process uploaded this object last.
+    #[must_use]
+    pub fn after(mut self, last_object: Option<LogPlace>) -> Archive {
+        self.guard.last_object = last_object.filter(|last| last.incarnation == self.settings.incarnation);
+        self
     }
 
     /// Takes one event at `now_ms`, in milliseconds since the Unix epoch by the shard clocks' source.
@@ -312,11 +334,8 @@ impl Archive {
                 }
                 return effects;
             }
-            ArchiveEvent::Compared { shard } => {
-                if let Some(lane) = self.lanes.get_mut(&shard) {
-                    lane.is_compared = true;
-                }
-            }
+            ArchiveEvent::Compared { shard } => self.lanes.get_mut(&shard).into_iter().for_each(|lane| lane.is_compared = true),
+            ArchiveEvent::Flush { shard, index } => self.lanes.get_mut(&shard).into_iter().for_each(|lane| lane.flush(index)),
             ArchiveEvent::Lead { shard, fork_epoch, archived, committed, bytes } => {
                 self.lanes.insert(shard, Lane::new(fork_epoch, archived, committed, bytes));
             }
@@ -367,28 +386,21 @@ impl Archive {
 
     fn answered(&mut self, now_ms: u64, id: CallId, answered: Answered, effects: &mut Vec<ArchiveEffect>) {
         let Some(ask) = self.calls.end(id) else { return };
-        let outcome = match ask {
-            Ask::Put(seq) => self.uploads.put(now_ms, seq, answered),
-            Ask::ReadBack(seq) => self.uploads.read_back(now_ms, seq, answered),
-            Ask::Owner => self.guard.owner_read(now_ms, &self.settings, answered),
+        let is_failure = answered.as_ref().is_err_and(|error| !error.is_not_found());
+        match ask {
+            Ask::Put(seq) => self.write_error = self.uploads.put(now_ms, seq, self.guard.begin_check(now_ms), answered).err(),
+            Ask::ReadBack(seq) => self.write_error = self.uploads.read_back(now_ms, seq, answered).err(),
+            Ask::Beat => self.write_error = self.guard.beat_written(now_ms, answered).err(),
+            Ask::Probe(probe) => self.guard.probed(now_ms, &self.settings, probe, answered),
             Ask::Registration => self.guard.registration.answered(now_ms, &self.settings, answered),
-            Ask::Beat => self.guard.beat_written(now_ms, answered),
-        };
-        match outcome {
-            Ok(()) => {
-                // These two say something about the store, which the success of another request does not refute.
-                self.problem = self.problem.take().filter(|problem| match problem.error.class {
-                    ErrorClass::ForeignOwner => ask != Ask::Owner,
-                    ErrorClass::NotFound => !self.guard.may_write(),
-                    _ => false,
-                });
-            }
-            Err(error) => {
-                let (since_ms, attempts) = self.problem.as_ref().map_or((now_ms, 0), |problem| (problem.since_ms, problem.attempts));
-                self.problem = Some(Problem { error, since_ms, attempts: attempts + 1 });
-            }
         }
-        for run in self.uploads.take_confirmed() {
+        let (since_ms, attempts) =
+            self.problem.as_ref().map_or((now_ms, 1), |known| (known.since_ms, known.attempts + u64::from(is_failure)));
+        let error = self.guard.refusal().or(self.guard.error()).or(self.write_error.as_ref());
+        self.problem = error.map(|error| Problem { error: error.clone(), since_ms, attempts });
+        for run in self.uploads.take_confirmed(self.guard.passed()) {
+            let ArchiveSettings { incarnation, life, .. } = self.settings;
+            self.guard.last_object = Some(LogPlace { incarnation, life, seq: self.uploads.confirmed() - 1 });
             let lane = self.lanes.get_mut(&run.shard).filter(|lane| lane.fork_epoch == run.fork_epoch);
             if let Some(position) = lane.and_then(|lane| lane.confirm(&run)) {
                 effects.push(ArchiveEffect::Archived { shard: run.shard, fork_epoch: run.fork_epoch, position });
@@ -400,16 +412,11 @@ impl Archive {
     fn advance(&mut self, now_ms: u64, effects: &mut Vec<ArchiveEffect>) {
         self.refill(effects);
         self.keep_bound(effects);
-        if self.registered {
-            for (ask, request) in self.guard.requests(now_ms, &self.settings) {
-                self.call(ask, request, effects);
-            }
-        }
         self.flush(now_ms);
-        if self.may_write() && self.guard.is_fresh(now_ms) {
-            for (ask, request) in self.uploads.requests(now_ms) {
-                self.call(ask, request, effects);
-            }
+        if self.registered {
+            let mut requests = self.guard.requests(now_ms, &self.settings, self.uploads.has_unsent(now_ms));
+            requests.extend(self.uploads.requests(now_ms, self.guard.has_written && self.guard.is_fresh(now_ms)));
+            requests.into_iter().for_each(|(ask, request)| self.call(ask, request, effects));
         }
     }
 
@@ -468,8 +475,7 @@ impl Archive {
                 return;
             }
             let since_ms = *self.waiting_since_ms.get_or_insert(now_ms);
-            let is_enough =
-                waiting >= limits::LOG_OBJECT_BYTES || self.lanes.values().any(|lane| lane.is_compared && lane.holds_inherited());
+            let is_enough = waiting >= limits::LOG_OBJECT_BYTES || self.lanes.values().any(|lane| lane.is_compared && lane.holds_urgent());
             let due = is_enough || now_ms.saturating_sub(since_ms) >= self.settings.flush_interval_ms;
             // Entries get a seq only when they can be sent: what is bound to one can no longer be dropped.
             if !due || !self.may_write() || self.uploads.len() >= limits::LOG_UPLOADS_MAX {
@@ -502,12 +508,23 @@ impl Archive {
 
     /// Whether this process has read from its store and written to it.
     pub fn has_checked_access(&self) -> bool {
-        self.guard.has_written()
+        self.guard.has_written
     }
 
-    /// Whether this process has found itself in a cluster document of its store.
-    pub fn has_found_life(&self) -> bool {
-        self.guard.registration.is_found()
+    /// Why writes must be refused, by what this process has read itself.
+    pub fn fence(&self) -> Option<Fence> {
+        self.guard.fence()
+    }
+
+    /// The last log object that this store has uploaded.
+    pub fn last_object(&self) -> Option<LogPlace> {
+        self.guard.last_object
+    }
+
+    /// Whether the bucket has the entries of earlier leaders, and those that [`ArchiveEvent::Flush`] named. No copy of the volumes that lacks them
+    /// can continue the archive then.
+    pub fn is_flushed(&self, shard: ShardId) -> bool {
+        self.lanes.get(&shard).is_some_and(Lane::is_flushed)
     }
 
     /// Whether OWNER, when it was last read, named another cluster or incarnation, or was absent.
@@ -543,16 +560,6 @@ impl Archive {
             gaps: lane.gaps.clone(),
         }
     }
-}
-
-/// The error for a store that lacks the archive, or holds only an older copy of it. It is the archive's only problem of class `NotFound`.
-pub fn archive_missing(place: &Place, layout: &Layout) -> ObjectError {
-    let (Place { store, bucket }, path) = (place, layout.path());
-    let message = format!(
-        "bucket {bucket} at {store} does not hold the current archive of this cluster below {path}: copy the archive there (again, if it is an \
-         older copy), or go back to the store that has it; this node writes nothing to it until then"
-    );
-    ObjectError::new(ErrorClass::NotFound, message)
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ mod checkpoint;
 mod child;
 mod cluster;
 mod owner;
+mod seal;
 
 pub use attachment::AttachmentDocument;
 pub use backup::{Backup, BackupRefusal};
@@ -29,6 +30,7 @@ pub use cluster::{
     ClusterDocument, Fork, LifeDocument, Lifetime, MemberDocument, Origin, Retention, ShardDocument, SplitFrom, TableDocument,
 };
 pub use owner::{OwnedIncarnation, Owner, ParentReference};
+pub use seal::Seal;
 
 use super::limits::DOCUMENT_BYTES_MAX;
 use bytes::Bytes;

@@ -18,7 +18,7 @@ pub const ARCHIVE_BUFFER_BYTES_MAX: u64 = 16 << 20;
 /// The margin between the first write that could be lost and the reported time, in milliseconds: the declared clock error.
 pub const CLOCK_ERROR_MS: u64 = 500;
 
-/// How often the owner's beat is written and OWNER is read, in milliseconds.
+/// How often the owner's beat is written, in milliseconds.
 pub const BEAT_PERIOD_MS: u64 = 30_000;
 
 /// For how many periods a beat must stand before its path is taken over.
@@ -28,8 +28,14 @@ pub const BEAT_PERIODS_WATCHED: u64 = 3;
 /// back must watch for longer than this.
 pub const SIGHTING_AGE_MS_MAX: u64 = 60_000;
 
-/// Maximum number of the newest cluster documents in which a process looks for its life. A leader with outdated gossip may have left it out of a few.
-pub const REGISTRATION_DOCUMENTS_MAX: u64 = 8;
+/// How often an idle process checks that it is still the writer of its path, in milliseconds. A check takes four small reads.
+pub const CHECK_PERIOD_MS: u64 = 5_000;
+
+/// Maximum age of the last check when a log object is sent, in milliseconds. Under steady writes, the check after one upload serves the next.
+pub const CHECK_FRESH_MS: u64 = 2_000;
+
+/// Maximum number of seals in a cluster document, about 20 KB. Each restart of a node adds one, and only a restore of that time needs it.
+pub const SEALS_MAX: usize = 256;
 
 /// The first pause before a failed request is repeated, in milliseconds; it doubles with every failure.
 pub const RETRY_MS_MIN: u64 = 100;

@@ -70,7 +70,7 @@ pub struct RunSummary {
 }
 
 /// Where a log object stands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct LogPlace {
     /// The incarnation.
     pub incarnation: IncarnationId,

@@ -18,7 +18,7 @@
 //! - The last act aborts unfinished multipart uploads of the predecessor. It is a kindness: one request at a time, and none is repeated.
 //!
 //! Not done here, and why: no lock. Two claimants of a free path may both believe they took it; the one whose OWNER was overwritten finds
-//! out by [`super::archive`] within a beat's period, and their incarnations never share a key but OWNER.
+//! out by [`super::archive`] within seconds, and their incarnations never share a key but OWNER.
 
 use super::{
     Answered, Call, CallId, Place,
@@ -39,8 +39,10 @@ use strata_base::{
 pub enum Intent {
     /// Begin with an empty cluster: only where nobody ever was.
     Initialise,
-    /// Restore from what lies there, or go on where this cluster stopped.
+    /// Restore from what lies there.
     Continue,
+    /// Go on with an incarnation that was published. It never takes the path back from a successor, since no restore would see its writes.
+    Resume,
 }
 
 /// Who claims a path.
@@ -96,6 +98,14 @@ pub enum Refusal {
         /// Whose it is.
         owner: Box<Owner>,
     },
+    /// The claimant had the path, and a successor has it now.
+    #[error("{path} was taken over by cluster {} (KVCluster {}, incarnation {}): use that cluster, and delete this one", owner.cluster, owner.kv_cluster_uid, owner.incarnation)]
+    TakenOver {
+        /// The path.
+        path: String,
+        /// Whose it is.
+        owner: Box<Owner>,
+    },
     /// A cluster lies there, and the claim is for an empty path.
     #[error("{path} already holds cluster {} (KVCluster {}): bootstrap policy RestoreIfExists or RestoreOnly continues it, InitOnly needs an empty path", owner.cluster, owner.kv_cluster_uid)]
     PathInUse {
@@ -115,7 +125,7 @@ pub enum Decision {
     Ours,
     /// Watch the beat of this incarnation.
     Watch(IncarnationId),
-    /// The claim is for an empty path, and this one is not.
+    /// The claim is for an empty path, and this one is not; or a successor has it.
     InUse,
 }
 
@@ -126,7 +136,7 @@ pub fn decide(found: Option<&Owner>, claim: &Claim) -> Decision {
     if same_cluster && found.incarnation == wanted.incarnation && found.kv_cluster_uid == wanted.kv_cluster_uid {
         return Decision::Ours;
     }
-    if claim.intent == Intent::Initialise {
+    if claim.intent == Intent::Initialise || (claim.intent == Intent::Resume && found.succeeds(wanted.incarnation)) {
         return Decision::InUse;
     }
     let gone = found.namespace_uid == wanted.namespace_uid && claim.gone.as_ref() == Some(&found.kv_cluster_uid);
@@ -363,7 +373,9 @@ impl Takeover {
             (Decision::InUse, found) => {
                 let owner = Box::new(found.unwrap_or_else(|| self.owner.clone()));
                 self.state = State::Done;
-                effects.push(TakeoverEffect::Refused(Refusal::PathInUse { path, owner }));
+                let has_lost = owner.succeeds(self.claim.owner.incarnation);
+                let refusal = if has_lost { Refusal::TakenOver { path, owner } } else { Refusal::PathInUse { path, owner } };
+                effects.push(TakeoverEffect::Refused(refusal));
             }
         }
     }

@@ -19,6 +19,7 @@ mod checkpoints;
 mod cursor;
 mod documents;
 mod held;
+mod late;
 mod life;
 mod source;
 mod whole;
@@ -112,7 +113,8 @@ impl IncarnationSurvey {
     /// The log of a shard that counts, held by a backup or not.
     pub fn spans(&self, shard: ShardId) -> impl Iterator<Item = Span> {
         let held = self.held.log.values().flatten().flat_map(Span::all_of).filter(move |span| span.run.shard == shard);
-        held.chain(self.lives.values().flat_map(move |life| life.spans(shard)).cloned())
+        let spans = held.chain(self.lives.values().flat_map(move |life| life.spans(shard)).cloned());
+        late::without_superseded(spans, &self.newest().map(ClusterDocument::seals).unwrap_or_default()).into_iter()
     }
 
     /// A run that was not folded.

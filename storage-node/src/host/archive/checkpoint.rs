@@ -1,7 +1,7 @@
 //! Checkpoints of the shards that this node leads: asked for by order, by the archive's gaps, by time, or by the growth of the log.
 //!
 //! ```text
-//! wanted ─► ask the keeper ─► its offer ─► agree in the shard ─► write the document ─► it counts
+//! wanted ─► ask the keeper ─► its offer ─► agree in the shard ─► archive that entry ─► write the document ─► it counts
 //! ```
 //!
 //! The keeper is the member that made the last checkpoint; without one it is the leader. A checkpoint covers the moment at which the leader began to
@@ -322,7 +322,10 @@ impl Archiver {
         let Some(Run { number, covers_ms, stage: Stage::Agreeing { document, proposed_ms } }) = self.run_of(shard) else { return };
         let (number, covers_ms, document, proposed_ms) = (*number, *covers_ms, document.clone(), *proposed_ms);
         match agreed {
-            Some(agreed) if agreed.number == number && agreed.document == document => self.write_agreed(cx, shard, covers_ms),
+            Some(agreed) if agreed.number == number && agreed.document == document => {
+                self.flush_log(cx, shard);
+                self.write_agreed(cx, shard, covers_ms);
+            }
             // An earlier leader's document of this number came first.
             Some(agreed) if agreed.number >= number => self.end_checkpoint(shard),
             _ if proposed_ms.is_none_or(|at| now_ms.saturating_sub(at) >= limits::COMMAND_DEADLINE_MILLIS) => {
@@ -357,6 +360,10 @@ impl Archiver {
     }
 
     pub(super) fn step_checkpoint<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, attempt: u64, event: CheckpointEvent) {
+        // Once the agreement is archived, every copy of the volumes that may go on has the same document of this number.
+        if matches!(event, CheckpointEvent::Tick) && !self.open().is_some_and(|open| open.archive.is_flushed(shard)) {
+            return;
+        }
         let now_ms = cx.env.now.monotonic_ms;
         let effects = match self.run_of(shard).map(|run| &mut run.stage) {
             Some(Stage::Writing { attempt: current, machine, .. }) if *current == attempt => machine.step(now_ms, event),
@@ -432,9 +439,10 @@ impl Archiver {
         let problem = match &self.open.as_ref()?.checkpoints.runs.get(&shard)?.stage {
             Stage::Asking(asking) => return Some(asking.progress.clone()),
             Stage::Agreeing { .. } => None,
-            Stage::Writing { machine, since_ms, .. } => {
-                machine.problem().map(|error| ObjectProblem { millis: cx.env.now.monotonic_ms - since_ms, ..problem_of(error) })
-            }
+            Stage::Writing { machine, since_ms, .. } => machine
+                .problem()
+                .or(self.open.as_ref()?.archive.problem().map(|problem| &problem.error))
+                .map(|error| ObjectProblem { millis: cx.env.now.monotonic_ms - since_ms, ..problem_of(error) }),
         };
         Some(Checkpointing { done_bytes: 0, total_bytes: 0, problem })
     }

@@ -25,6 +25,7 @@ impl Archiver {
         self.continue_freezing(cx);
         self.answer_refused_calls(cx);
         self.read_log_for_archive(cx);
+        self.update_memory(cx);
     }
 
     pub(crate) fn on_task<T>(&mut self, cx: &mut ArchiveContext<'_, T>, task: ArchiveTask) {
@@ -101,6 +102,7 @@ impl Archiver {
         match message {
             PeerMessage::ArchiveEnds { ends } => self.note_ends(ends.into_iter().collect()),
             PeerMessage::VolumesBehind { archived_until_ms } => self.volumes_are_behind(cx, archived_until_ms),
+            PeerMessage::Fenced(fence) => self.open().into_iter().for_each(|open| open.told_fence = Some(fence)),
             PeerMessage::CheckpointAsk { shard, number, min_index } => self.on_checkpoint_ask(cx, store, shard, number, min_index),
             PeerMessage::CheckpointAnswer { shard, number, answer } => self.on_checkpoint_answer(cx, store, shard, number, answer),
             PeerMessage::Gossip { life, registered, sighting, horizon, log_objects, .. } => {

@@ -42,6 +42,13 @@ impl Archiver {
         }
     }
 
+    /// Uploads what a led shard has applied, without waiting for the flush interval.
+    pub(super) fn flush_log<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) {
+        if let Some(replica) = cx.shards.status(shard) {
+            self.step_archive(cx, ArchiveEvent::Flush { shard, index: replica.applied.index });
+        }
+    }
+
     /// Reads from the log what the archive asked for. What is not on disk yet is tried again in the next turn.
     pub(super) fn read_log_for_archive<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
         for _ in 0..limits::ARCHIVE_READS_PER_TURN {

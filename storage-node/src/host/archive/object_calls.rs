@@ -13,7 +13,6 @@ use strata_engine::{
         Answered, Call, CallId,
         archive::{ArchiveEvent, archive_missing},
         checkpoint::CheckpointEvent,
-        ends::EndsEvent,
         fetch::FetchEvent,
         ownership::TakeoverEvent,
         restore::PlannerEvent,
@@ -48,7 +47,7 @@ impl ObjectCalls {
 impl Requester {
     /// Whether the log archive depends on it. These machines never wait behind others, and check the store themselves.
     fn keeps_archive(self) -> bool {
-        matches!(self, Requester::Archive | Requester::Claim | Requester::Publish)
+        matches!(self, Requester::Archive | Requester::Claim | Requester::Publish | Requester::Audit(_))
     }
 }
 
@@ -58,6 +57,8 @@ pub(crate) enum Requester {
     Archive,
     Claim,
     Publish,
+    Audit(u64),
+    /// The audit's many reads of log objects.
     Ends(u64),
     Checkpoint(ShardId, u64),
     Upload(ShardId, u64),
@@ -125,7 +126,7 @@ impl Archiver {
             Requester::Archive => self.step_archive(cx, ArchiveEvent::Answered { id, answered }),
             Requester::Claim => self.step_claim(cx, TakeoverEvent::Answered { id, answered }),
             Requester::Publish => self.document_answered(cx, id, answered),
-            Requester::Ends(attempt) => self.step_ends(cx, attempt, EndsEvent::Answered { id, answered }),
+            Requester::Audit(attempt) | Requester::Ends(attempt) => self.step_audit(cx, attempt, Some((id, answered))),
             Requester::Checkpoint(shard, attempt) => self.step_checkpoint(cx, shard, attempt, CheckpointEvent::Answered { id, answered }),
             Requester::Upload(shard, attempt) => self.step_upload(cx, shard, attempt, CheckpointEvent::Answered { id, answered }),
             Requester::Plan(attempt) => self.step_plan(cx, attempt, PlannerEvent::Answered { id, answered }),

@@ -10,7 +10,7 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 use strata_engine::tier::{
-    archive::{Archive, ArchiveSettings, Position},
+    archive::{Archive, ArchiveMemory, ArchiveSettings, Fence, Position},
     documents::ClusterDocument,
     layout::LifeId,
 };
@@ -26,7 +26,10 @@ pub(crate) struct Open {
     pub(super) checkpoints: Checkpoints,
     pub(super) retaining: Retaining,
     pub(super) is_registered: bool,
-
+    /// The fence that a leader of the first shard has found. It ends when one confirms the registration of this process.
+    pub(super) told_fence: Option<Fence>,
+    /// Likewise, the fence of the store's previous process.
+    pub(super) remembered_fence: Option<Fence>,
     /// Where the archive ended before new lives were registered; none while nobody has told.
     pub(super) ends: Option<Ends>,
     pub(super) wanted: Vec<LogWanted>,
@@ -40,9 +43,9 @@ impl Open {
         self.archive.may_write() || (planted(Mistake::GossipOpensStore) && self.is_registered)
     }
 
-    /// Whether another node has seen this process in a cluster document that this process has not found in its own store.
-    pub(super) fn is_registered_elsewhere(&self) -> bool {
-        self.is_registered && !self.archive.has_found_life()
+    /// The fence that this process finds in the bucket itself.
+    pub(super) fn own_fence(&self) -> Option<Fence> {
+        self.archive.fence().or(self.publication.fence)
     }
 
     /// Whether this node's own requests to the store fail.
@@ -97,19 +100,31 @@ impl Archiver {
                 self.open = Some(Open {
                     claim,
                     first,
-                    archive: Archive::new(settings),
+                    archive: Archive::new(settings).after(self.state.memory.last_object),
                     publication: Publication::default(),
                     checkpoints: Checkpoints::default(),
                     retaining: Retaining::default(),
                     is_registered: false,
-
+                    told_fence: None,
+                    remembered_fence: self.state.memory.fence,
                     ends: None,
-
                     wanted: Vec::new(),
                     read_to: BTreeMap::new(),
                 });
                 cx.shards.statuses().filter(|replica| replica.is_serving()).for_each(|replica| self.tell(replica.lead_event(&self.state)));
             }
+        }
+    }
+
+    /// Tells the shard loops and control at once of a new fence, or a new last upload.
+    pub(super) fn update_memory<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let Some(open) = &mut self.open else { return };
+        // It outlasts the leadership of this node.
+        open.told_fence = open.publication.fence.or(open.told_fence);
+        let fence = open.own_fence().or(self.state.is_behind().then_some(Fence::Superseded)).or(open.told_fence).or(open.remembered_fence);
+        let memory = ArchiveMemory { last_object: open.archive.last_object(), fence };
+        if std::mem::replace(&mut self.state.memory, memory) != memory {
+            cx.env.post.announce_state();
         }
     }
 

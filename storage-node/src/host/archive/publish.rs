@@ -1,13 +1,13 @@
 //! Whose the path is, and what the cluster is: the leader of the first shard claims the path and publishes cluster documents.
 //!
 //! ```text
-//! claim ─► Taken ─► the parent names it ─► agree on cluster/0 ─► PUT ─► reads back ─► published
-//!                                               ▲                                        │ another life, other members
-//!                                               └── agree on n + 1 ◄── check the volumes ◄┘
+//! claim ─► Taken ─► the parent names it ─► agree on cluster/0 ─► audit ─► PUT ─► audit ─► published
+//!                                                                  ▲                        │ other processes, members or tables
+//!                                                                  └──── agree on n + 1 ◄───┘
 //! ```
 //!
-//! An incarnation that was published claims a path only where its latest documents lie: behind another endpoint there may be nothing to restore from, or
-//! a stale copy. Before new lives are registered, the volumes are checked ([`super::rollback_check`]).
+//! An incarnation that was published passes an audit ([`strata_engine::tier::audit`]) before its claim, too: the bucket may be an older copy, or the
+//! volumes may be.
 //!
 //! OWNER cannot be written under a condition: where it names another one although the path was taken, the claim begins anew, which watches that
 //! one's beat before it writes. What was seen of that beat is told to the other nodes, so that the next leader goes on with the watch: where leaders
@@ -16,154 +16,40 @@
 //! A number is proposed only after the one before reads back, so that the numbers in the bucket are dense. Whoever leads next uploads the last
 //! agreed one if it is not there.
 
+mod state;
+
+pub(super) use state::{Publication, problem_class};
+
 use super::{
     Archiver,
     context::{ArchiveContext, ArchiveView},
     object_calls::Requester,
-    rollback_check::VolumeCheck,
 };
 use crate::{
-    agreement::AgreementKind,
+    agreement::{Agreed, AgreementKind},
     host::{HeardSighting, mail::message::Proposal, node_state::NodeState},
     limits,
 };
 use bytes::Bytes;
+use state::{Doubt, Stage};
 use std::sync::Arc;
 use strata_base::{
-    ShardId, StoreId,
+    ShardId,
     planted::{Mistake, planted},
 };
 use strata_engine::{
-    objects::{ObjectError, Request, Response},
+    objects::{ObjectError, Range, Request},
     tier::{
         Answered, Call, CallId,
-        archive::{ArchiveEvent, archive_missing},
-        documents::{ChildDocument, ClusterDocument, Document, LifeDocument, MemberDocument, OwnedIncarnation, Owner},
+        archive::{ArchiveEvent, Fence},
+        audit::{Audit, Subject, Verdict},
+        documents::{ChildDocument, ClusterDocument, Document, LifeDocument, MemberDocument, OwnedIncarnation, Owner, ParentReference},
         layout::{LifeId, Name},
-        ownership::{Claim, Intent, Sighting, Takeover, TakeoverEffect, TakeoverEvent},
+        limits::CHECK_PERIOD_MS,
+        ownership::{Claim, Intent, Refusal, Takeover, TakeoverEffect, TakeoverEvent},
     },
 };
-use strata_node_api::{ClaimState, MemberRole, ObjectProblem};
-
-/// The class of the problem of a store that lacks the current archive.
-pub(crate) const ARCHIVE_MISSING: &str = "ArchiveMissing";
-
-/// How far the claim and the cluster documents are.
-#[derive(Default)]
-pub(crate) struct Publication {
-    takeover: Option<Takeover>,
-    /// What this node or another one saw of the beat of the path's owner, before a claim of this node began.
-    earlier: Option<Sighting>,
-    state: ClaimState,
-    /// When the path was taken, in monotonic milliseconds.
-    taken_ms: u64,
-    /// Whether the parent names it, so that it is found whatever becomes of OWNER.
-    is_named: bool,
-    /// The last document that reads back.
-    written: Option<Arc<ClusterDocument>>,
-    /// The lives that it names.
-    pub(super) lives: Option<Vec<LifeId>>,
-    pub(super) stage: Stage,
-    /// The request whose answer is waited for.
-    asked: Option<CallId>,
-    /// Whether one of the last two agreed documents was found, so that the path holds this incarnation.
-    is_present: bool,
-    /// The last check of the volumes.
-    pub(super) check: Option<VolumeCheck>,
-    failure: Option<Failure>,
-    /// When an agreement was last proposed, in monotonic milliseconds.
-    proposed_ms: Option<u64>,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Stage {
-    #[default]
-    Idle,
-    /// Looks for a document of an incarnation that was published: the last agreed one, and then the one before, which must have been written.
-    Present(u64),
-    /// Looks for its name among the children of its parent, at this number.
-    Seeking(u64),
-    /// Writes it there.
-    Naming(u64),
-    /// Looks whether a document is there already.
-    Looking(u64),
-    Putting(u64),
-    Reading(u64),
-    /// Looks for a document that the shard did not agree on.
-    Newer(u64),
-}
-
-struct Failure {
-    /// The class of the problem, as reports name it.
-    class: &'static str,
-    error: ObjectError,
-    since_ms: u64,
-    attempts: u64,
-    retry_ms: u64,
-}
-
-impl Publication {
-    pub(super) fn claim_state(&self) -> ClaimState {
-        match self.takeover.as_ref().and_then(Takeover::watched) {
-            Some(owner) if self.state == ClaimState::Claiming => ClaimState::Watching { cluster: owner.cluster.clone() },
-            _ => self.state.clone(),
-        }
-    }
-
-    pub(super) fn problem(&self, now_ms: u64) -> Option<ObjectProblem> {
-        let (class, error, millis, attempts) = match (&self.failure, self.takeover.as_ref().and_then(Takeover::problem)) {
-            (Some(failure), _) => (failure.class, &failure.error, now_ms.saturating_sub(failure.since_ms), failure.attempts),
-            (None, Some(error)) => (error.class.name(), error, 0, 1),
-            (None, None) => return None,
-        };
-        Some(ObjectProblem { class: class.to_owned(), message: error.message.clone(), millis, attempts })
-    }
-
-    /// Forgets how far it is, and not what was seen of the owner.
-    pub(super) fn begin_anew(&mut self) {
-        let earlier = self.takeover.as_ref().and_then(Takeover::sighting).cloned().or(self.earlier.take());
-        *self = Publication { earlier, ..Publication::default() };
-    }
-
-    /// What others are told of the beat that is watched.
-    pub(super) fn sighting_told(&self, now_ms: u64) -> Option<HeardSighting> {
-        let sighting = self.takeover.as_ref().and_then(Takeover::sighting)?;
-        let is_small = sighting.beat.as_ref().is_none_or(|beat| beat.len() <= limits::BEAT_TOLD_BYTES_MAX);
-        is_small.then(|| HeardSighting::told(sighting, now_ms))
-    }
-
-    /// Whether the last claim is so old that what is read of OWNER was read since.
-    fn may_claim_again(&self, now_ms: u64) -> bool {
-        now_ms.saturating_sub(self.taken_ms) >= limits::CLAIM_AGAIN_MILLIS
-    }
-
-    /// Whether nothing is under way, and it is not too early to try again.
-    pub(super) fn may_ask(&self, now_ms: u64) -> bool {
-        self.stage == Stage::Idle && self.failure.as_ref().is_none_or(|failure| failure.retry_ms <= now_ms)
-    }
-
-    fn fail(&mut self, now_ms: u64, error: ObjectError) {
-        self.fail_as(now_ms, error.class.name(), error);
-    }
-
-    fn fail_as(&mut self, now_ms: u64, class: &'static str, error: ObjectError) {
-        let (since_ms, attempts) = self.failure.as_ref().map_or((now_ms, 0), |failure| (failure.since_ms, failure.attempts));
-        self.failure = Some(Failure { class, error, since_ms, attempts: attempts + 1, retry_ms: now_ms + limits::PUBLISH_RETRY_MILLIS });
-    }
-
-    /// Whether a document of this number reads back.
-    fn has_written(&self, number: u64) -> bool {
-        self.written.as_ref().is_some_and(|written| written.number == number)
-    }
-
-    /// What keeps a machine from going on that asks by itself; none where it goes on.
-    pub(super) fn note_problem(&mut self, now_ms: u64, problem: Option<ObjectError>) {
-        match problem {
-            Some(error) => self.fail(now_ms, error),
-            None => self.failure = None,
-        }
-    }
-}
+use strata_node_api::{ClaimState, MemberRole};
 
 impl Archiver {
     /// Goes on with the claim and the documents, if this node leads the first shard.
@@ -210,15 +96,9 @@ impl Archiver {
 
     /// Claims the path; where this incarnation was published, only once the store was found to hold its latest documents.
     fn begin_claim<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
-        let (now_ms, is_published) = (cx.env.now.monotonic_ms, self.is_published(cx.node) && !planted(Mistake::StoreTrusted));
-        let agreed =
-            cx.shards.first_replica().and_then(|first| first.agreed.get(&AgreementKind::Cluster)).map_or(0, |agreed| agreed.number);
-        if let Some(open) = self.open.as_mut().filter(|open| is_published && !open.publication.is_present) {
-            // A leader that published into a stale copy would make it look current.
-            if open.publication.may_ask(now_ms) && !open.is_registered_elsewhere() {
-                self.look_for_presence(cx, agreed);
-            }
-            return;
+        let is_published = self.is_published(cx.node);
+        if is_published && self.open().is_some_and(|open| open.publication.audited.is_none()) {
+            return self.run_audit(cx);
         }
         let (place, layout) = (self.settings.place.clone(), self.settings.layout.clone());
         let Some(open) = &mut self.open else { return };
@@ -230,19 +110,16 @@ impl Archiver {
             incarnation: open.first.incarnation,
             incarnations: vec![owned],
         };
-        let intent = if open.claim.may_continue { Intent::Continue } else { Intent::Initialise };
+        let intent = match (open.claim.may_continue, is_published) {
+            (false, _) => Intent::Initialise,
+            (true, false) => Intent::Continue,
+            (true, true) => Intent::Resume,
+        };
         let (retire, gone) = (open.claim.retire.clone(), open.claim.gone.clone());
         let earlier = open.publication.earlier.take();
         open.publication.takeover = Some(Takeover::new(Claim { place, layout, intent, owner, retire, gone }).after(earlier));
         open.publication.state = ClaimState::Claiming;
         self.step_claim(cx, TakeoverEvent::Tick);
-    }
-
-    fn look_for_presence<T>(&mut self, cx: &mut ArchiveContext<'_, T>, number: u64) {
-        let Some(open) = &mut self.open else { return };
-        open.publication.stage = Stage::Present(number);
-        let key = self.settings.layout.key(Name::Cluster(open.first.incarnation, number));
-        self.ask(cx, Request::Head { key });
     }
 
     pub(super) fn step_claim<T>(&mut self, cx: &mut ArchiveContext<'_, T>, event: TakeoverEvent) {
@@ -268,6 +145,10 @@ impl Archiver {
                 }
                 TakeoverEffect::Refused(refusal) => {
                     if let Some(open) = self.open() {
+                        // The stored claim of a node may name a KVCluster that was replaced since. The operator sends the new one.
+                        let is_outdated =
+                            matches!(&refusal, Refusal::PathInUse { owner, .. } if owner.incarnation == open.first.incarnation);
+                        open.publication.fence = (is_published && !is_outdated).then_some(Fence::TakenOver);
                         open.publication.state = ClaimState::Refused { message: refusal.to_string() };
                         open.publication.takeover = None;
                     }
@@ -301,7 +182,7 @@ impl Archiver {
     }
 
     /// Asks the store for the stage that this is at.
-    pub(crate) fn ask<T>(&mut self, cx: &mut ArchiveContext<'_, T>, request: Request) {
+    fn ask<T>(&mut self, cx: &mut ArchiveContext<'_, T>, request: Request) {
         let (id, place) = (CallId(self.next_attempt()), self.settings.place.clone());
         if let Some(open) = &mut self.open {
             open.publication.asked = Some(id);
@@ -313,138 +194,170 @@ impl Archiver {
     fn child_answered<T>(&mut self, cx: &mut ArchiveContext<'_, T>, number: u64, found: Option<Bytes>) {
         let Some(open) = self.open() else { return };
         let child = open.first.incarnation;
-        let next = match found.map(|bytes| ChildDocument::decode(&bytes)) {
-            None => (Stage::Naming(number), true),
+        let (number, is_put) = match found.map(|bytes| ChildDocument::decode(&bytes)) {
+            None => (number, true),
             Some(Ok(document)) if document.child == child => {
-                open.publication.is_named = true;
+                (open.publication.is_named, open.publication.failure) = (true, None);
                 return;
             }
-            Some(_) => (Stage::Seeking(number + 1), false),
+            Some(_) => (number + 1, false),
         };
-        open.publication.stage = next.0;
-        let (Stage::Seeking(number) | Stage::Naming(number)) = next.0 else { return };
-        self.ask_name(cx, number, next.1);
+        open.publication.stage = if is_put { Stage::Naming(number) } else { Stage::Seeking(number) };
+        self.ask_name(cx, number, is_put);
     }
 
     /// Agrees on the next document, or uploads the agreed one.
     fn step_documents<T>(&mut self, cx: &mut ArchiveContext<'_, T>, first: ShardId) {
         let now_ms = cx.env.now.monotonic_ms;
-        let agreed = cx.shards.status(first).and_then(|replica| replica.agreed.get(&AgreementKind::Cluster).cloned());
-        let Some(open) = self.open() else { return };
-        let publication = &mut open.publication;
-        if !publication.is_named {
+        let Some(open) = &mut self.open else { return };
+        if !open.publication.is_named {
             return self.step_name(cx);
         }
-        let document = open.claim.document.clone();
-        match agreed {
-            None if planted(Mistake::ParentForgotten) => {
-                let orphan = ClusterDocument { parent: None, ..ClusterDocument::clone(&open.first) };
-                self.propose_document(cx, first, 0, orphan.encode());
+        let Some(agreed) = agreed_document(cx) else {
+            let orphan = planted(Mistake::ParentForgotten).then(|| ClusterDocument { parent: None, ..ClusterDocument::clone(&open.first) });
+            let document = orphan.map_or_else(|| open.claim.document.clone().into(), |orphan| orphan.encode());
+            return self.propose_document(cx, first, 0, document);
+        };
+        let Some(audited) = open.publication.uploaded(agreed.number) else {
+            open.publication.proposed_ms = None;
+            return self.run_audit(cx);
+        };
+        // The guard of this process has found something in the bucket that only an audit can explain.
+        let is_suspect = open.is_registered && !open.may_write() && now_ms - audited.finished_ms >= CHECK_PERIOD_MS;
+        let is_auditing = matches!(open.publication.stage, Stage::Auditing { .. });
+        if audited.finding.is_settled {
+            open.publication.lives = Some(audited.document.life_ids().into_iter().collect());
+        }
+        let lives = open.publication.lives.get_or_insert_default().clone();
+        self.note_registered(cx, &lives);
+        if is_suspect || is_auditing {
+            self.run_audit(cx);
+        } else if self.may_replace(cx)
+            && let Some(next) = self.next_document(cx, first)
+        {
+            self.propose_document(cx, first, next.number, next.encode());
+        }
+    }
+
+    /// Whether the audited document may go ahead: it keeps some of the processes, or the volumes have what those archived.
+    fn may_replace<T>(&self, cx: &ArchiveContext<'_, T>) -> bool {
+        let Some(audited) = self.open.as_ref().and_then(|open| open.publication.audited.as_ref()) else { return false };
+        !audited.finding.replaces_all || self.seems_current(&cx.view(), cx.env.now.monotonic_ms - audited.ends_ms)
+    }
+
+    /// Begins an audit of the agreed document, or goes on with the one under way.
+    fn run_audit<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let (now_ms, is_published, attempt) = (cx.env.now.monotonic_ms, self.is_published(cx.node), self.next_attempt());
+        let Some(open) = &mut self.open else { return };
+        let publication = &mut open.publication;
+        if publication.may_ask(now_ms) {
+            let document = match agreed_document(cx).map(|agreed| ClusterDocument::decode(&agreed.document)).transpose() {
+                Ok(agreed) => agreed.map_or_else(|| open.first.clone(), Arc::new),
+                Err(error) => return publication.fail(now_ms, ObjectError::damaged("the cluster document in the first shard", error)),
+            };
+            let (place, path) = (self.settings.place.clone(), self.settings.layout.clone());
+            let at = ParentReference { place, path, incarnation: open.first.incarnation };
+            let (last_object, ends) = (open.archive.last_object(), publication.audited.as_ref().map(|last| last.finding.ends.clone()));
+            let audit = Box::new(Audit::new(Subject { at, agreed: document.clone(), is_published, last_object, ends }));
+            publication.stage = Stage::Auditing { attempt, document, audit };
+        }
+        if let Stage::Auditing { attempt, .. } = publication.stage {
+            self.step_audit(cx, attempt, None);
+        }
+    }
+
+    pub(super) fn step_audit<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, answer: Option<(CallId, Answered)>) {
+        let (now_ms, is_answer) = (cx.env.now.monotonic_ms, answer.is_some());
+        let Some(publication) = self.open().map(|open| &mut open.publication) else { return };
+        let (document, audit) = match &mut publication.stage {
+            Stage::Auditing { attempt: current, document, audit } if *current == attempt => (document.clone(), audit),
+            _ => return,
+        };
+        let calls = audit.step(now_ms, answer);
+        if let Some(verdict) = audit.finished().cloned() {
+            (publication.stage, publication.retry_ms) = (Stage::Idle, 0);
+            return self.on_verdict(cx, document, verdict);
+        }
+        if let Some(error) = audit.problem().filter(|_| is_answer).cloned() {
+            publication.fail(now_ms, error);
+        }
+        for call in calls {
+            let is_footer = matches!(call.request, Request::Get { range: Range::Last(_), .. });
+            self.call(cx, if is_footer { Requester::Ends(attempt) } else { Requester::Audit(attempt) }, call);
+        }
+    }
+
+    fn on_verdict<T>(&mut self, cx: &mut ArchiveContext<'_, T>, document: Arc<ClusterDocument>, verdict: Verdict) {
+        let (now_ms, number) = (cx.env.now.monotonic_ms, document.number);
+        // Only a leader knows what was agreed. This node may lead again before the next tick, and then asks again.
+        if cx.shards.first_shard_led().is_none()
+            || agreed_document(cx).map_or(0, |agreed| agreed.number) != number
+            || self.state.is_behind()
+        {
+            return;
+        }
+        let ends_version = if verdict == Verdict::Superseded { self.renew_ends() } else { 0 };
+        let Some(publication) = self.open().map(|open| &mut open.publication) else { return };
+        match verdict {
+            Verdict::Unusable(error) => {
+                (publication.audited, publication.lives) = (None, None);
+                publication.fail(now_ms, error);
             }
-            None => self.propose_document(cx, first, 0, Bytes::from(document)),
-            Some(agreed) if !publication.has_written(agreed.number) => {
-                publication.proposed_ms = None;
-                if publication.may_ask(now_ms) {
-                    let put = planted(Mistake::VolumesTrusted).then_some(agreed.document);
-                    publication.stage = if put.is_some() { Stage::Putting(agreed.number) } else { Stage::Looking(agreed.number) };
-                    self.ask_document(cx, agreed.number, put);
-                }
+            Verdict::Superseded => {
+                (publication.audited, publication.lives, publication.failure) = (None, None, None);
+                (publication.doubt, publication.retry_ms) = (Some(Doubt { number, ends_version }), now_ms + CHECK_PERIOD_MS);
             }
-            Some(agreed) => {
-                let next = self.next_document(cx, first);
-                let registered = self.open().and_then(|open| open.publication.lives.clone());
-                let has_new_lives = next.as_ref().is_some_and(|next| Some(lives_of(next)) != registered);
-                if (has_new_lives || self.ends_version() == 0) && !self.check_volumes(cx, &agreed) {
-                    return;
-                }
-                if let Some(next) = next {
-                    self.propose_document(cx, first, next.number, next.encode());
-                }
+            Verdict::Current(finding) => {
+                let (entries, must_put) = (finding.ends.entries.clone(), !finding.is_uploaded && publication.state == ClaimState::Taken);
+                publication.pass_audit(now_ms, document, finding);
+                self.note_ends(entries);
+                if must_put { self.put_document(cx) } else { self.run_publication(cx) }
             }
         }
     }
 
-    pub(super) fn ask_document<T>(&mut self, cx: &mut ArchiveContext<'_, T>, number: u64, put: Option<Bytes>) {
-        let Some(open) = &self.open else { return };
+    /// Uploads the agreed document right after an audit has found its number free, or leaves that to the next audit.
+    fn put_document<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let agreed = agreed_document(cx).filter(|_| self.may_replace(cx));
+        let Some(open) = &mut self.open else { return };
+        let Some(Agreed { number, document }) = agreed else {
+            open.publication.retry_ms = cx.env.now.monotonic_ms + limits::PUBLISH_RETRY_MILLIS;
+            return;
+        };
+        (open.publication.stage, open.publication.sent) = (Stage::Putting, Some(number));
         let key = self.settings.layout.key(Name::Cluster(open.first.incarnation, number));
-        let request = put.map_or_else(|| Request::get(key.clone()), |bytes| Request::put(key.clone(), bytes));
-        self.ask(cx, request);
+        self.ask(cx, Request::put(key, document));
+    }
+
+    /// The volumes are behind. If this leader has just replaced the processes of another copy, it deletes that document, which has admitted nobody,
+    /// and the other copy goes on. It tries once: a late repetition could delete a document of that copy.
+    pub(super) fn withdraw_document<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let (Some(open), Some(Agreed { number, .. })) = (&mut self.open, agreed_document(cx)) else { return };
+        let has_replaced = open.publication.uploaded(number).is_some_and(|audited| audited.finding.replaces_all);
+        if has_replaced && open.publication.sent == Some(number) && !open.is_registered {
+            open.publication.stage = Stage::Withdrawing;
+            let key = self.settings.layout.key(Name::Cluster(open.first.incarnation, number));
+            self.ask(cx, Request::Delete { key });
+        }
     }
 
     pub(super) fn document_answered<T>(&mut self, cx: &mut ArchiveContext<'_, T>, id: CallId, answered: Answered) {
-        let now_ms = cx.env.now.monotonic_ms;
-        let first = cx.shards.first_shard_led();
-        let agreed = first.and_then(|first| cx.shards.status(first)?.agreed.get(&AgreementKind::Cluster).cloned());
-        let missing = || archive_missing(&self.settings.place, &self.settings.layout);
-        let Some(open) = &mut self.open else { return };
-        let publication = &mut open.publication;
+        let Some(publication) = self.open().map(|open| &mut open.publication) else { return };
         // An answer to what an earlier claim asked says nothing of this one.
         if publication.asked.take_if(|asked| *asked == id).is_none() {
             return;
         }
-        let stage = std::mem::take(&mut publication.stage);
-        // Only a leader knows what was agreed. This node may lead again before the next tick, and then asks again.
-        if first.is_none() {
-            return;
-        }
-        match (stage, answered) {
-            (Stage::Idle, _) => {}
+        match (std::mem::take(&mut publication.stage), answered) {
+            _ if cx.shards.first_shard_led().is_none() => {}
             (Stage::Seeking(number), Err(error)) if error.is_not_found() => self.child_answered(cx, number, None),
-            (Stage::Present(number), Err(error)) if error.is_not_found() => match agreed {
-                Some(agreed) if agreed.number == number && number > 0 => self.look_for_presence(cx, number - 1),
-                _ => publication.fail_as(now_ms, ARCHIVE_MISSING, missing()),
-            },
-            (Stage::Looking(number), Err(error)) if error.is_not_found() => {
-                if let Some(agreed) = agreed.filter(|agreed| agreed.number == number) {
-                    publication.stage = Stage::Putting(number);
-                    self.ask_document(cx, number, Some(agreed.document));
-                }
-            }
-            (Stage::Newer(_), Err(error)) if error.is_not_found() => self.read_ends(cx),
-            (_, Err(error)) => publication.fail(now_ms, error),
-            (Stage::Present(_), Ok(_)) => (publication.is_present, publication.failure) = (true, None),
-            (Stage::Looking(_) | Stage::Newer(_), Ok(Response::Bytes { bytes, .. })) => self.document_found(cx, &bytes),
-            (Stage::Looking(_) | Stage::Newer(_), Ok(_)) => {}
-            (Stage::Seeking(number), Ok(Response::Bytes { bytes, .. })) => self.child_answered(cx, number, Some(bytes)),
-            (Stage::Seeking(_), Ok(_)) => {}
+            (_, Err(error)) => publication.fail(cx.env.now.monotonic_ms, error),
+            (Stage::Seeking(number), Ok(response)) => self.child_answered(cx, number, Some(response.into_bytes())),
             (Stage::Naming(number), Ok(_)) => {
                 publication.stage = Stage::Seeking(number);
                 self.ask_name(cx, number, false);
             }
-            (Stage::Putting(number), Ok(_)) => {
-                publication.stage = Stage::Reading(number);
-                self.ask_document(cx, number, None);
-            }
-            (Stage::Reading(number), Ok(Response::Bytes { bytes, .. })) => {
-                if agreed.is_some_and(|agreed| agreed.number == number && agreed.document == bytes) {
-                    return self.document_found(cx, &bytes);
-                }
-                let error = ObjectError::damaged(&format!("cluster/{number}"), "it does not read back as it was written");
-                publication.fail(now_ms, error);
-            }
-            (Stage::Reading(_), Ok(_)) => {}
-        }
-    }
-
-    /// A cluster document lies in the bucket: the one that was agreed, or one of a history that the first shard does not know.
-    fn document_found<T>(&mut self, cx: &mut ArchiveContext<'_, T>, bytes: &Bytes) {
-        let now_ms = cx.env.now.monotonic_ms;
-        let first = cx.shards.first_shard_led();
-        let agreed = first.and_then(|first| cx.shards.status(first)?.agreed.get(&AgreementKind::Cluster).cloned());
-        let Some(open) = self.open() else { return };
-        let (publication, incarnation) = (&mut open.publication, open.first.incarnation);
-        let document = match ClusterDocument::decode(bytes) {
-            Ok(document) if document.incarnation == incarnation => document,
-            Ok(_) => return publication.fail(now_ms, ObjectError::damaged("cluster", "it is the document of another incarnation")),
-            Err(error) => return publication.fail(now_ms, ObjectError::damaged("cluster", error)),
-        };
-        publication.failure = None;
-        if agreed.as_ref().is_some_and(|agreed| agreed.number == document.number && agreed.document == *bytes) {
-            let lives = lives_of(&document);
-            (publication.written, publication.lives) = (Some(Arc::new(document)), Some(lives.clone()));
-            self.note_registered(cx, &lives);
-        } else if agreed.is_none_or(|agreed| agreed.number <= document.number) {
-            self.found_newer(cx, &document);
+            (Stage::Putting, Ok(_)) => self.run_audit(cx),
+            (Stage::Idle | Stage::Auditing { .. } | Stage::Withdrawing, Ok(_)) => {}
         }
     }
 
@@ -460,9 +373,12 @@ impl Archiver {
     pub(super) fn note_registered<T>(&mut self, cx: &mut ArchiveContext<'_, T>, lives: &[LifeId]) {
         let own = LifeId(cx.node.life);
         let Some(open) = &mut self.open else { return };
-        if lives.contains(&own) && !open.is_registered {
-            open.is_registered = true;
-            self.tell(ArchiveEvent::Registered);
+        if lives.contains(&own) {
+            (open.told_fence, open.remembered_fence) = (None, None);
+            if !std::mem::replace(&mut open.is_registered, true) {
+                self.tell(ArchiveEvent::Registered);
+                self.admit_compared();
+            }
         }
         if !std::mem::replace(&mut self.state.is_published, true) {
             cx.env.post.announce_state();
@@ -480,20 +396,17 @@ impl Archiver {
         cx.propose(first, Proposal::Document { kind: AgreementKind::Cluster, number, document });
     }
 
-    /// The document that the first shard agreed on last, once it reads back.
+    /// The document that the first shard agreed on last, once it reads back and cannot be withdrawn.
     pub(super) fn published_document<T>(&self, cx: &ArchiveView<'_, T>, first: ShardId) -> Option<Arc<ClusterDocument>> {
         let agreed = cx.shards.status(first)?.agreed.get(&AgreementKind::Cluster)?;
-        self.open.as_ref()?.publication.written.clone().filter(|written| written.number == agreed.number)
-    }
-
-    /// Whether a store has nothing to upload any more. The directory alone may lack a node that the operator does not see at the moment.
-    fn has_left<T>(&self, cx: &ArchiveView<'_, T>, store: StoreId) -> bool {
-        cx.node.routes.node(store).is_none() && !cx.node.routes.may_have_member(store) && !cx.node.is_heard(store)
+        let audited = self.open.as_ref()?.publication.uploaded(agreed.number)?;
+        (!audited.finding.replaces_all).then(|| audited.document.clone())
     }
 
     /// The document that should follow, if anything changed.
     fn next_document<T>(&mut self, cx: &mut ArchiveContext<'_, T>, first: ShardId) -> Option<ClusterDocument> {
-        let last = self.published_document(&cx.view(), first)?;
+        let audited = self.open.as_ref()?.publication.audited.as_ref()?;
+        let (last, seals, is_settled) = (audited.document.clone(), audited.finding.seals.clone(), audited.finding.is_settled);
         let mut next = ClusterDocument { number: last.number + 1, ..ClusterDocument::clone(&last) };
         self.describe_tables(cx, first, &mut next);
         let own = (cx.node.identity.store, LifeId(cx.node.life));
@@ -505,7 +418,9 @@ impl Archiver {
             .map(|node| node.store)
             .filter(|store| cx.node.is_heard(*store))
             .filter_map(|store| Some((store, *self.lives.get(&store)?)));
-        next.register(known.chain([own]).map(|(store, life)| LifeDocument { life, store }), |store| self.has_left(&cx.view(), store));
+        // A process that is not heard may run on another copy of the volumes, and must stop before a new one uploads.
+        next.register(known.chain([own]).map(|(store, life)| LifeDocument { life, store }), |_| true);
+        next.seal(&seals);
         for shard in &mut next.shards {
             let descriptor = cx.shards.status(shard.shard).and_then(|replica| replica.descriptor.as_ref());
             if let Some(descriptor) = descriptor.filter(|descriptor| descriptor.epoch > shard.epoch) {
@@ -524,12 +439,13 @@ impl Archiver {
         next.forget_gone();
         let is_same =
             next.lives == last.lives && next.shards == last.shards && next.tables == last.tables && next.retention == last.retention;
-        (!is_same || next.settings != last.settings).then_some(next)
+        (!is_settled || !is_same || next.settings != last.settings).then_some(next)
     }
 }
 
-fn lives_of(document: &ClusterDocument) -> Vec<LifeId> {
-    document.lives.iter().map(|life| life.life).collect()
+/// The cluster document that was agreed last, if this node leads the first shard.
+fn agreed_document<T>(cx: &ArchiveContext<'_, T>) -> Option<Agreed> {
+    cx.shards.status(cx.shards.first_shard_led()?)?.agreed.get(&AgreementKind::Cluster).cloned()
 }
 
 #[cfg(test)]
@@ -571,11 +487,10 @@ mod tests {
         host.open_archive(claim);
 
         // It asked as the leader, and is a follower now.
-        let publication = &mut host.archiver_mut().0.open().expect("it was opened").publication;
-        (publication.stage, publication.asked) = (Stage::Looking(0), Some(CallId(7)));
         let (archiver, mut cx) = host.archiver_mut();
-        archiver.document_answered(&mut cx, CallId(7), Ok(Response::Bytes { bytes: text.into(), size: text.len() as u64 }));
-        let publication = &host.archiver_mut().0.open().expect("it was opened").publication;
-        assert!(publication.check.is_none() && publication.may_ask(0), "{:?} at {:?}", publication.check, publication.stage);
+        let document = archiver.open().expect("it was opened").first.clone();
+        archiver.on_verdict(&mut cx, document, Verdict::Superseded);
+        let publication = &archiver.open().expect("it was opened").publication;
+        assert!(!publication.is_in_doubt() && publication.may_ask(0), "at {:?}", publication.stage);
     }
 }

@@ -3,8 +3,7 @@
 use super::{
     Archiver,
     context::{ArchiveContext, ArchiveView},
-    publish::ARCHIVE_MISSING,
-    rollback_check,
+    publish::problem_class,
 };
 use crate::host::{
     archive_state::ArchiveGossip,
@@ -50,7 +49,7 @@ impl Archiver {
         let Some(open) = self.open.as_ref() else { return (None, BTreeMap::new()) };
         let status = open.archive.status(now_ms);
         let problem = status.problem.as_ref().map(|problem| ObjectProblem {
-            class: if problem.error.is_not_found() { ARCHIVE_MISSING } else { problem.error.class.name() }.to_owned(),
+            class: problem_class(&problem.error).to_owned(),
             message: problem.error.message.clone(),
             millis: now_ms.saturating_sub(problem.since_ms),
             attempts: problem.attempts,
@@ -65,12 +64,7 @@ impl Archiver {
             floor_millis: open.retaining.horizon.floor_ms,
             backups: open.retaining.recorded(),
             removed: open.retaining.removed(),
-            problem: self
-                .state
-                .behind_until_ms
-                .map(rollback_check::problem)
-                .or(problem)
-                .or_else(|| open.publication.problem(cx.env.now.monotonic_ms)),
+            problem: self.fence_problem().or(problem).or_else(|| open.publication.problem(cx.env.now.monotonic_ms)),
         };
         let shards = status.shards.into_iter().map(|shard| {
             let gaps = shard.gaps.iter().map(|gap| (gap.after.index + 1, gap.last)).collect();
@@ -90,7 +84,10 @@ impl Archiver {
     /// What other nodes are told.  
     pub(super) fn gossip<T>(&self, cx: &ArchiveView<'_, T>) -> ArchiveGossip {
         let Some(open) = &self.open else { return ArchiveGossip::default() };
-        let (registered, sighting) = (open.publication.lives.clone(), open.publication.sighting_told(cx.env.now.monotonic_ms));
+        let (registered, sighting) = (
+            open.publication.lives.clone().filter(|_| self.state.memory.fence.is_none()),
+            open.publication.sighting_told(cx.env.now.monotonic_ms),
+        );
         let log_objects = open.log_objects();
         ArchiveGossip { registered, sighting, horizon: self.horizon(), log_objects }
     }

@@ -36,6 +36,8 @@ pub(crate) struct Retaining {
     pub(super) horizon: Horizon,
     /// The last cluster document that read back while this node led.
     published: Option<Arc<ClusterDocument>>,
+    /// The number of the last cluster document for whose agreement the log was flushed.
+    flushed: Option<u64>,
     backups: BackupOrders,
     work: Option<(u64, Work)>,
     /// What a review found; the next cluster document says it.
@@ -112,17 +114,24 @@ impl Archiver {
         let first = cx.shards.first_shard_led().filter(|_| !self.state.is_behind());
         let published = first.and_then(|first| self.published_document(&cx.view(), first));
         let Some(open) = &mut self.open else { return };
-        if first.is_none() {
+        let Some(first) = first else {
             // Orders are for the leader, and old when this node leads again.
             let Retaining { horizon, removed, .. } = std::mem::take(&mut open.retaining);
             open.retaining = Retaining { horizon, removed, ..Retaining::default() };
             return;
-        }
+        };
         let Some(document) = published.filter(|_| open.holds_path()) else {
             open.retaining.work = None;
             return;
         };
         if open.retaining.published.as_ref().is_none_or(|known| known.number != document.number) {
+            // Until the agreement is archived, a copy of the volumes could go on that knows nothing of what is deleted.
+            if document.retention.is_some() && open.retaining.flushed.replace(document.number) != Some(document.number) {
+                return self.flush_log(cx, first);
+            }
+            if document.retention.is_some() && !open.archive.is_flushed(first) {
+                return;
+            }
             open.retaining.horizon = Horizon::of(&document);
             open.retaining.backups.settle(&document);
             open.retaining.published = Some(document.clone());

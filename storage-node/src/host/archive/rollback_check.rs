@@ -1,9 +1,9 @@
-//! Volumes that are behind the archive: rolled back to an older state, by a VolumeSnapshot or by a tool for backups.
+//! Volumes that are behind the archive: they were rolled back to a snapshot, or another copy of them has gone on.
 //!
 //! ```text
-//! first shard's leader ─► is there a newer cluster document? ─► where does the archive end? ─► tells all nodes ─► each leader compares its log
-//!                                     │ yes                                                                             │ lacks that entry
-//!                                     └──────────────────────────────► VolumesBehind ◄──────────────────────────────────┘
+//! first shard's leader ─► audit ─► where the archive ends ─► tells all nodes ─► each leader compares its log
+//!                           │ a document that it did not agree on                      │ lacks that entry
+//!                           └─► fenced, while that document is there                   └─► fenced and halted
 //! ```
 //!
 //! Such a cluster runs, and what it archives would be a second history of the same shards: nothing could be restored from both. So the archive is
@@ -14,35 +14,29 @@
 //! - Only a leader can tell, and only after a quorum confirmed that it leads: then its log has every entry that was ever committed.
 //! - Clients are served while the archive is read, since a cluster whose store is away must serve. What is written in these seconds to volumes that
 //!   turn out to be behind is lost with them.
-//!
-//! Not done here, and why: a minority of volumes that was rolled back is not noticed as long as the majority leads. Nothing committed is missing then,
-//! but Raft does not allow for a member that forgot its votes.
 
 use super::{
     Archiver,
     context::{ArchiveContext, ArchiveView},
-    object_calls::Requester,
-    publish::Stage,
 };
 use crate::{
-    agreement::{Agreed, AgreementKind, LogEntry},
+    agreement::{AgreementKind, LogEntry},
     bridge::commands_of,
     host::{PeerMessage, shard::ReplicaStatus},
 };
 use std::collections::BTreeMap;
-use strata_base::{
-    ShardId,
-    planted::{Mistake, planted},
-    rfc3339,
-};
+use strata_base::{ShardId, rfc3339};
 use strata_engine::tier::{
     Cut,
-    archive::ArchiveEvent,
-    documents::{ClusterDocument, Document},
-    ends::{EndsEvent, EndsReader},
-    layout::LifeId,
+    archive::{ArchiveEvent, Fence},
 };
-use strata_node_api::ObjectProblem;
+use strata_node_api::{ClaimState, ObjectProblem};
+
+/// Maximum time for which a cluster document waits until a local replica has the end of the archive, in milliseconds. Its shard may lack a quorum.
+const LOCAL_COMPARISON_MILLIS_MAX: u64 = 30_000;
+
+/// How long it waits for an objection from a shard without a local replica, in milliseconds: an election, and gossip both ways.
+const REMOTE_COMPARISON_MILLIS: u64 = 5_000;
 
 /// Where the archive ends, as far as this node was told.
 #[derive(Clone, Debug, Default)]
@@ -53,122 +47,30 @@ pub(crate) struct Ends {
     pub(super) entries: BTreeMap<ShardId, Cut>,
 }
 
-/// The check of the volumes before new lives are registered.
-#[derive(Debug)]
-pub(crate) struct VolumeCheck {
-    /// The cluster document that the first shard agreed on last.
-    number: u64,
-    /// Whether the bucket holds documents behind that one.
-    has_newer: bool,
-    /// The lives that uploaded last, and the first log object that is kept of each.
-    lives: BTreeMap<LifeId, u64>,
-    reader: Option<(u64, EndsReader)>,
-    is_passed: bool,
-    /// Where there are newer documents: the last write of the archive, in milliseconds. It counts once a quorum has confirmed that this node still leads:
-    /// a successor may have written them meanwhile.
-    newer_until_ms: Option<u64>,
-}
-
-impl VolumeCheck {
-    fn of(document: &ClusterDocument) -> VolumeCheck {
-        let (number, lives) = (document.number, BTreeMap::new());
-        let mut check = VolumeCheck { number, has_newer: false, lives, reader: None, is_passed: false, newer_until_ms: None };
-        check.add_lives(document);
-        check
-    }
-
-    fn add_lives(&mut self, document: &ClusterDocument) {
-        self.lives.extend(document.lives.iter().map(|life| (life.life, document.first_log(life.life))));
-    }
-}
-
 impl Archiver {
-    /// Whether the archive is known to hold nothing that the first shard's volumes lack. If not, goes on to find out.
-    pub(super) fn check_volumes<T>(&mut self, cx: &mut ArchiveContext<'_, T>, agreed: &Agreed) -> bool {
-        let now_ms = cx.env.now.monotonic_ms;
-        if planted(Mistake::VolumesTrusted) {
-            self.note_ends(BTreeMap::new());
-            return true;
-        }
-        let Some(open) = self.open() else { return false };
-        let publication = &mut open.publication;
-        let known = publication.check.as_ref().filter(|check| check.number == agreed.number);
-        match known {
-            Some(check) if check.is_passed => return true,
-            Some(check) if check.newer_until_ms.is_some() => {}
-            Some(check) if check.reader.is_some() => {
-                let attempt = check.reader.as_ref().map_or(0, |(attempt, _)| *attempt);
-                self.step_ends(cx, attempt, EndsEvent::Tick);
-            }
-            _ if publication.may_ask(now_ms) => {
-                // What was agreed was a document when it was proposed.
-                publication.check = ClusterDocument::decode(&agreed.document).ok().map(|document| VolumeCheck::of(&document));
-                self.look_for_document(cx, agreed.number + 1);
-            }
-            _ => {}
-        }
-        false
+    /// Whether the volumes seem to continue the archive, whose end has been known for `waited_ms`. Each leader checks its own shard before it
+    /// uploads. This only keeps an outdated copy from stopping the cluster that runs.
+    pub(super) fn seems_current<T>(&self, cx: &ArchiveView<'_, T>, waited_ms: u64) -> bool {
+        let mut ends = self.open.iter().flat_map(|open| &open.ends).flat_map(|ends| &ends.entries);
+        ends.all(|(shard, end)| match cx.shards.status(*shard) {
+            Some(replica) => waited_ms >= LOCAL_COMPARISON_MILLIS_MAX || self.holds(cx, replica, *end) == Some(true),
+            None => waited_ms >= REMOTE_COMPARISON_MILLIS || cx.node.is_dropped(*shard),
+        })
     }
 
-    fn look_for_document<T>(&mut self, cx: &mut ArchiveContext<'_, T>, number: u64) {
-        if let Some(open) = self.open() {
-            open.publication.stage = Stage::Newer(number);
-            self.ask_document(cx, number, None);
-        }
+    /// Has every leader on this node ask its quorum again, and returns the version that the answers will name.
+    pub(super) fn renew_ends(&mut self) -> u64 {
+        let Some(open) = self.open() else { return 0 };
+        let ends = open.ends.get_or_insert_default();
+        ends.version += 1;
+        ends.version
     }
 
-    /// The bucket holds a cluster document that the first shard did not agree on.
-    pub(super) fn found_newer<T>(&mut self, cx: &mut ArchiveContext<'_, T>, document: &ClusterDocument) {
-        if let Some(open) = self.open() {
-            let check = open.publication.check.get_or_insert_with(|| VolumeCheck::of(document));
-            check.has_newer = true;
-            check.add_lives(document);
-        }
-        self.look_for_document(cx, document.number + 1);
-    }
-
-    /// All cluster documents are known: goes on to where the last lives ended.
-    pub(super) fn read_ends<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
-        let attempt = self.next_attempt();
-        let Some(open) = &mut self.open else { return };
-        let Some(check) = &mut open.publication.check else { return };
-        let (place, layout) = (self.settings.place.clone(), self.settings.layout.clone());
-        check.reader = Some((attempt, EndsReader::new(place, layout, open.first.incarnation, check.lives.clone())));
-        self.step_ends(cx, attempt, EndsEvent::Tick);
-    }
-
-    pub(super) fn step_ends<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, event: EndsEvent) {
-        let now_ms = cx.env.now.monotonic_ms;
-        let Some(check) = self.open().and_then(|open| open.publication.check.as_mut()) else { return };
-        let has_newer = check.has_newer;
-        let Some((_, reader)) = check.reader.as_mut().filter(|(known, _)| *known == attempt) else { return };
-        let calls = reader.step(now_ms, event);
-        let (problem, ends) = (reader.problem().cloned(), reader.finished().cloned());
-        if let Some(ends) = &ends {
-            (check.reader, check.is_passed) = (None, !has_newer);
-            check.newer_until_ms = has_newer.then(|| last_write_ms(ends.values()));
-        }
-        if let Some(open) = self.open() {
-            open.publication.note_problem(now_ms, problem);
-        }
-        calls.into_iter().for_each(|call| self.call(cx, Requester::Ends(attempt), call));
-        match ends {
-            Some(entries) if has_newer => {
-                // As something new in any case, so that a quorum is asked again.
-                let Some(open) = self.open() else { return };
-                let version = open.ends.as_ref().map_or(0, |known| known.version) + 1;
-                open.ends = Some(Ends { version, entries });
-            }
-            Some(entries) => self.note_ends(entries),
-            None => {}
-        }
-    }
-
-    /// Up to when the archive reaches, where it has cluster documents that the first shard, led by this node, did not agree on.
-    fn newer_until_ms<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) -> Option<u64> {
-        let first = cx.shards.first_shard_led().filter(|first| *first == shard)?;
-        let number = cx.shards.status(first)?.agreed.get(&AgreementKind::Cluster)?.number;
-        self.open()?.publication.check.as_ref().filter(|check| check.number == number)?.newer_until_ms
+    /// This process was registered. Only a comparison with the latest end counts, since its predecessor could upload until then.
+    pub(super) fn admit_compared(&mut self) {
+        let version = self.ends_version();
+        self.compared.retain(|_, compared| *compared == version);
+        self.inbox.extend(self.compared.keys().map(|shard| ArchiveEvent::Compared { shard: *shard }));
     }
 
     /// The archive ends like this, says whoever read it.
@@ -190,16 +92,16 @@ impl Archiver {
     pub(super) fn compare_with_archive<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, term: u64, version: u64) {
         let is_new = self.compared.get(&shard).copied().unwrap_or(0) < version;
         let Some(replica) = cx.shards.status(shard).filter(|replica| is_new && replica.serving_term() == Some(term)) else { return };
-        let newer_until_ms = self.newer_until_ms(cx, shard);
-        let ends = self.open.as_ref().and_then(|open| open.ends.as_ref());
-        let Some(ends) = ends.filter(|ends| ends.version == version) else { return };
-        if let Some(until_ms) = newer_until_ms {
-            return self.volumes_are_behind(cx, until_ms);
+        let Some(open) = &mut self.open else { return };
+        if cx.shards.first_shard_led() == Some(shard) {
+            open.publication.confirm_lead(replica.agreed.get(&AgreementKind::Cluster).map_or(0, |agreed| agreed.number), version);
         }
+        let Some(open) = self.open.as_ref().filter(|open| !open.publication.is_in_doubt()) else { return };
+        let Some(ends) = open.ends.as_ref().filter(|ends| ends.version == version) else { return };
         match ends.entries.get(&shard).map_or(Some(true), |end| self.holds(&cx.view(), replica, *end)) {
             Some(true) => {
                 self.compared.insert(shard, version);
-                self.tell(ArchiveEvent::Compared { shard });
+                self.inbox.extend(open.is_registered.then_some(ArchiveEvent::Compared { shard }));
             }
             Some(false) => {
                 let until_ms = last_write_ms(ends.entries.values());
@@ -215,7 +117,9 @@ impl Archiver {
         if end.index <= replica.truncated || end.fork_epoch < replica.fork_epoch() {
             return Some(true);
         }
-        if end.index > replica.last_index {
+        // Only this process can have archived an entry of its own term. If it has uploaded nothing, a copy has held the same election.
+        let is_of_twin = replica.serving_term() == Some(end.term) && self.open.as_ref().is_some_and(|open| !open.is_registered);
+        if end.index > replica.last_index || is_of_twin {
             return Some(false);
         }
         if end.index > replica.persisted {
@@ -237,6 +141,7 @@ impl Archiver {
         self.state.behind_until_ms = Some(archived_until_ms);
         cx.env.post.publish_state();
         self.tell(ArchiveEvent::Halt);
+        self.withdraw_document(cx);
         let shards: Vec<ShardId> = cx.shards.statuses().map(|replica| replica.shard).collect();
         for shard in shards {
             self.abandon_checkpoint(cx, shard);
@@ -250,19 +155,32 @@ impl Archiver {
         if let Some(archived_until_ms) = self.state.behind_until_ms {
             return Some(PeerMessage::VolumesBehind { archived_until_ms });
         }
-        let ends = open.ends.as_ref().filter(|_| open.publication.lives.is_some())?;
+        if let Some(fence) = open.own_fence().filter(|_| open.publication.claim_state() != ClaimState::Elsewhere) {
+            return Some(PeerMessage::Fenced(fence));
+        }
+        let ends = open.ends.as_ref().filter(|_| open.publication.has_read_ends())?;
         Some(PeerMessage::ArchiveEnds { ends: ends.entries.iter().map(|(shard, end)| (*shard, *end)).collect() })
     }
-}
 
-/// What reports say of it.
-pub(crate) fn problem(archived_until_ms: u64) -> ObjectProblem {
-    let until = if archived_until_ms > 0 { format!(", up to {}", rfc3339(archived_until_ms)) } else { String::new() };
-    let message = format!(
-        "the volumes were rolled back to an older state: the archive holds later writes{until}; writes are refused and nothing is archived until the \
-         cluster is restored from its archive"
-    );
-    ObjectProblem { class: "VolumesBehind".to_owned(), message, millis: 0, attempts: 1 }
+    /// What reports say of a fence. It has no attempts while it is only remembered, or while a document is being withdrawn.
+    pub(super) fn fence_problem(&self) -> Option<ObjectProblem> {
+        let (open, fence) = (self.open.as_ref()?, self.state.memory.fence?);
+        let class = match fence {
+            Fence::TakenOver => "ForeignOwner",
+            Fence::Superseded => "VolumesBehind",
+        };
+        let message = match self.state.behind_until_ms.filter(|ms| *ms > 0) {
+            Some(until_ms) => format!("{fence}. The archive holds later writes, up to {}", rfc3339(until_ms)),
+            None => fence.to_string(),
+        };
+        let is_found = self.state.is_behind() || open.own_fence().or(open.told_fence).is_some();
+        Some(ObjectProblem {
+            class: class.to_owned(),
+            message,
+            millis: 0,
+            attempts: u64::from(is_found && !open.publication.is_withdrawing()),
+        })
+    }
 }
 
 fn last_write_ms<'a>(ends: impl Iterator<Item = &'a Cut>) -> u64 {

@@ -18,6 +18,10 @@ impl Control {
     /// Another machine has sent its state.
     pub(crate) fn on_state<T>(&mut self, cx: &mut ControlContext<'_, T>, from: MachineId) {
         self.mail_ticks.insert(from, cx.env.tick);
+        if from == MachineId::Archiver && self.history.archive != cx.archive.memory {
+            (self.history.archive, self.history_changed) = (cx.archive.memory, true);
+            self.store_history(cx);
+        }
         if let MachineId::Loop(number) = from {
             let status = &cx.shards.all()[number];
             self.state.usage[number] = status.usage;

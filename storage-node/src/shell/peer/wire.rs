@@ -12,7 +12,7 @@ use std::sync::Arc;
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId};
 use strata_engine::{
     log::sync_history::SyncPoint,
-    tier::{Cut, layout::LifeId, retention::Horizon},
+    tier::{Cut, archive::Fence, layout::LifeId, retention::Horizon},
 };
 use strata_kv::{ErrorReply, Reply, RequestId, pubsub::Publication, reply_codec};
 use strata_node_api::SplitPoint;
@@ -55,7 +55,12 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
         PeerMessage::ArchiveEnds { ends } => {
             Kind::ArchiveEnds(proto::ArchiveEnds { ends: ends.into_iter().map(|(shard, end)| end_to_wire(shard, end)).collect() })
         }
-        PeerMessage::VolumesBehind { archived_until_ms } => Kind::VolumesBehind(proto::VolumesBehind { archived_until_ms }),
+        PeerMessage::VolumesBehind { archived_until_ms } => {
+            Kind::VolumesBehind(proto::VolumesBehind { archived_until_ms, is_taken_over: None })
+        }
+        PeerMessage::Fenced(fence) => {
+            Kind::VolumesBehind(proto::VolumesBehind { archived_until_ms: 0, is_taken_over: Some(fence == Fence::TakenOver) })
+        }
         PeerMessage::CheckpointAsk { shard, number, min_index } => {
             Kind::CheckpointAsk(proto::CheckpointAsk { shard: shard.0, number, min_index })
         }
@@ -121,6 +126,8 @@ pub fn from_wire(message: proto::Message) -> Option<PeerMessage> {
             PeerMessage::Archived { shard: ShardId(archived.shard), index: archived.index, hlc: Hlc::from_u64(archived.hlc) }
         }
         Kind::ArchiveEnds(told) => PeerMessage::ArchiveEnds { ends: told.ends.into_iter().map(end_from_wire).collect() },
+        Kind::VolumesBehind(proto::VolumesBehind { is_taken_over: Some(true), .. }) => PeerMessage::Fenced(Fence::TakenOver),
+        Kind::VolumesBehind(proto::VolumesBehind { is_taken_over: Some(false), .. }) => PeerMessage::Fenced(Fence::Superseded),
         Kind::VolumesBehind(told) => PeerMessage::VolumesBehind { archived_until_ms: told.archived_until_ms },
         Kind::CheckpointAsk(ask) => PeerMessage::CheckpointAsk { shard: ShardId(ask.shard), number: ask.number, min_index: ask.min_index },
         Kind::CheckpointAnswer(told) => {

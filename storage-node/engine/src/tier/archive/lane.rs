@@ -35,8 +35,8 @@ pub(super) struct Lane {
     broken: Option<Broken>,
     /// The last index that was put into an object, or was lost to a gap.
     bound: u64,
-    /// The last index that was committed when this node began to lead.
-    inherited: u64,
+    /// Entries up to this index do not wait for the flush interval: an earlier leader committed them, or a document waits for them.
+    urgent: u64,
     buffer: VecDeque<Waiting>,
     buffered_bytes: u64,
     unread: Option<Unread>,
@@ -93,7 +93,7 @@ impl Lane {
             closed: archived.hlc,
             broken: None,
             bound: archived.index,
-            inherited: committed,
+            urgent: committed,
             buffer: VecDeque::new(),
             buffered_bytes: 0,
             unread,
@@ -310,9 +310,17 @@ impl Lane {
         self.buffered_bytes
     }
 
-    /// Whether the buffer holds what an earlier leader committed: it has waited since then.
-    pub(super) fn holds_inherited(&self) -> bool {
-        self.buffer.front().is_some_and(|waiting| waiting.entry.index <= self.inherited)
+    pub(super) fn flush(&mut self, index: u64) {
+        self.urgent = self.urgent.max(index);
+    }
+
+    pub(super) fn holds_urgent(&self) -> bool {
+        self.buffer.front().is_some_and(|waiting| waiting.entry.index <= self.urgent)
+    }
+
+    /// Whether the urgent entries are in the bucket, if only behind a gap.
+    pub(super) fn is_flushed(&self) -> bool {
+        self.urgent <= self.broken.map_or(self.archived, |broken| broken.beyond).index
     }
 
     /// What waits for an object, in the buffer or in the log.

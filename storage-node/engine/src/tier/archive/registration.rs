@@ -1,118 +1,134 @@
-//! Looks for this process in the cluster documents of its own object store.
+//! Looks for this process in the newest cluster document of its own object store.
 //!
-//! Gossip says that a life is registered, but not in which store. A node with another endpoint than the first shard's leader may face an empty
-//! bucket, or a stale copy, whose OWNER is right. Only the original holds a document that was written after this process started.
+//! Gossip says that a process is registered, but not in which store, nor whether a copy of the volumes has replaced it since.
 
-use super::{ArchiveSettings, archive_missing};
+use super::{ArchiveSettings, Fence, archive_missing};
 use crate::{
-    objects::{ObjectError, Request, Response},
+    objects::{ErrorClass, ObjectError, Request, Response},
     tier::{
         Answered,
         calls::Backoff,
         documents::{ClusterDocument, Document},
         layout::Name,
-        limits::REGISTRATION_DOCUMENTS_MAX,
         search::EndSearch,
     },
 };
+use bytes::Bytes;
 
-#[derive(Debug, Default)]
+/// So many last bytes of a document hold its checksum.
+const CHECKSUM_BYTES: usize = 24;
+
+#[derive(Debug)]
 pub(super) struct Registration {
-    stage: Stage,
+    /// The last document that named this process.
+    pub(super) named_in: Option<Named>,
+    /// The search for the newest document, which is read once the search has ended. None while `named_in` counts as the newest.
+    search: Option<EndSearch>,
+    /// Why the last search did not find this process.
+    pub(super) refusal: Option<ObjectError>,
+    /// Why the last request failed.
+    pub(super) error: Option<ObjectError>,
     is_asked: bool,
     backoff: Backoff,
 }
 
 #[derive(Debug)]
-enum Stage {
-    /// Searches for the newest document.
-    Searching(EndSearch),
-    /// Reads documents, newest first.
-    Reading {
-        number: u64,
-        oldest: u64,
-        /// A document that did not decode, and may have named this process.
-        damage: Option<ObjectError>,
-    },
-    Found,
+pub(super) struct Named {
+    pub(super) document: ClusterDocument,
+    /// Its last bytes, which tell it from another document of the same number.
+    pub(super) checksum: Bytes,
 }
 
-impl Default for Stage {
-    fn default() -> Stage {
-        Stage::Searching(EndSearch::confirming(0))
+impl Default for Registration {
+    fn default() -> Registration {
+        let search = Some(EndSearch::confirming(0));
+        Registration { named_in: None, search, refusal: None, error: None, is_asked: false, backoff: Backoff::default() }
     }
 }
 
 impl Registration {
+    /// Whether the last search found this process.
     pub(super) fn is_found(&self) -> bool {
-        matches!(self.stage, Stage::Found)
+        self.named_in.is_some() && self.refusal.is_none()
     }
 
-    /// The store may be another one by now.
-    pub(super) fn revoke(&mut self) {
-        if self.is_found() {
-            *self = Registration::default();
-        }
+    /// The newest document, unless it is being searched for.
+    pub(super) fn newest(&self) -> Option<&Named> {
+        self.named_in.as_ref().filter(|_| self.search.is_none())
+    }
+
+    /// The newest document may be another one by now.
+    pub(super) fn search_again(&mut self) {
+        let first = self.oldest_acceptable();
+        self.search.get_or_insert(EndSearch::confirming(first));
+    }
+
+    /// A store whose documents end before this number holds an older copy of the archive.
+    fn oldest_acceptable(&self) -> u64 {
+        self.named_in.as_ref().map_or(0, |named| named.document.number)
     }
 
     pub(super) fn request(&mut self, now_ms: u64, settings: &ArchiveSettings) -> Option<Request> {
-        if self.is_asked || !self.backoff.is_due(now_ms) {
-            return None;
-        }
-        let request = match &self.stage {
-            Stage::Searching(search) => Request::Head { key: key(settings, search.next()?) },
-            Stage::Reading { number, .. } => Request::get(key(settings, *number)),
-            Stage::Found => return None,
-        };
+        let search = self.search.filter(|_| !self.is_asked && self.backoff.is_due(now_ms))?;
         self.is_asked = true;
-        Some(request)
+        Some(match search.next() {
+            Some(number) => Request::Head { key: key(settings, number) },
+            None => Request::get(self.newest_key(settings, search)),
+        })
     }
 
-    pub(super) fn answered(&mut self, now_ms: u64, settings: &ArchiveSettings, answered: Answered) -> Result<(), ObjectError> {
-        self.is_asked = false;
-        let result = match answered {
-            Ok(response) => self.advance(settings, Some(response)),
-            Err(error) if error.is_not_found() => self.advance(settings, None),
-            Err(error) => Err(error),
-        };
-        result.inspect_err(|_| self.backoff.fail(now_ms))
+    fn newest_key(&self, settings: &ArchiveSettings, search: EndSearch) -> String {
+        key(settings, search.end().saturating_sub(1).max(self.oldest_acceptable()))
     }
 
-    /// After an error the search begins anew.
-    fn advance(&mut self, settings: &ArchiveSettings, response: Option<Response>) -> Result<(), ObjectError> {
-        let missing = || archive_missing(&settings.place, &settings.layout);
-        self.stage = match std::mem::take(&mut self.stage) {
-            Stage::Searching(mut search) => {
-                search.note(search.next().expect("a search that has ended asks nothing"), response.is_some());
-                let (end, oldest) = (search.end(), search.end().saturating_sub(REGISTRATION_DOCUMENTS_MAX));
-                match search.next() {
-                    Some(_) => Stage::Searching(search),
-                    None => Stage::Reading { number: end.checked_sub(1).ok_or_else(missing)?, oldest, damage: None },
+    pub(super) fn answered(&mut self, now_ms: u64, settings: &ArchiveSettings, answered: Answered) {
+        (self.is_asked, self.error) = (false, None);
+        let Some(mut search) = self.search else { return };
+        match (search.next(), answered) {
+            (_, Err(error)) if !error.is_not_found() => {
+                self.error = Some(error);
+                self.backoff.fail(now_ms);
+            }
+            (Some(number), answered) => {
+                search.note(number, answered.is_ok());
+                self.search = Some(search);
+            }
+            (None, answered) => {
+                self.search = None;
+                self.read_newest(settings, &self.newest_key(settings, search), answered.ok().map(Response::into_bytes));
+                if self.refusal.is_some() || self.error.is_some() {
+                    self.backoff.fail(now_ms);
+                    self.search_again();
+                } else {
+                    self.backoff.succeed();
                 }
             }
-            Stage::Reading { number, oldest, damage } => {
-                let (is_named, damage) = match names_life(settings, number, response) {
-                    Ok(is_named) => (is_named, damage),
-                    Err(error) => (false, Some(error)),
-                };
-                match is_named {
-                    true => Stage::Found,
-                    false if number > oldest => Stage::Reading { number: number - 1, oldest, damage },
-                    false => return Err(damage.unwrap_or_else(missing)),
-                }
+        }
+    }
+
+    fn read_newest(&mut self, settings: &ArchiveSettings, key: &str, bytes: Option<Bytes>) {
+        match (bytes.map(|bytes| (ClusterDocument::decode(&bytes), bytes)), &self.named_in) {
+            (Some((Err(error), _)), _) => self.error = Some(ObjectError::damaged(key, error)),
+            (Some((Ok(document), bytes)), _) if document.names(settings.life) => {
+                let checksum = Bytes::copy_from_slice(&bytes[bytes.len().saturating_sub(CHECKSUM_BYTES)..]);
+                (self.named_in, self.refusal) = (Some(Named { document, checksum }), None);
             }
-            Stage::Found => Stage::Found,
-        };
-        Ok(())
+            (Some((Ok(newest), _)), Some(named)) => self.refusal = Some(left_out(settings, key, &named.document, &newest)),
+            (None, _) | (_, None) => self.refusal = Some(archive_missing(&settings.place, &settings.layout)),
+        }
     }
 }
 
-fn key(settings: &ArchiveSettings, number: u64) -> String {
+pub(super) fn key(settings: &ArchiveSettings, number: u64) -> String {
     settings.layout.key(Name::Cluster(settings.incarnation, number))
 }
 
-fn names_life(settings: &ArchiveSettings, number: u64, response: Option<Response>) -> Result<bool, ObjectError> {
-    let Some(Response::Bytes { bytes, .. }) = response else { return Ok(false) };
-    let document = ClusterDocument::decode(&bytes).map_err(|error| ObjectError::damaged(&key(settings, number), error))?;
-    Ok(document.lives.iter().any(|named| named.life == settings.life))
+/// A cluster leaves out a process that its leader does not hear. Only a copy of the volumes replaces it, and all its peers with it.
+fn left_out(settings: &ArchiveSettings, key: &str, known: &ClusterDocument, newest: &ClusterDocument) -> ObjectError {
+    let store = known.lives.iter().find(|named| named.life == settings.life).map(|named| named.store);
+    if newest.lives.iter().any(|named| Some(named.store) == store) && known.life_ids().is_disjoint(&newest.life_ids()) {
+        return ObjectError::new(ErrorClass::ForeignOwner, Fence::Superseded.to_string());
+    }
+    let message = format!("{key} does not name this process, so it uploads nothing: check that it reaches the leader of the first shard");
+    ObjectError::new(ErrorClass::Unreachable, message)
 }

@@ -1,6 +1,6 @@
 use super::*;
 use crate::{
-    objects::{FaultyObjects, MemoryObjects, PerMille, Range, Request, SimulatedObjects},
+    objects::{ErrorClass, FaultyObjects, MemoryObjects, PerMille, Range, Request, SimulatedObjects},
     tier::{
         documents::Document,
         log_object::{self, LogPlace},
@@ -365,7 +365,7 @@ fn after_a_long_outage_nothing_is_uploaded_before_the_owner_is_known_again() {
     bench.run(30_000);
     let asked = |effect: &ArchiveEffect| if let ArchiveEffect::Call(call) = effect { Some(call.request.key().to_owned()) } else { None };
     let keys: Vec<String> = bench.seen.iter().filter_map(asked).collect();
-    assert!(!keys.is_empty() && keys.iter().all(|key| key.ends_with("OWNER")), "{keys:?}");
+    assert!(!keys.is_empty() && bench.puts() == 0, "{keys:?}");
     bench.store.faulty().set_outage(None);
     bench.run(15_000);
     assert_eq!(bench.shard().archived.index, 1);
@@ -447,7 +447,9 @@ fn the_end_of_an_object_is_what_is_read_back() {
     bench.commit(SHARD, vec![entry(1, 0, "a")]);
     bench.run(2_000);
     let read = bench.seen.iter().find_map(|effect| match effect {
-        ArchiveEffect::Call(Call { request: Request::Get { key, range: Range::Last(length) }, .. }) => Some((key.clone(), *length)),
+        ArchiveEffect::Call(Call { request: Request::Get { key, range: Range::Last(length) }, .. }) if key.contains("/log/") => {
+            Some((key.clone(), *length))
+        }
         _ => None,
     });
     let (key, length) = read.expect("it reads back");
@@ -509,7 +511,7 @@ fn an_absent_owner_revokes_the_right_to_write_and_an_outage_does_not() {
     bench.store.faulty().set_outage(None);
     bench.store.bucket().keys().iter().for_each(|key| bench.store.bucket().tamper(key, |_| None));
     bench.run(60_000);
-    assert!(!bench.archive.may_write() && !bench.archive.has_found_life() && bench.archive.has_lost_path());
+    assert!(!bench.archive.may_write() && bench.archive.has_lost_path());
 }
 
 #[test]
@@ -524,4 +526,44 @@ fn skipped_entries_are_read_from_the_log() {
     assert_eq!(bench.shard().bytes_at_risk, entries.iter().map(Entry::size).sum::<u64>());
     bench.run(3_000);
     assert_eq!(bench.archived(SHARD), entries);
+}
+
+#[test]
+fn an_older_copy_behind_the_same_endpoint_confirms_nothing_until_it_is_complete() {
+    let mut bench = Bench::healthy();
+    bench.commit(SHARD, vec![entry(1, 0, "a")]);
+    bench.run(1_500);
+    let key = layout().key(crate::tier::layout::Name::Log(INCARNATION, LifeId(1), 0));
+    let lost = bench.store.bucket().peek(&key);
+    bench.store.bucket().tamper(&key, |_| None);
+    bench.commit(SHARD, vec![entry(2, bench.now_ms, "b")]);
+    bench.run(20_000);
+    assert!(bench.archive.problem().is_some_and(|problem| problem.error.message.contains(&key)));
+    assert_eq!((bench.shard().archived.index, bench.archive.may_write(), bench.archive.fence()), (1, false, None));
+    bench.store.bucket().tamper(&key, |_| lost);
+    bench.run(6_000);
+    assert_eq!((bench.shard().archived.index, bench.archive.problem()), (2, None));
+}
+
+#[test]
+fn a_process_that_was_frozen_finds_its_successor_at_once() {
+    let mut bench = Bench::healthy();
+    let key = layout().key(crate::tier::layout::Name::Owner);
+    bench.store.bucket().tamper(&key, |_| World::new(&[(1, None), (2, Some(1))]).bucket.peek(&key));
+    bench.now_ms += 90_000;
+    bench.run(150);
+    assert_eq!(bench.archive.fence(), Some(Fence::TakenOver));
+}
+
+#[test]
+fn a_check_takes_four_reads_for_each_upload_or_every_five_seconds() {
+    let calls = |bench: &mut Bench| bench.seen.drain(..).filter(|effect| matches!(effect, ArchiveEffect::Call(_))).count();
+    let mut bench = Bench::healthy();
+    bench.run(60_000);
+    assert_eq!(calls(&mut bench), 12 * 4);
+    for index in 1..=20 {
+        bench.commit(SHARD, vec![entry(index, bench.now_ms, "a")]);
+        bench.run(1_200);
+    }
+    assert_eq!(calls(&mut bench), 20 * (2 + 4));
 }

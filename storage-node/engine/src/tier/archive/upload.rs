@@ -33,6 +33,8 @@ struct Upload {
     /// Beside each run, an HLC below that of its first command.
     above: Vec<Hlc>,
     state: State,
+    /// The check of the guard that began once it was stored.
+    check: u64,
     backoff: Backoff,
 }
 
@@ -77,18 +79,23 @@ impl Uploads {
         let end = log_object::decode_end(bytes.clone(), bytes.len() as u64, at);
         let Ok(End::Footer(footer)) = end else { panic!("a log object must read as it was written: {end:?}") };
         let key = settings.layout.key(Name::Log(settings.incarnation, settings.life, seq));
-        self.queue.push_back(Upload { key, bytes, runs: footer.runs, above, state: State::Unsent, backoff: Backoff::default() });
+        self.queue.push_back(Upload { key, bytes, runs: footer.runs, above, state: State::Unsent, check: 0, backoff: Backoff::default() });
+    }
+
+    /// Whether an object waits to be sent.
+    pub(super) fn has_unsent(&self, now_ms: u64) -> bool {
+        self.queue.iter().any(|upload| upload.state == State::Unsent && upload.backoff.is_due(now_ms))
     }
 
     /// What to ask the store now.
-    pub(super) fn requests(&mut self, now_ms: u64) -> Vec<(Ask, Request)> {
+    pub(super) fn requests(&mut self, now_ms: u64, may_send: bool) -> Vec<(Ask, Request)> {
         let mut requests = Vec::new();
         for (upload, seq) in self.queue.iter_mut().zip(self.confirmed..) {
             if !upload.backoff.is_due(now_ms) {
                 continue;
             }
             match upload.state {
-                State::Unsent => {
+                State::Unsent if may_send => {
                     upload.state = State::Sent;
                     requests.push((Ask::Put(seq), Request::put(upload.key.clone(), upload.bytes.clone())));
                 }
@@ -97,7 +104,7 @@ impl Uploads {
                     let range = Range::Last(log_object::end_bytes(upload.runs.len()));
                     requests.push((Ask::ReadBack(seq), Request::Get { key: upload.key.clone(), range }));
                 }
-                State::Sent | State::ReadingBack | State::Confirmed => {}
+                State::Unsent | State::Sent | State::ReadingBack | State::Confirmed => {}
             }
         }
         requests
@@ -107,11 +114,11 @@ impl Uploads {
         self.queue.get_mut(seq.checked_sub(self.confirmed)? as usize)
     }
 
-    pub(super) fn put(&mut self, now_ms: u64, seq: u64, answered: Answered) -> Result<(), ObjectError> {
+    pub(super) fn put(&mut self, now_ms: u64, seq: u64, check: u64, answered: Answered) -> Result<(), ObjectError> {
         let Some(upload) = self.get(seq) else { return Ok(()) };
         match answered {
             Ok(_) => {
-                upload.state = State::Stored;
+                (upload.state, upload.check) = (State::Stored, check);
                 Ok(())
             }
             Err(error) => upload.again(now_ms, error),
@@ -139,10 +146,10 @@ impl Uploads {
         }
     }
 
-    /// The runs of objects that are confirmed, and so are all before them.
-    pub(super) fn take_confirmed(&mut self) -> Vec<RunSummary> {
+    /// The runs of the next objects that read back, and after whose upload this process was still the writer of the path.
+    pub(super) fn take_confirmed(&mut self, passed_check: u64) -> Vec<RunSummary> {
         let mut runs = Vec::new();
-        while self.queue.front().is_some_and(|upload| upload.state == State::Confirmed) {
+        while self.queue.front().is_some_and(|upload| upload.state == State::Confirmed && upload.check <= passed_check) {
             if let Some(upload) = self.queue.pop_front() {
                 runs.extend(upload.runs);
                 self.confirmed += 1;

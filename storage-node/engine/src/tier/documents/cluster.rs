@@ -250,6 +250,16 @@ impl ClusterDocument {
         self.retention.as_ref().and_then(|kept| kept.log.get(&life)).copied().unwrap_or(0)
     }
 
+    /// Whether it registers this process.
+    pub fn names(&self, life: LifeId) -> bool {
+        self.lives.iter().any(|named| named.life == life)
+    }
+
+    /// The processes that it registers.
+    pub fn life_ids(&self) -> BTreeSet<LifeId> {
+        self.lives.iter().map(|named| named.life).collect()
+    }
+
     /// The table of this id.
     pub fn table(&self, table: TableId) -> Option<&TableDocument> {
         self.tables.iter().find(|candidate| candidate.table == table)
@@ -279,7 +289,7 @@ impl ClusterDocument {
         self.tables.retain(|table| named.contains(&table.table));
     }
 
-    /// Names the current life of each of these stores. If one of them is new, leaves out the lives of stores that have left the cluster.
+    /// Names the current life of each of these stores. If one of them is new, leaves out the lives of the other stores that `has_left` names.
     ///
     /// A life must leave only in a document that adds one. Documents have no time, so a restore dates them by when their lives began to upload, and
     /// stops reading at one whose lives are all old: it would overlook a life that left alone.

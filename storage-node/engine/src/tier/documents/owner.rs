@@ -63,6 +63,11 @@ impl ParentReference {
 impl Owner {
     /// How a build of `strata-load` names itself, in place of the UID of a KVCluster.
     pub const BUILDER: &'static str = "strata-load";
+
+    /// Whether the owner took the path after this incarnation had it.
+    pub fn succeeds(&self, earlier: IncarnationId) -> bool {
+        self.incarnation != earlier && self.incarnations.iter().any(|listed| listed.id == earlier)
+    }
 }
 
 impl Document for Owner {

@@ -5,6 +5,7 @@ use crate::{
     objects::Range,
     tier::{
         Cut,
+        documents::ClusterDocument,
         layout::LifeId,
         limits::{FOOTER_GUESS_BYTES, HISTORY_RUNS_MAX, LIVES_READ_AT_ONCE, SEARCH_WIDTH, STREAM_HEARTBEAT_MS, SURVEY_CALLS_MAX},
         lineage::{self, Stretch},
@@ -238,6 +239,7 @@ impl Window {
 
     /// Reads on in the lives that are furthest behind. Returns false if all have ended, or have passed a time.
     async fn read_more(&mut self, until_ms: u64) -> bool {
+        let seals = self.found().newest().map(ClusterDocument::seals).unwrap_or_default();
         self.lives.retain(|life| !life.cursor.is_over());
         let Some(slowest_ms) = self.lives.iter().map(|life| life.position_ms).min().filter(|ms| *ms <= until_ms) else { return false };
         let mut behind: Vec<_> =
@@ -247,6 +249,10 @@ impl Window {
             for item in items {
                 let LogItem::Whole(footer, _) = item else { continue };
                 life.position_ms = oldest_ms(&footer.runs).unwrap_or(life.position_ms);
+                // It may hold writes of another copy of the volumes.
+                if seals.iter().any(|seal| seal.is_late(footer.at.life, footer.at.seq)) {
+                    continue;
+                }
                 for run in footer.runs {
                     self.reached_ms = self.reached_ms.max(run.last_hlc.millis());
                     let log = self.logs.entry((run.shard, run.fork_epoch)).or_default();

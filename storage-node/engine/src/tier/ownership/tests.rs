@@ -268,3 +268,13 @@ fn a_store_that_fails_only_delays() {
         }
     }
 }
+
+#[test]
+fn a_published_incarnation_takes_its_path_back_from_an_ancestor_but_not_from_a_successor() {
+    let claim = claim(Intent::Resume);
+    assert_eq!(decide(Some(&owner(INCARNATION)), &claim), Decision::Watch(INCARNATION));
+    let mut successor = owner(IncarnationId(99));
+    successor.incarnations.extend(claim.owner.incarnations.clone());
+    let (end, ..) = run(claim, bucket(Some(successor)), 0, 200_000);
+    assert!(matches!(end, Some(TakeoverEffect::Refused(Refusal::TakenOver { .. }))), "{end:?}");
+}

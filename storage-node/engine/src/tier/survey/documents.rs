@@ -82,7 +82,7 @@ impl Source {
         self.key(Name::Cluster(self.at.incarnation, number))
     }
 
-    async fn has_cluster(&self, number: u64) -> bool {
+    pub(crate) async fn has_cluster(&self, number: u64) -> bool {
         self.reader.ask(&self.at.place, Request::Head { key: self.cluster_key(number) }).await.is_some()
     }
 
@@ -139,7 +139,7 @@ impl Source {
     /// The lives that may hold entries from `start_ms` on. Reads documents backwards, until one is older than that, or down to `oldest`.
     pub(crate) async fn lives_since(&self, found: &IncarnationSurvey, oldest: u64, start_ms: u64) -> BTreeSet<LifeId> {
         let Some(newest) = found.newest() else { return BTreeSet::new() };
-        let (mut lives, mut end, mut is_complete) = (lives_of(newest), newest.number, !found.is_newest_lost);
+        let (mut lives, mut end, mut is_complete) = (newest.life_ids(), newest.number, !found.is_newest_lost);
         let (before_ms, mut is_old) = (start_ms.saturating_sub(LIVES_MARGIN_MS), BTreeMap::new());
         while end > oldest {
             let numbers = end.saturating_sub(DOCUMENTS_READ_AT_ONCE).max(oldest)..end;
@@ -159,8 +159,8 @@ impl Source {
                 break;
             }
         }
-        // A document that cannot be read may be the only one to name a life.
-        if !is_complete {
+        // A document that cannot be read may be the only one to name a life. So may one that a copy of the volumes has overwritten.
+        if !is_complete || self.beating_life().await.is_some_and(|life| !lives.contains(&life)) {
             lives.extend(self.listed_lives().await);
         }
         lives
@@ -175,7 +175,7 @@ impl Source {
             footers.into_iter().filter_map(Object::whole).all(|first| first.made.millis() < start_ms)
         };
         if is_earlier(newest.number).await {
-            return lives_of(newest);
+            return newest.life_ids();
         }
         let later = guess_end(newest.first_document(), Some(newest.number), width, is_earlier).await;
         let numbers = later.saturating_sub(1)..=newest.number.min(later + SEARCH_WIDTH / 2);
@@ -185,13 +185,13 @@ impl Source {
     /// The lives in a document before the newest; none where it cannot be read.
     async fn lives_in(&self, found: &IncarnationSurvey, number: u64) -> Option<BTreeSet<LifeId>> {
         if let Some(known) = found.clusters.get(&number) {
-            return Some(lives_of(known));
+            return Some(known.life_ids());
         }
         let read = self.cluster(number).await;
         if matches!(read, Object::Absent) {
             self.reader.note_damaged(&self.at.place, self.cluster_key(number), "it is missing, and later ones exist".to_owned());
         }
-        read.whole().as_ref().map(lives_of)
+        read.whole().as_ref().map(ClusterDocument::life_ids)
     }
 
     /// All lives that have a log object, by one list each.
@@ -204,8 +204,4 @@ impl Source {
             lives.insert(*life);
         }
     }
-}
-
-fn lives_of(document: &ClusterDocument) -> BTreeSet<LifeId> {
-    document.lives.iter().map(|named| named.life).collect()
 }

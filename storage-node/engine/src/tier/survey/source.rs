@@ -4,7 +4,7 @@ use crate::{
     objects::{Range, Request, Response},
     tier::{
         Cut,
-        documents::{CheckpointDocument, ClusterDocument, ParentReference},
+        documents::{Beat, CheckpointDocument, ClusterDocument, Document, ParentReference},
         layout::{LifeId, Name},
         limits::{CHECKPOINT_PROBE_BYTES, FOOTER_GUESS_BYTES},
         log_object::{self, End, Footer, LogPlace},
@@ -45,12 +45,18 @@ impl Source {
         objects.iter().filter_map(|object| self.at.path.parse(&object.key).ok()).collect()
     }
 
-    pub(super) async fn cluster(&self, number: u64) -> Object<ClusterDocument> {
+    pub(crate) async fn cluster(&self, number: u64) -> Object<ClusterDocument> {
         let incarnation = self.at.incarnation;
         let is_it = move |document: &ClusterDocument| (document.incarnation, document.number) == (incarnation, number);
         let read = self.reader.document(&self.at.place, self.key(Name::Cluster(incarnation, number)), is_it).await;
         let Object::Whole(document) = read else { return read };
         Object::Whole(ClusterDocument { parent: document.parent.map(|parent| parent.read_in(&self.at.place)), ..document })
+    }
+
+    /// The process that wrote the last heartbeat. Nothing needs a damaged one, and the next one replaces it.
+    pub(crate) async fn beating_life(&self) -> Option<LifeId> {
+        let response = self.reader.ask(&self.at.place, Request::get(self.key(Name::Beat(self.at.incarnation)))).await?;
+        Beat::decode(&response.into_bytes()).ok().map(|beat| beat.life)
     }
 
     pub(crate) async fn checkpoint(&self, shard: ShardId, number: u64) -> Object<CheckpointDocument> {

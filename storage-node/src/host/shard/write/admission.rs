@@ -1,6 +1,7 @@
-//! Which writes a node refuses, and why: a full disk, a full archive log, or volumes that were rolled back.
+//! Which writes a node refuses, and why: a full disk, a full archive log, or an archive that somebody else continues.
 
 use crate::host::shard::context::LoopContext;
+use strata_engine::tier::archive::Fence;
 use strata_kv::{ErrorReply, command::Spec};
 
 impl<T> LoopContext<'_, T> {
@@ -11,7 +12,11 @@ impl<T> LoopContext<'_, T> {
 
     pub(super) fn refusals(&self) -> Refusals {
         let full = self.node.is_disk_full().then_some(DISK_FULL);
-        let of_writes = if self.archive.is_behind() { Some(VOLUMES_BEHIND) } else { self.node.is_reserve_spent().then_some(RESERVE_SPENT) };
+        let of_writes = match self.archive.memory.fence {
+            Some(Fence::TakenOver) => Some(TAKEN_OVER),
+            Some(Fence::Superseded) => Some(SUPERSEDED),
+            None => self.node.is_reserve_spent().then_some(RESERVE_SPENT),
+        };
         Refusals {
             of_writes,
             of_growth: full.or_else(|| self.shared.is_archive_full(&self.env.settings, self.archive).then_some(ARCHIVE_FULL)),
@@ -34,8 +39,13 @@ impl Refusals {
     }
 }
 
-const VOLUMES_BEHIND: ErrorReply = ErrorReply::fixed(
-    "MISCONF writes are disabled: the volumes were rolled back to an older state than the archive holds; see the conditions of the KVCluster",
+const TAKEN_OVER: ErrorReply = ErrorReply::fixed(
+    "MISCONF writes are disabled: another node or cluster has taken the archive's path over; use that one, or restore from the archive",
+);
+
+const SUPERSEDED: ErrorReply = ErrorReply::fixed(
+    "MISCONF writes are disabled: the archive has gone on without this data, because the volumes were rolled back or a copy of them was started; \
+     use that copy, or restore from the archive",
 );
 
 const DISK_FULL: ErrorReply =

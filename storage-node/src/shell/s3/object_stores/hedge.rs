@@ -17,6 +17,9 @@ pub(super) fn patience(request: &Request) -> Option<Duration> {
         Request::Put { key, .. } if key.ends_with("/OWNER") || key.ends_with("/BEAT") => return None,
         Request::Put { bytes, .. } => bytes.len() as u64,
         Request::Get { range: Range::From { length, .. } | Range::Last(length), .. } => *length,
+        // Every upload of log waits for these.
+        Request::Head { .. } => 0,
+        Request::Get { key, .. } if key.ends_with("/OWNER") => 0,
         _ => return None,
     };
     (bytes <= limits::HEDGED_BYTES_MAX).then_some(Duration::from_millis(limits::HEDGE_MILLIS))
