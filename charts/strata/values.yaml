@@ -20,6 +20,9 @@ nodeImage:
 # Namespaces whose KVClusters the operator manages. They must exist, and each gets a Role. Default: the namespace of the release.
 watchNamespaces: []
 
+# Whether the operator may read PersistentVolumes and Nodes, to replace the local volume of a deleted machine at once. It takes a ClusterRole.
+readMachines: true
+
 # Identities for buckets, other than keys in a Secret.
 s3:
   # ServiceAccounts that a KVObjectStore may name in spec.webIdentity. The operator may request tokens for them in every managed namespace.

@@ -21,6 +21,15 @@ spec:
       memory: 2Gi
     limits:
       memory: 2Gi
+  # Never two pods on one machine, also without zones. An autoscaler adds machines only for what is required.
+  podTemplate:
+    affinity:
+      podAntiAffinity:
+        requiredDuringSchedulingIgnoredDuringExecution:
+          - topologyKey: kubernetes.io/hostname
+            labelSelector:
+              matchLabels:
+                strata.dev/cluster: orders # the name of this KVCluster
   archive:
     objectStoreRef:
       name: s3

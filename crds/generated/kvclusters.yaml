@@ -246,8 +246,8 @@ spec:
                   message: 'spec.bootstrap.restoreRef contradicts spec.bootstrap.policy InitOnly: remove it, or choose RestoreOnly'
                   rule: '!has(self.restoreRef) || self.policy != ''InitOnly'''
               changes:
-                default: false
-                description: 'Whether the default table has the change stream `__changes__`. It needs `spec.archive` and feature level 6. A change needs no restart. Default: false.'
+                description: Whether the default table has the change stream `__changes__`. It needs `spec.archive` and feature level 6. A change needs no restart. Setting it to false ends the stream and its history. By default, a new table has no stream, and an existing stream goes on.
+                nullable: true
                 type: boolean
               checkpoint:
                 default:
@@ -2825,6 +2825,13 @@ spec:
                   after: 10m
                 description: Settings for replacing the replicas of an unreachable node.
                 properties:
+                  acceptDataLoss:
+                    description: 'Tokens of quarantined stores, from `status.members[].quarantine.token`. Each of these stores goes on with the data that it has left, so acknowledged writes may be lost. Use this only if the other replicas cannot come back. A token names one quarantine, and has no effect afterwards. Default: none.'
+                    items:
+                      pattern: ^[0-9a-f]{16}$
+                      type: string
+                    maxItems: 256
+                    type: array
                   after:
                     default: 10m
                     description: 'How long a node may be unreachable before the operator recreates its replicas on other nodes. A value below 1m is treated as 1m. A node counts as unreachable when a majority of the nodes cannot reach it. A node that returns within this time keeps its replicas. If a node''s volume is lost, its replicas are replaced at once. Default: 10m.'
@@ -2901,12 +2908,29 @@ spec:
                     type: object
                 type: object
               role:
-                default: Primary
-                description: 'Who writes to the default table. A standby needs `mirror`. If you change a standby to Primary, it takes over once the other cluster is a standby and all its changes have arrived. If you also remove `mirror`, it takes over at once, and loses its lag. Default: Primary.'
+                description: Who writes to a table.
                 enum:
                 - Primary
                 - Standby
+                nullable: true
                 type: string
+              scrub:
+                description: 'How often each node reads all its files to find damage. A change restarts the nodes one by one. Default: once a week.'
+                nullable: true
+                properties:
+                  enabled:
+                    default: true
+                    description: 'Whether the nodes scrub. If false, damage is found only when the data is needed. Default: true.'
+                    type: boolean
+                  interval:
+                    default: 168h
+                    description: 'Time from the start of one pass to the start of the next. The minimum is 1m, and a value above 8760h is treated as 8760h. Default: 168h.'
+                    maxLength: 20
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'spec.scrub.interval is not a time of 1m or more: write a whole number above zero with m or h, such as 168h'
+                      rule: self.matches('^[1-9][0-9]*[mh]$')
+                type: object
               service:
                 default:
                   annotations: {}
@@ -3035,8 +3059,8 @@ spec:
                   description: A keyspace with its own shards, replicas, users, channels and functions.
                   properties:
                     changes:
-                      default: false
-                      description: 'Whether the table has a change stream, as in `spec.changes`, which does not apply to it. Default: false.'
+                      description: Whether the table has a change stream, as in `spec.changes`, which does not apply to it.
+                      nullable: true
                       type: boolean
                     durability:
                       description: 'When a write to the table is acknowledged, as in `spec.durability`, which does not apply to it. Default: when a majority has it on disk.'
@@ -3175,11 +3199,11 @@ spec:
                       nullable: true
                       type: integer
                     role:
-                      default: Primary
-                      description: 'Who writes to the table, as in `spec.role`, which does not apply to it. Default: Primary.'
+                      description: Who writes to a table.
                       enum:
                       - Primary
                       - Standby
+                      nullable: true
                       type: string
                     shards:
                       default: 16
@@ -3235,10 +3259,10 @@ spec:
                   x-kubernetes-validations:
                   - fieldPath: .role
                     message: 'role Standby needs a primary to follow: set mirror'
-                    rule: self.role != 'Standby' || has(self.mirror)
+                    rule: '!has(self.role) || self.role != ''Standby'' || has(self.mirror)'
                   - fieldPath: .changes
                     message: 'mirror needs the table''s change stream: set changes to true'
-                    rule: '!has(self.mirror) || self.changes'
+                    rule: '!has(self.mirror) || (has(self.changes) && self.changes)'
                   - fieldPath: .mirror
                     message: 'spec.tables[].mirror needs a user, who selects the table in the other cluster: set mirror.user'
                     rule: '!has(self.mirror) || has(self.mirror.user)'
@@ -3389,16 +3413,16 @@ spec:
               message: 'spec.tiering needs a bucket: add spec.archive, or remove spec.tiering'
               rule: '!has(self.tiering) || has(self.archive)'
             - message: 'changes needs a bucket: add spec.archive, or remove changes'
-              rule: has(self.archive) || !(self.changes || self.tables.exists(t, t.changes))
+              rule: has(self.archive) || !((has(self.changes) && self.changes) || self.tables.exists(t, has(t.changes) && t.changes))
             - fieldPath: .featureLevel
               message: 'changes needs feature level 6: raise spec.featureLevel, or remove changes'
-              rule: '!has(self.featureLevel) || self.featureLevel >= 6 || !(self.changes || self.tables.exists(t, t.changes))'
+              rule: '!has(self.featureLevel) || self.featureLevel >= 6 || !((has(self.changes) && self.changes) || self.tables.exists(t, has(t.changes) && t.changes))'
             - fieldPath: .role
               message: 'role Standby needs a primary to follow: set mirror'
-              rule: self.role != 'Standby' || has(self.mirror)
+              rule: '!has(self.role) || self.role != ''Standby'' || has(self.mirror)'
             - fieldPath: .changes
               message: 'mirror needs the table''s change stream: set changes to true'
-              rule: '!has(self.mirror) || self.changes'
+              rule: '!has(self.mirror) || (has(self.changes) && self.changes)'
             - fieldPath: .archive.localLogBound
               message: 'spec.archive.localLogBound is more than half of spec.storage.size: lower it, or leave it out for a quarter of the volume'
               rule: '!has(self.archive) || !has(self.archive.localLogBound) || !isQuantity(self.archive.localLogBound) || !isQuantity(self.storage.size) || quantity(self.archive.localLogBound).add(quantity(self.archive.localLogBound)).compareTo(quantity(self.storage.size)) <= 0'
@@ -3436,7 +3460,7 @@ spec:
                 type: string
               conditions:
                 default: []
-                description: The conditions `Ready`, `Available`, `Progressing` and `Degraded`. A cluster with `spec.tls` or `spec.auth.usersSecretRef` also has the condition `ClientAccessReady`. The condition `LimitsFit` appears, with the status False, only while the sizes in `spec.limits` are far too small or too large for the nodes' memory. A cluster with a `mirror` has the condition `Mirroring`.
+                description: The conditions `Ready`, `Available`, `Progressing` and `Degraded`. A cluster with `spec.tls` or `spec.auth.usersSecretRef` also has the condition `ClientAccessReady`. The condition `LimitsFit` appears, with the status False, only while the sizes in `spec.limits` are far too small or too large for the nodes' memory. A cluster with a `mirror` has the condition `Mirroring`. The condition `ReplicasSpread` appears, with the status False, only while one machine holds a quorum of a replicated shard.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -3531,10 +3555,45 @@ spec:
                     pod:
                       description: Name of the node's pod.
                       type: string
+                    quarantine:
+                      description: Present while the node's store is quarantined, because it may have forgotten a vote or an acknowledged write.
+                      nullable: true
+                      properties:
+                        reason:
+                          description: What is damaged, missing or rolled back.
+                          type: string
+                        token:
+                          description: The name of this quarantine in `spec.repair.acceptDataLoss`. It changes when the node restarts.
+                          type: string
+                      required:
+                      - reason
+                      - token
+                      type: object
                     replicas:
                       description: Number of replicas on the node.
                       format: int32
                       type: integer
+                    scrub:
+                      description: The node's last complete scrub.
+                      nullable: true
+                      properties:
+                        completed:
+                          description: When the pass ended.
+                          format: date-time
+                          type: string
+                        damagedFiles:
+                          description: Number of damaged files that it found. The problem `ReplicaDamaged` lasts until they are repaired.
+                          format: int64
+                          type: integer
+                        findings:
+                          description: What was wrong with the first three of them.
+                          items:
+                            type: string
+                          type: array
+                      required:
+                      - completed
+                      - damagedFiles
+                      type: object
                     silentSince:
                       description: When the node stopped answering the operator.
                       format: date-time
@@ -3694,6 +3753,11 @@ spec:
                       - TargetBeyondEnd
                       - TargetTooEarly
                       - QuorumLost
+                      - ShardsUnavailable
+                      - ShardsLost
+                      - StoreQuarantined
+                      - ReplicaDamaged
+                      - MachineGone
                       - UnderReplicated
                       - SecondZoneMissing
                       - DiskFull
@@ -3954,6 +4018,11 @@ spec:
                               - TargetBeyondEnd
                               - TargetTooEarly
                               - QuorumLost
+                              - ShardsUnavailable
+                              - ShardsLost
+                              - StoreQuarantined
+                              - ReplicaDamaged
+                              - MachineGone
                               - UnderReplicated
                               - SecondZoneMissing
                               - DiskFull
@@ -4063,6 +4132,11 @@ spec:
                 - coldBytes
                 - coldKeys
                 type: object
+              unconfirmedSince:
+                description: Since when the operator has not seen all shards serve. After ten seconds of that, the condition `Ready` is no longer True.
+                format: date-time
+                nullable: true
+                type: string
               update:
                 description: Progress of a rolling restart, while one is running.
                 nullable: true
@@ -4152,7 +4226,7 @@ spec:
           message: 'spec.archive cannot be added before status.addingArchive is Possible: upgrade the operator and all nodes, and wait until they respond; if these volumes had an archive before, create a new cluster and load the data into it'
           rule: '!has(self.spec.archive) || has(oldSelf.spec.archive) || !(has(oldSelf.status) && has(oldSelf.status.incarnation)) || (has(oldSelf.status) && has(oldSelf.status.addingArchive) && oldSelf.status.addingArchive != ''Uploading'')'
         - message: 'role Standby needs feature level 6: raise spec.featureLevel first, and wait until status.featureLevel.current shows it'
-          rule: '!(has(oldSelf.status) && has(oldSelf.status.featureLevel) && oldSelf.status.featureLevel.current < 6) || !(self.spec.role == ''Standby'' || self.spec.tables.exists(t, t.role == ''Standby'')) || (oldSelf.spec.role == ''Standby'' || oldSelf.spec.tables.exists(t, t.role == ''Standby''))'
+          rule: '!(has(oldSelf.status) && has(oldSelf.status.featureLevel) && oldSelf.status.featureLevel.current < 6) || !((has(self.spec.role) && self.spec.role == ''Standby'') || self.spec.tables.exists(t, has(t.role) && t.role == ''Standby'')) || ((has(oldSelf.spec.role) && oldSelf.spec.role == ''Standby'') || oldSelf.spec.tables.exists(t, has(t.role) && t.role == ''Standby''))'
         - fieldPath: .spec.archive
           message: 'spec.archive cannot be removed once archiving has begun: create a new cluster and load the data into it'
           rule: has(self.spec.archive) || !has(oldSelf.spec.archive) || (has(oldSelf.status) && has(oldSelf.status.addingArchive) && oldSelf.status.addingArchive != 'Uploading')

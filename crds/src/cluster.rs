@@ -3,6 +3,7 @@
 mod access;
 mod balance;
 mod durability;
+mod integrity;
 mod mirror;
 mod recovery;
 mod split;
@@ -12,6 +13,7 @@ mod tables;
 pub use access::{AccessStatus, Auth, ClientTls, TlsMode};
 pub use balance::{Balance, LeaderBalance};
 pub use durability::{Acknowledge, DurabilityPolicy};
+pub use integrity::{QuarantineStatus, Scrub, ScrubStatus};
 pub use mirror::{CurrentRole, DEFAULT_TABLE, Mirror, MirrorLocal, MirrorStatus, MirrorTls, Role, StreamSpec, StreamStatus};
 pub use recovery::{LostQuorum, RecoveredShard, Repair};
 pub use split::{SplitPolicy, SplitStatus};
@@ -155,13 +157,14 @@ pub struct KVClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub durability: Option<DurabilityPolicy>,
     /// Whether the default table has the change stream `__changes__`. It needs `spec.archive` and feature level 6. A change needs no
-    /// restart. Default: false.
-    #[serde(default)]
-    pub changes: bool,
+    /// restart. Setting it to false ends the stream and its history. By default, a new table has no stream, and an existing stream goes on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changes: Option<bool>,
     /// Who writes to the default table. A standby needs `mirror`. If you change a standby to Primary, it takes over once the other cluster
-    /// is a standby and all its changes have arrived. If you also remove `mirror`, it takes over at once, and loses its lag. Default: Primary.
-    #[serde(default)]
-    pub role: Role,
+    /// is a standby and all its changes have arrived. If you also remove `mirror`, it takes over at once, and loses its lag.
+    /// By default, a new table is a primary, and a standby stays a standby.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<Role>,
     /// The other cluster that has the default table. A standby follows it. A primary watches it for a second primary, and follows it after
     /// a switchover. It needs `changes`. A change restarts no storage node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -211,6 +214,9 @@ pub struct KVClusterSpec {
     /// Settings for replacing the replicas of an unreachable node.
     #[serde(default)]
     pub repair: Repair,
+    /// How often each node reads all its files to find damage. A change restarts the nodes one by one. Default: once a week.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scrub: Option<Scrub>,
     /// Continuous backup to an S3 bucket. The nodes upload their Raft log and periodic checkpoints (snapshots of each shard's data).
     /// Without an archive, the data is lost if the volumes are lost. You can add this field to a running cluster, which
     /// restarts the nodes one by one. You cannot remove it once archiving has begun.

@@ -72,6 +72,16 @@ pub enum ErrorClass {
     TargetTooEarly,
     /// Shards have no leader, because too few of their replicas work.
     QuorumLost,
+    /// Some shards have had no sound leader for ten seconds, or the operator has found none.
+    ShardsUnavailable,
+    /// No volume holds some shards any more. The message says whether the operator restores the cluster, or what you can do.
+    ShardsLost,
+    /// A store is damaged or was rolled back. The operator replaces it if the other replicas suffice; otherwise the message names your choices.
+    StoreQuarantined,
+    /// Replicas have damaged files. The nodes copy them anew from sound replicas.
+    ReplicaDamaged,
+    /// The machine of a local volume is gone. The operator replaces the volume if the other replicas suffice.
+    MachineGone,
     /// Shards have fewer replicas than declared.
     UnderReplicated,
     /// Shards with `durability.zones: 2` refuse writes, because only one zone has up-to-date replicas of them.
@@ -111,7 +121,7 @@ pub enum ErrorClass {
 
 impl ErrorClass {
     /// The whole list.
-    pub const ALL: [ErrorClass; 47] = [
+    pub const ALL: [ErrorClass; 52] = [
         ErrorClass::AccessDenied,
         ErrorClass::NoSuchBucket,
         ErrorClass::NotFound,
@@ -143,6 +153,11 @@ impl ErrorClass {
         ErrorClass::TargetBeyondEnd,
         ErrorClass::TargetTooEarly,
         ErrorClass::QuorumLost,
+        ErrorClass::ShardsUnavailable,
+        ErrorClass::ShardsLost,
+        ErrorClass::StoreQuarantined,
+        ErrorClass::ReplicaDamaged,
+        ErrorClass::MachineGone,
         ErrorClass::UnderReplicated,
         ErrorClass::SecondZoneMissing,
         ErrorClass::DiskFull,

@@ -61,9 +61,10 @@ pub use cluster::{
     AccessStatus, Acknowledge, AddingArchive, Amounts, Archive, Auth, Balance, Bootstrap, BootstrapPolicy, Checkpoint, ClientTls,
     ClusterPhase, CurrentRole, DEFAULT_TABLE, DeclaredState, DeletionPolicy, DurabilityPolicy, FeatureLevelStatus, ImagePullPolicy,
     KVCluster, KVClusterSpec, KVClusterStatus, LeaderBalance, Limits, LoadProgress, LostQuorum, MemberState, MemberStatus, Mirror,
-    MirrorLocal, MirrorStatus, MirrorTls, NetworkPolicySettings, OnStoreDown, PodTemplate, ReadFrom, Reads, RecoveredShard, RecoveryStatus,
-    Repair, Resources, RestoreProgress, Role, RolloutStatus, ShardsStatus, Slots, SourceDependency, SplitPolicy, SplitStatus, Storage,
-    StreamSpec, StreamStatus, TablePhase, TableSpec, TableStatus, Tiering, TieringStatus, TlsMode, Update, VolumePolicy, WorkStatus,
+    MirrorLocal, MirrorStatus, MirrorTls, NetworkPolicySettings, OnStoreDown, PodTemplate, QuarantineStatus, ReadFrom, Reads,
+    RecoveredShard, RecoveryStatus, Repair, Resources, RestoreProgress, Role, RolloutStatus, Scrub, ScrubStatus, ShardsStatus, Slots,
+    SourceDependency, SplitPolicy, SplitStatus, Storage, StreamSpec, StreamStatus, TablePhase, TableSpec, TableStatus, Tiering,
+    TieringStatus, TlsMode, Update, VolumePolicy, WorkStatus,
 };
 pub use condition::{Condition, ErrorClass, JobPhase, Problem, time_of_millis};
 pub use generated::{definitions, yaml};

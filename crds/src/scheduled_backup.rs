@@ -43,17 +43,13 @@ pub struct KVScheduledBackupSpec {
     #[schemars(length(max = 200))]
     pub schedule: String,
     /// How long each backup is kept. The operator never deletes the newest complete backup, or a backup that a KVRestore needs. Default:
-    /// 720h.
-    #[serde(default = "thirty_days")]
+    /// the value that the schedule had last, or 720h for a new one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = is_minutes("spec.keepFor"))]
-    pub keep_for: Period,
+    pub keep_for: Option<Period>,
     /// If true, the schedule neither creates nor deletes backups. Default: false.
     #[serde(default)]
     pub suspend: bool,
-}
-
-fn thirty_days() -> Period {
-    Period("720h".to_owned())
 }
 
 fn name_is_a_label() -> Rule {
@@ -72,6 +68,9 @@ pub struct KVScheduledBackupStatus {
     /// The next scheduled time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_run: Option<Time>,
+    /// The last value of `spec.keepFor`. It still applies if that field is removed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep_for: Option<Period>,
     /// Number of complete backups.
     pub backups: i64,
     /// The newest complete backup.

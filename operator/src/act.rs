@@ -6,6 +6,7 @@ use crate::{
     context::Context,
     decision::{Act, CertificateStep},
     error::Error,
+    limits::{EVENT_NOTE_BYTES_MAX, NODE_DEADLINE},
     names::{FIELD_MANAGER, Names},
     resources,
     seen::Seen,
@@ -21,6 +22,7 @@ use k8s_openapi::{
         networking::v1::NetworkPolicy,
     },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
+    jiff::Timestamp,
 };
 use kube::{
     Api, Resource, ResourceExt,
@@ -38,6 +40,8 @@ use strata_node_api::Answer;
 /// made from what became of them.
 pub async fn act(context: &Context, seen: &Seen, acts: &[Act]) -> Result<Outcome, Error> {
     let mut outcome = Outcome::default();
+    // A node that lets an order time out gets no more in this pass, since the status waits for all of them.
+    let mut hanging = Vec::new();
     for act in acts {
         match act {
             Act::Certificates(step) => outcome.note("the cluster's certificates", change_certificates(context, seen, *step).await),
@@ -48,8 +52,11 @@ pub async fn act(context: &Context, seen: &Seen, acts: &[Act]) -> Result<Outcome
             Act::Release { claim } => outcome.note(&format!("PersistentVolumeClaim {claim}"), release(context, seen, claim).await),
             Act::Discard { pod } => outcome.note(&format!("Pod {pod}"), discard(context, seen, pod).await),
             Act::Persist(state) => persist(context, seen, state).await?,
+            Act::Order { pod, .. } if hanging.contains(&pod) => {}
             Act::Order { pod, order, reason } => {
+                let deadline = Timestamp::now() + NODE_DEADLINE;
                 let given = give(seen, pod, order, reason).await;
+                hanging.extend((Timestamp::now() >= deadline).then_some(pod));
                 given.unwrap_or_else(|error| tracing::warn!(%error, reason, "order failed"));
             }
             Act::Restart { pod } => outcome.note(&format!("Pod {pod}"), restart(context, seen, pod).await),
@@ -84,7 +91,10 @@ fn subject(object: &DynamicObject) -> String {
 }
 
 /// Tells of a change, for `kubectl describe`.
-pub async fn tell(context: &Context, seen: &Seen, type_: EventType, reason: String, note: String) -> Result<(), Error> {
+pub async fn tell(context: &Context, seen: &Seen, type_: EventType, reason: String, mut note: String) -> Result<(), Error> {
+    while note.len() > EVENT_NOTE_BYTES_MAX {
+        note.pop();
+    }
     let recorder = Recorder::new(context.client.clone(), FIELD_MANAGER.into());
     let reference = kube::Resource::object_ref(&seen.observation.cluster, &());
     let event = Event { type_, reason, note: Some(note), action: "Reconcile".to_owned(), secondary: None };
@@ -269,11 +279,11 @@ async fn restart(context: &Context, seen: &Seen, pod: &str) -> Result<(), Error>
     Ok(())
 }
 
-/// Deletes a pod whose machine does not confirm that it has ended. Its store is no member of any shard, so it does no harm if it has not.
+/// Deletes a pod whose machine does not confirm that it has ended. No shard needs its store, so it does no harm if it has not.
 async fn discard(context: &Context, seen: &Seen, pod: &str) -> Result<(), Error> {
     let api: Api<Pod> = Api::namespaced(context.client.clone(), &context.settings.namespace);
     let is_ours = delete(&api, seen, "Pod", pod, DeleteParams::default().grace_period(0)).await?;
-    tracing::warn!(pod, deleted = is_ours, "deleted a pod that has not responded for longer than spec.repair.after");
+    tracing::warn!(pod, deleted = is_ours, "deleted a pod without waiting for its machine");
     Ok(())
 }
 
@@ -281,7 +291,7 @@ async fn discard(context: &Context, seen: &Seen, pod: &str) -> Result<(), Error>
 async fn release(context: &Context, seen: &Seen, claim: &str) -> Result<(), Error> {
     let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &context.settings.namespace);
     let is_ours = delete(&api, seen, "PersistentVolumeClaim", claim, DeleteParams::default()).await?;
-    tracing::info!(claim, deleted = is_ours, "deleted a volume claim that holds no replica");
+    tracing::info!(claim, deleted = is_ours, "deleted a volume claim that no shard needs");
     Ok(())
 }
 

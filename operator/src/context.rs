@@ -10,6 +10,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
+use strata_crds::KVCluster;
 use strata_telemetry::{root_span, spans};
 use tracing::Instrument;
 
@@ -67,7 +68,8 @@ pub fn back_off<K: Resource<DynamicType = ()>>(object: Arc<K>, error: &Error, co
         *attempts
     };
     tracing::warn!(object = name, attempts, %error, "reconciliation failed");
-    Action::requeue(delay(&name, attempts))
+    let delay = delay(&name, attempts);
+    Action::requeue(if K::kind(&()) == KVCluster::kind(&()) { delay.min(limits::CLUSTER_RETRY_LAST) } else { delay })
 }
 
 /// Doubles with every failure, up to a bound; which quarter of it is added depends on the name, so that clusters do not come all at once.

@@ -7,6 +7,7 @@
 //! objects differ from what is declared            apply them (every pass)
 //! volumes are smaller than declared               grow them (every pass)
 //! pods leave, or have been silent for too long    delete the volumes that no shard counts on
+//! a store is quarantined, or its machine gone     replace it, once every shard has a sound majority without it
 //! a pod runs nothing: outdated, or misplaced      delete it, so that it is made anew (every pass)
 //! no incarnation yet, or all its disks are gone   adopt, restore, initialise, wait or refuse; what is decided is persisted, and nothing else done
 //! the epoch is another operator's                 a higher one is persisted, and nothing else is done
@@ -26,10 +27,13 @@ mod certificates;
 mod conflicts;
 mod epoch;
 mod health;
+mod integrity;
 mod mirror;
 mod objects;
 mod orders;
+mod readiness;
 mod recovery;
+mod repair;
 mod restore;
 mod retention;
 mod roles;
@@ -37,6 +41,7 @@ mod routine;
 mod scale;
 mod sizes;
 mod source;
+mod spread;
 mod status;
 mod tables;
 mod versions;
@@ -47,8 +52,10 @@ pub(crate) use retention::{needs_its_source, record_backup};
 
 pub use conflicts::unclaimed;
 pub use mirror::{MIRRORING, forced_promotions};
+pub use readiness::unobserved;
 pub use routine::{is_news, is_routine, needs_live_objects};
 pub use sizes::LIMITS_FIT;
+pub use spread::REPLICAS_SPREAD;
 pub use status::reject;
 pub use strata_founding::gaps;
 
@@ -62,6 +69,7 @@ use crate::{
     view,
 };
 use epoch::{NotYet, hold_epoch};
+use repair::{machines, quarantine, total_loss};
 use std::time::Duration;
 use strata_base::{
     Epoch,
@@ -81,6 +89,7 @@ const LATER: Duration = Duration::from_secs(5);
 
 /// What to do about a cluster.
 pub fn decide(seen: &Observation) -> Decision {
+    let seen = &*quarantine::set_aside(seen);
     let seen = &*versions::without_old_nodes(seen);
     let (seen, bans) = recovery::without_banned(seen);
     let seen = &*seen;
@@ -97,6 +106,7 @@ pub fn decide(seen: &Observation) -> Decision {
     versions::tell(seen, &mut decision.status);
     source::tell_store(seen, &mut decision.status);
     mirror::tell(seen, &mut decision.status);
+    let mut is_safe = false;
     match &seen.state {
         _ if conflicts::stop_all(seen) => decision.look_again = LATER,
         Err(error) => {
@@ -115,8 +125,16 @@ pub fn decide(seen: &Observation) -> Decision {
         }
         Ok(Some(state)) => {
             decision.acts.extend(bans);
-            go_on(seen, state, &mut decision);
+            if !total_loss::resolve(seen, &Life::of(state), &mut decision) {
+                is_safe = go_on(seen, state, &mut decision);
+            }
         }
+    }
+    if !decision.look_again.is_zero() {
+        let consequences = std::mem::take(&mut decision.status.problems);
+        quarantine::resolve(seen, is_safe, &mut decision);
+        machines::resolve(seen, is_safe, &mut decision);
+        decision.status.problems.extend(consequences);
     }
     let is_running = decision.status.phase == ClusterPhase::Running;
     // No pod counts as outdated yet, and the new generation must not look rolled out.
@@ -135,6 +153,10 @@ pub fn decide(seen: &Observation) -> Decision {
         status::keep_findings(seen, &mut decision.status);
     }
     conflicts::tell(seen, &mut decision.status);
+    readiness::assess(seen, &mut decision.status);
+    if decision.status.unconfirmed_since.is_some() || seen.quarantined().next().is_some() {
+        decision.look_again = decision.look_again.min(SOON);
+    }
     status::conclude(seen, &mut decision.status);
     decision
 }
@@ -155,18 +177,22 @@ fn stuck(seen: &Observation) -> impl Iterator<Item = Act> {
     seen.pods.iter().filter(move |(_, fact)| is_stuck(fact)).map(|(pod, _)| Act::Restart { pod: pod.clone() })
 }
 
-/// A cluster that has begun, under an epoch of ours.
-fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) {
+/// A cluster that has begun, under an epoch of ours. Returns whether its shards were seen to be safe without the stores that do not report.
+fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) -> bool {
     let (life, epoch) = (&Life::of(state), Epoch(state.epoch));
     let Some(planned) = view::from_persisted(&state.plan, life.incarnation) else {
         let message = "the planned members of shards cannot be read: use a newer operator".to_owned();
-        return status::problem(seen, &mut decision.status, ErrorClass::WrongVersion, message, false);
+        status::problem(seen, &mut decision.status, ErrorClass::WrongVersion, message, false);
+        return false;
     };
     let parts = match archive::parts(seen, life, &state.plan) {
         Ok(parts) => parts,
-        Err(NotYet::Persist(plan)) => return hold_epoch(seen, OperatorState { plan: *plan, ..state.clone() }, decision),
-        Err(NotYet::Wrong(message)) => {
-            return status::problem(seen, &mut decision.status, ErrorClass::Internal, message, false);
+        Err(not_yet) => {
+            match not_yet {
+                NotYet::Persist(plan) => hold_epoch(seen, OperatorState { plan: *plan, ..state.clone() }, decision),
+                NotYet::Wrong(message) => status::problem(seen, &mut decision.status, ErrorClass::Internal, message, false),
+            }
+            return false;
         }
     };
     let is_restored = restore::go_on(seen, state, parts.as_ref(), &planned, decision);
@@ -184,17 +210,16 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) {
     decision.status.waiting.extend(work::waiting(seen, &plan));
     decision.status.work = work::under_way(seen, life, &plan);
     if let Some(violation) = broken.first() {
-        return status::problem(
-            seen,
-            &mut decision.status,
-            ErrorClass::Internal,
-            format!("bug in the operator, the plan was not executed: {violation}"),
-            true,
-        );
+        let message = format!("bug in the operator, the plan was not executed: {violation}");
+        status::problem(seen, &mut decision.status, ErrorClass::Internal, message, true);
+        return false;
     }
+    let is_safe = repair::are_all_shards_safe(seen, life, &view);
     decision.acts.extend(orders::of_plan(seen, life, &plan, parts.as_ref().map(|parts| &parts.document)));
-    decision.acts.extend(scale::release(seen, life));
+    decision.acts.extend(scale::release(seen, life, is_safe));
     scale::tell(seen, &mut decision.status);
+    integrity::tell(seen, life, &mut decision.status);
+    spread::tell(seen, &view, &mut decision.status);
     status::of_shards(&view, &policy, seen, life, archive::is_open(seen, life, parts.as_ref()), &mut decision.status);
     recovery::go_on(seen, life, &view, decision);
     source::tell(seen, state, &mut decision.status);
@@ -207,6 +232,7 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) {
         let awaits_archive = seen.cluster.spec.archive.is_some() && (decision.status.recovery.is_none() || routine::awaits_backup(seen));
         decision.look_again = if is_well && !awaits_archive && decision.status.update.is_none() { LATER } else { SOON };
     }
+    is_safe
 }
 
 /// How far a rollout is, and, with nothing to mend or move, its next pod behind the gate.
@@ -273,10 +299,13 @@ fn harm_to_archive(seen: &Observation, old: &[String], new: Vec<String>) -> Opti
 
 /// What to ask a bucket before there can be a decision; none where nothing is missing.
 pub fn question(seen: &Observation) -> Option<crate::bucket::Question> {
+    let seen = &*quarantine::set_aside(seen);
     match &seen.state {
         _ if conflicts::stop_all(seen) => None,
         Err(_) => None,
-        Ok(Some(state)) if !begin::is_over(seen, state) => archive::question(seen, state).or_else(|| tables::question(seen)),
+        Ok(Some(state)) if !begin::is_over(seen, state) => {
+            total_loss::question(seen, &Life::of(state)).or_else(|| archive::question(seen, state)).or_else(|| tables::question(seen))
+        }
         Ok(_) => begin::question(seen),
     }
 }

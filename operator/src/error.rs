@@ -31,6 +31,11 @@ impl Error {
         matches!(self, Error::Kubernetes(error) if matches!(&**error, kube::Error::Api(status) if status.is_conflict()))
     }
 
+    /// Whether the operator lacks the right to a request.
+    pub fn is_forbidden(&self) -> bool {
+        matches!(self, Error::Kubernetes(error) if matches!(&**error, kube::Error::Api(status) if status.code == 403))
+    }
+
     /// What the API server says against a request, where it has judged it. One that is busy, or not there, has not; and where somebody else was quicker, the
     /// next pass sees it.
     pub fn rejection(&self) -> Option<&str> {

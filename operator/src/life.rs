@@ -14,6 +14,14 @@ pub struct Life {
 }
 
 impl Life {
+    /// The life of the operator's state; that of the status while the state is missing or unreadable.
+    pub fn last_known(seen: &Observation) -> Option<Life> {
+        seen.state().map(Life::of).or_else(|| {
+            let status = seen.cluster.status.as_ref()?;
+            Some(Life { cluster: status.cluster_id.clone()?, incarnation: status.incarnation.as_ref()?.parse().ok()? })
+        })
+    }
+
     /// The life that the operator's state is about.
     pub fn of(state: &OperatorState) -> Life {
         Life { cluster: state.cluster.clone(), incarnation: state.incarnation }

@@ -5,6 +5,9 @@ use std::time::Duration;
 /// How often a schedule of backups is looked at, and so how late a backup may begin.
 pub const SCHEDULE_PASS: Duration = Duration::from_secs(15);
 
+/// The default of `spec.keepFor` of a schedule: thirty days.
+pub const KEEP_BACKUPS_FOR: Duration = Duration::from_secs(720 * 3_600);
+
 /// The most backups that a schedule may keep: every pass over a cluster with a retention lists them. Hourly ones for a month fit.
 pub const SCHEDULED_BACKUPS_MAX: usize = 1_000;
 
@@ -63,6 +66,25 @@ pub const BEHIND_MILLIS_MAX: u64 = 10_000;
 
 /// For how long a shard may be without a leader, in milliseconds, until the status says so: an election takes one or two seconds.
 pub const LEADERLESS_MILLIS_MAX: u64 = 5_000;
+
+/// For how long `Ready` stays true without a pass that saw every shard serve, in seconds. It covers an election, and two missed reports.
+pub const UNCONFIRMED_SECONDS_MAX: i64 = 10;
+
+/// Maximum wait after a failed pass over a cluster. Only passes keep `Ready` current.
+pub const CLUSTER_RETRY_LAST: Duration = Duration::from_secs(5);
+
+/// For how long every pass must find a machine or a shard gone before a volume is deleted for it, in seconds. A kubelet whose Node was deleted may
+/// register again, and the reports of one pass are not of the same instant.
+pub const LOSS_CONFIRMED_SECONDS: i64 = 10;
+
+/// For how long a new machine with the name of an old one may fail to mount the old one's volume, in seconds. The kubelet's own timeout is as long.
+pub const MOUNT_SECONDS_MAX: i64 = 120;
+
+/// Maximum number of a scrub's findings that the status shows for each node.
+pub const FINDINGS_SHOWN_MAX: usize = 3;
+
+/// Maximum length of an event's message, in bytes. The API server rejects longer ones.
+pub const EVENT_NOTE_BYTES_MAX: usize = 1_024;
 
 /// Of how many copies, and of how many things that are waited for, the status tells: what Kubernetes stores is bounded.
 pub const WORK_SHOWN_MAX: usize = 10;

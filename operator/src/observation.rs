@@ -10,8 +10,8 @@ use k8s_openapi::jiff::Timestamp;
 use kube::core::DynamicObject;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::StoreId;
-use strata_crds::{ErrorClass, KVBackup, KVCluster, KVLoad, KVObjectStoreSpec, KVRestore, Size};
-use strata_node_api::Report;
+use strata_crds::{ErrorClass, KVBackup, KVCluster, KVLoad, KVObjectStoreSpec, KVRestore, MemberStatus, Size};
+use strata_node_api::{NodeState, Report};
 
 pub use crate::certificates::{AuthorityFact, NodeCertificateFact, SecretsFact};
 
@@ -165,6 +165,21 @@ pub struct PodFact {
     pub lacks_volume: bool,
     /// Whether its node requests anything else than [`crate::names::DEFAULT_REQUESTS`].
     pub lacks_default_requests: bool,
+    /// Why it will never get its volume.
+    pub stranded: Option<Stranded>,
+    /// The report of a quarantined store. [`crate::decide`] moves it here, so that all other rules take the node for silent.
+    pub quarantined: Option<Box<Report>>,
+}
+
+/// The evidence that the machine of a local volume is gone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Stranded {
+    /// Kubernetes has no machine of this name.
+    MachineDeleted(String),
+    /// The machine of this name is younger than the volume, and does not mount it.
+    MachineReplaced(String),
+    /// The operator may not read machines. The scheduler finds none for the volume, and none that is down or cordoned.
+    Unschedulable,
 }
 
 impl Observation {
@@ -234,8 +249,21 @@ impl Observation {
         let members = self.cluster.status.iter().flat_map(|status| &status.members);
         let known = members.filter_map(|member| Some((member.pod.clone(), member.store.as_ref()?.parse().ok()?)));
         let mut stores: BTreeMap<String, StoreId> = known.collect();
+        // A store that cannot read its identity reports as empty, under an id that no shard knows.
+        let quarantined = self.quarantined().filter(|(_, report)| report.state != NodeState::Empty);
+        stores.extend(quarantined.map(|(pod, report)| (pod.clone(), report.store)));
         stores.extend(self.reports.iter().map(|(pod, report)| (pod.clone(), report.store)));
         stores
+    }
+
+    /// The reports of quarantined stores, by pod.
+    pub fn quarantined(&self) -> impl Iterator<Item = (&String, &Report)> {
+        self.pods.iter().filter_map(|(pod, fact)| Some((pod, fact.quarantined.as_deref()?)))
+    }
+
+    /// What the last pass said of a pod.
+    pub fn last_member(&self, pod: &str) -> Option<&MemberStatus> {
+        self.cluster.status.as_ref()?.members.iter().find(|member| member.pod == pod)
     }
 
     /// The stores that any node has banned.
@@ -246,7 +274,7 @@ impl Observation {
     /// The highest epoch that anybody knows of: the lease, the operator's state and every node.
     pub fn highest_epoch(&self) -> u64 {
         let state = self.state().map_or(0, |state| state.epoch);
-        let nodes = self.reports.values().map(|report| report.epoch.0).max().unwrap_or_default();
+        let nodes = self.reports.iter().chain(self.quarantined()).map(|(_, report)| report.epoch.0).max().unwrap_or_default();
         self.lease_transitions.max(state).max(nodes)
     }
 }

@@ -1,5 +1,6 @@
 //! Reads all that a decision needs: the cluster, what exists of it, and what its nodes say.
 
+mod machines;
 mod objects;
 mod secrets;
 pub mod stores;
@@ -93,6 +94,7 @@ async fn read_workloads(reader: Reader<'_>, seen: &mut Observation, applied: &mu
     seen.sets = sets.iter().map(|set| (set.name_any(), workloads::set_fact(set))).collect();
     seen.claims = claims.iter().map(|claim| (claim.name_any(), workloads::claim_fact(claim))).collect();
     seen.pods = pods.iter().map(|pod| (pod.name_any(), workloads::fact(pod, &sets, &claims))).collect();
+    machines::find_stranded(reader, seen, &pods, &claims).await;
     Ok(pods.iter().filter_map(|pod| Some((pod.name_any(), workloads::address(pod)?))).collect())
 }
 

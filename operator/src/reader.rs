@@ -9,7 +9,7 @@ use crate::{
 };
 use k8s_openapi::{
     ByteString,
-    api::core::v1::{Namespace, Secret},
+    api::core::v1::{Namespace, Node, PersistentVolume, Secret},
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
     jiff::Timestamp,
 };
@@ -156,6 +156,16 @@ impl Reader<'_> {
         secrets.retain(|_, (read, _)| *read > now || is_younger(read, OWN_SECRET_AGE_SECONDS_MAX));
         secrets.insert(name.to_owned(), (now, found.clone()));
         Ok(found)
+    }
+
+    /// A PersistentVolume, always live.
+    pub async fn volume(self, name: &str) -> Result<PersistentVolume, Error> {
+        Ok(Api::all(self.sources.client.clone()).get(name).await?)
+    }
+
+    /// The metadata of a Kubernetes Node that is selected, always live.
+    pub async fn machine(self, selected: &ListParams) -> Result<Option<ObjectMeta>, Error> {
+        Ok(Api::<Node>::all(self.sources.client.clone()).list_metadata(selected).await?.items.pop().map(|found| found.metadata))
     }
 
     /// The UID of the namespace.

@@ -13,7 +13,7 @@ use strata_node_api::{Catalog, Report, ShardReport, Table, TableState, TablesRep
 
 /// What the nodes of the present incarnation know of tables, by pod.
 pub fn reports(seen: &Observation) -> impl Iterator<Item = (&String, &TablesReport)> {
-    let ours: Vec<_> = seen.state().map(|state| life::ours(seen, &Life::of(state)).collect()).unwrap_or_default();
+    let ours: Vec<_> = Life::last_known(seen).map(|life| life::ours(seen, &life).collect()).unwrap_or_default();
     ours.into_iter().filter_map(|(pod, report): (_, &Report)| Some((pod, report.tables.as_ref()?)))
 }
 
@@ -55,10 +55,21 @@ pub fn serving_shards(seen: &Observation, first: &ClusterDocument) -> BTreeSet<S
 
 /// Whether every slot of every serving table has a replica on a node that reports.
 pub fn are_all_slots_reported(seen: &Observation, life: &Life) -> bool {
-    let replicas = life::ours(seen, life).flat_map(|(_, report)| &report.shards).filter(|replica| !replica.members.is_empty());
-    let ranges: BTreeSet<_> = replicas.map(|replica| (replica.table, replica.slots.served())).collect();
-    let mut tables = catalog(seen).in_state(TableState::Serving).map(|table| table.id).chain([TableId::DEFAULT]);
-    tables.all(|id| SlotRange::cover_all(ranges.iter().filter(|(table, _)| *table == id).map(|(_, slots)| *slots)))
+    uncovered(seen, life, |_, _| true).is_empty()
+}
+
+/// The serving tables in which some slot has no reported replica that holds data and meets a condition.
+pub fn uncovered(seen: &Observation, life: &Life, counts: impl Fn(&Report, &ShardReport) -> bool) -> Vec<TableId> {
+    let replicas = life::ours(seen, life).flat_map(|(_, report)| report.shards.iter().map(move |replica| (report, replica)));
+    let counted = replicas.filter(|(report, replica)| !replica.members.is_empty() && counts(report, replica));
+    let ranges: BTreeSet<_> = counted.map(|(_, replica)| (replica.table, replica.slots.served())).collect();
+    let tables = [TableId::DEFAULT].into_iter().chain(catalog(seen).in_state(TableState::Serving).map(|table| table.id));
+    tables.filter(|id| !SlotRange::cover_all(ranges.iter().filter(|(table, _)| table == id).map(|(_, slots)| *slots))).collect()
+}
+
+/// The name of a table, as people know it.
+pub fn name(seen: &Observation, id: TableId) -> &str {
+    catalog(seen).table(id).map_or(strata_crds::DEFAULT_TABLE, |table| &table.name)
 }
 
 /// The entry of `spec.tables` with a name.

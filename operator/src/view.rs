@@ -127,7 +127,8 @@ pub fn silent_millis(seen: &Observation, life: &Life, store: StoreId) -> u64 {
     silences.get(Policy::quorum(nodes) - 1).copied().unwrap_or_default()
 }
 
-fn heard_age(seen: &Observation, store: StoreId) -> u64 {
+/// How long ago any node heard a store, in milliseconds.
+pub fn heard_age(seen: &Observation, store: StoreId) -> u64 {
     let heard = seen.reports.values().flat_map(|report| &report.heard).filter(|heard| heard.store == store);
     heard.map(|heard| heard.millis_ago).min().unwrap_or(u64::MAX)
 }
@@ -139,13 +140,14 @@ fn shards(seen: &Observation, life: &Life) -> Vec<ShardView> {
     let kept = ours.flat_map(|report| &report.shards).filter(|replica| !catalog.has_dropped(replica.table));
     kept.for_each(|replica| replicas.entry(replica.shard).or_default().push(replica));
     let factor = |table| tables::replication_factor(seen, &catalog.table(table)?.name);
-    let mut shards: Vec<ShardView> = replicas.into_values().filter_map(|replicas| shard(&replicas, factor(replicas[0].table))).collect();
+    let mut shards: Vec<ShardView> =
+        replicas.into_values().filter_map(|replicas| shard(seen, &replicas, factor(replicas[0].table))).collect();
     shards.sort_by_key(|shard| shard.slots);
     shards
 }
 
 /// A shard as its leader tells it, or as its newest replica does where none leads.
-fn shard(replicas: &[&ShardReport], replication_factor: Option<u8>) -> Option<ShardView> {
+fn shard(seen: &Observation, replicas: &[&ShardReport], replication_factor: Option<u8>) -> Option<ShardView> {
     let leads = |replica: &&&ShardReport| replica.role == ShardRole::Leader;
     let leader = replicas.iter().filter(leads).max_by_key(|replica| replica.term);
     let told = leader.or_else(|| replicas.iter().max_by_key(|replica| (replica.shard_epoch, replica.applied)))?;
@@ -165,6 +167,7 @@ fn shard(replicas: &[&ShardReport], replication_factor: Option<u8>) -> Option<Sh
             applied: own.map(|own| own.applied),
             is_active: is_teller || progress.is_some_and(|progress| progress.is_active),
             is_stopped: own.is_some_and(|own| own.stopped.is_some()),
+            is_damaged: seen.reports.values().any(|report| report.store == member.store && is_damaged(report, told.shard)),
         }
     };
     Some(ShardView {
@@ -180,13 +183,20 @@ fn shard(replicas: &[&ShardReport], replication_factor: Option<u8>) -> Option<Sh
     })
 }
 
+/// Whether a node knows its replica of a shard to be damaged.
+pub fn is_damaged(report: &Report, shard: ShardId) -> bool {
+    report.integrity.damaged.iter().any(|damaged| damaged.shard == shard)
+}
+
 /// The facts for how a cluster begins.
 pub fn bootstrap_view(seen: &Observation, bucket: BucketFact) -> BootstrapView {
     let bootstrap = &seen.cluster.spec.bootstrap;
     // A bucket that nobody declared needs no reading.
     let is_declared = seen.cluster.spec.archive.is_some() || bootstrap.restore_ref.is_some();
+    let quarantined = |pod: &String| seen.pods.get(pod)?.quarantined.as_ref().map(|_| StoreFact::Quarantined);
+    let fact = |pod: &String| seen.reports.get(pod).map(store_fact).or_else(|| quarantined(pod));
     BootstrapView {
-        pods: places(seen).into_iter().map(|Place { pod, .. }| (pod.clone(), seen.reports.get(&pod).map(store_fact))).collect(),
+        pods: places(seen).into_iter().map(|Place { pod, .. }| (pod.clone(), fact(&pod))).collect(),
         named_lost: bootstrap.lost_volumes.iter().cloned().collect(),
         cluster: None,
         bucket: if is_declared { bucket } else { BucketFact::NotDeclared },

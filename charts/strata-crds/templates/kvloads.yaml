@@ -185,6 +185,11 @@ spec:
                     - TargetBeyondEnd
                     - TargetTooEarly
                     - QuorumLost
+                    - ShardsUnavailable
+                    - ShardsLost
+                    - StoreQuarantined
+                    - ReplicaDamaged
+                    - MachineGone
                     - UnderReplicated
                     - SecondZoneMissing
                     - DiskFull

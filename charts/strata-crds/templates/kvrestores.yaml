@@ -305,6 +305,11 @@ spec:
                     - TargetBeyondEnd
                     - TargetTooEarly
                     - QuorumLost
+                    - ShardsUnavailable
+                    - ShardsLost
+                    - StoreQuarantined
+                    - ReplicaDamaged
+                    - MachineGone
                     - UnderReplicated
                     - SecondZoneMissing
                     - DiskFull

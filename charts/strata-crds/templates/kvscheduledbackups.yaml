@@ -67,9 +67,9 @@ spec:
                 - message: 'spec.clusterRef cannot be changed: a schedule is for one cluster; create another KVScheduledBackup'
                   rule: self == oldSelf
               keepFor:
-                default: 720h
-                description: 'How long each backup is kept. The operator never deletes the newest complete backup, or a backup that a KVRestore needs. Default: 720h.'
+                description: 'How long each backup is kept. The operator never deletes the newest complete backup, or a backup that a KVRestore needs. Default: the value that the schedule had last, or 720h for a new one.'
                 maxLength: 20
+                nullable: true
                 type: string
                 x-kubernetes-validations:
                 - message: 'spec.keepFor is not a time of 1m or more: write a whole number above zero with m or h, such as 168h'
@@ -132,6 +132,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              keepFor:
+                description: The last value of `spec.keepFor`. It still applies if that field is removed.
+                maxLength: 20
+                nullable: true
+                type: string
               lastRun:
                 description: The last scheduled time for which a backup was created.
                 format: date-time

@@ -76,7 +76,7 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch, delete]
-  # Volumes grow by a patch of their claims. Deleted are claims that hold no replica any more, of pods that leave or do not come back.
+  # Volumes grow by a patch of their claims. Deleted are claims that no shard needs any more, of pods that leave or do not come back.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list, watch, patch, delete]
@@ -118,5 +118,39 @@ subjects:
   - kind: ServiceAccount
     name: {{ include "strata.account" $ }}
     namespace: {{ $.Release.Namespace }}
+{{- end }}
+{{- if .Values.readMachines }}
+{{- $name := printf "strata:%s:%s" .Release.Namespace (include "strata.account" .) }}
+---
+# To tell a deleted machine from one that is down. Both kinds are read only for a pod that does not start.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name | quote }}
+  labels:
+    {{- include "strata.labels" . | nindent 4 }}
+rules:
+  - apiGroups: [""]
+    resources: [persistentvolumes]
+    verbs: [get]
+  # A volume names its machine by a label, which only a list can find.
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [list]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $name | quote }}
+  labels:
+    {{- include "strata.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: {{ $name | quote }}
+subjects:
+  - kind: ServiceAccount
+    name: {{ include "strata.account" . }}
+    namespace: {{ .Release.Namespace }}
 {{- end }}
 {{- end }}

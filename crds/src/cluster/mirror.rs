@@ -76,7 +76,7 @@ fn is_address() -> Rule {
 }
 
 /// In CEL, of a spec.
-const HAS_CHANGES: &str = "(self.changes || self.tables.exists(t, t.changes))";
+const HAS_CHANGES: &str = "((has(self.changes) && self.changes) || self.tables.exists(t, has(t.changes) && t.changes))";
 
 pub(super) fn has_bucket_for_changes() -> Rule {
     Rule::new(format!("has(self.archive) || !{HAS_CHANGES}")).message("changes needs a bucket: add spec.archive, or remove changes")
@@ -89,14 +89,14 @@ pub(super) fn has_level_for_changes() -> Rule {
 }
 
 pub(super) fn standby_has_mirror() -> Rule {
-    Rule::new("self.role != 'Standby' || has(self.mirror)")
+    Rule::new("!has(self.role) || self.role != 'Standby' || has(self.mirror)")
         .message("role Standby needs a primary to follow: set mirror")
         .field_path(".role")
 }
 
 /// If a mirror implied the stream, a forced promotion would turn the stream off.
 pub(super) fn mirror_has_changes() -> Rule {
-    Rule::new("!has(self.mirror) || self.changes")
+    Rule::new("!has(self.mirror) || (has(self.changes) && self.changes)")
         .message("mirror needs the table's change stream: set changes to true")
         .field_path(".changes")
 }
@@ -110,7 +110,9 @@ pub(super) fn mirror_has_user() -> Rule {
 
 /// Below level 6, nodes cannot refuse the writes of a table that serves already.
 pub(super) fn has_level_for_standby() -> Rule {
-    let has_standby = |of: &str| format!("({of}.spec.role == 'Standby' || {of}.spec.tables.exists(t, t.role == 'Standby'))");
+    let has_standby = |of: &str| {
+        format!("((has({of}.spec.role) && {of}.spec.role == 'Standby') || {of}.spec.tables.exists(t, has(t.role) && t.role == 'Standby'))")
+    };
     let is_low = "has(oldSelf.status) && has(oldSelf.status.featureLevel) && oldSelf.status.featureLevel.current < 6";
     Rule::new(format!("!({is_low}) || !{} || {}", has_standby("self"), has_standby("oldSelf")))
         .message("role Standby needs feature level 6: raise spec.featureLevel first, and wait until status.featureLevel.current shows it")
@@ -121,10 +123,10 @@ pub(super) fn has_level_for_standby() -> Rule {
 pub struct StreamSpec<'a> {
     /// The table's name, or [`DEFAULT_TABLE`].
     pub table: &'a str,
-    /// Whether it has a change stream.
-    pub changes: bool,
-    /// Who writes to it.
-    pub role: Role,
+    /// Whether it has a change stream; none to leave that as it is.
+    pub changes: Option<bool>,
+    /// Who writes to it; none to leave that as it is.
+    pub role: Option<Role>,
     /// The other cluster.
     pub mirror: Option<&'a Mirror>,
 }
@@ -196,6 +198,8 @@ impl StreamStatus {
     pub const PROMOTION_PENDING: &'static str = "PromotionPending";
     /// The reason of a standby that is being promoted without its mirror.
     pub const FORCED_PROMOTION: &'static str = "ForcedPromotion";
+    /// The reason of a standby whose manifest names no role.
+    pub const ROLE_MISSING: &'static str = "RoleMissing";
 
     /// What a forced promotion of this standby loses, in a sentence.
     pub fn loss(&self) -> String {

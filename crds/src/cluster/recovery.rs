@@ -20,11 +20,17 @@ pub struct Repair {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256), inner(regex(pattern = "^[0-9a-f]{16}$")))]
     pub lost_stores: Vec<String>,
+    /// Tokens of quarantined stores, from `status.members[].quarantine.token`. Each of these stores goes on with the data that it has left,
+    /// so acknowledged writes may be lost. Use this only if the other replicas cannot come back. A token names one quarantine, and has no effect
+    /// afterwards. Default: none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256), inner(regex(pattern = "^[0-9a-f]{16}$")))]
+    pub accept_data_loss: Vec<String>,
 }
 
 impl Default for Repair {
     fn default() -> Repair {
-        Repair { after: Period("10m".to_owned()), lost_stores: Vec::new() }
+        Repair { after: Period("10m".to_owned()), lost_stores: Vec::new(), accept_data_loss: Vec::new() }
     }
 }
 

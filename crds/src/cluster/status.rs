@@ -1,6 +1,6 @@
 //! What is known of a cluster.
 
-use super::{LostQuorum, MirrorStatus, RecoveredShard, SplitStatus};
+use super::{LostQuorum, MirrorStatus, QuarantineStatus, RecoveredShard, ScrubStatus, SplitStatus};
 use crate::{AccessStatus, Condition, Problem, Size, TableStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
@@ -44,6 +44,9 @@ pub struct KVClusterStatus {
     /// Summary of all shards.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shards: Option<ShardsStatus>,
+    /// Since when the operator has not seen all shards serve. After ten seconds of that, the condition `Ready` is no longer True.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unconfirmed_since: Option<Time>,
     /// The tables other than the default table.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tables: Vec<TableStatus>,
@@ -89,6 +92,7 @@ pub struct KVClusterStatus {
     /// The conditions `Ready`, `Available`, `Progressing` and `Degraded`. A cluster with `spec.tls` or `spec.auth.usersSecretRef` also has
     /// the condition `ClientAccessReady`. The condition `LimitsFit` appears, with the status False, only while the sizes in `spec.limits`
     /// are far too small or too large for the nodes' memory. A cluster with a `mirror` has the condition `Mirroring`.
+    /// The condition `ReplicasSpread` appears, with the status False, only while one machine holds a quorum of a replicated shard.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }
@@ -184,6 +188,12 @@ pub struct MemberStatus {
     /// When the node stopped answering the operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent_since: Option<Time>,
+    /// Present while the node's store is quarantined, because it may have forgotten a vote or an acknowledged write.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quarantine: Option<QuarantineStatus>,
+    /// The node's last complete scrub.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scrub: Option<ScrubStatus>,
 }
 
 /// State of a storage node.
@@ -195,7 +205,7 @@ pub enum MemberState {
     Empty,
     /// The node does not answer the operator, but other nodes can reach it.
     Unreported,
-    /// Neither the operator nor other nodes can reach the node.
+    /// Neither the operator nor other nodes can reach the node, or its store is quarantined.
     Down,
     /// The node's volume belongs to another cluster or incarnation. The node serves nothing, and the operator does not touch it.
     Foreign,

@@ -28,12 +28,12 @@ pub struct TableSpec {
     /// When a write to the table is acknowledged, as in `spec.durability`, which does not apply to it. Default: when a majority has it on disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub durability: Option<DurabilityPolicy>,
-    /// Whether the table has a change stream, as in `spec.changes`, which does not apply to it. Default: false.
-    #[serde(default)]
-    pub changes: bool,
-    /// Who writes to the table, as in `spec.role`, which does not apply to it. Default: Primary.
-    #[serde(default)]
-    pub role: Role,
+    /// Whether the table has a change stream, as in `spec.changes`, which does not apply to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changes: Option<bool>,
+    /// Who writes to the table, as in `spec.role`, which does not apply to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<Role>,
     /// The other cluster that has the table, as in `spec.mirror`, which does not apply to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mirror: Option<Mirror>,

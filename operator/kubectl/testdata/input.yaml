@@ -17,7 +17,7 @@ cluster:
     update: {done: 1, total: 3, current: orders-a-0, blockedBy: [pod orders-c-0 is not running]}
     members:
       - {pod: orders-a-0, zone: a, state: Up, leaders: 2, replicas: 3, version: 0.1.0, diskUsedPercent: 41}
-      - {pod: orders-b-0, zone: b, state: Up, leaders: 1, replicas: 3, version: 0.1.0, diskUsedPercent: 39}
+      - {pod: orders-b-0, zone: b, state: Up, leaders: 1, replicas: 3, version: 0.1.0, diskUsedPercent: 39, scrub: {completed: *now, damagedFiles: 1, findings: [000012.sst has a wrong checksum]}}
       - {pod: orders-c-0, zone: c, state: Down, leaving: true, leaders: 0, replicas: 0, silentSince: *now}
     work: [{shard: 00000000000000a1, from: orders-c-0, to: orders-b-0, why: orders-c-0 leaves, percent: 42, expectedEnd: *now}]
     problems: [{class: NodesSilent, message: "orders-c-0 is not running: Pending", retryable: true, since: *now, attempts: 1}]

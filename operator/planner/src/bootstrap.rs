@@ -5,6 +5,7 @@
 //! a store belongs to another cluster                   → refuse: touch nothing
 //! every store empty                                    → the bucket and the policy decide (below)
 //! one incarnation, and of every slot's shard a quorum  → adopt: loss 0, whatever the bucket and the policy say
+//! no such quorum, and a store is quarantined           → refuse: it may hold the newest data
 //! anything between                                     → AmbiguousBootstrap, saying what each choice would lose
 //!
 //! every store empty      bucket holds a lineage    bucket holds nothing    no bucket declared
@@ -55,6 +56,8 @@ pub struct BootstrapView {
 /// What a node says of its store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StoreFact {
+    /// The store is damaged or was rolled back. It has no vote, and may hold data.
+    Quarantined,
     /// The store is new.
     Empty {
         /// Its id.
@@ -159,6 +162,8 @@ pub enum BootstrapWait {
 /// Why nothing is done.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BootstrapRefusal {
+    /// Stores are quarantined, and the others are too few to go on with.
+    Quarantined,
     /// Some volumes survived, too few to go on with. Each sentence says what a choice would lose.
     Ambiguous {
         /// Waiting for, or bringing back, the volumes that are missing.
@@ -213,6 +218,9 @@ pub fn decide(view: &BootstrapView) -> Bootstrap {
         return Bootstrap::Wait(BootstrapWait::Silent { pods });
     }
     let survivors = survivors(view);
+    if view.pods.values().any(|fact| *fact == Some(StoreFact::Quarantined)) && missing(&survivors).is_some() {
+        return Bootstrap::Refuse(BootstrapRefusal::Quarantined);
+    }
     let Some(first) = survivors.first() else { return from_bucket(view) };
     let cluster = view.cluster.as_deref().unwrap_or(first.cluster);
     if let Some(other) = survivors.iter().find(|survivor| survivor.cluster != cluster) {
@@ -343,6 +351,7 @@ impl BootstrapRefusal {
     /// The reason of the condition that shows it.
     pub fn class(&self) -> &str {
         match self {
+            BootstrapRefusal::Quarantined => "AmbiguousBootstrap",
             BootstrapRefusal::Ambiguous { .. } => "AmbiguousBootstrap",
             BootstrapRefusal::ForeignStore { .. } => "ForeignStore",
             BootstrapRefusal::BucketInUse { .. } => "BucketInUse",
@@ -358,6 +367,9 @@ impl fmt::Display for BootstrapRefusal {
         match self {
             BootstrapRefusal::Ambiguous { adopting, restoring, initialising } => {
                 write!(out, "continuing on the volumes {adopting}; restoring from the bucket {restoring}; starting empty {initialising}")
+            }
+            BootstrapRefusal::Quarantined => {
+                write!(out, "quarantined stores may hold data, and the others have no quorum: see the problem StoreQuarantined")
             }
             BootstrapRefusal::ForeignStore { pod, cluster } => {
                 write!(out, "the volume of {pod} belongs to cluster {cluster}; give the pod another volume")

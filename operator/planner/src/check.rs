@@ -274,7 +274,7 @@ fn check_change(view: &View, policy: &Policy, shard: &ShardView, step: &Step, ve
             let is_alone_there = shard.members.iter().all(|member| (member.store == *store) == (member.peer == *leaves));
             verdict.hold(Rule::LearnerOnFreeStore, is_able(store) && is_alone_there, step);
             verdict.hold(Rule::LeavesForAReason, may_leave(leaves), step);
-            verdict.hold(Rule::KeepsQuorum, answers(voters().filter(|voter| voter.peer != *leaves).collect()), step);
+            verdict.hold(Rule::KeepsQuorum, is_sound_without(view, policy, shard, *leaves), step);
         }
         Action::Swap { shard_epoch, peer, leaves, .. } => {
             verdict.hold(Rule::CarriesShardEpoch, *shard_epoch == shard.epoch, step);
@@ -294,7 +294,7 @@ fn check_change(view: &View, policy: &Policy, shard: &ShardView, step: &Step, ve
             let is_spare = voters().count() > declared && member(peer).is_some_and(|leaver| leaver.is_voter);
             let may_go = is_spare || (is_silent && voters().count() == declared);
             verdict.hold(Rule::LeavesForAReason, may_go && shard.leader != Some(*peer), step);
-            verdict.hold(Rule::KeepsQuorum, answers(voters().filter(|voter| voter.peer != *peer).collect()), step);
+            verdict.hold(Rule::KeepsQuorum, is_sound_without(view, policy, shard, *peer), step);
         }
         Action::RemoveLearner { shard_epoch, peer, .. } => {
             verdict.hold(Rule::CarriesShardEpoch, *shard_epoch == shard.epoch, step);
@@ -305,6 +305,13 @@ fn check_change(view: &View, policy: &Policy, shard: &ShardView, step: &Step, ve
         }
         Action::Join { .. } | Action::Create { .. } | Action::Transfer { .. } => {}
     }
+}
+
+/// Whether most of the other voters answer the leader, and report no damage.
+fn is_sound_without(view: &View, policy: &Policy, shard: &ShardView, leaver: PeerId) -> bool {
+    let others = shard.members.iter().filter(|member| member.is_voter && member.peer != leaver);
+    let reporting = others.clone().filter(|voter| view.nodes.get(&voter.store).is_some_and(|node| reports(node, policy)));
+    2 * reporting.filter(|voter| voter.is_active && !voter.is_stopped && !voter.is_damaged).count() > others.count()
 }
 
 /// Whether a replica moves for the sake of disks, which is judged by what it does to them.
@@ -473,5 +480,7 @@ fn leads(shard: &ShardView, store: StoreId) -> bool {
 }
 
 fn keeps_up(shard: &ShardView, member: &MemberView, policy: &Policy) -> bool {
-    member.is_active && member.matched.is_some_and(|matched| matched.saturating_add(policy.lag_entries_max) >= shard.committed)
+    !member.is_damaged
+        && member.is_active
+        && member.matched.is_some_and(|matched| matched.saturating_add(policy.lag_entries_max) >= shard.committed)
 }

@@ -4,7 +4,8 @@
 //!
 //! ```text
 //! an empty store waits to join                                            → 0: it is ready as soon as it has joined, and holds nothing
-//! a shard lacks a voter that has caught up, on a pod that looks well      → 0
+//! a shard lacks a sound voter that has caught up, on a ready pod          → 0
+//! a shard's only voter is on a volume that is being given up              → 0, until it has moved
 //! otherwise                                                               → 1, and one for each pod that is down and holds nothing
 //! ```
 //!
@@ -43,10 +44,13 @@ fn is_whole(view: &View, pods: &[PodView], policy: &Policy, shard: &ShardView) -
     // What the leader heard of late changes from one report to the next; what a replica has applied it says itself.
     let has_all = |member: &MemberView| {
         let applied = member.applied.is_some_and(|applied| applied.saturating_add(policy.lag_entries_max) >= shard.committed);
-        applied && !member.is_stopped && view.is_able(member.store, policy)
+        applied && member.is_sound() && view.is_able(member.store, policy)
     };
     // A node that has no data of the shard may become ready all the same.
     let is_empty = |member: &MemberView| view.is_able(member.store, policy) && member.applied.unwrap_or(0) == 0;
     let counts = |member: &MemberView| !is_empty(member) && (has_all(member) || is_seen_away(member.store));
-    shard.voters().count() >= policy.voters_of(shard) && shard.voters().all(counts)
+    // A volume whose claim was deleted goes with its pod.
+    let is_leaving = |member: &MemberView| view.nodes.get(&member.store).is_some_and(|node| node.is_leaving);
+    let may_lose_only_copy = shard.voters().count() == 1 && shard.voters().any(is_leaving);
+    !may_lose_only_copy && shard.voters().count() >= policy.voters_of(shard) && shard.voters().all(counts)
 }

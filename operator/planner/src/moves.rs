@@ -177,6 +177,9 @@ impl<'a> Moves<'a> {
                     false => self.plan.waiting.push(Waiting::QuorumAtRisk { shard: shard.shard }),
                 }
             }
+            _ if !self.view.nodes.keys().any(|store| self.stores.is_free(shard, *store)) => {
+                self.plan.waiting.push(Waiting::NoFreeNode { shard: shard.shard, cause: worst.map(|(_, cause)| cause) });
+            }
             _ => self.plan.waiting.push(Waiting::NoCandidate { shard: shard.shard, cause: worst.map(|(_, cause)| cause) }),
         }
     }
@@ -188,10 +191,11 @@ impl<'a> Moves<'a> {
         zone.is_empty() || self.view.nodes.iter().any(is_there)
     }
 
-    /// Whether the others are a quorum of themselves.
+    /// Whether the others have a quorum of sound copies. Only its own report says that a copy is sound.
     fn can_do_without(&self, shard: &ShardView, member: &MemberView) -> bool {
         let others = || shard.voters().filter(|other| other.peer != member.peer);
-        others().filter(|other| other.is_active).count() >= Policy::quorum(others().count())
+        let counts = |other: &&MemberView| other.is_active && other.is_sound() && self.view.is_able(other.store, self.policy);
+        others().filter(counts).count() >= Policy::quorum(others().count())
     }
 
     fn add_learner(&mut self, shard: &ShardView, leader: StoreId, store: StoreId, from: Option<StoreId>, reason: Reason) {

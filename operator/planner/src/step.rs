@@ -252,6 +252,13 @@ pub enum Waiting {
         /// Why it was added; none where the shard has fewer voters than declared.
         cause: Option<Cause>,
     },
+    /// Every node that is up has a replica of the shard already.
+    NoFreeNode {
+        /// Which shard.
+        shard: ShardId,
+        /// Why it needs another one; none where the shard only has fewer voters than declared.
+        cause: Option<Cause>,
+    },
     /// No store can take a replica in place of one that is gone, or that was never there.
     NoCandidate {
         /// Which shard.
@@ -431,13 +438,18 @@ impl fmt::Display for Waiting {
                 write!(out, "shard {shard} is being copied to {store}")?;
                 cause.iter().try_for_each(|cause| write!(out, ": {cause}"))
             }
+            Waiting::NoFreeNode { shard, cause } => {
+                write!(out, "no other node is up to take a replica of shard {shard}")?;
+                cause.iter().try_for_each(|cause| write!(out, ", and {cause}"))?;
+                write!(out, ": wait for the missing pod, or add a node")
+            }
             Waiting::NoCandidate { shard, cause } => {
                 write!(out, "no store has room for another replica of shard {shard}")?;
                 cause.iter().try_for_each(|cause| write!(out, ", and {cause}"))?;
                 write!(out, ": add a node, or raise spec.storage.size if disks are full")
             }
             Waiting::MovesInFlight { shard } => write!(out, "shard {shard} waits until learners of other shards have caught up"),
-            Waiting::QuorumAtRisk { shard } => write!(out, "shard {shard} has too few responding voters for a membership change"),
+            Waiting::QuorumAtRisk { shard } => write!(out, "shard {shard} has too few sound, responding voters for a membership change"),
             Waiting::NoFollowerToLead { store } => {
                 write!(out, "the leaders of {store} are out of balance, but no follower that could take over has caught up")
             }

@@ -133,6 +133,8 @@ pub struct MemberView {
     pub is_active: bool,
     /// Whether its replica stopped for ever, though its store goes on.
     pub is_stopped: bool,
+    /// Whether its node has found damage in its files, and has not repaired it yet.
+    pub is_damaged: bool,
 }
 
 impl View {
@@ -145,6 +147,14 @@ impl View {
     pub fn may_lead(&self, store: StoreId, policy: &Policy) -> bool {
         let may = |node: &NodeView| !node.is_evicted && !node.is_clock_off && !node.is_leaving;
         self.is_able(store, policy) && self.nodes.get(&store).is_some_and(may)
+    }
+
+    /// Whether a shard has a leader, and a majority of its voters report sound copies that have caught up.
+    pub fn has_sound_majority(&self, shard: &ShardView, policy: &Policy) -> bool {
+        let counts =
+            |voter: &&MemberView| self.is_able(voter.store, policy) && voter.applied > Some(0) && shard.is_caught_up(voter, policy);
+        // Reports do not tell the two sides of a joint change apart.
+        shard.leader.is_some() && !shard.is_joint && shard.voters().filter(counts).count() >= Policy::quorum(shard.voters().count())
     }
 
     /// The state of a store; a store that only a member list names is as good as silent, not lost.
@@ -183,6 +193,11 @@ impl NodeView {
 }
 
 impl MemberView {
+    /// Whether it is neither stopped nor damaged, as far as its node has said.
+    pub fn is_sound(&self) -> bool {
+        !self.is_stopped && !self.is_damaged
+    }
+
     /// Whether it is none of the shard's first members.
     pub fn came_later(&self) -> bool {
         self.peer.0 >= LATER_PEERS_FROM
@@ -210,8 +225,8 @@ impl ShardView {
         member.matched.map(|matched| self.committed.saturating_sub(matched))
     }
 
-    /// Whether a member is heard and no more than the policy's bound behind, so that it may lead or become a voter.
+    /// Whether a member is sound, heard and no more than the policy's bound behind, so that it may lead or become a voter.
     pub fn is_caught_up(&self, member: &MemberView, policy: &Policy) -> bool {
-        member.is_active && self.lag_entries(member).is_some_and(|lag| lag <= policy.lag_entries_max)
+        member.is_sound() && member.is_active && self.lag_entries(member).is_some_and(|lag| lag <= policy.lag_entries_max)
     }
 }

@@ -8,7 +8,7 @@ use crate::{
     decide,
     decision::Decision,
     error::Error,
-    limits::WORK_SHOWN_MAX,
+    limits::{CLUSTER_RETRY_LAST, WORK_SHOWN_MAX},
     observation::Observation,
     observe,
     seen::Seen,
@@ -20,33 +20,38 @@ use kube::{
     runtime::{controller::Action, events::EventType},
 };
 use std::sync::Arc;
-use strata_crds::{Condition, ErrorClass, KVCluster, KVClusterStatus, SplitStatus, StreamStatus};
+use strata_crds::{Condition, ErrorClass, KVCluster, KVClusterStatus, Problem, SplitStatus, StreamStatus};
 use strata_telemetry::{child_span, spans};
 use tracing::Instrument;
 
 /// One pass over one cluster.
 pub async fn reconcile(cluster: Arc<KVCluster>, context: Arc<Context>) -> Result<Action, Error> {
     let (name, context) = (cluster.name_any(), &*context);
-    let pass = async {
-        let is_settled = !context.unsettled().remove(&name) && !decide::needs_live_objects(&cluster);
-        if is_settled && let Ok(Some((seen, decision))) = decide_cached(context, &name).await {
-            match carry_out(context, &seen, decision).await {
-                // The cache did not have the last status yet.
-                Err(error) if error.is_conflict() => {}
-                ended => return ended,
-            }
+    let mut is_written = false;
+    let ended = within_deadline(&*cluster, context, pass(context, &cluster, &mut is_written)).await;
+    if !is_written && let Err(error) = tell_unobserved(context, &name, ended.as_ref().err()).await {
+        tracing::warn!(%error, "cannot update status");
+    }
+    ended
+}
+
+/// Sets `is_written` once the status says what this pass has seen.
+async fn pass(context: &Context, cluster: &KVCluster, is_written: &mut bool) -> Result<Action, Error> {
+    let name = cluster.name_any();
+    let is_settled = !context.unsettled().remove(&name) && !decide::needs_live_objects(cluster);
+    if is_settled && let Ok(Some((seen, decision))) = decide_cached(context, &name).await {
+        match carry_out(context, &seen, decision, is_written).await {
+            // The cache did not have the last status yet.
+            Err(error) if error.is_conflict() => {}
+            ended => return ended,
         }
-        let decided = decide_live(context, &name).await;
-        if let Err(error) = &decided {
-            tell_unread(context, &cluster, error).await;
-        }
-        let Some((seen, decision)) = decided? else { return Ok(Action::await_change()) };
-        if !decide::is_routine(&seen.observation, &decision) {
-            context.unsettled().insert(name.clone());
-        }
-        carry_out(context, &seen, decision).await
-    };
-    within_deadline(&*cluster, context, pass).await
+    }
+    // A finalizer may keep a deleted cluster, whose `Ready` must expire too.
+    let Some((seen, decision)) = decide_live(context, &name).await? else { return Ok(Action::requeue(CLUSTER_RETRY_LAST)) };
+    if !decide::is_routine(&seen.observation, &decision) {
+        context.unsettled().insert(name);
+    }
+    carry_out(context, &seen, decision, is_written).await
 }
 
 /// The decision from the watch caches, if it is routine.
@@ -74,7 +79,7 @@ async fn decide_live(context: &Context, name: &str) -> Result<Option<(Seen, Deci
 }
 
 /// Does the acts, writes the status, and tells of its changes. A failed act fails the pass, but only after all that.
-async fn carry_out(context: &Context, seen: &Seen, mut decision: Decision) -> Result<Action, Error> {
+async fn carry_out(context: &Context, seen: &Seen, mut decision: Decision, is_written: &mut bool) -> Result<Action, Error> {
     let span = spans::current();
     context.metrics.note_cluster(&seen.observation, &decision.status);
     let outcome = act::act(context, seen, &decision.acts).instrument(child_span!(&span, "act", acts = decision.acts.len())).await?;
@@ -82,6 +87,7 @@ async fn carry_out(context: &Context, seen: &Seen, mut decision: Decision) -> Re
     if decide::is_news(&seen.observation, &decision.status) {
         act::write_status(context, &seen.observation.cluster, &decision.status).await?;
     }
+    *is_written = true;
     // Only what was written is told: the next pass would see, and tell, the same change again.
     report(context, seen, &decision).instrument(child_span!(&span, "report")).await?;
     outcome.failed.map_or_else(|| Ok(Action::requeue(decision.look_again)), Err)
@@ -99,21 +105,32 @@ fn tell_rejected(seen: &Observation, status: &mut KVClusterStatus, rejected: &[S
     }
 }
 
-/// Says in the status what the API server does not let the operator read. Without it there is no decision, so everything else stays as it was said.
-async fn tell_unread(context: &Context, cluster: &KVCluster, error: &Error) {
-    let Some(words) = error.rejection() else { return };
-    context.unsettled().insert(cluster.name_any());
-    let seen = Observation::of(cluster.clone(), Timestamp::now());
-    let mut status = cluster.status.clone().unwrap_or_default();
-    decide::reject(&seen, &mut status, &[words.to_owned()]);
-    if let Err(error) = act::write_status(context, cluster, &status).await {
-        tracing::warn!(%error, "cannot update status");
+/// Lets the evidence for `Ready` age after a pass that wrote no status, and names what the API server rejected.
+async fn tell_unobserved(context: &Context, name: &str, error: Option<&Error>) -> Result<(), Error> {
+    let rejected = error.and_then(Error::rejection);
+    if rejected.is_some() {
+        context.unsettled().insert(name.to_owned());
     }
+    let tell = async {
+        let Some(cluster) = context.sources.live().get::<KVCluster>(name).await? else { return Ok(()) };
+        let seen = Observation::of(cluster, Timestamp::now());
+        act::write_status(context, &seen.cluster, &decide::unobserved(&seen, rejected)).await
+    };
+    tokio::time::timeout(CLUSTER_RETRY_LAST, tell).await.unwrap_or(Err(Error::Deadline { seconds: CLUSTER_RETRY_LAST.as_secs() }))
 }
 
-/// The changes that are worth an event: those of `Ready`, of `ClientAccessReady`, which follows rotations, of `LimitsFit` and of `Mirroring`.
+/// The new findings of damage and loss. Each is an event, since a repair may take it out of the status within a second.
+fn losses<'a>(before: &[Problem], now: &'a [Problem]) -> Vec<&'a Problem> {
+    use ErrorClass::{MachineGone, ReplicaDamaged, ShardsLost, StoreQuarantined};
+    let losses = now.iter().filter(|now| matches!(now.class, MachineGone | ReplicaDamaged | ShardsLost | StoreQuarantined));
+    losses.filter(|now| before.iter().all(|old| old.message != now.message)).collect()
+}
+
+/// The changes of conditions that are worth an event.
 fn changes<'a>(before: &[Condition], now: &'a [Condition]) -> Vec<&'a Condition> {
-    let told = now.iter().filter(|now| ["Ready", "ClientAccessReady", decide::LIMITS_FIT, decide::MIRRORING].contains(&now.type_.as_str()));
+    let told = now.iter().filter(|now| {
+        ["Ready", "ClientAccessReady", decide::LIMITS_FIT, decide::MIRRORING, decide::REPLICAS_SPREAD].contains(&now.type_.as_str())
+    });
     // It has an event for each table.
     let told = told.filter(|now| now.reason != StreamStatus::FORCED_PROMOTION);
     let mut changed: Vec<&Condition> = told.filter(|now| status::is_new(before, now)).collect();
@@ -154,12 +171,19 @@ async fn report(context: &Context, seen: &Seen, decision: &Decision) -> Result<(
         tracing::warn!(cluster = decide::subject(&seen.observation), loss, "forced promotion");
         act::tell(context, seen, EventType::Warning, StreamStatus::FORCED_PROMOTION.to_owned(), loss).await?;
     }
+    let losses = losses(seen.observation.cluster.status.as_ref().map_or(&[], |status| &status.problems), &decision.status.problems);
+    for Problem { class, message, .. } in &losses {
+        tracing::warn!(cluster = decide::subject(&seen.observation), reason = class.name(), message);
+        act::tell(context, seen, EventType::Warning, class.name(), message.clone()).await?;
+    }
     let before = seen.observation.cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
-    for now in changes(before, &decision.status.conditions) {
+    for now in changes(before, &decision.status.conditions).into_iter().filter(|now| losses.iter().all(|told| told.message != now.message))
+    {
         let Condition { type_: condition, status, reason, message, .. } = now;
         tracing::info!(cluster = decide::subject(&seen.observation), condition, status, reason, message, "condition changed");
         let is_bad = !decision.status.problems.is_empty()
             || condition == decide::LIMITS_FIT
+            || condition == decide::REPLICAS_SPREAD
             || (condition == decide::MIRRORING && status == "False");
         let kind = if is_bad { EventType::Warning } else { EventType::Normal };
         act::tell(context, seen, kind, reason.clone(), message.clone()).await?;

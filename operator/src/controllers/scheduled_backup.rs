@@ -11,7 +11,7 @@ use crate::{
     context::{Context, within_deadline},
     decide::needs_its_source,
     error::Error,
-    limits::{SCHEDULE_PASS, SCHEDULED_BACKUPS_MAX},
+    limits::{KEEP_BACKUPS_FOR, SCHEDULE_PASS, SCHEDULED_BACKUPS_MAX},
     names::LABEL_SCHEDULE,
     reader::Reader,
     status::{self, Change},
@@ -80,8 +80,11 @@ pub fn decide<'a>(now: Timestamp, schedule: &KVScheduledBackup, backups: &'a [KV
     status.observed_generation = schedule.metadata.generation.unwrap_or_default();
     status.newest = own.iter().copied().filter_map(summary).max_by_key(|summary| summary.time.0);
     status.next_run = None;
+    // A line that is lost from a manifest must not delete backups.
+    status.keep_for = schedule.spec.keep_for.clone().or(status.keep_for);
+    let keep_for = keep_for(&status);
     let (mut create, mut delete) = (None, Vec::new());
-    let trouble = match runs_around(now, &schedule.spec) {
+    let trouble = match runs_around(now, &schedule.spec, keep_for) {
         Err(message) => Some((ErrorClass::InvalidSchedule.name(), message)),
         Ok(_) if schedule.spec.suspend => Some(("Suspended".to_owned(), "spec.suspend is true".to_owned())),
         Ok((due, next)) => {
@@ -92,7 +95,7 @@ pub fn decide<'a>(now: Timestamp, schedule: &KVScheduledBackup, backups: &'a [KV
             status.next_run = Some(Time(next));
             let in_use = restores.iter().filter(|restore| needs_its_source(restore, now)).flat_map(|restore| &restore.spec.target.backup);
             let spared: Vec<&String> = in_use.chain(status.newest.as_ref().map(|newest| &newest.name)).collect();
-            let is_old = |ended: Timestamp| ended.checked_add(keep_for(&schedule.spec)).is_ok_and(|end| end <= now);
+            let is_old = |ended: Timestamp| ended.checked_add(keep_for).is_ok_and(|end| end <= now);
             delete.extend(own.iter().filter(|backup| ended_at(backup).is_some_and(is_old) && !spared.contains(&&backup.name_any())));
             let is_overdue = status.last_run.as_ref().is_some_and(|last| last.0 < due);
             unfinished.or_else(|| own.iter().max_by_key(|backup| ended_at(backup))).and_then(|last| trouble_of(last, is_overdue))
@@ -107,7 +110,7 @@ pub fn decide<'a>(now: Timestamp, schedule: &KVScheduledBackup, backups: &'a [KV
 }
 
 /// The last time of the schedule and the next one, or what is wrong with it.
-fn runs_around(now: Timestamp, spec: &KVScheduledBackupSpec) -> Result<(Timestamp, Timestamp), String> {
+fn runs_around(now: Timestamp, spec: &KVScheduledBackupSpec, keep_for: Duration) -> Result<(Timestamp, Timestamp), String> {
     const REMEDY: &str = "write minute, hour, day, month and weekday, such as \"0 3 * * *\"";
     let parser = CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed).build();
     let cron = parser.parse(&spec.schedule).map_err(|error| format!("spec.schedule is not valid ({error}): {REMEDY}"))?;
@@ -116,7 +119,7 @@ fn runs_around(now: Timestamp, spec: &KVScheduledBackupSpec) -> Result<(Timestam
     let coming = || cron.iter_after(start).map_while(to_timestamp);
     let last = cron.find_previous_occurrence(&start, true).ok().and_then(to_timestamp);
     let runs = last.zip(coming().next()).ok_or_else(|| format!("spec.schedule names a day that never comes: {REMEDY}"))?;
-    let horizon = now.checked_add(keep_for(spec)).unwrap_or(Timestamp::MAX);
+    let horizon = now.checked_add(keep_for).unwrap_or(Timestamp::MAX);
     if coming().take_while(|run| *run <= horizon).nth(SCHEDULED_BACKUPS_MAX).is_some() {
         return Err(format!(
             "spec.schedule and spec.keepFor would keep more than {SCHEDULED_BACKUPS_MAX} backups: run less often, or lower keepFor"
@@ -126,8 +129,8 @@ fn runs_around(now: Timestamp, spec: &KVScheduledBackupSpec) -> Result<(Timestam
 }
 
 /// A number too large to count in milliseconds means for ever.
-fn keep_for(spec: &KVScheduledBackupSpec) -> Duration {
-    spec.keep_for.millis().map_or(Duration::MAX, Duration::from_millis)
+fn keep_for(status: &KVScheduledBackupStatus) -> Duration {
+    status.keep_for.as_ref().map_or(KEEP_BACKUPS_FOR, |period| period.millis().map_or(Duration::MAX, Duration::from_millis))
 }
 
 /// An earlier schedule of this name may have been for another cluster.

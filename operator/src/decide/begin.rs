@@ -198,7 +198,7 @@ fn restart_outdated(seen: &Observation, decision: &mut Decision) {
 /// Whether all nodes know the declared roles. An older one would serve a standby as a table that takes writes.
 fn are_nodes_able(seen: &Observation, decision: &mut Decision) -> bool {
     let is_old = seen.reports.values().any(|report| report.newest_level < FeatureLevel::CHANGE_STREAMS);
-    let are_able = !is_old || !seen.cluster.spec.streams().any(|stream| stream.changes);
+    let are_able = !is_old || !seen.cluster.spec.streams().any(|stream| stream.changes == Some(true));
     if !are_able {
         let message = "changes needs feature level 6, which the nodes do not support: raise spec.version".to_owned();
         refuse_pods(seen, decision, ErrorClass::WrongVersion, message);

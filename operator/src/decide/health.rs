@@ -2,7 +2,7 @@
 //! that follow it. Nor is what passes by itself: a replica that is a moment behind, an election, a node that starts again.
 //!
 //! ```text
-//! a replica leads, or follows a leader                                      the shard is led
+//! a voter leads, or follows a leader                                        the shard is led
 //! so many know of no leader, stopped or do not run that no quorum is left   it is leaderless
 //! otherwise                                                                 nobody who knows can be asked
 //! ```
@@ -17,7 +17,7 @@ use crate::{
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{ShardId, StoreId};
 use strata_crds::{ErrorClass, KVClusterStatus, MemberStatus};
-use strata_node_api::{MemberRole, ShardReport, ShardRole, Table, TableState};
+use strata_node_api::{MemberRole, Report, ShardReport, ShardRole, Table, TableState};
 use strata_planner::Policy;
 
 /// Shards by what is known of them.
@@ -36,8 +36,10 @@ pub(super) struct Health {
 /// What the nodes say of the shards that any of them holds.
 pub(super) fn of(seen: &Observation, life: &Life, policy: &Policy) -> Health {
     let mut shards: BTreeMap<ShardId, Vec<(StoreId, &ShardReport)>> = BTreeMap::new();
+    let mut led = BTreeSet::new();
     for (_, report) in life::ours(seen, life) {
         report.shards.iter().for_each(|replica| shards.entry(replica.shard).or_default().push((report.store, replica)));
+        led.extend(report.shards.iter().filter(|replica| leader_of(report, replica).is_some()).map(|replica| replica.shard));
     }
     let (gone, stores) = (not_running(seen), seen.stores());
     let zones: BTreeMap<StoreId, String> =
@@ -45,10 +47,10 @@ pub(super) fn of(seen: &Observation, life: &Life, policy: &Policy) -> Health {
     let mut health = Health::default();
     let catalog = tables::catalog(seen);
     for replicas in shards.values().filter(|replicas| tables::is_in_use(catalog, replicas[0].1.table)) {
-        match leadership(replicas, &gone) {
-            Leadership::Led => health.led += 1,
-            Leadership::None { millis } => health.leaderless.push(millis),
-            Leadership::Unknown => {}
+        if led.contains(&replicas[0].1.shard) {
+            health.led += 1;
+        } else {
+            health.leaderless.extend(leaderless(replicas, &gone));
         }
         let own = catalog.table(replicas[0].1.table).and_then(|table| tables::replication_factor(seen, &table.name));
         health.lacking.extend(lacking(replicas, own.unwrap_or(policy.replication_factor)));
@@ -66,31 +68,38 @@ pub(super) fn of(seen: &Observation, life: &Life, policy: &Policy) -> Health {
 
 /// The stores whose pods do not run, as Kubernetes says.
 fn not_running(seen: &Observation) -> BTreeSet<StoreId> {
-    let runs = |fact: &PodFact| fact.waits.is_none() && !fact.is_crashed;
-    seen.stores().into_iter().filter(|(pod, _)| !seen.pods.get(pod).is_some_and(runs)).map(|(_, store)| store).collect()
+    seen.stores().into_iter().filter(|(pod, _)| !seen.pods.get(pod).is_some_and(may_serve)).map(|(_, store)| store).collect()
 }
 
-enum Leadership {
-    Led,
-    None { millis: u64 },
-    Unknown,
+/// Whether a pod runs, with a store that takes part in Raft.
+pub(super) fn may_serve(fact: &PodFact) -> bool {
+    fact.waits.is_none() && !fact.is_crashed && fact.quarantined.is_none()
 }
 
-fn leadership(replicas: &[(StoreId, &ShardReport)], gone: &BTreeSet<StoreId>) -> Leadership {
-    let working: Vec<&ShardReport> = replicas.iter().map(|(_, replica)| *replica).filter(|replica| replica.stopped.is_none()).collect();
-    if working.iter().any(|replica| replica.leader.is_some()) {
-        return Leadership::Led;
-    }
-    let Some((_, newest)) = replicas.iter().max_by_key(|(_, replica)| (replica.shard_epoch, replica.applied)) else {
-        return Leadership::Unknown;
-    };
+/// Whether a replica would notice that its leader is gone. A learner never campaigns, so it names its last leader for ever.
+fn is_witness(replica: &ShardReport) -> bool {
+    replica.stopped.is_none() && replica.members.iter().any(|member| member.peer == replica.peer && member.role == MemberRole::Voter)
+}
+
+/// The store that leads a shard now, as one of its voters knows.
+pub(super) fn leader_of(report: &Report, replica: &ShardReport) -> Option<StoreId> {
+    let leader = replica.members.iter().find(|member| Some(member.peer) == replica.leader)?.store;
+    let is_unheard =
+        leader != report.store && report.heard.iter().any(|heard| heard.store == leader && heard.millis_ago > LEADERLESS_MILLIS_MAX);
+    (is_witness(replica) && !is_unheard).then_some(leader)
+}
+
+/// For how long a shard that is not known to be led has had no leader, in milliseconds; none where a quorum of it cannot be asked.
+fn leaderless(replicas: &[(StoreId, &ShardReport)], gone: &BTreeSet<StoreId>) -> Option<u64> {
+    let with_data = replicas.iter().map(|(_, replica)| *replica).filter(|replica| !replica.members.is_empty());
+    let newest = with_data.clone().max_by_key(|replica| (replica.shard_epoch, replica.applied))?;
     let voters: Vec<StoreId> = newest.members.iter().filter(|member| member.role == MemberRole::Voter).map(|member| member.store).collect();
     let is_silent = |store: &&StoreId| !gone.contains(*store) && !replicas.iter().any(|(reporting, _)| reporting == *store);
     if voters.iter().filter(is_silent).count() > voters.len() / 2 {
-        return Leadership::Unknown;
+        return None;
     }
-    let since = working.iter().map(|replica| replica.leaderless_millis.unwrap_or_default()).min();
-    Leadership::None { millis: since.unwrap_or(u64::MAX) }
+    let since = with_data.filter(|replica| is_witness(replica)).map(|replica| replica.leaderless_millis.unwrap_or_default()).min();
+    Some(since.unwrap_or(u64::MAX))
 }
 
 fn leader_among<'a>(replicas: &[(StoreId, &'a ShardReport)]) -> Option<(StoreId, &'a ShardReport)> {
@@ -124,8 +133,13 @@ fn is_finding(seen: &Observation, class: ErrorClass, lasts: &[u64], bound: u64) 
     lasts.iter().any(|millis| *millis >= bound) || (!lasts.is_empty() && known.any(|problem| problem.class == class))
 }
 
-/// What is wrong with the shards and their nodes, the worst first.
-pub(super) fn problems(seen: &Observation, health: &Health, total: usize, status: &KVClusterStatus) -> Vec<(ErrorClass, String)> {
+/// What keeps clients from being served, for a pass that has not counted the shards.
+pub(super) fn outages(seen: &Observation, life: &Life) -> Vec<(ErrorClass, String)> {
+    let health = of(seen, life, &crate::view::policy(&seen.cluster));
+    outages_of(seen, &health, health.led + health.leaderless.len())
+}
+
+fn outages_of(seen: &Observation, health: &Health, total: usize) -> Vec<(ErrorClass, String)> {
     let mut problems = Vec::new();
     if is_finding(seen, ErrorClass::QuorumLost, &health.leaderless, LEADERLESS_MILLIS_MAX) {
         let message = format!("{} of {total} shards have no leader: too few of their replicas work for a quorum", health.leaderless.len());
@@ -137,6 +151,12 @@ pub(super) fn problems(seen: &Observation, health: &Health, total: usize, status
         problems.push((ErrorClass::SecondZoneMissing, message));
     }
     problems.extend(empty_service(seen).map(|message| (ErrorClass::NoReadyPods, message)));
+    problems
+}
+
+/// What is wrong with the shards and their nodes, the worst first.
+pub(super) fn problems(seen: &Observation, health: &Health, total: usize, status: &KVClusterStatus) -> Vec<(ErrorClass, String)> {
+    let mut problems = outages_of(seen, health, total);
     let silent: Vec<String> =
         status.members.iter().filter(|member| is_silent_for_long(seen, member)).map(|member| why(seen, member)).collect();
     if !silent.is_empty() {
@@ -157,8 +177,9 @@ fn empty_service(seen: &Observation) -> Option<String> {
 }
 
 /// Whether a node has been silent for longer than it takes to start again. One that never started is waited for, and nobody misses it.
-pub(super) fn is_silent_for_long(seen: &Observation, member: &MemberStatus) -> bool {
+fn is_silent_for_long(seen: &Observation, member: &MemberStatus) -> bool {
     member.store.is_some()
+        && member.quarantine.is_none()
         && member.silent_since.as_ref().is_some_and(|since| seen.now.duration_since(since.0).as_secs() >= SILENT_SECONDS_MAX)
 }
 

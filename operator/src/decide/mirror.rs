@@ -20,6 +20,10 @@ pub const MIRRORING: &str = "Mirroring";
 
 pub(super) fn tell(seen: &Observation, status: &mut KVClusterStatus) {
     status.conditions.retain(|condition| condition.type_ != MIRRORING);
+    // The restore that follows a loss of all volumes takes omitted roles from the last status.
+    if matches!(status.phase, ClusterPhase::Pending | ClusterPhase::Refused) {
+        return;
+    }
     let streams = seen.cluster.spec.streams().filter(|_| status.phase == ClusterPhase::Running);
     let tables: Vec<StreamStatus> = streams.filter_map(|spec| of_table(seen, &spec, status.stream(spec.table))).collect();
     for stream in tables.iter().filter(|stream| matches!(stream.role, CurrentRole::Promoting | CurrentRole::Demoting)) {
@@ -52,13 +56,15 @@ fn reports<'a>(seen: &'a Observation, name: &str) -> Vec<(SlotRange, &'a StreamR
 /// None for a table that has no stream, and is to have none.
 fn of_table(seen: &Observation, spec: &StreamSpec<'_>, old: Option<&StreamStatus>) -> Option<StreamStatus> {
     let shards = reports(seen, spec.table);
-    if shards.is_empty() && !spec.changes {
+    let catalog = tables::catalog(seen);
+    let has_stream = if catalog.version == 0 { old.is_some() } else { catalog.streams.contains_key(roles::key(spec.table)) };
+    if shards.is_empty() && !has_stream && spec.changes != Some(true) {
         return None;
     }
     let standbys: Vec<&StreamReport> = shards.iter().map(|(_, shard)| *shard).filter(|shard| shard.is_standby).collect();
     let is_complete = SlotRange::cover_all(shards.iter().map(|(slots, _)| *slots));
     // By the catalog in effect: the old primary is demoted only once the shards here know that they are to take over.
-    let role = match tables::catalog(seen).streams.get(roles::key(spec.table)) {
+    let role = match catalog.streams.get(roles::key(spec.table)) {
         _ if !is_complete => CurrentRole::Unknown,
         Some(StreamRole::Standby) if standbys.len() == shards.len() => CurrentRole::Standby,
         Some(StreamRole::Standby) => CurrentRole::Demoting,
@@ -84,6 +90,12 @@ fn of_table(seen: &Observation, spec: &StreamSpec<'_>, old: Option<&StreamStatus
 }
 
 fn reason(seen: &Observation, spec: &StreamSpec<'_>, stream: &StreamStatus, report: Option<&MirrorReport>) -> (String, String) {
+    let is_forced = tables::catalog(seen).streams.get(roles::key(spec.table)) == Some(&StreamRole::Primary);
+    if spec.role.is_none() && stream.position.is_some() && !is_forced {
+        let message =
+            "the manifest names no role, so it stays a standby: set role Standby and mirror to follow, or role Primary to promote it";
+        return (StreamStatus::ROLE_MISSING.to_owned(), message.to_owned());
+    }
     if spec.mirror.is_none() {
         return stream.position.as_ref().map(|_| (StreamStatus::FORCED_PROMOTION.to_owned(), stream.loss())).unwrap_or_default();
     }

@@ -4,6 +4,8 @@
 //! role: Standby                    Standby
 //! role: Primary, with a mirror     Successor: a standby's shards take over when the source is demoted, and they have all its changes
 //! role: Primary, without one       Primary: they take over at once, which is the forced promotion
+//! no role                          a standby stays one; any other table is a primary
+//! no changes                       a stream that exists goes on
 //! ```
 
 use crate::observation::Observation;
@@ -13,12 +15,21 @@ use strata_crds::{DEFAULT_TABLE, Role, StreamSpec};
 use strata_engine::tier::documents::ClusterDocument;
 use strata_node_api::STREAMS_SETTING;
 
-/// None without a change stream.
-pub(super) fn declared(stream: &StreamSpec<'_>) -> Option<StreamRole> {
-    match (stream.role, stream.mirror) {
-        (Role::Standby, _) => Some(StreamRole::Standby),
-        (Role::Primary, Some(_)) => Some(StreamRole::Successor),
-        (Role::Primary, None) => stream.changes.then_some(StreamRole::Primary),
+/// The role that a table is to have, given its present one. None without a change stream.
+pub(super) fn wanted(stream: &StreamSpec<'_>, present: Option<StreamRole>) -> Option<StreamRole> {
+    match (stream.role, present) {
+        (Some(Role::Standby), _) => Some(StreamRole::Standby),
+        (None, Some(StreamRole::Standby | StreamRole::Successor)) => present,
+        _ if stream.mirror.is_some() => Some(StreamRole::Successor),
+        _ => stream.changes.unwrap_or(present.is_some()).then_some(StreamRole::Primary),
+    }
+}
+
+/// The role that a restored table had. Where the status does not tell, only its shards know, and under `Successor` each keeps its own.
+fn before_restore(seen: &Observation, stream: &StreamSpec<'_>) -> Option<StreamRole> {
+    match seen.cluster.status.as_ref().and_then(|status| status.stream(stream.table)) {
+        Some(last) if last.position.is_some() => Some(StreamRole::Standby),
+        last => (last.is_some() || stream.changes == Some(true)).then_some(StreamRole::Successor),
     }
 }
 
@@ -29,6 +40,8 @@ pub(super) fn key(table: &str) -> &str {
 
 /// Puts the roles of its tables into `cluster/0`, with the feature level that they need.
 pub(super) fn describe(seen: &Observation, first: &mut ClusterDocument) {
+    let is_restored = first.parent.is_some();
+    let declared = |stream: &StreamSpec<'_>| wanted(stream, before_restore(seen, stream).filter(|_| is_restored));
     if seen.cluster.spec.streams().any(|stream| declared(&stream).is_some()) {
         let exists = |stream: &StreamSpec<'_>| first.tables.iter().any(|table| table.name == stream.table);
         let streams = seen.cluster.spec.streams().filter(exists);

@@ -17,13 +17,18 @@ use strata_crds::KVClusterStatus;
 /// the pod is declared, and its claim was deleted before     → make the pod anew, with a new volume
 /// the pod is declared, and nobody has heard it for too long → delete the claim and the pod: it begins anew, where there is a machine for it
 /// ```
-pub(super) fn release(seen: &Observation, life: &Life) -> Vec<Act> {
+pub(super) fn release(seen: &Observation, life: &Life, is_safe: bool) -> Vec<Act> {
     let (needed, places) = (Needed::of(seen), places::places(seen));
     let (stores, repair_after) = (seen.stores(), view::policy(&seen.cluster).repair_after_millis);
     let mut acts = Vec::new();
     for Place { pod, is_declared, is_claim_going, .. } in places {
         let claim = places::claim_of(&pod);
         if !seen.claims.contains_key(&claim) || !needed.spares(seen, &pod) {
+            continue;
+        }
+        // The copies of a silent store may be better than damaged ones. A quarantined store that stays is emptied in place.
+        let is_quarantined = seen.quarantined().any(|(other, _)| *other == pod);
+        if !is_claim_going && !seen.reports.contains_key(&pod) && (!is_safe || (is_declared && is_quarantined)) {
             continue;
         }
         let is_silent = |store: &StoreId| view::silent_millis(seen, life, *store) >= repair_after || seen.banned().contains(store);
@@ -42,8 +47,7 @@ pub(super) fn release(seen: &Observation, life: &Life) -> Vec<Act> {
 
 /// Whether a silent pod got another claim less than `millis` ago. The status names its old store until the new one reports.
 fn has_new_claim(seen: &Observation, pod: &str, millis: u64) -> bool {
-    let mut members = seen.cluster.status.iter().flat_map(|status| &status.members);
-    let silent_since = members.find(|member| member.pod == pod).and_then(|member| member.silent_since.as_ref());
+    let silent_since = seen.last_member(pod).and_then(|member| member.silent_since.as_ref());
     let created = seen.claims.get(&places::claim_of(pod)).and_then(|claim| claim.created);
     silent_since
         .zip(created)

@@ -1,6 +1,6 @@
 //! What is said about a cluster.
 
-use super::{health, volumes};
+use super::{health, integrity, readiness, repair::quarantine, volumes};
 use crate::{
     life::Life,
     names::{LABEL_CLUSTER, Names},
@@ -37,7 +37,7 @@ pub(super) fn begin(seen: &Observation) -> KVClusterStatus {
         phase: old.phase,
         volume_size: volumes::size(seen),
         tiering: tiering(seen),
-        members: members(seen, &old),
+        members: members(seen),
         nodes: i32::try_from(seen.pods.len()).unwrap_or(i32::MAX),
         nodes_ready: Some(format!("{}/{}", ready(seen), seen.cluster.spec.nodes)),
         selector: Some(format!("{LABEL_CLUSTER}={}", names.cluster)),
@@ -84,11 +84,11 @@ fn ready(seen: &Observation) -> usize {
     places(seen).iter().filter(|place| place.is_declared && seen.reports.contains_key(&place.pod)).count()
 }
 
-fn members(seen: &Observation, old: &KVClusterStatus) -> Vec<MemberStatus> {
+fn members(seen: &Observation) -> Vec<MemberStatus> {
     let stores = seen.stores();
     let life = seen.state().map(Life::of);
     let silence_max = view::policy(&seen.cluster).silence_max_millis;
-    let silent_since = |pod: &String| old.members.iter().find(|member| member.pod == *pod)?.silent_since.clone();
+    let silent_since = |pod: &String| seen.last_member(pod)?.silent_since.clone();
     let member = |place: Place| {
         let (is_leaving, Place { pod, zone, .. }) = (place.is_leaving(), place);
         let report = seen.reports.get(&pod);
@@ -106,6 +106,8 @@ fn members(seen: &Observation, old: &KVClusterStatus) -> Vec<MemberStatus> {
             version: report.map(|report| report.version.clone()),
             disk_used_percent: report.and_then(disk_used_percent),
             silent_since: if report.is_some() { None } else { silent_since(&pod).or(Some(Time(seen.now))) },
+            quarantine: seen.pods.get(&pod).and_then(|fact| quarantine::describe(fact.quarantined.as_ref()?)),
+            scrub: integrity::last_scrub(seen, &pod),
             pod,
         }
     };
@@ -246,13 +248,15 @@ pub fn reject(seen: &Observation, status: &mut KVClusterStatus, rejected: &[Stri
 
 /// The conditions, from everything else in the status.
 pub(super) fn conclude(seen: &Observation, status: &mut KVClusterStatus) {
-    let is_lost = |problem: &&Problem| problem.class == ErrorClass::QuorumLost;
-    let worst = status.problems.iter().find(is_lost).or(status.problems.first());
+    let worst = readiness::outage(seen, status).or(status.problems.first());
     let is_running = status.phase == ClusterPhase::Running;
-    let available = available(seen, status);
+    let available = readiness::verdict(seen, status);
     let (reason, message) = match worst {
         Some(problem) => (problem.class.name(), problem.message.clone()),
-        None if available != FALSE => ("Serving".to_owned(), "every shard has a leader".to_owned()),
+        None if available == UNKNOWN => {
+            ("Unconfirmed".to_owned(), "the operator cannot confirm that every shard serves: check its log".to_owned())
+        }
+        None if available == TRUE => ("Serving".to_owned(), "every shard has a leader".to_owned()),
         None => (format!("{:?}", status.phase), status.waiting.first().cloned().unwrap_or_else(|| "in progress".to_owned())),
     };
     // A node that was just added has nothing yet, and one that leaves has something left.
@@ -273,26 +277,6 @@ pub(super) fn conclude(seen: &Observation, status: &mut KVClusterStatus) {
 pub(super) const TRUE: &str = "True";
 pub(super) const FALSE: &str = "False";
 pub(super) const UNKNOWN: &str = "Unknown";
-
-/// Whether clients are served, as far as the operator knows. Where nobody can be asked, what was known stays for a while, since nodes need no operator.
-fn available(seen: &Observation, status: &KVClusterStatus) -> &'static str {
-    let has = |class: ErrorClass| status.problems.iter().any(|problem| problem.class == class);
-    // Without a quorum nobody serves, volumes that were rolled back take no writes, and without a ready pod no client connects.
-    let is_down = [ErrorClass::QuorumLost, ErrorClass::VolumesBehind, ErrorClass::NoReadyPods].into_iter().any(has);
-    if status.phase != ClusterPhase::Running || is_down {
-        return FALSE;
-    }
-    let mut silent = status.members.iter().filter(|member| member.silent_since.is_some() && member.store.is_some());
-    let is_lasting = silent.all(|member| health::is_silent_for_long(seen, member));
-    match &status.shards {
-        Some(shards) if shards.led == shards.total => TRUE,
-        Some(shards) if shards.unknown > 0 && has(ErrorClass::NodesSilent) && is_lasting => UNKNOWN,
-        _ => {
-            let before = seen.cluster.status.iter().flat_map(|status| &status.conditions).find(|condition| condition.type_ == "Ready");
-            [FALSE, UNKNOWN].into_iter().find(|value| before.is_some_and(|before| before.status == *value)).unwrap_or(TRUE)
-        }
-    }
-}
 
 pub(super) fn condition(seen: &Observation, kind: &str, value: &str, reason: &str, message: &str) -> Condition {
     let before = seen.cluster.status.iter().flat_map(|status| &status.conditions).find(|condition| condition.type_ == kind);

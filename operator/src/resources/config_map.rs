@@ -9,7 +9,7 @@ use crate::{
     origin, sizing,
 };
 use k8s_openapi::api::core::v1::ConfigMap;
-use strata_crds::{KVCluster, KVObjectStoreSpec, OnStoreDown, Period, ReadFrom, Reads, Size, TlsMode};
+use strata_crds::{KVCluster, KVObjectStoreSpec, OnStoreDown, Period, ReadFrom, Reads, Scrub, Size, TlsMode};
 
 /// The file's name in the ConfigMap.
 pub(super) const FILE: &str = "node.toml";
@@ -72,7 +72,7 @@ fn file(cluster: &KVCluster, stores: Stores<'_>, volume_bytes: Option<u64>) -> S
          {}\n[raft]\n\
          leases = {}\n{staleness}{plain}\
          \n[limits]\n\
-         connections = {}\n{}{}{}{}{}",
+         connections = {}\n{}{}{}{}{}{}",
         traces.unwrap_or_default(),
         client_access(cluster),
         cluster.spec.leases,
@@ -81,11 +81,17 @@ fn file(cluster: &KVCluster, stores: Stores<'_>, volume_bytes: Option<u64>) -> S
         size("write_buffer_bytes", sizing::write_buffer_bytes(&cluster.spec)),
         size("log_bytes", Some(sizing::log_bytes(&cluster.spec, volume_bytes))),
         size("disk_reserve_bytes", limits.disk_reserve.bytes()),
+        cluster.spec.scrub.as_ref().map(scrub).unwrap_or_default(),
         stores
             .archive
             .map(|store| archive(cluster, store, volume_bytes) + &stores.source.map(source).unwrap_or_default())
             .unwrap_or_default(),
     )
+}
+
+fn scrub(scrub: &Scrub) -> String {
+    let seconds = (scrub.interval.millis().unwrap_or(u64::MAX) / 1_000).min(365 * 86_400);
+    format!("\n[scrub]\ninterval_seconds = {}\n", if scrub.enabled { seconds } else { 0 })
 }
 
 /// Who gets in on the client ports.

@@ -36,6 +36,7 @@
 //! shard 0 leaderless 6000                no replica that reports has known a leader for so many milliseconds
 //! pod orders-a-0 unreachable REASON      it runs, and the operator cannot ask it
 //! pod orders-a-0 missing 11               it is silent, and the other nodes have not heard it for so many minutes
+//! pod orders-a-0 joined                  its store belongs to cluster shop and incarnation 7, and has no replicas
 //! pod orders-a-0 reloads                 its node reads the certificates that are mounted now
 //! secret authority deleted               or `certificates`: somebody deleted the Secret
 //! annotation monday                      somebody asks for other certificates

@@ -40,7 +40,7 @@ fn the_status_says_when_writes_wait_for_a_second_zone() {
         let replicas = seen.reports.values_mut().flat_map(|report| &mut report.shards);
         replicas.flat_map(|replica| replica.progress.iter_mut().take(lagging)).for_each(|progress| progress.behind_millis = Some(60_000));
         (0..5).for_each(|_| pass(&mut seen));
-        seen.cluster.status.iter().flat_map(|status| &status.problems).any(|problem| problem.class == ErrorClass::SecondZoneMissing)
+        crate::readiness::ready_after(&mut seen, 0) == "False SecondZoneMissing"
     };
     let steps = [("{zones: 2}", 0), ("{zones: 2}", 1), ("{zones: 2}", 2), ("null", 2)];
     assert_eq!(steps.map(|(durability, lagging)| is_said(durability, lagging)), [false, false, true, false]);

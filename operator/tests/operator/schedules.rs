@@ -99,3 +99,13 @@ fn a_schedule_that_is_suspended_or_invalid_changes_nothing_and_says_why() {
         assert_eq!(shop.names(), ["nightly-20260301-0000", "nightly-20260302-0000"]);
     }
 }
+
+#[test]
+fn a_schedule_that_loses_keep_for_deletes_nothing_sooner() {
+    let mut shop = Namespace::with("0 3 * * *");
+    shop.schedule.spec.keep_for = Some(strata_crds::Period("8760h".to_owned()));
+    shop.days(40, JobPhase::Complete);
+    shop.schedule.spec.keep_for = None;
+    shop.days(1, JobPhase::Complete);
+    assert_eq!(shop.names().len(), 42);
+}

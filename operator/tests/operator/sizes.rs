@@ -107,3 +107,13 @@ fn loops_are_a_variable_which_older_nodes_ignore() {
         assert!(!configuration(&seen.cluster, Stores::of(None)).contains("loops"));
     }
 }
+
+#[test]
+fn only_a_declared_scrub_reaches_the_configuration() {
+    let mut cluster = declaring("{}", "{}").cluster;
+    for (scrub, expected) in [("null", None), ("{}", Some("604800")), ("{interval: 24h}", Some("86400")), ("{enabled: false}", Some("0"))] {
+        cluster.spec.scrub = crate::jobs::yaml(scrub);
+        let file = strata_operator::resources::configuration(&cluster, strata_operator::resources::Stores { archive: None, source: None });
+        assert_eq!(file.split_once("[scrub]\ninterval_seconds = ").map(|(_, seconds)| seconds.trim()), expected);
+    }
+}

@@ -26,7 +26,7 @@ fn standby() -> Observation {
     let mut seen = serving();
     seen.cluster.status.get_or_insert_default().phase = ClusterPhase::Running;
     let spec = &mut seen.cluster.spec;
-    (spec.feature_level, spec.changes, spec.role, spec.mirror) = (Some(6), true, Role::Standby, yaml("{address: 'east:6379'}"));
+    (spec.feature_level, spec.changes, spec.role, spec.mirror) = (Some(6), Some(true), Some(Role::Standby), yaml("{address: 'east:6379'}"));
     let position_ms = seen.now.as_millisecond().cast_unsigned();
     report(&mut seen, |stream| {
         *stream = StreamReport { is_standby: true, position_ms, mirror: says("Following"), ..StreamReport::default() }
@@ -64,7 +64,7 @@ fn settled(seen: &mut Observation) -> String {
 fn a_promotion_waits_while_there_is_a_mirror_and_says_once_what_it_loses_without() {
     let mut seen = standby();
     assert_eq!(settled(&mut seen), "Standby Standby True Following");
-    seen.cluster.spec.role = Role::Primary;
+    seen.cluster.spec.role = Some(Role::Primary);
     assert_eq!(settled(&mut seen), "Successor Promoting False PromotionPending");
     seen.cluster.spec.mirror = None;
     let events = |seen: &Observation| forced_promotions(&status(seen), &decide(seen).status).concat();
@@ -109,7 +109,7 @@ fn a_steady_lag_is_no_news_and_a_shard_without_a_leader_lags() {
 fn a_role_changes_during_a_rollout_and_before_tables_do() {
     let mut seen = standby();
     seen.pods.values_mut().for_each(|pod| pod.is_outdated = true);
-    (seen.cluster.spec.role, seen.cluster.spec.tables) = (Role::Primary, vec![yaml(STANDBY_TABLE)]);
+    (seen.cluster.spec.role, seen.cluster.spec.tables) = (Some(Role::Primary), vec![yaml(STANDBY_TABLE)]);
     for expected in [None, Some(StreamRole::Standby)] {
         pass(&mut seen);
         assert_eq!([0, 1].map(|id| catalog(&seen).role_of(TableId(id))), [Some(StreamRole::Successor), expected]);
@@ -206,6 +206,45 @@ fn a_mirror_comes_and_goes_without_a_change_to_the_nodes() {
     };
     assert_eq!(changed(&seen), ["NetworkPolicy", "Deployment"]);
     seen.applied.extend(["orders-default-mirror", "a-copy"].map(|name| (("Deployment".to_owned(), name.to_owned()), String::new())));
-    (seen.cluster.spec.role, seen.cluster.spec.mirror) = (Role::Primary, None);
+    (seen.cluster.spec.role, seen.cluster.spec.mirror) = (Some(Role::Primary), None);
     assert_eq!(changed(&seen), ["remove orders-default-mirror"]);
+}
+
+#[test]
+fn a_standby_whose_manifest_loses_fields_stays_a_standby() {
+    for (role, changes, expected) in [
+        (Role::Standby, Some(true), "Standby Standby"),
+        (Role::Standby, None, "Standby Standby"),
+        (Role::Standby, Some(false), "Standby Standby"),
+        (Role::Primary, None, "Successor Promoting"),
+    ] {
+        let mut seen = standby();
+        seen.cluster.spec.role = Some(role);
+        pass(&mut seen);
+        (seen.cluster.spec.role, seen.cluster.spec.mirror, seen.cluster.spec.changes) = (None, None, changes);
+        assert_eq!(settled(&mut seen), format!("{expected} False RoleMissing"));
+        (seen.cluster.spec.role, seen.cluster.spec.changes) = (Some(Role::Primary), None);
+        assert_eq!(settled(&mut seen), "Primary Promoting False ForcedPromotion");
+    }
+}
+
+#[test]
+fn a_promotion_that_ends_the_stream_does_not_wait_for_new_tables() {
+    let mut seen = standby();
+    let spec = &mut seen.cluster.spec;
+    (spec.role, spec.mirror, spec.changes, spec.tables) = (Some(Role::Primary), None, Some(false), vec![yaml("{name: carts, shards: 1}")]);
+    pass(&mut seen);
+    assert!(catalog(&seen).streams.is_empty() && catalog(&seen).tables.is_empty());
+}
+
+#[test]
+fn a_restore_keeps_a_role_that_the_manifest_omits() {
+    for (last, changes, expected) in [(status(&standby()).mirror, None, "Standby"), (None, Some(true), "Successor")] {
+        let mut seen = seen_after(&format!("archive\nbucket holds 7 of old-uid until 9000\n{NODES}> look"));
+        (seen.cluster.status.get_or_insert_default().mirror, seen.cluster.spec.changes) = (last, changes);
+        pass(&mut seen);
+        let text = decide(&seen).acts.into_iter().find_map(|act| if let Act::Persist(state) = act { state.plan.document } else { None });
+        let first = ClusterDocument::decode(text.expect("it begins").as_bytes()).expect("it is a document");
+        assert_eq!(first.settings[STREAMS_SETTING][""], expected);
+    }
 }

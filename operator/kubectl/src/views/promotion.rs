@@ -35,7 +35,8 @@ pub enum Next {
 
 impl<'a> Side<'a> {
     pub fn of(cluster: &'a KVCluster, table: &str) -> Result<Side<'a>> {
-        let spec = cluster.spec.streams().find(|stream| stream.table == table && stream.changes);
+        let has_stream = cluster.status.as_ref().is_some_and(|status| status.stream(table).is_some());
+        let spec = cluster.spec.streams().find(|stream| stream.table == table && (stream.changes == Some(true) || has_stream));
         let spec = spec.ok_or_else(|| format!("KVCluster {} has no table {table} with changes: check --table", name(cluster)))?;
         Ok(Side { cluster, spec })
     }
@@ -44,6 +45,12 @@ impl<'a> Side<'a> {
     fn status(&self) -> Option<&'a StreamStatus> {
         let status = self.cluster.status.as_ref().filter(|status| self.cluster.metadata.generation == Some(status.observed_generation));
         status?.stream(self.spec.table)
+    }
+
+    /// The declared role. Without one, a standby stays a standby.
+    fn role(&self) -> Role {
+        let is_standby = self.status().is_some_and(|status| status.position.is_some());
+        self.spec.role.unwrap_or(if is_standby { Role::Standby } else { Role::Primary })
     }
 
     fn level(&self) -> Option<i32> {
@@ -65,7 +72,10 @@ impl<'a> Side<'a> {
             json!({"op": "test", "path": "/metadata/generation", "value": self.cluster.metadata.generation}),
             json!({"op": "add", "path": format!("{at}/role"), "value": role}),
         ];
-        steps.into_iter().chain(removes_mirror.then(|| json!({"op": "remove", "path": format!("{at}/mirror")}))).collect()
+        steps
+            .into_iter()
+            .chain((removes_mirror && self.spec.mirror.is_some()).then(|| json!({"op": "remove", "path": format!("{at}/mirror")})))
+            .collect()
     }
 }
 
@@ -78,8 +88,8 @@ impl fmt::Display for Side<'_> {
 /// The next step of a forced promotion. A table that is a primary already keeps its mirror.
 pub fn forced(new: &Side<'_>) -> Next {
     match new.status() {
-        Some(status) if status.role == CurrentRole::Primary && new.spec.role == Role::Primary => Next::Done,
-        _ if new.spec.mirror.is_some() => Next::Promote,
+        Some(status) if status.role == CurrentRole::Primary && new.role() == Role::Primary => Next::Done,
+        _ if new.spec.mirror.is_some() || new.spec.role.is_none() => Next::Promote,
         _ => Next::Wait(format!("waiting for all shards of {new} to take writes")),
     }
 }
@@ -98,7 +108,7 @@ pub fn planned(new: &Side<'_>, old: &Side<'_>) -> Result<Next> {
     };
     let wait = |what: &str, of: &StreamStatus| Ok(Next::Wait(format!("waiting for {what} ({}: {})", of.reason, of.message)));
     let is_following = [StreamStatus::FOLLOWING, StreamStatus::PROMOTION_PENDING].contains(&&heir.reason[..]);
-    match (new.spec.role, old.spec.role) {
+    match (new.role(), old.role()) {
         (Role::Primary, Role::Standby) if heir.follows == heir.id && source.follows == heir.id => {
             Ok(Next::Wait(format!("{new} was demoted, and {old} has not taken over: finish that switchover before you switch back")))
         }
@@ -210,6 +220,15 @@ mod tests {
         assert_eq!(side(&west).dependency(), None);
         west.status.get_or_insert_default().depends_on_source = serde_yaml_ng::from_str("{absentBytes: 3, deferredBytes: 4}").ok();
         assert!(side(&west).dependency().is_some_and(|warning| warning.contains("keep that bucket")));
+    }
+
+    #[test]
+    fn force_promotes_a_standby_whose_manifest_lost_its_fields() {
+        let mut west = cluster("west", STANDBY);
+        let table = &mut west.spec.tables[1];
+        (table.role, table.mirror, table.changes) = (None, None, None);
+        assert_eq!(forced(&side(&west)), Next::Promote);
+        assert_eq!(side(&west).patch(Role::Primary, true).get(3), None, "there is no mirror to remove");
     }
 
     #[test]

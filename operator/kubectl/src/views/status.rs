@@ -2,7 +2,7 @@
 
 use super::{View, cell, fields, section, size, table};
 use serde::Serialize;
-use strata_crds::{KVCluster, KVClusterStatus, MemberStatus, RecoveryStatus, ShardsStatus, StreamStatus, WorkStatus};
+use strata_crds::{KVCluster, KVClusterStatus, MemberStatus, RecoveryStatus, ScrubStatus, ShardsStatus, StreamStatus, WorkStatus};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -35,6 +35,7 @@ impl View for Status {
             ),
             ("Phase", Some(format!("{:?}", status.phase))),
             ("Ready", ready.map(|ready| format!("{} ({})", ready.status, ready.reason))),
+            ("Warning", status.conditions.iter().find(|one| one.type_ == "ReplicasSpread").map(|one| one.message.clone())),
             ("Nodes", status.nodes_ready.clone()),
             ("Shards", status.shards.as_ref().map(shards)),
             ("Feature level", status.feature_level.map(|level| format!("{} (supported: {})", level.current, cell(level.supported)))),
@@ -56,6 +57,7 @@ impl View for Status {
             table(["POD", "ZONE", "STATE", "VERSION", "LEADERS", "REPLICAS", "DISK"], status.members.iter().map(member)),
             section("Tables", status.tables.iter().map(|table| format!("{}: {:?}, {} shards", table.name, table.phase, table.shards))),
             section("Roles", status.mirror.iter().flat_map(|mirror| &mirror.tables).map(role)),
+            section("Last scrub", status.members.iter().filter_map(scrub)),
             section("Problems", problems),
             section("Gaps in the archive", status.recovery.iter().flat_map(|recovery| &recovery.gaps)),
             section(
@@ -78,17 +80,24 @@ fn role(StreamStatus { table, role, lag_seconds, reason, message, .. }: &StreamS
     format!("{table}: {role:?}{lag}{mirror}")
 }
 
+fn scrub(member: &MemberStatus) -> Option<String> {
+    let ScrubStatus { completed, damaged_files, findings } = member.scrub.as_ref()?;
+    let findings = if findings.is_empty() { String::new() } else { format!(": {}", findings.join("; ")) };
+    Some(format!("{}: {}, {damaged_files} damaged files{findings}", member.pod, completed.0))
+}
+
 fn recovery(recovery: &RecoveryStatus) -> String {
     let [earliest, latest] = [&recovery.earliest, &recovery.latest].map(|time| cell(time.as_ref().map(|time| time.0)));
     format!("{earliest} to {latest}, {} not archived", size(recovery.bytes_at_risk))
 }
 
 fn member(member: &MemberStatus) -> [String; 7] {
+    let state = if member.quarantine.is_some() { "Quarantined".to_owned() } else { format!("{:?}", member.state) };
     let if_reported = |count: i32| cell(member.silent_since.is_none().then_some(count));
     [
         member.pod.clone(),
         cell(Some(&member.zone)),
-        format!("{:?}{}", member.state, if member.leaving { ",Leaving" } else { "" }),
+        format!("{state}{}", if member.leaving { ",Leaving" } else { "" }),
         cell(member.version.as_ref()),
         if_reported(member.leaders),
         if_reported(member.replicas),

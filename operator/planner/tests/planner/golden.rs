@@ -8,7 +8,7 @@
 //!                                          `on-m1` for one whose machine is known
 //! shard 0 on a1* b1 c1-5000 d1+            a1 leads, c1 lags by 5000 entries, d1 is a learner; a last word `joint` says so
 //! shards 0-3 of 4 on a1* b1 c1             several alike; `of` is how many cover the table, 16 where not said
-//! shard 0 on a1* b1 c1!                    the replica on c1 stopped
+//! shard 0 on a1* b1 c1!                    the replica on c1 stopped; `c1?` is damaged
 //! shard 0 on a1* b1 c2=1025                the member on c2 has the id 1025; otherwise ids count from 1
 //! archive behind
 //! evictions allowed                        the budget was not seen closed; `refused`, as it is from the beginning, that it was
@@ -137,10 +137,11 @@ impl Script {
             for (word, peer) in words.iter().filter(|word| **word != "joint").zip(1..) {
                 let (word, peer) = word.split_once('=').map_or((*word, peer), |(word, peer)| (word, number(peer)));
                 let (name, lag) = word.split_once('-').map_or((word, 0), |(name, lag)| (name, number(lag)));
-                let mut member = voter(peer, store(name.trim_end_matches(['*', '+', '!'])));
+                let mut member = voter(peer, store(name.trim_end_matches(['*', '+', '!', '?'])));
                 (member.matched, member.applied) = (Some(COMMITTED - lag), Some(COMMITTED - lag));
                 member.is_voter = !name.contains('+');
                 member.is_stopped = name.contains('!');
+                member.is_damaged = name.contains('?');
                 let is_heard = self.world.view.nodes.get(&member.store).is_some_and(|node| node.is_fresh(&self.world.policy));
                 member.is_active = is_heard && !member.is_stopped;
                 leader = leader.or(name.ends_with('*').then_some(PeerId(peer)));

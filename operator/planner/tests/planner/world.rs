@@ -42,7 +42,7 @@ pub fn node(zone: &str, state: NodeState) -> NodeView {
 /// A member that has everything.
 pub fn voter(peer: u64, store: StoreId) -> MemberView {
     let (matched, applied) = (Some(COMMITTED), Some(COMMITTED));
-    MemberView { peer: PeerId(peer), store, is_voter: true, matched, applied, is_active: true, is_stopped: false }
+    MemberView { peer: PeerId(peer), store, is_voter: true, matched, applied, is_active: true, is_stopped: false, is_damaged: false }
 }
 
 /// A shard of the default table, the `ordinal`-th of `count`.

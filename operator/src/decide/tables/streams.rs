@@ -6,8 +6,9 @@ use crate::{
     names::Names,
     tables,
 };
+use std::collections::BTreeMap;
 use strata_base::{FeatureLevel, StreamRole};
-use strata_crds::{DEFAULT_TABLE, ErrorClass, Role};
+use strata_crds::{CurrentRole, DEFAULT_TABLE, ErrorClass, Role};
 use strata_node_api::{Catalog, TableState};
 
 /// What a mirror may do in its own cluster.
@@ -18,7 +19,10 @@ impl Pass<'_> {
     pub(super) fn declare_streams(&mut self) {
         for stream in self.seen.cluster.spec.streams() {
             let key = roles::key(stream.table);
-            match roles::declared(&stream) {
+            // A successor whose shards have all taken over is a primary.
+            let is_primary = self.decision.status.stream(stream.table).is_some_and(|now| now.role == CurrentRole::Primary);
+            let present = self.catalog.streams.get(key).map(|role| if is_primary { StreamRole::Primary } else { *role });
+            match roles::wanted(&stream, present) {
                 None => drop(self.next.streams.remove(key)),
                 Some(role) if self.has_streams() => drop(self.next.streams.insert(key.to_owned(), role)),
                 // The level is on its way, or the status says why not.
@@ -44,12 +48,12 @@ impl Pass<'_> {
         }
     }
 
-    /// A serving table's new role goes into a version of its own: one that also changes tables or splits would wait for the bucket.
+    /// A serving table's new role, or the end of its stream, goes into a version of its own: one that also changes tables or splits would wait for the bucket.
     pub(super) fn put_roles_first(&mut self) {
         let serves = |name: &String| name.is_empty() || self.catalog.named(name, TableState::Serving).is_some();
-        let changed = self.next.streams.iter().filter(|(name, _)| serves(name) && self.catalog.streams.contains_key(*name));
-        let mut streams = self.catalog.streams.clone();
-        streams.extend(changed.map(|(name, role)| (name.clone(), *role)));
+        let next =
+            |(name, role): (&String, &StreamRole)| Some((name.clone(), if serves(name) { *self.next.streams.get(name)? } else { *role }));
+        let streams: BTreeMap<_, _> = self.catalog.streams.iter().filter_map(next).collect();
         if streams != self.catalog.streams {
             self.next = Catalog { streams, users: self.next.users.clone(), ..self.catalog.clone() };
         }
@@ -68,7 +72,7 @@ impl Pass<'_> {
     }
 
     fn is_declared_standby(&self, name: &str) -> bool {
-        tables::declared(self.seen, name).is_some_and(|spec| spec.role == Role::Standby)
+        tables::declared(self.seen, name).is_some_and(|spec| spec.role == Some(Role::Standby))
     }
 
     fn has_streams(&self) -> bool {

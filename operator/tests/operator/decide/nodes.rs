@@ -12,10 +12,9 @@ impl World {
         node.epoch = node.epoch.max(order.epoch);
         match &order.order {
             OrderKind::Join => node.state = NodeState::Member { cluster: order.cluster.clone(), incarnation: order.incarnation },
-            OrderKind::Directory { .. } => {}
+            OrderKind::Directory { .. } | OrderKind::ForceMembers { .. } => {}
             OrderKind::DiscardStore { .. } | OrderKind::AcceptLoss { .. } => node.integrity.quarantine = None,
             OrderKind::Ban { stores } => node.banned.extend(stores),
-            OrderKind::ForceMembers { .. } => {}
             OrderKind::ChangeCatalog { catalog } => node.tables.get_or_insert_default().catalog = catalog.clone(),
             OrderKind::ChangeMembers { shard, changes, .. } => self.change_members(*shard, order.store, changes),
             OrderKind::RecordBackup { .. } | OrderKind::ReleaseBackup { .. } => {}

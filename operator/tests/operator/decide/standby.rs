@@ -8,7 +8,7 @@ impl World {
         let (spec, east) = (&mut self.seen.cluster.spec, Reference { name: "east".to_owned() });
         match words {
             ["standby"] => {
-                (spec.feature_level, spec.changes, spec.role, spec.mirror) = (None, true, yaml("Standby"), yaml("{address: 'a:1'}"))
+                (spec.feature_level, spec.changes, spec.role, spec.mirror) = (None, Some(true), yaml("Standby"), yaml("{address: 'a:1'}"))
             }
             ["sourceStoreRef"] => spec.bootstrap.source_store_ref = Some(east),
             ["source", "at", url] => {

@@ -1,7 +1,7 @@
 //! Sentences about what befalls a cluster that serves: silence, replicas that are behind, lost Secrets and a lost state.
 
 use super::World;
-use strata_node_api::{Copied, Heard, ShardRole, Trust};
+use strata_node_api::{Copied, Heard, NodeState, ShardRole, Trust};
 use strata_operator::{
     decision::CertificateStep,
     names::ANNOTATION_ROTATE,
@@ -22,6 +22,10 @@ impl World {
                     node.uptime_millis = u64::MAX;
                     node.heard = vec![Heard { store, millis_ago: minutes * 60_000 }];
                 }
+            }
+            ["pod", pod, "joined"] => {
+                self.node(pod).state = NodeState::Member { cluster: "shop".to_owned(), incarnation: strata_base::IncarnationId(7) };
+                self.node(pod).shards.clear();
             }
             ["pod", pod, "reloads"] => {
                 let mounted = self.seen.secrets.nodes.clone().expect("there are certificates");

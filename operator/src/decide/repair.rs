@@ -1,0 +1,42 @@
+//! Gives up stores that shards still name: quarantined ones, those of deleted machines, and what is left after all disks were lost.
+//!
+//! Nothing is deleted unless this pass has seen its data elsewhere: on a majority of sound replicas, or in the bucket.
+
+pub(super) mod machines;
+pub(super) mod quarantine;
+pub(super) mod total_loss;
+
+use crate::{decision::Act, life::Life, limits::LOSS_CONFIRMED_SECONDS, observation::Observation, places, tables, view};
+use std::collections::BTreeSet;
+use strata_base::ShardId;
+use strata_crds::ErrorClass;
+use strata_node_api::{ShardRole, Table};
+use strata_planner::View;
+
+/// Whether every shard that clients depend on has a leader and a majority of sound copies on the stores that report. Nobody knows what a store
+/// holds that does not report, so all shards count.
+pub(super) fn are_all_shards_safe(seen: &Observation, life: &Life, view: &View) -> bool {
+    let (policy, catalog) = (view::policy(&seen.cluster), tables::catalog(seen));
+    let safe: BTreeSet<ShardId> =
+        view.shards.iter().filter(|shard| view.has_sound_majority(shard, &policy)).map(|shard| shard.shard).collect();
+    let mut listed = catalog.tables.iter().filter(|table| tables::is_in_use(catalog, table.id)).flat_map(Table::shard_ids);
+    // By the slots of leaders: a follower that has missed a split still reports those of both halves.
+    let uncovered = tables::uncovered(seen, life, |_, replica| replica.role == ShardRole::Leader && safe.contains(&replica.shard));
+    uncovered.is_empty() && listed.all(|shard| safe.contains(&shard))
+}
+
+/// For how long every pass has found a problem of this class, in milliseconds.
+fn lasted_millis(seen: &Observation, class: ErrorClass) -> i128 {
+    let known = seen.cluster.status.iter().flat_map(|status| &status.problems).find(|problem| problem.class == class);
+    known.map_or(0, |problem| seen.now.duration_since(problem.since.0).as_millis())
+}
+
+fn is_confirmed(seen: &Observation, class: ErrorClass) -> bool {
+    lasted_millis(seen, class) >= i128::from(LOSS_CONFIRMED_SECONDS) * 1_000
+}
+
+/// Deletes a pod and its claim, so that the StatefulSet makes both anew.
+fn replace_volume(seen: &Observation, pod: &str) -> [Act; 2] {
+    let (claim, pod) = (places::claim_of(pod), pod.to_owned());
+    [Act::Release { claim }, if seen.reports.contains_key(&pod) { Act::Restart { pod } } else { Act::Discard { pod } }]
+}
