@@ -226,6 +226,24 @@ fn wrong_credentials_and_a_restored_source_stop_the_mirror() -> Result<(), Failu
 }
 
 #[test]
+fn a_standby_restored_during_its_promotion_waits_for_the_demotion() -> Result<(), Failure> {
+    play_pair("a_standby_restored_during_its_promotion_waits_for_the_demotion", Options::one_node(2), async |east, west, _| {
+        west.order_role(Some(Successor)).await?;
+        west.until_archived().await?;
+        west.lose_everything().await?;
+        restore(west, west, Successor).await?;
+        expect(west, &[("INCR n:1", "-READONLY")]).await?;
+        expect(east, &[("ACL SETUSER west on >secret %R~* +mirror|status +mirror|read", "OK"), ("INCR n:1", "2")]).await?;
+        let _mirrors = [mirror_as("west@", "secret", east, west)?, mirror(west, east)?];
+        east.set_role(Some(Standby)).await?;
+        until_reported(west, "the successor is promoted", |shards| shards.iter().all(|shard| !shard.is_standby)).await?;
+        expect(west, &[("INCR n:1", "3")]).await?;
+        until_caught_up(east).await?;
+        hold_the_same(&[port(west)], port(east)).await
+    })
+}
+
+#[test]
 fn after_a_forced_promotion_neither_side_changes_the_other() -> Result<(), Failure> {
     play_pair("after_a_forced_promotion_neither_side_changes_the_other", Options::one_node(2), async |east, west, _| {
         expect(east, &[("MSET a east b east", "OK")]).await?;

@@ -97,7 +97,8 @@ impl Wanted {
     /// The role that a shard is to have now.
     fn role_after(&self, state: &State) -> (Role, Takeover) {
         let is_own = state.stream == self.stream;
-        let is_following = is_own && state.role == Role::Standby && state.takeover != Takeover::Ready;
+        // A restored standby waits like any other, even if it was ready: the demotion that it saw may be over.
+        let is_following = state.role == Role::Standby && !(is_own && state.takeover == Takeover::Ready);
         match self.role {
             _ if is_own && state.catalog_version > self.catalog_version => (state.role, state.takeover),
             None => (Role::Off, Takeover::Unplanned),

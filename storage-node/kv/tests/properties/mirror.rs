@@ -177,6 +177,31 @@ fn a_demotion_that_is_over_promotes_nobody() {
 }
 
 #[test]
+fn a_restored_standby_takes_over_only_as_any_other_does() {
+    // It is restored while it follows, while it awaits the demotion, and just after it has seen one.
+    for steps in 0..3 {
+        let (mut source, mut standby) = (table(1, 1, Primary), table(2, 2, Standby));
+        if steps > 0 {
+            standby.declare(Some(Successor));
+        }
+        if steps > 1 {
+            source.declare(Some(Standby));
+        }
+        catch_up(&mut source, &mut standby);
+        source.declare(Some(Primary));
+        source.ask("SET k kept");
+        standby.stream = 3;
+        for (role, expected) in [(None, "OK"), (Some(Primary), "OK"), (Some(Standby), "READONLY"), (Some(Successor), "READONLY")] {
+            let mut restored = standby.clone();
+            restored.declare(role);
+            assert_eq!(code(restored.ask("SET k v")), expected, "as {role:?} after {steps} steps");
+        }
+        switch_over(&mut source, &mut standby);
+        assert_eq!(standby.ask("GETDEL k"), Reply::bulk("kept"));
+    }
+}
+
+#[test]
 fn a_batch_asks_for_its_cold_values_together() {
     let (mut source, mut standby) = (table(1, 1, Primary), table(2, 1, Standby));
     let append =
