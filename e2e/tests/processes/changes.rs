@@ -2,6 +2,7 @@
 
 mod history;
 mod programs;
+mod rights;
 mod standalone;
 mod under_faults;
 

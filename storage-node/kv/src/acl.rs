@@ -13,6 +13,7 @@
 
 mod access;
 pub(crate) mod categories;
+mod change_stream;
 mod file;
 mod newer;
 mod rights;

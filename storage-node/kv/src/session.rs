@@ -191,14 +191,25 @@ impl Session {
 
     /// Whether the rules of the connection's user allow a call; what they do not is remembered for ACL LOG.
     fn check(&self, user: &User, call: &Call, node: &dyn Node) -> Result<(), Denial> {
-        user.check(call, node.feature_level()).inspect_err(|denial| {
-            let (reason, object) = match denial {
-                Denial::Command(name) => ("command", Bytes::from_static(name.as_bytes())),
-                Denial::Key(_, key) => ("key", key.clone()),
-                Denial::Channel(_, channel) => ("channel", channel.clone()),
-            };
-            self.remember_refusal(reason, &object, &self.user, node);
-        })
+        user.check(call, node.feature_level()).inspect_err(|denial| self.remember_denial(denial, node))
+    }
+
+    /// Whether the user, as it is now, may read the change stream by a call that was admitted earlier.
+    pub fn check_change_stream(&mut self, call: &Call, node: &dyn Node) -> Result<(), ErrorReply> {
+        const GONE: ErrorReply = ErrorReply::fixed("NOPERM the user was removed or bound to another table during the call: log in again");
+        let users = node.users();
+        let user = users.shared(&self.user).filter(|user| self.follows(user) && self.table == user.table()).ok_or(GONE)?;
+        let checked = user.check_change_stream(call, node.feature_level());
+        checked.inspect_err(|denial| self.remember_denial(denial, node)).map_err(|denial| denial.change_stream_error())
+    }
+
+    fn remember_denial(&self, denial: &Denial, node: &dyn Node) {
+        let (reason, object) = match denial {
+            Denial::Command(name) => ("command", name.as_bytes()),
+            Denial::Key(_, key) => ("key", &key[..]),
+            Denial::Channel(_, channel) => ("channel", &channel[..]),
+        };
+        self.remember_refusal(reason, object, &self.user, node);
     }
 
     /// Remembers for ACL LOG that a user was refused something.

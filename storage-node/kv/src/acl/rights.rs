@@ -1,7 +1,7 @@
-//! The rules of a restricted user on their way to a shard, for calls that find out only there which keys and commands they use: scripts, KEYRANGE, SORT with patterns, and the change stream.
+//! The rules of a restricted user on their way to a shard, for calls that find out only there which keys and commands they use: scripts, KEYRANGE, and SORT with patterns.
 
 use super::{Names, User, selector::Selector};
-use crate::{change_stream, command::Call};
+use crate::command::Call;
 use bytes::Bytes;
 use std::sync::Arc;
 use strata_base::FeatureLevel;
@@ -16,9 +16,7 @@ pub struct Rights {
 impl Rights {
     /// Whether a call may use more than its arguments show.
     pub(crate) fn matter_for(call: &Call) -> bool {
-        call.spec.group == "scripting"
-            || matches!(call.spec.name, "sort" | "sort_ro" | "keyrange" | "mirror|read")
-            || change_stream::is_request(call)
+        call.spec.group == "scripting" || matches!(call.spec.name, "sort" | "sort_ro" | "keyrange")
     }
 
     /// Refuses a call that the user may not make, with the reason.
@@ -27,7 +25,7 @@ impl Rights {
     }
 
     /// Whether one set of rules allows the call, and to read every key.
-    pub fn allow_with_any_key(&self, call: &Call, level: FeatureLevel) -> bool {
+    pub(crate) fn allow_with_any_key(&self, call: &Call, level: FeatureLevel) -> bool {
         self.user.selectors.iter().any(|selector| selector.reads_all_keys() && selector.check(call, level).is_ok())
     }
 

@@ -210,7 +210,7 @@ impl Selector {
 
     /// Whether the rules allow a call.
     pub fn check(&self, call: &Call, level: FeatureLevel) -> Result<(), Denial> {
-        if !self.commands[usize::from(level >= FeatureLevel::REDIS_CATEGORIES)].allow(call) {
+        if !self.commands_at(level).allow(call) {
             return Err(Denial::Command(call.spec.name));
         }
         if let Scope::Some(patterns) = &self.keys {
@@ -239,6 +239,20 @@ impl Selector {
             }
         }
         Ok(())
+    }
+
+    fn commands_at(&self, level: FeatureLevel) -> &Commands {
+        &self.commands[usize::from(level >= FeatureLevel::REDIS_CATEGORIES)]
+    }
+
+    /// Whether a command is allowed with any first argument.
+    pub fn allows_command(&self, spec: &'static Spec, level: FeatureLevel) -> bool {
+        number_of(spec).is_some_and(|number| self.commands_at(level).allowed[number])
+    }
+
+    /// Whether one of the rules about commands is this one, in lowercase.
+    pub fn has_rule(&self, rule: &str) -> bool {
+        self.rules.iter().any(|known| known == rule)
     }
 
     /// Whether every key may be read.

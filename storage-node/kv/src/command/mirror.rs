@@ -1,6 +1,6 @@
 //! `MIRROR …`: the commands by which `strata-follow mirror` keeps a standby in step. Only STATUS is of use to people.
 //!
-//! READ needs the right to read all keys, and APPLY the right to write all keys.
+//! READ needs the right to read all keys, and either a rule that names it or the rights of a reader of the change stream. APPLY needs the right to write all keys.
 
 use super::{Call, Keys, Merge, Run, Spec};
 use crate::{

@@ -38,8 +38,16 @@ impl Connection {
                 return Ok(Some(Reply::Error(UNHEARD)));
             }
         }
+        if let Some(refusal) = self.refuse_reader(&call) {
+            return Ok(Some(refusal));
+        }
         self.socket.send(output).await?;
-        Ok(self.read_stream(&call).await)
+        // The user may lose its rights while the call waits.
+        Ok(self.read_stream(&call).await.map(|reply| self.refuse_reader(&call).unwrap_or(reply)))
+    }
+
+    fn refuse_reader(&mut self, call: &Call) -> Option<Reply> {
+        self.session.check_change_stream(call, &self.node.in_table(self.router.table_name())).err().map(Reply::Error)
     }
 
     /// None if the connection ends before there is a reply. All earlier replies are sent.
@@ -71,10 +79,6 @@ impl Connection {
 }
 
 async fn read(router: &Router, call: &Call) -> Result<Reply, ErrorReply> {
-    const NO_RIGHT: ErrorReply = ErrorReply::fixed("NOPERM the change stream shows all keys: give the user ~* or %R~*");
-    if call.rights.as_ref().is_some_and(|rights| !rights.allow_with_any_key(call, router.routes().catalog().feature_level)) {
-        return Err(NO_RIGHT);
-    }
     Ok(match call.spec.name {
         "mirror|read" => router.read_page(ReadRequest::decode(call.arguments[2].clone()).ok_or(MALFORMED)?).await,
         _ => router.read_events(&Request::parse(call)?).await,
