@@ -1,5 +1,7 @@
 //! Who leads what, as far as a node knows.
 
+pub mod coverage;
+
 use crate::{descriptor::Descriptor, host::ReadLease};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -52,6 +54,8 @@ pub struct RouteTable {
     nodes: BTreeMap<StoreId, NodeAddress>,
     /// The stores that were declared lost.
     pub banned: BTreeSet<StoreId>,
+    /// The peers that may run a build from before feature level 7.
+    older_builds: BTreeSet<StoreId>,
     /// The boot id of this process, a random number.
     pub boot_id: u64,
     /// What turns this node's monotonic time into about that of the cluster, in milliseconds.
@@ -141,6 +145,12 @@ impl RouteTable {
     /// Replaces the nodes.
     pub fn set_nodes(&mut self, nodes: &[NodeAddress]) {
         self.nodes = nodes.iter().map(|node| (node.store, node.clone())).collect();
+        self.older_builds.retain(|store| self.nodes.contains_key(store));
+    }
+
+    /// Notes whether a peer may run a build from before feature level 7. Returns whether that is news.
+    pub fn learn_build(&mut self, peer: StoreId, is_older: bool) -> bool {
+        if is_older { self.older_builds.insert(peer) } else { self.older_builds.remove(&peer) }
     }
 
     /// A node's addresses.

@@ -5,6 +5,7 @@
 //!
 //! `make clients` also runs applications with large payloads or a client-side cache. Each takes the plain port of a node, checks its own results once, and exits with 0 if they are right.
 
+use crate::{clients::python_with_redis, serving::all_keys};
 use futures_util::StreamExt;
 use redis::{RedisResult, cmd};
 use std::{
@@ -17,6 +18,7 @@ use std::{
 use strata_e2e::{
     failure::Failure,
     harness::{child::Ward, process::Options, wait},
+    place::home,
     say::say,
     scene::play,
 };
@@ -48,12 +50,12 @@ impl Rounds {
         move |line| rounds.lock().entry(client).or_default().push(line)
     }
 
-    /// Waits until every client has had twenty more good rounds.
+    /// Waits until every client has had twenty more rounds without an error.
     async fn go_on(&self) -> Result<(), Failure> {
         let before: Vec<usize> = self.lock().values().map(Vec::len).collect();
         wait::until(Duration::from_secs(60), "all clients go on", async || {
             self.lock().iter().zip(&before).try_for_each(|((client, lines), before)| {
-                let good = lines[*before..].iter().filter(|line| *line == "ok").count();
+                let good = lines[*before..].iter().filter(|line| !line.starts_with("error: ")).count();
                 if good < 20 { Err(format!("{client} last said {:?}", lines.last())) } else { Ok(()) }
             })
         })
@@ -64,8 +66,10 @@ impl Rounds {
     fn judge(&self, during: &str) -> Result<(), Failure> {
         for (client, lines) in self.lock().iter_mut() {
             let (good, bad): (Vec<_>, Vec<_>) = lines.drain(..).partition(|line| line == "ok");
-            say(format!("{client} during {during}: rounds={} errors={} {}", good.len(), bad.len(), bad.first().map_or("", String::as_str)));
-            Failure::unless(bad.iter().all(|line| line.starts_with("error: ")), || format!("{client}: {bad:?}"))?;
+            let (errors, wrong): (Vec<_>, Vec<_>) = bad.into_iter().partition(|line| line.starts_with("error: "));
+            let first = errors.first().map_or("", String::as_str);
+            say(format!("{client} during {during}: rounds={} wrong={} errors={} {first}", good.len(), wrong.len(), errors.len()));
+            Failure::unless(wrong.is_empty(), || format!("{client}: {wrong:?}"))?;
         }
         Ok(())
     }
@@ -103,17 +107,48 @@ fn start_clients(plain: u16, cluster: u16, rounds: &Rounds) -> Result<JoinSet<()
     let Some(folder) = std::env::var_os("STRATA_CLIENTS") else { return Ok(clients) };
     for name in PROGRAMS {
         let mut command = Command::new(Path::new(&folder).join(name));
-        command.args([plain.to_string(), cluster.to_string()]).stdout(Stdio::piped()).kill_on_drop(true);
-        let (mut child, tell) = (command.spawn().map_err(Failure::of(format!("start {name}")))?, rounds.of(name));
-        clients.spawn(async move {
-            let mut lines = BufReader::new(child.stdout.as_mut().expect("it is piped")).lines();
-            while let Ok(Some(line)) = lines.next_line().await {
-                tell(line);
-            }
-            drop(child);
-        });
+        clients.spawn(start_program(name, command.args([plain.to_string(), cluster.to_string()]), rounds)?);
     }
     Ok(clients)
+}
+
+/// The future collects the program's lines, and kills it when dropped.
+fn start_program(name: &'static str, command: &mut Command, rounds: &Rounds) -> Result<impl Future<Output = ()> + use<>, Failure> {
+    let mut child = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().map_err(Failure::of(format!("start {name}")))?;
+    let tell = rounds.of(name);
+    Ok(async move {
+        let mut lines = BufReader::new(child.stdout.as_mut().expect("it is piped")).lines();
+        while let Ok(Some(line)) = lines.next_line().await {
+            tell(line);
+        }
+        drop(child);
+    })
+}
+
+#[test]
+fn redis_py_scans_every_key_or_fails() -> Result<(), Failure> {
+    let Some(python) = python_with_redis() else {
+        say("skipped: redis_py_scans_every_key_or_fails: python3 has no module redis (Debian package python3-redis)");
+        return Ok(());
+    };
+    play("redis_py_scans_every_key_or_fails", Options::three_nodes(6), async |scene| {
+        let (cluster, rounds, mut clients) = (&mut scene.cluster, Rounds::default(), JoinSet::new());
+        all_keys::fill(cluster).await?;
+        let mut command = Command::new(python);
+        command.arg(home().join("clients/redis-py/scans.py")).args([cluster.ports(0).cluster.to_string(), all_keys::KEYS.to_string()]);
+        clients.spawn(start_program("scan_iter", &mut command, &rounds)?);
+        rounds.go_on().await?;
+        cluster.kill(2);
+        rounds.go_on().await?;
+        cluster.restart(2).await?;
+        cluster.spread_leaders().await?;
+        rounds.go_on().await?;
+        for shard in cluster.shards().repeat(2) {
+            cluster.transfer_leader(shard).await?;
+        }
+        rounds.go_on().await?;
+        rounds.judge("a kill, a return and transfers")
+    })
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Clusters in health: both doors, every node, every shard.
 
+pub mod all_keys;
+
 use futures_util::{StreamExt, TryStreamExt, stream};
 use redis::Value;
 use std::{cell::Cell, time::Duration};

@@ -38,7 +38,7 @@
 //! | --- | --- | --- |
 //! | [`Keyed`](command::Run::Keyed) | the shard of [`Call::slot`](command::Call::slot) | the parts of [`Call::split`](command::Call::split), then [`Call::merge`](command::Call::merge) |
 //! | [`EveryShard`](command::Run::EveryShard) | the shards this node leads, then `merge` | every shard, then `merge` |
-//! | [`Cursor`](command::Run::Cursor) | the shard of `slot`, then [`redirect`](command::scan::redirect) | the shard of `slot` |
+//! | [`Cursor`](command::Run::Cursor) | the shards this node covers, by a [`handle`](command::scan::Cursor::handle) | the shard of `slot` |
 //! | [`Slot`](command::Run::Slot) | the shard of `slot` | refused by [`Session::admit`](session::Session::admit) |
 //! | [`AnyShard`](command::Run::AnyShard) | a shard this node leads, the others in turn while there is no value | likewise of all shards |
 //! | [`UntilArchived`](command::Run::UntilArchived) | every shard, again until its reply is late enough | the same |

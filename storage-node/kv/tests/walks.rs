@@ -7,7 +7,7 @@ use strata_base::{Hlc, SlotRange};
 use strata_kv::{
     Facts, Overlay, Reply, View,
     command::{self, Call, scan},
-    limits, slot,
+    limits,
     testing::MapStore,
 };
 
@@ -47,13 +47,12 @@ impl Table {
     }
 
     /// Walks by the given request, whose word `at` is the cursor; the pages.
-    fn walk(&mut self, words: &[&str], at: usize, next: &mut dyn FnMut(Reply) -> Reply) -> Vec<Vec<String>> {
-        let (mut cursor, mut pages) = ("0".to_owned(), Vec::new());
+    fn walk(&mut self, words: &[&str], at: usize) -> Vec<Vec<String>> {
+        let (mut cursor, mut pages) = (words[at].to_owned(), Vec::new());
         loop {
             let mut words = words.to_vec();
             words[at] = &cursor;
-            let reply = self.ask(&words);
-            let Reply::Array(parts) = next(reply) else { panic!("a page is an array") };
+            let Reply::Array(parts) = self.ask(&words) else { panic!("a page is an array") };
             let [Reply::Bulk(after), Reply::Array(page)] = &parts[..] else { panic!("a page is a cursor and items") };
             let text = |item: &Reply| {
                 if let Reply::Bulk(text) = item { String::from_utf8_lossy(text).into_owned() } else { panic!("an item is a string") }
@@ -76,24 +75,20 @@ proptest! {
         let mut table = Table::new(shards);
         let names: BTreeSet<String> = (0..keys).map(|key| if key % 3 == 0 { format!("{{tag{}}}{key}", key % tags) } else { format!("key{key}") }).collect();
         names.iter().for_each(|name| drop(table.ask(&["SET", name, "v"])));
-        let pages = table.walk(&["SCAN", "0", "COUNT", &count.to_string()], 1, &mut |reply| reply);
+        let pages = table.walk(&["SCAN", "0", "COUNT", &count.to_string()], 1);
         let seen: Vec<String> = pages.into_iter().flatten().collect();
         prop_assert_eq!(seen.len(), names.len(), "no key comes twice");
         prop_assert_eq!(seen.into_iter().collect::<BTreeSet<_>>(), names);
     }
 
     #[test]
-    fn a_redirected_scan_sees_the_keys_of_its_own_shards(keys in 0..80_usize, count in 1..10_usize, mine in 0..2_usize) {
-        let mut table = Table::new(6);
-        let names: BTreeSet<String> = (0..keys).map(|key| format!("key{key}")).collect();
+    fn an_unknown_handle_begins_a_scan_of_all_keys(shards in 1..9_u16, number: u32) {
+        let mut table = Table::new(shards);
+        // The empty key lies in the first slot.
+        let names: BTreeSet<String> = (0..40).map(|length| "k".repeat(length)).collect();
         names.iter().for_each(|name| drop(table.ask(&["SET", name, "v"])));
-        let ranges: Vec<SlotRange> = table.shards.iter().skip(mine).step_by(2).map(|(slots, _)| *slots).collect();
-        // The next slot of mine: the slot itself, or the first of a later range.
-        let next = |slot: u16| ranges.iter().find(|range| range.last() >= slot).map(|range| slot.max(range.first()));
-        let pages = table.walk(&["SCAN", "0", "COUNT", &count.to_string()], 1, &mut |reply| scan::redirect(reply, next));
-        let is_mine = |name: &String| ranges.iter().any(|range| range.contains(slot::slot_of(name.as_bytes())));
-        let seen: BTreeSet<String> = pages.into_iter().flatten().filter(is_mine).collect();
-        prop_assert_eq!(seen, names.into_iter().filter(is_mine).collect::<BTreeSet<_>>());
+        let pages = table.walk(&["SCAN", &scan::Cursor::handle(number).as_u64().to_string()], 1);
+        prop_assert_eq!(pages.into_iter().flatten().collect::<BTreeSet<_>>(), names);
     }
 
     #[test]
@@ -102,7 +97,7 @@ proptest! {
         for field in 0..fields {
             table.ask(&["HSET", "hash", &field.to_string(), "v"]);
         }
-        let pages = table.walk(&["HSCAN", "hash", "0", "COUNT", &count.to_string()], 2, &mut |reply| reply);
+        let pages = table.walk(&["HSCAN", "hash", "0", "COUNT", &count.to_string()], 2);
         prop_assert!(fields as u64 <= limits::SMALL_HASH_FIELDS_MAX || pages.iter().all(|page| page.len() <= count * 2));
         let seen: Vec<String> = pages.into_iter().flat_map(|page| page.into_iter().step_by(2)).collect();
         prop_assert_eq!(seen.len(), fields);
@@ -118,7 +113,7 @@ fn a_large_tag_comes_in_windows() {
         table.ask(&["SET", &format!("{{tag}}{key}"), "v"]);
     }
     table.ask(&["SET", "other", "v"]);
-    let pages = table.walk(&["SCAN", "0", "COUNT", "10"], 1, &mut |reply| reply);
+    let pages = table.walk(&["SCAN", "0", "COUNT", "10"], 1);
     assert_eq!(pages.iter().filter(|page| page.len() > 1).count(), 3, "two and a half pages' worth of one tag");
     assert!(pages.iter().all(|page| page.len() <= limits::SCAN_RECORDS_MAX));
     let seen: Vec<String> = pages.into_iter().flatten().collect();

@@ -267,6 +267,7 @@ impl Node {
         });
         self.tasks.spawn(listener::close_idle(node.clone()).map(Ok));
         let router = Router::new(self.host.clone(), self.peers.clone());
+        self.tasks.spawn(router.clone().watch_leaders().map(Ok));
         let (shared, asking) = (node.clone(), router.clone());
         self.tasks.spawn(async move {
             cluster_settings::follow(shared, asking).await;

@@ -1,6 +1,6 @@
 //! `CLUSTER …`: the cluster as its clients see it. Only on the cluster port; the plain one answers that cluster support is disabled.
 //!
-//! Every node is announced as the master of what it leads. A node that leads nothing is announced as a replica of the ranges it follows; one
+//! Every node is announced as the master of what it leads. A node that leads nothing may be announced as a replica of the ranges it follows; one
 //! that leads something never is, since clients keep one role per address.
 
 use super::{Keys, Run, Spec};

@@ -79,6 +79,11 @@ impl Cursor {
         Cursor { slot: if slot < SLOT_COUNT { slot } else { 0 }, ..Cursor::default() }
     }
 
+    /// A cursor for a walk whose state a node keeps. To anybody else it is an unknown ticket of the first slot, and begins a walk over all keys.
+    pub fn handle(number: u32) -> Cursor {
+        Cursor { slot: 0, h: number, window: Cursor::TICKET }
+    }
+
     fn window_of(key: &[u8]) -> u32 {
         ((xxh3_64(key) >> (u64::BITS - Self::WINDOW_BITS)) as u32).clamp(Self::FIRST_WINDOW, Self::TICKET - 1)
     }
@@ -89,25 +94,6 @@ pub(super) fn parse_cursor(text: &[u8]) -> Result<u64, ErrorReply> {
     let number = std::str::from_utf8(text).ok().filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
     let number = number.and_then(|text| text.parse().ok()).filter(|number| *number <= i64::MAX as u64);
     number.ok_or(ErrorReply::INVALID_CURSOR)
-}
-
-/// Makes the cursor of a SCAN's reply point at a slot that the connection may walk. `next_of` is given the slot that the walk goes on in, and
-/// says where to go on instead: that slot itself, a later one, or `None` where there is nothing left. (A cluster client asks every node for
-/// its own shards; see data-plane.md.)
-pub fn redirect(reply: Reply, next_of: impl FnOnce(u16) -> Option<u16>) -> Reply {
-    let Reply::Array(mut parts) = reply else { return reply };
-    if let Some(Reply::Bulk(text)) = parts.first()
-        && let Ok(cursor) = Cursor::parse(text)
-        && cursor != Cursor::default()
-    {
-        let next = match next_of(cursor.slot) {
-            Some(slot) if slot == cursor.slot => cursor,
-            Some(slot) => Cursor::at_slot(slot),
-            None => Cursor::default(),
-        };
-        parts[0] = Reply::bulk(next.as_u64().to_string());
-    }
-    Reply::Array(parts)
 }
 
 /// The options that the SCAN family shares.
@@ -191,7 +177,7 @@ fn page(cursor: &[u8], from_key: Option<&Bytes>, options: &[Bytes], view: &mut V
     }
     let options = Options::parse(options, true)?;
     let bound = view.keyspace().place_bound(begin.slot, begin.h);
-    // The cluster port may have moved the cursor to another slot.
+    // The cluster port of an older build may have moved the cursor to another slot.
     let resumed = from_key.filter(|key| key.starts_with(&bound));
     let (mut place, mut of_place) = (Place::new((begin.slot, begin.h), begin.window), resumed.map_or(0, |_| limits::SCAN_TAG_KEYS_MIN));
     let (mut page, mut next, mut next_key, mut visited) = (Vec::new(), None, None, 0);

@@ -69,6 +69,8 @@ impl Control {
         match message {
             PeerMessage::Gossip { wall_ms, routes, .. } => self.on_gossip(cx, store, wall_ms, &routes),
             PeerMessage::Standing { time_ms, led, syncs } => {
+                // Older builds gossip no syncs.
+                self.routes_changed |= self.state.routes.learn_build(store, syncs.sender.is_none());
                 self.on_sync_gossip(cx, store, syncs);
                 self.on_standing(cx, store, time_ms, &led);
             }

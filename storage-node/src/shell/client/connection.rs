@@ -1,5 +1,6 @@
 //! One client connection: requests in, replies out in their order.
 
+mod all_keys;
 mod blocked;
 mod change_stream;
 mod hop;
@@ -19,7 +20,7 @@ use crate::{
     host::Leased,
     limits,
     pipeline::OwnWrites,
-    routes::RouteTable,
+    routes::{RouteTable, coverage::Client},
     shell::runtime::{deadline, threads::Routes},
 };
 use bytes::{Buf, Bytes, BytesMut};
@@ -27,13 +28,7 @@ use observers::Tracker;
 use record::Timer;
 pub use socket::Socket;
 use socket::{BUFFER_BYTES, READ_BYTES};
-use std::{
-    io,
-    ops::ControlFlow,
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
-use strata_base::FeatureLevel;
+use std::{io, ops::ControlFlow, sync::Arc, time::Duration};
 use strata_kv::{
     ErrorReply, Reply,
     command::{self, Call, Keys, Run},
@@ -103,6 +98,8 @@ pub struct Connection {
     pub node: Arc<NodeView>,
     /// How others reach it.
     pub seat: Seat,
+    /// How old its slot map may be.
+    pub client: Client,
     /// What it wrote.
     pub writes: OwnWrites,
     /// What the node knows of its cache, if it has one.
@@ -380,8 +377,8 @@ impl Connection {
         if matches!(call.spec.run, Run::Hop) {
             return Ok(Some(self.hop(&call).await.unwrap_or_else(Reply::Error)));
         }
-        if self.has_tickets_for(&call) {
-            return Ok(Some(self.scan(call).await));
+        if matches!(call.spec.run, Run::Cursor(_) | Run::EveryShard { .. }) {
+            return Ok(Some(self.route_all_keys(call).await));
         }
         let watching = matches!(call.spec.run, Run::Watch(_)).then(|| call.clone());
         let reply = self.route_in_table(self.port_for(&call), call).await;
@@ -389,20 +386,6 @@ impl Connection {
             Some(call) => self.session.watch(&call, reply),
             None => reply,
         }))
-    }
-
-    /// Whether a call is a SCAN whose cursors may be tickets. An older node would take one for a place, and skip keys.
-    fn has_tickets_for(&self, call: &Call) -> bool {
-        matches!(call.spec.run, Run::Cursor(_)) && self.router.routes().catalog().feature_level >= FeatureLevel::SCAN_TICKETS
-    }
-
-    async fn scan(&mut self, call: Call) -> Reply {
-        let node = self.node.clone();
-        let tickets = || node.scan_tickets.lock().unwrap_or_else(PoisonError::into_inner);
-        let resumed = tickets().0.resume(self.router.table_name(), &call);
-        let reply = self.route_in_table(self.session.port, resumed).await;
-        let (tickets, random) = &mut *tickets();
-        tickets.issue(self.router.table_name(), &call, reply, random.u32(..))
     }
 
     /// Every library of functions, or why there is none to be had.

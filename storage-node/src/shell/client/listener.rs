@@ -7,7 +7,7 @@ use super::{
     router::Router,
     stream,
 };
-use crate::pipeline::OwnWrites;
+use crate::{pipeline::OwnWrites, routes::coverage::Client};
 use socket2::{SockRef, TcpKeepalive};
 use std::{
     collections::BTreeSet,
@@ -116,9 +116,8 @@ async fn serve_one(socket: TcpStream, session: Session, mut seat: Seat, router: 
     let Some(stream) = opened.inspect_err(|error| note_failed_handshake(&node, &session.address, error))? else { return Ok(()) };
     let socket = Socket::new(stream, node.counters.clone(), Duration::from_millis(node.client_write_millis));
     let rng = fastrand::Rng::with_seed(node.host.store.0 ^ session.id.rotate_left(40) ^ node.clock.micros());
-    Connection { socket, session, router, node, seat, writes: OwnWrites::default(), tracker: None, scripts: Default::default(), rng }
-        .run()
-        .await
+    let (client, writes) = (Client::new(&session.address, node.clock.micros()), OwnWrites::default());
+    Connection { socket, session, router, node, seat, client, writes, tracker: None, scripts: Default::default(), rng }.run().await
 }
 
 /// Counts every failure and logs few: a misconfigured client tries thousands of times a second.

@@ -20,7 +20,7 @@ use replies::{nobody_leads, to_reply, unanswered, unknown};
 use std::{
     ops::ControlFlow,
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -28,10 +28,7 @@ use std::{
 use strata_base::{ShardId, SlotRange, StoreId};
 use strata_kv::{
     ErrorReply, Reply, RequestId,
-    command::{
-        Call, Run,
-        scan::{self, Cursor},
-    },
+    command::{Call, Run},
     session::Port,
 };
 use strata_telemetry::{child_span, spans};
@@ -44,6 +41,7 @@ use tracing::Instrument;
 mod archived;
 mod batch;
 mod change_stream;
+mod coverage;
 mod cursors;
 mod fan_out;
 mod replies;
@@ -70,6 +68,7 @@ pub struct Router {
     batches: Option<Arc<AtomicU64>>,
     /// Shared by all routers of the node.
     cursors: Arc<cursors::Cursors>,
+    rounds: Arc<Mutex<coverage::Rounds>>,
 }
 
 /// Where a part of a call goes.
@@ -101,7 +100,9 @@ impl Target {
 impl Router {
     /// A router for the default table, over a host and its peers.
     pub fn new(host: HostHandle, peers: Peers) -> Router {
-        Router { host, peers, table: Binding::DEFAULT, client_id: 0, batches: None, cursors: Arc::default() }
+        let random = fastrand::Rng::with_seed(host.store.0 ^ host.clock.now().wall_ms).u32(..);
+        let rounds = Arc::new(Mutex::new(coverage::Rounds::new(random)));
+        Router { host, peers, table: Binding::DEFAULT, client_id: 0, batches: None, cursors: Arc::default(), rounds }
     }
 
     /// The router of one client connection.
@@ -193,12 +194,11 @@ impl Router {
         let deadline = command_deadline();
         match call.spec.run {
             Run::Keyed { .. } | Run::Watch(_) => self.route_keyed(port, call, deadline).await,
-            Run::EveryShard { .. } => self.route_everywhere(port, call, deadline).await,
-            Run::Slot(_) => match call.slot() {
+            Run::EveryShard { .. } => self.route_to_slots(&call, &[SlotRange::ALL], deadline).await,
+            Run::Slot(_) | Run::Cursor(_) => match call.slot() {
                 Ok(slot) => self.route_slot(port, call, slot.unwrap_or_default(), deadline).await,
                 Err(error) => Reply::Error(error),
             },
-            Run::Cursor(_) => self.route_cursor(port, call, deadline).await,
             Run::AnyShard(_) => self.route_anywhere(port, call, deadline).await,
             Run::UntilArchived(_) => self.wait_archived(&call).await,
             Run::Exec | Run::Hop | Run::Connection(_) => Reply::Error(ErrorReply::new("ERR this command is answered by the connection")),
@@ -231,32 +231,6 @@ impl Router {
                 return reply;
             }
         }
-    }
-
-    /// A step of a walk over the keys. On the cluster port a node walks the shards that name it first, whoever leads them: a leader that moves
-    /// loses a client no keys.
-    async fn route_cursor(&self, port: Port, mut call: Call, deadline: Instant) -> Reply {
-        let slot = match call.slot() {
-            Ok(slot) => slot.unwrap_or_default(),
-            Err(error) => return Reply::Error(error),
-        };
-        if port == Port::Plain {
-            return self.route_slot(port, call, slot, deadline).await;
-        }
-        let (own, routes) = (self.host.store, self.routes());
-        let Some(table) = self.table(&routes) else { return REPLACED };
-        let next_of = |slot: u16| {
-            let mine = table.in_slot_order().into_iter().filter(|route| route.stores.first() == Some(&own)).map(|route| route.slots);
-            mine.filter(|slots| slots.last() >= slot).map(|slots| slots.first().max(slot)).min()
-        };
-        match next_of(slot) {
-            None => return Reply::Array(vec![Reply::bulk("0"), Reply::Array(Vec::new())]),
-            Some(next) if next == slot => {}
-            Some(next) => call.arguments[1] = Cursor::at_slot(next).as_u64().to_string().into(),
-        }
-        let slot = next_of(slot).unwrap_or(slot);
-        let reply = self.route_slot(Port::Plain, call, slot, deadline).await;
-        scan::redirect(reply, next_of)
     }
 
     /// Routes one shard's part of a call for several slots. None if it had no effect and its shard has split: it must be divided anew.

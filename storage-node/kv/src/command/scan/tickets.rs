@@ -50,17 +50,11 @@ impl Tickets {
             self.forget(before);
         }
         if let [Reply::Bulk(next), _, Reply::Bulk(meta_key)] = &mut parts[..] {
-            // The cluster port may have moved the cursor to another slot.
             let slot = Cursor::parse(next).unwrap_or_default().slot;
-            if record::place(meta_key).is_some_and(|(of, _)| of == slot) {
-                let cursor = |tries: u32| Cursor { slot, h: random.wrapping_add(tries), window: Cursor::TICKET }.as_u64();
-                let cursor = (0..).map(cursor).find(|cursor| !self.by_cursor.contains_key(cursor)).unwrap_or_default();
-                self.keep(
-                    cursor,
-                    Ticket { number: self.issued, table: table.clone(), meta_key: Bytes::copy_from_slice(meta_key), previous },
-                );
-                *next = cursor.to_string().into();
-            }
+            let cursor = |tries: u32| Cursor { slot, h: random.wrapping_add(tries), window: Cursor::TICKET }.as_u64();
+            let cursor = (0..).map(cursor).find(|cursor| !self.by_cursor.contains_key(cursor)).unwrap_or_default();
+            self.keep(cursor, Ticket { number: self.issued, table: table.clone(), meta_key: Bytes::copy_from_slice(meta_key), previous });
+            *next = cursor.to_string().into();
             parts.pop();
         }
         Reply::Array(parts)

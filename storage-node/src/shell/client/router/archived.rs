@@ -3,13 +3,13 @@
 use super::{Router, Target, command_deadline};
 use crate::shell::runtime::deadline;
 use std::{collections::BTreeMap, time::Duration};
+use strata_base::SlotRange;
 use strata_kv::{
     Reply,
     command::{
         Call,
         waitarchived::{self, LogArchived},
     },
-    session::Port,
 };
 use tokio::time::{Instant, interval};
 
@@ -23,7 +23,7 @@ impl Router {
             Ok(patience) => deadline::after(patience),
             Err(error) => return Reply::Error(error),
         };
-        let shards = match self.shards_for(Port::Plain, command_deadline()).await {
+        let shards = match self.covering(SlotRange::ALL, command_deadline()).await {
             Ok(shards) => shards,
             Err(refusal) => return refusal,
         };

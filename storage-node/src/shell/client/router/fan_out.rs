@@ -42,23 +42,29 @@ impl Router {
         })
     }
 
-    /// A call such as DBSIZE, for every shard.
-    pub(super) async fn route_everywhere(&self, port: Port, call: Call, deadline: Instant) -> Reply {
-        match self.shards_for(port, deadline).await {
-            Ok(targets) => {
-                let replies = self.ask_each(&call, targets, deadline).await;
-                merge(&call, replies.into_iter().map(|(_, reply)| (Vec::new(), reply)).collect())
+    /// A call such as DBSIZE, for the shards of these slots.
+    pub(super) async fn route_to_slots(&self, call: &Call, ranges: &[SlotRange], deadline: Instant) -> Reply {
+        let mut targets = Vec::new();
+        for slots in ranges {
+            match self.covering(*slots, deadline).await {
+                Ok(shards) => targets.extend(shards),
+                Err(refusal) => return refusal,
             }
-            Err(refusal) => refusal,
         }
+        merge(call, self.ask_each(call, targets, deadline).await.into_iter().map(|(_, reply)| (Vec::new(), reply)).collect())
     }
 
-    /// RANDOMKEY: the first reply that is not null.
+    /// RANDOMKEY: the first reply that is not null, from the shards in random order. A cluster client gets a key of this node if there is one.
     pub(super) async fn route_anywhere(&self, port: Port, call: Call, deadline: Instant) -> Reply {
-        let targets = match self.shards_for(port, deadline).await {
+        let mut targets = match self.covering(SlotRange::ALL, deadline).await {
             Ok(targets) => targets,
             Err(refusal) => return refusal,
         };
+        fastrand::Rng::with_seed(self.host.clock.micros()).shuffle(&mut targets);
+        if port == Port::Cluster {
+            let routes = self.routes();
+            targets.sort_by_key(|target| routes.by_shard(target.shard).and_then(|route| route.leader) != Some(self.host.store));
+        }
         for target in targets {
             if let Some((_, reply)) =
                 self.ask_each(&call, vec![target], deadline).await.into_iter().find(|(_, reply)| *reply != Reply::Null)
@@ -67,23 +73,6 @@ impl Router {
             }
         }
         Reply::Null
-    }
-
-    /// All shards of the table. On the cluster port a node answers for what it leads; where leadership has just moved, the command follows it.
-    pub(super) async fn shards_for(&self, port: Port, deadline: Instant) -> Result<Vec<Target>, Reply> {
-        if port == Port::Plain {
-            return self.covering(SlotRange::ALL, deadline).await;
-        }
-        self.await_table(port, deadline, |table| {
-            let all = Some(table.in_slot_order()).filter(|all| !all.is_empty())?;
-            Some(
-                all.iter()
-                    .filter(|route| route.leader == Some(self.host.store))
-                    .map(|route| Target::of(route, route.slots.first()))
-                    .collect(),
-            )
-        })
-        .await
     }
 
     /// The replies of these shards, or of their halves.

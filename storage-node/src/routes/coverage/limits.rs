@@ -1,0 +1,15 @@
+//! Limits of the commands on all keys on the cluster port.
+
+/// Time for which a change of a leader counts for every round. It must exceed the delay of gossip, plus a client's step from one node to the next.
+pub const SETTLE_MICROS: u64 = 2_000_000;
+
+/// Maximum pause between two nodes of one round, for a client that the later node knew before the pause.
+pub const PAUSE_MICROS_MAX: u64 = 60_000_000;
+
+/// Maximum number of client hosts that a node remembers for each table.
+pub const HOSTS_MAX: usize = 4_096;
+
+/// Maximum number of scan cursors that a node keeps: two for each scan under way. One takes about 200 bytes, and under 3 KiB with 512 shards.
+pub const CURSORS_MAX: usize = 8_192;
+
+const _: () = assert!(SETTLE_MICROS < crate::limits::COMMAND_DEADLINE_MILLIS * 1_000, "a command can wait until a change has settled");

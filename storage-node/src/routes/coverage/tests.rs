@@ -1,0 +1,174 @@
+use super::*;
+use strata_base::{Epoch, ShardId, TableId};
+use strata_kv::command::scan::Cursor;
+use strata_node_api::{Catalog, Table, TableState};
+
+const SECOND: u64 = 1_000_000;
+
+/// Nodes 0 to 3, which all learn of a change at once.
+#[derive(Default)]
+struct Cluster {
+    routes: RouteTable,
+    nodes: [Coverage; 4],
+    now: u64,
+}
+
+impl Cluster {
+    fn steady(leaders: &str) -> Cluster {
+        let mut cluster = Cluster::default();
+        cluster.elect(leaders);
+        cluster.now += 100 * SECOND;
+        cluster
+    }
+
+    /// A digit for the leader of each shard, or `-` for none. Twice as many split every shard.
+    fn elect(&mut self, leaders: &str) {
+        self.now += 1;
+        for (slots, leader) in SlotRange::split_evenly(leaders.len() as u16).into_iter().zip(leaders.chars()) {
+            let (shard, leader) = (ShardId(slots.first().into()), leader.to_digit(10).map(|node| StoreId(node.into())));
+            self.routes.learn(&Route { shard, table: TableId::DEFAULT, slots, epoch: Epoch(1), term: self.now, leader, stores: vec![] });
+        }
+        (0..).zip(&mut self.nodes).for_each(|(node, coverage)| coverage.observe(StoreId(node), &self.routes, self.now));
+    }
+
+    fn node(&mut self, node: usize) -> &mut Leaders {
+        self.nodes[node].of_table(b"").expect("the default table exists")
+    }
+
+    fn connect(&self, host: &str) -> Client {
+        Client::new(&format!("{host}:{}", self.now % 60_000), self.now)
+    }
+
+    fn round(&mut self, node: usize, client: &mut Client) -> Round {
+        let now = self.now;
+        self.node(node).begin_round(client, now)
+    }
+
+    fn admits(&mut self, node: usize, client: &mut Client) -> bool {
+        let round = self.round(node, client);
+        !round.lacks_primary && self.node(node).is_steady(round)
+    }
+
+    fn begin_scan(&mut self, node: usize) -> Option<Scan> {
+        let round = self.round(node, &mut self.connect("scanner"));
+        Scan::begin(Bytes::new(), self.node(node), round)
+    }
+
+    /// The first slots of the shards that a node scans, one page for each.
+    fn scan(&mut self, node: usize, mut before_page: impl FnMut(&mut Cluster)) -> Vec<u16> {
+        let (mut next, mut seen) = (self.begin_scan(node), Vec::new());
+        while let Some(scan) = next {
+            before_page(self);
+            let slots = self.routes.table(b"").and_then(|table| table.by_slot(scan.position.slot)).expect("no gap").slots;
+            seen.push(slots.first());
+            next = scan.advance(self.node(node), Cursor::at_slot(slots.last() + 1));
+        }
+        seen
+    }
+}
+
+#[test]
+fn a_node_scans_what_it_leads_and_what_nobody_else_is_sure_to_scan() {
+    assert_eq!(Cluster::steady("0101").scan(1, |_| ()), [4096, 12288]);
+    assert_eq!(Cluster::steady("01-0").scan(1, |_| ()), [4096, 8192]);
+    assert_eq!(Cluster::steady("01").scan(0, |cluster| cluster.elect("0011")), [0, 4096], "a split moves nothing");
+    assert_eq!(Cluster::steady("0122").scan(1, |cluster| cluster.elect("2122")), [4096, 0], "it goes back");
+    let mut mixed = Cluster::steady("0122");
+    mixed.routes.older_builds.insert(StoreId(0));
+    mixed.elect("0122");
+    assert_eq!(mixed.scan(1, |_| ()), [0, 4096]);
+}
+
+#[test]
+fn slow_scans_of_one_node_after_the_other_miss_no_shard_whatever_moves() {
+    for seed in 0..500 {
+        let (mut rng, mut leaders) = (fastrand::Rng::with_seed(seed), String::from("01201201"));
+        let (mut cluster, mut all) = (Cluster::steady(&leaders), std::collections::BTreeSet::new());
+        let mut change = |cluster: &mut Cluster, pause| {
+            let shard = rng.usize(..8);
+            leaders.replace_range(shard..=shard, ["0", "1", "2", "3", "-"][rng.usize(..5)]);
+            cluster.elect(&leaders);
+            cluster.now += pause;
+        };
+        for node in 0..3 {
+            let seen = cluster.scan(node, |cluster| change(cluster, 1_000 * SECOND));
+            assert!(seen.len() <= 8, "seed {seed}: {seen:?}");
+            all.extend(seen);
+            change(&mut cluster, SECOND);
+        }
+        assert_eq!(all.len(), 8, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_move_disturbs_all_nodes_briefly_and_its_own_two_for_longer() {
+    for (seconds, expected) in [(1, [false, false, false]), (10, [false, false, true]), (100, [true, true, true])] {
+        let mut cluster = Cluster::steady("0012");
+        let client = cluster.connect("a");
+        cluster.elect("0112");
+        cluster.now += seconds * SECOND;
+        assert_eq!([0, 1, 2].map(|node| cluster.admits(node, &mut client.clone())), expected, "after {seconds} s");
+    }
+}
+
+#[test]
+fn whoever_may_not_know_a_primary_is_refused_once() {
+    let mut cluster = Cluster::steady("0113");
+    let (connected, mut fetcher, now) = (cluster.connect("a"), cluster.connect("b"), cluster.now);
+    cluster.node(0).announce(&mut fetcher, false, now);
+    cluster.elect("0122");
+    cluster.now += 100_000 * SECOND;
+    let now = cluster.now;
+    cluster.node(0).announce(&mut fetcher, false, now);
+    for (who, node, mut client, is_current) in [
+        ("an old connection", 0, connected, false),
+        ("one that has reloaded its map", 0, fetcher, true),
+        ("a new one from a host with an old map", 0, cluster.connect("b"), false),
+        ("a new host", 0, cluster.connect("c"), true),
+        ("a new host at a node that leads nothing", 3, cluster.connect("c"), false),
+    ] {
+        assert_eq!([(); 2].map(|()| cluster.admits(node, &mut client)), [is_current, true], "{who}");
+    }
+}
+
+#[test]
+fn a_former_primary_answers_only_clients_that_ask_every_node() {
+    let mut cluster = Cluster::steady("0");
+    cluster.elect("1");
+    let (mut client, now) = (cluster.connect("a"), cluster.now);
+    for (is_flush, expected) in [(false, [true, false, false]), (true, [true, false, true])] {
+        assert_eq!([0, 1, 2].map(|node| cluster.node(node).is_mistaken_for_primary(&client, is_flush)), expected);
+    }
+    cluster.node(0).announce(&mut client, true, now);
+    assert!(!cluster.node(0).is_mistaken_for_primary(&client, true));
+}
+
+#[test]
+fn a_load_changes_the_primaries_of_its_own_table_only() {
+    let mut cluster = Cluster::steady("012");
+    let [mut client, _] = [1, 2].map(|id: u32| {
+        let (table, leader) = (TableId(id), Some(StoreId(id.into())));
+        let tables = vec![Table { id: table, name: "carts".to_owned(), state: TableState::Serving, shards: vec![], load: None }];
+        cluster.routes.set_catalog(Catalog { tables, last_table: table, ..Catalog::default() }.into());
+        let shard = ShardId(id.into());
+        cluster.routes.learn(&Route { shard, table, slots: SlotRange::ALL, epoch: Epoch(1), term: 1, leader, stores: vec![] });
+        cluster.elect("012");
+        cluster.connect("a")
+    });
+    assert!(cluster.nodes[1].of_table(b"carts").expect("it exists").is_mistaken_for_primary(&client, false));
+    assert!(cluster.admits(1, &mut client));
+}
+
+#[test]
+fn a_handle_can_be_repeated_until_the_next_is_used_or_too_many_follow() {
+    let (scan, table) = (Cluster::steady("01").begin_scan(0).expect("it leads a shard"), Bytes::new());
+    let mut scans = Scans::new(u32::MAX - 1);
+    let first = scans.keep(scan.clone());
+    let second = scans.resume(&table, first).map(|scan| scans.keep(scan)).expect("it was kept");
+    assert!(scans.resume(&"other".into(), first).is_none() && scans.resume(&table, Cursor { window: 0, ..first }).is_none());
+    assert_eq!([first, second, first, second].map(|handle| scans.resume(&table, handle).is_some()), [true, true, false, true]);
+    for _ in 0..limits::CURSORS_MAX {
+        scans.keep(scan.clone());
+    }
+    assert!(scans.resume(&table, second).is_none());
+}

@@ -1,0 +1,54 @@
+//! Commands on all keys: SCAN, KEYS, DBSIZE and the flushes.
+
+use super::Connection;
+use std::sync::PoisonError;
+use strata_base::FeatureLevel;
+use strata_kv::{
+    Reply,
+    command::{Call, Run, scan::Cursor},
+    session::Port,
+};
+
+impl Connection {
+    /// Answers for the whole table, or for this node's part if the client asks the other nodes too.
+    pub(super) async fn route_all_keys(&mut self, call: Call) -> Reply {
+        let is_part = self.session.port == Port::Cluster && self.router.routes().nodes().nth(1).is_some();
+        match (call.spec.run, is_part) {
+            (Run::Cursor(_), true) => self.scan_part(call).await.unwrap_or_else(|refusal| refusal),
+            (Run::Cursor(_), false) => self.scan(call).await,
+            (_, true) => self.router.route_to_led(&mut self.client, &call).await.unwrap_or_else(|refusal| refusal),
+            (_, false) => self.route_in_table(Port::Plain, call).await,
+        }
+    }
+
+    async fn scan_part(&mut self, mut call: Call) -> Result<Reply, Reply> {
+        let parse = |text: &[u8]| Cursor::parse(text).map_err(Reply::Error);
+        let Some(scan) = self.router.scan_at(&mut self.client, parse(&call.arguments[1])?)? else { return Ok(self.scan(call).await) };
+        call.arguments[1] = scan.position.as_u64().to_string().into();
+        let mut page = self.scan(call).await;
+        if let Reply::Array(parts) = &mut page
+            && let Some(Reply::Bulk(next)) = parts.first_mut()
+        {
+            *next = self.router.advance_scan(scan, parse(next)?)?.as_u64().to_string().into();
+        }
+        Ok(page)
+    }
+
+    /// Whether a call is a SCAN whose cursors may be tickets. An older node would take one for a place, and skip keys.
+    pub(super) fn has_tickets_for(&self, call: &Call) -> bool {
+        matches!(call.spec.run, Run::Cursor(_)) && self.router.routes().catalog().feature_level >= FeatureLevel::SCAN_TICKETS
+    }
+
+    /// One page of a scan over the whole table.
+    async fn scan(&mut self, call: Call) -> Reply {
+        if !self.has_tickets_for(&call) {
+            return self.route_in_table(Port::Plain, call).await;
+        }
+        let node = self.node.clone();
+        let tickets = || node.scan_tickets.lock().unwrap_or_else(PoisonError::into_inner);
+        let resumed = tickets().0.resume(self.router.table_name(), &call);
+        let reply = self.route_in_table(Port::Plain, resumed).await;
+        let (tickets, random) = &mut *tickets();
+        tickets.issue(self.router.table_name(), &call, reply, random.u32(..))
+    }
+}
