@@ -2,6 +2,8 @@
 
 pub mod admin;
 pub mod client;
+#[cfg(feature = "disk")]
+pub mod disk;
 pub mod peer;
 pub mod runtime;
 pub mod s3;

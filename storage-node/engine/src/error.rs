@@ -1,5 +1,7 @@
 //! Errors of what survives a process.
 
+use std::{fmt::Display, path::Path};
+
 /// Disk or library failed, or what they gave back is damaged.
 ///
 /// There is no retry here: a replica whose tablet fails stops and is replaced; a node whose log fails stops as a process, since a failed fsync
@@ -34,8 +36,23 @@ pub enum EngineError {
 }
 
 impl EngineError {
+    /// A file or folder does not hold what was written.
+    pub fn damaged(path: &Path, reason: impl Display) -> EngineError {
+        EngineError::Damaged { what: path.display().to_string(), reason: reason.to_string() }
+    }
+
+    /// A file or folder that must exist is gone.
+    pub fn missing(path: &Path) -> EngineError {
+        EngineError::damaged(path, "it is missing")
+    }
+
+    /// For `map_err`: something failed on a file or folder.
+    pub fn at<E: Display>(doing: &'static str, path: &Path) -> impl FnOnce(E) -> EngineError {
+        move |error| EngineError::Failed { doing, reason: format!("{}: {error}", path.display()) }
+    }
+
     /// For `map_err`: the library failed while doing something.
-    pub fn failed<E: std::fmt::Display>(doing: &'static str) -> impl FnOnce(E) -> EngineError {
+    pub fn failed<E: Display>(doing: &'static str) -> impl FnOnce(E) -> EngineError {
         move |error| EngineError::Failed { doing, reason: error.to_string() }
     }
 }

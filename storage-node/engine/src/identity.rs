@@ -1,16 +1,23 @@
 //! The identity of a store: a small file that says which disk this is, and whose.
+//!
+//! `STORE.copy` has the same bytes, and stands in if `STORE` is damaged or missing. The last line of both is the CRC-32 of the text, with a space
+//! or a tab for each bit. Older builds refuse unknown fields but skip white space, so a store has its checksum at every feature level.
 
-use crate::EngineError;
+use crate::{EngineError, small_file};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeSet,
-    fs::{self, File},
-    io::Write,
+    fs,
     path::Path,
+    sync::{Mutex, PoisonError},
 };
 use strata_base::{Epoch, FeatureLevel, IncarnationId, StoreId, UnsupportedLevel};
 
 const NAME: &str = "STORE";
+const COPY: &str = "STORE.copy";
+
+/// Keeps a repair from overwriting a newer identity.
+static WRITER: Mutex<()> = Mutex::new(());
 
 /// Which disk this is, and whose.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,39 +81,89 @@ impl Identity {
 
     /// Reads the identity in `folder`; `None` where the folder is empty or missing. A folder with other content is refused untouched.
     pub fn load(folder: &Path) -> Result<Option<Identity>, EngineError> {
-        let path = folder.join(NAME);
-        let bytes = match fs::read(&path) {
-            Ok(bytes) => bytes,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return refuse_strangers(folder).map(|()| None),
-            Err(error) => return Err(EngineError::failed("cannot read the store's identity")(error)),
-        };
-        check_level(&bytes).map_err(EngineError::failed("cannot use the data folder"))?;
-        Identity::decode(&bytes).map(Some).map_err(|reason| EngineError::Damaged { what: path.display().to_string(), reason })
+        Ok(Identity::find(folder)?.map(|(identity, _)| identity))
+    }
+
+    /// Like [`Identity::load`]. If the identity is that of the copy, also says what is wrong with `STORE`.
+    pub fn find(folder: &Path) -> Result<Option<(Identity, Option<EngineError>)>, EngineError> {
+        let (path, copy) = (folder.join(NAME), folder.join(COPY));
+        match read(&path) {
+            Err(damage @ EngineError::Damaged { .. }) => match read(&copy) {
+                Err(EngineError::Damaged { .. }) if path.exists() || copy.exists() || has_log(folder) => Err(damage),
+                Err(EngineError::Damaged { .. }) => refuse_strangers(folder).map(|()| None),
+                identity => Ok(Some((identity?, Some(damage)))),
+            },
+            identity => Ok(Some((identity?, None))),
+        }
+    }
+
+    /// Makes both files in `folder` sound and equal, from the one that is. Returns the damage that it has repaired.
+    pub fn repair(folder: &Path) -> Result<Option<EngineError>, EngineError> {
+        let _alone = WRITER.lock().unwrap_or_else(PoisonError::into_inner);
+        let (identity, damage) = Identity::find(folder)?.ok_or_else(|| EngineError::missing(&folder.join(NAME)))?;
+        let (bytes, copy) = (identity.encode(), folder.join(COPY));
+        // Older builds write no copy.
+        let damage = damage.or_else(|| read(&copy).err().filter(|_| copy.exists()));
+        let mut stale = [folder.join(NAME), copy].into_iter().filter(|path| !fs::read(path).is_ok_and(|found| found == bytes));
+        stale.try_for_each(|path| write(&path, &bytes)).map(|()| damage)
     }
 
     /// The bytes of the file.
     pub fn encode(&self) -> Vec<u8> {
-        serde_json::to_vec_pretty(self).expect("an identity has text keys only, so it is JSON")
+        let mut bytes = serde_json::to_vec_pretty(self).expect("an identity has text keys only, so it is JSON");
+        bytes.extend(checksum_line(&bytes));
+        bytes
     }
 
     /// Reads what [`Identity::encode`] wrote. The error is a sentence.
     pub fn decode(bytes: &[u8]) -> Result<Identity, String> {
+        has_checksum(bytes)?;
         check_level(bytes).map_err(|error| error.to_string())?;
         serde_json::from_slice(bytes).map_err(|error| error.to_string())
     }
 
     /// Replaces the identity in `folder`: after a crash either the old or the new one is there, whole.
     pub fn store(&self, folder: &Path) -> Result<(), EngineError> {
-        let next = folder.join("STORE.next");
-        let write = || -> std::io::Result<()> {
-            let mut file = File::create(&next)?;
-            file.write_all(&self.encode())?;
-            file.sync_all()?;
-            fs::rename(&next, folder.join(NAME))?;
-            File::open(folder)?.sync_all()
-        };
-        write().map_err(EngineError::failed("cannot write the store's identity"))
+        let (_alone, bytes) = (WRITER.lock().unwrap_or_else(PoisonError::into_inner), self.encode());
+        [NAME, COPY].into_iter().try_for_each(|name| write(&folder.join(name), &bytes))
     }
+}
+
+fn write(path: &Path, bytes: &[u8]) -> Result<(), EngineError> {
+    small_file::replace(path, bytes).map_err(EngineError::at("cannot write the store's identity", path))
+}
+
+fn read(path: &Path) -> Result<Identity, EngineError> {
+    const READ: &str = "cannot read the store's identity";
+    let bytes = match small_file::read(path) {
+        Err(error) if error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) => return Err(EngineError::damaged(path, error)),
+        read => read.map_err(EngineError::at(READ, path))?.ok_or_else(|| EngineError::missing(path))?,
+    };
+    let is_intact = has_checksum(&bytes).map_err(|reason| EngineError::damaged(path, reason))?;
+    check_level(&bytes).map_err(EngineError::failed("cannot use the data folder"))?;
+    // What a newer build has written is no damage, and must not get the store discarded.
+    serde_json::from_slice(&bytes)
+        .map_err(|error| if is_intact { EngineError::at(READ, path)(error) } else { EngineError::damaged(path, error) })
+}
+
+fn checksum_line(text: &[u8]) -> Vec<u8> {
+    let crc = crc32fast::hash(text);
+    [b'\n'].into_iter().chain((0..u32::BITS).map(|bit| if crc >> bit & 1 == 1 { b'\t' } else { b' ' })).collect()
+}
+
+/// Whether the bytes end with a checksum. Fails if it is wrong.
+fn has_checksum(bytes: &[u8]) -> Result<bool, &'static str> {
+    match bytes.split_at(bytes.trim_ascii_end().len()) {
+        (_, b"" | b"\n") => Ok(false),
+        (text, line) if line == checksum_line(text) => Ok(true),
+        _ => Err("its bytes do not match its checksum"),
+    }
+}
+
+/// Whether the folder is a store, whatever became of its identity.
+fn has_log(folder: &Path) -> bool {
+    let mut files = fs::read_dir(folder.join("log")).into_iter().flatten().flatten();
+    files.any(|file| file.path().extension().is_some_and(|extension| extension == "raftlog"))
 }
 
 /// Reads only the level, since a newer build may have changed all other fields.
@@ -143,6 +200,41 @@ mod tests {
             assert_eq!(Identity::decode(&identity.encode()).as_ref(), Ok(&identity));
             format!("{identity:?}")
         });
+    }
+
+    #[test]
+    fn checksums_of_version_1_still_match() {
+        strata_golden::check_fixture("testdata/format/v1/checked_identities.txt", |encoding| {
+            format!("{:?}", Identity::decode(&strata_golden::unhex(encoding)).expect("an old identity decodes").epoch)
+        });
+    }
+
+    #[test]
+    fn any_flipped_bit_or_cut_is_noticed_or_changes_nothing() {
+        let identity = Identity { epoch: Epoch(12), ..Identity::new(StoreId(7)) };
+        let bytes = identity.encode();
+        assert_eq!(serde_json::from_slice(&bytes).ok().as_ref(), Some(&identity), "older builds read it as plain JSON");
+        for bit in 0..8 * bytes.len() {
+            let mut flipped = bytes.clone();
+            flipped[bit / 8] ^= 1 << (bit % 8);
+            assert!(Identity::decode(&flipped).is_err(), "bit {bit}");
+            assert!(Identity::decode(&bytes[..bit / 8]).ok().is_none_or(|read| read == identity));
+        }
+    }
+
+    #[test]
+    fn each_file_repairs_the_other() {
+        let (folder, identity) = (tempfile::tempdir().expect("a folder"), Identity::new(StoreId(7)));
+        let spoil = |name| fs::write(folder.path().join(name), "{").expect("it is written");
+        identity.store(folder.path()).expect("it is stored");
+        for name in [NAME, COPY, NAME] {
+            spoil(name);
+            assert_eq!(Identity::load(folder.path()), Ok(Some(identity.clone())));
+            assert!(matches!(Identity::repair(folder.path()), Ok(Some(EngineError::Damaged { what, .. })) if what.ends_with(name)));
+            assert_eq!(Identity::repair(folder.path()), Ok(None));
+        }
+        [NAME, COPY].into_iter().for_each(spoil);
+        assert!(matches!(Identity::load(folder.path()), Err(EngineError::Damaged { .. })));
     }
 
     #[test]

@@ -29,9 +29,11 @@
 //! Not done here, and why: files of rows are read by `strata-load`, which hands in records in their order.
 
 mod error;
+mod fields;
 pub mod identity;
 pub mod log;
 pub mod objects;
+pub mod small_file;
 pub mod tablet;
 pub mod tier;
 #[cfg(all(test, feature = "disk"))]

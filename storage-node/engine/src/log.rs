@@ -12,7 +12,7 @@ pub mod sync_history;
 
 pub use memory::MemoryLogStore;
 #[cfg(feature = "disk")]
-pub use raft_engine::{Compression, RaftEngineLogStore};
+pub use raft_engine::{Compression, LogCheck, LogRemains, RaftEngineLogStore, ShardOutline, ShardRemains};
 
 /// An entry as it is stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -135,4 +135,8 @@ pub trait LogStore: Send + Sync {
 
     /// What the log holds on disk, in bytes: whole files.
     fn disk_bytes(&self) -> u64;
+
+    /// Reads all that was synced, past the page cache, while writes and purges go on. `pace` is called with the size of each read, and may wait.
+    /// Only [`EngineError::Damaged`] says that something was lost. A damaged mark is repaired.
+    fn verify(&self, pace: &mut dyn FnMut(u64)) -> Result<(), EngineError>;
 }

@@ -18,8 +18,7 @@ mod state;
 pub use change::{Change, changes_of, end_of, hlc_before, hlc_of};
 pub use note::{Note, NoteKind};
 pub use request::{Request, Start, Wants, is_name, is_request};
-pub(crate) use state::STATE_KEY;
-pub use state::{Position, Role, State, Takeover, Wanted, settle, stream_of};
+pub use state::{Position, Role, STATE_KEY, State, Takeover, Wanted, settle, stream_of};
 
 use crate::{
     ErrorReply,

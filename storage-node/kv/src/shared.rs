@@ -67,6 +67,11 @@ pub fn texts(reply: Reply) -> Option<(Bytes, Bytes)> {
     Some((users.clone(), notifications.clone()))
 }
 
+/// The key and the value of the meta family that hold these users.
+pub fn users_row(text: &[u8]) -> (Bytes, Bytes) {
+    (crate::record::shared_key(USERS), [&[VERSION], text].concat().into())
+}
+
 fn text(name: &str, view: &View<'_>) -> Result<Bytes, Failure> {
     const UNKNOWN: ErrorReply = ErrorReply::fixed("ERR this build does not know how the cluster keeps what its nodes share");
     match view.shared(name)? {

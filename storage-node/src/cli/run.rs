@@ -2,7 +2,7 @@
 
 use crate::{
     config::{Archive, Config, OnStoreDown},
-    host::{HostSettings, Restart, Stores, TierSettings},
+    host::{HostSettings, Stores, TierSettings},
     limits,
     shell::{
         admin::{
@@ -19,6 +19,7 @@ use crate::{
             router::Router,
             tracking,
         },
+        disk::{Disk, OpenDisk},
         peer::{
             client::Peers,
             server::PeerServer,
@@ -28,7 +29,7 @@ use crate::{
         runtime::{
             clock::SystemClock,
             files::clear_checkpoints,
-            resources, restart,
+            resources,
             shutdown::Leaver,
             threads::{self, Fatal, HostHandle, Surroundings},
         },
@@ -40,7 +41,6 @@ use crate::{
 use futures_util::FutureExt;
 use std::{
     error::Error,
-    fs::File,
     io,
     net::SocketAddr,
     path::Path,
@@ -48,12 +48,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 use strata_base::StoreId;
-use strata_engine::{
-    identity::Identity,
-    log::{Compression, RaftEngineLogStore, sync_history::SyncHistory},
-    tablet::{RocksSettings, RocksTabletStore},
-    tier::{Place, archive::WhenFull, layout::Layout, limits::PART_BYTES},
-};
+use strata_engine::tier::{Place, archive::WhenFull, layout::Layout, limits::PART_BYTES};
 use strata_kv::{session::Port, settings::Settings, statistics::Statistics};
 use strata_telemetry::{self as telemetry, LogFormat, Telemetry, Traces};
 use tokio::{
@@ -135,14 +130,14 @@ async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
     // If the port is taken, the disk may be, too, and that is the better message.
     let early = listen_on(config.listen.status).ok();
     let mut opening = early.map(|listener| probes::answer_while_opening(&listener)).transpose()?.unwrap_or_default();
-    let disk = open_disk(&config)?;
+    let disk = survey_disk(&config, &sizes)?;
     opening.shutdown().await;
     let listeners = Listeners::bind(&config)?;
     opening = probes::answer_while_opening(&listeners.status)?;
     let mut node = Node::start(&config, sizes, disk, Some(certificates.clone()))?;
     opening.shutdown().await;
 
-    let (host, tablets) = (node.host.clone(), node.tablets.clone());
+    let (host, tablets) = (node.host.clone(), node.disk.tablets.clone());
     let open = move |path: &Path| tablets.open_received(path).map_err(|error| error.to_string());
     let peer_server =
         PeerServer { host: host.clone(), clients: node.clients.clone(), incoming: config.data_dir.join(INCOMING), open: Arc::new(open) };
@@ -172,10 +167,8 @@ pub(crate) struct Node {
     pub host: HostHandle,
     /// The table of users that are bound to none; empty for the default table.
     pub default_table: bytes::Bytes,
-    /// Whether clients are let in only once the users have been read from the data.
-    pub awaits_users: bool,
     sizes: Sizes,
-    tablets: Arc<RocksTabletStore>,
+    disk: OpenDisk,
     peers: Peers,
     access: Arc<ClientAccess>,
     counters: Arc<ClientCounters>,
@@ -186,37 +179,25 @@ pub(crate) struct Node {
     /// None of them ends while the node is well.
     tasks: JoinSet<Result<(), Failure>>,
     fatal: oneshot::Receiver<String>,
-    _lock: File,
 }
 
 impl Node {
     /// Starts the host over its disk. Without certificates it has no peers.
     pub fn start(config: &Config, sizes: Sizes, disk: Disk, certificates: Option<Arc<Certificates>>) -> Result<Node, Failure> {
-        let Disk { identity, is_scratch, clock, lock } = disk;
+        let (is_scratch, clock) = (disk.is_scratch, disk.clock);
         let access = Arc::new(ClientAccess::load(config)?);
-        let peers = Peers::new(identity.store, certificates, tokio::runtime::Handle::current(), sizes.loops);
-        let tablets = open_tablets(config, &sizes, clock)?;
+        let peers = Peers::new(disk.identity.store, certificates, tokio::runtime::Handle::current(), sizes.loops);
+        // Before the log is opened, which needs some free space.
+        clear_transfers(&config.data_dir, clock);
+        let (stores, disk) = disk.open(&sizes)?;
+        crate::shell::runtime::compactor::start(&disk.tablets, config.data_dir.clone(), clock)?;
         let (clients, local) = (Arc::new(Clients::new(peers.clone())), Local::leaked());
-        let (host, fatal) = start_host(config, &sizes, (identity, is_scratch, clock), (&peers, &clients, local), tablets.clone())?;
+        let (host, fatal) = start_host(config, &sizes, (stores, is_scratch, clock), (&peers, &clients, local))?;
         peers.set_host(host.clone());
         let (closing, _) = watch::channel(false);
         let (counters, default_table) = Default::default();
-        Ok(Node {
-            host,
-            default_table,
-            awaits_users: false,
-            sizes,
-            tablets,
-            peers,
-            access,
-            counters,
-            clients,
-            local,
-            closing,
-            tasks: JoinSet::new(),
-            fatal,
-            _lock: lock,
-        })
+        let tasks = JoinSet::from_iter([disk.keep_mark()]);
+        Ok(Node { host, default_table, sizes, disk, peers, access, counters, clients, local, closing, tasks, fatal })
     }
 
     /// Waits until the host must end, and says why.
@@ -280,11 +261,7 @@ impl Node {
         });
         for (listener, port) in [(plain, Port::Plain), (cluster, Port::Cluster)] {
             let (router, node, is_closing) = (router.clone(), node.clone(), self.closing.subscribe());
-            let awaits_users = self.awaits_users;
             self.tasks.spawn(async move {
-                if awaits_users {
-                    cluster_settings::until_learned(&node, &router).await;
-                }
                 listener::serve(listener, port, router, node, is_closing).await;
                 Ok(())
             });
@@ -294,7 +271,7 @@ impl Node {
 
     /// Waits until the process is told to shut down, and until it has left the cluster; or until it must end. A second signal ends it at once.
     pub async fn until_stopped(self) -> Result<(), Failure> {
-        let Node { host, counters, closing, tasks, fatal, _lock, .. } = self;
+        let Node { host, counters, closing, tasks, fatal, disk, .. } = self;
         let leaver = Leaver { host, counters, closing };
         let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
         let mut signalled = async || {
@@ -314,7 +291,7 @@ impl Node {
             biased;
             () = signalled() => tracing::warn!("second shutdown signal received, exiting at once"),
             failure = &mut failure => return Err(failure),
-            () = leaver.leave() => {}
+            () = leaver.leave() => disk.close().await,
         }
         Ok(())
     }
@@ -344,84 +321,25 @@ async fn failure(mut tasks: JoinSet<Result<(), Failure>>, fatal: oneshot::Receiv
     }
 }
 
-/// A node's disk, which no other process uses.
-pub(crate) struct Disk {
-    pub identity: Identity,
-    /// Whether it holds a scratch copy, whose node must not write to the bucket.
-    pub is_scratch: bool,
-    clock: SystemClock,
-    lock: File,
+/// Locks the data folder, and finds out what it holds.
+pub(crate) fn survey_disk(config: &Config, sizes: &Sizes) -> Result<Disk, Failure> {
+    let clock = SystemClock::start();
+    Disk::survey(config, sizes, clock, StoreId(seed(clock).max(1)))
 }
 
-/// The folders of the Raft log and of the tablets, within the data folder.
-pub(crate) const LOG_FOLDER: &str = "log";
-pub(crate) const TABLETS_FOLDER: &str = "tablets";
-
-/// Opens the data folder. A folder that is refused is as it was.
-pub(crate) fn open_disk(config: &Config) -> Result<Disk, Failure> {
-    let (data_dir, clock) = (&config.data_dir, SystemClock::start());
-    let folder = data_dir.display();
-    std::fs::create_dir_all(data_dir)
-        .map_err(|error| format!("cannot create the data folder {folder}: {error}; choose a folder that this user can write to"))?;
-    let lock = File::open(data_dir).map_err(|error| format!("cannot open the data folder {folder}: {error}"))?;
-    rustix::fs::access(data_dir, rustix::fs::Access::WRITE_OK)
-        .map_err(|error| format!("cannot write to the data folder {folder}: {error}; run the node as the user that owns the folder"))?;
-    lock.try_lock().map_err(|_| format!("another process uses the data folder {folder}: stop it, or choose another folder"))?;
-    if restart::requested(data_dir)? == Some(Restart::Discard) {
-        tracing::warn!(data = %folder, "discarding the quarantined store");
-        restart::discard(data_dir).map_err(|error| format!("cannot empty the data folder {folder}: {error}; replace the volume"))?;
-    }
-    if let Some(identity) = Identity::load(data_dir)? {
-        // Before the log is opened, which writes to it.
-        RocksTabletStore::check_format(&data_dir.join(TABLETS_FOLDER))
-            .map_err(|error| format!("the data folder {folder} was not changed: {error}"))?;
-        let refusal = identity.membership.as_ref().and_then(|membership| config.refuse_disk_of(&membership.cluster));
-        return refusal.map_or(Ok(Disk { identity, is_scratch: false, clock, lock }), |refusal| Err(refusal.into()));
-    }
-    let identity = Identity::new(StoreId(seed(clock).max(1)));
-    identity.store(data_dir).map_err(|error| format!("cannot write to the data folder {folder}: {error}"))?;
-    tracing::info!(store = %identity.store, data = %folder, "initialized new store");
-    Ok(Disk { identity, is_scratch: false, clock, lock })
-}
-
-fn open_tablets(config: &Config, sizes: &Sizes, clock: SystemClock) -> Result<Arc<RocksTabletStore>, Failure> {
-    // Transfers that a crash ended; a folder that cannot be removed now is in nobody's way.
-    let _ = std::fs::remove_dir_all(config.data_dir.join(OUTGOING));
-    clear_incoming(&config.data_dir.join(INCOMING), clock.now().wall_ms);
-    let settings = RocksSettings {
-        block_cache_bytes: sizes.budgets.block_cache_bytes - sizes.record_cache_bytes(),
-        write_buffer_bytes: sizes.budgets.write_buffer_bytes,
-        open_files: sizes.tablet_files,
-        direct_io: config.limits.direct_io,
-    };
-    let tablets = Arc::new(RocksTabletStore::new(&config.data_dir.join(TABLETS_FOLDER), settings)?);
-    crate::shell::runtime::compactor::start(&tablets, config.data_dir.clone(), clock)?;
-    Ok(tablets)
+/// Removes the transfers that a crash has ended. A folder that cannot be removed now is in nobody's way.
+fn clear_transfers(data_dir: &Path, clock: SystemClock) {
+    let _ = std::fs::remove_dir_all(data_dir.join(OUTGOING));
+    clear_incoming(&data_dir.join(INCOMING), clock.now().wall_ms);
 }
 
 fn start_host(
     config: &Config,
     sizes: &Sizes,
-    (identity, is_scratch, clock): (Identity, bool, SystemClock),
+    (disk, is_scratch, clock): (Stores, bool, SystemClock),
     (peers, clients, local): (&Peers, &Arc<Clients>, &'static Local),
-    tablets: Arc<RocksTabletStore>,
 ) -> Result<(HostHandle, oneshot::Receiver<String>), Failure> {
     let log_bytes = sizes.budgets.log_bytes;
-    let compression = if sizes.loops <= limits::COMPRESSING_LOOPS_MAX { Compression::Usual } else { Compression::OnlyLarge };
-    let disk = match restart::requested(&config.data_dir)? {
-        Some(Restart::Quarantine(reason)) => {
-            tracing::error!("the store is quarantined: {reason}");
-            Stores::quarantined(identity, reason)
-        }
-        requested => {
-            let log = Arc::new(RaftEngineLogStore::open_with(&config.data_dir.join(LOG_FOLDER), log_bytes, compression)?);
-            if requested == Some(Restart::AcceptLoss) {
-                SyncHistory::reset(&*log, clock.now().wall_ms)?;
-                restart::clear(&config.data_dir)?;
-            }
-            Stores { log, tablets, identity, quarantine: None }
-        }
-    };
     let (fatal, ended) = Fatal::channel();
     let settings = HostSettings {
         loops: sizes.loops,

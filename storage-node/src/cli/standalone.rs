@@ -8,6 +8,7 @@
 //! give; [`strata_founding`] decides which. Nobody else is known to it, so it opens only the two client ports.
 
 mod arguments;
+mod damage;
 mod director;
 mod folder;
 
@@ -70,12 +71,13 @@ async fn serve(arguments: &Arguments, config: Config) -> Result<(), Failure> {
         None if archived.is_some() => tracing::warn!("feature level {level} takes effect when the bucket records it"),
         None => return Err(format!("feature level {level} does not take effect: check that the disk is not full").into()),
     }
-    set_streams(&director, arguments.changes).await?;
+    if arguments.changes || arguments.no_changes {
+        set_streams(&director, arguments.changes).await?;
+    }
     if archived.is_some() {
         node.run_beside(director.keep_archive());
     }
     node.default_table = arguments.table.clone().filter(|table| table != "default").unwrap_or_default().into();
-    node.awaits_users = founding.as_ref().is_some_and(|founding| founding.first.parent.is_some());
     node.serve_clients(&config, plain, cluster, Path::new(""))?;
     if shards > 1 {
         tracing::info!(
@@ -165,7 +167,7 @@ fn listen(flag: &str, address: SocketAddr) -> Result<TcpListener, Failure> {
 
 async fn set_streams(director: &Director, are_on: bool) -> Result<(), Failure> {
     if !are_on && !director.host.current_routes().catalog().streams.is_empty() {
-        tracing::warn!("the change stream ends here, since --changes is missing: its consumers will have to read all keys again");
+        tracing::warn!("the change stream ends here, by --no-changes: its consumers will have to read all keys again");
     }
     let is_set = director.set_streams(are_on).await?;
     if is_set { Ok(()) } else { Err("the change stream cannot be turned on or off: check the disk, and the bucket".into()) }

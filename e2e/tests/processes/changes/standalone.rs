@@ -75,19 +75,19 @@ async fn readers_wait_count_and_see_expiry() -> Result<(), Failure> {
 }
 
 #[tokio::test]
-async fn a_position_outlives_a_crash_but_not_a_start_without_the_stream() -> Result<(), Failure> {
+async fn a_position_outlives_a_crash_and_a_start_without_the_flag_but_not_the_end_of_the_stream() -> Result<(), Failure> {
     let folder = folder()?;
     let (mut client, node) = start(&folder, "--changes").await?;
     let first = position(&mut client).await?;
     client.expect("MSET a 1 b 2", "OK").await?;
     let before = read_all(&mut client, "__changes__", &first).await?;
     drop(node);
-    let (mut client, node) = start(&folder, "--changes").await?;
+    let (mut client, node) = start(&folder, "").await?;
     client.expect("SET c 3", "OK").await?;
     let after = read_all(&mut client, "__changes__", &first).await?;
     assert_eq!((after.len(), &after[..2]), (3, &before[..]));
     drop(node);
-    let (mut client, node) = start(&folder, "").await?;
+    let (mut client, node) = start(&folder, "--no-changes").await?;
     client.expect_each(&[("SET unseen 1", "OK"), ("XINFO STREAM __changes__", "-no such key")]).await?;
     drop(node);
     let (mut client, _node) = start(&folder, "--changes").await?;

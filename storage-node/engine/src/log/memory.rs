@@ -318,6 +318,13 @@ impl LogStore for MemoryLogStore {
         if state.is_poisoned { Err(poisoned("cannot purge the log")) } else { Ok(state.purge()) }
     }
 
+    fn verify(&self, _: &mut dyn FnMut(u64)) -> Result<(), EngineError> {
+        self.shards().into_iter().try_for_each(|shard| {
+            let read = self.bounds(shard).map(|(first, last)| self.entries(shard, first, last + 1, u64::MAX)).transpose();
+            read.map(drop).map_err(|error| EngineError::Damaged { what: format!("the log of shard {shard}"), reason: error.to_string() })
+        })
+    }
+
     fn disk_bytes(&self) -> u64 {
         // One more is of what was put aside.
         let state = self.lock();

@@ -1,16 +1,21 @@
 //! The log on disk: one raft-engine. The only module that names it.
 
-use self::synced_rewrites::SyncedRewrites;
+use self::{
+    file_system::LogFileSystem,
+    format::Queue,
+    mark::{Lengths, Marker},
+};
 use super::{LogBatch, LogState, LogStore, ReplicaBatch, StoredEntry, WHOLE_STORE, WRITE, missing, poisoned, stored::WireEntry};
 use crate::EngineError;
 use bytes::Bytes;
 use raft_engine::{
     Command, Config, Engine, LogBatch as EngineBatch, MessageExt, ReadableSize, RecoveryMode,
-    env::{DefaultFileSystem, FileSystem},
+    env::{DefaultFileSystem, FileSystem, Handle, Permission},
 };
 use std::{
     collections::BTreeMap,
     fs::File,
+    io,
     panic::{AssertUnwindSafe, catch_unwind},
     path::Path,
     sync::{
@@ -18,14 +23,19 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
 };
-use strata_base::ShardId;
+use strata_base::{FeatureLevel, ShardId};
+
+pub use check::{LogCheck, ShardOutline};
+pub use remains::{LogRemains, ShardRemains};
 
 /// The log of all replicas of a node, on disk.
 ///
 /// One call writes at a time. raft-engine joins concurrent writes into one, and tells all but the first of them that all is well before it syncs: where
 /// that fails, they have acknowledged what is nowhere.
 pub struct RaftEngineLogStore<F: FileSystem = DefaultFileSystem> {
-    engine: Engine<SyncedRewrites<F>>,
+    engine: Engine<LogFileSystem<F>>,
+    file_system: Arc<LogFileSystem<F>>,
+    torn_writes: Vec<String>,
     /// Held by whoever writes.
     writer: Mutex<()>,
     /// Whether something was written that a crash may take. Held while files are removed.
@@ -46,35 +56,32 @@ pub enum Compression {
 impl RaftEngineLogStore {
     /// Opens the log in `folder`, which is created where it is missing. Files that were cut are removed before the log exceeds `budget_bytes`.
     pub fn open(folder: &Path, budget_bytes: u64) -> Result<RaftEngineLogStore, EngineError> {
-        RaftEngineLogStore::open_with(folder, budget_bytes, Compression::Usual)
+        RaftEngineLogStore::open_checked(&LogCheck::read(folder, FeatureLevel::FIRST)?, budget_bytes, Compression::Usual)
     }
 
-    /// Likewise, with a choice between disk and CPU time. It may differ from one start to the next.
-    pub fn open_with(folder: &Path, budget_bytes: u64, compression: Compression) -> Result<RaftEngineLogStore, EngineError> {
+    /// Opens a log that was just checked, unless it is damaged. The compression may differ from one start to the next.
+    pub fn open_checked(check: &LogCheck, budget_bytes: u64, compression: Compression) -> Result<RaftEngineLogStore, EngineError> {
         let file_bytes = (budget_bytes / 8).clamp(1 << 20, 128 << 20);
         // raft-engine counts every file as full, and removes none until those of appended entries exceed the threshold. The budget must also hold
         // the file that exceeds it, and the usual two of rewritten entries. Otherwise the node is over budget, and flushes in vain, until that file is begun.
         let purge_bytes = budget_bytes.saturating_sub(3 * file_bytes);
-        let opened = RaftEngineLogStore::open_on(DefaultFileSystem, folder, file_bytes, purge_bytes, compression)?;
-        // The names of the first files are theirs only with the folder, and raft-engine leaves them to chance.
-        let folders = [Some(folder), folder.parent().filter(|parent| !parent.as_os_str().is_empty())];
-        let synced = folders.into_iter().flatten().try_for_each(|folder| File::open(folder)?.sync_all());
-        synced.map_err(EngineError::failed("cannot sync the folder of the log"))?;
-        Ok(opened)
+        RaftEngineLogStore::open_on(DefaultFileSystem, check, file_bytes, purge_bytes, compression)
     }
 }
 
 impl<F: FileSystem> RaftEngineLogStore<F> {
     fn open_on(
-        file_system: F,
-        folder: &Path,
+        disk: F,
+        check: &LogCheck,
         file_bytes: u64,
         purge_bytes: u64,
         compression: Compression,
     ) -> Result<RaftEngineLogStore<F>, EngineError> {
+        check.damage.clone().map_or(Ok(()), Err)?;
+        let (folder, torn_writes) = (&check.folder, check.cut_tails(&disk)?);
         let config = Config {
             dir: folder.to_string_lossy().into_owned(),
-            // A torn write at the end is what a crash leaves; anything else is damage, and must not be passed over.
+            // The tails are cut, but the stricter mode refuses a newest file that a crash has left without a header.
             recovery_mode: RecoveryMode::TolerateTailCorruption,
             recovery_threads: 2,
             batch_compression_threshold: ReadableSize::kb(if compression == Compression::Usual { 8 } else { 256 }),
@@ -83,9 +90,44 @@ impl<F: FileSystem> RaftEngineLogStore<F> {
             purge_rewrite_threshold: Some(ReadableSize(file_bytes)),
             ..Config::default()
         };
-        let file_system = Arc::new(SyncedRewrites(file_system));
-        let engine = Engine::open_with_file_system(config, file_system).map_err(EngineError::failed("cannot open the log"))?;
-        Ok(RaftEngineLogStore { engine, writer: Mutex::default(), has_unsynced: Mutex::new(false), is_poisoned: AtomicBool::new(false) })
+        let file_system = Arc::new(LogFileSystem { disk, marker: Arc::default() });
+        let opened = catch_unwind(AssertUnwindSafe(|| Engine::open_with_file_system(config, file_system.clone())));
+        let opened = opened.map_err(|_| EngineError::damaged(folder, "raft-engine cannot replay it"))?;
+        let engine = opened.map_err(EngineError::failed("cannot open the log"))?;
+        let marker = Marker::start(folder, sync_files(&file_system.disk, folder)?, check.mark.map_or(0, |mark| mark.sequence))?;
+        file_system.marker.get_or_init(|| marker);
+        let (writer, has_unsynced, is_poisoned) = Default::default();
+        Ok(RaftEngineLogStore { engine, file_system, torn_writes, writer, has_unsynced, is_poisoned })
+    }
+
+    /// A warning for each torn write that was cut off when the log was opened.
+    pub fn torn_writes(&self) -> &[String] {
+        &self.torn_writes
+    }
+
+    /// Makes the mark durable. After a power loss, damage to what was written since the last call can pass for a torn write.
+    pub fn sync_mark(&self) -> Result<(), EngineError> {
+        self.marker().sync().map_err(EngineError::at(SYNC_MARK, self.folder()))
+    }
+
+    /// Syncs everything and puts the mark at the very end, so that nothing counts as torn at the next start. Later writes fail.
+    pub fn close(&self) -> Result<(), EngineError> {
+        let _no_purge = self.has_unsynced.lock().unwrap_or_else(PoisonError::into_inner);
+        let _no_write = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        self.drive("cannot sync the log", |engine| engine.write(&mut batch_without_effect(), true))?;
+        self.is_poisoned.store(true, Ordering::SeqCst);
+        let (newest, length) = self.marker().lengths().pop_last().expect("an open log has files");
+        let file = self.file_system.disk.open(newest.path(self.folder()), Permission::ReadWrite);
+        let closed = file.and_then(|file| file.truncate(length).and_then(|()| file.sync())).and_then(|()| self.marker().sync_both());
+        closed.map_err(EngineError::at("cannot close the log", self.folder()))
+    }
+
+    fn marker(&self) -> &Marker {
+        self.file_system.marker.get().expect("it is set when the log opens")
+    }
+
+    fn folder(&self) -> &Path {
+        Path::new(self.engine.path())
     }
 
     fn held(&self, shard: ShardId) -> Held {
@@ -97,7 +139,7 @@ impl<F: FileSystem> RaftEngineLogStore<F> {
     fn drive<T>(
         &self,
         doing: &'static str,
-        act: impl FnOnce(&Engine<SyncedRewrites<F>>) -> raft_engine::Result<T>,
+        act: impl FnOnce(&Engine<LogFileSystem<F>>) -> raft_engine::Result<T>,
     ) -> Result<T, EngineError> {
         if self.is_poisoned.load(Ordering::SeqCst) {
             return Err(poisoned(doing));
@@ -183,11 +225,8 @@ impl<F: FileSystem> LogStore for RaftEngineLogStore<F> {
     fn purge(&self) -> Result<Vec<ShardId>, EngineError> {
         let mut has_unsynced = self.has_unsynced.lock().unwrap_or_else(PoisonError::into_inner);
         if *has_unsynced {
-            // Files go by what memory holds. A cut or a record that a crash takes would not bring back what it replaced. An empty batch would
-            // not be synced.
-            let mut mark = EngineBatch::default();
-            mark.add_command(WHOLE_STORE.0, Command::Compact { index: 0 });
-            self.write_alone("cannot sync the log", &mut mark, true)?;
+            // Files go by what memory holds. A cut or a record that a crash takes would not bring back what it replaced.
+            self.write_alone("cannot sync the log", &mut batch_without_effect(), true)?;
             *has_unsynced = false;
         }
         let late = self.drive("cannot purge the log", |engine| engine.purge_expired_files())?;
@@ -197,6 +236,33 @@ impl<F: FileSystem> LogStore for RaftEngineLogStore<F> {
     fn disk_bytes(&self) -> u64 {
         self.engine.get_used_size() as u64
     }
+
+    fn verify(&self, pace: &mut dyn FnMut(u64)) -> Result<(), EngineError> {
+        check::verify(&self.file_system.disk, self.folder(), self.marker(), pace)?;
+        self.marker().sync_both().map_err(EngineError::at(SYNC_MARK, self.folder()))
+    }
+}
+
+const SYNC_MARK: &str = "cannot sync the mark of the log";
+
+/// raft-engine does not sync an empty batch.
+fn batch_without_effect() -> EngineBatch {
+    let mut batch = EngineBatch::default();
+    batch.add_command(WHOLE_STORE.0, Command::Compact { index: 0 });
+    batch
+}
+
+/// Makes a log durable that was just opened, since a killed process leaves writes in the page cache. Returns the lengths of its files.
+fn sync_files(disk: &impl FileSystem, folder: &Path) -> Result<Lengths, EngineError> {
+    let queues = [Queue::Rewrite.replayed_files(folder)?, Queue::Append.replayed_files(folder)?];
+    let sync = || -> io::Result<Lengths> {
+        for newest in queues.iter().filter_map(|files| files.last()) {
+            disk.open(newest.path(folder), Permission::ReadWrite)?.sync()?;
+        }
+        [folder, &folder.join("..")].into_iter().try_for_each(|folder| File::open(folder)?.sync_all())?;
+        queues.iter().flatten().map(|id| Ok((*id, disk.open(id.path(folder), Permission::ReadOnly)?.file_size()?))).collect()
+    };
+    sync().map_err(EngineError::at("cannot sync the log", folder))
 }
 
 /// What the log of a replica holds while a batch is put together.
@@ -238,8 +304,13 @@ impl MessageExt for Codec {
     }
 }
 
+mod check;
 #[cfg(test)]
 mod disk;
-mod synced_rewrites;
+mod file_system;
+mod format;
+mod mark;
+mod reader;
+mod remains;
 #[cfg(test)]
 mod tests;

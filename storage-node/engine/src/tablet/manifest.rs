@@ -4,7 +4,14 @@
 //! The MANIFEST is a log of version edits (`db/log_format.h` and `db/version_edit.cc` in RocksDB). Anything unexpected in it gives no checksums at
 //! all, and the caller then verifies the whole tablet.
 
+use crate::fields::Fields;
 use std::{collections::BTreeMap, fs, path::Path};
+
+#[cfg(feature = "disk")]
+mod damage;
+
+#[cfg(feature = "disk")]
+pub(super) use damage::{add_blob_files, locate};
 
 const BLOCK_BYTES: usize = 32 << 10;
 /// Checksum (4), length (2) and kind (1) of a fragment.
@@ -16,6 +23,7 @@ const SKIPPABLE: u64 = 1 << 13;
 /// The optional field of a table file that holds its checksum, and the one that ends these fields.
 const TABLE_CHECKSUM: u64 = 7;
 const TABLE_END: u64 = 1;
+const TABLE_OLDEST_BLOB: u64 = 4;
 const BLOB_END: u64 = 0;
 
 /// The CRC-32C that each file had when RocksDB wrote it.
@@ -36,27 +44,13 @@ impl FileChecksums {
 
     /// Those in the bytes of a MANIFEST; none where it cannot be understood.
     pub fn decode(manifest: &[u8]) -> Option<FileChecksums> {
-        let (mut checksums, mut record) = (FileChecksums::default(), Vec::new());
-        for mut block in manifest.chunks(BLOCK_BYTES) {
-            // Fewer bytes at the end of a block are padding.
-            while let Some((header, rest)) = block.split_first_chunk::<HEADER_BYTES>() {
-                let [a, b, c, d, low, high, kind] = *header;
-                let (fragment, rest) = rest.split_at_checked(usize::from(u16::from_le_bytes([low, high])))?;
-                let crc = crc32c::crc32c_append(crc32c::crc32c(&[kind]), fragment);
-                if crc.rotate_right(15).wrapping_add(0xa282_ead8) != u32::from_le_bytes([a, b, c, d]) {
-                    return None;
-                }
-                record.extend_from_slice(fragment);
-                if FINAL_FRAGMENTS.contains(&kind) {
-                    checksums.add_edit(Fields(&std::mem::take(&mut record)))?;
-                }
-                block = rest;
-            }
-        }
+        let mut checksums = FileChecksums::default();
+        visit_edits(manifest, |edit| checksums.add_edit(Fields(&edit), &mut |_| {}))?;
         Some(checksums)
     }
 
-    fn add_edit(&mut self, mut edit: Fields<'_>) -> Option<()> {
+    /// `on_blob` gets the oldest blob file that each new table file refers to.
+    fn add_edit(&mut self, mut edit: Fields<'_>, on_blob: &mut dyn FnMut(u64)) -> Option<()> {
         while !edit.0.is_empty() {
             match edit.number()? {
                 // Counters: log, next file, last sequence, previous log, oldest log, column family, highest family, atomic group.
@@ -67,7 +61,7 @@ impl FileChecksums {
                 202 => {}
                 5 => edit.skip(1, 1)?,
                 6 => edit.skip(2, 0)?,
-                103 => self.add_table(&mut edit)?,
+                103 => self.add_table(&mut edit, on_blob)?,
                 400 => self.add_blob(&mut edit)?,
                 // Garbage in a blob file.
                 401 => edit.skip(3, 0).and_then(|()| edit.number().filter(|tag| *tag == BLOB_END)).map(drop)?,
@@ -78,7 +72,7 @@ impl FileChecksums {
         Some(())
     }
 
-    fn add_table(&mut self, edit: &mut Fields<'_>) -> Option<()> {
+    fn add_table(&mut self, edit: &mut Fields<'_>, on_blob: &mut dyn FnMut(u64)) -> Option<()> {
         let (_level, file) = (edit.number()?, edit.number()?);
         // Its size and its first and last key, then its first and last sequence number.
         edit.skip(1, 2)?;
@@ -86,6 +80,7 @@ impl FileChecksums {
         loop {
             match edit.number()? {
                 TABLE_END => return Some(()),
+                TABLE_OLDEST_BLOB => on_blob(Fields(edit.bytes()?).number()?),
                 TABLE_CHECKSUM => self.add(file, edit.bytes()?),
                 _ => edit.skip(0, 1)?,
             }
@@ -106,29 +101,31 @@ impl FileChecksums {
     }
 }
 
-/// The rest of an edit: numbers of variable length, and byte strings behind their lengths.
-struct Fields<'a>(&'a [u8]);
-
-impl<'a> Fields<'a> {
-    fn number(&mut self) -> Option<u64> {
-        let length = self.0.iter().take(10).position(|byte| byte & 0x80 == 0)? + 1;
-        let (digits, rest) = self.0.split_at(length);
-        self.0 = rest;
-        Some(digits.iter().rfold(0, |number, digit| number << 7 | u64::from(digit & 0x7f)))
+/// Visits the edits of a MANIFEST; none at the first that is damaged, or that `visit` refuses.
+fn visit_edits(manifest: &[u8], mut visit: impl FnMut(Vec<u8>) -> Option<()>) -> Option<()> {
+    let mut record = Vec::new();
+    for mut block in manifest.chunks(BLOCK_BYTES) {
+        // Fewer bytes at the end of a block are padding.
+        while let Some((header, rest)) = block.split_first_chunk::<HEADER_BYTES>() {
+            let [.., low, high, kind] = *header;
+            let (fragment, rest) = rest.split_at_checked(usize::from(u16::from_le_bytes([low, high])))?;
+            if *header != fragment_header(kind, fragment) {
+                return None;
+            }
+            record.extend_from_slice(fragment);
+            if FINAL_FRAGMENTS.contains(&kind) {
+                visit(std::mem::take(&mut record))?;
+            }
+            block = rest;
+        }
     }
+    Some(())
+}
 
-    fn bytes(&mut self) -> Option<&'a [u8]> {
-        let length = usize::try_from(self.number()?).ok()?;
-        let (bytes, rest) = self.0.split_at_checked(length)?;
-        self.0 = rest;
-        Some(bytes)
-    }
-
-    /// Skips so many numbers, and then so many byte strings.
-    fn skip(&mut self, numbers: usize, strings: usize) -> Option<()> {
-        (0..numbers).try_for_each(|_| self.number().map(drop))?;
-        (0..strings).try_for_each(|_| self.bytes().map(drop))
-    }
+fn fragment_header(kind: u8, fragment: &[u8]) -> [u8; HEADER_BYTES] {
+    let [a, b, c, d] = crc32c::crc32c_append(crc32c::crc32c(&[kind]), fragment).rotate_right(15).wrapping_add(0xa282_ead8).to_le_bytes();
+    let [low, high] = (fragment.len() as u16).to_le_bytes();
+    [a, b, c, d, low, high, kind]
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use rocksdb::{
     properties::{ACTUAL_DELAYED_WRITE_RATE, IS_WRITE_STOPPED, LIVE_SST_FILES_SIZE},
 };
 use std::{
+    collections::BTreeMap,
     ffi::CStr,
     fs,
     path::{Path, PathBuf},
@@ -34,13 +35,16 @@ mod compaction;
 mod disowned;
 mod estimate;
 mod first_format;
+mod inspect;
 mod open_tablets;
 mod options;
+mod remains;
 mod sorted;
 
 use open_tablets::OpenTablets;
 pub use options::RocksSettings;
 use options::{memtable_filter_ratio, open_files_max, options_of, shared_options, size_pools};
+pub use remains::TabletRemains;
 pub use sorted::SortedWriter;
 
 /// What is read ahead for whoever reads all of a tablet in order, in bytes. Each scan pays it, and tiering scans many small collections.
@@ -68,20 +72,26 @@ pub struct RocksTabletStore {
     settings: RocksSettings,
     options: Options,
     open_tablets: OpenTablets,
+    refused: BTreeMap<(ShardId, u64), EngineError>,
 }
 
 impl RocksTabletStore {
-    /// The tablets under `folder`, which is created where it is missing.
+    /// The tablets under `folder`, which is created with the first of them.
     pub fn new(folder: &Path, settings: RocksSettings) -> Result<RocksTabletStore, EngineError> {
         RocksTabletStore::with_blobs_from(BLOB_BYTES_MIN, folder, settings)
     }
 
     /// Likewise, with payloads from another length in blob files: what these save is measured so.
     pub fn with_blobs_from(bytes: u64, folder: &Path, settings: RocksSettings) -> Result<RocksTabletStore, EngineError> {
-        fs::create_dir_all(folder).map_err(EngineError::failed("cannot create the folder of the tablets"))?;
         let mut options = shared_options(settings);
         options.set_min_blob_size(bytes);
-        Ok(RocksTabletStore { folder: folder.to_owned(), settings, options, open_tablets: OpenTablets::new(open_files_max(settings)) })
+        Ok(RocksTabletStore {
+            folder: folder.to_owned(),
+            settings,
+            options,
+            open_tablets: OpenTablets::new(open_files_max(settings)),
+            refused: BTreeMap::new(),
+        })
     }
 
     /// Where a generation of a tablet lies.
@@ -149,7 +159,7 @@ impl TabletStore for RocksTabletStore {
     }
 
     fn open(&self, shard: ShardId, generation: u64) -> Result<Arc<dyn Tablet>, EngineError> {
-        self.open_at(&self.path(shard, generation), false)
+        self.refused.get(&(shard, generation)).cloned().map_or_else(|| self.open_at(&self.path(shard, generation), false), Err)
     }
 
     fn adopt(&self, shard: ShardId, generation: u64, tablet: &Arc<dyn Tablet>) -> Result<Arc<dyn Tablet>, EngineError> {

@@ -15,7 +15,8 @@ use strata_base::{Hlc, IncarnationId, StreamRole, TableId};
 use xxhash_rust::xxh3::xxh3_64;
 
 const VERSION: u8 = 1;
-pub(crate) const STATE_KEY: &[u8] = &[0xff, 0, 3, 0, 0, 0, 0];
+/// The key of the row in the meta family.
+pub const STATE_KEY: &[u8] = &[0xff, 0, 3, 0, 0, 0, 0];
 
 /// The id of a table's stream; never 0.
 pub fn stream_of(incarnation: IncarnationId, table: TableId) -> u64 {

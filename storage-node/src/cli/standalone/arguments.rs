@@ -54,7 +54,7 @@ pub struct Arguments {
     /// Raise the data folder to this feature level; builds without it then refuse the folder [default: the folder's level; the newest for a new one]
     #[arg(long, value_name = "N")]
     pub(super) feature_level: Option<FeatureLevel>,
-    /// Serve the change stream `__changes__`. Its history is in the bucket; without one, only the last few thousand writes are kept
+    /// Turn on the change stream `__changes__`, until a start with --no-changes. Its history is in the bucket; without one, only the last few thousand writes are kept
     #[arg(long)]
     pub(super) changes: bool,
     /// File with the password that clients must use
@@ -72,6 +72,12 @@ pub struct Arguments {
     /// Authorities of which clients must show a certificate, in PEM
     #[arg(long, value_name = "FILE", requires = "tls_certificate")]
     tls_client_ca: Option<PathBuf>,
+    /// End the change stream; its consumers will have to read all keys again
+    #[arg(long, conflicts_with = "changes")]
+    pub(super) no_changes: bool,
+    /// Go on with what is left of a damaged data folder, and keep the damaged files. Without CODE: read all files, and state the loss and its code
+    #[arg(long, value_name = "CODE", num_args = 0..=1, default_missing_value = "")]
+    pub(super) accept_data_loss: Option<String>,
     /// Serve a scratch copy of the archive at this path in the bucket: a cluster's, a standalone node's or a bulk load. Nothing is written there
     #[arg(long, value_name = "PATH", help_heading = BUCKET, conflicts_with_all = ["path", "feature_level", "retention", "serve_unarchived"])]
     from: Option<String>,

@@ -1,32 +1,26 @@
 //! Opens the data folder of a standalone node, and stores what it has to do with a bucket. A start that is refused writes nothing.
 
-use super::Arguments;
+use super::{Arguments, damage};
 use crate::{
-    cli::run::{self, Disk, Failure},
+    cli::run::{self, Failure},
     config::Config,
     limits,
     shell::{
+        disk::{Disk, FOUNDING_FILE, read_founding},
         runtime::clock::SystemClock,
         s3::{inspect::BucketReader, object_stores::ObjectStores},
     },
     sizing::Sizes,
 };
-use std::{
-    fs::{self, File},
-    io::{self, Write},
-    path::Path,
-    time::Duration,
-};
+use std::{path::Path, time::Duration};
 use strata_base::{FeatureLevel, IncarnationId, TableId};
 use strata_engine::{
     identity::Identity,
+    small_file,
     tier::{documents::Document, layout::Layout, restore::Options},
 };
 use strata_founding::{Beginning, Decision, Finding, Folder, Founding, PlannedRestore, Role, Wish, decide, gaps};
 use tokio::time::timeout;
-
-/// The file in the data folder that holds its [`Founding`].
-const FOUNDING: &str = "founding.json";
 
 /// A data folder that a node may start on.
 pub(super) struct Opened {
@@ -45,7 +39,8 @@ pub(super) struct Opened {
 pub(super) async fn open(arguments: &Arguments, config: &Config, sizes: &Sizes) -> Result<Opened, Failure> {
     let (data, wish) = (&config.data_dir, arguments.wish(config));
     // A new folder is made only after the bucket has been read. Any error of an old one is that of opening it.
-    let old = (data.is_dir() && !matches!(Identity::load(data), Ok(None))).then(|| run::open_disk(config)).transpose()?;
+    let mut old = (data.is_dir() && !matches!(Identity::load(data), Ok(None))).then(|| run::survey_disk(config, sizes)).transpose()?;
+    old.iter_mut().try_for_each(|disk| damage::require_sound(arguments, config, disk))?;
     let folder =
         old.as_ref().map_or_else(|| Ok(Folder { name: data.display().to_string(), ..Folder::default() }), |disk| inspect(data, disk))?;
     let (clock, mut finding) = (SystemClock::start(), None);
@@ -77,7 +72,7 @@ pub(super) async fn open(arguments: &Arguments, config: &Config, sizes: &Sizes) 
     let stored = joined.map(|identity| FeatureLevel(identity.format));
     let current = stored.or(first.map(|first| first.feature_level())).or(plan.map(|plan| plan.feature_level));
     let level = level_for(current, arguments.feature_level)?;
-    let mut disk = old.map_or_else(|| open_new(config), Ok)?;
+    let mut disk = old.map_or_else(|| open_new(config, sizes), Ok)?;
     let store = disk.identity.store;
     let incarnation = disk.identity.membership.as_ref().map_or(IncarnationId(store.0), |membership| membership.incarnation);
     if let Some((wish, beginning)) = wish.as_ref().zip(beginning.as_ref()) {
@@ -102,15 +97,8 @@ pub(super) async fn open(arguments: &Arguments, config: &Config, sizes: &Sizes) 
 }
 
 fn inspect(data: &Path, disk: &Disk) -> Result<Folder, Failure> {
-    require_log(data)?;
-    let (path, identity) = (data.join(FOUNDING), &disk.identity);
-    let unreadable =
-        |error: &dyn std::error::Error| format!("cannot read {}: {error}; put it back, or restore into an empty folder", path.display());
-    let founding = match fs::read(&path) {
-        Ok(bytes) => Some(Founding::decode(&bytes).map_err(|error| unreadable(&error))?),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        Err(error) => return Err(unreadable(&error).into()),
-    };
+    let (path, identity) = (data.join(FOUNDING_FILE), &disk.identity);
+    let founding = read_founding(data, identity)?;
     if founding.iter().flat_map(|founding| &founding.first.shards).flat_map(|shard| &shard.members).any(|one| one.store != identity.store) {
         return Err(format!("{} is that of another data folder: put the right one back", path.display()).into());
     }
@@ -119,9 +107,9 @@ fn inspect(data: &Path, disk: &Disk) -> Result<Folder, Failure> {
 }
 
 /// Opens a folder that held nothing before the bucket was read.
-fn open_new(config: &Config) -> Result<Disk, Failure> {
-    let (disk, data) = (run::open_disk(config)?, &config.data_dir);
-    if disk.identity.membership.is_some() || data.join(FOUNDING).exists() {
+fn open_new(config: &Config, sizes: &Sizes) -> Result<Disk, Failure> {
+    let (disk, data) = (run::survey_disk(config, sizes)?, &config.data_dir);
+    if disk.identity.membership.is_some() || data.join(FOUNDING_FILE).exists() {
         return Err(format!("another process has used the data folder {} during this start: start again", data.display()).into());
     }
     Ok(disk)
@@ -129,15 +117,8 @@ fn open_new(config: &Config) -> Result<Disk, Failure> {
 
 /// After a crash either the old or the new file is there, whole.
 pub(super) fn store_founding(data: &Path, founding: &Founding) -> Result<(), String> {
-    let (path, next) = (data.join(FOUNDING), data.join(format!("{FOUNDING}.next")));
-    let store = || {
-        let mut file = File::create(&next)?;
-        file.write_all(&founding.encode())?;
-        file.sync_all()?;
-        fs::rename(&next, &path)?;
-        File::open(data)?.sync_all()
-    };
-    store().map_err(|error| format!("cannot write {}: {error}", path.display()))
+    let path = data.join(FOUNDING_FILE);
+    small_file::replace(&path, &founding.encode()).map_err(|error| format!("cannot write {}: {error}", path.display()))
 }
 
 /// Plans the restore that a role asks for.
@@ -224,17 +205,4 @@ fn level_for(current: Option<FeatureLevel>, declared: Option<FeatureLevel>) -> R
         )),
         _ => Ok(declared.or(current).unwrap_or(FeatureLevel::NEWEST)),
     }
-}
-
-/// Refuses a data folder whose Raft log is gone. The host removes tablets that the log does not know, and here they are the only copy.
-fn require_log(data: &Path) -> Result<(), String> {
-    let entries = |folder| std::fs::read_dir(data.join(folder)).into_iter().flatten().flatten().map(|entry| entry.path());
-    let has_log = entries(run::LOG_FOLDER).any(|path| path.extension().is_some_and(|extension| extension == "raftlog"));
-    if has_log || !entries(run::TABLETS_FOLDER).any(|path| path.is_dir()) {
-        return Ok(());
-    }
-    Err(format!(
-        "the data folder has tablets, but no Raft log in {}. That log is part of the data: put it back, or start with another --data",
-        data.join(run::LOG_FOLDER).display()
-    ))
 }

@@ -23,7 +23,7 @@ use strata_engine::{EngineError, log::LogState, tablet::TabletStore, tier::archi
 use strata_raft_group::{Configuration, HardState, RaftGroup, Start};
 
 /// The shards that the log knows: table by table, and last those that have left the node. Removes the tablets of all others, which an order or a
-/// snapshot has left that never ended.
+/// snapshot has left that never ended. The shell has made sure that the log has lost no record (`shell/disk/survey.rs`).
 pub(crate) fn stored_shards(log: &ReadOnlyLog, tablets: &dyn TabletStore, node: &NodeState) -> Result<Vec<ShardId>, EngineError> {
     let mut shards = Vec::new();
     for shard in log.shards() {

@@ -1,7 +1,9 @@
 //! What this node knows of what all nodes share: the users of the cluster, and which changes of keys are told.
 //!
 //! The shard of slot 0 keeps it. A node asks for it about once a second, and a command that changes it is answered once the cluster has it. What was known last is in a file of the
-//! data folder, so that a node that starts anew lets nobody in whom the cluster does not.
+//! data folder, so that a node that starts anew lets nobody in whom the cluster does not. Without a sound file, commands wait until the cluster has answered.
+
+pub mod stored_users;
 
 use super::{access::ClientAccess, node_view::NodeView, router::Router};
 use crate::{host::Event, limits};
@@ -9,8 +11,6 @@ use arc_swap::{ArcSwap, Guard};
 use bytes::Bytes;
 use std::{
     collections::BTreeMap,
-    fs,
-    io::Write,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -24,15 +24,12 @@ use strata_kv::{
 };
 use tokio::time::interval;
 
-/// The file in the data folder that has the users.
-const FILE: &str = "users";
-
 /// The texts as the cluster has them, as far as this node knows, and what was made of them.
 #[derive(Default)]
 struct Known {
     users: Bytes,
-    /// What the file has of them.
-    filed: Bytes,
+    /// Whether they came from the cluster or from a sound file.
+    has_users: bool,
     /// How often something was changed here: what was asked before is old.
     changes: u64,
     notifications: Bytes,
@@ -60,7 +57,8 @@ pub struct Shared {
     changes: Mutex<Vec<Change>>,
     /// Held by the one connection that changes something.
     pub changing: tokio::sync::Mutex<()>,
-    file: PathBuf,
+    /// Locked while the users are stored there.
+    data_dir: tokio::sync::Mutex<PathBuf>,
 }
 
 /// Users of whom none can come in: where a file is damaged, the cluster says who may.
@@ -76,12 +74,28 @@ fn text_of(users: &Users) -> Bytes {
 impl Shared {
     /// What was known when this data folder was used last.
     pub fn open(data_dir: &Path, access: &ClientAccess) -> Shared {
-        let file = data_dir.join(FILE);
-        let users = fs::read(&file).map(Bytes::from).unwrap_or_default();
+        let (users, data_dir) = (stored_users::load(data_dir), data_dir.to_owned().into());
         let (listed, password, made) = (access.users(), access.password.current(), Arc::new(ArcSwap::from_pointee(nobody())));
-        let mut known = Known { users: users.clone(), filed: users, listed, password, made: made.clone(), ..Known::default() };
+        let mut known = Known {
+            has_users: users.is_some(),
+            users: users.unwrap_or_default(),
+            listed,
+            password,
+            made: made.clone(),
+            ..Known::default()
+        };
         known.make();
-        Shared { known: Mutex::new(known), users: made, changes: Mutex::default(), changing: tokio::sync::Mutex::default(), file }
+        Shared { known: Mutex::new(known), users: made, changes: Mutex::default(), changing: tokio::sync::Mutex::default(), data_dir }
+    }
+
+    /// Whether the node knows which users commands have made, even if there are none.
+    pub fn knows_users(&self) -> bool {
+        self.known().has_users
+    }
+
+    /// Whether commands have made any.
+    pub fn has_stored_users(&self) -> bool {
+        !self.known().users.is_empty()
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
@@ -185,41 +199,34 @@ pub async fn keep(node: &NodeView, router: &Router) -> Result<(), ErrorReply> {
         }
     }
     // Where it was not taken this brings back what the cluster has.
-    learn(node, router).await;
+    let _asked_again_soon = learn(node, router).await;
     result
 }
 
-/// Returns once the users are those of the cluster. A restored folder has them in its data, and not yet in its file.
-pub async fn until_learned(node: &NodeView, router: &Router) {
-    let mut beat = interval(Duration::from_millis(limits::START_LOOK_MILLIS));
-    while !learn(node, router).await {
-        beat.tick().await;
-    }
-}
-
-/// Asks the cluster what it has; whether that counts here now.
-async fn learn(node: &NodeView, router: &Router) -> bool {
+/// Asks the cluster what it has.
+pub async fn learn(node: &NodeView, router: &Router) -> Result<(), ErrorReply> {
     let asked = node.shared.known().changes;
-    let Some((users, notifications)) = shared::texts(router.route(Port::Plain, shared::read_call()).await) else { return false };
+    let (users, notifications) = match router.route(Port::Plain, shared::read_call()).await {
+        Reply::Error(error) => return Err(error),
+        reply => shared::texts(reply).ok_or(ErrorReply::fixed("ERR this node cannot read the users of the cluster"))?,
+    };
     // The file first: a node that is killed now must not come back with older users than clients have met here.
-    let is_new = |known: &Known| known.changes == asked && known.filed != users;
-    if is_new(&node.shared.known()) {
-        match replace(&node.shared.file, &users) {
-            Ok(()) => node.shared.known().filed = users.clone(),
-            Err(error) => tracing::warn!(%error, file = %node.shared.file.display(), "cannot write down the users of the cluster"),
-        }
+    let data_dir = node.shared.data_dir.lock().await;
+    let is_current = node.shared.known().changes == asked;
+    if is_current && let Err(error) = stored_users::store(&data_dir, &users) {
+        tracing::warn!(%error, folder = %data_dir.display(), "cannot write down the users of the cluster");
     }
     let (before, now) = {
         let mut known = node.shared.known();
         if known.changes != asked {
-            return false;
+            return Ok(());
         }
         let before = known.made.load_full();
         if known.users != users {
             known.users = users;
             known.make();
         }
-        known.notifications = notifications;
+        (known.has_users, known.notifications) = (true, notifications);
         (before, known.made.load_full())
     };
     if !Arc::ptr_eq(&before, &now) {
@@ -227,7 +234,7 @@ async fn learn(node: &NodeView, router: &Router) -> bool {
     }
     // A host that is busy hears of it the next time.
     node.host.offer(Event::Notifications(node.shared.notifications()));
-    true
+    Ok(())
 }
 
 /// Ends the connections of deleted users, and those that listen of users whose permissions changed: they send no command that could be refused.
@@ -260,23 +267,13 @@ fn declare(node: &NodeView, change: impl FnOnce(&mut Known)) {
     close_outdated(node, &before, &now);
 }
 
-/// Exchanges a small file as a whole.
-fn replace(file: &Path, text: &[u8]) -> std::io::Result<()> {
-    let new = file.with_extension("new");
-    let mut written = fs::File::create(&new)?;
-    written.write_all(text)?;
-    written.sync_all()?;
-    fs::rename(new, file)?;
-    file.parent().map_or(Ok(()), |folder| fs::File::open(folder)?.sync_all())
-}
-
 /// Follows what the cluster has, for as long as the process lives.
 pub async fn follow(node: Arc<NodeView>, router: Router) {
     let mut beat = interval(Duration::from_millis(limits::SHARED_PERIOD_MILLIS));
     let agreed = async {
         loop {
             beat.tick().await;
-            learn(&node, &router).await;
+            let _asked_again_soon = learn(&node, &router).await;
         }
     };
     let mut routes = node.host.routes.clone();

@@ -10,6 +10,7 @@ mod record;
 mod scripts;
 mod socket;
 mod table;
+mod unknown_users;
 
 use super::{
     node_view::NodeView,
@@ -108,6 +109,8 @@ pub struct Connection {
     pub scripts: script::RecentScripts,
     /// The random numbers of its reads.
     pub rng: fastrand::Rng,
+    /// Whether its session was made before the node knew the users.
+    pub awaits_users: bool,
 }
 
 impl Connection {
@@ -179,7 +182,7 @@ impl Connection {
         // All commands of a batch together wait no longer than one. On the plain port the leader is asked instead, which is quicker.
         let patience = if self.session.port == Port::Cluster { limits::FOLLOWER_READ_MILLIS_MAX } else { 0 };
         let follower_deadline = deadline::after(Duration::from_millis(patience));
-        let mut is_drained = false;
+        let (mut is_drained, mut admission) = (false, Ok(()));
         while pipeline.has_room() && !self.session.is_closing {
             reader.restrict(!self.session.is_authenticated);
             let arguments = match reader.next(input) {
@@ -202,6 +205,15 @@ impl Connection {
             };
             if arguments.is_empty() {
                 continue;
+            }
+            if self.awaits_users {
+                admission = if admission.is_ok() { Box::pin(self.await_users(&arguments[0])).await } else { admission };
+                if let Err(refusal) = &admission {
+                    pipeline.waiting.push(Waiting::Known(Reply::Error(refusal.clone())));
+                    // The rest of a transaction or of an HTTP request must not run once the users are known.
+                    self.session.is_closing = arguments[0].eq_ignore_ascii_case(b"multi") || is_http(&arguments[0]);
+                    continue;
+                }
             }
             let call = match self.understand(arguments) {
                 Some(Ok(call)) => self.enter_table(call, &mut pipeline, output).await?,

@@ -60,12 +60,13 @@ pub async fn serve(listener: TcpListener, port: Port, router: Router, node: Arc<
         if let Err(error) = keep_alive(&stream, node.settings.lock().unwrap_or_else(PoisonError::into_inner).keepalive_seconds) {
             tracing::debug!(%address, %error, "cannot turn on TCP keepalive");
         }
+        let awaits_users = !node.shared.knows_users();
         let mut session = Session::new(id, port, &node.in_table(router.table_name()));
         session.address = address.to_string();
         session.local_address = stream.local_addr().map(|address| listen::canonical(address).to_string()).unwrap_or_default();
         open.insert(id);
         let seat = node.clients.enter(&session);
-        let connection = serve_one(stream, session, seat, router.for_client(id), node.clone());
+        let connection = serve_one(stream, session, seat, router.for_client(id), node.clone(), awaits_users);
         connections.spawn(async move {
             if let Err(error) = connection.await {
                 tracing::debug!(%address, %error, "a client connection ended");
@@ -107,7 +108,14 @@ pub async fn close_idle(node: Arc<NodeView>) {
 }
 
 /// Serves a connection from its handshake to its end.
-async fn serve_one(socket: TcpStream, session: Session, mut seat: Seat, router: Router, node: Arc<NodeView>) -> io::Result<()> {
+async fn serve_one(
+    socket: TcpStream,
+    session: Session,
+    mut seat: Seat,
+    router: Router,
+    node: Arc<NodeView>,
+    awaits_users: bool,
+) -> io::Result<()> {
     let opened = tokio::select! {
         biased;
         opened = stream::open(socket, &node) => opened,
@@ -117,7 +125,8 @@ async fn serve_one(socket: TcpStream, session: Session, mut seat: Seat, router: 
     let socket = Socket::new(stream, node.counters.clone(), Duration::from_millis(node.client_write_millis));
     let rng = fastrand::Rng::with_seed(node.host.store.0 ^ session.id.rotate_left(40) ^ node.clock.micros());
     let (client, writes) = (Client::new(&session.address, node.clock.micros()), OwnWrites::default());
-    Connection { socket, session, router, node, seat, client, writes, tracker: None, scripts: Default::default(), rng }.run().await
+    let (tracker, scripts) = Default::default();
+    Connection { socket, session, router, node, seat, client, writes, tracker, scripts, rng, awaits_users }.run().await
 }
 
 /// Counts every failure and logs few: a misconfigured client tries thousands of times a second.

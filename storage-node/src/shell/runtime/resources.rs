@@ -6,7 +6,7 @@ use std::{
     fs,
     path::{Path, PathBuf},
 };
-use strata_engine::identity::Identity;
+use strata_engine::{EngineError, identity::Identity};
 
 /// Looks at the machine, after raising the soft limit on open files to the hard one. The data folder need not exist yet.
 pub fn inspect(data_dir: &Path) -> Machine {
@@ -19,7 +19,7 @@ pub fn inspect(data_dir: &Path) -> Machine {
         // Some network file systems report no size.
         volume_bytes: volume.map(|(total_bytes, _)| total_bytes).filter(|bytes| *bytes > 0),
         open_files: raise_open_file_limit(),
-        has_data: matches!(Identity::load(data_dir), Ok(Some(_))),
+        has_data: matches!(Identity::load(data_dir), Ok(Some(_)) | Err(EngineError::Damaged { .. })),
     }
 }
 

@@ -1,7 +1,7 @@
 //! The end of a node that is told to shut down: what clients and other nodes wait for is finished first.
 //!
 //! ```text
-//! signal ─► not ready, leaders handed over ─► clients served on, by forwarding ─► their connections closed ─► tablets flushed ─► exit
+//! signal ─► not ready, leaders handed over ─► clients served on, by forwarding ─► their connections closed ─► tablets flushed ─► log closed
 //! ```
 //!
 //! Each step has a bound, and all of them together fit into the grace period of a pod. A node that leads nothing and has no clients exits at once.

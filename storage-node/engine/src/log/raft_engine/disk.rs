@@ -44,7 +44,6 @@ struct Faults {
     lies: AtomicBool,
     fails_next_sync: AtomicBool,
     syncs: AtomicU64,
-    last_sync: Mutex<Option<(File, Content)>>,
     /// The number of syncs after which the power is lost. From then on writes, truncations and syncs fail.
     power_lost_after: Mutex<Option<u64>>,
     before_next_read: Mutex<Option<Box<dyn FnOnce() + Send>>>,
@@ -176,13 +175,6 @@ impl ForgetfulDisk {
         self.faults.syncs.load(Ordering::SeqCst)
     }
 
-    /// Makes the last sync undone: the power was lost before it ended.
-    pub(super) fn undo_last_sync(&self) {
-        if let Some((file, before)) = lock(&self.faults.last_sync).take() {
-            *lock(&file) = before;
-        }
-    }
-
     /// What a crash leaves of it, with names in a folder of its own, which must be empty.
     pub(super) fn crash(&self, folder: &Path, tear: Tear, draws: &mut Rng) -> ForgetfulDisk {
         let left = ForgetfulDisk::default();
@@ -225,7 +217,6 @@ impl Handle for DiskHandle {
         }
         if !self.faults.lies.load(Ordering::SeqCst) {
             let mut content = lock(&self.file);
-            *lock(&self.faults.last_sync) = Some((self.file.clone(), content.clone()));
             let content = &mut *content;
             content.synced.clone_from(&content.now);
             content.changes.clear();

@@ -7,6 +7,7 @@ use fastrand::Rng;
 use proptest::{collection::vec, prelude::*};
 use tempfile::TempDir;
 
+mod damage;
 mod purge;
 
 /// Files that a few batches fill, so that a trace has many.
@@ -44,18 +45,51 @@ fn shown(log: &dyn LogStore) -> Content {
 struct Real {
     log: Option<RaftEngineLogStore<ForgetfulDisk>>,
     disk: ForgetfulDisk,
-    folder: TempDir,
+    folder: Folder,
+}
+
+/// The folder of a log, within a temporary one that also takes its mark.
+struct Folder {
+    log: std::path::PathBuf,
+    _parent: TempDir,
+}
+
+impl Folder {
+    fn new() -> Folder {
+        let parent = tempfile::tempdir().expect("a folder");
+        let log = parent.path().join("log");
+        std::fs::create_dir(&log).expect("a folder");
+        Folder { log, _parent: parent }
+    }
+
+    fn path(&self) -> &Path {
+        &self.log
+    }
+
+    fn open<F: FileSystem>(&self, disk: F, file_bytes: u64) -> Result<RaftEngineLogStore<F>, EngineError> {
+        let check = LogCheck::read_on(&disk, &self.log, FeatureLevel::CHECKED_FILES)?;
+        RaftEngineLogStore::open_on(disk, &check, file_bytes, 4 * file_bytes, Compression::Usual)
+    }
+
+    /// An empty folder with the mark that a power loss leaves: the synced copy, and perhaps the later one.
+    fn after_power_loss(&self, has_latest_mark: bool) -> Folder {
+        let left = Folder::new();
+        for (from, to) in mark::Mark::paths(&self.log).iter().zip(mark::Mark::paths(&left.log)).skip(usize::from(!has_latest_mark)) {
+            std::fs::copy(from, to).expect("the mark is copied");
+        }
+        left
+    }
 }
 
 impl Real {
-    fn new(disk: ForgetfulDisk, folder: TempDir) -> Real {
+    fn new(disk: ForgetfulDisk, folder: Folder) -> Real {
         let mut real = Real { log: None, disk, folder };
         real.restart();
         real
     }
 
     fn empty() -> Real {
-        Real::new(ForgetfulDisk::default(), tempfile::tempdir().expect("a folder"))
+        Real::new(ForgetfulDisk::default(), Folder::new())
     }
 
     fn log(&self) -> &RaftEngineLogStore<ForgetfulDisk> {
@@ -65,13 +99,18 @@ impl Real {
     /// Ends in order, and opens again.
     fn restart(&mut self) {
         self.log = None;
-        let opened =
-            RaftEngineLogStore::open_on(self.disk.clone(), self.folder.path(), FILE_BYTES, PURGE_BYTES, crate::log::Compression::Usual);
-        self.log = Some(opened.expect("what a crash leaves can be opened"));
+        let check = LogCheck::read_on(&self.disk, self.folder.path(), FeatureLevel::CHECKED_FILES).expect("it can be read");
+        let log = self.folder.open(self.disk.clone(), FILE_BYTES).expect("what a crash leaves can be opened");
+        for (shard, outline) in check.shards {
+            let Held { bounds, states } = log.held(shard);
+            assert_eq!(outline.states, states, "the check finds the records that raft-engine does");
+            assert!(bounds.is_none_or(|(first, last)| outline.bounds.is_some_and(|(from, to)| from <= first && last <= to)));
+        }
+        self.log = Some(log);
     }
 
     fn crash(&mut self, tear: Tear, draws: &mut Rng) {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = self.folder.after_power_loss(draws.bool());
         let disk = self.disk.crash(folder.path(), tear, draws);
         *self = Real::new(disk, folder);
     }
@@ -230,6 +269,7 @@ impl Pair {
             }
         }
         assert_eq!(content(self.real.log()), content(&self.memory), "model and log show the same");
+        assert_eq!(check::verify(&self.real.disk, self.real.folder.path(), self.real.log().marker(), &mut |_| {}), Ok(()));
         assert_eq!(self.memory.unsynced() + 1, self.possible.len());
     }
 
@@ -284,8 +324,7 @@ impl Pair {
     fn write_without_end(&mut self, parts: &Parts) {
         let batch = LogBatch { replicas: self.batches(parts), sync: true };
         if !is_empty(&batch) {
-            self.real.log().write(batch.clone()).expect("the log takes it");
-            self.real.disk.undo_last_sync();
+            self.real.log().write(LogBatch { sync: false, ..batch.clone() }).expect("the log takes it");
             self.memory.write(LogBatch { sync: false, ..batch }).expect("the model takes it");
         }
     }
@@ -332,14 +371,18 @@ proptest! {
 }
 
 #[test]
-fn a_disk_that_lies_loses_what_was_acknowledged() {
-    let mut real = Real::empty();
+fn a_disk_that_lies_loses_what_was_acknowledged_and_only_the_mark_tells() {
+    let real = Real::empty();
     write(real.log(), vec![ReplicaBatch { shard: SHARD, entries: entries(1..=3, 1), ..ReplicaBatch::default() }]);
     real.disk.lie();
     write(real.log(), vec![ReplicaBatch { shard: SHARD, entries: entries(4..=5, 1), ..ReplicaBatch::default() }]);
     assert_eq!(real.log().bounds(SHARD), Some((1, 5)));
-    real.crash(Tear::All, &mut Rng::with_seed(1));
-    assert_eq!(real.log().bounds(SHARD), Some((1, 3)), "a crash that takes nothing proves nothing");
+    let [unmarked, marked] = [false, true].map(|has_latest_mark| {
+        let folder = real.folder.after_power_loss(has_latest_mark);
+        folder.open(real.disk.crash(folder.path(), Tear::All, &mut Rng::with_seed(1)), FILE_BYTES).map(|log| log.bounds(SHARD))
+    });
+    assert_eq!(unmarked, Ok(Some((1, 3))), "a crash that takes nothing proves nothing");
+    assert!(matches!(marked, Err(EngineError::Damaged { .. })), "{marked:?}");
 }
 
 /// raft-engine tells writes that joined another one that all is well before it syncs. None does, so that each hears of its own sync.
@@ -448,7 +491,7 @@ fn who_keeps_old_files_is_named_until_it_cuts() {
 fn a_log_that_is_cut_in_time_stays_within_its_budget_as_it_ages() {
     const BUDGET_BYTES: u64 = 16 << 20;
     const ENTRY_BYTES: usize = 256 << 10;
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let log = RaftEngineLogStore::open(folder.path(), BUDGET_BYTES).expect("opens");
     let data = noise(1, ENTRY_BYTES);
     let append = |shard, index: u64, kept: u64| {
@@ -476,7 +519,7 @@ fn write(store: &dyn LogStore, replicas: Vec<ReplicaBatch>) {
 
 /// The same traces on disk, after a restart, and in memory.
 fn check(traces: &[Vec<&ReplicaBatch>], expected: Option<(u64, u64)>) {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let memory = MemoryLogStore::default();
     let disk = RaftEngineLogStore::open(folder.path(), 1 << 20).expect("opens");
     for trace in traces {

@@ -10,7 +10,7 @@
 
 use super::{RocksTablet, sync_folder};
 use crate::{
-    EngineError,
+    EngineError, small_file,
     tablet::{Attachment, Supply, Tablet, TabletFamily},
     tier::documents::{AttachmentDocument, Document},
 };
@@ -36,14 +36,21 @@ pub(super) fn record(folder: &Path, document: &AttachmentDocument) -> Result<(),
 
 /// What the tablet in `folder` lacks; none if it is complete.
 pub(super) fn load(folder: &Path) -> Result<Option<Attachment>, EngineError> {
-    let bytes = match fs::read(folder.join(DOCUMENT)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        read => read.map_err(EngineError::failed("cannot read the list of absent files"))?,
+    match read(folder)? {
+        // The process ended right after the last file had arrived.
+        Some(attachment) if attachment.is_complete() => forget(folder).map(|()| None),
+        attachment => Ok(attachment),
+    }
+}
+
+/// Reads the document of the tablet in `folder`, if it has one. Changes nothing.
+pub(super) fn read(folder: &Path) -> Result<Option<Attachment>, EngineError> {
+    let path = folder.join(DOCUMENT);
+    let Some(bytes) = small_file::read(&path).map_err(EngineError::at("cannot read the list of absent files", &path))? else {
+        return Ok(None);
     };
-    let document = AttachmentDocument::decode(&bytes).map_err(EngineError::failed("cannot read the list of absent files"))?;
-    let attachment = Attachment::new(document, |name| !folder.join(name).exists());
-    // The process ended right after the last file had arrived.
-    if attachment.is_complete() { forget(folder).map(|()| None) } else { Ok(Some(attachment)) }
+    let document = AttachmentDocument::decode(&bytes).map_err(|error| EngineError::damaged(&path, error))?;
+    Ok(Some(Attachment::new(document, |name| !folder.join(name).exists())))
 }
 
 fn forget(folder: &Path) -> Result<(), EngineError> {

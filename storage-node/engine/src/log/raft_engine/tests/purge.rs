@@ -8,9 +8,8 @@ const LARGE_FILE_BYTES: u64 = 512 << 10;
 const BUSY: ShardId = ShardId(2);
 const QUIET: ShardId = ShardId(3);
 
-fn open(disk: &ForgetfulDisk, folder: &TempDir, file_bytes: u64) -> RaftEngineLogStore<ForgetfulDisk> {
-    RaftEngineLogStore::open_on(disk.clone(), folder.path(), file_bytes, 4 * file_bytes, crate::log::Compression::Usual)
-        .expect("the log opens")
+fn open(disk: &ForgetfulDisk, folder: &Folder, file_bytes: u64) -> RaftEngineLogStore<ForgetfulDisk> {
+    folder.open(disk.clone(), file_bytes).expect("the log opens")
 }
 
 /// Gives `SHARD` three entries and `QUIET` ten, in batches of their own, and then fills so many files that the next purge rewrites them.
@@ -26,7 +25,7 @@ fn fill(log: &dyn LogStore, file_bytes: u64) {
 
 #[test]
 fn a_read_finds_entries_that_a_purge_moves_meanwhile() {
-    let (disk, folder) = (ForgetfulDisk::default(), tempfile::tempdir().expect("a folder"));
+    let (disk, folder) = (ForgetfulDisk::default(), Folder::new());
     let log = Arc::new(open(&disk, &folder, FILE_BYTES));
     fill(&*log, FILE_BYTES);
     let (expected, bytes_before, purging) = (content(&*log), log.disk_bytes(), Arc::clone(&log));
@@ -38,7 +37,7 @@ fn a_read_finds_entries_that_a_purge_moves_meanwhile() {
 #[test]
 fn a_power_loss_during_a_purge_tears_no_entry() {
     for syncs in 0.. {
-        let (disk, folder) = (ForgetfulDisk::default(), tempfile::tempdir().expect("a folder"));
+        let (disk, folder) = (ForgetfulDisk::default(), Folder::new());
         let log = open(&disk, &folder, LARGE_FILE_BYTES);
         fill(&log, LARGE_FILE_BYTES);
         assert_eq!(in_own_thread(|| log.purge()), Ok(Vec::new()));
@@ -47,7 +46,7 @@ fn a_power_loss_during_a_purge_tears_no_entry() {
         let expected = content(&log);
         disk.lose_power_after(syncs);
         let purged = in_own_thread(|| log.purge());
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = folder.after_power_loss(true);
         let left = open(&disk.crash(folder.path(), Tear::Hole, &mut Rng::with_seed(1)), &folder, LARGE_FILE_BYTES);
         assert!(content(&left) == expected, "the power was lost after {syncs} syncs");
         // raft-engine syncs when it is dropped.

@@ -1,28 +1,53 @@
-//! A file system that syncs every write to raft-engine's files of rewritten entries.
+//! The file system below raft-engine. It keeps the durable mark, and syncs every write to the files of rewritten entries.
 //!
 //! A purge writes several batches to these files before it syncs, and recovery verifies the entries of the last batch only. After a power loss, a
 //! torn earlier batch would replace the intact entries that it was copied from.
 
+use super::{
+    format::{FileId, Queue},
+    mark::Marker,
+};
 use raft_engine::env::{FileSystem, Handle, Permission, WriteExt};
 use std::{
+    fs::File,
     io::{Result, Seek, SeekFrom, Write},
     path::Path,
-    sync::Arc,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
-/// Wraps another file system. Files of appended entries behave as they do there.
-pub(super) struct SyncedRewrites<F>(pub(super) F);
+/// Wraps another file system.
+pub(super) struct LogFileSystem<F> {
+    pub(super) disk: F,
+    /// Set once raft-engine has opened the log.
+    pub(super) marker: Arc<OnceLock<Marker>>,
+}
+
+impl<F: FileSystem> LogFileSystem<F> {
+    fn wrap(&self, handle: F::Handle, path: &Path) -> LogFile<F::Handle> {
+        LogFile { handle: Arc::new(handle), id: FileId::of(path), written: AtomicUsize::new(0), marker: self.marker.clone() }
+    }
+
+    fn release(&self, path: &Path) -> Result<()> {
+        self.marker.get().zip(FileId::of(path)).map_or(Ok(()), |(marker, id)| marker.release(id))
+    }
+}
+
+/// A file's name must be durable before the mark has it. raft-engine syncs the folder only after the file.
+fn sync_name(path: &Path) -> Result<()> {
+    File::open(path.with_file_name("."))?.sync_all()
+}
 
 /// An open file of the wrapped file system.
 pub(super) struct LogFile<H> {
     handle: Arc<H>,
-    is_rewrite: bool,
-}
-
-impl<H> LogFile<H> {
-    fn new(handle: H, path: &Path) -> LogFile<H> {
-        LogFile { handle: Arc::new(handle), is_rewrite: path.extension().is_some_and(|extension| extension == "rewrite") }
-    }
+    /// None for a file that only waits to be reused.
+    id: Option<FileId>,
+    /// Where the last write ended.
+    written: AtomicUsize,
+    marker: Arc<OnceLock<Marker>>,
 }
 
 impl<H: Handle> Handle for LogFile<H> {
@@ -35,7 +60,9 @@ impl<H: Handle> Handle for LogFile<H> {
     }
 
     fn sync(&self) -> Result<()> {
-        self.handle.sync()
+        let written = self.written.load(Ordering::SeqCst);
+        self.handle.sync()?;
+        self.marker.get().zip(self.id).map_or(Ok(()), |(marker, id)| marker.advance(id, written))
     }
 }
 
@@ -48,11 +75,12 @@ pub(super) struct LogWriter<F: FileSystem> {
 impl<F: FileSystem> Write for LogWriter<F> {
     /// Panics if the sync fails, as raft-engine does: the store catches that and refuses every later write.
     fn write(&mut self, bytes: &[u8]) -> Result<usize> {
-        let written = self.writer.write(bytes)?;
-        if self.file.is_rewrite {
+        self.writer.write_all(bytes)?;
+        self.file.written.store(self.writer.stream_position()? as usize, Ordering::SeqCst);
+        if self.file.id.is_some_and(|id| id.queue == Queue::Rewrite) {
             self.file.sync().expect("the disk syncs rewritten entries");
         }
-        Ok(written)
+        Ok(bytes.len())
     }
 
     fn flush(&mut self) -> Result<()> {
@@ -76,32 +104,37 @@ impl<F: FileSystem> WriteExt for LogWriter<F> {
     }
 }
 
-impl<F: FileSystem> FileSystem for SyncedRewrites<F> {
+impl<F: FileSystem> FileSystem for LogFileSystem<F> {
     type Handle = LogFile<F::Handle>;
     type Reader = F::Reader;
     type Writer = LogWriter<F>;
 
     fn create<P: AsRef<Path>>(&self, path: P) -> Result<Self::Handle> {
-        Ok(LogFile::new(self.0.create(&path)?, path.as_ref()))
+        let handle = self.disk.create(&path)?;
+        sync_name(path.as_ref())?;
+        Ok(self.wrap(handle, path.as_ref()))
     }
 
     fn open<P: AsRef<Path>>(&self, path: P, permission: Permission) -> Result<Self::Handle> {
-        Ok(LogFile::new(self.0.open(&path, permission)?, path.as_ref()))
+        Ok(self.wrap(self.disk.open(&path, permission)?, path.as_ref()))
     }
 
     fn delete<P: AsRef<Path>>(&self, path: P) -> Result<()> {
-        self.0.delete(path)
+        self.release(path.as_ref())?;
+        self.disk.delete(path)
     }
 
     fn rename<P: AsRef<Path>>(&self, from: P, to: P) -> Result<()> {
-        self.0.rename(from, to)
+        self.release(from.as_ref())?;
+        self.disk.rename(&from, &to)?;
+        sync_name(to.as_ref())
     }
 
     fn new_reader(&self, file: Arc<Self::Handle>) -> Result<Self::Reader> {
-        self.0.new_reader(Arc::clone(&file.handle))
+        self.disk.new_reader(Arc::clone(&file.handle))
     }
 
     fn new_writer(&self, file: Arc<Self::Handle>) -> Result<Self::Writer> {
-        Ok(LogWriter { writer: self.0.new_writer(Arc::clone(&file.handle))?, file })
+        Ok(LogWriter { writer: self.disk.new_writer(Arc::clone(&file.handle))?, file })
     }
 }

@@ -1,0 +1,124 @@
+//! Finds the sound entries of a damaged log, and copies them into a new one.
+//!
+//! Entries that were cut count too while their files exist: they can rebuild a damaged tablet.
+
+use super::{
+    check::ShardOutline,
+    format::{Batch, Queue},
+    reader::FileReader,
+};
+use crate::{
+    EngineError,
+    log::{LogBatch, LogStore, ReplicaBatch},
+};
+use raft_engine::env::DefaultFileSystem;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    path::{Path, PathBuf},
+};
+use strata_base::ShardId;
+
+/// What can still be read of a log.
+pub struct LogRemains {
+    /// By replica.
+    pub shards: BTreeMap<ShardId, ShardRemains>,
+    folder: PathBuf,
+}
+
+/// What can still be read of one replica's log.
+#[derive(Default)]
+pub struct ShardRemains {
+    /// Its last records that were found.
+    pub outline: ShardOutline,
+    /// The term of each entry that was found.
+    pub terms: BTreeMap<u64, u64>,
+    /// The first entry after each gap in the files. The lost part may have replaced the entries before it.
+    after_gaps: BTreeSet<u64>,
+    gaps_seen: usize,
+}
+
+impl ShardRemains {
+    /// The longest row of entries that leads to or from the entry `(index, term)`. A sole voter never replaces an entry.
+    pub fn row_through(&self, (index, term): (u64, u64), is_sole_voter: bool) -> Range<u64> {
+        let term_of = |at: u64| if at == index { Some(term) } else { self.terms.get(&at).copied() };
+        let follows = |at: &u64| match term_of(at - 1).zip(term_of(*at)) {
+            Some((before, own)) => before == own || (before < own && (is_sole_voter || !self.after_gaps.contains(at))),
+            None => false,
+        };
+        let end = index + 1 + (index + 1..).take_while(follows).count() as u64;
+        match self.terms.get(&index) {
+            Some(found) if *found == term => index - (1..=index).rev().take_while(follows).count() as u64..end,
+            // A snapshot has replaced these entries.
+            Some(_) => index + 1..index + 1,
+            None => index + 1..end,
+        }
+    }
+
+    fn add(&mut self, index: u64, term: u64, gaps: usize) {
+        if self.terms.insert(index, term).is_some_and(|replaced| replaced != term) {
+            self.terms.split_off(&(index + 1));
+        }
+        if std::mem::replace(&mut self.gaps_seen, gaps) < gaps {
+            self.after_gaps.insert(index);
+        }
+    }
+}
+
+impl LogRemains {
+    /// Reads the log in `folder`. Changes nothing.
+    pub fn read(folder: &Path) -> Result<LogRemains, EngineError> {
+        let mut shards: BTreeMap<ShardId, ShardRemains> = BTreeMap::new();
+        visit_batches(folder, |batch, gaps| {
+            batch.items.iter().for_each(|(shard, item)| shards.entry(*shard).or_default().outline.replay(item));
+            batch
+                .entries()
+                .into_iter()
+                .flatten()
+                .for_each(|(shard, entry)| shards.entry(shard).or_default().add(entry.index, entry.term, gaps));
+            Ok(())
+        })?;
+        Ok(LogRemains { shards, folder: folder.to_owned() })
+    }
+
+    /// Appends rows of entries to a new log, without a sync.
+    pub fn copy(&self, mut rows: BTreeMap<ShardId, Range<u64>>, to: &dyn LogStore) -> Result<(), EngineError> {
+        // A rewritten entry comes before older ones that were not rewritten, and is then copied by the next pass.
+        while rows.values().any(|row| !row.is_empty()) {
+            let before = rows.clone();
+            visit_batches(&self.folder, |batch, _| {
+                let mut replicas = Vec::new();
+                for (shard, entry) in batch.entries().into_iter().flatten() {
+                    let is_latest = self.shards.get(&shard).is_some_and(|found| found.terms.get(&entry.index) == Some(&entry.term));
+                    if is_latest && rows.get_mut(&shard).filter(|row| row.start == entry.index).and_then(Iterator::next).is_some() {
+                        replicas.push(ReplicaBatch { shard, entries: vec![entry], ..ReplicaBatch::default() });
+                    }
+                }
+                to.write(LogBatch { replicas, sync: false })
+            })?;
+            if rows == before {
+                return Err(EngineError::damaged(&self.folder, "it reads differently each time: copy the data to another disk"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Visits every sound batch, with the number of gaps before it.
+fn visit_batches(folder: &Path, mut visit: impl FnMut(&Batch<'_>, usize) -> Result<(), EngineError>) -> Result<(), EngineError> {
+    let (mut gaps, pace) = (0, &mut |_| {});
+    for queue in Queue::ALL {
+        let mut next_number = None;
+        for id in queue.files(folder)? {
+            gaps += usize::from(next_number.replace(id.number + 1).is_some_and(|next| next != id.number));
+            let mut file = FileReader::open(&DefaultFileSystem, folder, id, usize::MAX, pace)?;
+            let mut next_batch = Some(file.first_batch.unwrap_or(0));
+            while let Some(offset) = next_batch {
+                let end = file.walk(offset, |batch| visit(batch, gaps))?;
+                gaps += usize::from(end < file.length);
+                next_batch = file.tail(end)?.next_batch;
+            }
+        }
+    }
+    Ok(())
+}

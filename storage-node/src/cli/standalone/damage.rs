@@ -1,0 +1,148 @@
+//! What a standalone node does with a damaged data folder: it refuses it and states the loss, until `--accept-data-loss` has that loss's code.
+//!
+//! The code is a digest of the statement and of how far each shard is, so a flag that is left in place accepts no later loss. A salvaged folder no
+//! longer continues its archive, and never writes to it again.
+
+use super::Arguments;
+use crate::{
+    cli::run::Failure,
+    config::{Config, STANDALONE},
+    descriptor::Descriptor,
+    shell::{
+        disk::{
+            Disk, FOUNDING_FILE, read_founding,
+            salvage::{self, Salvage},
+        },
+        runtime::restart,
+    },
+};
+use strata_base::{FeatureLevel, IncarnationId, PeerId, ShardId, SlotRange, TableId};
+use strata_engine::{
+    EngineError,
+    identity::{Identity, Membership},
+    tier::documents::Digest,
+};
+use strata_founding::Founding;
+use strata_node_api::{Member, MemberRole};
+
+/// Maximum number of damaged files that a refusal names.
+const NAMED_MAX: usize = 5;
+
+/// Fails unless the folder is sound, or was salvaged just now.
+pub(super) fn require_sound(arguments: &Arguments, config: &Config, disk: &mut Disk) -> Result<(), Failure> {
+    let data = &config.data_dir;
+    if arguments.accept_data_loss.is_some() {
+        tracing::info!("reading all files for --accept-data-loss");
+        disk.verify_tablets();
+    }
+    let founding = read_founding(data, &disk.identity).and_then(|founding| match founding {
+        None if disk.survey.identity_damage.is_none() && descriptors(disk, &disk.identity, None).is_none() => {
+            Err(EngineError::missing(&data.join(FOUNDING_FILE)))
+        }
+        founding => Ok(founding),
+    });
+    let damage: Vec<EngineError> = disk.survey.damage().chain(founding.as_ref().err()).cloned().collect();
+    if let Some(error) = damage.iter().find(|error| !matches!(error, EngineError::Damaged { .. })) {
+        return Err(error.clone().into());
+    }
+    if !damage.is_empty() {
+        salvage_if_accepted(arguments, config, disk, founding.ok().flatten().as_ref(), &damage)?;
+    } else if arguments.accept_data_loss.is_some() {
+        tracing::warn!("nothing is damaged: leave out --accept-data-loss, which makes each start read all files");
+    }
+    // No operator will end a quarantine, and its cause is gone.
+    Ok(restart::clear(data)?)
+}
+
+fn salvage_if_accepted(
+    arguments: &Arguments,
+    config: &Config,
+    disk: &mut Disk,
+    founding: Option<&Founding>,
+    damage: &[EngineError],
+) -> Result<(), Failure> {
+    let (salvage, is_scratch) = (Salvage::plan(disk)?, founding.is_some_and(Founding::is_scratch));
+    let is_archived = !is_scratch && (founding.is_some() || !disk.identity.archive.is_null());
+    let mut found: Vec<String> = damage.iter().take(NAMED_MAX).map(ToString::to_string).collect();
+    found.extend((damage.len() > NAMED_MAX).then(|| format!("and {} more", damage.len() - NAMED_MAX)));
+    let restore = match config.archive.is_some() || is_archived || is_scratch {
+        true => "restore from the bucket by starting with the same flags and an empty --data",
+        false => "start from a backup of the folder (it has no bucket to restore from)",
+    };
+    let refusal = format!("{}. Nothing was changed. If you have what is lost, put it back, or {restore}", found.join("; "));
+
+    // A restore that has not ended has served nobody, and its tablets may be incomplete.
+    let is_restoring = is_archived && !disk.identity.is_published && founding.is_some_and(|founding| founding.first.parent.is_some());
+    let identity =
+        salvaged_identity(disk, founding, salvage.last_entries().len()).filter(|_| !is_restoring || disk.survey.identity_damage.is_some());
+    let Some((shards, identity)) = identity.and_then(|identity| Some((descriptors(disk, &identity, founding)?, identity))) else {
+        return Err(refusal.into());
+    };
+    let loss = describe_loss(disk, &salvage, is_archived);
+    let state = format!("{damage:?} {loss} {:?} {}", salvage.last_entries(), salvage::count(&config.data_dir));
+    let code = &Digest::of(state.replace(&config.data_dir.join("").display().to_string(), "").as_bytes()).to_string()[..8];
+    let keeps_path =
+        is_archived && founding.zip(config.archive.as_ref()).is_some_and(|(founding, archive)| founding.archive.path == archive.path);
+    if arguments.accept_data_loss.as_deref() != Some(code) || keeps_path {
+        let (path, kept) = (if is_archived { " and a new --path, or no bucket" } else { "" }, config.data_dir.join(salvage::KEPT));
+        return Err(format!(
+            "{refusal}. To go on with what is left, start with --accept-data-loss {code}{path}: that keeps the damaged files in {}, and loses {loss}",
+            kept.display()
+        )
+        .into());
+    }
+    tracing::warn!("{}; accepting the loss of {loss}", found.join("; "));
+    salvage.replace_store(disk, identity, shards, is_scratch)?;
+    disk.survey.damage().next().map_or(Ok(()), |damage| Err(format!("{damage}, right after the salvage: replace the disk").into()))
+}
+
+fn describe_loss(disk: &Disk, salvage: &Salvage, is_archived: bool) -> String {
+    let tablets = disk.survey.tablets.values().filter(|tablet| tablet.damage.is_some()).count();
+    let losses = [
+        disk.survey.log.damage.is_some().then(|| salvage.log_loss()),
+        (tablets > 0).then(|| {
+            format!("the writes that only the damaged files of {tablets} shard(s) held (their keys may be missing, be older, or be back after a deletion)")
+        }),
+        disk.survey.identity_damage.is_some().then(|| "the folder's settings (it gets the newest feature level)".to_owned()),
+        is_archived.then(|| "the tie to its archive, which stays as it is".to_owned()),
+        Some("the history of its change stream, if it has one".to_owned()),
+    ];
+    losses.into_iter().flatten().collect::<Vec<_>>().join("; ")
+}
+
+/// The identity of the folder without an archive. If its own is lost, the tablets name the store.
+fn salvaged_identity(disk: &Disk, founding: Option<&Founding>, shards_found: usize) -> Option<Identity> {
+    let mut identity = Identity { archive: serde_json::Value::Null, is_published: false, ..disk.identity.clone() };
+    let scratch = founding.filter(|founding| founding.is_scratch());
+    if disk.survey.identity_damage.is_some() {
+        let (_, store) = *disk.survey.tablets.values().find_map(|tablet| tablet.state.as_ref()?.1.stores.first())?;
+        let membership = Some(Membership { cluster: STANDALONE.to_owned(), incarnation: IncarnationId(store.0) });
+        let catalog = serde_json::to_value(scratch.map(|founding| crate::host::first_catalog(&founding.first))).ok()?;
+        identity = Identity { format: FeatureLevel::NEWEST.0, membership, catalog, ..Identity::new(store) };
+    }
+    let shards = u16::try_from(founding.map_or(shards_found, |founding| founding.first.shards.len())).ok()?;
+    identity.shards = identity.shards.or(Some(shards).filter(|shards| *shards > 1 && scratch.is_none()));
+    Some(identity)
+}
+
+/// The shards that the folder was founded with; none if it has others.
+fn descriptors(disk: &Disk, identity: &Identity, founding: Option<&Founding>) -> Option<Vec<Descriptor>> {
+    let members = [Member { peer: PeerId(1), store: identity.store, role: MemberRole::Voter }];
+    let shards: Vec<Descriptor> = match founding {
+        Some(founding) => {
+            founding.first.shards.iter().map(|shard| Descriptor::create(shard.shard, shard.table, shard.slots, &members)).collect()
+        }
+        None => {
+            let incarnation = identity.membership.as_ref().map_or(identity.store.0, |membership| membership.incarnation.0);
+            let (count, table) = (identity.shards.unwrap_or(1), TableId::DEFAULT);
+            let create = |(ordinal, slots)| Descriptor::create(ShardId::derive(incarnation, table.0, ordinal), table, slots, &members);
+            (0..).zip(SlotRange::of_table(count, count == 1)).map(create).collect()
+        }
+    };
+    let fit = disk.survey.tablets.iter().all(|(shard, tablet)| {
+        shards
+            .iter()
+            .any(|founded| founded.shard == *shard && tablet.state.as_ref().is_none_or(|(_, stored)| stored.slots == founded.slots))
+    });
+    fit.then_some(shards)
+}
