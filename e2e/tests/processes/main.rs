@@ -14,6 +14,7 @@ mod checkpoint;
 mod clients;
 mod copies;
 mod crashes;
+mod damaged_folders;
 mod databases;
 mod departures;
 mod disks;

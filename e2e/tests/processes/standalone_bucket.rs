@@ -3,6 +3,7 @@
 mod archived;
 mod copies;
 mod inputs;
+mod salvage;
 mod splits;
 mod twins;
 

@@ -1,0 +1,98 @@
+//! `--accept-data-loss` of a standalone node.
+
+use super::{FIRST_LOG, Site, edit, flip_in, largest, single_faults::Original};
+use std::fs;
+use strata_e2e::{failure::Failure, harness::resp::Connection};
+
+/// One entry for each key.
+async fn set_each(client: &mut Connection, keys: std::ops::Range<u32>) -> Result<(), Failure> {
+    for key in keys {
+        client.expect(&format!("SET {key} value-{key}."), "OK").await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_code_accepts_the_stated_loss_and_no_later_one() -> Result<(), Failure> {
+    let mut site = Site::new()?;
+    let (mut client, log) = (site.start("--changes").await?, site.data.join(FIRST_LOG));
+    set_each(&mut client, 0..100).await?;
+    let position = client.call("XRANGE __changes__ - +").await?.items()[99].items()[0].to_string();
+    client.expect("ACL SETUSER default >sesame", "OK").await?;
+    site.kill();
+    flip_in(&log, "value-60.");
+    let damaged = fs::read(&log).expect("it is there");
+    let flag = site.refuses("", &[FIRST_LOG, "later log entries", "bucket"]).await?;
+    assert_eq!(site.refuses("--accept-data-loss", &[FIRST_LOG]).await?, flag);
+
+    let mut client = site.start(&flag).await?;
+    client
+        .expect_each(&[("GET 0", "-NOAUTH"), ("AUTH sesame", "OK"), ("DBSIZE", "60"), ("GET 59", "value-59."), ("GET 61", "nil")])
+        .await?;
+    assert!(fs::read(site.data.join("damaged/1").join(FIRST_LOG)).is_ok_and(|kept| kept == damaged));
+    set_each(&mut client, 100..110).await?;
+    client.expect(&format!("XREAD STREAMS __changes__ {position}"), "-CHANGESLOST").await?;
+    site.start(&flag).await?.expect_each(&[("DBSIZE", "-NOAUTH"), ("AUTH sesame", "OK"), ("DBSIZE", "70")]).await?;
+    site.kill();
+    flip_in(&log, "value-109.");
+    assert_ne!(site.refuses(&flag, &[FIRST_LOG]).await?, flag);
+    Ok(())
+}
+
+#[tokio::test]
+async fn either_the_log_or_the_tablets_bring_a_young_folder_back() -> Result<(), Failure> {
+    for lost in [&["tablets"][..], &["log"], &["log", "log.mark", "log.mark2"], &["STORE", "STORE.copy"]] {
+        let mut site = Site::new()?;
+        let mut client = site.start("--shards 3").await?;
+        set_each(&mut client, 0..20).await?;
+        client.fill("ZADD ranks", (0..500).map(|rank| format!("{rank} member-{rank}"))).await?;
+        client.run(&["SETBIT sparse 9000000 1", "EXPIRE 1 9000", "DEL 2"]).await?;
+        site.stop().await?;
+        lost.iter().for_each(|name| fs::rename(site.data.join(name), site.folder.path().join(name)).expect("it is moved away"));
+        let flag = site.refuses("", &[&format!("data/{}", lost[0])]).await?;
+        let all =
+            [("DBSIZE", "21"), ("GET 19", "value-19."), ("GET 2", "nil"), ("ZRANK ranks member-400", "400"), ("BITCOUNT sparse", "1")];
+        site.start(&flag).await?.expect_each(&all).await?;
+        site.start("").await?.expect_each(&all).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_damaged_tablet_loses_only_the_keys_that_cannot_be_read() -> Result<(), Failure> {
+    let original = Original::write().await?;
+    for (kind, expected) in [("MANIFEST", 0..=0), (".sst", 1..=40), (".blob", 1..=1)] {
+        let mut site = original.copy()?;
+        let old = original.values.iter().filter(|(key, _)| key.starts_with("old")).map(|(_, values)| &values[0][..12]);
+        let path = largest(&site.data, kind);
+        let text = String::from_utf8_lossy(&fs::read(&path).expect("it is there")).into_owned();
+        match old.into_iter().find(|value| text.contains(value)) {
+            Some(value) => flip_in(&path, value),
+            None => edit(&path, |bytes| bytes[100] ^= 1),
+        }
+        let flag = site.refuses("--accept-data-loss", &[&path.to_string_lossy(), "may be missing"]).await?;
+        let lost = original.lost_keys(&mut site.start(&flag).await?).await?;
+        assert!(expected.contains(&lost), "a bit of {path:?} has cost {lost} keys");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn without_a_mark_the_tablets_show_what_the_log_has_lost() -> Result<(), Failure> {
+    let mut site = Site::new()?;
+    set_each(&mut site.start("--feature-level 6").await?, 0..100).await?;
+    site.stop().await?;
+    ["log.mark", "log.mark2", "log/LOCK"].iter().for_each(|name| drop(fs::remove_file(site.data.join(name))));
+    let mut flag = String::new();
+    for (length, words) in [(5_000, "it lacks entry"), (69, "it lacks the record"), (0, FIRST_LOG)] {
+        edit(&site.data.join(FIRST_LOG), |bytes| bytes.truncate(length));
+        flag = site.refuses("", &[words]).await?;
+    }
+    site.start(&flag).await?.expect("DBSIZE", "100").await?;
+
+    // As if the process had ended between moving the old tablets away and the new ones in.
+    site.kill();
+    let unfinished = site.data.join("salvage");
+    fs::create_dir(&unfinished).and_then(|()| fs::rename(site.data.join("tablets"), unfinished.join("tablets"))).expect("they are moved");
+    site.start("").await?.expect("DBSIZE", "100").await
+}

@@ -1,0 +1,34 @@
+//! A damaged folder that has an archive.
+
+use super::{Site, bucket};
+use crate::damaged_folders::{accepting, flip_in};
+use strata_e2e::{failure::Failure, harness::process::Options, scene::play_archived};
+
+#[test]
+fn a_salvaged_folder_leaves_its_archive_alone_and_can_begin_another() -> Result<(), Failure> {
+    play_archived("a_salvaged_folder_leaves_its_archive_alone_and_can_begin_another", Options::one_node(1), async |scene, ground| {
+        let (mut site, old, new) = (Site::new(scene.cluster.folder(), "site")?, bucket(ground, "--path old"), bucket(ground, "--path new"));
+        site.start(&format!("{old} --shards 2")).await?;
+        site.expect(&[("SET a kept", "OK"), ("SET b flipped", "OK"), ("WAITARCHIVED 30000", "1")]).await?;
+        site.ward = None;
+        flip_in(&site.data.join("log/0000000000000001.raftlog"), "flipped");
+        site.refuses(&old, &["1.raftlog", "restore from the bucket", "a new --path"]).await?;
+        let flag = accepting(&site.said())?;
+        site.refuses(&format!("{old} {flag}"), &["Nothing was changed", "a new --path"]).await?;
+        site.start(&flag).await?;
+        site.refuses(&old, &["choose a free --path"]).await?;
+        site.start(&new).await?;
+        site.expect(&[("SET c later", "OK"), ("WAITARCHIVED 30000", "1")]).await?;
+        for (path, b, c) in [("old", "flipped", "nil"), ("new", "nil", "later")] {
+            let mut copy = Site::new(scene.cluster.folder(), path)?;
+            copy.start(&bucket(ground, &format!("--from {path}"))).await?;
+            copy.expect(&[("GET a", "kept"), ("GET b", b), ("GET c", c)]).await?;
+        }
+
+        site.ward = None;
+        flip_in(&site.data.join("founding.json"), "new");
+        site.refuses(&new, &["founding.json is damaged"]).await?;
+        site.start(&accepting(&site.said())?).await?;
+        site.expect(&[("DBSIZE", "2"), ("GET c", "later")]).await
+    })
+}
