@@ -73,6 +73,9 @@ pub struct Config {
     /// When checkpoints are made.
     #[serde(default)]
     pub checkpoint: Checkpoint,
+    /// How often the node looks for damage on its disk.
+    #[serde(default)]
+    pub scrub: Scrub,
     /// Which values move into the bucket. Without this section none do.
     pub tiering: Option<Tiering>,
     /// OpenTelemetry collector that traces are sent to, by OTLP over gRPC, such as `http://collector:4317`. Default: none, no traces are recorded.
@@ -192,6 +195,20 @@ pub struct Raft {
     pub plain_reads_followers: bool,
 }
 
+/// The scrub reads all files of the node at a paced rate, and verifies their checksums.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Scrub {
+    /// Time from the start of one pass to the start of the next, in seconds. 0 turns the scrub off. Default: 604800.
+    pub interval_seconds: u64,
+}
+
+impl Default for Scrub {
+    fn default() -> Scrub {
+        Scrub { interval_seconds: 7 * 24 * 3_600 }
+    }
+}
+
 fn default_zone() -> String {
     "default".to_owned()
 }
@@ -271,6 +288,7 @@ impl Config {
             archive: None,
             source: None,
             checkpoint,
+            scrub: Scrub::default(),
             tiering: None,
             traces_endpoint: None,
             traces_one_in: None,
@@ -383,6 +401,7 @@ const OVERRIDES: &[(&str, &str)] = &[
     ("SOURCE_CA_FILE", "source.ca_file"),
     ("SOURCE_VIRTUAL_HOST", "source.virtual_host"),
     ("CHECKPOINT_INTERVAL_SECONDS", "checkpoint.interval_seconds"),
+    ("SCRUB_INTERVAL_SECONDS", "scrub.interval_seconds"),
     ("TIERING_COLD_AFTER_SECONDS", "tiering.cold_after_seconds"),
     ("TRACES_ENDPOINT", "traces_endpoint"),
     ("TRACES_ONE_IN", "traces_one_in"),

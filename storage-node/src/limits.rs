@@ -97,6 +97,18 @@ pub const COPY_LOG_ENTRIES_MAX: usize = 4_000_000;
 /// How long a node waits after a snapshot that was refused or broke off, in milliseconds, before the next attempt.
 pub const SNAPSHOT_PAUSE_MILLIS: u64 = 2_000;
 
+/// The first pause before a damaged leader repeats its handover, or a sound one its snapshot for a damaged member, in ticks. It then doubles.
+pub const REPAIR_PAUSE_TICKS: u64 = 40;
+
+/// Maximum number of snapshots for a damaged member before it is left to the operator. With their pauses they take over a minute.
+pub const REPAIR_ATTEMPTS_MAX: u32 = 6;
+
+/// A leader that does not answer a damaged member for so many ticks is taken for an older build.
+pub const REPAIR_UNANSWERED_TICKS: u64 = 200;
+
+/// Maximum size of the entries that a replica appends while its tablet does not open, in bytes. It cannot cut its log meanwhile.
+pub const UNAPPLIED_LOG_BYTES_MAX: usize = 256 << 20;
+
 /// How long the files of a finished snapshot are kept for another one, in milliseconds. They take room once the new replica compacts them.
 pub const INSTALLED_FILES_MILLIS: u64 = 300_000;
 

@@ -158,10 +158,16 @@ impl RouteTable {
         self.nodes.get(&store)
     }
 
-    /// The shards of the default table that still have their first members, one of them on this store.
+    /// The shards of serving tables that still have their first members, one of them on this store.
     pub fn founded_with(&self, store: StoreId) -> impl Iterator<Item = &ShardId> {
-        let founded = self.routes.values().filter(|route| route.table == TableId::DEFAULT && route.epoch == Epoch(1));
+        let founded = self.serving().filter(|route| route.epoch == Epoch(1));
         founded.filter(move |route| route.stores.contains(&store)).map(|route| &route.shard)
+    }
+
+    /// The shards of all tables that clients can reach.
+    pub fn serving(&self) -> impl Iterator<Item = &Route> {
+        let is_serving = |id| id == TableId::DEFAULT || self.catalog.table(id).is_some_and(|table| table.state == TableState::Serving);
+        self.routes.values().filter(move |route| is_serving(route.table))
     }
 
     /// Every node.

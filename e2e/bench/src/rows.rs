@@ -10,7 +10,7 @@ pub mod targets;
 use crate::{Ground, Wish, measure::sample, servers::found_product};
 use archive::{attach, load, load_growth, restore, tiering};
 use commands::{collections, families, keyrange, queue, rivals, strings, walks, wear};
-use node::{blobs, cold, loops, slowest_turn, traces, write_path};
+use node::{blobs, cold, loops, scrub, slowest_turn, traces, write_path};
 use replication::{changes, moves, outrun, replicas, splits};
 use strata_e2e::{
     failure::Failure,
@@ -132,6 +132,9 @@ async fn of_disks_and_buckets(ground: &mut Ground) -> Result<(), Failure> {
         if ground.wish.has(row) {
             loops::scaling(ground, row, work).await?;
         }
+    }
+    if ground.wish.has(scrub::NAME) {
+        scrub::latency(ground).await?;
     }
     if ground.wish.has(slowest_turn::NAME) {
         slowest_turn::measure(ground).await?;

@@ -35,6 +35,7 @@ mod payloads;
 mod quarantine;
 mod queues;
 mod recovery;
+mod repairs;
 mod replicas;
 mod restore;
 mod retries;

@@ -16,6 +16,7 @@ use strata_base::ShardId;
 
 mod attachment;
 mod cached;
+mod damage;
 mod digest;
 mod manifest;
 mod memory;
@@ -25,12 +26,13 @@ mod rocks;
 
 pub use attachment::{Attachment, Supply};
 pub use cached::{CachedTablet, RecordCache};
+pub use damage::DamageMark;
 pub use digest::TabletDigest;
 pub use manifest::FileChecksums;
 pub use memory::{MemoryTablet, MemoryTabletStore};
 pub use read_set::{ReadSet, Recorder};
 #[cfg(feature = "disk")]
-pub use rocks::{RocksSettings, RocksTabletStore, SortedWriter, TabletRemains};
+pub use rocks::{LiveFile, LiveTablet, ReadFile, RocksSettings, RocksTabletStore, SortedWriter, TabletRemains};
 
 /// Whether a file of a tablet stays as it was written, for as long as it is there, and its name is not used again: a table file or a blob file. The others are
 /// short, and rewritten whenever the tablet opens.
@@ -190,6 +192,9 @@ pub trait Tablet: Send + Sync {
 
     /// Reads all of its files, past the block cache, and says whether they are what was written. Waits for the disk.
     fn verify(&self) -> Result<(), EngineError>;
+
+    /// Whether damage was found in it. A damaged tablet still takes writes, and fails only the reads that need a bad block. Waits for no disk.
+    fn damage(&self) -> &DamageMark;
 
     /// Writes the files of this moment into `folder`, which must not exist; damaged ones as they are. Waits for the disk.
     fn checkpoint(&self, folder: &Path) -> Result<(), EngineError>;

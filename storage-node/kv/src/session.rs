@@ -515,6 +515,8 @@ pub struct NodeFacts {
     pub total_system_memory_bytes: Option<u64>,
     /// The sizes that follow from the node's memory, in bytes, by their names in INFO.
     pub budgets: Vec<(&'static str, u64)>,
+    /// What is known of damage on the disk and of the scrub, by the names in INFO.
+    pub integrity: Vec<(String, String)>,
     /// Bytes that clients sent so far.
     pub net_input_bytes: Option<u64>,
     /// Bytes that were sent to clients so far.

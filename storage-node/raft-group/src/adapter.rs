@@ -16,7 +16,7 @@ use std::{cell::OnceCell, collections::VecDeque};
 ///
 /// Invariants: entries `truncated.0 < index <= last` exist; those from the front of `cache` on are in memory, and the cache reaches to `last`.
 pub(crate) struct Adapter<L> {
-    log: L,
+    pub(crate) log: L,
     hard_state: HardState,
     pub(crate) configuration: Configuration,
     pub(crate) truncated: (u64, u64),
@@ -27,6 +27,8 @@ pub(crate) struct Adapter<L> {
     pub(crate) applied: (u64, u64),
     /// What the host attaches to a snapshot's metadata.
     pub(crate) snapshot_data: Bytes,
+    /// Whether the tablet is damaged, so that no snapshot can be made.
+    pub(crate) withholds_snapshots: bool,
     /// Why the log could not be read, the first time. raft-rs would panic: it is told of no entries, and of term 0, which no entry has; nothing
     /// that it says afterwards may leave the member.
     failure: OnceCell<LogReadError>,
@@ -43,7 +45,19 @@ impl<L: LogRead> Adapter<L> {
     ) -> Adapter<L> {
         let (cache, cache_bytes, snapshot_data) = (VecDeque::new(), 0, Bytes::new());
         let failure = OnceCell::new();
-        Adapter { log, hard_state, configuration, truncated, last, cache, cache_bytes, applied, snapshot_data, failure }
+        Adapter {
+            log,
+            hard_state,
+            configuration,
+            truncated,
+            last,
+            cache,
+            cache_bytes,
+            applied,
+            snapshot_data,
+            withholds_snapshots: false,
+            failure,
+        }
     }
 
     /// Whether the log can be read where entries that come in overlap it: raft-rs takes one without a term for another one, and panics where that is
@@ -196,7 +210,7 @@ impl<L: LogRead> Storage for Adapter<L> {
     }
 
     fn snapshot(&self, request_index: u64, _to: u64) -> raft::Result<Snapshot> {
-        if request_index > self.applied.0 {
+        if request_index > self.applied.0 || self.withholds_snapshots {
             return Err(StorageError::SnapshotTemporarilyUnavailable.into());
         }
         let mut snapshot = Snapshot::default();

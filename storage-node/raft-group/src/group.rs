@@ -4,6 +4,7 @@ mod activity;
 mod contradiction;
 mod members;
 mod recovery;
+mod repair;
 
 pub use contradiction::Contradiction;
 pub use members::MemberProgress;

@@ -15,6 +15,11 @@ pub fn is_append(bytes: &Bytes) -> bool {
     kind(bytes) == Some(MessageType::MsgAppend)
 }
 
+/// Whether it tells its receiver to take over leadership.
+pub fn is_transfer(bytes: &Bytes) -> bool {
+    kind(bytes) == Some(MessageType::MsgTimeoutNow)
+}
+
 /// Whether the sender asks for a vote.
 pub fn is_vote_request(bytes: &Bytes) -> bool {
     matches!(kind(bytes), Some(MessageType::MsgRequestVote | MessageType::MsgRequestPreVote))

@@ -330,3 +330,36 @@ fn a_member_is_active_until_it_has_been_silent_for_an_election_timeout() {
         if tick <= last_answer { pass(&mut [&mut leader, &mut other, &mut third]) } else { pass(&mut [&mut leader, &mut other]) }
     }
 }
+
+#[test]
+fn a_leader_sends_a_requested_snapshot_unless_it_withholds_them() {
+    let (mut leader, mut damaged) = (member(1, 1), member(2, 2));
+    leader.campaign();
+    pass(&mut [&mut leader, &mut damaged]);
+    for withholds in [true, false] {
+        leader.withhold_snapshots(withholds);
+        assert_eq!(leader.extra_snapshot(PeerId(2)).is_none(), withholds);
+        damaged.request_snapshot();
+        drain(&mut damaged).iter().for_each(|message| leader.receive(&message.bytes).expect("nothing is lost"));
+        assert_eq!(drain(&mut leader).iter().all(|message| message.snapshot.is_none()), withholds);
+    }
+}
+
+#[test]
+fn a_member_that_restarts_at_another_tablet_keeps_its_vote() {
+    let (mut first, mut voter, mut rival) = (member(1, 1), member(2, 2), member(3, 3));
+    let ask = |candidate: &mut RaftGroup<NoLog>, voter: &mut RaftGroup<NoLog>| {
+        drain(candidate).iter().for_each(|message| voter.receive(&message.bytes).expect("nothing is lost"));
+        drain(voter).iter().for_each(|message| candidate.receive(&message.bytes).expect("nothing is lost"));
+    };
+    for candidate in [&mut first, &mut rival] {
+        candidate.campaign();
+        ask(candidate, &mut voter);
+    }
+    ask(&mut first, &mut voter);
+    let origin = strata_raft_group::Place { index: Start::ORIGIN, term: Start::ORIGIN };
+    assert!(voter.continues(origin));
+    voter.restart_at(origin, voter.configuration().clone()).expect("it restarts");
+    ask(&mut rival, &mut voter);
+    assert_eq!((first.role(), rival.role(), rival.term()), (Role::Leader, Role::Candidate, first.term()));
+}

@@ -20,6 +20,7 @@ use crate::{
             tracking,
         },
         disk::{Disk, OpenDisk},
+        integrity::scrub::Scrub,
         peer::{
             client::Peers,
             server::PeerServer,
@@ -48,7 +49,10 @@ use std::{
     sync::{Arc, Mutex},
 };
 use strata_base::StoreId;
-use strata_engine::tier::{Place, archive::WhenFull, layout::Layout, limits::PART_BYTES};
+use strata_engine::{
+    tablet::RocksTabletStore,
+    tier::{Place, archive::WhenFull, layout::Layout, limits::PART_BYTES},
+};
 use strata_kv::{session::Port, settings::Settings, statistics::Statistics};
 use strata_telemetry::{self as telemetry, LogFormat, Telemetry, Traces};
 use tokio::{
@@ -192,7 +196,7 @@ impl Node {
         let (stores, disk) = disk.open(&sizes)?;
         crate::shell::runtime::compactor::start(&disk.tablets, config.data_dir.clone(), clock)?;
         let (clients, local) = (Arc::new(Clients::new(peers.clone())), Local::leaked());
-        let (host, fatal) = start_host(config, &sizes, (stores, is_scratch, clock), (&peers, &clients, local))?;
+        let (host, fatal) = start_host(config, &sizes, (stores, is_scratch, clock), (&peers, &clients, local), disk.tablets.clone())?;
         peers.set_host(host.clone());
         let (closing, _) = watch::channel(false);
         let (counters, default_table) = Default::default();
@@ -338,6 +342,7 @@ fn start_host(
     sizes: &Sizes,
     (disk, is_scratch, clock): (Stores, bool, SystemClock),
     (peers, clients, local): (&Peers, &Arc<Clients>, &'static Local),
+    tablets: Arc<RocksTabletStore>,
 ) -> Result<(HostHandle, oneshot::Receiver<String>), Failure> {
     let log_bytes = sizes.budgets.log_bytes;
     let (fatal, ended) = Fatal::channel();
@@ -368,8 +373,14 @@ fn start_host(
     let stores = || config.archive.as_ref().map(open);
     let (objects, cold_objects) = (stores(), stores());
     let (peers, clients) = (peers.clone(), clients.clone());
-    let around = Surroundings { clock, peers, clients, data_dir: config.data_dir.clone(), objects, cold_objects, fatal };
+    let around = Surroundings { clock, peers, clients, data_dir: config.data_dir.clone(), objects, cold_objects, fatal: fatal.clone() };
+    let log = disk.quarantine.is_none().then(|| disk.log.clone());
     let host = threads::start(settings, disk, around)?;
+    if let Some(log) = log {
+        let (interval_ms, data_dir) = (config.scrub.interval_seconds.saturating_mul(1_000), config.data_dir.clone());
+        let scrub = Scrub { interval_ms, data_dir, tablets, log, host: host.clone() };
+        threads::spawn("scrub".to_owned(), fatal, move || scrub.run());
+    }
     Ok((host, ended))
 }
 

@@ -155,6 +155,11 @@ pub enum Event<T> {
         /// What the disk said.
         reason: String,
     },
+    /// The scrub has read a Raft log again in which it had found damage.
+    LogVerified {
+        /// What is still wrong, and in which file.
+        damage: Option<String>,
+    },
     /// From now on clients want to hear this of changes to keys.
     Notifications(Notifications),
     /// The process shall end: lead nothing any more. [`super::Host::departure`] says how far that is.

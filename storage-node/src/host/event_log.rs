@@ -83,6 +83,18 @@ pub enum HostEvent {
         /// Why.
         reason: String,
     },
+    /// The tablet of a replica is damaged, or more is known of its damage.
+    ReplicaDamaged {
+        /// The shard.
+        shard: ShardId,
+        /// What is wrong, and in which file.
+        reason: String,
+    },
+    /// A damaged replica has a sound tablet again.
+    ReplicaRepaired {
+        /// The shard.
+        shard: ShardId,
+    },
     /// A snapshot took the place of a replica's log and data.
     SnapshotInstalled {
         /// The shard.
@@ -136,6 +148,8 @@ impl HostEvent {
             HostEvent::ShardRecovered { shard, .. }
             | HostEvent::ShardSplit { shard, .. }
             | HostEvent::ReplicaRemoved { shard, .. }
+            | HostEvent::ReplicaDamaged { shard, .. }
+            | HostEvent::ReplicaRepaired { shard }
             | HostEvent::ReplicaStopped { shard, .. }
             | HostEvent::CopyOutrun { shard, .. } => (Some(*shard), None, None),
             HostEvent::SnapshotSent { shard, store } => (Some(*shard), None, Some(*store)),
@@ -145,7 +159,10 @@ impl HostEvent {
 
     /// Whether somebody should look.
     pub fn is_warning(&self) -> bool {
-        matches!(self, HostEvent::ReplicaStopped { .. } | HostEvent::CopyOutrun { .. } | HostEvent::SlowDisk { .. })
+        matches!(
+            self,
+            HostEvent::ReplicaStopped { .. } | HostEvent::ReplicaDamaged { .. } | HostEvent::CopyOutrun { .. } | HostEvent::SlowDisk { .. }
+        )
     }
 }
 
@@ -168,6 +185,8 @@ impl fmt::Display for HostEvent {
             HostEvent::ShardRecovered { shard, index } => write!(out, "shard {shard} goes on without its quorum, from entry {index}"),
             HostEvent::ReplicaRemoved { shard, peer } => write!(out, "replica removed: {peer} is no longer a member of shard {shard}"),
             HostEvent::ReplicaStopped { shard, reason } => write!(out, "replica of shard {shard} stopped: {reason}"),
+            HostEvent::ReplicaDamaged { shard, reason } => write!(out, "replica of shard {shard} is damaged: {reason}"),
+            HostEvent::ReplicaRepaired { shard } => write!(out, "replica of shard {shard} is sound again"),
             HostEvent::SnapshotInstalled { shard, index, .. } => write!(out, "snapshot of shard {shard} installed, up to index {index}"),
             HostEvent::SnapshotSent { shard, store } => write!(out, "snapshot of shard {shard} sent to store {store}"),
             HostEvent::CopyOutrun { shard, peer, sufficient } => out.write_str(&outrun(*shard, *peer, *sufficient)),

@@ -33,6 +33,8 @@ pub(crate) struct NodeState {
     pub(super) identity: Arc<Identity>,
     /// Why the store takes no part in Raft.
     pub(super) quarantine: Option<Arc<str>>,
+    /// Damage in the Raft log. This process has forgotten nothing, but the next one would be quarantined.
+    pub(super) log_damage: Option<Arc<str>>,
     /// The peers that remember nothing which this store lacks. None if it was empty at the start, and so has nothing to lack.
     pub(super) checked_peers: Option<BTreeSet<StoreId>>,
     /// The boot id of this process.
@@ -91,6 +93,7 @@ impl NodeState {
             version: 0,
             tick: 0,
             quarantine: None,
+            log_damage: None,
             checked_peers: identity.membership.is_some().then(BTreeSet::new),
             identity: Arc::new(identity),
             life,

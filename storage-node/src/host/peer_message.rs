@@ -45,6 +45,8 @@ pub enum PeerMessage {
         /// The last entry.
         index: u64,
     },
+    /// Whether the sender's tablet of a shard is damaged.
+    Health(HealthNotice),
     /// What the sender leads, and what its wall clock shows.
     Gossip {
         /// Milliseconds since the Unix epoch.
@@ -177,6 +179,35 @@ pub struct SyncGossip {
     pub sender: Option<SyncPoint>,
     /// Of the receiver's log.
     pub receiver: Option<SyncPoint>,
+}
+
+/// A replica that is not sound repeats this to the other members, and a sound leader answers with its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct HealthNotice {
+    /// The shard.
+    pub shard: ShardId,
+    /// The sending member.
+    pub from: PeerId,
+    /// The receiving member.
+    pub to: PeerId,
+    /// The state of the sender's tablet.
+    pub health: Health,
+    /// From a leader: the receiver cannot be repaired in place, and a majority is sound without it.
+    pub gives_up: bool,
+}
+
+/// The state of a replica's tablet.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Health {
+    /// No damage is known.
+    #[default]
+    Sound,
+    /// It needs a snapshot.
+    Damaged,
+    /// It has got one, and cannot lead yet.
+    Repairing,
+    /// It is sound, but the Raft log of its store is not.
+    LogDamaged,
 }
 
 /// How far a shard is, as its leader tells the other nodes.

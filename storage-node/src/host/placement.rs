@@ -3,7 +3,7 @@
 //! A shard keeps its loop for the life of the process, also when its replica goes and another one comes. Shard ids are hashes, so `id % loops`
 //! would be uneven: control chooses. Nothing of this is stored or told to other nodes, so each start may have another number of loops.
 
-use super::{AppendId, Event, FilesDone, HostSettings, MachineId, PeerMessage};
+use super::{AppendId, Event, FilesDone, HealthNotice, HostSettings, MachineId, PeerMessage};
 use std::collections::BTreeMap;
 use strata_base::{ShardId, TableId};
 
@@ -80,9 +80,13 @@ impl Placement {
             },
 
             Event::Answered { .. } => give(MachineId::Archiver, event),
-            Event::Order { .. } | Event::Leave | Event::Banned | Event::Disk { .. } | Event::Purged { .. } | Event::Synced { .. } => {
-                give(MachineId::Control, event)
-            }
+            Event::Order { .. }
+            | Event::Leave
+            | Event::Banned
+            | Event::Disk { .. }
+            | Event::Purged { .. }
+            | Event::LogVerified { .. }
+            | Event::Synced { .. } => give(MachineId::Control, event),
         }
     }
 
@@ -92,9 +96,10 @@ impl Placement {
             PeerMessage::Raft { shard, .. } => {
                 give(self.shards.get(&shard).map_or(MachineId::Control, |number| MachineId::Loop(*number)), message)
             }
-            PeerMessage::Received { shard, .. } | PeerMessage::Gone { shard, .. } | PeerMessage::Archived { shard, .. } => {
-                give(MachineId::Loop(self.loop_of(shard)), message)
-            }
+            PeerMessage::Received { shard, .. }
+            | PeerMessage::Health(HealthNotice { shard, .. })
+            | PeerMessage::Gone { shard, .. }
+            | PeerMessage::Archived { shard, .. } => give(MachineId::Loop(self.loop_of(shard)), message),
             PeerMessage::Confirm { round, leads } => {
                 self.split(leads, |lead| lead.shard, |to, leads| give(to, PeerMessage::Confirm { round, leads }))
             }

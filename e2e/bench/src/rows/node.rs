@@ -3,6 +3,7 @@
 pub mod blobs;
 pub mod cold;
 pub mod loops;
+pub mod scrub;
 pub mod slowest_turn;
 pub mod traces;
 pub mod write_path;

@@ -4,7 +4,7 @@ use super::{
     archive::tiering,
     commands::{collections, families, keyrange, queue, rivals, wear},
     lab::{self, many_clusters, old_archive, plain_port, scale_out},
-    node::{traces, write_path},
+    node::{scrub, traces, write_path},
     replication::{changes, outrun, splits},
 };
 
@@ -65,6 +65,7 @@ pub(super) const ROWS: &[(&str, &[&str])] = &[
     ("bulk_load_growth", &["ten times the rows take at most 12x the time, and the same memory"]),
     ("leader_move", &["p99 of a shard's longest client latency at most 100 ms"]),
     ("follower_reads_vs_leader", &["at least 1.5x the rate of the leader alone"]),
+    (scrub::NAME, &["at the default pace, at most 1.1x the p99 without a scrub"]),
     (traces::NAME, &["less than 3% more CPU time"]),
     ("copy_5g", &["p99 of other shards at most 1.5x that without a copy"]),
     (outrun::NAME, &["at most 1.5x the data is sent"]),

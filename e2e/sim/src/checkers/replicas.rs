@@ -102,8 +102,10 @@ impl ReplicaChecker {
         // `get` fails where the disk has rotted.
         let applied = tablet.records(TabletFamily::System).into_iter().find(|(key, _)| key == APPLIED_KEY);
         let applied = applied.and_then(|(_, bytes)| Applied::decode(&bytes));
-        if applied.as_ref().is_some_and(|applied| applied.index > replica.applied) {
-            // A snapshot is there, and its host has not heard of it.
+        let is_repaired =
+            || cluster.nodes[node].host.iter().flat_map(|host| host.report().integrity.damaged).any(|damaged| damaged.shard == shard);
+        if applied.as_ref().is_some_and(|applied| applied.index > replica.applied || (applied.index < replica.applied && is_repaired())) {
+            // A snapshot is there, and its host has not heard of it. That of a repair may be older than the tablet.
             return Ok(());
         }
         let content = content(&tablet, replica);

@@ -67,7 +67,10 @@ pub(super) fn take_snapshot(
     };
     let Some(copy) = copy else { return cx.fail(Check::Host.says("a tablet in memory has no copy")) };
     transfer.tablet = copy;
-    transfer.taken = cluster.nodes[node].led(transfer.shard).map(|replica| (replica.term, replica.applied));
+    // A member that is being repaired gets its entries meanwhile, so the leader keeps no log for it.
+    let leader = cluster.nodes[node].led(transfer.shard);
+    let leader = leader.filter(|leader| leader.progress.iter().all(|member| member.peer != transfer.to_peer || member.in_snapshot));
+    transfer.taken = leader.map(|replica| (replica.term, replica.applied));
     let longest = if cx.rng.network.u8(..5) == 0 { 2 * SECOND } else { 50 * MILLI };
     let delay = cluster.network.delay(&mut cx.rng.network) + cx.rng.network.u64(MILLI..longest);
     cx.counts.snapshots += 1;

@@ -14,7 +14,8 @@
 //! - Scans are validated, but not cached. Snapshots, checkpoints and the tablet's own `get` bypass the cache.
 
 use super::{
-    Access, Attachment, Reach, RewritesDeferred, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletVisitor,
+    Access, Attachment, DamageMark, Reach, RewritesDeferred, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead,
+    TabletVisitor,
 };
 use crate::EngineError;
 use bytes::Bytes;
@@ -178,6 +179,10 @@ impl Tablet for CachedTablet {
 
     fn verify(&self) -> Result<(), EngineError> {
         self.tablet.verify()
+    }
+
+    fn damage(&self) -> &DamageMark {
+        self.tablet.damage()
     }
 
     fn checkpoint(&self, folder: &Path) -> Result<(), EngineError> {

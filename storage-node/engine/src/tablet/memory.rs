@@ -2,8 +2,8 @@
 //! flush by itself between any two batches. Their files can rot, or be absent.
 
 use super::{
-    Access, Attachment, MomentReader, RewritesDeferred, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletStore,
-    TabletVisitor,
+    Access, Attachment, DamageMark, MomentReader, RewritesDeferred, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead,
+    TabletStore, TabletVisitor,
 };
 use crate::{EngineError, tier::documents::AttachmentDocument};
 use bytes::Bytes;
@@ -28,6 +28,7 @@ pub struct MemoryTablet {
     attachment: Option<Arc<Attachment>>,
     /// How often somebody asked whether it is stalled.
     looks: AtomicU32,
+    damage: DamageMark,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -108,7 +109,7 @@ impl MemoryTablet {
 
     /// The same records, of which those in the absent files of `attachment` cannot be read.
     fn lacking(&self, attachment: Option<Attachment>) -> Arc<MemoryTablet> {
-        Arc::new(MemoryTablet { state: self.state.clone(), attachment: attachment.map(Arc::new), looks: AtomicU32::default() })
+        Arc::new(MemoryTablet { state: self.state.clone(), attachment: attachment.map(Arc::new), ..MemoryTablet::default() })
     }
 
     /// What a crash leaves of it: the last flush, and the first `kept` batches after it, since a real tablet may have flushed by itself between
@@ -341,6 +342,10 @@ impl Tablet for MemoryTablet {
             TabletFamily::ALL.into_iter().flat_map(|family| moment.now[family as usize].iter().map(move |record| (family, record)));
         let is_whole = moment.rot.is_empty() || !records.any(|(family, (key, value))| is_rotten(&moment.rot, family, key, value));
         if is_whole { Ok(()) } else { Err(rotten()) }
+    }
+
+    fn damage(&self) -> &DamageMark {
+        &self.damage
     }
 
     fn checkpoint(&self, _: &Path) -> Result<(), EngineError> {

@@ -4,8 +4,8 @@
 //! memtables, so that an idle tablet costs little; and the threads that flush and compact, so that one busy tablet does not hold up the others.
 
 use super::{
-    Access, Attachment, MomentReader, RewritesDeferred, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletStore,
-    TabletVisitor, is_immutable,
+    Access, Attachment, DamageMark, MomentReader, RewritesDeferred, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead,
+    TabletStore, TabletVisitor, is_immutable,
 };
 use crate::{EngineError, tier::documents::AttachmentDocument};
 use bytes::Bytes;
@@ -32,6 +32,7 @@ mod attached;
 mod blob_garbage;
 mod coalesce;
 mod compaction;
+mod damage;
 mod disowned;
 mod estimate;
 mod first_format;
@@ -39,12 +40,15 @@ mod inspect;
 mod open_tablets;
 mod options;
 mod remains;
+mod scrub;
 mod sorted;
 
+use damage::Damage;
 use open_tablets::OpenTablets;
 pub use options::RocksSettings;
 use options::{memtable_filter_ratio, open_files_max, options_of, shared_options, size_pools};
 pub use remains::TabletRemains;
+pub use scrub::{LiveFile, LiveTablet, ReadFile};
 pub use sorted::SortedWriter;
 
 /// What is read ahead for whoever reads all of a tablet in order, in bytes. Each scan pays it, and tiering scans many small collections.
@@ -126,6 +130,7 @@ impl RocksTabletStore {
         if attachment.is_some() {
             attached::tolerate_absence(&mut options);
         }
+        let damage = Damage::watch(path, &mut options);
         let shares = self.open_tablets.shares_with_next();
         let files = self.open_tablets.files_per_share(shares);
         options.set_max_open_files(files);
@@ -136,7 +141,9 @@ impl RocksTabletStore {
         size_pools()?;
         let mut write_options = WriteOptions::default();
         write_options.disable_wal(true);
-        let tablet = Arc::new(RocksTablet::new(db, write_options, path, is_temporary, attachment));
+        let mut tablet = RocksTablet::new(db, write_options, path, is_temporary, attachment);
+        tablet.damage = damage;
+        let tablet = Arc::new(tablet);
         self.open_tablets.add(&tablet, files);
         Ok(tablet)
     }
@@ -280,6 +287,7 @@ struct RocksTablet {
     /// None while it is not known.
     collects_blob_garbage: Mutex<Option<bool>>,
     rewrites_deferred: RewritesDeferred,
+    damage: Arc<Damage>,
 }
 
 impl Drop for RocksTablet {
@@ -310,6 +318,7 @@ impl RocksTablet {
             estimate: Mutex::default(),
             collects_blob_garbage: Mutex::new(Some(false)),
             rewrites_deferred: RewritesDeferred::default(),
+            damage: Arc::default(),
         }
     }
 
@@ -318,7 +327,7 @@ impl RocksTablet {
     }
 
     fn get_by(&self, options: &ReadOptions, family: TabletFamily, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        let failed = read_error("cannot read a tablet", self.attachment());
+        let failed = self.read_error("cannot read a tablet");
         let value = self.db.get_pinned_cf_opt(self.family(family), key, options).map_err(failed)?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
@@ -334,7 +343,7 @@ impl RocksTablet {
         if from >= to {
             return Ok(());
         }
-        let failed = read_error("cannot scan a tablet", self.attachment());
+        let failed = self.read_error("cannot scan a tablet");
         options.set_iterate_lower_bound(from);
         options.set_iterate_upper_bound(to);
         // The raw iterator lends keys and values, where the other one copies each.
@@ -349,13 +358,14 @@ impl RocksTablet {
         }
         records.status().map_err(failed)
     }
-}
 
-/// `attachment` is taken before the read: the last file may arrive between a read that missed it and its error.
-fn read_error(doing: &'static str, attachment: Option<&Attachment>) -> impl FnOnce(rocksdb::Error) -> EngineError {
-    move |error| match error.kind() {
-        ErrorKind::Incomplete => EngineError::NotInMemory,
-        _ => attachment.and_then(|lacks| attached::absence(lacks, &error)).unwrap_or_else(|| EngineError::failed(doing)(error)),
+    /// To be called before the read: the last absent file may arrive between a read that missed it and its error.
+    fn read_error(&self, doing: &'static str) -> impl FnOnce(rocksdb::Error) -> EngineError {
+        let attachment = self.attachment();
+        move |error| match error.kind() {
+            ErrorKind::Incomplete => EngineError::NotInMemory,
+            _ => attachment.and_then(|lacks| attached::absence(lacks, &error)).unwrap_or_else(|| self.damage.failed(doing, &error)),
+        }
     }
 }
 
@@ -524,14 +534,20 @@ impl Tablet for RocksTablet {
         let mut options = ReadOptions::default();
         options.fill_cache(false);
         options.set_readahead_size(VERIFY_READAHEAD_BYTES);
-        self.db.verify_file_checksums_opt(&options).map_err(EngineError::failed("cannot read a tablet"))
+        self.db.verify_file_checksums_opt(&options).map_err(|error| self.damage.failed("cannot read a tablet", &error))?;
+        // A tablet that is open only for reading has just read its metadata.
+        if self.damage.is_watched() { self.verify_metadata() } else { Ok(()) }
+    }
+
+    fn damage(&self) -> &DamageMark {
+        &self.damage.mark
     }
 
     fn checkpoint(&self, folder: &Path) -> Result<(), EngineError> {
         self.attachment().map_or(Ok(()), Attachment::require_all)?;
         self.flush()?;
         let checkpoint = Checkpoint::new(&self.db).map_err(EngineError::failed("cannot begin a checkpoint"))?;
-        checkpoint.create_checkpoint(folder).map_err(EngineError::failed("cannot make a checkpoint"))
+        checkpoint.create_checkpoint(folder).map_err(|error| self.damage.failed("cannot make a checkpoint", &error))
     }
 
     fn duplicate(&self) -> Option<Arc<dyn Tablet>> {

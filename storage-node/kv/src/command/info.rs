@@ -199,6 +199,9 @@ fn persistence(subject: &Subject<'_>, text: &mut String) {
             ("strata_disk_free_bytes", &facts.disk_free_bytes),
         ],
     );
+    for (name, value) in &facts.integrity {
+        line(text, format_args!("{name}:{value}"));
+    }
 }
 
 fn stats(subject: &Subject<'_>, text: &mut String) {

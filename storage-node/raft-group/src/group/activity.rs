@@ -27,7 +27,7 @@ impl Activity {
         });
     }
 
-    pub(super) fn has_answered(&self, peer: PeerId, term: u64) -> bool {
-        self.silent_ticks.contains_key(&(peer, term))
+    pub(super) fn silent_ticks(&self, peer: PeerId, term: u64) -> Option<usize> {
+        self.silent_ticks.get(&(peer, term)).copied()
     }
 }

@@ -87,6 +87,11 @@ impl<L: LogRead> RaftGroup<L> {
         &self.node.store().configuration
     }
 
+    /// On the leader: the ticks since a member last answered; none after an election timeout.
+    pub fn silent_ticks(&self, peer: PeerId) -> Option<usize> {
+        self.activity.silent_ticks(peer, self.term())
+    }
+
     /// On the leader: how far each other member is.
     pub fn progress(&self) -> Vec<MemberProgress> {
         if !self.is_leader() {
@@ -99,7 +104,7 @@ impl<L: LogRead> RaftGroup<L> {
                 peer: PeerId(*id),
                 matched: progress.matched,
                 in_snapshot: progress.state == raft::ProgressState::Snapshot,
-                is_active: progress.recent_active || self.activity.has_answered(PeerId(*id), self.term()),
+                is_active: progress.recent_active || self.silent_ticks(PeerId(*id)).is_some(),
             })
             .collect();
         all.sort_unstable_by_key(|progress| progress.peer);

@@ -57,6 +57,9 @@ pub struct Arguments {
     /// Turn on the change stream `__changes__`, until a start with --no-changes. Its history is in the bucket; without one, only the last few thousand writes are kept
     #[arg(long)]
     pub(super) changes: bool,
+    /// Read all files this often to find damage, such as 90s, 30m, 12h or 7d; 0 for never
+    #[arg(long, value_name = "PERIOD", default_value = "7d", value_parser = parse_seconds)]
+    scrub_interval: u64,
     /// File with the password that clients must use
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
@@ -115,6 +118,7 @@ impl Arguments {
         let tls = |(certificate, key)| ClientTls { certificate, key, client_ca: self.tls_client_ca.clone(), optional: false };
         config.client_tls = self.tls_certificate.clone().zip(self.tls_key.clone()).map(tls);
         config.limits.memory_bytes = self.memory;
+        config.scrub.interval_seconds = self.scrub_interval;
         (config.limits.client_idle_seconds, config.limits.client_keepalive_seconds) = (self.timeout, self.tcp_keepalive);
         config.archive = self.archive()?;
         Ok(config)
@@ -156,6 +160,13 @@ impl Arguments {
 fn parse_time(text: &str) -> Result<u64, String> {
     let millis = chrono::DateTime::parse_from_rfc3339(text).ok().and_then(|time| u64::try_from(time.timestamp_millis()).ok());
     millis.ok_or_else(|| "write a date, a time and a zone, such as 2026-03-01T12:00:00Z or 2026-03-01T13:00:00+01:00".to_owned())
+}
+
+/// Reads a period, as seconds. A bare number is seconds, too.
+fn parse_seconds(text: &str) -> Result<u64, String> {
+    let of = |(unit, seconds): (&str, u64)| text.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(seconds);
+    let seconds = [("", 1), ("s", 1), ("m", 60), ("h", 3_600), ("d", 24 * 3_600)].into_iter().find_map(of);
+    seconds.ok_or_else(|| "write a number and a unit, such as 90s, 30m, 12h or 7d".to_owned())
 }
 
 /// Reads hours or days, as milliseconds.

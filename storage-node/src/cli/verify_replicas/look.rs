@@ -115,7 +115,7 @@ impl<'a> Sorted<'a> {
         if !waits.is_empty() {
             return Look::Waits(waits.join("; "));
         }
-        if let Some(sentence) = differing(&ready) {
+        if let Some(sentence) = differing(&ready, ready.len() + lacks.len()) {
             return Look::Ended(Verdict::Different(sentence));
         }
         match ready.first() {
@@ -175,7 +175,7 @@ pub fn unreachable(seen: &[Seen]) -> Option<String> {
 }
 
 /// Which replicas differ from which, and what to do; none where all of them hold the same.
-fn differing(ready: &[Ready<'_>]) -> Option<String> {
+fn differing(ready: &[Ready<'_>], members: usize) -> Option<String> {
     let mut groups: Vec<Vec<&Ready<'_>>> = Vec::new();
     for one in ready {
         match groups.iter_mut().find(|group| group[0].1 == one.1) {
@@ -189,7 +189,7 @@ fn differing(ready: &[Ready<'_>]) -> Option<String> {
         return None;
     }
     let all: Vec<String> = groups.iter().map(|group| format!("{}: {}", nodes(group), describe(group[0].1))).collect();
-    let remedy = if 2 * largest.len() > ready.len() {
+    let remedy = if 2 * largest.len() > members {
         let few: Vec<String> = others.iter().map(|group| nodes(group)).collect();
         let few = few.join(" and ");
         format!(

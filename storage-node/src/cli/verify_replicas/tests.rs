@@ -145,6 +145,14 @@ fn equal_replicas_are_equal_at_an_entry() {
 }
 
 #[test]
+fn two_of_five_are_no_majority_although_only_three_answer() {
+    let members: Vec<Member> = (1..=5).map(|peer| Member { peer: PeerId(peer), store: StoreId(peer), role: MemberRole::Voter }).collect();
+    let of_five = |peer, digest| answers(ShardReport { members: members.clone(), ..done(peer, digest) });
+    let said = sentence(looked([of_five(1, "aa"), of_five(2, "aa"), of_five(3, "ab"), silent(4), silent(5)]));
+    assert!(said.contains("no majority agrees"), "{said}");
+}
+
+#[test]
 fn the_one_that_differs_from_most_is_named() {
     let Look::Ended(Verdict::Different(said)) = looked([answers(done(1, "aa")), answers(done(2, "ab")), answers(done(3, "aa"))]) else {
         panic!("they differ");

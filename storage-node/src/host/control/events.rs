@@ -45,6 +45,7 @@ impl Control {
                 (disk.total_bytes, disk.free_bytes) = (total_bytes, free_bytes);
                 self.state.written_at_look = self.state.common.written_bytes.load(Ordering::Relaxed);
             }
+            Event::LogVerified { damage } => self.on_log_verified(cx, damage),
             Event::Purged { late, disk_bytes } => {
                 disk.log_bytes = disk_bytes;
                 late.into_iter().for_each(|shard| self.give(cx, shard, Task::FreeLog));
@@ -93,6 +94,7 @@ impl Control {
         self.state.tick = cx.env.tick;
         self.tick_time(cx);
         self.watch_readiness(cx);
+        self.watch_log_damage(cx);
         if cx.env.tick.is_multiple_of(limits::GOSSIP_TICKS) && self.state.quarantine.is_none() {
             self.repeat_tables(cx);
             self.tell_split_made(cx);

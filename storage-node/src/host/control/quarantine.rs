@@ -13,7 +13,7 @@
 //! checked that peer's memory.
 
 use super::{Control, context::ControlContext};
-use crate::host::{Effect, Restart, SyncGossip, event::refused};
+use crate::host::{Effect, Restart, SyncGossip, event::refused, mail::message::Task};
 use strata_base::StoreId;
 use strata_node_api::{Answer, OrderKind, RefusalClass};
 
@@ -39,6 +39,25 @@ impl Control {
         if let Some(latest) = gossip.sender.filter(|latest| latest.number > known) {
             self.history.peers.insert(peer, latest);
             self.history_changed = true;
+        }
+    }
+
+    /// A damaged log is flushed and cut as far as possible, so that little depends on it.
+    pub(super) fn on_log_verified<T>(&mut self, cx: &mut ControlContext<'_, T>, damage: Option<String>) {
+        if damage.is_some() {
+            let shards: Vec<_> = cx.shards.statuses().map(|replica| replica.shard).collect();
+            shards.into_iter().for_each(|shard| self.give(cx, shard, Task::FreeLog));
+        }
+        self.state.log_damage = damage.map(Into::into);
+    }
+
+    /// By the tick: a store with a damaged log has itself replaced, once that costs no shard its quorum.
+    pub(super) fn watch_log_damage<T>(&self, cx: &mut ControlContext<'_, T>) {
+        if let Some(reason) = &self.state.log_damage
+            && self.state.others().next().is_some()
+            && cx.shards.statuses().all(|replica| replica.is_stopped || replica.is_dispensable)
+        {
+            cx.env.effects.push(Effect::Restart(Restart::Quarantine(reason.to_string())));
         }
     }
 

@@ -48,7 +48,7 @@ impl Control {
         let knows_shards = || routes.table(b"").is_some_and(|table| (0..=SlotRange::ALL.last()).all(|slot| table.by_slot(slot).is_some()));
         // The operator may still take this pod for the home of the silent store, and so leave the budget open.
         let is_silent = |store: &StoreId| *store != self.state.identity.store && !self.state.is_heard(*store);
-        let may_replace_member = || routes.announced(b"").iter().any(|route| route.stores.iter().any(is_silent));
+        let may_replace_member = || routes.serving().any(|route| route.stores.is_empty() || route.stores.iter().any(is_silent));
         let awaits_gossip = cx.shards.statuses().all(|replica| replica.descriptor.is_none()) && (!knows_shards() || may_replace_member());
         uptime_ms < limits::LEADERLESS_MILLIS && (awaits_gossip || !routes.founded_with(self.state.identity.store).all(has_data))
     }
@@ -65,20 +65,19 @@ mod tests {
     };
     use strata_base::{Epoch, IncarnationId, ShardId, SlotRange, StoreId, TableId};
     use strata_engine::identity::Membership;
+    use strata_node_api::{Catalog, Table, TableState};
 
     #[test]
     fn a_first_member_that_never_got_its_replica_is_not_ready() {
+        [TableId::DEFAULT, TableId(1)].into_iter().for_each(waits_for_a_replica_of);
+    }
+
+    fn waits_for_a_replica_of(table: TableId) {
         let mut host = host_with_voters(1);
+        let named = Table { id: TableId(1), name: "named".to_owned(), state: TableState::Serving, shards: Vec::new(), load: None };
+        host.state_mut().routes.set_catalog(Catalog { tables: vec![named], ..Catalog::default() }.into());
         let (shard, stores) = (ShardId(2), vec![StoreId(1), StoreId(2)]);
-        host.state_mut().routes.learn(&Route {
-            shard,
-            table: TableId::DEFAULT,
-            slots: SlotRange::ALL,
-            epoch: Epoch(1),
-            term: 6,
-            leader: None,
-            stores,
-        });
+        host.state_mut().routes.learn(&Route { shard, table, slots: SlotRange::ALL, epoch: Epoch(1), term: 6, leader: None, stores });
         (1..=60).for_each(|nth| drop(tick(&mut host, 50 * nth)));
         assert_eq!(host.unready().as_deref(), Some("the node waits for its replicas"));
         tick(&mut host, 30_000);

@@ -5,8 +5,8 @@ use crate::host::{Machine, archive::ArchiveView, shard::Departure};
 use std::collections::BTreeMap;
 use strata_base::{ShardId, TableId};
 use strata_node_api::{
-    ArchiveReport, CheckpointReport, Checkpointing, Frozen, Problem, Report, RestoreReport, ShardArchive, ShardReport, ShardRole,
-    SourceNeed, SplitWork,
+    ArchiveReport, CheckpointReport, Checkpointing, DamagedReplica, Frozen, Problem, Report, RestoreReport, ShardArchive, ShardReport,
+    ShardRole, SourceNeed, SplitWork,
 };
 
 /// One machine's part of a [`Report`].
@@ -21,6 +21,7 @@ enum Part {
 /// The part of a shard loop.
 pub(crate) struct LoopPart {
     pub(crate) shards: Vec<ShardReport>,
+    pub(crate) damaged: Vec<DamagedReplica>,
     pub(crate) problems: Vec<Problem>,
 }
 
@@ -63,8 +64,9 @@ impl ReportPart {
         if let (Some(tables), Some((table, load))) = (&mut report.tables, archiver.load) {
             tables.load = tables.catalog.loading().is_some_and(|loading| loading.id == table).then_some(load);
         }
-        for LoopPart { shards, problems } in loops {
+        for LoopPart { shards, damaged, problems } in loops {
             report.shards.extend(shards);
+            report.integrity.damaged.extend(damaged);
             report.problems.extend(problems);
         }
         for shard in &mut report.shards {

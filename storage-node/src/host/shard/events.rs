@@ -2,7 +2,7 @@
 
 use super::{
     ShardTurn,
-    lifecycle::split_child,
+    lifecycle::{damage, split_child},
     read::log,
     read::{barrier::Reading, disk::DiskReadReturn},
     replica::Replica,
@@ -73,6 +73,7 @@ impl<T> ShardTurn<'_, T> {
                     self.cx.touch(shard);
                 }
             }
+            PeerMessage::Health(notice) => self.with_replica(notice.shard, |replica, cx| damage::on_notice(replica, cx, store, notice)),
             PeerMessage::Confirm { round, leads } => self.on_confirm(store, round, leads),
             PeerMessage::Confirmed { round, leads } => self.on_confirmed(store, round, &leads),
             PeerMessage::AskCommitted { round, shards } => self.on_ask_committed(store, round, shards),
@@ -89,8 +90,8 @@ impl<T> ShardTurn<'_, T> {
             let hint = self.hint(shard);
             return self.cx.env.refuse(command.token, NotDone::NotLeader(hint));
         };
-        if replica.stopped.is_some() {
-            return self.cx.env.refuse(command.token, NotDone::Stopped);
+        if let Some(reason) = &replica.stopped {
+            return damage::fail(replica, &mut self.cx, command, reason);
         }
         if !replica.has_room() || !is_routed_to(command.slots, replica.slots()) {
             return self.cx.env.refuse(command.token, NotDone::Busy);
@@ -125,25 +126,21 @@ impl<T> ShardTurn<'_, T> {
         match returned {
             DiskReadReturn::Queue(command) => self.on_command(command),
             DiskReadReturn::Evaluated(evaluated) => self.on_evaluated(*evaluated),
-            DiskReadReturn::Failed { shard, generation, token, reason } => {
-                let replica = self.replicas.get_mut(&shard).filter(|replica| replica.generation == generation);
-                if let Some(replica) = replica {
-                    replica.stopped.get_or_insert(format!("cannot read: {reason}"));
-                    self.cx.touch(shard);
+            DiskReadReturn::Failed { command, generation, reason } => {
+                match self.replicas.get_mut(&command.shard).filter(|replica| replica.generation == generation) {
+                    Some(replica) => damage::on_failed_read(replica, &mut self.cx, command, &reason),
+                    None => self.cx.env.refuse(command.token, NotDone::Stopped),
                 }
-                self.cx.env.refuse(token, NotDone::Stopped);
             }
         }
     }
 
-    /// A replica whose tablet cannot be read in whole stops, though nobody asked it for just that: as a leader it could give no other member a
-    /// snapshot, ever.
+    /// A snapshot or a checkpoint has met damage, perhaps in a tablet that was replaced since.
     pub(crate) fn on_tablet_damaged(&mut self, shard: ShardId, tablet: &Arc<dyn Tablet>, reason: String) {
         let replica = self.replicas.get_mut(&shard);
         let is_it = |replica: &&mut Box<Replica<T>>| replica.tablet.as_ref().is_some_and(|current| Arc::ptr_eq(current, tablet));
         if let Some(replica) = replica.filter(is_it) {
-            replica.stopped.get_or_insert(reason);
-            self.cx.touch(shard);
+            damage::note(replica, &mut self.cx, reason);
         }
     }
 

@@ -1,6 +1,8 @@
 //! How a replica begins on an order, and how it is closed and removed.
 
+pub(super) mod damage;
 pub(super) mod recovery;
+pub(super) mod repair;
 pub(super) mod shutdown;
 pub(super) mod split;
 pub(super) mod split_child;

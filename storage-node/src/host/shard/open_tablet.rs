@@ -125,7 +125,9 @@ impl Making {
         let tablet = match source {
             Source::Snapshot(files) => tablets.adopt(shard, generation, &files),
             Source::Split { parent, changes } => {
-                tablets.adopt(shard, generation, &parent).and_then(|tablet| write_durably(tablet, changes))
+                let child = tablets.adopt(shard, generation, &parent);
+                // The links lead to the same bad blocks.
+                child.inspect(|child| child.damage().set(parent.damage().reason())).and_then(|tablet| write_durably(tablet, changes))
             }
             Source::Order { restored, changes } => restored
                 .map_or_else(|| tablets.create(shard, generation), Inherited::found)

@@ -81,6 +81,15 @@ impl RaftState {
         self.is_recorded = false;
     }
 
+    /// Another tablet will hold, or apply, the entries that wait for this one.
+    pub(super) fn forget_held(&mut self) {
+        self.held.clear();
+    }
+
+    pub(super) fn correspondents(&self) -> impl Iterator<Item = (PeerId, StoreId)> {
+        self.correspondents.iter().map(|(peer, store)| (*peer, *store))
+    }
+
     pub(super) fn awaits_disk(&self) -> bool {
         !self.in_flight.is_empty()
     }

@@ -6,7 +6,9 @@ use super::{
     consistency_check::Compared,
     context::LoopContext,
     lifecycle::{
+        damage::DamageState,
         recovery::RecoveryState,
+        repair::{self, RepairState},
         split::{self, SplitState},
     },
     raft::RaftState,
@@ -43,7 +45,7 @@ pub(super) enum Lead {
     Serving(u64),
 }
 
-/// One replica. Its last seven fields belong to the modules of their types.
+/// One replica. Its last nine fields belong to the modules of their types.
 pub(super) struct Replica<T> {
     pub(super) shard: ShardId,
     pub(super) descriptor: Option<Descriptor>,
@@ -70,6 +72,8 @@ pub(super) struct Replica<T> {
     pub(super) catch_up: CatchUp,
     pub(super) split: SplitState,
     pub(super) recovery: RecoveryState,
+    pub(super) damage: DamageState,
+    pub(super) repair: RepairState,
 }
 
 impl<T> Replica<T> {
@@ -94,6 +98,8 @@ impl<T> Replica<T> {
             catch_up: CatchUp::default(),
             split: SplitState::default(),
             recovery: RecoveryState::default(),
+            damage: DamageState::default(),
+            repair: RepairState::default(),
         }
     }
 
@@ -108,6 +114,8 @@ impl<T> Replica<T> {
             generation: self.generation,
             lacks_files: self.attachment().is_some(),
             is_stopped: self.stopped.is_some(),
+            is_damaged: self.damage.is_damaged(),
+            is_dispensable: self.damage.is_dispensable(cx.env.tick),
             is_behind: is_awaited(self, cx.env.uptime_ms()),
             term: self.group.term(),
             is_leader: self.group.is_leader(),
@@ -197,6 +205,7 @@ impl<T> Replica<T> {
             advance_step(self, cx);
             self.step_transfer(cx);
             split::propose_if_drained(self, cx);
+            repair::advance(self, cx);
         }
         if self.stopped.is_some() {
             self.close_lease(cx);

@@ -4,6 +4,7 @@ use super::{
     ShardTurn,
     archive_feed::ArchiveProgress,
     context::LoopContext,
+    lifecycle::damage,
     raft::{
         RaftState,
         snapshot::{State, read_state},
@@ -111,6 +112,7 @@ impl<T> LoopContext<'_, T> {
         let opened = tablets.open(shard, generation).and_then(|tablet| read_state(&tablet).map(|state| (tablet, state)));
         let (tablet, State { applied, descriptor, agreed }) = match opened {
             Ok(found) => found,
+            Err(error) if self.node.others().next().is_some() => return Ok(self.replica_without_tablet(shard, empty, generation, &error)),
             Err(error) => return Ok(self.stopped_replica(shard, peer, generation, error.to_string())),
         };
         let start = Start { configuration: descriptor.configuration(), applied: (applied.index, applied.term), ..empty };
@@ -125,6 +127,16 @@ impl<T> LoopContext<'_, T> {
         replica.writes.begin_after(applied.hlc);
         replica.descriptor = Some(descriptor);
         Ok(replica)
+    }
+
+    /// It votes and appends by its log until its leader has repaired it. It knows no members, so it never campaigns.
+    fn replica_without_tablet(&mut self, shard: ShardId, start: Start, generation: u64, error: &EngineError) -> Replica<T> {
+        // The committed entries need not be read before there is a tablet for them.
+        let applied = (start.hard_state.commit.clamp(start.truncated.0, start.last.0), start.truncated.1);
+        let mut replica = self.begin_replica(shard, Start { applied, ..start });
+        (replica.raft, replica.generation) = (RaftState::recorded(0), generation);
+        damage::note(&mut replica, self, error.to_string());
+        replica
     }
 
     /// The others of the shard go on; this one waits to be replaced.
@@ -186,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_whose_tablet_is_found_damaged_is_stopped_unless_it_has_another_one() {
+    fn a_replica_whose_tablet_is_found_damaged_reports_it_unless_it_has_another_one() {
         let here = ReplicaRecord::Here {
             peer: PeerId(1),
             generation: 0,
@@ -198,9 +210,9 @@ mod tests {
         let (mut host, shard) = host_over(vec![(LogState::Replica, here.encode())]);
         let [old, new]: [Arc<dyn Tablet>; 2] = [Arc::new(MemoryTablet::default()), Arc::new(MemoryTablet::default())];
         host.first_loop_mut().replicas.get_mut(&shard).expect("it is here").tablet = Some(new.clone());
-        for (tablet, is_stopped) in [(old, false), (new, true)] {
+        for (tablet, damaged) in [(old, 0), (new, 1)] {
             host.shards().on_tablet_damaged(shard, &tablet, "a block has another checksum".to_owned());
-            assert_eq!(host.first_loop().replicas[&shard].stopped.is_some(), is_stopped);
+            assert_eq!(host.report().integrity.damaged.len(), damaged);
         }
     }
 

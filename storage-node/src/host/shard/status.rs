@@ -78,6 +78,9 @@ pub(crate) struct ReplicaStatus {
     /// Whether its tablet lacks files of an attach-first restore.
     pub(crate) lacks_files: bool,
     pub(crate) is_stopped: bool,
+    pub(crate) is_damaged: bool,
+    /// Whether its leader has just said that a majority is sound without it.
+    pub(crate) is_dispensable: bool,
     /// Whether it keeps the node from being ready.
     pub(crate) is_behind: bool,
     /// Whether Raft has it for the leader.

@@ -11,6 +11,7 @@ use super::{
 use crate::{
     agreement::{Agreement, AgreementKind, Comparison},
     host::{
+        Health,
         event::{no_such_shard, refused},
         mail::message::{Feed, Proposal, Task},
         node_state::NodeState,
@@ -82,7 +83,7 @@ impl<T> ShardTurn<'_, T> {
         }
     }
 
-    fn with_replica(&mut self, shard: ShardId, act: impl FnOnce(&mut Replica<T>, &mut LoopContext<'_, T>)) {
+    pub(super) fn with_replica(&mut self, shard: ShardId, act: impl FnOnce(&mut Replica<T>, &mut LoopContext<'_, T>)) {
         if let Some(replica) = self.replicas.get_mut(&shard) {
             act(replica, &mut self.cx);
             self.cx.touch(shard);
@@ -141,6 +142,9 @@ impl<T> ShardTurn<'_, T> {
         };
         if !member.is_active || member.in_snapshot || member.matched < replica.group.truncated().0 {
             return refused(RefusalClass::NotReady, format!("peer {to} has not caught up with shard {shard}"));
+        }
+        if replica.damage.health_of(to) != Health::Sound {
+            return refused(RefusalClass::NotReady, format!("peer {to} of shard {shard} is damaged: wait for its repair"));
         }
         replica.begin_transfer(to, self.cx.env.tick);
         self.cx.touch(shard);

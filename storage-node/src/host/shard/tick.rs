@@ -3,7 +3,7 @@
 use super::{
     ShardTurn,
     catch_up::note_caught_up,
-    lifecycle::{recovery, split},
+    lifecycle::{damage, recovery, repair, split},
     write::{expiry::expiry_steps_per_shard, trim},
 };
 use crate::limits;
@@ -14,6 +14,7 @@ impl<T> ShardTurn<'_, T> {
         self.cx.env.begin_tick();
         let (tick, has_bucket) = (self.cx.env.tick, self.cx.env.settings.tier.is_some());
         self.tick_replicas();
+        repair::send_next(self);
         self.close_shards();
         self.keep_leases();
         self.keep_follower_reads();
@@ -52,7 +53,7 @@ impl<T> ShardTurn<'_, T> {
             // A member whose time is off does not campaign; as a leader it goes on until another one can take over.
             replica.watch_pledge(self.cx.env.now.monotonic_ms);
             if replica.stopped.is_none() {
-                if may_campaign && !replica.recovery.is_silent() {
+                if may_campaign && !replica.recovery.is_silent() && !replica.repair.is_under_way() {
                     replica.group.tick()
                 } else {
                     replica.group.tick_without_campaign()
@@ -65,6 +66,8 @@ impl<T> ShardTurn<'_, T> {
                 replica.apply_held(&mut self.cx);
                 replica.settle_thaws(&mut self.cx);
                 self.cx.note_uses(replica);
+                damage::tick(replica, &mut self.cx);
+                repair::tick(replica);
                 recovery::tick(replica, &mut self.cx);
                 split::tick(replica, &mut self.cx);
                 trim::begin_count(replica, &mut self.cx);

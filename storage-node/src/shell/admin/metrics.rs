@@ -1,5 +1,6 @@
 //! The metrics of a storage node.
 
+use crate::shell::integrity::Findings;
 use crate::shell::{
     client::{
         latencies::Histograms,
@@ -22,6 +23,9 @@ pub struct Scrape {
     slowest_turn_micros: u64,
     counters: Arc<ClientCounters>,
     latencies: Histograms,
+    findings: Arc<Findings>,
+    /// Milliseconds since the Unix epoch.
+    now_ms: u64,
 }
 
 impl Scrape {
@@ -45,6 +49,8 @@ impl Scrape {
             is_archive_full,
             checkpoint_age,
             slowest_turn_micros: host.slowest_turn_micros(),
+            findings: host.integrity.clone(),
+            now_ms: host.clock.now().wall_ms,
             counters,
             latencies,
         })
@@ -173,6 +179,30 @@ pub const METRICS: &[Metric<Scrape>] = &[
     }),
     Metric::gauge("strata_disk_reserve_bytes", &[], "Free space below which writes that add data are rejected.", |node, out| {
         out.set(node.report.disk.reserve_bytes);
+    }),
+    Metric::gauge("strata_store_quarantined", &[], "1 if the store takes no part in Raft, since it may have lost data.", |node, out| {
+        out.set(u64::from(node.report.integrity.quarantine.is_some()));
+    }),
+    Metric::gauge("strata_replicas_damaged", &[], "Replicas that are damaged or stopped, and not repaired yet.", |node, out| {
+        out.set(node.report.integrity.damaged.len() as u64);
+    }),
+    Metric::counter("strata_damage_found_total", &[], "Times that a replica or a file of the store was found damaged.", |node, out| {
+        out.set(node.findings.count.load(Relaxed));
+    }),
+    Metric::gauge("strata_scrub_interval_seconds", &[], "The configured time between scrubs; 0 for none.", |node, out| {
+        out.set(node.findings.scrub().map_or(0, |scrub| scrub.report.interval_millis / 1_000));
+    }),
+    Metric::gauge("strata_scrub_age_seconds", &[], "Time since the last complete scrub, or since the first one began.", |node, out| {
+        out.set(node.findings.scrub().map(|scrub| node.now_ms.saturating_sub(scrub.since_ms) / 1_000));
+    }),
+    Metric::gauge("strata_scrub_last_completed_timestamp_seconds", &[], "When the last complete scrub ended.", |node, out| {
+        out.set(node.findings.scrub().and_then(|scrub| Some(scrub.report.completed_millis? / 1_000)));
+    }),
+    Metric::gauge("strata_scrub_damaged_files", &[], "Damaged files that the last complete scrub found.", |node, out| {
+        out.set(node.findings.scrub().map(|scrub| scrub.report.damaged_files));
+    }),
+    Metric::counter("strata_scrub_read_bytes_total", &[], "Bytes that the scrub has read.", |node, out| {
+        out.set(node.findings.scrubbed_bytes.load(Relaxed));
     }),
     Metric::gauge(
         "strata_archive_lag_milliseconds",

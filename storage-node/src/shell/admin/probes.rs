@@ -46,7 +46,7 @@ pub fn answer_while_opening(listener: &TcpListener) -> io::Result<JoinSet<io::Re
 async fn health(State(status): State<Status>) -> Response {
     match status.host.look_at(MachineId::Control, Machine::unhealthy).await {
         Some(Some(reason)) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
-        Some(None) => "ok\n".into_response(),
+        Some(None) => ok(&status),
         None => (StatusCode::SERVICE_UNAVAILABLE, "the node does not respond\n").into_response(),
     }
 }
@@ -55,9 +55,15 @@ async fn health(State(status): State<Status>) -> Response {
 async fn ready(State(status): State<Status>) -> Response {
     let unready = status.host.look_at_all(Machine::unready).await.unwrap_or_else(|| vec![Some("the node does not respond".to_owned())]);
     match unready.into_iter().flatten().next() {
-        None => "ok\n".into_response(),
+        None => ok(&status),
         Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
     }
+}
+
+/// Damage is named, and fails no probe: a restart repairs nothing, and the node serves its other shards.
+fn ok(status: &Status) -> Response {
+    let damaged = status.host.integrity.describe().into_iter().map(|line| line + "\n");
+    std::iter::once("ok\n".to_owned()).chain(damaged).collect::<String>().into_response()
 }
 
 async fn metrics(State(status): State<Status>) -> Response {

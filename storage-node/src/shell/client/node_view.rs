@@ -187,6 +187,7 @@ impl Node for NodeInTable<'_> {
             max_clients: self.sizes.connections,
             total_system_memory_bytes: self.sizes.system_memory_bytes,
             budgets: self.sizes.info(),
+            integrity: self.host.integrity.info(),
             used_memory_bytes: resident,
             used_memory_rss_bytes: resident,
             used_memory_peak_bytes: peak,

@@ -219,16 +219,25 @@ impl Router {
         self.retry_slot(port, (&call, &mut self.attempts_of(&call)), slot, deadline).await
     }
 
+    /// Adds to "no leader" what this node knows of damage in the shard. A shard whose tablet does not open may have no route.
+    fn with_damage(&self, shard: Option<ShardId>, reply: Reply) -> Reply {
+        let (Reply::Error(error), true) = (&reply, reply == nobody_leads(Port::Plain)) else { return reply };
+        let is_it = |damaged: ShardId| shard.map_or_else(|| self.routes().by_shard(damaged).is_none(), |shard| shard == damaged);
+        let Some((_, reason)) = self.host.integrity.replicas().into_iter().find(|(damaged, _)| is_it(*damaged)) else { return reply };
+        let remedy = "start the other nodes of the shard, or restore from the bucket";
+        Reply::Error(ErrorReply::new(format!("{}; its replica on this node is damaged ({reason}): {remedy}", error.text())))
+    }
+
     /// Goes on with the attempts of a call for one slot, across splits: a child has the marks of its parent.
     async fn retry_slot(&self, port: Port, (call, attempts): (&Call, &mut Attempts), slot: u16, deadline: Instant) -> Reply {
         loop {
             let target = match self.await_table(port, deadline, |table| Some(Target::of(table.by_slot(slot)?, slot))).await {
                 Ok(target) => target,
                 Err(refusal) if refusal == REPLACED => return refusal,
-                Err(_) => return to_reply(port, attempts.give_up(NotDone::NotLeader(None))),
+                Err(_) => return self.with_damage(None, to_reply(port, attempts.give_up(NotDone::NotLeader(None)))),
             };
             if let Some(reply) = self.retry_shard(port, (call, attempts), target, deadline).await {
-                return reply;
+                return self.with_damage(Some(target.shard), reply);
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Between the host's messages and those of the protocol.
 
 use crate::{
-    host::{HeardSighting, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage, SyncGossip},
+    host::{Health, HealthNotice, HeardSighting, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage, SyncGossip},
     limits,
     pipeline::retry::Tag,
     routes::Route,
@@ -42,6 +42,7 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
         }
         PeerMessage::Received { shard, peer, term, index } => Kind::Received(proto::Received { shard: shard.0, peer: peer.0, term, index }),
         PeerMessage::Standing { time_ms, led, syncs } => Kind::Standing(standing_to_wire(time_ms, led, syncs)),
+        PeerMessage::Health(notice) => Kind::ReplicaHealth(health_to_wire(notice)),
         PeerMessage::Confirm { round, leads } => Kind::Confirm(leads_to_wire(round, leads)),
         PeerMessage::Confirmed { round, leads } => Kind::Confirmed(leads_to_wire(round, leads)),
         PeerMessage::AskCommitted { round, shards } => {
@@ -116,6 +117,7 @@ pub fn from_wire(message: proto::Message) -> Option<PeerMessage> {
         Kind::Received(proto::Received { shard, peer, term, index }) => {
             PeerMessage::Received { shard: ShardId(shard), peer: PeerId(peer), term, index }
         }
+        Kind::ReplicaHealth(notice) => PeerMessage::Health(health_from_wire(notice)?),
         Kind::AskCommitted(asked) => {
             PeerMessage::AskCommitted { round: asked.round, shards: asked.shards.into_iter().map(ShardId).collect() }
         }
@@ -149,6 +151,26 @@ pub fn from_wire(message: proto::Message) -> Option<PeerMessage> {
             catalog: Arc::new(serde_json::from_slice(&told.json).ok()?),
         },
     })
+}
+
+fn health_to_wire(HealthNotice { shard, from, to, health, gives_up }: HealthNotice) -> proto::ReplicaHealth {
+    let health = match health {
+        Health::Sound => proto::replica_health::Health::Sound,
+        Health::Damaged => proto::replica_health::Health::Damaged,
+        Health::Repairing => proto::replica_health::Health::Repairing,
+        Health::LogDamaged => proto::replica_health::Health::LogDamaged,
+    };
+    proto::ReplicaHealth { shard: shard.0, from: from.0, to: to.0, health: health.into(), gives_up }
+}
+
+fn health_from_wire(proto::ReplicaHealth { shard, from, to, health, gives_up }: proto::ReplicaHealth) -> Option<HealthNotice> {
+    let health = match health.try_into().ok()? {
+        proto::replica_health::Health::Sound => Health::Sound,
+        proto::replica_health::Health::Damaged => Health::Damaged,
+        proto::replica_health::Health::Repairing => Health::Repairing,
+        proto::replica_health::Health::LogDamaged => Health::LogDamaged,
+    };
+    Some(HealthNotice { shard: ShardId(shard), from: PeerId(from), to: PeerId(to), health, gives_up })
 }
 
 fn answer_to_wire(answer: KeeperAnswer) -> Option<State> {

@@ -21,6 +21,9 @@ fn run(tablets: &Weak<RocksTabletStore>, data_dir: &Path, clock: SystemClock) {
     loop {
         park_timeout(Duration::from_millis(limits::FILE_REWRITE_PAUSE_MILLIS));
         let Some(tablets) = tablets.upgrade() else { return };
+        if let Err(error) = tablets.record_damage() {
+            tracing::warn!(%error, "a restart may forget that a tablet is damaged");
+        }
         let has_room = disk_bytes(data_dir).is_some_and(|(total, free)| free >= total / 100 * limits::FILE_REWRITE_PERCENT_FREE);
         match if has_room { tablets.rewrite_whole_filter_file() } else { Ok(0) } {
             Ok(0) => {}

@@ -151,7 +151,9 @@ impl FilesWorker {
             let crc32 = match known.get(&name).filter(|file| file.size == size && is_immutable(&name)) {
                 Some(file) => file.crc32,
                 None => {
-                    let (crc32, crc32c) = self.checksums(&entry.path(), scrubbed.contains(&name)).map_err(failed)?;
+                    let read = self.checksums(&entry.path(), scrubbed.contains(&name));
+                    let (crc32, crc32c) =
+                        read.inspect_err(|error| tablet.damage().note(format!("cannot read {name}: {error}"))).map_err(failed)?;
                     is_doubtful |= is_immutable(&name) && recorded.of(&name) != Some(crc32c);
                     if recorded.of(&name).is_some_and(|expected| expected != crc32c) {
                         differing = Some(name.clone());

@@ -35,6 +35,11 @@ impl Pace {
         self.changed.notify_all();
     }
 
+    /// Changes the rate, and keeps the wait that earlier bytes have earned.
+    pub fn adjust(&self, bytes_per_second: u64) {
+        self.allowance.lock().unwrap_or_else(PoisonError::into_inner).bytes_per_second = bytes_per_second.max(1);
+    }
+
     /// Waits until so many bytes may pass. Only for threads that may wait. They take turns by portions, so that nobody waits long for what another one takes at once.
     pub fn take(&self, bytes: u64) {
         for taken in (0..bytes).step_by(PORTION_BYTES) {

@@ -93,7 +93,16 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
     let inboxes = Arc::new(Inboxes::new(host.placement()));
     let (publish, routes) = watch::channel(Arc::new(RouteTable::default()));
     let readers = Arc::new(Readers::start(inboxes.clone(), clock, segments));
-    let handle = HostHandle { inboxes: inboxes.clone(), readers, routes, current_routes: Arc::default(), store, clock, archived_log };
+    let handle = HostHandle {
+        inboxes: inboxes.clone(),
+        readers,
+        routes,
+        current_routes: Arc::default(),
+        store,
+        clock,
+        archived_log,
+        integrity: Arc::default(),
+    };
 
     let writer = LogWriter { log: log.clone(), inboxes, clock, fatal: fatal.clone() };
     let pace = Arc::new(Pace::new(clock));
@@ -129,7 +138,7 @@ fn worker<S: Send + 'static, W: Send + 'static>(name: &str, fatal: &Fatal, state
 }
 
 /// A thread that panics ends the process: the others would go on, and make the node look well.
-fn spawn(name: String, fatal: Fatal, run: impl FnOnce() + Send + 'static) {
+pub fn spawn(name: String, fatal: Fatal, run: impl FnOnce() + Send + 'static) {
     let builder = Builder::new().name(name.clone()).stack_size(strata_kv::script::STACK_BYTES);
     let run = move || catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| fatal.raise(format!("the thread {name} panicked, exiting")));
     drop(builder.spawn(run).expect("the system starts a thread"));

@@ -105,7 +105,7 @@ impl RocksTablet {
         }
     }
 
-    fn resume_compactions(&self) -> Result<(), EngineError> {
+    pub(super) fn resume_compactions(&self) -> Result<(), EngineError> {
         forget(&self.path)?;
         let resume = |family| {
             // The files that piled up meanwhile must not stall writes.

@@ -49,7 +49,7 @@ impl RocksTabletStore {
     /// Holds each tablet only during its own turn, so that the others can close meanwhile.
     pub(super) fn compactable(&self) -> impl Iterator<Item = Arc<RocksTablet>> {
         let tablets = self.open_tablets.list().into_iter().filter_map(|tablet| tablet.upgrade());
-        tablets.filter(|tablet| !tablet.is_temporary && tablet.attachment().is_none())
+        tablets.filter(|tablet| !tablet.is_temporary && tablet.attachment().is_none() && !tablet.damage.stops_compactions())
     }
 }
 

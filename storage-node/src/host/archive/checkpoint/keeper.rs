@@ -105,7 +105,7 @@ impl Archiver {
         min_index: u64,
     ) {
         let (own, now_ms) = (cx.node.identity.store, cx.env.now.monotonic_ms);
-        let Some(replica) = cx.shards.status(shard).filter(|replica| !replica.is_stopped) else {
+        let Some(replica) = cx.shards.status(shard).filter(|replica| !replica.is_stopped && (!replica.is_damaged || leader == own)) else {
             return self.answer_leader(cx, leader, shard, number, KeeperAnswer::Declined);
         };
         let has_entries = next_number(replica) == number && replica.applied.index >= min_index;

@@ -60,7 +60,8 @@ impl SplitState {
 /// The child that the catalog wants of this replica, if it can have one now.
 fn ordered_child<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>) -> Option<ShardId> {
     let split = cx.node.routes.catalog().ordered_split().filter(|split| split.parent == replica.shard && split.slots == replica.slots())?;
-    (replica.attachment().is_none() && !replica.group.configuration().is_joint() && cx.may_propose()).then_some(split.child)
+    let has_sound_files = replica.attachment().is_none() && !replica.damage.is_damaged();
+    (has_sound_files && !replica.group.configuration().is_joint() && cx.may_propose()).then_some(split.child)
 }
 
 /// By the tick: prepares an ordered split, and has the tablet free the half that it has lost.

@@ -2,7 +2,7 @@
 
 use crate::{
     host::{
-        NotDone,
+        Health, NotDone,
         mail::message::{Feed, RouteChange},
         shard::{
             context::LoopContext,
@@ -12,6 +12,7 @@ use crate::{
     limits,
     routes::Route,
 };
+use std::cmp::Reverse;
 use strata_base::{
     PeerId, StoreId,
     planted::{Mistake, planted},
@@ -107,15 +108,23 @@ impl<T> Replica<T> {
         }
     }
 
-    /// The voter that is furthest among those that are heard, and on stores that may be chosen.
+    /// The best voter among those that are heard, and on stores that may be chosen. An idle member that has just died is as far as any other, so the
+    /// last answer counts before the log.
     pub(crate) fn best_successor(&self, cx: &LoopContext<'_, T>, may_be_chosen: impl Fn(StoreId) -> bool) -> Option<PeerId> {
         let descriptor = self.descriptor.as_ref()?;
         let progress = self.group.progress().into_iter();
+        let is_sound = |peer| self.damage.health_of(peer) == Health::Sound;
+        // A damaged member would hand leadership back to a sound one.
+        let takes_damaged = self.damage.is_unsound() || cx.node.is_leaving;
         let able = progress.filter(|member| {
             let is_heard = descriptor.store_of(member.peer).is_some_and(|store| cx.node.is_heard(store) && may_be_chosen(store));
             member.is_active && !member.in_snapshot && is_heard && descriptor.voters.contains(&member.peer)
         });
-        able.max_by_key(|member| (member.matched, member.peer)).map(|member| member.peer)
+        let best = able.filter(|member| takes_damaged || is_sound(member.peer)).max_by_key(|member| {
+            let keeps_up = self.raft.lags.behind(cx.env.tick, member.peer).is_none();
+            (is_sound(member.peer), keeps_up, self.group.silent_ticks(member.peer).map(Reverse), member.matched, member.peer)
+        });
+        best.map(|member| member.peer)
     }
 
     /// A planned transfer stops evaluating, applies what is appended, then transfers: nobody's outcome is unknown because of it.

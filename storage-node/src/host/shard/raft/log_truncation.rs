@@ -94,7 +94,7 @@ impl<T> Replica<T> {
     /// Up to where the log may be cut once the tablet has flushed so much: nobody else needs it. Members that lag a little are waited for, unless the log is
     /// over its budget, or nears it while this shard holds its oldest files: then they get a snapshot. Those that are sent one are waited for in any case.
     fn cut_bound(&self, cx: &LoopContext<'_, T>, is_over_budget: bool) -> u64 {
-        if self.keeps_log_while_fetching(cx) {
+        if self.keeps_whole_log(cx) || self.repair.next_generation().is_some() {
             return 0;
         }
         let mut bound = self.applied.index.min(self.group.persisted_index()).min(self.raft.copies.keeps_after());
@@ -122,13 +122,16 @@ impl<T> Replica<T> {
         cx.append(ReplicaBatch { shard: self.shard, cut_before: Some(cut_to + 1), states, ..ReplicaBatch::default() }, false);
     }
 
-    /// A replica that lacks files can send no snapshot, so it keeps its log for members that are away, within the bounds that copies have.
-    fn keeps_log_while_fetching(&self, cx: &LoopContext<'_, T>) -> bool {
+    /// A replica with absent or damaged files can send no snapshot, so it keeps its log for members that are away, within the bounds that copies have.
+    /// A repair also replays the log behind its snapshot.
+    fn keeps_whole_log(&self, cx: &LoopContext<'_, T>) -> bool {
         let entries = self.applied.index.saturating_sub(self.group.truncated().0);
-        self.attachment().is_some()
+        let has_peers = self.descriptor.as_ref().is_some_and(|descriptor| descriptor.stores.len() > 1);
+        let awaits_repair = self.damage.is_damaged() && has_peers;
+        (self.attachment().is_some() || awaits_repair)
             && cx.node.disk.log_bytes <= cx.node.disk.free_bytes / limits::COPY_LOG_DISK_SHARE
             // At this bound the node would refuse writes.
-            && cx.node.log_bound(&cx.env.settings).is_some_and(|bound| cx.node.disk.log_bytes < bound / 2)
+            && cx.node.log_bound(&cx.env.settings).map_or(awaits_repair, |bound| cx.node.disk.log_bytes < bound / 2)
             && entries <= (limits::COPY_LOG_ENTRIES_MAX / cx.replica_count.max(1)) as u64
     }
 }

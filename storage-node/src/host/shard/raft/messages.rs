@@ -1,9 +1,12 @@
 //! Raft's messages from other nodes, and what they say about members that were added or removed.
 
-use crate::host::{
-    Effect, PeerMessage, Restart,
-    mail::message::Task,
-    shard::{ShardTurn, replica::Replica},
+use crate::{
+    host::{
+        Effect, PeerMessage, Restart,
+        mail::message::Task,
+        shard::{ShardTurn, replica::Replica},
+    },
+    limits,
 };
 use bytes::Bytes;
 use strata_base::{
@@ -25,7 +28,7 @@ impl<T> ShardTurn<'_, T> {
             // A store has one member of a shard, and ids rise: ours was removed, and another one put in its place.
             replica.raft.is_removed = true;
         }
-        if replica.group.peer() != to || replica.stopped.is_some() || replica.recovery.is_silent() {
+        if replica.group.peer() != to || replica.stopped.is_some() || replica.recovery.is_silent() || replica.repair.drops(bytes) {
             return;
         }
         let epoch = replica.descriptor.as_ref().map(|descriptor| descriptor.epoch);
@@ -54,8 +57,10 @@ impl<T> ShardTurn<'_, T> {
                 self.cx.env.effects.push(Effect::Restart(Restart::Quarantine(reason)));
             }
             Err(Contradiction::Overwritten(index)) => {
-                replica.stopped =
-                    Some(format!("the leader lacks the committed entry {index}: the volumes of other replicas were rolled back"));
+                replica.stop(
+                    &mut self.cx,
+                    format!("the leader lacks the committed entry {index}: the volumes of other replicas were rolled back"),
+                );
             }
         }
         self.cx.touch(shard);
@@ -88,7 +93,10 @@ impl<T> ShardTurn<'_, T> {
     /// the vote of a member that leaves. So leaders tell where they are settled ([`RaftGroup::is_settled`]).
     pub(crate) fn notice_removal(&mut self, shard: ShardId, epoch: Epoch) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        if replica.descriptor.as_ref().is_some_and(|descriptor| descriptor.epoch <= epoch) {
+        // A replica whose tablet does not open knows no epoch. If it were a member, that leader would have spoken to it long ago.
+        let leaderless_ms = replica.raft.leaderless_since.map_or(0, |since| (self.cx.env.tick - since) * self.cx.env.settings.tick_millis);
+        let is_forgotten = replica.damage.is_damaged() && leaderless_ms >= limits::LEADERLESS_MILLIS;
+        if replica.descriptor.as_ref().map_or(is_forgotten, |descriptor| descriptor.epoch <= epoch) {
             replica.raft.is_removed = !planted(Mistake::RemovedStays);
         }
     }

@@ -4,7 +4,7 @@ use crate::{
     bridge::to_stored,
     host::{
         Effect, PeerMessage,
-        shard::{context::LoopContext, replica::Replica, write::durability},
+        shard::{context::LoopContext, lifecycle::repair, replica::Replica, write::durability},
     },
 };
 use bytes::Bytes;
@@ -27,7 +27,10 @@ pub(super) struct InFlight {
 impl<T> Replica<T> {
     /// Takes everything that the group has to say.
     pub(crate) fn take_readies(&mut self, cx: &mut LoopContext<'_, T>) {
-        while self.raft.installing.is_none() && self.group.has_ready() && self.stopped.is_none() {
+        // A repair replays minutes of log. One ready at a time leaves the loop to other replicas, and a stalled tablet leaves the rest on the disk.
+        let mut readies_left = if self.repair.is_replaying() { usize::from(!self.is_full()) } else { usize::MAX };
+        while readies_left > 0 && self.raft.installing.is_none() && self.group.has_ready() && self.stopped.is_none() {
+            readies_left -= 1;
             let mut ready = self.group.ready();
             self.watch_log(cx);
             if self.stopped.is_some() {
@@ -46,7 +49,7 @@ impl<T> Replica<T> {
     pub(super) fn finish_ready(&mut self, cx: &mut LoopContext<'_, T>, mut ready: Ready) {
         let committed = std::mem::take(&mut ready.committed);
         self.take_append(cx, ready);
-        if !committed.is_empty() {
+        if !committed.is_empty() && !repair::skip(self, &committed) {
             self.apply(cx, committed);
         }
     }

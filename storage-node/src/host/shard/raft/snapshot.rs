@@ -8,6 +8,7 @@ use crate::{
         shard::{
             ShardTurn,
             context::LoopContext,
+            lifecycle::{damage, repair},
             open_tablet::{Made, Making},
             replica::Replica,
         },
@@ -38,24 +39,33 @@ impl<T> ShardTurn<'_, T> {
     /// A snapshot is here, whole. Its tablet says which entry it holds; the message may say an earlier one, since files are taken after it.
     pub(crate) fn on_snapshot_arrived(&mut self, shard: ShardId, from: PeerId, to: PeerId, bytes: &Bytes, tablet: Arc<dyn Tablet>) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        if replica.group.peer() != to || replica.stopped.is_some() || replica.recovery.is_silent() {
+        if replica.group.peer() != to
+            || replica.stopped.is_some()
+            || replica.recovery.is_silent()
+            || replica.repair.next_generation().is_some()
+        {
             return;
         }
-        let Ok(State { applied, descriptor, .. }) = read_state(&tablet) else { return };
+        let Ok(state) = read_state(&tablet) else { return };
+        let State { applied, descriptor, .. } = &state;
         if descriptor.store_of(from).is_none() {
             return;
         }
         // Raft may refuse it, and have taken another one in this very turn.
         if replica.group.receive_snapshot(bytes, (applied.index, applied.term), &descriptor.configuration()) {
             replica.raft.arrived = Some(tablet);
+        } else {
+            repair::on_snapshot(replica, &mut self.cx, tablet, &state);
         }
         self.cx.touch(shard);
     }
 
     /// A transfer has ended. One that was begun before this replica led anew says nothing of the one that is under way.
     pub(crate) fn on_snapshot_sent(&mut self, shard: ShardId, to: PeerId, begun_ms: u64, succeeded: bool) {
-        let Some(replica) = self.replicas.get_mut(&shard).filter(|replica| replica.raft.copies.is_newest(to, begun_ms)) else { return };
-        replica.group.snapshot_sent(to, succeeded);
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        if !repair::on_sent(replica, self.cx.env.tick, to, begun_ms) && replica.raft.copies.is_newest(to, begun_ms) {
+            replica.group.snapshot_sent(to, succeeded);
+        }
         let receiver = replica.descriptor.as_ref().and_then(|descriptor| descriptor.store_of(to));
         self.cx.touch(shard);
         if let Some(store) = receiver.filter(|_| succeeded) {
@@ -66,6 +76,9 @@ impl<T> ShardTurn<'_, T> {
     /// The tablet of a snapshot was made, unless its replica was removed meanwhile.
     pub(in crate::host::shard) fn finish_install(&mut self, made: Made) {
         let Some(replica) = self.replicas.get_mut(&made.shard) else { return };
+        if replica.repair.next_generation() == Some(made.generation) {
+            return repair::on_opened(replica, &mut self.cx, made);
+        }
         let installing = replica.raft.installing.take_if(|installing| installing.generation == made.generation);
         if let Some(installing) = installing.filter(|_| replica.stopped.is_none()) {
             match made.result {
@@ -93,23 +106,34 @@ impl<T> Replica<T> {
             return self.stop(cx, "Raft took a snapshot that never arrived".to_owned());
         };
         let generation = 1 + self.generation.max(cx.shared.generations_gone.get(&self.shard).copied().unwrap_or(0));
-        // The snapshot holds what waits to be applied.
-        self.raft.held.clear();
+        self.raft.forget_held();
         self.raft.installing = Some(Box::new(Installing { install, generation, ready }));
         cx.env.effects.push(Effect::Make(Box::new(Making::received(self.shard, generation, arrived))));
     }
 
-    /// The record that names the new generation goes into the log, synced, together with the cut of everything before; until then a crash leaves the old
-    /// generation in force.
+    /// The snapshot replaces both the tablet and the log.
     fn install_snapshot(
+        &mut self,
+        cx: &mut LoopContext<'_, T>,
+        opened: (Arc<dyn Tablet>, State),
+        generation: u64,
+        install: &SnapshotInstall,
+    ) {
+        let Applied { index, term, .. } = opened.1.applied;
+        assert_eq!((index, term), (install.index, install.term), "the snapshot's tablet holds what Raft was told");
+        let cut = ReplicaBatch { drop_after: Some(index), cut_before: Some(index + 1), ..ReplicaBatch::default() };
+        self.replace_tablet(cx, opened, generation, cut);
+    }
+
+    /// The record that names the new generation goes into the log, synced, together with `cut`; until then a crash leaves the old generation in force.
+    pub(in crate::host::shard) fn replace_tablet(
         &mut self,
         cx: &mut LoopContext<'_, T>,
         (tablet, state): (Arc<dyn Tablet>, State),
         generation: u64,
-        install: &SnapshotInstall,
+        cut: ReplicaBatch,
     ) {
         let State { applied, descriptor, agreed } = state;
-        assert_eq!((applied.index, applied.term), (install.index, install.term), "the snapshot's tablet holds what Raft was told");
         let closes = self.tablet.replace(cx.cached(self.shard, tablet));
         self.generation = generation;
         self.applied = if planted(Mistake::SnapshotWithoutHlc) { Applied { hlc: self.applied.hlc, ..applied } } else { applied };
@@ -122,18 +146,19 @@ impl<T> Replica<T> {
         self.last_write = applied.index;
         self.raft.correspondents.clear();
         self.raft.is_recorded = true;
-        cx.env.note(HostEvent::SnapshotInstalled { shard: self.shard, term: install.term, index: install.index });
+        cx.env.note(HostEvent::SnapshotInstalled { shard: self.shard, term: applied.term, index: applied.index });
         let states = vec![(LogState::Replica, self.record().encode())];
-        let (drop_after, cut_before) = (Some(install.index), Some(install.index + 1));
-        cx.append(ReplicaBatch { shard: self.shard, drop_after, cut_before, entries: Vec::new(), states }, true);
+        cx.append(ReplicaBatch { shard: self.shard, states, ..cut }, true);
 
         cx.shared.appends.after_next(Effect::RetainTablet { shard: self.shard, keep: Some(generation), closes });
-        self.give_up_pending(cx, install.index, "a snapshot replaced the log that would tell");
+        self.give_up_pending(cx, applied.index, "a snapshot replaced the log that would tell");
+        self.repair.forget_skipped();
+        damage::watch_mark(self, cx);
     }
 
     /// The last generation of its tablet that has files, or may have some soon.
     pub(crate) fn last_generation(&self) -> u64 {
-        self.raft.installing.as_ref().map_or(self.generation, |installing| installing.generation)
+        self.raft.installing.as_ref().map(|installing| installing.generation).or(self.repair.next_generation()).unwrap_or(self.generation)
     }
 }
 

@@ -12,6 +12,7 @@ use crate::{
         Command, Effect, NotDone, Outcome,
         shard::{
             context::LoopContext,
+            lifecycle::damage,
             replica::Replica,
             write::{
                 access_times::Uses,
@@ -137,12 +138,10 @@ pub enum DiskReadReturn<T> {
     Evaluated(Box<Evaluated<T>>),
     /// The disk failed.
     Failed {
-        /// The shard.
-        shard: ShardId,
+        /// The command that met the failure.
+        command: Command<T>,
         /// The generation of the tablet that failed.
         generation: u64,
-        /// Who waits.
-        token: T,
         /// What the disk said.
         reason: String,
     },
@@ -151,7 +150,7 @@ pub enum DiskReadReturn<T> {
 impl<T> DiskReadReturn<T> {
     pub(crate) fn shard(&self) -> ShardId {
         match self {
-            DiskReadReturn::Queue(Command { shard, .. }) | DiskReadReturn::Failed { shard, .. } => *shard,
+            DiskReadReturn::Queue(command) | DiskReadReturn::Failed { command, .. } => command.shard,
             DiskReadReturn::Evaluated(evaluated) => evaluated.shard,
         }
     }
@@ -234,10 +233,7 @@ impl<T> DiskRead<T> {
                 DiskReadDone::Answered { token: command.token, reply }
             }
             Ok(None) => DiskReadDone::Returned(DiskReadReturn::Queue(Command { is_beside_queue: false, ..command })),
-            Err(error) => {
-                let (shard, token, reason) = (command.shard, command.token, error.to_string());
-                DiskReadDone::Returned(DiskReadReturn::Failed { shard, generation, token, reason })
-            }
+            Err(error) => DiskReadDone::Returned(DiskReadReturn::Failed { command, generation, reason: error.to_string() }),
         }
     }
 
@@ -431,10 +427,7 @@ impl<T> Replica<T> {
                 let read = DiskRead { grant, deadline_ms: queued.deadline_ms, command: queued.command, frames: Vec::new() };
                 cx.env.effects.push(Effect::Read(Box::new(read)));
             }
-            Err(error) => {
-                self.stop(cx, format!("cannot read: {error}"));
-                cx.env.refuse(queued.command.token, NotDone::Stopped);
-            }
+            Err(error) => damage::on_failed_read(self, cx, queued.command, &error.to_string()),
         }
     }
 

@@ -129,7 +129,7 @@ impl<T> Replica<T> {
 
     /// A follower has a lease as long as it follows, and another one for each tablet: a snapshot brings a new one.
     fn open_follower_lease(&mut self, cx: &mut LoopContext<'_, T>) {
-        let follows = !self.group.is_leader() && self.stopped.is_none() && !self.is_closed();
+        let follows = !self.group.is_leader() && self.stopped.is_none() && !self.is_closed() && !self.damage.is_damaged();
         let generation = self.tablet.is_some().then_some(self.generation).filter(|_| follows);
         let known = self.reads.follower_lease.as_ref().map(|lease| lease.generation);
         if generation != known {

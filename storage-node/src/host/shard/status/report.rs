@@ -13,7 +13,7 @@ use crate::host::{
     },
 };
 use strata_base::Epoch;
-use strata_node_api::{Problem, ProblemClass, Progress, ShardReport, ShardRole, SourceNeed};
+use strata_node_api::{DamagedReplica, Problem, ProblemClass, Progress, ShardReport, ShardRole, SourceNeed};
 use strata_raft_group::Role;
 
 impl<T> ShardLoop<T> {
@@ -25,7 +25,11 @@ impl<T> ShardLoop<T> {
         });
         let shards =
             self.replicas.values().map(|replica| ShardReport { needs_source: source_need(replica, archive), ..report(replica, env, node) });
-        LoopPart { shards: shards.collect(), problems: copies.chain(stopped).collect() }
+        let damaged = self.replicas.values().filter_map(|replica| {
+            let own = replica.stopped.as_ref().or(replica.damage.reason()).map(String::as_str);
+            Some(DamagedReplica { shard: replica.shard, reason: own.or(node.log_damage.as_deref())?.to_owned() })
+        });
+        LoopPart { shards: shards.collect(), damaged: damaged.collect(), problems: copies.chain(stopped).collect() }
     }
 }
 

@@ -11,6 +11,7 @@ use crate::{
         NotDone, Outcome,
         shard::{
             context::LoopContext,
+            lifecycle::damage,
             read::{barrier::Reading, budget::ReadBudget},
             replica::Replica,
         },
@@ -217,10 +218,9 @@ impl<T> Replica<T> {
                     continue;
                 }
                 Err(error) => {
-                    self.stop(cx, format!("cannot evaluate: {error}"));
-                    cx.env.refuse(queued.command.token, NotDone::Stopped);
-                    cx.refuse_round(result);
-                    return None;
+                    self.pass_on(queued.woken());
+                    damage::on_failed_read(self, cx, queued.command, &error.to_string());
+                    continue;
                 }
             };
             let reply = refusal.map_or(reply, Reply::Error);

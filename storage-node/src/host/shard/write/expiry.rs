@@ -100,8 +100,8 @@ impl<T> Replica<T> {
                 self.writes.expiry.charge(limits::EXPIRY_STEP_RECORDS);
                 true
             }
-            // A restore may take long to fetch the file that the step needs. Any other obstacle passes soon.
-            None => self.is_serving() && self.attachment().is_none(),
+            // A restore may take long to fetch the file that the step needs, and a bad block stays. Any other obstacle passes soon.
+            None => self.is_serving() && self.attachment().is_none() && !self.damage.is_damaged(),
             Some(_) => false,
         };
         if !has_more {

@@ -2,7 +2,7 @@
 //! like a command, as a round of its own, and replicated like one.
 
 use super::prefetch::Purpose;
-use crate::host::shard::{context::LoopContext, replica::Replica};
+use crate::host::shard::{context::LoopContext, lifecycle::damage, replica::Replica};
 use bytes::Bytes;
 use std::sync::Arc;
 use strata_base::planted::{Mistake, planted};
@@ -110,7 +110,14 @@ impl<T> Replica<T> {
             // It is more than one entry may have, and will be: nobody tries again.
             Err(Failure::Reply(_)) => return Some(Kept::Done),
             Err(Failure::Read(error)) => {
-                self.stop(cx, format!("cannot look after its keys: {error}"));
+                damage::note(self, cx, error.to_string());
+                if matches!(step, Maintenance::Stream { wanted, .. } if wanted.role.is_some()) {
+                    // The queue waits for this step.
+                    self.writes.queue_bytes = 0;
+                    for queued in std::mem::take(&mut self.writes.queue) {
+                        damage::fail(self, cx, queued.command, &error.to_string());
+                    }
+                }
                 return None;
             }
         };

@@ -15,6 +15,7 @@ use crate::{
         shard::{
             ShardTurn,
             context::LoopContext,
+            lifecycle::damage,
             read::disk::{DiskRead, Grant, KeptMoment, Length},
             replica::Replica,
         },
@@ -127,10 +128,7 @@ impl<T> ShardTurn<'_, T> {
             }
             Err(error @ (ReadError::Frozen(_) | ReadError::Absent)) => replica.refuse_until_fetched(&mut self.cx, queued, error),
             Err(ReadError::Cold | ReadError::Long) => self.cx.env.refuse(queued.command.token, NotDone::Deadline),
-            Err(error) => {
-                replica.stop(&mut self.cx, format!("cannot evaluate: {error}"));
-                self.cx.env.refuse(queued.command.token, NotDone::Stopped);
-            }
+            Err(error) => damage::on_failed_read(replica, &mut self.cx, queued.command, &error.to_string()),
         }
         self.cx.touch(shard);
     }

@@ -3,7 +3,7 @@
 use super::maintenance::Maintenance;
 use crate::host::{
     Effect, FilesWork,
-    shard::{context::LoopContext, replica::Replica},
+    shard::{context::LoopContext, lifecycle::damage, replica::Replica},
 };
 use strata_base::{
     FeatureLevel, SlotRange,
@@ -53,7 +53,7 @@ pub(in crate::host::shard) fn on_counted<T>(
     if matches!(replica.writes.trim, Trim::Counting(counted) if counted == index) {
         match result {
             Ok(foreign) => replica.writes.trim = foreign.map_or(Trim::Done, |foreign| Trim::Counted(Maintenance::Trim(foreign))),
-            Err(reason) => replica.stop(cx, format!("cannot count the keys outside its slots: {reason}")),
+            Err(reason) => damage::note(replica, cx, format!("cannot count the keys outside its slots: {reason}")),
         }
         cx.touch(replica.shard);
     }

@@ -8,6 +8,7 @@ use crate::{
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     time::UNIX_EPOCH,
 };
@@ -76,6 +77,13 @@ impl Kept {
             head.files.iter().map(|file| &file.name[..]).chain([VERIFIED]).map(|name| self.folder.join(name)).collect();
         for outdated in entries(Some(&self.folder)).filter(|file| !wanted.contains(file)) {
             let _ = fs::remove_file(outdated);
+        }
+    }
+
+    /// Forgets the files that an installed tablet links, too: they share its damage.
+    pub(super) fn clear_installed(&self) {
+        for shared in entries(Some(&self.folder)).filter(|file| fs::metadata(file).is_ok_and(|file| file.nlink() > 1)) {
+            let _ = fs::remove_file(shared);
         }
     }
 

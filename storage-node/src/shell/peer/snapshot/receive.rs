@@ -31,7 +31,11 @@ pub type OpenReceived = Arc<dyn Fn(&Path) -> Result<Arc<dyn Tablet>, String> + S
 pub async fn find(host: &HostHandle, incoming: &Path, head: SnapshotHead) -> Result<FilesFound, Status> {
     check(host, &head)?;
     let kept = Kept::of(incoming, &head);
+    let is_damaged = host.integrity.reason(ShardId(head.shard)).is_some();
     let look = move || {
+        if is_damaged {
+            kept.clear_installed();
+        }
         kept.clear_others();
         kept.clear_outdated(&head);
         FilesFound { files: kept.numbers(&head) }

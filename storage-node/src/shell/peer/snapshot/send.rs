@@ -25,6 +25,9 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 
+/// The one reason for a transfer to end early that is not this node's disk.
+const CLOSED: &str = "the receiver closed the connection";
+
 /// What is sent to whom.
 #[derive(Clone, Debug)]
 pub struct Head {
@@ -103,7 +106,7 @@ pub async fn send(
     let read = reader.await.map_err(|error| SnapshotError::Read(error.to_string()))?;
     match taken {
         // Either disk may be why the receiver cannot read what it got.
-        Err(status) if status.code() == Code::DataLoss => {
+        Err(status) if status.code() == Code::DataLoss || read.as_ref().is_err_and(|reason| reason != CLOSED) => {
             let verified = tokio::task::spawn_blocking(move || tablet.verify()).await;
             let is_whole = verified.map_err(|error| SnapshotError::Read(error.to_string()))?;
             Err(is_whole.err().map_or_else(|| not_taken(status), |error| SnapshotError::Damaged(error.to_string())))
@@ -144,7 +147,7 @@ struct Pieces {
 impl Pieces {
     fn give(&self, kind: Kind) -> Result<(), String> {
         let given = self.pieces.blocking_send(SnapshotPiece { kind: Some(kind) });
-        given.map_err(|_| "the receiver closed the connection".to_owned())
+        given.map_err(|_| CLOSED.to_owned())
     }
 
     /// Gives the head, and then the files that the receiver does not have.

@@ -67,7 +67,10 @@ impl Performer {
             Effect::Files(work @ (FilesWork::Supply { .. } | FilesWork::Pack { .. })) => send(&self.backfill, work)?,
             Effect::Files(work @ FilesWork::Checkpoint { .. }) => send(&self.checksums, work)?,
             Effect::Files(work) => send(&self.files, work)?,
-            Effect::Log(event) => write_line(&event),
+            Effect::Log(event) => {
+                self.handle.integrity.observe(&event);
+                write_line(&event);
+            }
             Effect::Publish(routes) => {
                 self.around.peers.set_nodes(&routes);
                 self.handle.current_routes.store(routes.clone());

@@ -5,6 +5,7 @@ use crate::{
     host::{Command, DiskRead, Event, Leased, Machine, MachineId, NotDone, Outcome, ReadLease, ReportPart},
     limits,
     routes::RouteTable,
+    shell::integrity::Findings,
     shell::runtime::{clock::SystemClock, inbox::Kind, readers::Readers},
     shell::s3::history::ArchivedLog,
 };
@@ -33,6 +34,8 @@ pub struct HostHandle {
     pub clock: SystemClock,
     /// The cluster's log in the bucket, if it has one.
     pub archived_log: Option<Arc<ArchivedLog>>,
+    /// What is known of damage on the disk.
+    pub integrity: Arc<Findings>,
 }
 
 impl HostHandle {
@@ -101,7 +104,9 @@ impl HostHandle {
 
     /// What the node says of itself; `None` where a machine does not answer in time.
     pub async fn report(&self) -> Option<Report> {
-        self.look_at_all(Machine::report).await.map(ReportPart::join)
+        let mut report = ReportPart::join(self.look_at_all(Machine::report).await?);
+        report.integrity.scrub = self.integrity.scrub().map(|status| status.report);
+        Some(report)
     }
 
     /// What is seen of each machine between two turns; `None` where one does not answer in time. Control is first: a shard that it calls closed

@@ -1,0 +1,204 @@
+//! A replica whose tablet is damaged and whose log is sound.
+//!
+//! It goes on voting and appending, so damage costs its shard no quorum. It tells the other members, hands leadership to a sound one, and is
+//! [repaired](super::repair) by its leader. If no member is sound, the leader stays, and fails only the commands that need a bad block.
+
+use super::repair;
+use crate::{
+    config::STANDALONE,
+    host::{
+        Command, Health, HealthNotice, HostEvent, NotDone, Outcome, PeerMessage,
+        shard::{context::LoopContext, replica::Replica},
+    },
+    limits,
+};
+use std::collections::BTreeMap;
+use strata_base::{PeerId, StoreId};
+use strata_kv::{ErrorReply, Reply};
+
+/// What a replica knows of damage in its shard.
+#[derive(Default)]
+pub(crate) struct DamageState {
+    /// The mark of its tablet as last seen, or why the tablet did not open.
+    reason: Option<String>,
+    /// The members that have told their health of late. All others count as sound.
+    pub(super) peers: BTreeMap<PeerId, PeerHealth>,
+    handovers: Backoff,
+    has_damaged_log: bool,
+}
+
+#[derive(Default)]
+pub(super) struct PeerHealth {
+    pub(super) health: Health,
+    heard_tick: u64,
+    /// See [`HealthNotice::gives_up`].
+    gives_up: bool,
+    /// The snapshots that this replica has sent to repair it.
+    pub(super) snapshots: Backoff,
+}
+
+/// Attempts with pauses that double.
+#[derive(Default)]
+pub(super) struct Backoff {
+    pub(super) attempts: u32,
+    pub(super) next_tick: u64,
+}
+
+impl Backoff {
+    pub(super) fn count_attempt(&mut self, tick: u64) {
+        self.next_tick = tick + (limits::REPAIR_PAUSE_TICKS << self.attempts.min(limits::REPAIR_ATTEMPTS_MAX));
+        self.attempts = self.attempts.saturating_add(1);
+    }
+}
+
+impl DamageState {
+    pub(crate) fn reason(&self) -> Option<&String> {
+        self.reason.as_ref()
+    }
+
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.reason.is_some()
+    }
+
+    /// Whether the tablet or the log is damaged, so that another member should lead.
+    pub(crate) fn is_unsound(&self) -> bool {
+        self.is_damaged() || self.has_damaged_log
+    }
+
+    pub(crate) fn is_dispensable(&self, tick: u64) -> bool {
+        self.peers.values().any(|known| known.gives_up && tick <= known.heard_tick + 2 * limits::GOSSIP_TICKS)
+    }
+
+    pub(crate) fn health_of(&self, peer: PeerId) -> Health {
+        self.peers.get(&peer).map_or(Health::Sound, |known| known.health)
+    }
+}
+
+/// The replica has met damage in its tablet, or could not open it.
+pub(in crate::host::shard) fn note<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, reason: String) {
+    let Some(tablet) = &replica.tablet else { return set_reason(replica, cx, Some(reason)) };
+    tablet.damage().note(reason);
+    watch_mark(replica, cx);
+}
+
+/// Follows the mark of the tablet, which other threads set and clear, too.
+pub(in crate::host::shard) fn watch_mark<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>) {
+    if let Some(reason) = replica.tablet.as_ref().map(|tablet| tablet.damage().reason()).filter(|reason| *reason != replica.damage.reason) {
+        set_reason(replica, cx, reason);
+    }
+}
+
+fn set_reason<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, reason: Option<String>) {
+    let shard = replica.shard;
+    cx.env.note(reason.clone().map_or(HostEvent::ReplicaRepaired { shard }, |reason| HostEvent::ReplicaDamaged { shard, reason }));
+    if reason.is_none() {
+        replica.writes.restart_trim();
+    }
+    replica.group.withhold_snapshots(reason.is_some());
+    (replica.damage.reason, replica.damage.handovers) = (reason, Backoff::default());
+    announce(replica, cx);
+}
+
+/// By the tick.
+pub(in crate::host::shard) fn tick<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>) {
+    let tick = cx.env.tick;
+    replica.damage.has_damaged_log = cx.node.log_damage.is_some();
+    watch_mark(replica, cx);
+    replica.damage.peers.retain(|_, known| tick <= known.heard_tick + limits::UNHEARD_TICKS);
+    if health(replica) != Health::Sound && tick.is_multiple_of(limits::GOSSIP_TICKS) {
+        announce(replica, cx);
+    }
+    // Each transfer holds writes, so one that fails is repeated ever more seldom.
+    if replica.damage.is_unsound()
+        && !replica.raft.is_transferring()
+        && tick >= replica.damage.handovers.next_tick
+        && let Some(to) = replica.best_successor(cx, |_| true).filter(|peer| is_sound_and_current(replica, tick, *peer))
+    {
+        replica.damage.handovers.count_attempt(tick);
+        replica.begin_transfer(to, tick);
+    }
+}
+
+pub(super) fn health<T>(replica: &Replica<T>) -> Health {
+    match replica.damage.reason {
+        _ if replica.repair.is_under_way() => Health::Repairing,
+        Some(_) => Health::Damaged,
+        None if replica.damage.has_damaged_log => Health::LogDamaged,
+        None => Health::Sound,
+    }
+}
+
+/// On the leader: whether a member is sound and keeps up.
+pub(super) fn is_sound_and_current<T>(replica: &Replica<T>, tick: u64, peer: PeerId) -> bool {
+    replica.damage.health_of(peer) == Health::Sound && replica.raft.lags().behind(tick, peer).is_none()
+}
+
+/// Tells the other members how the replica is.
+pub(super) fn announce<T>(replica: &Replica<T>, cx: &mut LoopContext<'_, T>) {
+    let (shard, from, health) = (replica.shard, replica.group.peer(), health(replica));
+    let members = replica.descriptor.iter().flat_map(|descriptor| descriptor.stores.iter().copied());
+    for (to, store) in members.chain(replica.raft.correspondents()).filter(|(peer, _)| *peer != from) {
+        cx.env.queue_message(store, PeerMessage::Health(HealthNotice { shard, from, to, health, gives_up: false }));
+    }
+}
+
+/// Another member tells how it is.
+pub(in crate::host::shard) fn on_notice<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, store: StoreId, notice: HealthNotice) {
+    let HealthNotice { shard, from, to, .. } = notice;
+    if to != replica.group.peer() || replica.stopped.is_some() {
+        return;
+    }
+    let known = replica.damage.peers.entry(from).or_default();
+    (known.health, known.heard_tick, known.gives_up) = (notice.health, cx.env.tick, notice.gives_up);
+    match (health(replica), &replica.damage.reason) {
+        (Health::Damaged, Some(reason)) if notice.gives_up && !replica.group.is_leader() => {
+            replica.stop(cx, format!("{reason}; no snapshot could be installed beside it: check the free space, or replace this replica"));
+        }
+        (health @ Health::Sound, _) if notice.health != Health::Sound && replica.group.is_leader() => {
+            let gives_up = repair::gives_up(replica, cx.env.tick, from);
+            cx.env.queue_message(store, PeerMessage::Health(HealthNotice { shard, from: to, to: from, health, gives_up }));
+        }
+        _ => {}
+    }
+}
+
+/// Ends a command that the replica cannot evaluate for `reason`. It had no effect.
+pub(in crate::host::shard) fn fail<T>(replica: &Replica<T>, cx: &mut LoopContext<'_, T>, command: Command<T>, reason: &str) {
+    // An earlier attempt of a retry may still be executed, which an error would deny.
+    if command.tag.is_some_and(|tag| tag.is_retry) || may_another_answer(replica, cx) {
+        // It is tried again, so nothing of its pipeline may pass it.
+        if !command.is_beside_queue {
+            command.room.halt();
+        }
+        return cx.env.refuse(command.token, NotDone::Stopped);
+    }
+    let remedy = match &cx.node.identity.membership {
+        _ if replica.stopped.is_some() => "check the disk and restart the node, or restore from the bucket",
+        Some(membership) if membership.cluster == STANDALONE => {
+            "restore from the bucket into an empty --data folder, or restart with --accept-data-loss to see what would be lost"
+        }
+        _ => "no sound replica answers: start the other nodes of the shard, or restore the cluster from its bucket",
+    };
+    // The scrub names the file where RocksDB does not.
+    let known = replica.damage.reason().filter(|_| replica.stopped.is_none() && !reason.contains(".sst"));
+    let cause = known.map_or(reason, String::as_str).replace(['\r', '\n'], " ");
+    let error = ErrorReply::new(format!("DAMAGED shard {}: {cause}; the command was not executed; {remedy}", replica.shard));
+    cx.env.done(command.token, Outcome::Reply(Reply::Error(error)));
+}
+
+/// A command has met damage.
+pub(in crate::host::shard) fn on_failed_read<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, command: Command<T>, reason: &str) {
+    note(replica, cx, reason.to_owned());
+    fail(replica, cx, command, reason);
+}
+
+/// Whether a sound member may lead before a client's deadline.
+fn may_another_answer<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>) -> bool {
+    let mut others = replica.group.configuration().voters.iter().filter(|peer| **peer != replica.group.peer());
+    let may_lead = |peer: PeerId| {
+        matches!(replica.damage.health_of(peer), Health::Sound | Health::Repairing)
+            && replica.raft.lags().behind(cx.env.tick, peer).is_none_or(|ticks| ticks <= limits::UNHEARD_TICKS)
+    };
+    // A stopped replica hears nothing of the others.
+    !replica.group.is_leader() || others.any(|peer| replica.stopped.is_some() || may_lead(*peer))
+}
