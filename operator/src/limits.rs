@@ -73,9 +73,9 @@ pub const UNCONFIRMED_SECONDS_MAX: i64 = 10;
 /// Maximum wait after a failed pass over a cluster. Only passes keep `Ready` current.
 pub const CLUSTER_RETRY_LAST: Duration = Duration::from_secs(5);
 
-/// For how long every pass must find a machine or a shard gone before a volume is deleted for it, in seconds. A kubelet whose Node was deleted may
+/// For how long every pass must find a machine or a shard gone before a volume is deleted for it, in milliseconds. A kubelet whose Node was deleted may
 /// register again, and the reports of one pass are not of the same instant.
-pub const LOSS_CONFIRMED_SECONDS: i64 = 10;
+pub const LOSS_CONFIRMED_MILLIS: u64 = 10_000;
 
 /// For how long a new machine with the name of an old one may fail to mount the old one's volume, in seconds. The kubelet's own timeout is as long.
 pub const MOUNT_SECONDS_MAX: i64 = 120;

@@ -6,10 +6,11 @@ pub(super) mod machines;
 pub(super) mod quarantine;
 pub(super) mod total_loss;
 
-use crate::{decision::Act, life::Life, limits::LOSS_CONFIRMED_SECONDS, observation::Observation, places, tables, view};
+use crate::{decision::Act, life::Life, observation::Observation, places, tables, view};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::collections::BTreeSet;
 use strata_base::ShardId;
-use strata_crds::ErrorClass;
+use strata_crds::{ErrorClass, KVClusterStatus, Problem};
 use strata_node_api::{ShardRole, Table};
 use strata_planner::View;
 
@@ -25,14 +26,20 @@ pub(super) fn are_all_shards_safe(seen: &Observation, life: &Life, view: &View) 
     uncovered.is_empty() && listed.all(|shard| safe.contains(&shard))
 }
 
-/// For how long every pass has found a problem of this class, in milliseconds.
-fn lasted_millis(seen: &Observation, class: ErrorClass) -> i128 {
-    let known = seen.cluster.status.iter().flat_map(|status| &status.problems).find(|problem| problem.class == class);
-    known.map_or(0, |problem| seen.now.duration_since(problem.since.0).as_millis())
+/// The problem of this class whose message begins with `finding`, if the last pass had it too.
+fn known<'a>(seen: &'a Observation, class: ErrorClass, finding: &str) -> Option<&'a Problem> {
+    seen.cluster.status.as_ref()?.problems.iter().find(|problem| problem.class == class && problem.message.starts_with(finding))
 }
 
-fn is_confirmed(seen: &Observation, class: ErrorClass) -> bool {
-    lasted_millis(seen, class) >= i128::from(LOSS_CONFIRMED_SECONDS) * 1_000
+/// Whether every pass has made a finding for so many milliseconds.
+fn has_lasted(seen: &Observation, class: ErrorClass, finding: &str, millis: u64) -> bool {
+    known(seen, class, finding).is_some_and(|problem| seen.now.duration_since(problem.since.0).as_millis() >= millis.into())
+}
+
+/// Adds a problem that has a beginning of its own, whatever others of its class have.
+fn tell(seen: &Observation, status: &mut KVClusterStatus, class: ErrorClass, finding: &str, next: &str) {
+    let since = known(seen, class, finding).map_or(Time(seen.now), |problem| problem.since.clone());
+    status.problems.push(Problem { class, message: format!("{finding}; {next}"), retryable: true, since, attempts: 1 });
 }
 
 /// Deletes a pod and its claim, so that the StatefulSet makes both anew.

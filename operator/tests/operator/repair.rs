@@ -158,10 +158,10 @@ fn lost_in_turn(more: &str) -> Observation {
     seen_after(&format!("{RUNNING}{stores}\n{more}\n> pass\nclock 10\n> pass\nclock 10\n> look"))
 }
 
-/// Gives A a copy of the first shard, with its last write at this time.
+/// Gives A a copy of the first shard, with its last write at this time, and a change of members that is not committed.
 fn copy(seen: &mut Observation, millis: u64) {
     let mut held = node(&mut seen_after(RUNNING), B).shards.remove(0);
-    (held.applied, held.last_index, held.hlc) = (900, 900, Hlc::from_millis(millis));
+    (held.applied, held.committed, held.last_index, held.hlc) = (900, 900, 901, Hlc::from_millis(millis));
     node(seen, A).shards.push(held);
 }
 
@@ -175,9 +175,9 @@ fn stores_that_hold_no_more_than_the_bucket_make_way_for_its_restore() {
     }
     let kept: [(Change, &str); 7] = [
         (|seen| copy(seen, 9_500), "writes that the bucket lacks"),
-        (|seen| node(seen, A).shards[0].last_index += 1, "writes that the bucket lacks"),
+        (|seen| node(seen, A).shards[0].committed += 1, "writes that the bucket lacks"),
         (|seen| seen.cluster.spec.bootstrap.policy = BootstrapPolicy::InitOnly, "InitOnly"),
-        (|seen| seen.answers.clear(), "being read"),
+        (|seen| seen.answers.clear(), "no volume holds"),
         (|seen| strand(seen, C, deleted()), ""),
         (|seen| _ = quarantine(seen, C), ""),
         (|seen| damage(seen, A), ""),
@@ -201,6 +201,17 @@ fn the_last_copies_are_given_up_only_for_machines_that_were_deleted_long_ago() {
             assert_eq!(irreversible(&seen).matches("delete").count(), expected);
         }
     }
+}
+
+#[test]
+fn each_deleted_machine_has_its_own_time_to_return() {
+    let mut seen = lost_in_turn("");
+    strand(&mut seen, A, deleted());
+    strand(&mut seen, B, None);
+    (0..2).for_each(|_| drop(ready_after(&mut seen, 600)));
+    strand(&mut seen, B, deleted());
+    (0..4).for_each(|_| drop(ready_after(&mut seen, 10)));
+    assert_eq!(irreversible(&seen), "");
 }
 
 #[test]

@@ -1,10 +1,9 @@
 //! Local volumes whose machine is gone. Their pods would wait for ever, so they get new volumes.
 
-use super::{is_confirmed, lasted_millis, replace_volume};
+use super::{has_lasted, replace_volume, tell};
 use crate::{
-    decide::status,
     decision::Decision,
-    limits::LOST_SILENCE_MILLIS,
+    limits::{LOSS_CONFIRMED_MILLIS, LOST_SILENCE_MILLIS},
     observation::{Observation, Stranded},
     places::claim_of,
     view,
@@ -19,37 +18,34 @@ fn stranded<'a>(seen: &'a Observation, pod: &str) -> Option<&'a Stranded> {
     seen.stores().get(pod).is_none_or(|store| view::heard_age(seen, *store) >= LOST_SILENCE_MILLIS).then_some(stranded)
 }
 
-/// Whether a pod has been silent for `spec.repair.after`, and a machine has been gone for as long.
-fn has_waited(seen: &Observation, pod: &str) -> bool {
-    let since = seen.last_member(pod).and_then(|member| member.silent_since.as_ref());
-    let silent_millis = since.map_or(0, |since| seen.now.duration_since(since.0).as_millis());
-    silent_millis.min(lasted_millis(seen, ErrorClass::MachineGone)) >= view::policy(&seen.cluster).repair_after_millis.into()
+fn finding(pod: &str, stranded: &Stranded) -> String {
+    match stranded {
+        Stranded::MachineDeleted(machine) => format!("the volume of {pod} is on machine {machine}, which was deleted"),
+        Stranded::MachineReplaced(machine) => format!("the volume of {pod} is on an earlier machine named {machine}"),
+        Stranded::Unschedulable => format!("the scheduler finds no machine for the volume of {pod}"),
+    }
 }
 
 /// Whether a volume counts as lost even if it held the last copy of a shard.
 pub(super) fn is_gone_for_good(seen: &Observation, pod: &str) -> bool {
-    matches!(stranded(seen, pod), Some(Stranded::MachineDeleted(_))) && has_waited(seen, pod)
+    let Some(deleted @ Stranded::MachineDeleted(_)) = stranded(seen, pod) else { return false };
+    has_lasted(seen, ErrorClass::MachineGone, &finding(pod, deleted), view::policy(&seen.cluster).repair_after_millis)
 }
 
 /// Names such volumes, and replaces them if `is_safe` says that no shard needs them.
 pub(in crate::decide) fn resolve(seen: &Observation, is_safe: bool, decision: &mut Decision) {
     for (pod, stranded) in seen.pods.keys().filter_map(|pod| Some((pod, stranded(seen, pod)?))) {
-        let is_confirmed = is_confirmed(seen, ErrorClass::MachineGone);
-        let (what, is_due) = match stranded {
-            Stranded::MachineDeleted(machine) => (format!("machine {machine}, which was deleted"), is_confirmed),
-            Stranded::MachineReplaced(machine) => (format!("an earlier machine named {machine}"), is_confirmed),
+        let (wait_millis, replaced) = match stranded {
             Stranded::Unschedulable => {
-                ("a machine that the scheduler does not find, and that has spec.repair.after to return".to_owned(), has_waited(seen, pod))
+                (view::policy(&seen.cluster).repair_after_millis, "the pod gets a new volume after spec.repair.after")
             }
+            Stranded::MachineDeleted(_) | Stranded::MachineReplaced(_) => (LOSS_CONFIRMED_MILLIS, "the pod gets a new volume"),
         };
-        let next = match is_safe {
-            true => "the pod gets a new volume".to_owned(),
-            false => {
-                format!("it is kept while a shard may need it: bring the machine back, or delete the claim {} and the pod", claim_of(pod))
-            }
-        };
-        status::problem(seen, &mut decision.status, ErrorClass::MachineGone, format!("the volume of {pod} is on {what}; {next}"), true);
-        if is_safe && is_due {
+        let kept =
+            format!("it is kept while a shard may need it: bring the machine back, or delete the claim {} and the pod", claim_of(pod));
+        let finding = finding(pod, stranded);
+        tell(seen, &mut decision.status, ErrorClass::MachineGone, &finding, if is_safe { replaced } else { &kept });
+        if is_safe && has_lasted(seen, ErrorClass::MachineGone, &finding, wait_millis) {
             decision.acts.extend(replace_volume(seen, pod));
         }
     }

@@ -1,16 +1,17 @@
 //! Shards that no volume holds any more.
 //!
 //! When disks are lost in turn, the first new stores join before the last old one goes. They hold little or nothing, but a restore needs empty
-//! stores. So their volumes are replaced too, provided that the bucket has every write that they have.
+//! stores. So their volumes are replaced too, provided that the bucket has every committed write that they have.
 //!
 //! A cluster that has lost only some of its disks, and still serves other shards, is not stopped for a restore: a person decides that.
 
-use super::{is_confirmed, machines, replace_volume};
+use super::{has_lasted, known, machines, replace_volume, tell};
 use crate::{
     bucket::{PlannedRestore, Question},
-    decide::{begin, readiness, status},
+    decide::{begin, readiness},
     decision::Decision,
     life::{self, Life},
+    limits::LOSS_CONFIRMED_MILLIS,
     observation::Observation,
     origin,
     places::places,
@@ -20,6 +21,8 @@ use strata_base::{StoreId, TableId};
 use strata_crds::{BootstrapPolicy, ClusterPhase, ErrorClass};
 use strata_node_api::{MemberRole, NodeState, ShardReport, ShardRole};
 use strata_planner::bootstrap::BucketFact;
+
+const READING: &str = "the bucket is being read";
 
 /// The tables that have lost a shard. None while any volume is unknown: silent, quarantined, of another incarnation, or with replicas that do not open.
 fn lost_tables(seen: &Observation, life: &Life) -> Vec<TableId> {
@@ -63,9 +66,13 @@ pub(in crate::decide) fn resolve(seen: &Observation, life: &Life, decision: &mut
     let Some(table) = lost.first() else { return false };
     let checked = check_restore(seen, life, &lost);
     let next = checked.as_ref().err().map_or("the cluster is restored from the bucket, on new volumes", String::as_str);
-    let message = format!("no volume holds some shards of table {} any more; {next}", tables::name(seen, *table));
-    status::problem(seen, &mut decision.status, ErrorClass::ShardsLost, message, true);
-    let is_due = checked.is_ok() && is_confirmed(seen, ErrorClass::ShardsLost);
+    let finding = format!("no volume holds some shards of table {} any more", tables::name(seen, *table));
+    match known(seen, ErrorClass::ShardsLost, &finding) {
+        // The bucket is read again and again, which is no news.
+        Some(last) if next == READING => decision.status.problems.push(last.clone()),
+        _ => tell(seen, &mut decision.status, ErrorClass::ShardsLost, &finding, next),
+    }
+    let is_due = checked.is_ok() && has_lasted(seen, ErrorClass::ShardsLost, &finding, LOSS_CONFIRMED_MILLIS);
     if is_due {
         let used =
             places(seen).into_iter().filter(|place| seen.reports.get(&place.pod).is_none_or(|report| report.state != NodeState::Empty));
@@ -88,25 +95,26 @@ fn check_restore(seen: &Observation, life: &Life, lost: &[TableId]) -> Result<()
     }
     let plan = match (origin::bucket(seen), origin::chosen(seen)) {
         ((BucketFact::Lineage { .. }, _), Some(chosen)) if chosen.plan.parent.incarnation == life.incarnation => chosen.plan,
-        ((BucketFact::Reading, _), _) => return Err("the bucket is being read".to_owned()),
+        ((BucketFact::Reading, _), _) => return Err(READING.to_owned()),
         ((BucketFact::Unusable { message, .. }, _) | (_, Some((_, message))), _) => return Err(format!("the restore waits: {message}")),
         _ => return Err("the latest state in the bucket is not that of these volumes: check the KVObjectStore".to_owned()),
     };
     let survivors = survivors(seen, life);
-    match survivors.iter().find(|replica| !is_archived(replica, &survivors, &plan)) {
-        Some(ahead) => Err(format!("shard {} has writes that the bucket lacks, so its volumes are kept: {BY_HAND}", ahead.shard)),
-        None => Ok(()),
+    match survivors.iter().all(|replica| is_archived(replica, &survivors, &plan)) {
+        true => Ok(()),
+        false => Err(format!("other shards have writes that the bucket lacks, so their volumes are kept: {BY_HAND}")),
     }
 }
 
-/// Whether a restore brings back all that a replica holds.
+/// Whether a restore brings back every write that a replica knows to be committed. Later entries cannot count: a shard that
+/// loses its quorum during a repair is left with a change of members that never commits.
 fn is_archived(replica: &ShardReport, survivors: &[&ShardReport], plan: &PlannedRestore) -> bool {
     let Some(planned) = plan.shards.iter().find(|planned| planned.shard == replica.shard) else { return false };
     // The plan is some seconds old. A leader knows what has been uploaded since.
     let leaders = survivors.iter().filter(|other| other.shard == replica.shard && other.role == ShardRole::Leader && planned.gap.is_none());
     let uploaded =
         leaders.filter_map(|leader| leader.archive.as_ref()).filter(|archive| archive.gaps.is_empty()).map(|archive| archive.archived);
-    // Elections and changes of members add entries without a write. An entry that is not applied may be an acknowledged write.
-    let has_no_later_write = replica.applied == replica.last_index && replica.hlc <= planned.cut.hlc;
-    has_no_later_write || uploaded.fold(planned.cut.index, u64::max) >= replica.last_index
+    // Elections and changes of members add entries without a write.
+    let has_no_later_write = replica.applied == replica.committed && replica.hlc <= planned.cut.hlc;
+    has_no_later_write || uploaded.fold(planned.cut.index, u64::max) >= replica.committed
 }
