@@ -18,7 +18,7 @@ groups:
       - alert: StrataShardsUnavailable
         expr: |
           count by (namespace, cluster) (max by (namespace, cluster, shard) (strata_shard_has_leader{job="strata-nodes"}) == 0)
-          or max by (namespace, cluster) (label_replace(strata_problem{job="strata-operator", kind="KVCluster", class="QuorumLost"}, "cluster", "$1", "name", "(.+)"))
+          or max by (namespace, cluster) (label_replace(strata_problem{job="strata-operator", kind="KVCluster", class=~"QuorumLost|ShardsUnavailable|ShardsLost"}, "cluster", "$1", "name", "(.+)"))
           and max by (namespace, cluster) (up{job="strata-nodes"}) == 1
           or max by (namespace, cluster) (strata_cluster_shards{job="strata-operator"} > strata_cluster_shards_led{job="strata-operator"})
           and min by (namespace, cluster) (strata_cluster_member_up{job="strata-operator"}) == 0 and max by (namespace, cluster) (up{job="strata-nodes"}) == 1
@@ -31,12 +31,72 @@ groups:
       - alert: StrataWritesRejected
         expr: |
           max by (namespace, cluster, pod) (strata_disk_free_bytes{job="strata-nodes"} < strata_disk_reserve_bytes{job="strata-nodes"} or strata_archive_refuses_writes{job="strata-nodes"} == 1)
-          or max by (namespace, cluster, pod) (strata_archive_failing{job="strata-nodes", class="VolumesBehind"})
+          or max by (namespace, cluster, pod) (strata_archive_failing{job="strata-nodes", class=~"VolumesBehind|ForeignOwner"})
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.namespace }}/{{ $labels.pod }} rejects writes because its volume is full or was rolled back, or too much log is not archived."
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} rejects writes because its volume is full or was rolled back, another cluster has its archive, or too much log is not archived."
           runbook_url: docs/src/runbooks/StrataWritesRejected.md
+
+      # For the causes that the three alerts above do not name. It waits longer than they do.
+      - alert: StrataClusterNotReady
+        expr: |
+          max by (namespace, cluster) (strata_cluster_running{job="strata-operator"}) == 0 and max by (namespace, cluster) (max_over_time(strata_cluster_running{job="strata-operator"}[1d])) == 1
+          unless on (namespace, cluster) ALERTS{alertname=~"StrataClusterDown|StrataShardsUnavailable|StrataWritesRejected", alertstate="firing"}
+        for: 90s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.cluster }} is no longer Ready."
+          runbook_url: docs/src/runbooks/StrataClusterNotReady.md
+
+      - alert: StrataStoreQuarantined
+        expr: |
+          max by (namespace, cluster, pod) (strata_store_quarantined{job="strata-nodes"}) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The store of {{ $labels.namespace }}/{{ $labels.pod }} is damaged or was rolled back, and has not been replaced; status.members has the reason."
+          runbook_url: docs/src/runbooks/StrataStoreQuarantined.md
+
+      - alert: StrataReplicasDamaged
+        expr: |
+          max by (namespace, cluster, pod) (strata_replicas_damaged{job="strata-nodes"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Damaged replicas on {{ $labels.namespace }}/{{ $labels.pod }} have not been repaired."
+          runbook_url: docs/src/runbooks/StrataReplicasDamaged.md
+
+      # Damage that is found at a start is counted before the first scrape, so it is no increase.
+      - alert: StrataDamageFound
+        expr: |
+          max by (namespace, cluster, pod) (
+            increase(strata_damage_found_total{job="strata-nodes"}[1h]) > 0
+            or strata_damage_found_total{job="strata-nodes"} > 0 and on (namespace, cluster, pod) strata_uptime_seconds{job="strata-nodes"} < 3600
+            or strata_scrub_damaged_files{job="strata-nodes"} > 0 and time() - strata_scrub_last_completed_timestamp_seconds{job="strata-nodes"} < 3600
+          )
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} found damaged files on its volume."
+          runbook_url: docs/src/runbooks/StrataDamageFound.md
+
+      - alert: StrataScrubOverdue
+        expr: |
+          max by (namespace, cluster, pod) (strata_scrub_age_seconds{job="strata-nodes"} > 2 * (strata_scrub_interval_seconds{job="strata-nodes"} > 0))
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} has not completed a scrub for twice its interval."
+          runbook_url: docs/src/runbooks/StrataScrubOverdue.md
+
+      - alert: StrataQuorumOnOneMachine
+        expr: |
+          max by (namespace, name) (strata_condition{job="strata-operator", type="ReplicasSpread", status="False"})
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "One machine holds most replicas of some shards of {{ $labels.namespace }}/{{ $labels.name }}."
+          runbook_url: docs/src/runbooks/StrataQuorumOnOneMachine.md
 
       - alert: StrataNodeDown
         expr: |
@@ -177,7 +237,7 @@ groups:
       - alert: StrataResourceProblem
         expr: |
           max by (kind, namespace, name, class) (strata_problem{job="strata-operator", kind!="KVCluster", class!="Superseded"})
-          or max by (kind, namespace, name, class) (strata_problem{job="strata-operator", kind="KVCluster", class!~"QuorumLost|UnderReplicated|DiskFull|InvalidCertificate|CertificateExpiring|InvalidUsers"})
+          or max by (kind, namespace, name, class) (strata_problem{job="strata-operator", kind="KVCluster", class!~"QuorumLost|ShardsUnavailable|ShardsLost|StoreQuarantined|ReplicaDamaged|UnderReplicated|DiskFull|InvalidCertificate|CertificateExpiring|InvalidUsers"})
         for: 15m
         labels: {severity: warning}
         annotations:

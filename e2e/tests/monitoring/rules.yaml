@@ -355,3 +355,102 @@ tests:
     promql_expr_test:
       - {eval_time: 0m, expr: *firing, exp_samples: []}
       - {eval_time: 1m, expr: *firing, exp_samples: [{labels: '{alertname="StrataOperatorNotReady"}', value: 1}]}
+
+  - name: a cluster is not Ready, which is no fault while it is created
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_cluster_running{job="strata-operator",namespace="n",cluster="c"}', values: 0x4 1 0x3 1}
+    promql_expr_test:
+      - {eval_time: 4m, expr: *firing, exp_samples: []}
+      - {eval_time: 8m, expr: *firing, exp_samples: [{labels: '{alertname="StrataClusterNotReady"}', value: 1}]}
+      - {eval_time: 10m, expr: *firing, exp_samples: []}
+
+  - name: lost shards fire only their own alert
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_cluster_running{job="strata-operator",namespace="n",cluster="c"}', values: 1 0x20}
+      - {series: 'up{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 1x20}
+      - {series: 'strata_problem{job="strata-operator",namespace="n",kind="KVCluster",name="c",class="ShardsLost"}', values: _ 1x20}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: [{labels: '{alertname="StrataShardsUnavailable"}', value: 1}]}
+      - {eval_time: 18m, expr: *firing, exp_samples: [{labels: '{alertname="StrataShardsUnavailable"}', value: 1}]}
+
+  - name: another cluster has the archive
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_archive_failing{job="strata-nodes",namespace="n",cluster="c",pod="c-0",class="ForeignOwner"}', values: 1x3}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: [{labels: '{alertname="StrataWritesRejected"}', value: 1}]}
+
+  - name: a store stays quarantined
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_store_quarantined{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 0 1x2 0}
+    promql_expr_test:
+      - {eval_time: 1m, expr: *firing, exp_samples: []}
+      - {eval_time: 3m, expr: *firing, exp_samples: [{labels: '{alertname="StrataStoreQuarantined"}', value: 1}]}
+      - {eval_time: 4m, expr: *firing, exp_samples: []}
+
+  - name: damage is not repaired
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_replicas_damaged{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 2x16 0}
+    promql_expr_test:
+      - {eval_time: 14m, expr: *firing, exp_samples: []}
+      - {eval_time: 16m, expr: *firing, exp_samples: [{labels: '{alertname="StrataReplicasDamaged"}', value: 1}]}
+      - {eval_time: 17m, expr: *firing, exp_samples: []}
+
+  - name: a node finds more damage
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_damage_found_total{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 1x2 2x2}
+      - {series: 'strata_uptime_seconds{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 9000+60x5}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: []}
+      - {eval_time: 4m, expr: *firing, exp_samples: [{labels: '{alertname="StrataDamageFound"}', value: 1}]}
+
+  - name: a node found damage at its start
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_damage_found_total{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 1x5}
+      - {series: 'strata_uptime_seconds{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 3400+60x5}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: [{labels: '{alertname="StrataDamageFound"}', value: 1}]}
+      - {eval_time: 4m, expr: *firing, exp_samples: []}
+
+  - name: a scrub found damage
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_scrub_damaged_files{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 1x5}
+      - {series: 'strata_scrub_last_completed_timestamp_seconds{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: -3400x5}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: [{labels: '{alertname="StrataDamageFound"}', value: 1}]}
+      - {eval_time: 4m, expr: *firing, exp_samples: []}
+
+  - name: a scrub is overdue, until scrubbing is turned off
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_scrub_age_seconds{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 0+60x30}
+      - {series: 'strata_scrub_interval_seconds{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 120x22 0x5}
+    promql_expr_test:
+      - {eval_time: 18m, expr: *firing, exp_samples: []}
+      - {eval_time: 21m, expr: *firing, exp_samples: [{labels: '{alertname="StrataScrubOverdue"}', value: 1}]}
+      - {eval_time: 24m, expr: *firing, exp_samples: []}
+
+  - name: one machine holds a quorum
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_condition{job="strata-operator",namespace="n",kind="KVCluster",name="c",type="ReplicasSpread",status="False"}', values: 1x20}
+    promql_expr_test:
+      - {eval_time: 14m, expr: *firing, exp_samples: []}
+      - {eval_time: 16m, expr: *firing, exp_samples: [{labels: '{alertname="StrataQuorumOnOneMachine"}', value: 1}]}
