@@ -217,7 +217,7 @@ fn holds(kind: &str, conditions: &[Condition]) -> Result<(), String> {
 }
 
 /// Waits until every acknowledged write before a moment is in the bucket.
-async fn until_archived(cluster: &Cluster, moment: Timestamp) -> Result<(), Failure> {
+pub async fn until_archived(cluster: &Cluster, moment: Timestamp) -> Result<(), Failure> {
     let is_archived = |status: &KVClusterStatus| {
         let latest = status.recovery.as_ref().and_then(|recovery| recovery.latest.as_ref()).map(|latest| latest.0);
         if latest > Some(moment) { Ok(()) } else { Err(format!("recovery.latest is {latest:?}")) }

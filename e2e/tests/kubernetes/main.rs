@@ -8,15 +8,18 @@ mod access;
 mod bucket;
 mod certificates;
 mod corrected;
+mod damage;
 mod drains;
 mod examples;
 mod faults;
 mod install;
 mod load;
+mod machines;
 mod monitoring;
 mod neighbours;
 mod operator;
 mod plugin;
+mod readiness;
 mod recovery;
 mod refused;
 mod rollout;
@@ -79,6 +82,9 @@ const STORIES: &[&str] = &[
     "a_table_is_replaced_under_load_and_restored",
     "shards_split_under_load_and_are_backed_up",
     "two_of_three_disks_are_lost_and_the_third_recovers",
+    "machines_are_deleted_and_replaced_in_turn",
+    "disks_are_lost_in_turn_and_the_cluster_is_restored",
+    "damaged_volumes_are_repaired_under_load",
     "the_plugin_shows_a_cluster_and_backs_it_up",
     "a_standby_follows_from_afar_and_takes_over",
     "a_schedule_makes_a_backup_and_deletes_an_old_one",
@@ -132,6 +138,9 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
         "shards_split_under_load_and_are_backed_up" => splits::shards_split_under_load_and_are_backed_up(world).await,
         "two_of_three_disks_are_lost_and_the_third_recovers" => recovery::two_of_three_disks_are_lost_and_the_third_recovers(world).await,
         "a_standby_follows_from_afar_and_takes_over" => standby::a_standby_follows_from_afar_and_takes_over(world).await,
+        "machines_are_deleted_and_replaced_in_turn" => machines::machines_are_deleted_and_replaced_in_turn(world).await,
+        "disks_are_lost_in_turn_and_the_cluster_is_restored" => machines::disks_are_lost_in_turn_and_the_cluster_is_restored(world).await,
+        "damaged_volumes_are_repaired_under_load" => damage::damaged_volumes_are_repaired_under_load(world).await,
         other => Err(Failure::broken(format!("no story is called {other}"))),
     }
 }
@@ -226,7 +235,12 @@ async fn play_all(stories: &[&str], lab: Lab) -> ExitCode {
         let start = Instant::now();
         world.begin(story);
         let deadline = STORY_DEADLINE * trials().unwrap_or(1) + 2 * standby::outage();
-        let played = tokio::time::timeout(deadline, play(story, &mut world)).await;
+        let mut watcher = readiness::Watcher::new(&world.kube);
+        let played = tokio::select! {
+            played = tokio::time::timeout(deadline, play(story, &mut world)) => played,
+            failure = watcher.run() => Ok(Err(failure)),
+        };
+        say(format!("{story}: {watcher}"));
         let late = || Failure::broken(format!("the story did not end within {} s", deadline.as_secs()));
         let played = played.unwrap_or_else(|_| Err(late()));
         let verdict = if played.is_ok() { "ok" } else { "FAILED" };

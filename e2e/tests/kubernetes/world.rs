@@ -1,7 +1,12 @@
 //! What the stories share: the lab, the API server, and a cluster that serves.
 
 use crate::rollout::ROLLOUT_DEADLINE;
-use std::{path::PathBuf, sync::Arc, time::Instant};
+use std::{
+    path::PathBuf,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use strata_crds::{KVClusterStatus, MemberStatus};
 use strata_e2e::{
     failure::Failure,
     harness::kubernetes::{
@@ -11,6 +16,7 @@ use strata_e2e::{
         lab::Lab,
         manifest::{manifest, object_store},
     },
+    harness::wait,
     say::say,
     workload::{
         Load, Size,
@@ -31,6 +37,9 @@ pub struct World {
     /// Its files, those of the bucket among them.
     pub folder: PathBuf,
 }
+
+/// How long a cluster may take to have all its replicas again.
+pub const REPAIR_DEADLINE: Duration = Duration::from_secs(300);
 
 /// The cluster that most stories share.
 const SHARED: &str = "shared";
@@ -117,6 +126,33 @@ impl World {
         judged
     }
 
+    /// Writes 64 KiB that do not compress to each key.
+    pub async fn fill(&self, cluster: &Cluster, keys: impl Iterator<Item = String>) -> Result<(), Failure> {
+        let mut client = RedisClient::new(Door::Plain, Arc::new(cluster.endpoints().await?), 0);
+        let (mut rng, mut value) = (fastrand::Rng::with_seed(self.seed), vec![0_u8; 64 << 10]);
+        for key in keys {
+            rng.fill(&mut value);
+            wait::until(ROLLOUT_DEADLINE, "a key is written", async || client.ask(redis::cmd("SET").arg(&key).arg(&value[..])).await)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until a pod has another store than it had, and the cluster is whole.
+    pub async fn until_replaced(&self, cluster: &Cluster, before: &MemberStatus) -> Result<(), Failure> {
+        let is_replaced = |status: &KVClusterStatus| match status.members.iter().find(|member| member.pod == before.pod) {
+            Some(member) if member.store != before.store && member.replicas == before.replicas => is_whole(status),
+            other => Err(format!("it is {other:?}")),
+        };
+        cluster.until(REPAIR_DEADLINE, &format!("has another store in {}, with every replica", before.pod), is_replaced).await.map(drop)
+    }
+
+    /// The messages of a cluster's events with this reason.
+    pub async fn events(&self, cluster: &Cluster, reason: &str) -> Result<String, Failure> {
+        let selector = format!("--field-selector=involvedObject.name={},reason={reason}", cluster.name);
+        self.kube.kubectl(&["get", "events", &selector, "--output=jsonpath={.items[*].message}"]).await
+    }
+
     /// Removes a cluster and its data.
     pub async fn remove(&self, cluster: &Cluster) -> Result<(), Failure> {
         cluster.delete().await?;
@@ -129,6 +165,8 @@ impl World {
         for machine in ["node-1", "node-2", "node-3"] {
             drop(self.lab.thaw(machine).await);
             drop(self.lab.heal(machine).await);
+            drop(self.lab.release(&format!("{machine}.kubelet")).await);
+            drop(self.kube.kubectl(&["uncordon", machine]).await);
         }
         drop(self.kube.delete(&["kvcluster", "--all"]).await);
         drop(self.kube.delete(&["persistentvolumeclaims", "--all"]).await);
