@@ -59,7 +59,7 @@ struct ShardSalvage {
 impl Salvage {
     /// Reads what is left. Changes nothing.
     pub fn plan(disk: &Disk) -> Result<Salvage, EngineError> {
-        let (mut remains, mut shards) = (LogRemains::read(&disk.data_dir.join(LOG_FOLDER))?, BTreeMap::new());
+        let (mut remains, mut shards) = (LogRemains::read(&disk.survey.log)?, BTreeMap::new());
         let recorded = remains.shards.iter().filter(|(_, found)| record_of(&found.outline).is_some()).map(|(shard, _)| *shard);
         for shard in recorded.chain(disk.survey.tablets.keys().copied()).collect::<BTreeSet<_>>() {
             let (found, tablet) = (remains.shards.entry(shard).or_default(), disk.survey.tablets.get(&shard));

@@ -3,8 +3,8 @@
 //! Entries that were cut count too while their files exist: they can rebuild a damaged tablet.
 
 use super::{
-    check::ShardOutline,
-    format::{Batch, Queue},
+    check::{LogCheck, ShardOutline},
+    format::{Batch, FileId, Queue},
     reader::FileReader,
 };
 use crate::{
@@ -24,6 +24,7 @@ pub struct LogRemains {
     /// By replica.
     pub shards: BTreeMap<ShardId, ShardRemains>,
     folder: PathBuf,
+    files: Vec<FileId>,
 }
 
 /// What can still be read of one replica's log.
@@ -66,10 +67,18 @@ impl ShardRemains {
 }
 
 impl LogRemains {
-    /// Reads the log in `folder`. Changes nothing.
-    pub fn read(folder: &Path) -> Result<LogRemains, EngineError> {
+    /// Reads a log that was checked. Changes nothing.
+    pub fn read(check: &LogCheck) -> Result<LogRemains, EngineError> {
+        let (folder, mut files) = (&check.folder, Vec::new());
+        for queue in Queue::ALL {
+            // Files before a gap count only if damage may have made it. Those that a purge has left there hold outdated records.
+            let replayed = queue.replayed_files(folder)?.first().map_or(0, |id| id.number);
+            let marked = check.mark.map_or(0, |mark| mark.queues[queue as usize].first);
+            let first = if check.damage.is_some() { replayed.min(marked) } else { replayed };
+            files.extend(queue.files(folder)?.into_iter().filter(|id| id.number >= first));
+        }
         let mut shards: BTreeMap<ShardId, ShardRemains> = BTreeMap::new();
-        visit_batches(folder, |batch, gaps| {
+        visit_batches(folder, &files, |batch, gaps| {
             batch.items.iter().for_each(|(shard, item)| shards.entry(*shard).or_default().outline.replay(item));
             batch
                 .entries()
@@ -78,7 +87,7 @@ impl LogRemains {
                 .for_each(|(shard, entry)| shards.entry(shard).or_default().add(entry.index, entry.term, gaps));
             Ok(())
         })?;
-        Ok(LogRemains { shards, folder: folder.to_owned() })
+        Ok(LogRemains { shards, folder: folder.to_owned(), files })
     }
 
     /// Appends rows of entries to a new log, without a sync.
@@ -86,7 +95,7 @@ impl LogRemains {
         // A rewritten entry comes before older ones that were not rewritten, and is then copied by the next pass.
         while rows.values().any(|row| !row.is_empty()) {
             let before = rows.clone();
-            visit_batches(&self.folder, |batch, _| {
+            visit_batches(&self.folder, &self.files, |batch, _| {
                 let mut replicas = Vec::new();
                 for (shard, entry) in batch.entries().into_iter().flatten() {
                     let is_latest = self.shards.get(&shard).is_some_and(|found| found.terms.get(&entry.index) == Some(&entry.term));
@@ -105,11 +114,15 @@ impl LogRemains {
 }
 
 /// Visits every sound batch, with the number of gaps before it.
-fn visit_batches(folder: &Path, mut visit: impl FnMut(&Batch<'_>, usize) -> Result<(), EngineError>) -> Result<(), EngineError> {
+fn visit_batches(
+    folder: &Path,
+    files: &[FileId],
+    mut visit: impl FnMut(&Batch<'_>, usize) -> Result<(), EngineError>,
+) -> Result<(), EngineError> {
     let (mut gaps, pace) = (0, &mut |_| {});
     for queue in Queue::ALL {
         let mut next_number = None;
-        for id in queue.files(folder)? {
+        for &id in files.iter().filter(|id| id.queue == queue) {
             gaps += usize::from(next_number.replace(id.number + 1).is_some_and(|next| next != id.number));
             let mut file = FileReader::open(&DefaultFileSystem, folder, id, usize::MAX, pace)?;
             let mut next_batch = Some(file.first_batch.unwrap_or(0));

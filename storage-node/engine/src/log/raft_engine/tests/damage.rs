@@ -193,6 +193,22 @@ fn verifying_finds_damage_and_takes_no_reused_file_for_it() {
     }
 }
 
+fn remains_of(folder: &Folder) -> LogRemains {
+    LogCheck::read(folder.path(), FeatureLevel::FIRST).and_then(|check| LogRemains::read(&check)).expect("it can be read")
+}
+
+#[test]
+fn a_file_that_a_purge_has_left_before_a_gap_is_neither_damage_nor_remains() {
+    let (young, (folder, lengths), name) = (Folder::new(), aged(true), "0000000000000001.raftlog");
+    write(&open(&young), vec![Part::Remove.batch(ShardId(9), None, 1)]);
+    fs::copy(young.path().join(name), folder.path().join(name)).expect("it is copied");
+    for is_damaged in [false, true] {
+        assert_eq!(blamed(&folder).is_some(), is_damaged);
+        assert!(!remains_of(&folder).shards.contains_key(&ShardId(9)));
+        flip(&newest(&folder, &lengths).0, 3, 0);
+    }
+}
+
 #[test]
 fn remains_end_at_a_lost_entry_or_replacement_and_only_for_its_shard() {
     let folder = Folder::new();
@@ -204,9 +220,9 @@ fn remains_end_at_a_lost_entry_or_replacement_and_only_for_its_shard() {
     let expected = content(&log);
     drop(log);
     let row = |remains: &LogRemains, shard| remains.shards[&shard].row_through((2, 1), false);
-    assert_eq!(row(&LogRemains::read(folder.path()).expect("it can be read"), SHARD), 1..7);
+    assert_eq!(row(&remains_of(&folder), SHARD), 1..7);
     flip(&folder.path().join("0000000000000002.raftlog"), 100, 0);
-    let (remains, copy) = (LogRemains::read(folder.path()).expect("it can be read"), MemoryLogStore::default());
+    let (remains, copy) = (remains_of(&folder), MemoryLogStore::default());
     assert_eq!([SHARD, BUSY].map(|shard| row(&remains, shard)), [1..5, 1..10]);
     remains.copy([(BUSY, 1..10)].into(), &copy).expect("they are copied");
     assert_eq!(content(&copy)[&BUSY], expected[&BUSY]);
