@@ -506,6 +506,11 @@ impl Archive {
         self.registered && !self.is_halted && self.guard.may_write()
     }
 
+    /// Whether writes to the store must wait: the process was frozen, and is checking whether the path is still its own.
+    pub fn is_waking(&self, now_ms: u64) -> bool {
+        self.may_write() && self.guard.is_waking(now_ms)
+    }
+
     /// Whether this process has read from its store and written to it.
     pub fn has_checked_access(&self) -> bool {
         self.guard.has_written

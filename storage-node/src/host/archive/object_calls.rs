@@ -27,7 +27,7 @@ pub(crate) struct ObjectCalls {
     /// By the host's id: the machine that asked, and its own id.
     under_way: BTreeMap<CallId, (Requester, CallId)>,
     next: u64,
-    /// Requests that wait for a permit, oldest first.
+    /// Requests that wait for a permit, or for the check after a freeze, oldest first.
     waiting: VecDeque<(Requester, Call)>,
     /// Writes that were not sent. Their machines hear of it at the end of the turn.
     refused: Vec<(Requester, CallId)>,
@@ -83,8 +83,10 @@ impl Archiver {
 
     fn send_waiting_calls<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
         let may_write = self.may_write_objects();
+        let is_waking = self.open.as_ref().is_some_and(|open| open.archive.is_waking(cx.env.now_ms));
         while self.calls.has_shared_permit()
-            && let Some((machine, call)) = self.calls.waiting.pop_front()
+            && let Some(next) = self.calls.waiting.iter().position(|(_, call)| !(is_waking && call.request.is_write()))
+            && let Some((machine, call)) = self.calls.waiting.remove(next)
         {
             if call.request.is_write() && !may_write {
                 self.calls.refused.push((machine, call.id));

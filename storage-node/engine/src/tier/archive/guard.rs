@@ -62,6 +62,8 @@ pub(super) struct Guard {
     /// The number of the latest check, from 1 on.
     begun: u64,
     begun_ms: Option<u64>,
+    /// The first check after the process was last frozen.
+    after_freeze: u64,
     /// When a check last passed.
     passed_ms: Option<u64>,
     /// Whether OWNER lists this incarnation among the earlier ones.
@@ -89,8 +91,20 @@ impl Guard {
 
     /// Begins a check, and returns its number.
     pub(super) fn begin_check(&mut self, now_ms: u64) -> u64 {
+        if self.has_missed_check(now_ms) {
+            self.after_freeze = self.begun + 1;
+        }
         (self.begun, self.begun_ms) = (self.begun + 1, Some(now_ms));
         self.begun
+    }
+
+    fn has_missed_check(&self, now_ms: u64) -> bool {
+        is_over(self.begun_ms, 2 * CHECK_PERIOD_MS, now_ms)
+    }
+
+    /// Whether no check has passed since the process was frozen.
+    pub(super) fn is_waking(&self, now_ms: u64) -> bool {
+        self.has_missed_check(now_ms) || self.passed() < self.after_freeze
     }
 
     /// The number of the last check that has passed.
@@ -100,7 +114,7 @@ impl Guard {
 
     /// Whether a check has just passed, so that an upload is unlikely to be in vain.
     pub(super) fn is_fresh(&self, now_ms: u64) -> bool {
-        self.may_write() && !is_over(self.passed_ms, CHECK_FRESH_MS, now_ms)
+        self.may_write() && !self.is_waking(now_ms) && !is_over(self.passed_ms, CHECK_FRESH_MS, now_ms)
     }
 
     pub(super) fn has_lost_path(&self) -> bool {
@@ -139,7 +153,7 @@ impl Guard {
         }
         let mut requests: Vec<_> = PROBES.into_iter().filter_map(|probe| self.ask(now_ms, settings, probe)).collect();
         requests.extend(self.registration.request(now_ms, settings).map(|request| (Ask::Registration, request)));
-        if has_beat && self.may_write() {
+        if has_beat && self.may_write() && !self.is_waking(now_ms) {
             (self.beating, self.beats) = (true, self.beats + 1);
             let beat = Beat { incarnation: settings.incarnation, life: settings.life, count: self.beats };
             requests.push((Ask::Beat, Request::put(settings.layout.key(Name::Beat(settings.incarnation)), beat.encode())));

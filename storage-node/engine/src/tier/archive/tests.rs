@@ -550,9 +550,11 @@ fn a_process_that_was_frozen_finds_its_successor_at_once() {
     let mut bench = Bench::healthy();
     let key = layout().key(crate::tier::layout::Name::Owner);
     bench.store.bucket().tamper(&key, |_| World::new(&[(1, None), (2, Some(1))]).bucket.peek(&key));
+    bench.give(ArchiveEvent::LeadsBeat(true));
+    bench.commit(SHARD, vec![entry(1, 0, "a")]);
     bench.now_ms += 90_000;
     bench.run(150);
-    assert_eq!(bench.archive.fence(), Some(Fence::TakenOver));
+    assert_eq!((bench.archive.fence(), bench.puts()), (Some(Fence::TakenOver), 0));
 }
 
 #[test]
