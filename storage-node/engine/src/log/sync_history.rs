@@ -42,9 +42,7 @@ pub struct SyncHistory {
 impl SyncHistory {
     /// Reads the history of a log, and records a new boot in it.
     pub fn begin_boot(log: &dyn LogStore, boot: u64) -> Result<SyncHistory, EngineError> {
-        let stored = log.state(WHOLE_STORE, LogState::SyncHistory).map(|bytes| SyncHistory::decode(&bytes)).transpose();
-        let damaged = |reason| EngineError::Damaged { what: "the sync history in the Raft log".to_owned(), reason };
-        let (mut history, number) = (stored.map_err(damaged)?.unwrap_or_default(), syncs(log) + 1);
+        let (mut history, number) = (SyncHistory::read(log)?, syncs(log) + 1);
         // Boots without a sync have promised nothing, and a crash loop must not displace the others.
         history.boots.retain(|first| first.number < number);
         history.boots.push(SyncPoint { boot, number });
@@ -53,10 +51,16 @@ impl SyncHistory {
         Ok(history)
     }
 
-    /// Gives a store whose loss a person has accepted a new history, which begins after every sync that a peer can remember.
+    fn read(log: &dyn LogStore) -> Result<SyncHistory, EngineError> {
+        let stored = log.state(WHOLE_STORE, LogState::SyncHistory).map_or(Ok(SyncHistory::default()), |bytes| SyncHistory::decode(&bytes));
+        stored.map_err(|reason| EngineError::Damaged { what: "the sync history in the Raft log".to_owned(), reason })
+    }
+
+    /// Forgets the boots of a store whose loss a person has accepted. Its syncs go on after every one that a peer can remember.
     pub fn reset(log: &dyn LogStore, wall_ms: u64) -> Result<(), EngineError> {
         let number = syncs(log).max(wall_ms.saturating_mul(SYNCS_PER_MILLI_MAX));
-        let replicas = vec![record(LogState::SyncHistory, SyncHistory::default().encode()), count_record(number)];
+        let history = SyncHistory { boots: Vec::new(), ..SyncHistory::read(log)? };
+        let replicas = vec![record(LogState::SyncHistory, history.encode()), count_record(number)];
         log.write(LogBatch { replicas, sync: true })
     }
 
