@@ -81,7 +81,9 @@ pub fn plan(standby: &[ShardStatus], source: &[ShardStatus]) -> Result<Plan, Tro
     let mut groups = starts.chunk_by(|(one, left), (other, right)| one == other && left.slots.last() + 1 == right.slots.first());
     let (Some(group), Some((furthest, _))) = (groups.next(), starts.last()) else { return Ok(otherwise) };
     let (start, shards): (_, Vec<_>) = (group[0].0, group.iter().map(|(_, shard)| *shard).collect());
-    let is_demoted = source.iter().all(|shard| shard.state.role == Role::Standby);
+    // A source that has followed another table since, such as this one before a restore, may hold writes from after its demotion.
+    let follows_no_other = |shard: &ShardStatus| [0, other.state.stream, own.state.stream].contains(&shard.state.position.stream);
+    let is_demoted = source.iter().all(|shard| shard.state.role == Role::Standby && follows_no_other(shard));
     let end = source.iter().map(|shard| end_of(shard.state.demoted)).max().filter(|_| is_demoted);
     // Shards that lag stop where the others are, and from there one read serves all.
     let until = [Some(*furthest), end].into_iter().flatten().find(|stop| *stop > start).unwrap_or(StreamId::MAX);

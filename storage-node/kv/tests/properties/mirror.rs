@@ -202,6 +202,21 @@ fn a_restored_standby_takes_over_only_as_any_other_does() {
 }
 
 #[test]
+fn a_demotion_that_was_used_promotes_no_older_copy() {
+    let (mut source, mut standby) = (table(1, 1, Primary), table(2, 1, Standby));
+    catch_up(&mut source, &mut standby);
+    let mut restored = standby.clone();
+    switch_over(&mut source, &mut standby);
+    standby.ask("SET k newer");
+    catch_up(&mut standby, &mut source);
+    restored.stream = 3;
+    restored.declare(Some(Successor));
+    catch_up(&mut source, &mut restored);
+    restored.declare(Some(Successor));
+    assert_eq!(code(restored.ask("SET k v")), "READONLY");
+}
+
+#[test]
 fn a_batch_asks_for_its_cold_values_together() {
     let (mut source, mut standby) = (table(1, 1, Primary), table(2, 1, Standby));
     let append =
