@@ -46,7 +46,7 @@ pub struct Leaders {
 struct Host {
     /// The time of the oldest slot map that they may have.
     since_micros: u64,
-    /// Whether one has read CLUSTER NODES, which calls every node a master.
+    /// Whether the last map was that of CLUSTER NODES, which calls every node a master.
     asks_every_node: bool,
 }
 
@@ -69,6 +69,8 @@ pub struct Client {
     since_micros: u64,
     /// Whether it has fetched the map itself. The maps of its host then belong to other clients.
     has_map: bool,
+    /// Whether it was told to reload its map, and its caller has yet to get an error.
+    pub is_redirected: bool,
 }
 
 /// The changes of leaders that may fall into a client's round.
@@ -86,7 +88,7 @@ impl Client {
     /// A client that has just connected from `host:port`.
     pub fn new(address: &str, now_micros: u64) -> Client {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
-        Client { host, since_micros: now_micros, has_map: false }
+        Client { host, since_micros: now_micros, has_map: false, is_redirected: false }
     }
 }
 
@@ -140,7 +142,7 @@ impl Leaders {
     /// The client is about to get the slot map.
     pub fn announce(&mut self, client: &mut Client, names_every_node: bool, now_micros: u64) {
         (client.since_micros, client.has_map) = (now_micros, true);
-        self.remember_host(&client.host, now_micros).asks_every_node |= names_every_node;
+        self.remember_host(&client.host, now_micros).asks_every_node = names_every_node;
     }
 
     fn remember_host(&mut self, address: &str, since_micros: u64) -> &mut Host {

@@ -1,5 +1,6 @@
 //! SCAN, KEYS, DBSIZE and the flushes on the cluster port. A client asks each primary that it remembers, and joins the replies.
 
+use redis::{cluster::ClusterClient, cluster_async::ClusterConnection};
 use std::{collections::BTreeSet, time::Duration};
 use strata_base::FeatureLevel;
 use strata_e2e::{
@@ -96,6 +97,18 @@ fn expect_all(keys: &[String]) -> Result<(), Failure> {
     Failure::unless(found == KEYS, || format!("the scan finds {found} of {KEYS} keys"))
 }
 
+async fn connect_redis_rs(cluster: &ProcessCluster) -> Result<ClusterConnection, Failure> {
+    let builder = ClusterClient::builder([("127.0.0.1", cluster.ports(0).cluster)]).connection_timeout(DEADLINE).response_timeout(DEADLINE);
+    builder.build().map_err(Failure::of("configure redis-rs"))?.get_async_connection().await.map_err(Failure::of("connect"))
+}
+
+/// Repeats DBSIZE after errors, as an application would. The first number must be right.
+async fn expect_size(client: &mut ClusterConnection) -> Result<(), Failure> {
+    let count = async || redis::cmd("DBSIZE").query_async::<usize>(&mut *client).await.map_err(|error| error.to_string());
+    let size = wait::until(DEADLINE, "redis-rs counts the keys", count).await?;
+    Failure::unless(size == KEYS, || format!("redis-rs counts {size} of {KEYS} keys"))
+}
+
 #[test]
 fn all_keys_are_covered_while_a_node_is_down_and_when_it_returns() -> Result<(), Failure> {
     play("all_keys_are_covered_while_a_node_is_down_and_when_it_returns", Options::three_nodes(6), async |scene| {
@@ -111,6 +124,7 @@ fn all_keys_are_covered_while_a_node_is_down_and_when_it_returns() -> Result<(),
             stale.push((line, Primaries::steady(cluster, 0).await?));
         }
         let old_map = Primaries::ports(cluster, 0).await?;
+        let mut library = connect_redis_rs(cluster).await?;
 
         cluster.restart(2).await?;
         cluster.spread_leaders().await?;
@@ -121,6 +135,7 @@ fn all_keys_are_covered_while_a_node_is_down_and_when_it_returns() -> Result<(),
         for (line, primaries) in &mut stale {
             primaries.expect_refusal(line).await?;
         }
+        expect_size(&mut library).await?;
 
         let mut sizes = current.ask("DBSIZE").await?;
         current.0[0].expect("FLUSHALL", "OK").await?;
@@ -137,7 +152,9 @@ fn all_keys_are_covered_when_the_only_primary_changes() -> Result<(), Failure> {
     play("all_keys_are_covered_when_the_only_primary_changes", Options { is_one_slot: true, ..Options::three_nodes(1) }, async |scene| {
         let cluster = &mut scene.cluster;
         fill(cluster).await?;
+        let mut library = connect_redis_rs(cluster).await?;
         cluster.transfer_leader(cluster.shards()[0]).await?;
+        expect_size(&mut library).await?;
         Primaries::steady(cluster, 0).await?;
         let (old_map, leader) = (Primaries::ports(cluster, 0).await?, cluster.view().await.busiest());
         cluster.kill(leader);

@@ -3,7 +3,7 @@
 /// Time for which a change of a leader counts for every round. It must exceed the delay of gossip, plus a client's step from one node to the next.
 pub const SETTLE_MICROS: u64 = 2_000_000;
 
-/// Maximum pause between two nodes of one round, for a client that the later node knew before the pause.
+/// Maximum time for which a node's own gains and losses count, for a client that it knew before them.
 pub const PAUSE_MICROS_MAX: u64 = 60_000_000;
 
 /// Maximum number of client hosts that a node remembers for each table.

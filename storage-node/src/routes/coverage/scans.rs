@@ -29,7 +29,7 @@ impl Scan {
     }
 
     /// Moves past a page that has returned the cursor `next`. None at the end.
-    pub fn advance(mut self, leaders: &Leaders, next: Cursor) -> Option<Scan> {
+    pub(super) fn advance(mut self, leaders: &Leaders, next: Cursor) -> Option<Scan> {
         let (first, end) = (self.position.slot, if next == Cursor::default() { SLOT_COUNT } else { next.slot });
         if let Some(passed) = end.checked_sub(1).and_then(|last| SlotRange::new(first, last)) {
             match self.done.iter_mut().find(|done| done.last() + 1 == first) {
@@ -62,13 +62,23 @@ impl Scans {
     }
 
     /// Keeps a scan until its next page, and returns its handle.
-    pub fn keep(&mut self, scan: Scan) -> Cursor {
+    pub(super) fn keep(&mut self, scan: Scan) -> Cursor {
         if self.kept.len() >= limits::CURSORS_MAX {
             self.kept.pop_first();
         }
         self.last += 1;
         self.kept.insert(self.last, scan);
         Cursor::handle(self.last as u32)
+    }
+
+    /// Moves a scan past a page, and returns the client's next cursor. A finished scan leaves no handle that would displace those of slow ones.
+    pub fn advance(&mut self, scan: Scan, leaders: &Leaders, next: Cursor) -> Cursor {
+        match (scan.previous, scan.advance(leaders, next)) {
+            (_, Some(scan)) => return self.keep(scan),
+            (Some(last), None) => drop(self.kept.remove(&last)),
+            (None, None) => {}
+        }
+        Cursor::default()
     }
 
     /// None unless the cursor is a known handle for this table.

@@ -226,9 +226,9 @@ impl Node for NodeInTable<'_> {
             is_connected: true,
         });
         let all = routes.announced(self.table);
-        // With enough shards, a node leads nothing only while it is down or has just returned. A client that took it for a replica would then skip a
-        // primary in its scans: redis-py 4 never changes a node's role, and later versions take its first MOVED for the failover of a whole node.
-        let has_replicas = all.len() < stores.len();
+        // Clients leave replicas out of their scans. redis-py 4 never changes a node's role, so none is named if every node could soon lead. It and
+        // later versions take a MOVED to a replica for the failover of a whole node, so none is named for a leader of several shards.
+        let has_replicas = |leader| all.len() < stores.len() && all.iter().filter(|route| route.leader == leader).count() == 1;
         let ranges: Vec<LedRange> = all
             .iter()
             .filter_map(|route| {
@@ -236,8 +236,12 @@ impl Node for NodeInTable<'_> {
                 // commands and then redirects them.
                 let member = route.stores.iter().filter(|store| **store == self.host.store).chain(&route.stores);
                 let leader = route.leader.iter().chain(member).find_map(|store| place(*store))?;
-                let replicas =
-                    route.stores.iter().filter_map(|store| place(*store)).filter(|index| has_replicas && *index != leader).collect();
+                let replicas = route
+                    .stores
+                    .iter()
+                    .filter_map(|store| place(*store))
+                    .filter(|index| has_replicas(route.leader) && *index != leader)
+                    .collect();
                 Some(LedRange { slots: route.slots.served(), leader, replicas })
             })
             .collect();

@@ -4,7 +4,7 @@ use super::Connection;
 use std::sync::PoisonError;
 use strata_base::FeatureLevel;
 use strata_kv::{
-    Reply,
+    ErrorReply, Reply,
     command::{Call, Run, scan::Cursor},
     session::Port,
 };
@@ -13,11 +13,31 @@ impl Connection {
     /// Answers for the whole table, or for this node's part if the client asks the other nodes too.
     pub(super) async fn route_all_keys(&mut self, call: Call) -> Reply {
         let is_part = self.session.port == Port::Cluster && self.router.routes().nodes().nth(1).is_some();
-        match (call.spec.run, is_part) {
-            (Run::Cursor(_), true) => self.scan_part(call).await.unwrap_or_else(|refusal| refusal),
-            (Run::Cursor(_), false) => self.scan(call).await,
-            (_, true) => self.router.route_to_led(&mut self.client, &call).await.unwrap_or_else(|refusal| refusal),
-            (_, false) => self.route_in_table(Port::Plain, call).await,
+        match call.spec.run {
+            _ if is_part => self.route_part(call).await,
+            Run::Cursor(_) => self.scan(call).await,
+            _ => self.route_in_table(Port::Plain, call).await,
+        }
+    }
+
+    /// After CLUSTERDOWN, redis-rs keeps its slot map and repeats only this node's part, which would hide the refusal. So it gets a MOVED, which
+    /// reloads the map, and for the repetition an error that reaches its caller.
+    async fn route_part(&mut self, call: Call) -> Reply {
+        const REPEAT: ErrorReply =
+            ErrorReply::fixed("ERR the primaries have changed; the command was not executed on this node, try again on every primary");
+        if std::mem::take(&mut self.client.is_redirected) {
+            return Reply::Error(REPEAT);
+        }
+        let routed = match call.spec.run {
+            Run::Cursor(_) => self.scan_part(call).await,
+            _ => self.router.route_to_led(&mut self.client, &call).await,
+        };
+        match routed {
+            Err(Reply::Error(error)) if error.text().starts_with("CLUSTERDOWN") && self.session.library_name.starts_with(b"redis-rs") => {
+                self.client.is_redirected = true;
+                self.router.moved_here()
+            }
+            Ok(reply) | Err(reply) => reply,
         }
     }
 

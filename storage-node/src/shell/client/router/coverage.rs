@@ -14,13 +14,13 @@ use strata_kv::{
     command::{Call, scan::Cursor},
 };
 
-/// Cluster clients reload their slot map after CLUSTERDOWN. After MOVED they would ask another node in place of this one.
+/// After CLUSTERDOWN, redis-py reloads its slot map and repeats the round, and go-redis returns the error.
 const CHANGED: Reply = Reply::Error(ErrorReply::fixed(
-    "CLUSTERDOWN a shard has a new leader or none, so keys could be missed; the command was not executed, reload CLUSTER SLOTS and repeat it on every primary",
+    "CLUSTERDOWN a shard has a new leader or none, so keys could be missed; the command was not executed on this node, reload CLUSTER SLOTS and repeat it on every primary",
 ));
 
 const NO_PRIMARY: Reply = Reply::Error(ErrorReply::fixed(
-    "CLUSTERDOWN this node leads no shard; the command was not executed, reload CLUSTER SLOTS and repeat it on every primary",
+    "CLUSTERDOWN this node leads no shard; the command was not executed on this node, reload CLUSTER SLOTS and repeat it on every primary",
 ));
 
 /// What the routers of a node share.
@@ -72,6 +72,11 @@ impl Router {
     /// A call such as DBSIZE, for the shards that this node leads.
     pub async fn route_to_led(&self, client: &mut Client, call: &Call) -> Result<Reply, Reply> {
         let deadline = command_deadline();
+        if call.spec.name == "mirror|status" {
+            // Its reply names the slots that it covers.
+            let led = self.with_leaders(|leaders, _| Vec::from_iter(leaders.led()))?;
+            return Ok(self.route_to_slots(call, &led, deadline).await);
+        }
         let mut begin = || {
             self.with_leaders(|leaders, now| {
                 let round = leaders.begin_round(client, now);
@@ -113,7 +118,12 @@ impl Router {
 
     /// The client's cursor after a page that has returned the cursor `next`.
     pub fn advance_scan(&self, scan: Scan, next: Cursor) -> Result<Cursor, Reply> {
-        let scan = self.with_leaders(|leaders, _| scan.advance(leaders, next))?;
-        Ok(scan.map(|scan| self.rounds().scans.keep(scan)).unwrap_or_default())
+        let Rounds { coverage, scans, .. } = &mut *self.rounds();
+        Ok(scans.advance(scan, coverage.of_table(self.table_name()).ok_or(REPLACED)?, next))
+    }
+
+    /// A MOVED to this very node, which only makes a client reload its slot map.
+    pub fn moved_here(&self) -> Reply {
+        self.moved(0, self.host.store)
     }
 }
