@@ -71,7 +71,8 @@ impl<T> Host<T> {
         let mut node = NodeState::new(&settings, stores.identity, rng.u64(..), now);
         node.placement = Arc::new(Placement::new(&settings, stored_shards(&log, &*stores.tablets, &node)?));
         node.quarantine = stores.quarantine.map(Arc::from);
-        let (history, node) = (SyncHistory::begin_boot(&*stores.log, node.life)?, Arc::new(node));
+        let history = SyncHistory::begin_boot(&*stores.log, node.life)?;
+        let node = Arc::new(NodeState { has_accepted_loss: history.follows_reset(), ..node });
         let open = |id| {
             let env = Env::new(HostSettings { seed: rng.u64(..), ..settings.clone() }, log.clone(), now);
             Ok((id, Machine::open(id, env, node.clone(), &*stores.tablets, &history)?))

@@ -20,12 +20,13 @@ use crate::{
     state::PersistedPlan,
     tables, view,
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::collections::BTreeSet;
 use strata_base::{
     Epoch, SLOT_COUNT, ShardId, TableId,
     planted::{Mistake, planted},
 };
-use strata_crds::{AddingArchive, ErrorClass};
+use strata_crds::{AddingArchive, ErrorClass, time_of_millis};
 use strata_engine::tier::documents::{ClusterDocument, Document, Lifetime, TableDocument};
 use strata_founding::{Beginning, first_document};
 use strata_node_api::{OrderKind, ShardReport, ShardRole, Table, TableState};
@@ -125,6 +126,13 @@ fn cluster_time_ms(seen: &Observation, life: &Life) -> u64 {
     let mut times: Vec<u64> = life::ours(seen, life).filter_map(|(_, report)| report.time_millis).collect();
     times.sort_unstable();
     times.get(times.len() / 2).copied().unwrap_or_else(|| u64::try_from(seen.now.as_millisecond()).unwrap_or_default())
+}
+
+/// Whether the shards have reached a time, or are about to. After clocks were set back, their last write may lie hours ahead. The latest state can
+/// be restored all the same, so the archive does not wait for that.
+pub(super) fn is_reached_soon(seen: &Observation, life: &Life, time: &Time) -> bool {
+    const SOON_MILLIS: u64 = 10_000;
+    time.0 <= time_of_millis(cluster_time_ms(seen, life) + SOON_MILLIS).0 || planted(Mistake::ArchiveAwaitsClocks)
 }
 
 fn table_document(table: &Table, now_ms: u64) -> TableDocument {

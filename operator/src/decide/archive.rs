@@ -246,6 +246,7 @@ fn recovery(
     let gap =
         |leader: &&ShardArchive| leader.gaps.iter().map(|(from, to)| format!("entries {from} to {to} of a shard")).collect::<Vec<_>>();
     now.gaps = parts.plan.gaps.iter().cloned().chain(leaders.iter().flat_map(gap)).collect();
-    now.latest.as_ref().filter(|latest| !parts.plan.adding || now.earliest.as_ref().is_none_or(|earliest| earliest.0 <= latest.0))?;
-    Some(now)
+    let latest = now.latest.as_ref()?;
+    let is_awaited = |earliest: &Time| latest.0 < earliest.0 && add_archive::is_reached_soon(seen, life, earliest);
+    (!parts.plan.adding || !now.earliest.as_ref().is_some_and(is_awaited)).then_some(now)
 }

@@ -19,6 +19,7 @@ use crate::{
     tables, view,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use strata_base::planted::{Mistake, planted};
 use strata_crds::{ClusterPhase, ErrorClass, KVClusterStatus, Problem};
 use strata_node_api::{Report, ShardReport, ShardRole};
 
@@ -93,6 +94,7 @@ pub(super) fn is_overdue(seen: &Observation, status: &KVClusterStatus) -> bool {
         .unconfirmed_since
         .as_ref()
         .is_some_and(|since| !was_ready || seen.now.duration_since(since.0).as_secs().abs() >= UNCONFIRMED_SECONDS_MAX)
+        && !planted(Mistake::ReadyKept)
 }
 
 /// The status of `Ready` and `Available`.

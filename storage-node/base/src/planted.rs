@@ -245,6 +245,44 @@ mistakes! {
     StandbyExpires = "standby-expires",
     /// A standby applies changes in one entry, and stores its position in a later one.
     PositionApart = "position-apart",
+    /// After a start, a node takes Raft messages from a peer whose memory it has not checked.
+    PeersUnchecked = "peers-unchecked",
+    /// Syncs are compared by their numbers alone.
+    BootIgnored = "boot-ignored",
+    /// A node tells a peer of new syncs before it has checked that peer's memory.
+    SyncsToldEarly = "syncs-told-early",
+    /// A node keeps the syncs of its peers only in memory.
+    PeerSyncsUnstored = "peer-syncs-unstored",
+    /// A member takes a heartbeat that commits entries which its log has lost.
+    HeartbeatUnchecked = "heartbeat-unchecked",
+    /// A store whose loss was accepted is quarantined again by a leader that remembers more.
+    AcceptedLossQuarantined = "accepted-loss-quarantined",
+    /// A first member whose replica was never created does not vote.
+    AbsentMemberSilent = "absent-member-silent",
+    /// A leader with a damaged tablet keeps its leadership.
+    DamagedLeaderStays = "damaged-leader-stays",
+    /// A replica with a damaged tablet neither votes nor appends.
+    DamagedReplicaSilent = "damaged-replica-silent",
+    /// A repair switches to the new tablet before the appends of the replica are durable.
+    RepairUndrained = "repair-undrained",
+    /// A cluster whose path was taken over goes on taking writes.
+    TakeoverIgnored = "takeover-ignored",
+    /// A process does not look for a cluster document that replaces it.
+    TwinUnnoticed = "twin-unnoticed",
+    /// A log object counts as archived without a later check that its process is still the writer.
+    UploadUnchecked = "upload-unchecked",
+    /// `Ready` keeps its value, however old the evidence is.
+    ReadyKept = "ready-kept",
+    /// A quarantined store is discarded although a shard has no sound majority.
+    DiscardUnsafe = "discard-unsafe",
+    /// The volume of a deleted machine is replaced although a shard has no sound majority.
+    StrandedVolumeUnsafe = "stranded-volume-unsafe",
+    /// The operator waits for a deleted machine as for a silent one.
+    DeletedMachineAwaited = "deleted-machine-awaited",
+    /// Stores that joined amid a total loss keep the restore from beginning.
+    JoinedStoresKept = "joined-stores-kept",
+    /// An added archive is not complete until clocks that were set back have passed the last write.
+    ArchiveAwaitsClocks = "archive-awaits-clocks",
 }
 
 #[cfg(feature = "planted")]

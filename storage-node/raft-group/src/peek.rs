@@ -1,6 +1,6 @@
 //! What a host must know of a message before there is a group to take it.
 
-use crate::wire;
+use crate::{Start, wire};
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeV2, Message, MessageType};
@@ -23,6 +23,11 @@ pub fn is_transfer(bytes: &Bytes) -> bool {
 /// Whether the sender asks for a vote.
 pub fn is_vote_request(bytes: &Bytes) -> bool {
     matches!(kind(bytes), Some(MessageType::MsgRequestVote | MessageType::MsgRequestPreVote))
+}
+
+/// Whether the sender asks for a vote with an entry that some leader has appended.
+pub fn is_reelection(bytes: &Bytes) -> bool {
+    is_vote_request(bytes) && wire::parse(bytes).is_ok_and(|message: Message| message.log_term > Start::ORIGIN)
 }
 
 /// The message as this build writes it, `None` where it is no message. For tests.

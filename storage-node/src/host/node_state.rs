@@ -35,6 +35,8 @@ pub(crate) struct NodeState {
     pub(super) quarantine: Option<Arc<str>>,
     /// Damage in the Raft log. This process has forgotten nothing, but the next one would be quarantined.
     pub(super) log_damage: Option<Arc<str>>,
+    /// Whether this process has ended a quarantine, and goes on with what was left.
+    pub(super) has_accepted_loss: bool,
     /// The peers that remember nothing which this store lacks. None if it was empty at the start, and so has nothing to lack.
     pub(super) checked_peers: Option<BTreeSet<StoreId>>,
     /// The boot id of this process.
@@ -93,6 +95,7 @@ impl NodeState {
             version: 0,
             tick: 0,
             quarantine: None,
+            has_accepted_loss: false,
             log_damage: None,
             checked_peers: identity.membership.is_some().then(BTreeSet::new),
             identity: Arc::new(identity),
@@ -127,7 +130,9 @@ impl NodeState {
 
     /// Whether the shard loops listen to a peer.
     pub(super) fn may_replicate_with(&self, peer: StoreId) -> bool {
-        self.quarantine.is_none() && !self.is_banned(peer) && self.checked_peers.as_ref().is_none_or(|checked| checked.contains(&peer))
+        self.quarantine.is_none()
+            && !self.is_banned(peer)
+            && self.checked_peers.as_ref().is_none_or(|checked| checked.contains(&peer) || planted(Mistake::PeersUnchecked))
     }
 
     /// Whether a node was heard of late.
@@ -154,8 +159,11 @@ impl NodeState {
     }
 
     /// Whether a Raft message is reason to create an empty member. The child of a split may need such a member's vote for its first leader.
+    /// Any other shard may need it once it has served without that member; before that, the order to create it is on its way.
     pub(super) fn may_create_member(&self, shard: ShardId, message: &Bytes) -> bool {
-        peek::is_from_leader(message) || (peek::is_vote_request(message) && self.routes.catalog().split_into(shard).is_some())
+        peek::is_from_leader(message)
+            || (peek::is_reelection(message) && !planted(Mistake::AbsentMemberSilent))
+            || (peek::is_vote_request(message) && self.routes.catalog().split_into(shard).is_some())
     }
 
     /// Whether a shard's table is gone for good.

@@ -8,6 +8,7 @@ use crate::{
     places::claim_of,
     view,
 };
+use strata_base::planted::{Mistake, planted};
 use strata_crds::ErrorClass;
 
 /// Why a pod will not get its volume. A node that anybody hears has one, whatever Kubernetes says.
@@ -45,7 +46,8 @@ pub(in crate::decide) fn resolve(seen: &Observation, is_safe: bool, decision: &m
             format!("it is kept while a shard may need it: bring the machine back, or delete the claim {} and the pod", claim_of(pod));
         let finding = finding(pod, stranded);
         tell(seen, &mut decision.status, ErrorClass::MachineGone, &finding, if is_safe { replaced } else { &kept });
-        if is_safe && has_lasted(seen, ErrorClass::MachineGone, &finding, wait_millis) {
+        let is_due = has_lasted(seen, ErrorClass::MachineGone, &finding, wait_millis) && !planted(Mistake::DeletedMachineAwaited);
+        if is_due && (is_safe || planted(Mistake::StrandedVolumeUnsafe)) {
             decision.acts.extend(replace_volume(seen, pod));
         }
     }

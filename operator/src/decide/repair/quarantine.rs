@@ -16,7 +16,10 @@ use crate::{
     observation::Observation,
 };
 use std::borrow::Cow;
-use strata_base::{Epoch, IncarnationId};
+use strata_base::{
+    Epoch, IncarnationId,
+    planted::{Mistake, planted},
+};
 use strata_crds::{ErrorClass, QuarantineStatus};
 use strata_node_api::{NodeState, OrderKind, Report};
 
@@ -47,7 +50,7 @@ pub(in crate::decide) fn resolve(seen: &Observation, is_safe: bool, decision: &m
             NodeState::Empty => current.clone().unwrap_or(Life { cluster: String::new(), incarnation: IncarnationId(0) }),
         };
         let quarantine = reason.clone();
-        let (kind, next) = if is_safe && current.as_ref() == Some(&life) {
+        let (kind, next) = if (is_safe || planted(Mistake::DiscardUnsafe)) && current.as_ref() == Some(&life) {
             (Some(OrderKind::DiscardStore { quarantine }), "it is emptied, and its replicas are copied from the other nodes".to_owned())
         } else if seen.cluster.spec.repair.accept_data_loss.contains(&token) {
             (Some(OrderKind::AcceptLoss { quarantine }), "it goes on with what is left, by spec.repair.acceptDataLoss".to_owned())

@@ -17,7 +17,10 @@ use crate::{
     places::places,
     tables,
 };
-use strata_base::{StoreId, TableId};
+use strata_base::{
+    StoreId, TableId,
+    planted::{Mistake, planted},
+};
 use strata_crds::{BootstrapPolicy, ClusterPhase, ErrorClass};
 use strata_node_api::{MemberRole, NodeState, ShardReport, ShardRole};
 use strata_planner::bootstrap::BucketFact;
@@ -72,7 +75,8 @@ pub(in crate::decide) fn resolve(seen: &Observation, life: &Life, decision: &mut
         Some(last) if next == READING => decision.status.problems.push(last.clone()),
         _ => tell(seen, &mut decision.status, ErrorClass::ShardsLost, &finding, next),
     }
-    let is_due = checked.is_ok() && has_lasted(seen, ErrorClass::ShardsLost, &finding, LOSS_CONFIRMED_MILLIS);
+    let is_due =
+        checked.is_ok() && has_lasted(seen, ErrorClass::ShardsLost, &finding, LOSS_CONFIRMED_MILLIS) && !planted(Mistake::JoinedStoresKept);
     if is_due {
         let used =
             places(seen).into_iter().filter(|place| seen.reports.get(&place.pod).is_none_or(|report| report.state != NodeState::Empty));

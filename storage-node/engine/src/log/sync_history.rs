@@ -10,7 +10,10 @@ use crate::{EngineError, tier::archive::ArchiveMemory};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use strata_base::StoreId;
+use strata_base::{
+    StoreId,
+    planted::{Mistake, planted},
+};
 
 /// Maximum number of boots that a store remembers. A sync of an earlier one cannot be checked.
 const BOOTS_MAX: usize = 32;
@@ -64,6 +67,11 @@ impl SyncHistory {
         log.write(LogBatch { replicas, sync: true })
     }
 
+    /// Whether this is the first boot after a [reset](SyncHistory::reset).
+    pub fn follows_reset(&self) -> bool {
+        matches!(self.boots[..], [first] if first.number > 1)
+    }
+
     /// Writes it to the log. It becomes durable with the next sync, and makes none, since idle peers would then keep each other busy.
     pub fn store(&self, log: &dyn LogStore) -> Result<(), EngineError> {
         log.write(LogBatch { replicas: vec![record(LogState::SyncHistory, self.encode())], sync: false })
@@ -77,7 +85,7 @@ impl SyncHistory {
     /// Whether a log with so many syncs lacks one that a peer remembers.
     pub fn lacks(&self, syncs: u64, remembered: SyncPoint) -> bool {
         let maker = self.boots.iter().rfind(|first| first.number <= remembered.number);
-        remembered.number > syncs || maker.is_some_and(|first| first.boot != remembered.boot)
+        remembered.number > syncs || maker.is_some_and(|first| first.boot != remembered.boot && !planted(Mistake::BootIgnored))
     }
 
     /// The bytes of the record.

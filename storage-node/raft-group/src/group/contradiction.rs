@@ -3,6 +3,7 @@
 use super::RaftGroup;
 use crate::log::LogRead;
 use raft::eraftpb::{Message, MessageType};
+use strata_base::planted::{Mistake, planted};
 
 /// Proof that a disk has lost data. raft-rs would panic at the first kind, and overlook the second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +20,9 @@ impl<L: LogRead> RaftGroup<L> {
         match message.get_msg_type() {
             _ if message.term < self.term() => Ok(()),
             // A heartbeat never commits more than its receiver has acknowledged.
-            MessageType::MsgHeartbeat if message.commit > log.last_index() => Err(Contradiction::Forgotten(message.commit)),
+            MessageType::MsgHeartbeat if message.commit > log.last_index() && !planted(Mistake::HeartbeatUnchecked) => {
+                Err(Contradiction::Forgotten(message.commit))
+            }
             MessageType::MsgAppend if message.index < log.committed => {
                 let last = message.entries.iter().take_while(|entry| entry.index <= log.committed).last();
                 let (index, term) = last.map_or((message.index, message.log_term), |entry| (entry.index, entry.term));

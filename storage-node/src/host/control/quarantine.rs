@@ -14,13 +14,17 @@
 
 use super::{Control, context::ControlContext};
 use crate::host::{Effect, Restart, SyncGossip, event::refused, mail::message::Task};
-use strata_base::StoreId;
+use strata_base::{
+    StoreId,
+    planted::{Mistake, planted},
+};
 use strata_node_api::{Answer, OrderKind, RefusalClass};
 
 impl Control {
     /// What a peer is told. It hears of new syncs only after its memory was checked, because they replace that memory.
     pub(super) fn sync_gossip<T>(&self, cx: &ControlContext<'_, T>, peer: StoreId) -> SyncGossip {
-        let sender = self.history.latest(cx.env.log.syncs()).filter(|_| self.state.may_replicate_with(peer));
+        let sender =
+            self.history.latest(cx.env.log.syncs()).filter(|_| self.state.may_replicate_with(peer) || planted(Mistake::SyncsToldEarly));
         SyncGossip { sender, receiver: self.history.peers.get(&peer).copied() }
     }
 
@@ -38,7 +42,7 @@ impl Control {
         let known = self.history.peers.get(&peer).map_or(0, |known| known.number);
         if let Some(latest) = gossip.sender.filter(|latest| latest.number > known) {
             self.history.peers.insert(peer, latest);
-            self.history_changed = true;
+            self.history_changed |= !planted(Mistake::PeerSyncsUnstored);
         }
     }
 

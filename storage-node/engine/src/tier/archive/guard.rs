@@ -18,6 +18,7 @@ use crate::{
         log_object::LogPlace,
     },
 };
+use strata_base::planted::{Mistake, planted};
 
 /// What must hold for a check to pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -223,7 +224,7 @@ impl Guard {
             (Probe::SameDocument, found) => {
                 found.map(Response::into_bytes).as_ref() == self.registration.newest().map(|named| &named.checksum)
             }
-            (Probe::NoNextDocument, found) => found.is_none(),
+            (Probe::NoNextDocument, found) => found.is_none() || planted(Mistake::TwinUnnoticed),
         };
         if is_unchanged {
             return Ok(Outcome::Passed);

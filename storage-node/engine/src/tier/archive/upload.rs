@@ -13,7 +13,10 @@ use crate::{
 };
 use bytes::Bytes;
 use std::collections::VecDeque;
-use strata_base::{Hlc, ShardId};
+use strata_base::{
+    Hlc, ShardId,
+    planted::{Mistake, planted},
+};
 
 #[derive(Debug, Default)]
 pub(super) struct Uploads {
@@ -118,7 +121,7 @@ impl Uploads {
         let Some(upload) = self.get(seq) else { return Ok(()) };
         match answered {
             Ok(_) => {
-                (upload.state, upload.check) = (State::Stored, check);
+                (upload.state, upload.check) = (State::Stored, if planted(Mistake::UploadUnchecked) { 0 } else { check });
                 Ok(())
             }
             Err(error) => upload.again(now_ms, error),

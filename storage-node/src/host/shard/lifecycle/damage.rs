@@ -13,7 +13,10 @@ use crate::{
     limits,
 };
 use std::collections::BTreeMap;
-use strata_base::{PeerId, StoreId};
+use strata_base::{
+    PeerId, StoreId,
+    planted::{Mistake, planted},
+};
 use strata_kv::{ErrorReply, Reply};
 
 /// What a replica knows of damage in its shard.
@@ -111,6 +114,7 @@ pub(in crate::host::shard) fn tick<T>(replica: &mut Replica<T>, cx: &mut LoopCon
     // Each transfer holds writes, so one that fails is repeated ever more seldom.
     if replica.damage.is_unsound()
         && !replica.raft.is_transferring()
+        && !planted(Mistake::DamagedLeaderStays)
         && tick >= replica.damage.handovers.next_tick
         && let Some(to) = replica.best_successor(cx, |_| true).filter(|peer| is_sound_and_current(replica, tick, *peer))
     {

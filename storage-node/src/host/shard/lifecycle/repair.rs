@@ -24,7 +24,10 @@ use crate::{
 };
 use bytes::Bytes;
 use std::sync::Arc;
-use strata_base::PeerId;
+use strata_base::{
+    PeerId,
+    planted::{Mistake, planted},
+};
 use strata_engine::{log::ReplicaBatch, tablet::Tablet};
 use strata_raft_group::{Committed, Place, Role, peek};
 
@@ -173,7 +176,9 @@ pub(in crate::host::shard) fn on_opened<T>(replica: &mut Replica<T>, cx: &mut Lo
 /// In each turn, after the readies: switches to the new tablet, or ends the replay.
 pub(in crate::host::shard) fn advance<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>) {
     match std::mem::take(&mut replica.repair.stage) {
-        Stage::Draining(generation, opened) if !replica.raft.awaits_disk() && !replica.group.has_ready() => {
+        Stage::Draining(generation, opened)
+            if (!replica.raft.awaits_disk() || planted(Mistake::RepairUndrained)) && !replica.group.has_ready() =>
+        {
             let state = &opened.1;
             if let Err(error) = replica.group.restart_at(place_of(state), state.descriptor.configuration()) {
                 return replica.stop(cx, error.to_string());

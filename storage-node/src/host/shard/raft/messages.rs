@@ -28,7 +28,12 @@ impl<T> ShardTurn<'_, T> {
             // A store has one member of a shard, and ids rise: ours was removed, and another one put in its place.
             replica.raft.is_removed = true;
         }
-        if replica.group.peer() != to || replica.stopped.is_some() || replica.recovery.is_silent() || replica.repair.drops(bytes) {
+        if replica.group.peer() != to
+            || replica.stopped.is_some()
+            || replica.recovery.is_silent()
+            || (planted(Mistake::DamagedReplicaSilent) && replica.damage.is_damaged())
+            || replica.repair.drops(bytes)
+        {
             return;
         }
         let epoch = replica.descriptor.as_ref().map(|descriptor| descriptor.epoch);
@@ -51,6 +56,10 @@ impl<T> ShardTurn<'_, T> {
         }
         match replica.group.receive(bytes) {
             Ok(()) => {}
+            // This shard has kept its leader, and so can replace the replica. Others need the store, which a quarantine would take again.
+            Err(Contradiction::Forgotten(index)) if self.cx.node.has_accepted_loss && !planted(Mistake::AcceptedLossQuarantined) => {
+                replica.stop(&mut self.cx, format!("its log has lost entry {index}, which the leader has: replace this replica"));
+            }
             Err(Contradiction::Forgotten(index)) => {
                 let reason =
                     format!("the Raft log was rolled back or cut: it lacks entry {index} of shard {shard}, which it had acknowledged");

@@ -48,7 +48,7 @@ impl<T> ShardTurn<'_, T> {
         }
         let Ok(state) = read_state(&tablet) else { return };
         let State { applied, descriptor, .. } = &state;
-        if descriptor.store_of(from).is_none() {
+        if descriptor.store_of(from).is_none_or(|store| !self.cx.node.may_replicate_with(store)) {
             return;
         }
         // Raft may refuse it, and have taken another one in this very turn.

@@ -1,6 +1,7 @@
 //! Which writes a node refuses, and why: a full disk, a full archive log, or an archive that somebody else continues.
 
 use crate::host::shard::context::LoopContext;
+use strata_base::planted::{Mistake, planted};
 use strata_engine::tier::archive::Fence;
 use strata_kv::{ErrorReply, command::Spec};
 
@@ -13,6 +14,7 @@ impl<T> LoopContext<'_, T> {
     pub(super) fn refusals(&self) -> Refusals {
         let full = self.node.is_disk_full().then_some(DISK_FULL);
         let of_writes = match self.archive.memory.fence {
+            Some(Fence::TakenOver) if planted(Mistake::TakeoverIgnored) => None,
             Some(Fence::TakenOver) => Some(TAKEN_OVER),
             Some(Fence::Superseded) => Some(SUPERSEDED),
             None => self.node.is_reserve_spent().then_some(RESERVE_SPENT),
