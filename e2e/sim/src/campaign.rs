@@ -50,8 +50,8 @@ struct Tally {
 }
 
 /// Plays new seeds, judges every history, and says what was seen; schedules of what was found are written below `keep`. Whether no promise was
-/// broken. `shows_traces` adds a line with each seed's trace.
-pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool) -> Result<bool, Failure> {
+/// broken. `shows_traces` adds a line with each seed's trace. Unless it `shrinks`, a schedule is written as it was drawn.
+pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool, shrinks: bool) -> Result<bool, Failure> {
     silence_panics();
     checker::prepare()?;
     let Seeds { first, count, by_operators, .. } = seeds;
@@ -68,7 +68,11 @@ pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool) -> Result<bool, Failur
         }
         if let Err(violation) = &outcome {
             say(format!("sim: seed {seed} breaks a promise: {violation}\nsim: again by: make sim SEED={seed}{operators}"));
-            kept::make_smaller(&run, violation, &format!("seed-{seed}"), keep, folder.path());
+            if shrinks {
+                kept::make_smaller(&run, violation, &format!("seed-{seed}"), keep, folder.path());
+            } else if let Err(failure) = kept::write(&run, &keep.join(format!("seed-{seed}.json"))) {
+                say(format!("sim: {failure}"));
+            }
         }
         let mut tally = tally.lock().unwrap_or_else(PoisonError::into_inner);
         match outcome {
@@ -92,6 +96,7 @@ pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool) -> Result<bool, Failur
     let of = |figure: fn(&Counts) -> u64| median(tally.counts.iter().map(figure));
     say(format!("sim: SEED_BASE={first} SEEDS={count}{operators}"));
     say_streams(&tally.counts);
+    say_damage(&tally.counts);
     say(format!(
         "sim: seeds={done} violations={} seeds_per_hour={rate:.0} ops_median={} faults_median={} leader_changes_median={} restores={} copied_tablets={} splits={} recoveries={}",
         tally.violations,
@@ -104,6 +109,20 @@ pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool) -> Result<bool, Failur
         tally.counts.iter().map(|counts| counts.recoveries).sum::<u64>(),
     ));
     Ok(tally.violations == 0)
+}
+
+fn say_damage(counts: &[Counts]) {
+    let sum = |figure: fn(&Counts) -> u64| counts.iter().map(figure).sum::<u64>();
+    say(format!(
+        "sim: rollbacks_found={} damaged_logs={} scrub_findings={} discarded={} losses_in_turn={} disasters={} long_outages={}",
+        sum(|of| of.rollbacks_found),
+        sum(|of| of.damaged_logs),
+        sum(|of| of.scrub_findings),
+        sum(|of| of.discarded),
+        sum(|of| of.losses_in_turn),
+        sum(|of| of.disasters),
+        sum(|of| of.long_outages),
+    ));
 }
 
 fn say_streams(counts: &[Counts]) {

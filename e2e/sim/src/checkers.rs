@@ -13,6 +13,8 @@ pub(crate) mod leases;
 mod logs;
 pub(crate) mod operator;
 mod promises;
+pub(crate) mod quarantine;
+mod readiness;
 mod replicas;
 pub(crate) mod restores;
 pub(crate) mod scratch_copy;
@@ -23,6 +25,7 @@ use archive::ReferenceChecker;
 use committed::CommittedLog;
 use logs::LogChecker;
 use promises::PromiseChecker;
+use readiness::ReadinessChecker;
 use replicas::ReplicaChecker;
 use strata_base::{ShardId, StoreId};
 
@@ -33,6 +36,7 @@ pub(crate) struct Checkers {
     pub(crate) logs: LogChecker,
     pub(crate) promises: PromiseChecker,
     pub(crate) committed: CommittedLog,
+    pub(crate) readiness: ReadinessChecker,
     references: ReferenceChecker,
 }
 

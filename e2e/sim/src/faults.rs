@@ -2,6 +2,7 @@
 
 pub(crate) mod disks;
 mod rival;
+mod scrub;
 mod split_crashes;
 
 use crate::{
@@ -96,6 +97,7 @@ impl Injector {
             Fault::MoveMember { shard, member, other, goes_back } => {
                 control.admin.is_idle()
                     && control.operators.is_none()
+                    && cluster.nodes.iter().all(|node| node.disk.forgot_after.is_none())
                     && control.admin.mover.move_member(cluster, shard, member, other, goes_back)
             }
             Fault::StoreLeaves => set_outage(cluster, true),
@@ -117,6 +119,13 @@ impl Injector {
             Fault::Operator(ref fault) => control.operators.as_mut().is_some_and(|operators| operators.inject(cx, cluster, fault)),
             Fault::FailFlush { node, micros } => cluster.nodes[node].next_flush_fails.replace(micros).is_none(),
             Fault::RotTablet { node, shard, one_in } => self.disks.rot_tablet(cx, cluster, control, node, shard, one_in),
+            Fault::SnapshotVolume { node } => self.disks.take_snapshot(cluster, node),
+            Fault::Forget { node, how, micros } => {
+                self.disks.may_harm(cx, cluster, control, node) && self.disks.forget(cx, cluster, control, connections, node, (how, micros))
+            }
+            Fault::CrashLeader { shard, micros } => {
+                cluster.nth_leader(shard).is_some_and(|(_, node, _)| process::crash_for(cx, cluster, connections, node, micros))
+            }
             Fault::RotLog { node, shard, one_in } => self.disks.rot_log(cx, cluster, control, node, shard, one_in),
         }
     }

@@ -6,7 +6,7 @@
 //!
 //! ```text
 //!  campaign    many seeds; a failure is shrunk and saved
-//!  phases      faults ─► heal ─► serve ─► converge ─► lose a quorum ─► lose every disk, and restore
+//!  phases      faults ─► heal ─► serve ─► converge ─► a disaster ─► lose a quorum ─► lose every disk, and restore ─► a twin
 //!  simulation  the event loop, which owns the parts below and hands each action to one of them
 //!  faults      crashes, partitions, clocks, lost and rotten disks, a rival for the bucket
 //!  workloads   clients, applications with forwarded retries, table loads, consumers and mirrors
@@ -68,7 +68,7 @@ pub use limits::SHRINK_ATTEMPTS_MAX;
 pub use planted::Planted;
 pub use played::{Counts, Played, StreamCounts};
 pub use schedule::{
-    fault::{Fault, Loss, Mishap, OperatorFault, TimedFault, Victim, Work},
+    fault::{Amnesia, Disaster, Fault, Loss, Mishap, OperatorFault, TimedFault, Victim, Work},
     options::{OperatorTrouble, Options, StoreTrouble, StreamOptions},
     run::{Run, VERSION},
     steps::Step,

@@ -89,3 +89,13 @@ pub(crate) const LOOPS_MAX: usize = 4;
 
 /// After so long a node must have noticed that a machine hangs, in microseconds. Its clock may be slow, and its ticks are late.
 pub(crate) const NOTICED_AFTER: u64 = MACHINE_SILENCE_MILLIS_MAX * MILLI * 5 / 4;
+
+/// Maximum time for which a cluster stays `Ready` while a shard cannot serve, in simulated microseconds.
+pub(crate) const READY_BOUND: u64 = 30 * SECOND;
+
+/// Maximum time until only one of two clusters on a path takes writes, in simulated microseconds: faults of the bucket, a few beats, and the
+/// time that it takes to see that the other one has stopped.
+pub(crate) const FENCED_BOUND: u64 = 120 * SECOND;
+
+/// Maximum time until the volume of a deleted machine is replaced, in simulated microseconds: less than `spec.repair.after`.
+pub(crate) const REPLACED_BOUND: u64 = 55 * SECOND;

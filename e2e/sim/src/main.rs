@@ -34,6 +34,9 @@ enum What {
         /// Print the hash of each seed's trace. A refactoring leaves all of them as they were.
         #[arg(long)]
         traces: bool,
+        /// Write the schedule of a failure as it was drawn, and go on at once.
+        #[arg(long)]
+        no_shrink: bool,
         /// Where schedules of runs that break a promise are written.
         #[arg(long, default_value_os_t = schedules())]
         keep: PathBuf,
@@ -95,10 +98,10 @@ fn schedules() -> PathBuf {
 
 fn main() -> Result<ExitCode, Failure> {
     let is_well = match Arguments::parse().what {
-        What::Run { seeds, seed_base, threads, operators, traces, keep } => {
+        What::Run { seeds, seed_base, threads, operators, traces, no_shrink, keep } => {
             let by_clock = || SystemTime::UNIX_EPOCH.elapsed().map_or(1, |since| since.as_nanos() as u64);
             let first = seed_base.unwrap_or_else(by_clock);
-            campaign::run(Seeds { first, count: seeds, threads, by_operators: operators }, &keep, traces)?
+            campaign::run(Seeds { first, count: seeds, threads, by_operators: operators }, &keep, traces, !no_shrink)?
         }
         What::Tell { seed, planted, loss, operators, keep } => campaign::tell(seed, planted, loss, operators, &keep)?,
         What::Replay { schedule } => campaign::replay(&schedule)?,

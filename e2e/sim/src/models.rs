@@ -9,3 +9,4 @@ pub(crate) mod kubernetes;
 mod network;
 pub(crate) mod node;
 mod thread;
+pub(crate) mod witness;

@@ -1,10 +1,12 @@
 //! The phases of a run, as scripts: each changes something, runs the event loop, and demands a result within a bound of simulated time.
 
+mod disasters;
 mod lost_quorum;
 mod rollbacks;
 mod scaling;
 mod settle;
 mod total_loss;
+mod twins;
 
 use crate::{
     faults,
@@ -53,7 +55,7 @@ fn play(sim: &mut Simulation, run: &Run) -> Result<(), Violation> {
         sim.workloads.clients.close_with(Vec::new());
         total_loss::play(sim, &run.losses)?;
         sim.inspect();
-        return sim.cx.verdict();
+        return sim.cx.verdict().and_then(|()| twins::play(sim, run));
     }
     sim.heal();
     sim.run_to(faults_end + SECOND / 2)?;
@@ -65,11 +67,12 @@ fn play(sim: &mut Simulation, run: &Run) -> Result<(), Violation> {
     settle::read_back(sim, faults_end)?;
     settle::converge(sim, faults_end)?;
     settle::drain_streams(sim)?;
+    disasters::play(sim)?;
     if lost_quorum::play(sim)? {
         total_loss::play(sim, &run.losses)?;
     }
     sim.inspect();
-    sim.cx.verdict()
+    sim.cx.verdict().and_then(|()| twins::play(sim, run))
 }
 
 fn play_to_the_end(sim: &mut Simulation, run: &Run) -> Result<(), Violation> {

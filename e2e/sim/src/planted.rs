@@ -91,6 +91,7 @@ impl Planted {
         use Mistake::{AddedFromEmpty, BudgetOpen, EpochIgnored, EpochShared, JoinsTheDead, MinorityAdopted, RolloutUngated};
         let of_operators = [AddedFromEmpty, BudgetOpen, EpochIgnored, EpochShared, JoinsTheDead, MinorityAdopted, RolloutUngated];
         self == Planted::BlindWrites
+            || self.needs_repair()
             || self.needs_recovery()
             || self.needs_table()
             || self.rule().is_some_and(|rule| of_operators.contains(&rule))
@@ -129,6 +130,29 @@ impl Planted {
         use Mistake::{ChildArchivedEarly, LentSegmentDetached, SharedSegmentDeleted, TrimUnpublished};
         matches!(self.rule(), Some(ChildArchivedEarly | LentSegmentDetached | SharedSegmentDeleted | TrimUnpublished))
             || self.needs_recovery()
+    }
+
+    fn needs_repair(self) -> bool {
+        use Mistake::{
+            AbsentMemberSilent, AcceptedLossQuarantined, ArchiveAwaitsClocks, DeletedMachineAwaited, DiscardUnsafe, JoinedStoresKept,
+            ReadyKept, StrandedVolumeUnsafe,
+        };
+        let rules = [
+            AbsentMemberSilent,
+            AcceptedLossQuarantined,
+            ArchiveAwaitsClocks,
+            DeletedMachineAwaited,
+            DiscardUnsafe,
+            JoinedStoresKept,
+            ReadyKept,
+            StrandedVolumeUnsafe,
+        ];
+        self.rule().is_some_and(|rule| rules.contains(&rule))
+    }
+
+    /// Whether it can only show where two clusters use one path.
+    pub(crate) fn needs_second_cluster(self) -> bool {
+        matches!(self.rule(), Some(Mistake::TakeoverIgnored | Mistake::TwinUnnoticed | Mistake::UploadUnchecked))
     }
 
     fn needs_recovery(self) -> bool {
@@ -185,6 +209,8 @@ impl Planted {
             AddedFromEmpty,
         ];
         matches!(self, Planted::PromisesTooMuch | Planted::CopyArchives | Planted::Rule(Mistake::FeedGap | Mistake::TaskOfOtherTerm))
+            || self.needs_second_cluster()
+            || matches!(self.rule(), Some(Mistake::ArchiveAwaitsClocks | Mistake::JoinedStoresKept))
             || self.needs_archived_splits()
             || self.needs_table()
             || self.rule().is_some_and(|rule| of_tier.contains(&rule))

@@ -28,6 +28,20 @@ pub struct Counts {
     pub crashes: u64,
     /// Machines that were drained with their disks.
     pub drained: u64,
+    /// Stores that their peers showed to have lost writes.
+    pub rollbacks_found: u64,
+    /// Stores that found at their start that their log has lost writes.
+    pub damaged_logs: u64,
+    /// Damaged tablets that the scrub found before any read.
+    pub scrub_findings: u64,
+    /// Quarantined stores that were discarded.
+    pub discarded: u64,
+    /// Total losses amid which a new store joined.
+    pub losses_in_turn: u64,
+    /// Disasters that were played to their end.
+    pub disasters: u64,
+    /// Outages that lasted for so long that operators had to report them.
+    pub long_outages: u64,
     /// Snapshots that leaders sent.
     pub snapshots: u64,
     /// Reads that a leader answered by its lease.

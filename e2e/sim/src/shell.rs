@@ -66,7 +66,8 @@ fn take_turn(cx: &mut Context, cluster: &mut Cluster, observer: &mut impl Observ
         return cluster.nodes[node].schedule(cx, free_at - now, Task::Turn { machine });
     }
     let (mailbox, events) = thread.begin_turn(now, event_micros);
-    if machine == MachineId::Control && events.iter().any(|event| matches!(event, Event::Tick)) {
+    let ticks = events.iter().filter(|event| matches!(event, Event::Tick)).count() as u64;
+    if machine == MachineId::Control && ticks > 0 {
         cluster.nodes[node].count_missed_tick(now);
         observer.control_ticked(cx, cluster, node);
     }
@@ -81,6 +82,10 @@ fn take_turn(cx: &mut Context, cluster: &mut Cluster, observer: &mut impl Observ
                 execute(cx, cluster, observer, node, effect)
             });
         }
+    }
+    if machine == MachineId::Control && cluster.nodes[node].lives(life) {
+        observer.gossip_taken(cx, cluster, node);
+        peers::remember_gossip(cluster, node, ticks);
     }
 }
 

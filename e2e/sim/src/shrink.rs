@@ -179,7 +179,8 @@ impl<P: FnMut(&Run) -> Option<Violation>, E: Fn(&Shrunk) -> bool> Search<P, E> {
 
     /// Nothing special that is not needed.
     fn plainer_options(&mut self) {
-        let changes: [fn(&mut Run); 18] = [
+        let changes: [fn(&mut Run); 19] = [
+            |run| run.options.disaster = None,
             |run| run.options.operator = None,
             |run| run.options.operator = run.options.operator.map(|_| OperatorTrouble::default()),
             |run| run.options.abandons = false,

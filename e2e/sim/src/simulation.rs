@@ -112,7 +112,7 @@ impl Simulation {
                     control.start_node(cx, cluster, node);
                 }
             }
-            (Action::Deliver { to, from, messages }, _) => peers::deliver(cx, cluster, to, from, messages),
+            (Action::Deliver { to, from, messages, synced_at }, _) => peers::deliver(cx, cluster, to, from, messages, synced_at),
             (Action::Ask { node, life, call }, _) => objects::answer(cx, cluster, &mut workloads.clients, node, life, &call),
 
             (Action::Client { number }, _) => workloads.clients.step(cx, cluster, number),
@@ -152,6 +152,8 @@ impl Simulation {
         }
         workloads.streams.administer(cx, cluster, &mut control.admin, &checkers.committed, &workloads.clients);
         control.admin.mover.step(cx, cluster, &mut control.admin.orders, &control.admin.provisioner);
+        faults.disks.scrub.step(cx, cluster, &mut workloads.clients);
+        control.admin.discard_quarantined(cx, cluster);
         faults.disks.replace_damaged(cx, cluster, control, &mut workloads.clients);
         if cx.options.compares && cx.era == 0 {
             control.admin.orders.compare_replicas(cx, cluster);
@@ -178,6 +180,10 @@ impl Simulation {
     /// Runs the checkers, tries every lease, and schedules the next inspection.
     pub(crate) fn inspect(&mut self) {
         self.check();
+        if let Some(operators) = &self.control.operators {
+            let can_act = operators.can_act(self.cx.now());
+            self.checkers.readiness.check(&mut self.cx, &self.cluster, &operators.kubernetes, can_act);
+        }
         if !self.cluster.are_volumes_old {
             leases::probe_all(&mut self.cx, &self.cluster);
         }

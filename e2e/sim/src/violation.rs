@@ -31,6 +31,8 @@ pub enum Check {
     Liveness,
     /// No host panics, stops a replica, or refuses what the operator may order.
     Host,
+    /// A store that has lost writes takes no part in Raft, and is not discarded while it may be needed.
+    Quarantine,
     /// A cluster begins once, is restored where it can be, and obeys one operator at a time.
     Operator,
     /// Readers of a change stream get the committed changes, once and in order, and nothing internal.
@@ -57,6 +59,7 @@ impl Check {
             Check::Lease => "lease",
             Check::Liveness => "liveness",
             Check::Host => "host",
+            Check::Quarantine => "quarantine",
             Check::Operator => "operator",
             Check::Stream => "stream",
             Check::Mirror => "mirror",

@@ -72,7 +72,7 @@ pub(crate) fn make_smaller(run: &Run, violation: &Violation, name: &str, keep: &
 }
 
 /// Writes a run, and reads it again: what cannot be played is worth nothing.
-fn write(run: &Run, path: &Path) -> Result<(), Failure> {
+pub(super) fn write(run: &Run, path: &Path) -> Result<(), Failure> {
     let folder = path.parent().map(PathBuf::from).unwrap_or_default();
     std::fs::create_dir_all(&folder).map_err(Failure::of(format!("make the folder {}", folder.display())))?;
     std::fs::write(path, run.encode()).map_err(Failure::of(format!("write {}", path.display())))?;

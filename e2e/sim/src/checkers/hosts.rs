@@ -6,6 +6,10 @@ use strata_node_api::Answer;
 
 /// No machine obeys an order before its epoch is on the disk: after a crash, an older operator would be obeyed again.
 pub(crate) fn check_epoch(cx: &mut Context, cluster: &Cluster, node: usize, ticket: u64, answer: &Answer) {
+    // A quarantined store writes nothing, and the only orders that it obeys end its process.
+    if cluster.nodes[node].disk.quarantine().is_some() {
+        return;
+    }
     let stored = cluster.nodes[node].disk.identity.epoch;
     if let Some(epoch) =
         cluster.nodes[node].ordered.get(&ticket).filter(|epoch| **epoch > stored && !matches!(answer, Answer::Refused { .. }))

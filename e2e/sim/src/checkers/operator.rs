@@ -41,6 +41,11 @@ impl OperatorChecker {
         self.obeyed.get(&store).copied().unwrap_or_default()
     }
 
+    /// A store was rolled back, and with it the epoch that it had obeyed.
+    pub(crate) fn forget_epoch(&mut self, store: StoreId) {
+        self.obeyed.remove(&store);
+    }
+
     /// Nothing is left but the bucket, and what was decided last.
     pub(crate) fn everything_is_lost(&mut self, decided: Option<IncarnationId>) {
         (self.living, self.lost, self.must_restore, self.is_beyond_adoption) = (None, decided, true, false);

@@ -94,7 +94,7 @@ fn check_backup(store: &MemoryObjects, now_ms: u64, name: String, whole: &Plan) 
 }
 
 /// Builds the tablet of a shard, and looks for each segment that it needs.
-fn restore(store: &MemoryObjects, shard: &ShardPlan) -> Result<Arc<dyn Tablet>, Box<dyn std::error::Error>> {
+pub(crate) fn restore(store: &MemoryObjects, shard: &ShardPlan) -> Result<Arc<dyn Tablet>, Box<dyn std::error::Error>> {
     let read = |key: String| store.peek(&key).ok_or(format!("{key} is gone"));
     let tablet = MemoryTabletStore::default().create(shard.shard, FIRST_GENERATION)?;
     let mut applied = match shard.base.as_ref().map(|(at, checkpoint)| (at, &checkpoint.files[0])) {

@@ -19,7 +19,7 @@ use provisioner::Provisioner;
 use retention::Retention;
 use strata_base::{FeatureLevel, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 use strata_engine::tier::{documents::MemberDocument, restore::Plan};
-use strata_node_api::{Catalog, Member, ShardReport, Split, TableShard};
+use strata_node_api::{Catalog, Member, OrderKind, ShardReport, Split, TableShard};
 
 const FIRST_INCARNATION: IncarnationId = IncarnationId(7);
 
@@ -30,12 +30,14 @@ pub(crate) struct Admin {
     pub(crate) provisioner: Provisioner,
     pub(crate) mover: ReplicaMover,
     pub(crate) retention: Retention,
+    /// The node that was ordered to discard its store, and that store.
+    discarding: Option<(usize, StoreId)>,
 }
 
 impl Admin {
     /// Whether everything it wants is done.
     pub(crate) fn is_idle(&self) -> bool {
-        self.provisioner.is_idle() && self.mover.is_idle()
+        self.provisioner.is_idle() && self.mover.is_idle() && self.discarding.is_none()
     }
 
     /// Plans the founding of the cluster.
@@ -60,7 +62,7 @@ impl Admin {
 
     /// Plans the founding of a new incarnation from what the bucket has of the last one.
     pub(super) fn found_from(&mut self, cx: &Context, cluster: &mut Cluster, plan: &Plan) {
-        (self.mover, self.retention) = Default::default();
+        (self.mover, self.retention, self.discarding) = Default::default();
         cluster.id.incarnation.0 += 1;
         cluster.shards.clear();
         cluster.archive.floor_ms = 0;
@@ -94,6 +96,20 @@ impl Admin {
     pub(super) fn replace_store(&mut self, cx: &Context, cluster: &Cluster, node: usize, old: StoreId) {
         self.mover.replace(old, cluster.nodes[node].store());
         self.provisioner.rejoin(cx, cluster, node);
+    }
+
+    /// Unless operators do: discards a quarantined store once every shard has a leader without it, and gives its replicas to the new store.
+    pub(crate) fn discard_quarantined(&mut self, cx: &mut Context, cluster: &Cluster) {
+        if let Some((node, old)) = self.discarding.take_if(|(node, old)| cluster.nodes[*node].store() != *old) {
+            self.replace_store(cx, cluster, node, old);
+        }
+        let mut nodes = cluster.nodes.iter().enumerate().filter(|_| cx.options.operator.is_none());
+        if let Some((node, reason)) = nodes.find_map(|(node, at)| Some((node, at.disk.quarantine()?)))
+            && cluster.shards.iter().all(|(shard, _)| cluster.leader(*shard).is_some())
+        {
+            self.discarding = Some((node, cluster.nodes[node].store()));
+            self.orders.give(cx, cluster, node, OrderKind::DiscardStore { quarantine: reason.to_owned() });
+        }
     }
 
     /// Now and then orders the next step of splits, unless operators do.

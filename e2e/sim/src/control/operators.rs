@@ -87,6 +87,11 @@ impl Operators {
         self.kubernetes.status().phase == ClusterPhase::Running
     }
 
+    /// Whether one of them runs, and Kubernetes answers it with the present state.
+    pub(crate) fn can_act(&self, now: u64) -> bool {
+        !self.processes.is_empty() && !self.kubernetes.is_away(now) && !self.kubernetes.is_stale(now)
+    }
+
     /// A process begins, and takes the lease.
     pub(super) fn start_process(&mut self, cx: &mut Context) {
         self.next_process += 1;
@@ -325,9 +330,9 @@ impl Operators {
         }
     }
 
-    /// Every disk is lost. The KVCluster is still there, or is declared anew.
+    /// Every disk is lost. The KVCluster is still there, or is declared anew, unless nodes have run all the time.
     pub(super) fn declare_after_loss(&mut self, cx: &mut Context, cluster: &mut Cluster) {
-        let is_anew = cx.rng.operator.bool();
+        let is_anew = cx.rng.operator.bool() && cluster.nodes.iter().all(|node| node.host.is_none());
         let decided = self.kubernetes.state_before(0).state.as_ref().map(|state| state.incarnation);
         self.checker.everything_is_lost(decided);
         self.disturb(cx);

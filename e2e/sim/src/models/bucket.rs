@@ -117,6 +117,11 @@ impl Bucket {
         }
     }
 
+    /// The same store, for another cluster.
+    pub(crate) fn share(&self) -> Bucket {
+        Bucket { store: self.store.clone(), ..Bucket::new(PerMille::default(), 0, self.first.clone()) }
+    }
+
     /// What the operator orders every node.
     pub(crate) fn claim(&self) -> ArchiveClaim {
         ArchiveClaim {

@@ -4,8 +4,10 @@ use super::{bucket::Bucket, network::Network, node::Node};
 use crate::{runtime::Context, schedule::run::Run};
 use fastrand::Rng;
 use strata_base::{IncarnationId, ShardId, SlotRange, StoreId, TableId};
+use strata_engine::log::{LogState, LogStore};
 use strata_kv::slot::slot_of;
 use strata_node_api::{Catalog, Report, ShardReport};
+use strata_raft_group::HardState;
 
 /// The name of a cluster that the admin founds.
 pub(crate) const CLUSTER: &str = "simulated";
@@ -21,7 +23,7 @@ pub(crate) struct Cluster {
     pub(crate) shards: Vec<(ShardId, SlotRange)>,
     /// Whether members may come or go, so that logs may begin late.
     pub(crate) changes_members: bool,
-    /// Whether all volumes went back to an older state: what is on them was true once.
+    /// Whether the archive may be ahead of all volumes: they went back to an older state, or another cluster writes to it.
     pub(crate) are_volumes_old: bool,
 }
 
@@ -80,6 +82,19 @@ impl Cluster {
         reports.max_by_key(|(_, replica)| replica.term)
     }
 
+    /// Whether the leader of a shard believes that a node has more entries than it has.
+    pub(crate) fn counts_on_lost_entries(&self, node: usize, shard: ShardId) -> bool {
+        let own = self.nodes[node].host.iter().flat_map(|host| host.report().shards).find(|replica| replica.shard == shard);
+        let Some((own, (_, leader))) = own.zip(self.leader(shard)) else { return false };
+        leader.progress.iter().any(|member| member.peer == own.peer && member.matched > own.last_index)
+    }
+
+    /// The highest term of a shard on any disk.
+    pub(crate) fn newest_term(&self, shard: ShardId) -> u64 {
+        let states = self.nodes.iter().filter_map(|node| HardState::decode(&node.disk.log.state(shard, LogState::HardState)?));
+        states.map(|state| state.term).max().unwrap_or_default()
+    }
+
     /// The leader of the shard at a place, and what it says of itself.
     pub(crate) fn nth_leader(&self, nth: usize) -> Option<(ShardId, usize, ShardReport)> {
         let (shard, _) = *self.shards.get(nth)?;
@@ -92,9 +107,15 @@ impl Cluster {
         host.is_some_and(|host| host.report().shards.iter().any(|replica| replica.shard == shard && replica.stopped.is_some()))
     }
 
-    /// A node on whose disk something cannot be read.
+    /// A node on whose disk something cannot be read, or is lost.
     pub(crate) fn damaged(&self) -> Option<usize> {
-        self.nodes.iter().position(|node| !node.disk.damaged.is_empty())
+        self.nodes.iter().position(|node| !node.disk.damaged.is_empty() || node.disk.forgot_after.is_some())
+    }
+
+    /// Whether a peer must know of a sync that the log of a node has lost.
+    pub(crate) fn is_witness(&self, peer: usize, node: usize) -> bool {
+        let (peer, node) = (&self.nodes[peer], &self.nodes[node]);
+        node.disk.forgot_after.is_some_and(|left| peer.witness.latest(node.store(), &peer.disk.peer_syncs) > left)
     }
 
     /// The newest catalog of this incarnation that is in effect on any node.

@@ -1,6 +1,9 @@
 //! The disk of a node: its log, its tablets, the checkpoints that it uploads, and the files that a restore fetches.
 
-use super::dump::{dump, load};
+use super::{
+    dump::{dump, load},
+    witness::PeerSyncs,
+};
 use crate::schedule::options::Options;
 use bytes::Bytes;
 use std::{
@@ -11,8 +14,11 @@ use strata_base::{ShardId, StoreId};
 use strata_engine::{
     EngineError,
     identity::Identity,
-    log::{MemoryLogStore, sync_history::SyncHistory},
-    tablet::{MemoryTabletStore, TabletStore},
+    log::{
+        LogState, LogStore, MemoryLogStore,
+        sync_history::{self, SyncHistory},
+    },
+    tablet::{MemoryTabletStore, Tablet, TabletStore},
     tier::{
         checkpoint::LocalFile,
         documents::{AttachmentDocument, FileDocument},
@@ -20,7 +26,10 @@ use strata_engine::{
         limits::{PART_BYTES, SMALL_FILES_PER_PART},
     },
 };
-use strata_node::host::{FIRST_GENERATION, FilesDone, FilesWork, Restart, Stores, count_foreign, digest, pack, replay, seal, supply_file};
+use strata_node::{
+    descriptor::ReplicaRecord,
+    host::{FIRST_GENERATION, FilesDone, FilesWork, Restart, Stores, count_foreign, digest, pack, replay, seal, supply_file},
+};
 
 /// What survives a crash, less what was not synced.
 pub(crate) struct Disk {
@@ -28,12 +37,17 @@ pub(crate) struct Disk {
     pub(crate) tablets: Arc<MemoryTabletStore>,
     pub(crate) identity: Identity,
     pub(crate) files: Files,
-    /// Shards of which something on it cannot be read.
+    /// Shards of which something on it cannot be read, or may be lost.
     pub(crate) damaged: BTreeSet<ShardId>,
     /// The marker file by which a process tells the next one what to do with the store.
     pub(crate) marker: Option<Restart>,
-    /// Whether the log lacks a write that it had synced. Nothing else justifies a quarantine.
-    pub(crate) has_forgotten: bool,
+    /// The durable mark beside the log: the number of syncs that the log must have.
+    pub(crate) mark: u64,
+    /// When the log was last synced, in microseconds.
+    pub(crate) synced_at: u64,
+    /// If the log has lost synced writes: the time of the last sync that is left. Nothing else justifies a quarantine.
+    pub(crate) forgot_after: Option<u64>,
+    pub(crate) peer_syncs: PeerSyncs,
 }
 
 /// What a node keeps of files.
@@ -74,7 +88,10 @@ impl Disk {
             files: Files::default(),
             damaged: BTreeSet::new(),
             marker: None,
-            has_forgotten: false,
+            mark: 0,
+            synced_at: 0,
+            forgot_after: None,
+            peer_syncs: PeerSyncs::new(),
         }
     }
 
@@ -87,7 +104,10 @@ impl Disk {
             files: Files::default(),
             damaged: self.damaged.clone(),
             marker: self.marker.clone(),
-            has_forgotten: self.has_forgotten,
+            mark: self.mark,
+            synced_at: self.synced_at,
+            forgot_after: self.forgot_after,
+            peer_syncs: self.peer_syncs.clone(),
         }
     }
 
@@ -102,11 +122,34 @@ impl Disk {
             Some(Restart::Discard) => self.wipe(),
             Some(Restart::AcceptLoss) => {
                 SyncHistory::reset(&*self.log, wall_ms)?;
-                self.marker = None;
+                (self.marker, self.forgot_after, self.peer_syncs) = Default::default();
+                self.damaged.extend(self.log.shards());
             }
             Some(Restart::Quarantine(_)) | None => {}
         }
         Ok(())
+    }
+
+    /// Imitates the check of the log's files at a start and by the scrub: quarantines a store whose log is unreadable, or ends before its mark.
+    /// Returns whether it did.
+    pub(crate) fn check_log(&mut self) -> bool {
+        let is_found = self.marker.is_none() && (sync_history::syncs(&*self.log) < self.mark || self.has_rotten_log());
+        if is_found {
+            self.marker = Some(Restart::Quarantine("the Raft log is damaged".to_owned()));
+            self.forgot_after.get_or_insert(self.synced_at);
+        }
+        is_found
+    }
+
+    pub(crate) fn has_rotten_log(&self) -> bool {
+        !self.damaged.is_empty() && self.log.verify(&mut |_| {}).is_err()
+    }
+
+    /// The tablet that the log names for a shard, and the one that is about to replace it.
+    pub(crate) fn generations(&self, shard: ShardId) -> impl Iterator<Item = Arc<dyn Tablet>> {
+        let record = self.log.state(shard, LogState::Replica).and_then(|bytes| ReplicaRecord::decode(&bytes).ok());
+        let named = if let Some(ReplicaRecord::Here { generation, .. }) = record { generation } else { 0 };
+        (named..=named + 1).filter_map(move |generation| self.tablets.open(shard, generation).ok())
     }
 
     /// The stores that a process runs on.

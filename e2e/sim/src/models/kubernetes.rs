@@ -101,6 +101,8 @@ pub(crate) struct ClaimObject {
     pub(crate) uid: u64,
     /// Whether it was deleted, and is there until its pod is gone.
     pub(crate) is_going: bool,
+    /// Whether its volume is on a machine that was deleted.
+    pub(crate) is_stranded: bool,
 }
 
 /// A KVCluster as its manifest says it.
@@ -208,7 +210,8 @@ impl Kubernetes {
     /// A pod of the template that is declared, with the claim that there was unless that was deleted.
     fn next_pod(&mut self, before: Option<ClaimObject>) -> PodObject {
         self.next_pod += 1;
-        let claim = before.filter(|claim| !claim.is_going).unwrap_or(ClaimObject { uid: self.next_pod, is_going: false });
+        let claim =
+            before.filter(|claim| !claim.is_going).unwrap_or(ClaimObject { uid: self.next_pod, is_going: false, is_stranded: false });
         PodObject { uid: self.next_pod, template: self.template, is_there: true, claim: Some(claim) }
     }
 
@@ -232,6 +235,20 @@ impl Kubernetes {
         cluster.spec.repair.lost_stores = stores;
         cluster.metadata.generation = cluster.metadata.generation.map(|generation| generation + 1);
         self.keep(cluster);
+    }
+
+    /// The manifest accepts the loss of a node's quarantined store, by the token in the status.
+    pub(crate) fn accept_loss(&mut self, node: usize) {
+        let mut cluster = self.cluster().clone();
+        let member = self.status().members.into_iter().find(|member| member.pod == pods(&cluster)[node]);
+        cluster.spec.repair.accept_data_loss.extend(member.and_then(|member| Some(member.quarantine?.token)));
+        cluster.metadata.generation = cluster.metadata.generation.map(|generation| generation + 1);
+        self.keep(cluster);
+    }
+
+    /// The machine with the volume of a node is deleted.
+    pub(crate) fn strand(&mut self, node: usize) {
+        self.pods[node].claim.iter_mut().for_each(|claim| claim.is_stranded = true);
     }
 
     /// A StatefulSet is applied with so many pods.
@@ -381,6 +398,7 @@ impl Kubernetes {
     /// All trouble ends.
     pub(crate) fn mend(&mut self) {
         (self.away_until, self.stale_until) = (0, 0);
+        self.pods.iter_mut().flat_map(|pod| &mut pod.claim).for_each(|claim| claim.is_stranded = false);
     }
 }
 

@@ -15,6 +15,8 @@ pub(crate) struct Network {
     pub(crate) doubling: u32,
     /// The longest delay in ordinary times, in microseconds.
     pub(crate) delay_micros: u64,
+    /// Whether snapshots stay on their way, as those of large shards do.
+    pub(crate) holds_snapshots: bool,
 }
 
 impl Network {

@@ -1,6 +1,6 @@
 //! A node: a host, the disk below it, and a clock that may be wrong.
 
-use super::{disk::Disk, thread::Thread};
+use super::{disk::Disk, thread::Thread, witness::Witness};
 use crate::{
     limits::STALENESS_MILLIS,
     planted::Planted,
@@ -70,12 +70,13 @@ pub(crate) struct Node {
     pub(crate) next_flush_fails: Option<u64>,
     /// Shards whose tablets this process could not flush.
     pub(crate) unflushed: BTreeSet<ShardId>,
-    /// Shards whose flush failed while operators were at work, who may have removed the replica for it.
-    pub(crate) given_up: BTreeSet<ShardId>,
+    /// Whether a flush failed while operators were at work, who may have removed the replica for it.
+    pub(crate) is_given_up: bool,
     /// At which step its process ends.
     pub(crate) crash_point: Option<CrashPoint>,
     /// What its connections were last told of leaders.
     pub(crate) routes: Arc<RouteTable>,
+    pub(crate) witness: Witness,
     boot_ms: u64,
     /// How fast its monotonic clock runs.
     rate_percent: u64,
@@ -100,9 +101,10 @@ impl Node {
             next_append_fails: None,
             next_flush_fails: None,
             unflushed: BTreeSet::new(),
-            given_up: BTreeSet::new(),
+            is_given_up: false,
             crash_point: None,
             routes: Arc::default(),
+            witness: Witness::default(),
             boot_ms,
             rate_percent,
         }
@@ -184,7 +186,7 @@ impl Node {
     pub(crate) fn crash(&mut self, rng: &mut Rng, is_forgetful: bool) {
         self.host = None;
         self.life += 1;
-        (self.threads, self.placement, self.ordered) = Default::default();
+        (self.threads, self.placement, self.ordered, self.witness) = Default::default();
         (self.stalled_until, self.writing) = (0, 0);
         self.unflushed.clear();
         self.disk.files.crash();

@@ -5,9 +5,6 @@
 //! all stop ─► the bucket is empty ─► ArchiveMissing, nothing archived, nothing promised ─► all stop ─► a copy of the old bucket ─► all goes on
 //! one node restarts with an empty store or a stale copy ─► it leads everything ─► ArchiveMissing, no write to that store ─► it comes back
 //! ```
-//!
-//! Not done here, and why: copies of different moments, and of some volumes only. Raft is not made for members that forget, and what such a cluster
-//! does is not promised.
 
 use super::settle;
 use crate::{
@@ -39,7 +36,7 @@ pub(super) fn play(sim: &mut Simulation, mishap: Option<Mishap>) -> Result<(), V
         Some(Mishap::NodeFindsEmptyStore) => node_finds_wrong_store(sim, false),
         // An operator may make the node lead before it is registered. Then it cannot tell a fresh copy from the original.
         Some(Mishap::NodeFindsStaleCopy) => node_finds_wrong_store(sim, sim.cx.options.operator.is_none()),
-        None => Ok(()),
+        Some(Mishap::DisksLostInTurn) | None => Ok(()),
     }
 }
 

@@ -11,7 +11,7 @@ use crate::{
     limits::{FOUNDED_BOUND, RESTORED_BOUND},
     models::{bucket::Bucket, cluster::Cluster, disk::Disk},
     runtime::Context,
-    schedule::fault::{Loss, Work},
+    schedule::fault::{Loss, Mishap, Work},
     simulation::Simulation,
     time::{MILLI, SECOND},
     violation::{Violation, must_live},
@@ -27,10 +27,11 @@ pub(super) fn play(sim: &mut Simulation, losses: &[Loss]) -> Result<(), Violatio
     let last = losses.len().saturating_sub(1);
     for (nth, loss) in losses.iter().cloned().enumerate() {
         rollbacks::play(sim, loss.before)?;
-        if !sim.cluster.are_volumes_old {
+        let replaced = if loss.before == Some(Mishap::DisksLostInTurn) { lose_in_turn(sim)? } else { Vec::new() };
+        if !sim.cluster.are_volumes_old && replaced.is_empty() {
             lose_most(sim)?;
         }
-        let is_restorable = lose_everything(sim)?;
+        let is_restorable = lose_everything(sim, &replaced)?;
         if !is_restorable {
             return Ok(());
         }
@@ -71,6 +72,26 @@ pub(super) fn play(sim: &mut Simulation, losses: &[Loss]) -> Result<(), Violatio
     Ok(())
 }
 
+/// All disks but one are lost, one after the other. New stores join, and no snapshot reaches them in time. Returns their nodes.
+fn lose_in_turn(sim: &mut Simulation) -> Result<Vec<usize>, Violation> {
+    if sim.control.operators.is_none() || settle::is_converged(sim).and_then(|()| settle::is_archived(sim)).is_err() {
+        return Ok(Vec::new());
+    }
+    let mut nodes: Vec<usize> = (0..sim.cluster.nodes.len()).collect();
+    sim.cx.rng.operator.shuffle(&mut nodes);
+    nodes.pop();
+    (sim.cluster.changes_members, sim.cluster.network.holds_snapshots) = (true, true);
+    for node in &nodes {
+        sim.cx.tell(format!("node {node} loses its disk in its turn"));
+        sim.control.lose_disk(&mut sim.cx, &mut sim.cluster, &mut sim.workloads.clients, *node);
+        sim.cluster.nodes[*node].restart_after(&mut sim.cx, SECOND);
+        let pause = sim.cx.rng.operator.u64(2 * SECOND..25 * SECOND);
+        sim.run_for(pause)?;
+    }
+    sim.cx.counts.losses_in_turn += u64::from(nodes.iter().any(|node| sim.cluster.nodes[*node].disk.identity.membership.is_some()));
+    Ok(nodes)
+}
+
 /// Now and then a minority of the disks survives, and nobody knows the cluster any more but them: operators must leave the choice to people, and
 /// say so.
 fn lose_most(sim: &mut Simulation) -> Result<(), Violation> {
@@ -102,14 +123,14 @@ fn lose_most(sim: &mut Simulation) -> Result<(), Violation> {
 }
 
 /// Every process and every disk is lost; the bucket stays. Plans a new incarnation from it, and holds the plan to what was promised. Whether
-/// there was anything to restore.
-fn lose_everything(sim: &mut Simulation) -> Result<bool, Violation> {
+/// there was anything to restore. The `replaced` nodes have lost theirs already, and run on.
+fn lose_everything(sim: &mut Simulation, replaced: &[usize]) -> Result<bool, Violation> {
     sim.check();
     restores::check_backups(&sim.cx, &sim.cluster, sim.control.admin.retention.take_backups())?;
     restores::check_around_splits(&sim.cx, &sim.cluster, &sim.checkers.replicas)?;
     restores::check_before_archive(&sim.cx, &sim.cluster)?;
     sim.cx.tell("every process and every disk is lost");
-    for node in 0..sim.cluster.nodes.len() {
+    for node in (0..sim.cluster.nodes.len()).filter(|node| !replaced.contains(node)) {
         if sim.cluster.nodes[node].host.is_some() {
             sim.crash(node);
         }

@@ -18,8 +18,8 @@ pub(crate) type Token = u64;
 pub(crate) enum Action {
     /// Work of a node's process, which is dropped if that has ended meanwhile.
     Process { node: usize, life: u64, task: Task },
-    /// Messages come out of the network.
-    Deliver { to: StoreId, from: StoreId, messages: Vec<PeerMessage> },
+    /// Messages come out of the network. Gossip among them must tell of the sender's sync at `synced_at`.
+    Deliver { to: StoreId, from: StoreId, messages: Vec<PeerMessage>, synced_at: Option<u64> },
     /// A request reaches the store of objects, whether who sent it lives or not.
     Ask { node: usize, life: u64, call: Call },
     /// A node starts again.

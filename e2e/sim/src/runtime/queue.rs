@@ -58,6 +58,17 @@ impl Queue {
         self.heap.push(Reverse(Scheduled { at: self.now + delay, sequence: self.sequence, action }));
     }
 
+    /// Sets the clock of a simulation that begins amid another one.
+    pub(crate) fn skip_to(&mut self, now: u64) {
+        assert!(self.heap.is_empty(), "nothing is skipped");
+        self.now = now;
+    }
+
+    /// Removes some of what is planned.
+    pub(crate) fn cancel(&mut self, is_cancelled: impl Fn(&Action) -> bool) {
+        self.heap.retain(|Reverse(scheduled)| !is_cancelled(&scheduled.action));
+    }
+
     /// The next action, and its moment becomes now.
     pub(crate) fn next(&mut self) -> Option<Action> {
         let Reverse(scheduled) = self.heap.pop()?;

@@ -89,6 +89,24 @@ pub enum Fault {
     RotTablet { node: usize, shard: usize, one_in: u32 },
     /// On the disk of a node one entry in `one_in` of a shard's log cannot be read any more.
     RotLog { node: usize, shard: usize, one_in: u32 },
+    /// A snapshot is taken of the volume of a node, whether that runs or not.
+    SnapshotVolume { node: usize },
+    /// The process of a node is killed, its log loses synced writes, and it starts again `micros` later.
+    Forget { node: usize, how: Amnesia, micros: u64 },
+    /// The process that leads a shard is killed, and starts again `micros` later.
+    CrashLeader { shard: usize, micros: u64 },
+}
+
+/// How a log loses writes that it had synced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Amnesia {
+    /// The whole volume returns to its last snapshot.
+    RolledBack,
+    /// The first write after that snapshot is damaged, so that the log reads as if it ended there. All other files stay.
+    LogDamaged,
+    /// The files of the log are gone. All other files stay.
+    LogLost,
 }
 
 /// Something that befalls an operator, or the Kubernetes below it. Lengths are in microseconds.
@@ -168,6 +186,26 @@ pub enum Mishap {
     NodeFindsEmptyStore,
     /// One node is told of a store that holds an older copy of the bucket.
     NodeFindsStaleCopy,
+    /// The disks are lost one after the other, and new stores join in between. Only with operators.
+    DisksLostInTurn,
+}
+
+/// A scripted fault for a cluster at rest, which goes beyond one node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Disaster {
+    /// Most or all members of a shard are down or cut off, for longer than the cluster may stay `Ready`.
+    LongOutage,
+    /// Most members of a shard lose synced writes. A person accepts the loss of one.
+    MajorityForgets,
+    /// The tablets of most members of every shard rot, while clients work or not.
+    TabletsRot,
+    /// Machines are deleted with their local volumes, one after the other.
+    MachinesDeleted,
+    /// All volumes are copied, and the copies run as a second cluster on the same path of the bucket.
+    Twin,
+    /// The cluster is frozen until another one has restored its path, and then goes on.
+    PathTaken,
 }
 
 impl Loss {
@@ -204,11 +242,14 @@ impl Fault {
             | Fault::EndAt { node, .. }
             | Fault::ShutDown { node, .. }
             | Fault::FailFlush { node, .. }
+            | Fault::SnapshotVolume { node }
+            | Fault::Forget { node, .. }
             | Fault::LoseDisk { node, .. } => (vec![node], None),
             Fault::RotTablet { node, shard, .. } | Fault::RotLog { node, shard, .. } => (vec![node], Some(shard)),
-            Fault::TransferLeader { shard, .. } | Fault::MoveMember { shard, .. } | Fault::Checkpoint { shard } => {
-                (Vec::new(), Some(shard))
-            }
+            Fault::TransferLeader { shard, .. }
+            | Fault::MoveMember { shard, .. }
+            | Fault::Checkpoint { shard }
+            | Fault::CrashLeader { shard, .. } => (Vec::new(), Some(shard)),
             Fault::CrashAll { .. }
             | Fault::SetClocks { .. }
             | Fault::MendCuts
@@ -241,8 +282,13 @@ impl Fault {
 
     /// Whether members come or go by it.
     pub(crate) fn changes_members(&self) -> bool {
+        self.harms_disk() || matches!(self, Fault::MoveMember { .. })
+    }
+
+    /// Whether a disk loses data by it.
+    pub(crate) fn harms_disk(&self) -> bool {
         let is_drained = matches!(self, Fault::Operator(OperatorFault::Drain { .. }));
-        is_drained || matches!(self, Fault::LoseDisk { .. } | Fault::MoveMember { .. } | Fault::RotTablet { .. } | Fault::RotLog { .. })
+        is_drained || matches!(self, Fault::LoseDisk { .. } | Fault::Forget { .. } | Fault::RotTablet { .. } | Fault::RotLog { .. })
     }
 
     /// Whether every node and shard that it names is there.
@@ -299,6 +345,9 @@ impl fmt::Display for Fault {
                 let side = if *is_done { "after" } else { "before" };
                 write!(out, "node {node} ends {side} it next {}, and starts again after {}", step.text(), ms(micros))
             }
+            Fault::SnapshotVolume { node } => write!(out, "a snapshot is taken of the volume of node {node}"),
+            Fault::Forget { node, how, micros } => write!(out, "node {node} loses writes ({how:?}), and starts again after {}", ms(micros)),
+            Fault::CrashLeader { shard, micros } => write!(out, "the leader of shard {shard} is killed for {}", ms(micros)),
             Fault::Operator(fault) => fault.fmt(out),
             Fault::FailFlush { node, micros } => {
                 write!(out, "the next flush of node {node} fails, and it is started anew after {}", ms(micros))

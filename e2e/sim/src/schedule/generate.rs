@@ -1,5 +1,6 @@
 //! Draws a [`Run`] from a seed. The order of the draws is what a seed means, so a new one goes last.
 
+mod bad_luck;
 mod features;
 mod hardware;
 mod operators;
@@ -72,6 +73,10 @@ impl Run {
         faults.extend(scenes::late_mail(&options, &faults, &mut root.fork()));
         features::draw_splits(&mut options, planted, &mut root.fork());
         features::draw_applications(&mut options, &mut faults, planted, &mut root.fork());
+        bad_luck::draw_amnesia(&mut options, &swarm, &mut faults, planted, &mut root.fork());
+        bad_luck::draw_disaster(&mut options, &mut losses, planted, &mut root.fork());
+        bad_luck::draw_bare_quorum(&options, &swarm, &mut faults, planted, &mut root.fork());
+        bad_luck::draw_clocks_back(&mut options, &swarm, &mut faults, planted, &mut root.fork());
         faults.sort_by_key(|timed| timed.at_micros);
         Run { about: format!("drawn from seed {seed}"), planted, expects: None, seed: run_seed, seeds: 1, options, faults, losses }
     }

@@ -1,6 +1,7 @@
 //! What a seed chooses before anything happens: the size of the cluster, its budgets, and which kinds of trouble it meets (a swarm: each seed
 //! has some of them, so that no kind always hides another).
 
+use super::fault::Disaster;
 use crate::{
     limits::{CLIENTS_MAX, NODES_MAX, PART_BYTES, RATES_PERCENT, SHARDS_MAX, THINK_MICROS, TROUBLE_MICROS},
     time::{MILLI, SECOND},
@@ -112,6 +113,9 @@ pub struct Options {
     /// What is done with change streams, where tables have them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub streams: Option<StreamOptions>,
+    /// What befalls the cluster once it is at rest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disaster: Option<Disaster>,
 }
 
 fn is_default(durability: &Durability) -> bool {
@@ -338,6 +342,7 @@ impl Options {
             feed_bytes: None,
             adds_archive_micros: None,
             streams: None,
+            disaster: None,
         };
         (options.with_parts(draw_part_bytes(rng).filter(|_| has_bucket)), swarm)
     }

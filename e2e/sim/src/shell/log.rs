@@ -9,7 +9,7 @@ use crate::{
     time::MILLI,
     violation::Check,
 };
-use strata_engine::log::{LogStore, sync_history::write_counted};
+use strata_engine::log::sync_history::{syncs, write_counted};
 use strata_node::host::{Event, merge_appends};
 
 /// An idle disk begins one write of all appends that wait, whichever loops made them.
@@ -43,9 +43,14 @@ fn end_write(cx: &mut Context, cluster: &mut Cluster, node: usize, is_lost: bool
     let at = &mut cluster.nodes[node];
     let (mut batch, last) = merge_appends(at.writes.drain(..std::mem::take(&mut at.writing)));
     batch.sync &= cx.planted != Some(Planted::ForgetfulLog);
+    if batch.sync && !batch.replicas.is_empty() {
+        at.disk.synced_at = cx.now();
+        at.witness.sync(cx.now(), &mut at.disk.peer_syncs);
+    }
     if !is_lost && let Err(error) = write_counted(&*at.disk.log, batch) {
         return cx.fail(Check::Host.says(error.to_string()));
     }
+    at.disk.mark = syncs(&*at.disk.log);
     cx.trace.note((node, &last));
     last.into_iter().for_each(|id| cluster.nodes[node].arrive(cx, Event::LogWritten(id)));
     begin_write(cx, cluster, node);
@@ -67,7 +72,7 @@ pub(super) fn purge(cx: &mut Context, cluster: &mut Cluster, connections: &mut i
     let is_late = cx.rng.disks.u8(..10) == 0;
     // Before files go the log is synced, which a disk that forgets would do as little as any other sync.
     let is_forgetful = cx.planted == Some(Planted::ForgetfulLog);
-    let log = cluster.nodes[node].disk.log.clone();
+    let log = cluster.nodes[node].disk.open().log;
     let Some(purged) =
         process::durable_step(
             cx,
@@ -80,12 +85,11 @@ pub(super) fn purge(cx: &mut Context, cluster: &mut Cluster, connections: &mut i
     else {
         return;
     };
-    let at = &cluster.nodes[node];
     let late = match purged {
-        Ok(_) if is_late => at.disk.log.shards(),
+        Ok(_) if is_late => log.shards(),
         Ok(late) => late,
         Err(error) => return cx.fail(Check::Host.says(error.to_string())),
     };
-    let disk_bytes = at.disk.log.disk_bytes();
+    let disk_bytes = log.disk_bytes();
     cluster.nodes[node].arrive(cx, Event::Purged { late, disk_bytes });
 }

@@ -32,6 +32,9 @@ pub(crate) trait Observer: Connections {
     /// The control machine of a node is about to take a tick.
     fn control_ticked(&mut self, cx: &mut Context, cluster: &Cluster, node: usize);
 
+    /// The control machine of a node has taken the gossip in its inbox, and the process goes on.
+    fn gossip_taken(&mut self, cx: &mut Context, cluster: &Cluster, node: usize);
+
     /// A node reads a shard by its lease.
     fn lease_used(&mut self, cx: &mut Context, cluster: &Cluster, node: usize, shard: ShardId);
 

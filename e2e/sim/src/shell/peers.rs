@@ -5,7 +5,7 @@ use super::{
     process, tablets,
 };
 use crate::{
-    models::cluster::Cluster,
+    models::{cluster::Cluster, node::Node},
     runtime::{
         Context,
         action::{Action, SnapshotTransfer, Task},
@@ -27,25 +27,61 @@ pub(super) fn send(cx: &mut Context, cluster: &Cluster, node: usize, to: StoreId
         return;
     }
     let (loss, from) = (cluster.network.loss, cluster.nodes[node].store());
+    let synced_at = cluster.nodes[node].witness.tells(to);
     messages.retain(|_| cx.rng.network.u32(..1_000) >= loss);
     if messages.is_empty() {
         return;
     }
     if cx.rng.network.u32(..1_000) < cluster.network.doubling {
         let delay = cluster.network.delay(&mut cx.rng.network);
-        cx.queue.after(delay, Action::Deliver { to, from, messages: messages.clone() });
+        cx.queue.after(delay, Action::Deliver { to, from, messages: messages.clone(), synced_at });
     }
     let delay = cluster.network.delay(&mut cx.rng.network);
-    cx.queue.after(delay, Action::Deliver { to, from, messages });
+    cx.queue.after(delay, Action::Deliver { to, from, messages, synced_at });
 }
 
 /// Messages come out of the network, unless their receiver is not there.
-pub(crate) fn deliver(cx: &mut Context, cluster: &mut Cluster, to: StoreId, from: StoreId, messages: Vec<PeerMessage>) {
+pub(crate) fn deliver(
+    cx: &mut Context,
+    cluster: &mut Cluster,
+    to: StoreId,
+    from: StoreId,
+    mut messages: Vec<PeerMessage>,
+    synced_at: Option<u64>,
+) {
     let (Some(node), Some(sender)) = (cluster.node_of(to), cluster.node_of(from)) else { return };
     if cluster.nodes[node].host.is_some() && cluster.network.carries(sender, node) {
+        messages.retain(|message| !is_beyond_guarantee(cluster, sender, node, message));
+        if messages.iter().any(|message| matches!(message, PeerMessage::Standing { .. })) {
+            cluster.nodes[node].witness.inbox.push((from, synced_at));
+        }
         cx.trace.note_messages(&messages);
         cluster.nodes[node].arrive(cx, Event::Messages { from, messages });
     }
+}
+
+/// Whether a message would let a rolled-back node form a quorum with a peer that is no witness: by an election, or behind a deposed leader.
+///
+/// Neither of the two can tell such a run from one in which the node was only down, and in that one they must serve. So the model drops these.
+fn is_beyond_guarantee(cluster: &Cluster, sender: usize, node: usize, message: &PeerMessage) -> bool {
+    let disk = &cluster.nodes[node].disk;
+    if disk.forgot_after.is_none() || disk.marker.is_some() || cluster.is_witness(sender, node) {
+        return false;
+    }
+    let leads = |shard| cluster.nodes[sender].led(shard).is_some_and(|leader| leader.term >= cluster.newest_term(shard));
+    match message {
+        PeerMessage::Raft { shard, .. } => !leads(*shard),
+        PeerMessage::Confirm { leads: claims, .. } => !claims.iter().all(|claim| leads(claim.shard)),
+        _ => false,
+    }
+}
+
+/// Control has taken its gossip. What it hears of a log after that was rolled back makes it no witness.
+pub(super) fn remember_gossip(cluster: &mut Cluster, node: usize, ticks: u64) {
+    let rolled_back: Vec<StoreId> = cluster.nodes.iter().filter(|peer| peer.disk.forgot_after.is_some()).map(Node::store).collect();
+    let Node { witness, disk, routes, .. } = &mut cluster.nodes[node];
+    witness.inbox.retain(|(peer, _)| !rolled_back.contains(peer));
+    witness.take_turn(ticks, &mut disk.peer_syncs, |peer| routes.node(peer).is_some());
 }
 
 /// The files of a snapshot are taken: from here on the tablet may change.
@@ -85,6 +121,9 @@ pub(super) fn land_snapshot(
     node: usize,
     transfer: SnapshotTransfer,
 ) {
+    if cluster.network.holds_snapshots {
+        return cluster.nodes[node].schedule(cx, SECOND, Task::LandSnapshot { transfer });
+    }
     let reached =
         cluster.node_of(transfer.to).filter(|other| cluster.nodes[*other].host.is_some() && cluster.network.carries(node, *other));
     let SnapshotTransfer { shard, from_peer, to_peer, bytes, tablet, begun_ms, taken, .. } = transfer;

@@ -22,6 +22,7 @@ pub(crate) fn start(cx: &mut Context, cluster: &mut Cluster, node: usize, has_bu
     let (seed, now) = (cx.rng.nodes.u64(..), cx.now());
     let tier = has_bucket.then(|| bucket::settings(&cx.options));
     let at: &mut Node = &mut cluster.nodes[node];
+    cx.counts.damaged_logs += u64::from(at.disk.check_log());
     if let Err(error) = at.start(&cx.options, tier, seed, now) {
         return cx.fail(Check::Host.says(format!("node {node} does not start: {error}")));
     }
@@ -60,10 +61,12 @@ pub(crate) fn wipe_disk(cx: &mut Context, cluster: &mut Cluster, connections: &m
 /// A process leaves a marker for the next one, and ends. The kubelet starts that one.
 pub(super) fn restart(cx: &mut Context, cluster: &mut Cluster, connections: &mut impl Connections, node: usize, purpose: Restart) {
     let disk = &mut cluster.nodes[node].disk;
-    if !disk.has_forgotten {
+    if disk.forgot_after.is_none() {
         return cx.fail(Check::Host.says(format!("the log of node {node} has lost nothing, and the node asks for {purpose:?}")));
     }
     cx.tell(format!("node {node} ends for {purpose:?}"));
+    cx.counts.rollbacks_found += u64::from(matches!(purpose, Restart::Quarantine(_)));
+    cx.counts.discarded += u64::from(purpose == Restart::Discard);
     disk.marker = Some(purpose);
     let micros = cx.rng.nodes.u64(10 * MILLI..SECOND);
     crash_for(cx, cluster, connections, node, micros);

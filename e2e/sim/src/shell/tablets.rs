@@ -26,7 +26,7 @@ pub(super) fn flush(
     tablet: &Arc<dyn Tablet>,
     (shard, generation, applied): (ShardId, u64, u64),
 ) {
-    if may_fail_flush(cx, cluster, node, shard)
+    if may_fail_flush(cx, cluster, node)
         && let Some(micros) = cluster.nodes[node].next_flush_fails.take()
     {
         return flush_fails(cx, cluster, node, (shard, generation), micros);
@@ -41,19 +41,17 @@ pub(super) fn flush(
     }
 }
 
-/// Whether a shard can bear that a flush of this node fails.
-fn may_fail_flush(cx: &Context, cluster: &Cluster, node: usize, shard: ShardId) -> bool {
-    let has_rotted = |other: usize| other != node && cluster.nodes[other].disk.damaged.contains(&shard);
-    cx.options.operator.is_none() || !cluster.damaged().is_some_and(has_rotted)
+/// Operators remove a replica whose flush has failed. With a log that has lost writes on another node, that would be two voters of three.
+fn may_fail_flush(cx: &Context, cluster: &Cluster, node: usize) -> bool {
+    let mut others = cluster.nodes.iter().enumerate().filter(|(other, _)| *other != node).map(|(_, at)| &at.disk);
+    cx.options.operator.is_none() || others.all(|disk| disk.forgot_after.is_none() && !disk.has_rotten_log())
 }
 
 /// A tablet was not flushed. Who looks after the node sees that a replica stopped, and starts the process anew.
 fn flush_fails(cx: &mut Context, cluster: &mut Cluster, node: usize, (shard, generation): (ShardId, u64), micros: u64) {
     cx.tell(format!("  the flush of node {node} fails"));
     cluster.nodes[node].unflushed.insert(shard);
-    if cx.options.operator.is_some() {
-        cluster.nodes[node].given_up.insert(shard);
-    }
+    cluster.nodes[node].is_given_up |= cx.options.operator.is_some();
     cluster.nodes[node].arrive(cx, Event::Flushed { shard, generation, applied: None });
     let (era, fault) = (cx.era, Fault::Crash { node, micros: 50 * MILLI });
     cx.queue.after(micros, Action::Fault { era, fault });

@@ -1,7 +1,7 @@
 //! Hands the shell's news to the workloads, the control plane and the checkers.
 
 use crate::{
-    checkers::{Checkers, hosts, leases, restores},
+    checkers::{Checkers, hosts, leases, quarantine, restores},
     control::ControlPlane,
     models::cluster::Cluster,
     runtime::{Context, action::Token},
@@ -39,6 +39,11 @@ impl Observer for Listeners<'_> {
 
     fn turn_taken(&mut self, cx: &mut Context, cluster: &Cluster, node: usize, effects: &[Effect<Token>]) {
         self.checkers.committed.record(cx, cluster, node, effects);
+        quarantine::check_effects(cx, cluster, node, effects);
+    }
+
+    fn gossip_taken(&mut self, cx: &mut Context, cluster: &Cluster, node: usize) {
+        quarantine::check_gossip(cx, cluster, node);
     }
 
     fn control_ticked(&mut self, cx: &mut Context, cluster: &Cluster, node: usize) {

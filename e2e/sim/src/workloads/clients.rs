@@ -188,7 +188,7 @@ impl Clients {
         let Some(pending) = self.pending.remove(&token) else { return };
         let believed = cx.planted == Some(Planted::RefusalsBelieved) && pending.call.name == "set";
         let fate = match outcome {
-            Outcome::Reply(reply) if is_refusal(reply) => Fate::Failed,
+            Outcome::Reply(reply) if is_refusal(cluster, reply) => Fate::Failed,
             Outcome::Reply(reply) => Fate::Ok(value(&pending.call, reply)),
             Outcome::NotDone(_) if believed => Fate::Ok("OK".into()),
             Outcome::NotDone(_) => Fate::Failed,
@@ -296,9 +296,9 @@ fn send_commands(cx: &mut Context, cluster: &Cluster, node: usize, tokens: &[Tok
     cluster.nodes[node].arrive_after(cx, delay, Event::Commands(commands));
 }
 
-/// Whether a full disk refused it, or its own size: then it was not done, and its client asks for something else.
-fn is_refusal(reply: &Reply) -> bool {
-    matches!(reply, Reply::Error(error) if error.text().starts_with("OOM ") || *error == ErrorReply::TOO_MUCH_AT_ONCE)
+/// Whether a full or damaged disk refused it, an archive that has gone on elsewhere, or its own size: then it was not done, and its client asks for something else.
+fn is_refusal(cluster: &Cluster, reply: &Reply) -> bool {
+    matches!(reply, Reply::Error(error) if ["OOM ", "DAMAGED "].iter().any(|code| error.text().starts_with(code)) || (cluster.are_volumes_old && error.text().starts_with("MISCONF ")) || *error == ErrorReply::TOO_MUCH_AT_ONCE)
 }
 
 /// A reply, as the checker reads it.

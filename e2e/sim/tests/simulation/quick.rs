@@ -4,7 +4,7 @@
 
 use super::{judge, played};
 use strata_e2e::{failure::Failure, say::say};
-use strata_sim::{Counts, Options, Run};
+use strata_sim::{Amnesia, Counts, Disaster, Fault, Mishap, Options, Run};
 
 /// Number of runs of a family that are always played.
 const RUNS_MIN: usize = 2;
@@ -15,8 +15,12 @@ const SEEDS: std::ops::RangeInclusive<u64> = 1..=2_000;
 
 /// Plays the first runs whose options fit. All must pass every check, linearizability included, and one must have the counts.
 fn check(draw: fn(u64) -> Run, fits: fn(&Options) -> bool, is_reached: fn(&Counts) -> bool) -> Result<(), Failure> {
+    check_runs(|seed| Some(draw(seed)).filter(|run| fits(&run.options)), is_reached)
+}
+
+fn check_runs(draw: impl Fn(u64) -> Option<Run>, is_reached: fn(&Counts) -> bool) -> Result<(), Failure> {
     let mut counts = Vec::new();
-    for (seed, run) in SEEDS.map(|seed| (seed, draw(seed))).filter(|(_, run)| fits(&run.options)).take(RUNS_MAX) {
+    for (seed, run) in SEEDS.filter_map(|seed| Some((seed, draw(seed)?))).take(RUNS_MAX) {
         let played = played(&run, &run.about)?;
         say(format!("simulation: seed {seed}: {}", played.summary));
         // Some clusters are lost before they ever served.
@@ -105,4 +109,63 @@ fn consumers_read_and_mirrors_switch_over() -> Result<(), Failure> {
         |options| options.operator.is_none() && options.time_is_sound,
         |Counts { streams, .. }| streams.events > 100 && streams.mirrored > 0 && streams.switchovers > 0,
     )
+}
+
+fn is_small(run: &Run) -> bool {
+    run.options.nodes <= 4 && run.options.shards <= 2
+}
+
+/// The admin and the operators each replace a store that has lost writes.
+fn check_amnesia(kind: Amnesia) -> Result<(), Failure> {
+    [false, true].into_iter().try_for_each(|has_operators| {
+        let forgets = |run: &Run| run.faults.iter().any(|timed| matches!(timed.fault, Fault::Forget { how, .. } if how == kind));
+        let fits = |run: &Run| run.options.operator.is_some() == has_operators && run.options.disaster.is_none();
+        check_runs(|seed| Some(without_bucket(seed)).filter(is_small).filter(forgets).filter(fits), |of| of.discarded > 0)
+    })
+}
+
+#[test]
+fn a_volume_that_was_rolled_back_is_replaced() -> Result<(), Failure> {
+    check_amnesia(Amnesia::RolledBack)
+}
+
+#[test]
+fn a_store_with_a_damaged_or_lost_log_is_replaced() -> Result<(), Failure> {
+    check_amnesia(Amnesia::LogDamaged).and_then(|()| check_amnesia(Amnesia::LogLost))
+}
+
+fn check_disaster(disaster: Disaster, is_reached: fn(&Counts) -> bool) -> Result<(), Failure> {
+    let draw = |seed| Run { losses: Vec::new(), ..Run::of(seed, matches!(disaster, Disaster::Twin | Disaster::PathTaken), None) };
+    check_runs(|seed| Some(draw(seed)).filter(|run| is_small(run) && run.options.disaster == Some(disaster)), is_reached)
+}
+
+#[test]
+fn most_tablets_of_a_shard_rot_and_are_repaired() -> Result<(), Failure> {
+    check_disaster(Disaster::TabletsRot, |of| of.disasters > 0 && of.scrub_findings > 1)
+}
+
+#[test]
+fn a_long_outage_ends_readiness() -> Result<(), Failure> {
+    check_disaster(Disaster::LongOutage, |of| of.long_outages > 0)
+}
+
+#[test]
+fn a_quarantined_majority_is_kept_until_a_loss_is_accepted() -> Result<(), Failure> {
+    check_disaster(Disaster::MajorityForgets, |of| of.disasters > 0 && of.rollbacks_found > 1)
+}
+
+#[test]
+fn deleted_machines_are_replaced() -> Result<(), Failure> {
+    check_disaster(Disaster::MachinesDeleted, |of| of.disasters > 0)
+}
+
+#[test]
+fn one_of_two_clusters_on_a_path_stops_writing() -> Result<(), Failure> {
+    [Disaster::Twin, Disaster::PathTaken].into_iter().try_for_each(|disaster| check_disaster(disaster, |of| of.disasters > 0))
+}
+
+#[test]
+fn disks_that_are_lost_in_turn_are_restored() -> Result<(), Failure> {
+    let fits = |run: &Run| is_small(run) && !run.options.is_lost_amid && run.losses[0].before == Some(Mishap::DisksLostInTurn);
+    check_runs(|seed| Some(with_one_loss(seed)).filter(fits), |of| of.losses_in_turn > 0 && of.restored_tablets > 0)
 }

@@ -21,7 +21,7 @@ use strata_node_api::{MemberRole, Report, ShardReport, ShardRole};
 use strata_operator::{
     decide::question,
     decision::Act,
-    observation::{ClaimFact, Defaults, Observation, PodFact, SecretsFact, StoreFact},
+    observation::{ClaimFact, Defaults, Observation, PodFact, SecretsFact, StoreFact, Stranded},
     places::claim_of,
 };
 
@@ -204,5 +204,6 @@ fn claim_fact(claim: ClaimObject) -> ClaimFact {
 }
 
 fn pod_fact(seen: &SeenPod) -> PodFact {
-    PodFact { is_outdated: seen.is_outdated, is_ready: seen.is_ready, ..PodFact::default() }
+    let stranded = seen.claim.filter(|claim| claim.is_stranded).map(|claim| Stranded::MachineDeleted(format!("machine-{}", claim.uid)));
+    PodFact { stranded, is_outdated: seen.is_outdated, is_ready: seen.is_ready, ..PodFact::default() }
 }

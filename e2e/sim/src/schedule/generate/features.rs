@@ -27,13 +27,10 @@ pub(crate) fn draw_mishaps(losses: &mut [Loss], rng: &mut Rng) {
 /// In one of four runs with operators and a bucket: the moment, after which there is time for a rollout.
 pub(crate) fn draw_added_archive(options: &Options, planted: Option<Planted>, rng: &mut Rng) -> Option<u64> {
     let (is_added, micros) = (rng.u8(..4) == 0, rng.u64(2 * SECOND..options.trouble_micros / 2));
-    let is_needed = planted == Some(Planted::Rule(Mistake::AddedFromEmpty));
+    let is_needed = matches!(planted.and_then(Planted::rule), Some(Mistake::AddedFromEmpty | Mistake::ArchiveAwaitsClocks));
     // Such a mistake shows only in a load, which needs the archive.
     let is_in_the_way = planted.is_some_and(Planted::needs_table);
-    // Clocks that stay an hour behind the last write stop the time of the shards, and the first restore point rightly waits for that hour.
-    let may_stand_still = options.skew_stays && !options.time_is_sound;
-    ((is_added || is_needed) && !is_in_the_way && !may_stand_still && options.operator.is_some() && options.store.is_some())
-        .then_some(micros)
+    ((is_added || is_needed) && !is_in_the_way && options.operator.is_some() && options.store.is_some()).then_some(micros)
 }
 
 /// Draws how often shards split. Most mutants are looked for without splits, which keeps their runs short.
@@ -88,8 +85,10 @@ pub(crate) fn draw_streams(run: &mut Run, rng: &mut Rng) {
     // A mirror needs all shards of two tables at once, and would hardly move in the worst runs.
     let (calm_micros, one_in) = (if rng.u8(..4) > 0 { 4 * SECOND } else { 0 }, rng.u8(1..=3));
     run.faults.retain(|timed| {
-        matches!(timed.fault, Fault::MendCuts | Fault::MendClocks | Fault::StoreReturns)
-            || (timed.at_micros >= calm_micros && rng.u8(..one_in) == 0)
+        matches!(
+            timed.fault,
+            Fault::MendCuts | Fault::MendClocks | Fault::StoreReturns | Fault::SnapshotVolume { .. } | Fault::Forget { .. }
+        ) || (timed.at_micros >= calm_micros && rng.u8(..one_in) == 0)
     });
     // The admin restores only the default table.
     run.losses.truncate(usize::from(pair.is_none()));

@@ -68,12 +68,12 @@ pub(crate) fn late_mail(options: &Options, others: &[TimedFault], rng: &mut Rng)
 }
 
 /// Leaves out what breaks within some time; messages arrive meanwhile.
-fn quiet(faults: &mut Vec<TimedFault>, within: Range<u64>) {
+pub(super) fn quiet(faults: &mut Vec<TimedFault>, within: Range<u64>) {
     faults.retain(|fault| !within.contains(&fault.at_micros));
     faults.extend([at(within.start, Fault::MendCuts), at(within.start, Fault::Lose { loss: 0, doubling: 0 })]);
 }
 
-fn at(at_micros: u64, fault: Fault) -> TimedFault {
+pub(super) fn at(at_micros: u64, fault: Fault) -> TimedFault {
     TimedFault { at_micros, fault }
 }
 

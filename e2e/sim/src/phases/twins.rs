@@ -1,0 +1,197 @@
+//! Two clusters on one path of the bucket. They share nothing else, so the second is a simulation of its own, and both advance in small steps.
+//!
+//! Checked: exactly one of them goes on taking writes, and a restore has every write that either has called archived. A run ends with this.
+
+use super::settle;
+use crate::{
+    checkers::restores,
+    limits::{FENCED_BOUND, RESTORED_BOUND},
+    models::{
+        bucket::{Bucket, plan_from},
+        cluster::Cluster,
+        cold::ask_whole,
+        disk::Disk,
+    },
+    runtime::action::Action,
+    schedule::{fault::Disaster, options::Options, run::Run},
+    shell::process,
+    simulation::Simulation,
+    time::{MILLI, SECOND},
+    violation::{Check, Violation, must_live},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+use strata_base::{Hlc, ShardId, StoreId};
+use strata_e2e::history::Call;
+use strata_engine::{
+    tablet::Tablet,
+    tier::restore::{Plan, Target},
+};
+use strata_kv::{Reply, command};
+
+/// The time between two writes to a cluster, in microseconds.
+const WRITE_INTERVAL: u64 = 100 * MILLI;
+
+/// A cluster that has applied no write for so long has stopped taking them, in microseconds.
+const STOPPED_AFTER: u64 = 10 * SECOND;
+
+/// A client that writes each key once, and waits for the archive.
+#[derive(Default)]
+struct Writer {
+    sent: Vec<(u64, String)>,
+    /// Keys that a leader has, with their shard and the index that it had applied then.
+    applied: BTreeMap<String, (ShardId, u64)>,
+    confirmed: BTreeSet<String>,
+    applied_at: u64,
+    confirmed_at: u64,
+}
+
+impl Writer {
+    fn step(&mut self, sim: &mut Simulation, name: &str) {
+        let (now, cluster) = (sim.cx.now(), &sim.cluster);
+        let leaders: BTreeMap<ShardId, _> =
+            cluster.shards.iter().filter_map(|(shard, _)| Some((*shard, cluster.leader(*shard)?))).collect();
+        self.sent.retain(|(sent_at, key)| {
+            let shard = cluster.shard_of(key);
+            let holds = |node: usize| cluster.nodes[node].disk.tablets.newest(shard).is_some_and(|tablet| has_key(tablet, key));
+            let Some((_, leader)) = leaders.get(&shard).filter(|(node, _)| holds(*node)) else { return now < sent_at + STOPPED_AFTER };
+            self.applied.insert(key.clone(), (shard, leader.applied));
+            self.applied_at = now;
+            false
+        });
+        let archived = |shard: &ShardId| leaders.get(shard).and_then(|(_, leader)| Some(leader.archive.as_ref()?.archived));
+        for (key, _) in self.applied.extract_if(.., |_, (shard, index)| archived(shard) >= Some(*index)) {
+            self.confirmed.insert(key);
+            self.confirmed_at = now;
+        }
+        let key = format!("probe:{name}-{now}");
+        self.sent.push((now, key.clone()));
+        sim.workloads.clients.close_with(vec![(key, Call::with("set", "alive"))]);
+    }
+
+    /// Whether its cluster writes and archives, and the other one has stopped taking writes.
+    fn has_outlasted(&self, other: &Writer) -> bool {
+        self.confirmed_at > other.applied_at + STOPPED_AFTER
+    }
+}
+
+/// Plays the second cluster of a run, if the first one is at rest.
+pub(super) fn play(first: &mut Simulation, run: &Run) -> Result<(), Violation> {
+    let Options { disaster: Some(disaster @ (Disaster::Twin | Disaster::PathTaken)), store: Some(trouble), streams: None, .. } =
+        run.options
+    else {
+        return Ok(());
+    };
+    if settle::is_converged(first).and_then(|()| settle::is_archived(first)).is_err() {
+        return Ok(());
+    }
+    // The other checkers know of one cluster only.
+    first.cluster.are_volumes_old = true;
+    let mut second = beside(first, run);
+    if disaster == Disaster::Twin {
+        copy_volumes(first, &mut second);
+    } else {
+        take_path(first, &mut second)?;
+    }
+    let begun = first.cx.now();
+    let mut writers = [(); 2].map(|()| Writer { applied_at: begun, ..Writer::default() });
+    let writes_from = [(); 2].map(|()| begun + first.cx.rng.admin.u64(..8 * SECOND).saturating_sub(3 * SECOND));
+    let faults_end = begun + first.cx.rng.admin.u64(..10 * SECOND);
+    while !(writers[1].has_outlasted(&writers[0]) || (disaster == Disaster::Twin && writers[0].has_outlasted(&writers[1]))) {
+        let now = first.cx.now();
+        must_live(now < begun + FENCED_BOUND, || {
+            let (ours, theirs) = (first.cluster.describe_archives(), second.cluster.describe_archives());
+            format!("{disaster:?}: both clusters take writes, or neither archives them: {ours}; and {theirs}")
+        })?;
+        bucket_of(&first.cluster).store.set_faults(if now < faults_end { trouble.per_mille() } else { Default::default() });
+        for (nth, (sim, name)) in [(&mut *first, "first"), (&mut second, "second")].into_iter().enumerate() {
+            if now >= writes_from[nth] {
+                writers[nth].step(sim, name);
+            }
+        }
+        run_both(first, &mut second, WRITE_INTERVAL)?;
+    }
+    first.cx.counts.disasters += 1;
+    check_restore(first, writers.into_iter().flat_map(|writer| writer.confirmed))
+}
+
+/// A simulation at the same time and with the same bucket, whose nodes have not started.
+fn beside(first: &Simulation, run: &Run) -> Simulation {
+    let options = Options { splits: None, retention_millis: None, compares: false, reads_followers: false, ..run.options.clone() };
+    let mut second = Simulation::new(&Run { seed: !run.seed, options, ..run.clone() });
+    second.cx.queue.skip_to(first.cx.now());
+    (second.cluster.id, second.cluster.shards) = (first.cluster.id.clone(), first.cluster.shards.clone());
+    second.cluster.bucket = Some(bucket_of(&first.cluster).share());
+    second.cluster.network.heal();
+    second.workloads.clients.close_with(Vec::new());
+    (0..run.options.clients).for_each(|number| second.cx.queue.after(0, Action::Client { number }));
+    second
+}
+
+/// The originals run on, or restart too.
+fn copy_volumes(first: &mut Simulation, second: &mut Simulation) {
+    let (restarts, longest) = (first.cx.rng.admin.bool(), first.cx.rng.admin.u64(MILLI..3 * SECOND));
+    first.cx.tell(format!("all volumes are copied and started; the originals {}", if restarts { "restart" } else { "run on" }));
+    for (node, copy) in second.cluster.nodes.iter_mut().enumerate() {
+        let [ours, theirs] = [(); 2].map(|()| first.cx.rng.admin.u64(..longest));
+        if restarts {
+            process::crash_for(&mut first.cx, &mut first.cluster, &mut first.workloads.clients, node, ours);
+        }
+        copy.disk = first.cluster.nodes[node].disk.copy();
+        copy.restart_after(&mut second.cx, theirs);
+    }
+}
+
+/// The first cluster is frozen until the second one has restored its archive, and archives there itself.
+fn take_path(first: &mut Simulation, second: &mut Simulation) -> Result<(), Violation> {
+    first.cx.tell("all nodes are frozen, and another cluster restores their path");
+    for (node, new) in first.cluster.nodes.iter().zip(&mut second.cluster.nodes) {
+        new.disk = Disk::empty(StoreId(node.store().0 + 1_000));
+        new.restart_after(&mut second.cx, 0);
+    }
+    second.control.restore(&mut second.cx, &mut second.cluster, &latest_plan(first)?);
+    second.cx.queue.after(0, Action::Admin);
+    let deadline = first.cx.now() + RESTORED_BOUND;
+    while settle::is_converged(second).and_then(|()| settle::is_archived(second)).is_err() {
+        must_live(first.cx.now() < deadline, || {
+            format!("the path of a frozen cluster is not restored: {}", second.cluster.describe_archives())
+        })?;
+        first.cluster.nodes.iter_mut().for_each(|node| node.stalled_until = first.cx.now() + 2 * SECOND);
+        run_both(first, second, SECOND)?;
+    }
+    first.cx.tell("the frozen nodes go on");
+    Ok(())
+}
+
+fn run_both(first: &mut Simulation, second: &mut Simulation, micros: u64) -> Result<(), Violation> {
+    let end = first.cx.now() + micros;
+    while first.cx.now() < end {
+        first.run_for(MILLI)?;
+        second.run_to(first.cx.now())?;
+    }
+    Ok(())
+}
+
+fn check_restore(sim: &Simulation, mut confirmed: impl Iterator<Item = String>) -> Result<(), Violation> {
+    let (store, plan) = (bucket_of(&sim.cluster).store.inner(), latest_plan(sim)?);
+    let tablets: Result<Vec<_>, _> = plan.shards.iter().map(|shard| restores::restore(store, shard)).collect();
+    let tablets = tablets.map_err(|error| Check::Restore.says(format!("the path of two clusters cannot be restored: {error}")))?;
+    let lost = confirmed.find(|key| !tablets.iter().any(|tablet| has_key(tablet.clone(), key)));
+    lost.map_or(Ok(()), |key| Err(Check::Promise.says(format!("{key} was called archived, and a restore lacks it"))))
+}
+
+fn latest_plan(sim: &Simulation) -> Result<Plan, Violation> {
+    let plan = plan_from(bucket_of(&sim.cluster).store.inner(), sim.cx.now() / MILLI, Target::Latest);
+    plan.map_err(|error| Check::Bucket.says(format!("the path of two clusters cannot be restored: {error}")))
+}
+
+fn bucket_of(cluster: &Cluster) -> &Bucket {
+    cluster.bucket.as_ref().expect("the run has a bucket")
+}
+
+fn has_key(tablet: Arc<dyn Tablet>, key: &str) -> bool {
+    let call = command::parse(vec!["exists".into(), key.to_owned().into()]).expect("it is well-formed");
+    ask_whole(&tablet, None, Hlc::ZERO, &call) == Reply::Integer(1)
+}

@@ -1,0 +1,130 @@
+//! Draws logs that lose synced writes, faults at the worst moment of a new shard or archive, and disasters.
+
+use super::scenes::{at, quiet};
+use crate::{
+    planted::Planted,
+    schedule::{
+        fault::{Amnesia, Disaster, Fault, Loss, Mishap, TimedFault, Victim},
+        options::{Options, Swarm},
+        steps::Step,
+    },
+    time::{MILLI, SECOND},
+};
+use fastrand::Rng;
+use strata_base::planted::Mistake;
+
+/// In one of so many seeds a log loses writes.
+const AMNESIA_SHARE: u8 = 3;
+
+/// A log loses writes, in the place of other harm to disks. Then the leader dies, or the network splits.
+pub(super) fn draw_amnesia(options: &mut Options, swarm: &Swarm, faults: &mut Vec<TimedFault>, planted: Option<Planted>, rng: &mut Rng) {
+    let any = [Amnesia::RolledBack, Amnesia::RolledBack, Amnesia::RolledBack, Amnesia::LogDamaged, Amnesia::LogLost];
+    let drawn = rng.choice(any).filter(|_| rng.u8(..AMNESIA_SHARE) == 0);
+    let is_survivable = swarm.only_victim.is_none() && !options.durability.on_receipt;
+    let Some(how) = planted.map_or(drawn, amnesia_for).filter(|_| is_survivable) else { return };
+    faults.retain(|timed| !timed.fault.harms_disk());
+    // As with a lost disk, a clock that stays wrong would be a second member.
+    options.skew_stays = false;
+
+    let (node, shard) = (rng.usize(..options.nodes), rng.usize(..usize::from(options.shards)));
+    let peer = (node + rng.usize(1..options.nodes)) % options.nodes;
+    let lost_at = options.trouble_micros - rng.u64(3 * SECOND..8 * SECOND);
+    let taken_at = lost_at - if rng.u8(..3) == 0 { rng.u64(MILLI..300 * MILLI) } else { rng.u64(300 * MILLI..5 * SECOND) };
+    let (micros, between) = (rng.u64(MILLI..SECOND), rng.u64(taken_at..lost_at));
+    let later = lost_at + rng.u64(..micros + SECOND);
+    if rng.bool() {
+        quiet(faults, taken_at - SECOND..later + 2 * SECOND);
+    }
+    faults.extend([at(taken_at, Fault::SnapshotVolume { node }), at(lost_at, Fault::Forget { node, how, micros })]);
+    faults.extend(match rng.u8(..5) {
+        0 => vec![at(later, Fault::CrashLeader { shard, micros: 3 * SECOND })],
+        1 => vec![at(later, Fault::Isolate { whom: Victim::LeaderOf { shard, or_node: peer } })],
+        // The snapshot is of an earlier boot.
+        2 => vec![at(between, Fault::Crash { node, micros: MILLI }), at(later, Fault::CrashLeader { shard, micros })],
+        // Only the disks of the witnesses remember.
+        3 => vec![at(lost_at, Fault::CrashAll { micros: vec![micros; options.nodes] })],
+        _ => late_witnesses(options, node, peer, taken_at, lost_at),
+    });
+}
+
+/// One peer hears nothing of the lost writes. The node hears only that peer at first, and so makes new syncs with the numbers of the lost ones.
+fn late_witnesses(options: &Options, node: usize, peer: usize, taken_at: u64, lost_at: u64) -> Vec<TimedFault> {
+    let mut faults = vec![at(taken_at - 50 * MILLI, Fault::CutOneWay { from: node, to: peer }), at(lost_at, Fault::MendCuts)];
+    faults.extend((0..options.nodes).filter(|from| *from != peer).map(|from| at(lost_at, Fault::CutOneWay { from, to: node })));
+    faults
+}
+
+/// Draws one of the disasters that the run can have, and whether operators see a total loss come disk by disk.
+pub(super) fn draw_disaster(options: &mut Options, losses: &mut Vec<Loss>, planted: Option<Planted>, rng: &mut Rng) {
+    let (has_operators, has_bucket) = (options.operator.is_some(), options.store.is_some());
+    let table = [
+        (true, Disaster::TabletsRot),
+        (has_operators, Disaster::MachinesDeleted),
+        (has_operators, Disaster::LongOutage),
+        (has_operators, Disaster::MajorityForgets),
+        (has_bucket && !has_operators, Disaster::Twin),
+        (has_bucket && !has_operators, Disaster::Twin),
+        (has_bucket && !has_operators, Disaster::PathTaken),
+    ];
+    let drawn = table.get(rng.usize(..=table.len())).map(|(_, disaster)| *disaster);
+    options.disaster = planted.map_or(drawn, disaster_for).filter(|disaster| table.contains(&(true, *disaster)));
+    if planted.is_some_and(Planted::needs_second_cluster) {
+        losses.clear();
+    }
+    for loss in losses.iter_mut().filter(|loss| has_operators && loss.before.is_none()) {
+        loss.before = is_drawn(planted, Mistake::JoinedStoresKept, 3, rng).then_some(Mishap::DisksLostInTurn);
+    }
+}
+
+/// One node is down from before it makes its first replica until another one has lost its disk.
+pub(super) fn draw_bare_quorum(options: &Options, swarm: &Swarm, faults: &mut Vec<TimedFault>, planted: Option<Planted>, rng: &mut Rng) {
+    if options.operator.is_some() && swarm.replacement && is_drawn(planted, Mistake::AbsentMemberSilent, 4, rng) {
+        let (node, micros) = (rng.usize(..options.nodes), rng.u64(5 * SECOND..15 * SECOND));
+        faults.retain(|timed| !timed.fault.harms_disk());
+        quiet(faults, 0..micros);
+        faults.push(at(0, Fault::EndAt { node, step: Step::MakeTablet, is_done: false, micros }));
+        faults.push(at(micros, Fault::LoseDisk { node: (node + 1) % options.nodes, micros: SECOND }));
+    }
+}
+
+/// Just before an archive is added, all clocks go an hour back for good, and all nodes restart.
+pub(super) fn draw_clocks_back(
+    options: &mut Options,
+    swarm: &Swarm,
+    faults: &mut Vec<TimedFault>,
+    planted: Option<Planted>,
+    rng: &mut Rng,
+) {
+    if let Some(added_at) = options.adds_archive_micros
+        && swarm.skew_millis == 0
+        && options.time_is_sound
+        && is_drawn(planted, Mistake::ArchiveAwaitsClocks, 3, rng)
+    {
+        (options.skew_stays, options.time_is_sound, options.loses_quorum) = (true, false, false);
+        faults.push(at(added_at, Fault::SetClocks { millis: vec![-3_600_000; options.nodes] }));
+        faults.push(at(added_at, Fault::CrashAll { micros: vec![SECOND; options.nodes] }));
+    }
+}
+
+/// True in one of `share` seeds. With a mutant, true if it is the one that needs this.
+fn is_drawn(planted: Option<Planted>, needed_by: Mistake, share: u8, rng: &mut Rng) -> bool {
+    planted.map_or(rng.u8(..share) == 0, |planted| planted == Planted::Rule(needed_by))
+}
+
+fn amnesia_for(planted: Planted) -> Option<Amnesia> {
+    use Mistake::{BootIgnored, HeartbeatUnchecked, PeerSyncsUnstored, PeersUnchecked, SyncsToldEarly};
+    matches!(planted.rule()?, BootIgnored | HeartbeatUnchecked | PeerSyncsUnstored | PeersUnchecked | SyncsToldEarly)
+        .then_some(Amnesia::RolledBack)
+}
+
+fn disaster_for(planted: Planted) -> Option<Disaster> {
+    Some(match planted.rule()? {
+        Mistake::DamagedLeaderStays | Mistake::DamagedReplicaSilent | Mistake::RepairUndrained => Disaster::TabletsRot,
+        Mistake::ReadyKept | Mistake::StrandedVolumeUnsafe => Disaster::LongOutage,
+        Mistake::DiscardUnsafe | Mistake::AcceptedLossQuarantined => Disaster::MajorityForgets,
+        Mistake::DeletedMachineAwaited => Disaster::MachinesDeleted,
+        Mistake::TwinUnnoticed | Mistake::UploadUnchecked => Disaster::Twin,
+        Mistake::TakeoverIgnored => Disaster::PathTaken,
+        _ => return None,
+    })
+}
