@@ -148,8 +148,16 @@ impl Original {
         for ((what, wanted), reply) in wanted.zip(self.read(&mut client).await?) {
             match reply {
                 Reply::Error(error) if error.contains(name) => outcome = "replies name the file",
+                // RocksDB does not say which blob file a read has failed in.
+                Reply::Error(error) if name.ends_with(".blob") && error.starts_with("DAMAGED") && error.contains("/tablets/") => {
+                    outcome = "replies name the tablet";
+                }
                 reply => reply.check(what, wanted)?,
             }
+        }
+        if outcome != "right data" {
+            let flag = site.refuses("--accept-data-loss", &[name]).await?;
+            self.lost_keys(&mut site.start(&flag).await?).await?;
         }
         Ok(outcome)
     }
