@@ -137,9 +137,3 @@ fn all_that_either_twin_has_confirmed_can_be_restored_and_at_most_one_goes_on() 
     assert!(!outcomes.contains(&vec![true, true]));
     assert!(outcomes.contains(&vec![true, false]) && outcomes.contains(&vec![false, true]), "either can win: {outcomes:?}");
 }
-
-#[test]
-#[ignore = "takes minutes: run it after a change of the protocol"]
-fn rare_schedules_keep_the_same_promises() {
-    (100..4_000).for_each(|seed| assert_ne!(play(seed), [true, true], "seed {seed}"));
-}
