@@ -117,6 +117,15 @@ fn a_late_upload_gives_way_to_the_successor_and_counts_where_it_fills_a_hole() {
 }
 
 #[test]
+fn of_two_late_uploads_that_of_the_later_process_counts() {
+    let (world, first) = archive(2);
+    let second = publish(&world, registering(&first, 2, &[Seal { life: LifeId(1), objects: 1 }]));
+    publish(&world, registering(&second, 3, &[Seal { life: LifeId(2), objects: 0 }]));
+    world.put_log(1, 2, 0, &[(SHARD.0, 0, vec![entry(2, 9_000, "another")])]);
+    assert_eq!(restored(&world), Ok(vec![1, 2]));
+}
+
+#[test]
 fn the_heartbeat_names_a_process_whose_documents_were_both_overwritten() {
     let (world, first) = archive(1);
     world.put(Name::Beat(INCARNATION), Beat { incarnation: INCARNATION, life: LifeId(2), count: 1 }.encode());

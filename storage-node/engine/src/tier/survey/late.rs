@@ -11,8 +11,12 @@ pub(super) fn without_superseded(spans: impl Iterator<Item = Span>, seals: &[Sea
     let is_late =
         |span: &Span| seals.iter().any(|seal| [span.object.seq, span.last_seq].iter().all(|seq| seal.is_late(span.object.life, *seq)));
     let (late, mut sure): (Vec<Span>, Vec<Span>) = spans.partition(is_late);
-    let counting: Vec<Span> = late.iter().filter(|span| counts(span, &late, &sure)).cloned().collect();
-    sure.extend(counting);
+    // The successor's upload may be late, too. Then the process that was sealed last goes first.
+    for seal in seals.iter().rev() {
+        let own = late.iter().filter(|span| span.object.life == seal.life);
+        let counting: Vec<Span> = own.filter(|span| counts(span, &late, &sure)).cloned().collect();
+        sure.extend(counting);
+    }
     sure
 }
 

@@ -96,6 +96,7 @@ fn play(seed: u64) -> Vec<bool> {
     let ((world, first), mut draw) = (archive(0), faulty_draws(seed));
     let (mut twins, mut logs) = (vec![Twin::start(first, Vec::new(), 0, 2)], BTreeMap::new());
     let (copied_at, write_period, mut in_flight) = (draw(2) * draw(150), 3 + draw(60), Vec::new());
+    let mut puts = Vec::new();
     for turn in 0..700 {
         let (now_ms, is_calm) = (turn * 50, turn >= 400);
         if turn == copied_at {
@@ -117,11 +118,12 @@ fn play(seed: u64) -> Vec<bool> {
             }
         }
         for (_, life, asker, request) in in_flight.extract_if(.., |(due, ..)| *due <= turn) {
+            puts.extend(request.is_write().then(|| format!("turn {turn}: process {life:x} puts {}", request.key())));
             let answered = world.bucket.answer(now_ms, request).result;
             twins.iter_mut().filter(|twin| twin.life == life).for_each(|twin| twin.answer(now_ms, asker, answered.clone()));
         }
         if turn % 50 == 49 {
-            let sources = restored(&world).unwrap_or_else(|error| panic!("seed {seed}, turn {turn}: {error}"));
+            let sources = restored(&world).unwrap_or_else(|error| panic!("seed {seed}, turn {turn}: {error}, after {puts:#?}"));
             let state: Vec<Entry> = sources.iter().enumerate().map(|(place, life)| logs[life][place].clone()).collect();
             assert!(twins.iter().any(|twin| twin.log.starts_with(&state)), "seed {seed}, turn {turn}: two histories are mixed");
             let is_kept = |twin: &Twin| state.starts_with(&twin.log[..twin.archived as usize]);
@@ -133,7 +135,7 @@ fn play(seed: u64) -> Vec<bool> {
 
 #[test]
 fn all_that_either_twin_has_confirmed_can_be_restored_and_at_most_one_goes_on() {
-    let outcomes: BTreeSet<Vec<bool>> = (0..100).map(play).collect();
+    let outcomes: BTreeSet<Vec<bool>> = (0..100).chain([3_166]).map(play).collect();
     assert!(!outcomes.contains(&vec![true, true]));
     assert!(outcomes.contains(&vec![true, false]) && outcomes.contains(&vec![false, true]), "either can win: {outcomes:?}");
 }
