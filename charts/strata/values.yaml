@@ -20,8 +20,9 @@ nodeImage:
 # Namespaces whose KVClusters the operator manages. They must exist, and each gets a Role. Default: the namespace of the release.
 watchNamespaces: []
 
-# Whether the operator may read PersistentVolumes and Nodes, to replace the local volume of a deleted machine at once. It takes a ClusterRole.
-readMachines: true
+# Whether the operator may read PersistentVolumes and Nodes, which takes a ClusterRole. It then knows at once that the machine of a
+# local volume was deleted. Otherwise it goes by the scheduler's messages, which takes minutes.
+readMachines: false
 
 # Identities for buckets, other than keys in a Secret.
 s3:

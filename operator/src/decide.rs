@@ -151,6 +151,7 @@ pub fn decide(seen: &Observation) -> Decision {
     sizes::tell(seen, &mut decision.status);
     if only_persists {
         status::keep_findings(seen, &mut decision.status);
+        repair::restart_confirmations(seen, &mut decision.status);
     }
     conflicts::tell(seen, &mut decision.status);
     readiness::assess(seen, &mut decision.status);

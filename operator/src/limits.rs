@@ -52,6 +52,9 @@ pub const NODE_DEADLINE: Duration = Duration::from_secs(3);
 /// How long a whole pass over one cluster may take.
 pub const PASS_DEADLINE: Duration = Duration::from_secs(60);
 
+/// Deadline for observing a cluster. A read that hangs must not keep `Ready` true for half a minute.
+pub const OBSERVE_DEADLINE: Duration = Duration::from_secs(20);
+
 /// How long to wait after a pass that failed, at first; it doubles with every failure in a row.
 pub const RETRY_FIRST: Duration = Duration::from_millis(500);
 
@@ -76,6 +79,15 @@ pub const CLUSTER_RETRY_LAST: Duration = Duration::from_secs(5);
 /// For how long every pass must find a machine or a shard gone before a volume is deleted for it, in milliseconds. A kubelet whose Node was deleted may
 /// register again, and the reports of one pass are not of the same instant.
 pub const LOSS_CONFIRMED_MILLIS: u64 = 10_000;
+
+/// The same where only the scheduler says that a volume has no machine, in milliseconds. A new machine may still lack its labels.
+pub const UNSCHEDULABLE_MILLIS: u64 = 60_000;
+
+/// Maximum age of an unclear verdict of the scheduler, in seconds. By itself, the scheduler tries again only after five minutes.
+pub const SCHEDULER_VERDICT_SECONDS_MAX: i64 = 30;
+
+/// Deadline for reading the volumes and machines of a cluster's waiting pods.
+pub const MACHINES_DEADLINE: Duration = Duration::from_secs(3);
 
 /// For how long a new machine with the name of an old one may fail to mount the old one's volume, in seconds. The kubelet's own timeout is as long.
 pub const MOUNT_SECONDS_MAX: i64 = 120;

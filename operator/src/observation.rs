@@ -176,10 +176,15 @@ pub struct PodFact {
 pub enum Stranded {
     /// Kubernetes has no machine of this name.
     MachineDeleted(String),
-    /// The machine of this name is younger than the volume, and does not mount it.
+    /// The machine of this name has registered since the node fell silent, and does not mount the volume.
     MachineReplaced(String),
-    /// The operator may not read machines. The scheduler finds none for the volume, and none that is down or cordoned.
+    /// The operator may not read machines. The scheduler says that one would take the pod, and that the volume is on none.
     Unschedulable,
+    /// Likewise, but the volume may be on a machine that the scheduler has ruled out for another reason, such as a taint.
+    Unclear {
+        /// The scheduler's verdict may be as old as this.
+        pod_created: Timestamp,
+    },
 }
 
 impl Observation {

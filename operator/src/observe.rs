@@ -13,6 +13,7 @@ use crate::{
     certificates::{self, Entries},
     context::Context,
     error::Error,
+    limits::MACHINES_DEADLINE,
     names::{self, Names},
     node_client::NodeClient,
     observation::{Observation, RestoreFact},
@@ -94,7 +95,9 @@ async fn read_workloads(reader: Reader<'_>, seen: &mut Observation, applied: &mu
     seen.sets = sets.iter().map(|set| (set.name_any(), workloads::set_fact(set))).collect();
     seen.claims = claims.iter().map(|claim| (claim.name_any(), workloads::claim_fact(claim))).collect();
     seen.pods = pods.iter().map(|pod| (pod.name_any(), workloads::fact(pod, &sets, &claims))).collect();
-    machines::find_stranded(reader, seen, &pods, &claims).await;
+    if tokio::time::timeout(MACHINES_DEADLINE, machines::find_stranded(reader, seen, &pods, &claims)).await.is_err() {
+        tracing::warn!("cannot look up the machines of volumes: the API server does not respond");
+    }
     Ok(pods.iter().filter_map(|pod| Some((pod.name_any(), workloads::address(pod)?))).collect())
 }
 

@@ -8,7 +8,7 @@ use crate::{
     decide,
     decision::Decision,
     error::Error,
-    limits::{CLUSTER_RETRY_LAST, WORK_SHOWN_MAX},
+    limits::{CLUSTER_RETRY_LAST, OBSERVE_DEADLINE, WORK_SHOWN_MAX},
     observation::Observation,
     observe,
     seen::Seen,
@@ -19,7 +19,7 @@ use kube::{
     ResourceExt,
     runtime::{controller::Action, events::EventType},
 };
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use strata_crds::{Condition, ErrorClass, KVCluster, KVClusterStatus, Problem, SplitStatus, StreamStatus};
 use strata_telemetry::{child_span, spans};
 use tracing::Instrument;
@@ -27,9 +27,9 @@ use tracing::Instrument;
 /// One pass over one cluster.
 pub async fn reconcile(cluster: Arc<KVCluster>, context: Arc<Context>) -> Result<Action, Error> {
     let (name, context) = (cluster.name_any(), &*context);
-    let mut is_written = false;
+    let (started, mut is_written) = (Timestamp::now(), false);
     let ended = within_deadline(&*cluster, context, pass(context, &cluster, &mut is_written)).await;
-    if !is_written && let Err(error) = tell_unobserved(context, &name, ended.as_ref().err()).await {
+    if !is_written && let Err(error) = tell_unobserved(context, &name, started, ended.as_ref().err()).await {
         tracing::warn!(%error, "cannot update status");
     }
     ended
@@ -39,7 +39,7 @@ pub async fn reconcile(cluster: Arc<KVCluster>, context: Arc<Context>) -> Result
 async fn pass(context: &Context, cluster: &KVCluster, is_written: &mut bool) -> Result<Action, Error> {
     let name = cluster.name_any();
     let is_settled = !context.unsettled().remove(&name) && !decide::needs_live_objects(cluster);
-    if is_settled && let Ok(Some((seen, decision))) = decide_cached(context, &name).await {
+    if is_settled && let Ok(Some((seen, decision))) = within(OBSERVE_DEADLINE, decide_cached(context, &name)).await? {
         match carry_out(context, &seen, decision, is_written).await {
             // The cache did not have the last status yet.
             Err(error) if error.is_conflict() => {}
@@ -47,7 +47,9 @@ async fn pass(context: &Context, cluster: &KVCluster, is_written: &mut bool) -> 
         }
     }
     // A finalizer may keep a deleted cluster, whose `Ready` must expire too.
-    let Some((seen, decision)) = decide_live(context, &name).await? else { return Ok(Action::requeue(CLUSTER_RETRY_LAST)) };
+    let Some((seen, decision)) = within(OBSERVE_DEADLINE, decide_live(context, &name)).await?? else {
+        return Ok(Action::requeue(CLUSTER_RETRY_LAST));
+    };
     if !decide::is_routine(&seen.observation, &decision) {
         context.unsettled().insert(name);
     }
@@ -106,7 +108,7 @@ fn tell_rejected(seen: &Observation, status: &mut KVClusterStatus, rejected: &[S
 }
 
 /// Lets the evidence for `Ready` age after a pass that wrote no status, and names what the API server rejected.
-async fn tell_unobserved(context: &Context, name: &str, error: Option<&Error>) -> Result<(), Error> {
+async fn tell_unobserved(context: &Context, name: &str, started: Timestamp, error: Option<&Error>) -> Result<(), Error> {
     let rejected = error.and_then(Error::rejection);
     if rejected.is_some() {
         context.unsettled().insert(name.to_owned());
@@ -114,9 +116,13 @@ async fn tell_unobserved(context: &Context, name: &str, error: Option<&Error>) -
     let tell = async {
         let Some(cluster) = context.sources.live().get::<KVCluster>(name).await? else { return Ok(()) };
         let seen = Observation::of(cluster, Timestamp::now());
-        act::write_status(context, &seen.cluster, &decide::unobserved(&seen, rejected)).await
+        act::write_status(context, &seen.cluster, &decide::unobserved(&seen, started, rejected)).await
     };
-    tokio::time::timeout(CLUSTER_RETRY_LAST, tell).await.unwrap_or(Err(Error::Deadline { seconds: CLUSTER_RETRY_LAST.as_secs() }))
+    within(CLUSTER_RETRY_LAST, tell).await?
+}
+
+async fn within<T>(deadline: Duration, work: impl Future<Output = T>) -> Result<T, Error> {
+    tokio::time::timeout(deadline, work).await.map_err(|_| Error::Deadline { seconds: deadline.as_secs() })
 }
 
 /// The new findings of damage and loss. Each is an event, since a repair may take it out of the status within a second.

@@ -9,7 +9,7 @@
 //! ```
 
 use super::{
-    health,
+    health, repair,
     status::{self, FALSE, TRUE, UNKNOWN},
 };
 use crate::{
@@ -18,7 +18,7 @@ use crate::{
     observation::Observation,
     tables, view,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use strata_base::planted::{Mistake, planted};
 use strata_crds::{ClusterPhase, ErrorClass, KVClusterStatus, Problem};
 use strata_node_api::{Report, ShardReport, ShardRole};
@@ -108,12 +108,14 @@ pub(super) fn verdict(seen: &Observation, status: &KVClusterStatus) -> &'static 
     }
 }
 
-/// The status after a pass that ended without writing one: the last status, whose evidence ages. `rejected` is what the API server refused.
-pub fn unobserved(seen: &Observation, rejected: Option<&str>) -> KVClusterStatus {
+/// The status after a pass that ended without writing one: the last status, whose evidence ages from the start of that pass.
+/// `rejected` is what the API server refused.
+pub fn unobserved(seen: &Observation, started: Timestamp, rejected: Option<&str>) -> KVClusterStatus {
     let mut status = seen.cluster.status.clone().unwrap_or_default();
     if status.phase == ClusterPhase::Running {
-        status.unconfirmed_since.get_or_insert(Time(seen.now));
+        status.unconfirmed_since.get_or_insert(Time(started));
     }
+    repair::restart_confirmations(seen, &mut status);
     match rejected {
         Some(words) => status::reject(seen, &mut status, &[words.to_owned()]),
         None if is_overdue(seen, &status) => status::conclude(seen, &mut status),

@@ -36,10 +36,16 @@ fn has_lasted(seen: &Observation, class: ErrorClass, finding: &str, millis: u64)
     known(seen, class, finding).is_some_and(|problem| seen.now.duration_since(problem.since.0).as_millis() >= millis.into())
 }
 
-/// Adds a problem that has a beginning of its own, whatever others of its class have.
-fn tell(seen: &Observation, status: &mut KVClusterStatus, class: ErrorClass, finding: &str, next: &str) {
+/// Starts every confirmation anew, after a time in which no pass has looked.
+pub(super) fn restart_confirmations(seen: &Observation, status: &mut KVClusterStatus) {
+    let timed = status.problems.iter_mut().filter(|problem| matches!(problem.class, ErrorClass::MachineGone | ErrorClass::ShardsLost));
+    timed.for_each(|problem| problem.since = Time(seen.now));
+}
+
+/// Adds a problem that keeps its beginning for as long as `finding` stays the same, whatever the rest of its message says.
+fn tell(seen: &Observation, status: &mut KVClusterStatus, class: ErrorClass, finding: &str, rest: &str) {
     let since = known(seen, class, finding).map_or(Time(seen.now), |problem| problem.since.clone());
-    status.problems.push(Problem { class, message: format!("{finding}; {next}"), retryable: true, since, attempts: 1 });
+    status.problems.push(Problem { class, message: format!("{finding}{rest}"), retryable: true, since, attempts: 1 });
 }
 
 /// Deletes a pod and its claim, so that the StatefulSet makes both anew.

@@ -92,9 +92,16 @@ fn passes_that_fail_confirm_nothing() {
         let mut seen = seen_after(RUNNING);
         for expected in ["True", "True", "Unknown"] {
             seen.now += Duration::from_secs(5);
-            let status = unobserved(&Observation::of(seen.cluster.clone(), seen.now), rejected);
+            let status = unobserved(&Observation::of(seen.cluster.clone(), seen.now), seen.now, rejected);
             assert_eq!(seen.cluster.status.insert(status).conditions[0].status, expected);
         }
         assert_eq!(ready_after(&mut seen, 1), "True Serving");
     }
+}
+
+#[test]
+fn one_pass_that_hangs_ends_ready() {
+    let seen = seen_after(RUNNING);
+    let later = Observation::of(seen.cluster, seen.now + Duration::from_secs(20));
+    assert_eq!(unobserved(&later, seen.now, None).conditions[0].status, "Unknown");
 }

@@ -5,11 +5,11 @@ use crate::{
     readiness::{Change, RUNNING, damage, ready_after, replicas},
     tables::pass,
 };
-use strata_base::{Hlc, IncarnationId, StoreId};
-use strata_crds::{BootstrapPolicy, ErrorClass};
-use strata_node_api::{Heard, NodeState, OrderKind, Report, ScrubReport, ShardRole};
+use strata_base::{Hlc, IncarnationId, PeerId, StoreId};
+use strata_crds::{BootstrapPolicy, ErrorClass, KVClusterStatus};
+use strata_node_api::{Heard, Member, NodeState, OrderKind, Report, ScrubReport, ShardRole};
 use strata_operator::{
-    decide::{REPLICAS_SPREAD, decide, is_news},
+    decide::{REPLICAS_SPREAD, decide, is_news, unobserved},
     decision::Act,
     observation::{Observation, Stranded},
 };
@@ -136,7 +136,7 @@ fn the_volume_of_a_deleted_machine_is_replaced_behind_a_sound_majority() {
     let heard: Change = |seen| node(seen, A).heard = vec![Heard { store: StoreId(0xc1), millis_ago: 50 }];
     let only_down: Change = |seen| strand(seen, C, None);
     for (stranded, seconds) in
-        [(deleted(), 10), (Some(Stranded::MachineReplaced("m3".to_owned())), 10), (Some(Stranded::Unschedulable), 600)]
+        [(deleted(), 10), (Some(Stranded::MachineReplaced("m3".to_owned())), 10), (Some(Stranded::Unschedulable), 60)]
     {
         let mut seen = seen_after(RUNNING);
         strand(&mut seen, C, stranded);
@@ -150,6 +150,22 @@ fn the_volume_of_a_deleted_machine_is_replaced_behind_a_sound_majority() {
             assert_eq!(irreversible(&seen), "", "case {nth}");
         }
     }
+}
+
+#[test]
+fn an_unclear_verdict_of_the_scheduler_is_renewed_until_the_repair_is_due() {
+    let mut seen = seen_after(RUNNING);
+    let pod_created = seen.now;
+    strand(&mut seen, C, Some(Stranded::Unclear { pod_created }));
+    for (seconds, is_renewed, expected) in
+        [(0, false, ""), (30, true, ""), (569, true, ""), (1, false, ""), (60, false, "delete data-orders-c-0")]
+    {
+        ready_after(&mut seen, seconds);
+        assert_eq!(decide(&seen).acts.contains(&Act::Restart { pod: C.to_owned() }), is_renewed, "after {seconds} s more");
+        assert_eq!(irreversible(&seen), expected);
+    }
+    damage(&mut seen, B);
+    assert_eq!(irreversible(&seen), "");
 }
 
 /// Every disk was lost, and the first two of the new stores had joined by then.
@@ -192,36 +208,55 @@ fn stores_that_hold_no_more_than_the_bucket_make_way_for_its_restore() {
 }
 
 #[test]
-fn the_last_copies_are_given_up_only_for_machines_that_were_deleted_long_ago() {
-    for (stranded, expected) in [(deleted(), 3), (Some(Stranded::Unschedulable), 0)] {
+fn the_last_copies_outlast_the_deletion_of_their_machines() {
+    for pods in [&[A, B, C][..], &[C]] {
         let mut seen = lost_in_turn("");
-        [A, B, C].into_iter().for_each(|pod| strand(&mut seen, pod, stranded.clone()));
-        for (seconds, expected) in [(0, 0), (500, 0), (100, 0), (10, expected)] {
+        pods.iter().for_each(|pod| strand(&mut seen, pod, deleted()));
+        (0..4).for_each(|_| drop(ready_after(&mut seen, 3_600)));
+        assert_eq!(irreversible(&seen), "");
+        assert!(said(&seen, ErrorClass::MachineGone).contains("or delete the claim data-orders-c-0"));
+    }
+}
+
+#[test]
+fn a_confirmation_begins_anew_after_an_obstacle_a_failed_pass_or_a_change_of_operators() {
+    let interruptions: [fn(Observation) -> KVClusterStatus; 3] = [
+        |mut seen| {
+            copy(&mut seen, 9_500);
+            decide(&seen).status
+        },
+        |seen| unobserved(&seen, seen.now, None),
+        |seen| decide(&Observation { identity: "another operator".to_owned(), ..seen }).status,
+    ];
+    for (nth, interrupt) in interruptions.into_iter().enumerate() {
+        let mut seen = lost_in_turn("");
+        seen.cluster.status = Some(interrupt(seen.clone()));
+        for (seconds, expected) in [(0, 0), (9, 0), (1, 2)] {
             ready_after(&mut seen, seconds);
-            assert_eq!(irreversible(&seen).matches("delete").count(), expected);
+            assert_eq!(irreversible(&seen).matches("delete").count(), expected, "case {nth}");
         }
     }
 }
 
 #[test]
-fn each_deleted_machine_has_its_own_time_to_return() {
-    let mut seen = lost_in_turn("");
-    strand(&mut seen, A, deleted());
-    strand(&mut seen, B, None);
-    (0..2).for_each(|_| drop(ready_after(&mut seen, 600)));
-    strand(&mut seen, B, deleted());
-    (0..4).for_each(|_| drop(ready_after(&mut seen, 10)));
-    assert_eq!(irreversible(&seen), "");
-}
-
-#[test]
-fn the_loss_of_an_only_replica_does_not_stop_the_other_shards() {
-    let mut seen = seen_after(RUNNING);
-    (seen.cluster.spec.replication_factor, seen.answers) = (1, lost_in_turn("").answers);
-    seen.reports.values_mut().for_each(|report| report.shards.truncate(1));
-    (0..3).for_each(|_| drop(ready_after(&mut seen, 10)));
-    assert_eq!(irreversible(&seen), "");
-    assert!(said(&seen, ErrorClass::ShardsLost).contains("would stop the other shards"));
+fn no_restore_stops_a_shard_that_has_a_quorum_whatever_factor_is_declared() {
+    let serving: Change = |_| {};
+    let electing: Change = |seen| replicas(seen).for_each(|held| held.role = ShardRole::Candidate);
+    let joint: Change = |seen| {
+        for held in replicas(seen) {
+            (held.role, held.is_joint, held.members[2].store) = (ShardRole::Candidate, true, StoreId(0xd1));
+            held.members.push(Member { peer: PeerId(9), store: StoreId(0xe1), ..held.members[2] });
+        }
+    };
+    for (factor, change) in [(1, serving), (3, serving), (3, electing), (3, joint)] {
+        let mut seen = seen_after(RUNNING);
+        (seen.cluster.spec.replication_factor, seen.answers) = (factor, lost_in_turn("").answers);
+        seen.reports.values_mut().for_each(|report| report.shards.truncate(1));
+        change(&mut seen);
+        (0..3).for_each(|_| drop(ready_after(&mut seen, 10)));
+        assert_eq!(irreversible(&seen), "");
+        assert!(said(&seen, ErrorClass::ShardsLost).contains("would stop the other shards"));
+    }
 }
 
 #[test]

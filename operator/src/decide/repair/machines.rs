@@ -1,9 +1,11 @@
 //! Local volumes whose machine is gone. Their pods would wait for ever, so they get new volumes.
+//!
+//! The weaker the evidence, the longer the wait. Without a sound majority of every shard, no evidence is enough.
 
 use super::{has_lasted, replace_volume, tell};
 use crate::{
-    decision::Decision,
-    limits::{LOSS_CONFIRMED_MILLIS, LOST_SILENCE_MILLIS},
+    decision::{Act, Decision},
+    limits::{LOSS_CONFIRMED_MILLIS, LOST_SILENCE_MILLIS, SCHEDULER_VERDICT_SECONDS_MAX, UNSCHEDULABLE_MILLIS},
     observation::{Observation, Stranded},
     places::claim_of,
     view,
@@ -23,29 +25,36 @@ fn finding(pod: &str, stranded: &Stranded) -> String {
     match stranded {
         Stranded::MachineDeleted(machine) => format!("the volume of {pod} is on machine {machine}, which was deleted"),
         Stranded::MachineReplaced(machine) => format!("the volume of {pod} is on an earlier machine named {machine}"),
-        Stranded::Unschedulable => format!("the scheduler finds no machine for the volume of {pod}"),
+        Stranded::Unschedulable | Stranded::Unclear { .. } => format!("the scheduler finds no machine for the volume of {pod}"),
     }
 }
 
-/// Whether a volume counts as lost even if it held the last copy of a shard.
-pub(super) fn is_gone_for_good(seen: &Observation, pod: &str) -> bool {
-    let Some(deleted @ Stranded::MachineDeleted(_)) = stranded(seen, pod) else { return false };
-    has_lasted(seen, ErrorClass::MachineGone, &finding(pod, deleted), view::policy(&seen.cluster).repair_after_millis)
+/// Whether a pod has been silent for `spec.repair.after`, with the claim that it has now.
+fn is_overdue(seen: &Observation, pod: &str) -> bool {
+    let Some(silent_since) = seen.last_member(pod).and_then(|member| member.silent_since.as_ref()) else { return false };
+    let created = seen.claims.get(&claim_of(pod)).and_then(|claim| claim.created);
+    let since = created.map_or(silent_since.0, |created| created.max(silent_since.0));
+    seen.now.duration_since(since).as_millis() >= view::policy(&seen.cluster).repair_after_millis.into()
 }
 
 /// Names such volumes, and replaces them if `is_safe` says that no shard needs them.
 pub(in crate::decide) fn resolve(seen: &Observation, is_safe: bool, decision: &mut Decision) {
     for (pod, stranded) in seen.pods.keys().filter_map(|pod| Some((pod, stranded(seen, pod)?))) {
-        let (wait_millis, replaced) = match stranded {
-            Stranded::Unschedulable => {
-                (view::policy(&seen.cluster).repair_after_millis, "the pod gets a new volume after spec.repair.after")
+        let wait_millis = match stranded {
+            Stranded::Unclear { pod_created } if !is_overdue(seen, pod) => {
+                // The deletion of a Node does not make the scheduler try again. A new pod does, and this one runs nothing.
+                if is_safe && seen.now.duration_since(*pod_created).as_secs() >= SCHEDULER_VERDICT_SECONDS_MAX {
+                    decision.acts.push(Act::Restart { pod: pod.clone() });
+                }
+                continue;
             }
-            Stranded::MachineDeleted(_) | Stranded::MachineReplaced(_) => (LOSS_CONFIRMED_MILLIS, "the pod gets a new volume"),
+            Stranded::Unschedulable | Stranded::Unclear { .. } => UNSCHEDULABLE_MILLIS,
+            Stranded::MachineDeleted(_) | Stranded::MachineReplaced(_) => LOSS_CONFIRMED_MILLIS,
         };
         let kept =
-            format!("it is kept while a shard may need it: bring the machine back, or delete the claim {} and the pod", claim_of(pod));
+            format!("; it is kept while a shard may need it: bring the machine back, or delete the claim {} and the pod", claim_of(pod));
         let finding = finding(pod, stranded);
-        tell(seen, &mut decision.status, ErrorClass::MachineGone, &finding, if is_safe { replaced } else { &kept });
+        tell(seen, &mut decision.status, ErrorClass::MachineGone, &finding, if is_safe { "; the pod gets a new volume" } else { &kept });
         let is_due = has_lasted(seen, ErrorClass::MachineGone, &finding, wait_millis) && !planted(Mistake::DeletedMachineAwaited);
         if is_due && (is_safe || planted(Mistake::StrandedVolumeUnsafe)) {
             decision.acts.extend(replace_volume(seen, pod));

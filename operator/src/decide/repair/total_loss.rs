@@ -3,12 +3,13 @@
 //! When disks are lost in turn, the first new stores join before the last old one goes. They hold little or nothing, but a restore needs empty
 //! stores. So their volumes are replaced too, provided that the bucket has every committed write that they have.
 //!
-//! A cluster that has lost only some of its disks, and still serves other shards, is not stopped for a restore: a person decides that.
+//! A person decides while any shard has a quorum, since it may acknowledge writes at any moment, and while any volume is unseen, since a deleted
+//! Node says nothing about its disk.
 
-use super::{has_lasted, known, machines, replace_volume, tell};
+use super::{has_lasted, known, replace_volume, tell};
 use crate::{
     bucket::{PlannedRestore, Question},
-    decide::{begin, readiness},
+    decide::readiness,
     decision::Decision,
     life::{self, Life},
     limits::LOSS_CONFIRMED_MILLIS,
@@ -31,7 +32,7 @@ const READING: &str = "the bucket is being read";
 fn lost_tables(seen: &Observation, life: &Life) -> Vec<TableId> {
     let is_down = seen.cluster.status.as_ref().is_some_and(|last| last.phase == ClusterPhase::Running && readiness::is_overdue(seen, last));
     let is_known = |pod: &String| match seen.reports.get(pod) {
-        None => machines::is_gone_for_good(seen, pod),
+        None => false,
         Some(report) => {
             let is_ours = report.state == NodeState::Empty || life::ours(seen, life).any(|(ours, _)| ours == pod);
             is_ours && report.integrity.damaged.is_empty() && report.shards.iter().all(|replica| replica.stopped.is_none())
@@ -46,37 +47,38 @@ fn survivors<'a>(seen: &'a Observation, life: &Life) -> Vec<&'a ShardReport> {
     replicas.filter(|replica| !replica.members.is_empty() && tables::is_in_use(tables::catalog(seen), replica.table)).collect()
 }
 
-/// Whether every node had a replica of a lost shard, or no shard can ever serve again.
-fn is_total(seen: &Observation, life: &Life, lost: &[TableId]) -> bool {
-    let was_everywhere =
-        |table: &TableId| usize::from(begin::policy_of(seen, tables::name(seen, *table)).replication_factor) >= places(seen).len();
+/// Whether any shard serves, or could elect a leader.
+fn has_any_quorum(seen: &Observation, life: &Life) -> bool {
     let exists = |store: &StoreId| seen.reports.values().any(|report| report.store == *store);
     let has_quorum = |replica: &&ShardReport| {
         let voters = replica.members.iter().filter(|member| member.role == MemberRole::Voter).map(|member| member.store);
-        2 * voters.clone().filter(exists).count() > voters.count()
+        // Half of the voters of a joint change can be a majority of both its sides.
+        replica.role == ShardRole::Leader || 2 * voters.clone().filter(exists).count() + usize::from(replica.is_joint) > voters.count()
     };
-    !lost.is_empty() && (lost.iter().any(was_everywhere) || !survivors(seen, life).iter().any(has_quorum))
+    survivors(seen, life).iter().any(has_quorum)
 }
 
 /// What to ask the bucket: the plan of the restore, before anything is given up for it.
 pub(in crate::decide) fn question(seen: &Observation, life: &Life) -> Option<Question> {
-    is_total(seen, life, &lost_tables(seen, life)).then(|| origin::next_question(seen))?
+    (!lost_tables(seen, life).is_empty() && !has_any_quorum(seen, life)).then(|| origin::next_question(seen))?
 }
 
 /// Says that shards are lost, and clears the way for the restore. Returns whether it does the latter: no store must join meanwhile.
 pub(in crate::decide) fn resolve(seen: &Observation, life: &Life, decision: &mut Decision) -> bool {
     let lost = lost_tables(seen, life);
     let Some(table) = lost.first() else { return false };
-    let checked = check_restore(seen, life, &lost);
+    let checked = check_restore(seen, life);
     let next = checked.as_ref().err().map_or("the cluster is restored from the bucket, on new volumes", String::as_str);
     let finding = format!("no volume holds some shards of table {} any more", tables::name(seen, *table));
+    // The remedy is part of what must last, so the confirmation begins when nothing is in the way any more.
+    let message = format!("{finding}; {next}");
     match known(seen, ErrorClass::ShardsLost, &finding) {
         // The bucket is read again and again, which is no news.
         Some(last) if next == READING => decision.status.problems.push(last.clone()),
-        _ => tell(seen, &mut decision.status, ErrorClass::ShardsLost, &finding, next),
+        _ => tell(seen, &mut decision.status, ErrorClass::ShardsLost, &message, ""),
     }
     let is_due =
-        checked.is_ok() && has_lasted(seen, ErrorClass::ShardsLost, &finding, LOSS_CONFIRMED_MILLIS) && !planted(Mistake::JoinedStoresKept);
+        checked.is_ok() && has_lasted(seen, ErrorClass::ShardsLost, &message, LOSS_CONFIRMED_MILLIS) && !planted(Mistake::JoinedStoresKept);
     if is_due {
         let used =
             places(seen).into_iter().filter(|place| seen.reports.get(&place.pod).is_none_or(|report| report.state != NodeState::Empty));
@@ -86,7 +88,7 @@ pub(in crate::decide) fn resolve(seen: &Observation, life: &Life, decision: &mut
 }
 
 /// Why the operator does not restore by itself.
-fn check_restore(seen: &Observation, life: &Life, lost: &[TableId]) -> Result<(), String> {
+fn check_restore(seen: &Observation, life: &Life) -> Result<(), String> {
     const BY_HAND: &str = "bring a lost volume back, or delete all volume claims and pods to restore from the bucket";
     if seen.cluster.spec.archive.is_none() || seen.cluster.status.as_ref().is_some_and(|last| last.adding_archive.is_some()) {
         return Err("there is no archive to restore: bring a lost volume back, or create the table or the cluster anew".to_owned());
@@ -94,7 +96,7 @@ fn check_restore(seen: &Observation, life: &Life, lost: &[TableId]) -> Result<()
     if seen.cluster.spec.bootstrap.policy == BootstrapPolicy::InitOnly {
         return Err("spec.bootstrap.policy InitOnly forbids a restore: choose RestoreIfExists".to_owned());
     }
-    if !is_total(seen, life, lost) {
+    if has_any_quorum(seen, life) {
         return Err(format!("a restore would stop the other shards: {BY_HAND}"));
     }
     let plan = match (origin::bucket(seen), origin::chosen(seen)) {
@@ -103,8 +105,7 @@ fn check_restore(seen: &Observation, life: &Life, lost: &[TableId]) -> Result<()
         ((BucketFact::Unusable { message, .. }, _) | (_, Some((_, message))), _) => return Err(format!("the restore waits: {message}")),
         _ => return Err("the latest state in the bucket is not that of these volumes: check the KVObjectStore".to_owned()),
     };
-    let survivors = survivors(seen, life);
-    match survivors.iter().all(|replica| is_archived(replica, &survivors, &plan)) {
+    match survivors(seen, life).iter().all(|replica| is_archived(replica, &plan)) {
         true => Ok(()),
         false => Err(format!("other shards have writes that the bucket lacks, so their volumes are kept: {BY_HAND}")),
     }
@@ -112,13 +113,9 @@ fn check_restore(seen: &Observation, life: &Life, lost: &[TableId]) -> Result<()
 
 /// Whether a restore brings back every write that a replica knows to be committed. Later entries cannot count: a shard that
 /// loses its quorum during a repair is left with a change of members that never commits.
-fn is_archived(replica: &ShardReport, survivors: &[&ShardReport], plan: &PlannedRestore) -> bool {
+fn is_archived(replica: &ShardReport, plan: &PlannedRestore) -> bool {
     let Some(planned) = plan.shards.iter().find(|planned| planned.shard == replica.shard) else { return false };
-    // The plan is some seconds old. A leader knows what has been uploaded since.
-    let leaders = survivors.iter().filter(|other| other.shard == replica.shard && other.role == ShardRole::Leader && planned.gap.is_none());
-    let uploaded =
-        leaders.filter_map(|leader| leader.archive.as_ref()).filter(|archive| archive.gaps.is_empty()).map(|archive| archive.archived);
     // Elections and changes of members add entries without a write.
     let has_no_later_write = replica.applied == replica.committed && replica.hlc <= planned.cut.hlc;
-    has_no_later_write || uploaded.fold(planned.cut.index, u64::max) >= replica.committed
+    has_no_later_write || planned.cut.index >= replica.committed
 }
