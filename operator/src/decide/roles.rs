@@ -12,7 +12,7 @@ use crate::observation::Observation;
 use std::collections::BTreeMap;
 use strata_base::{FeatureLevel, StreamRole};
 use strata_crds::{DEFAULT_TABLE, Role, StreamSpec};
-use strata_engine::tier::documents::ClusterDocument;
+use strata_engine::tier::documents::{ClusterDocument, TableDocument};
 use strata_node_api::STREAMS_SETTING;
 
 /// The role that a table is to have, given its present one. None without a change stream.
@@ -25,11 +25,14 @@ pub(super) fn wanted(stream: &StreamSpec<'_>, present: Option<StreamRole>) -> Op
     }
 }
 
-/// The role that a restored table had. Where the status does not tell, only its shards know, and under `Successor` each keeps its own.
-fn before_restore(seen: &Observation, stream: &StreamSpec<'_>) -> Option<StreamRole> {
+/// The role that a restored table had, by the status or else by the archive. Where neither tells, only its shards know, and under `Successor`
+/// each keeps its own.
+fn before_restore(seen: &Observation, stream: &StreamSpec<'_>, table: &TableDocument) -> Option<StreamRole> {
+    let archived = table.settings.get(STREAMS_SETTING).and_then(|role| serde_json::from_value::<StreamRole>(role.clone()).ok());
     match seen.cluster.status.as_ref().and_then(|status| status.stream(stream.table)) {
         Some(last) if last.position.is_some() => Some(StreamRole::Standby),
-        last => (last.is_some() || stream.changes == Some(true)).then_some(StreamRole::Successor),
+        Some(_) => Some(StreamRole::Successor),
+        None => archived.or((stream.changes == Some(true)).then_some(StreamRole::Successor)),
     }
 }
 
@@ -41,11 +44,13 @@ pub(super) fn key(table: &str) -> &str {
 /// Puts the roles of its tables into `cluster/0`, with the feature level that they need.
 pub(super) fn describe(seen: &Observation, first: &mut ClusterDocument) {
     let is_restored = first.parent.is_some();
-    let declared = |stream: &StreamSpec<'_>| wanted(stream, before_restore(seen, stream).filter(|_| is_restored));
-    if seen.cluster.spec.streams().any(|stream| declared(&stream).is_some()) {
-        let exists = |stream: &StreamSpec<'_>| first.tables.iter().any(|table| table.name == stream.table);
-        let streams = seen.cluster.spec.streams().filter(exists);
-        let roles: BTreeMap<_, _> = streams.filter_map(|stream| Some((key(stream.table), declared(&stream)?))).collect();
+    let role_of = |table: &TableDocument| {
+        let omitted = StreamSpec { table: &table.name, changes: None, role: None, mirror: None };
+        let stream = seen.cluster.spec.streams().find(|stream| stream.table == table.name).unwrap_or(omitted);
+        wanted(&stream, before_restore(seen, &stream, table).filter(|_| is_restored))
+    };
+    let roles: BTreeMap<_, _> = first.tables.iter().filter_map(|table| Some((key(&table.name).to_owned(), role_of(table)?))).collect();
+    if !roles.is_empty() || seen.cluster.spec.streams().any(|stream| wanted(&stream, None).is_some()) {
         first.raise_level(FeatureLevel::CHANGE_STREAMS);
         first.settings.insert(STREAMS_SETTING.to_owned(), serde_json::json!(roles));
     }

@@ -1,16 +1,25 @@
 //! Standbys: which roles reach the catalog and when, what the status says of mirrors, and clones from another store.
 
 use crate::{
+    bucket,
     decide::seen_after,
     jobs::{serving, yaml},
     tables::{pass, request, status as load_status},
 };
+use std::sync::Arc;
 use strata_base::{FeatureLevel, IncarnationId, StreamRole, TableId};
 use strata_crds::{ClusterPhase, CurrentRole, ErrorClass, JobPhase, KVClusterStatus, Role};
-use strata_engine::tier::documents::{ClusterDocument, Document};
+use strata_engine::{
+    objects::MemoryObjects,
+    tier::{
+        documents::{ClusterDocument, Document, TableDocument},
+        layout::{Layout, Name},
+    },
+};
 use strata_node_api::{ArchivePlace, Load, MirrorReport, OrderKind, STREAMS_SETTING, ShardRole, StreamReport, Table, TableState};
 use strata_operator::{
     access::{self, Secrets},
+    bucket::Inquiry,
     decide::{MIRRORING, decide, forced_promotions, is_news},
     decision::Act,
     observation::Observation,
@@ -243,6 +252,26 @@ fn a_restore_keeps_a_role_that_the_manifest_omits() {
         let mut seen = seen_after(&format!("archive\nbucket holds 7 of old-uid until 9000\n{NODES}> look"));
         (seen.cluster.status.get_or_insert_default().mirror, seen.cluster.spec.changes) = (last, changes);
         pass(&mut seen);
+        let text = decide(&seen).acts.into_iter().find_map(|act| if let Act::Persist(state) = act { state.plan.document } else { None });
+        let first = ClusterDocument::decode(text.expect("it begins").as_bytes()).expect("it is a document");
+        assert_eq!(first.settings[STREAMS_SETTING][""], expected);
+    }
+}
+
+#[test]
+fn a_new_kvcluster_without_a_role_takes_it_from_the_archive() {
+    let objects = Arc::new(MemoryObjects::default());
+    bucket::put_cluster(&objects, "shop/orders", 7, "old-uid", 9_000);
+    let key = Layout::new("shop/orders").expect("it is a path").key(Name::Cluster(IncarnationId(7), 0));
+    let mut parent = ClusterDocument::decode(&objects.peek(&key).expect("it was put")).expect("it is a document");
+    parent.tables = vec![TableDocument { settings: [(STREAMS_SETTING.to_owned(), "Standby".into())].into(), ..TableDocument::default() }];
+    objects.tamper(&key, |_| Some(parent.encode()));
+    for (role, changes, expected) in
+        [(None, None, "Standby"), (None, Some(true), "Standby"), (None, Some(false), "Standby"), (Some(Role::Primary), None, "Primary")]
+    {
+        let mut seen = seen_after(&format!("archive\nbucket holds 7 of old-uid until 9000\n{NODES}> look"));
+        seen.answers.iter_mut().for_each(|(question, answer)| *answer = Inquiry::Found(Arc::new(bucket::answer(&objects, question))));
+        (seen.cluster.spec.role, seen.cluster.spec.changes) = (role, changes);
         let text = decide(&seen).acts.into_iter().find_map(|act| if let Act::Persist(state) = act { state.plan.document } else { None });
         let first = ClusterDocument::decode(text.expect("it begins").as_bytes()).expect("it is a document");
         assert_eq!(first.settings[STREAMS_SETTING][""], expected);

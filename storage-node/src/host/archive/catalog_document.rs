@@ -2,7 +2,7 @@
 
 use super::{Archiver, context::ArchiveContext, restore::cut_of};
 use crate::descriptor::fork_of;
-use strata_base::{Epoch, Hlc, ShardId, TableId};
+use strata_base::{Epoch, Hlc, ShardId, StreamRole, TableId};
 use strata_engine::tier::{
     Cut,
     documents::{ClusterDocument, Lifetime, MemberDocument, ShardDocument, TableDocument},
@@ -44,6 +44,18 @@ pub(crate) fn follow(document: &mut ClusterDocument, catalog: &Catalog, now_ms: 
     }
     // So a second document tells of each switch: the loss of one does not bring the old table back.
     document.shards.iter_mut().filter(|shard| catalog.has_dropped(shard.table)).for_each(|shard| shard.members.clear());
+}
+
+/// Notes the role of each table that may be a standby, for a restore whose manifest names none. [`agrees`] ignores it: a promotion must not
+/// wait for the bucket.
+fn note_roles(document: &mut ClusterDocument, catalog: &Catalog) {
+    // Until the first shard has a catalog, the document knows better.
+    for table in document.tables.iter_mut().filter(|table| catalog.version > 0 && table.lifetime.until_ms.is_none()) {
+        match catalog.role_of(table.table) {
+            None | Some(StreamRole::Primary) => table.settings.remove(STREAMS_SETTING),
+            Some(role) => table.settings.insert(STREAMS_SETTING.to_owned(), serde_json::json!(role)),
+        };
+    }
 }
 
 /// Moves the last change of tables to the time at which it took effect.
@@ -123,14 +135,16 @@ impl Archiver {
             postpone(next, said_ms, true_ms);
         }
         if cx.node.knows_time() {
-            follow(next, &self.catalog.read(cx.shards.status(first), cx.node), cx.env.now_ms);
+            let catalog = self.catalog.read(cx.shards.status(first), cx.node);
+            follow(next, &catalog, cx.env.now_ms);
+            note_roles(next, &catalog);
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{agrees, follow, postpone};
+    use super::{StreamRole, TableDocument, agrees, follow, note_roles, postpone};
     use TableState::*;
     use strata_base::{Hlc, TableId};
     use strata_engine::tier::documents::ClusterDocument;
@@ -149,6 +163,18 @@ mod tests {
         let mut document = empty();
         follow(&mut document, &Catalog { tables: vec![table], ..Catalog::default() }, 50);
         assert_eq!((document.tables[0].lifetime.since_ms, document.shards[0].added_at()), (Some(50), Some(Hlc::from_millis(50))));
+    }
+
+    #[test]
+    fn a_standby_is_noted_until_its_promotion_and_no_role_waits_for_that() {
+        let mut document = ClusterDocument { tables: vec![TableDocument::default()], ..empty() };
+        for (role, expected) in [(StreamRole::Standby, r#"{"streams":"Standby"}"#), (StreamRole::Primary, "{}")] {
+            let catalog = Catalog { version: 1, streams: [(String::new(), role)].into(), ..Catalog::default() };
+            assert!(agrees(&document, &catalog));
+            note_roles(&mut document, &catalog);
+            note_roles(&mut document, &Catalog::default());
+            assert_eq!(serde_json::json!(document.tables[0].settings).to_string(), expected);
+        }
     }
 
     #[test]

@@ -22,6 +22,8 @@ pub(super) fn choose(document: &ClusterDocument, target: &Target) -> Result<Vec<
         table.table != TableId::DEFAULT && named.as_ref().map_or(table.lifetime.contains(moment_ms), |named| named.contains(&table.table))
     };
     let lifetime = Lifetime { since_ms: Some(document.tables_changed_ms(moment_ms)), until_ms: None };
-    let chosen = [TableDocument::default()].into_iter().chain(document.tables.iter().filter(is_chosen).cloned());
+    let settings = document.table(TableId::DEFAULT).map(|table| table.settings.clone()).unwrap_or_default();
+    let chosen =
+        [TableDocument { settings, ..TableDocument::default() }].into_iter().chain(document.tables.iter().filter(is_chosen).cloned());
     Ok(chosen.map(|table| TableDocument { lifetime, ..table }).collect())
 }
