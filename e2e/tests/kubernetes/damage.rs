@@ -24,11 +24,11 @@ use strata_e2e::{
     workload::Load,
 };
 
-/// Small memtables, so that every shard soon has table files.
+/// Small memtables, so that every shard soon has files. Large values lie in the blob files of a table.
 const SETTINGS: &str = "  scrub: {interval: 1m}\n  limits: {writeBuffer: 8Mi}\n";
 
-/// Minimum size of a table file whose middle is data, in bytes.
-const TABLE_FILE_BYTES_MIN: u64 = 64 << 10;
+/// Minimum size of a blob file whose middle is data, in bytes.
+const BLOB_FILE_BYTES_MIN: u64 = 64 << 10;
 
 #[derive(Clone, Copy, Debug)]
 enum Fault {
@@ -36,7 +36,7 @@ enum Fault {
     MissingLog,
     DamagedIdentity,
     RolledBack,
-    /// One table file on each of so many nodes, in different shards.
+    /// One blob file on each of so many nodes, in different shards.
     TableFiles(usize),
 }
 
@@ -93,9 +93,9 @@ async fn damage_table_files(world: &World, cluster: &Cluster, nodes: usize) -> R
     let mut damaged = BTreeMap::new();
     for pod in cluster.pod_names().await?.iter().take(nodes) {
         let size = |file: &PathBuf| file.metadata().map_or(0, |found| found.len());
-        let found = files(&Node::of(world, pod).await?.folder, "sst").into_iter().filter(|file| size(file) >= TABLE_FILE_BYTES_MIN);
+        let found = files(&Node::of(world, pod).await?.folder, "blob").into_iter().filter(|file| size(file) >= BLOB_FILE_BYTES_MIN);
         let found = found.filter_map(|file| Some((shard_of(&file)?, file))).find(|(shard, _)| !damaged.contains_key(shard));
-        let (shard, file) = found.ok_or_else(|| Failure::broken(format!("{pod} has no table file")))?;
+        let (shard, file) = found.ok_or_else(|| Failure::broken(format!("{pod} has no blob file")))?;
         let bytes = flip(&file, size(&file) / 2).and_then(|()| fs::read(&file)).map_err(Failure::of("damage a table file"))?;
         damaged.insert(shard, (file, bytes));
     }

@@ -165,6 +165,7 @@ impl Pair {
         let omitted = json!(["role", "mirror", "changes"].map(|field| json!({"op": "remove", "path": format!("/spec/tables/0/{field}")})));
         self.east.cluster.kube.kubectl(&["patch", "kvc/east", "--type=json", "--patch", &omitted.to_string()]).await?;
         self.east.until_mirroring("False", "RoleMissing").await?;
+        self.east.refuses_writes("carts").await?;
         let (said, kube) = (strata("promote east --table carts --force").await?, &self.east.cluster.kube);
         Failure::unless(said.contains("acknowledged after 2"), || format!("it does not say what is lost: {said}"))?;
         ask(&mut client(&self.east.cluster, "carts"), &command("SET forced 1")).await?;
