@@ -12,10 +12,7 @@ mod rebuild;
 pub mod salvage;
 pub mod survey;
 
-use super::{
-    client::cluster_settings::stored_users,
-    runtime::{clock::SystemClock, restart},
-};
+use super::{client::cluster_settings::stored_users, integrity::restart, runtime::clock::SystemClock};
 use crate::{
     config::{Config, STANDALONE},
     host::{Restart, Stores},

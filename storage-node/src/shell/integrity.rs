@@ -4,6 +4,7 @@
 mod progress;
 #[cfg(feature = "disk")]
 mod reader;
+pub mod restart;
 #[cfg(feature = "disk")]
 pub mod scrub;
 

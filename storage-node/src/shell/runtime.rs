@@ -11,7 +11,6 @@ pub mod per_cpu;
 pub mod rate_limit;
 pub mod readers;
 pub mod resources;
-pub mod restart;
 mod retired_tablets;
 pub mod shutdown;
 pub mod slowest_turn;

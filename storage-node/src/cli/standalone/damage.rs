@@ -13,7 +13,7 @@ use crate::{
             Disk, FOUNDING_FILE, read_founding,
             salvage::{self, Salvage},
         },
-        runtime::restart,
+        integrity::restart,
     },
 };
 use strata_base::{FeatureLevel, IncarnationId, PeerId, ShardId, SlotRange, TableId};

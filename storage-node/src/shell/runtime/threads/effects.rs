@@ -6,8 +6,9 @@ use crate::{
     limits,
     routes::RouteTable,
     shell::{
+        integrity::restart,
         peer::snapshot::{self, SnapshotError},
-        runtime::{rate_limit::Pace, restart, workers::Slow},
+        runtime::{rate_limit::Pace, workers::Slow},
     },
 };
 use crossbeam_channel::Sender;

@@ -13,7 +13,7 @@ const DISCARD: &str = "DISCARD";
 const ACCEPT_LOSS: &str = "ACCEPT-LOSS";
 
 /// Leaves the marker, durably. Returns why the process ends.
-pub(super) fn request(data_dir: &Path, restart: &Restart) -> String {
+pub fn request(data_dir: &Path, restart: &Restart) -> String {
     let (name, content, purpose) = match restart {
         Restart::Quarantine(reason) => (QUARANTINE, reason.as_str(), format!("to quarantine the store: {reason}")),
         Restart::Discard => (DISCARD, "", "to discard the quarantined store".to_owned()),
