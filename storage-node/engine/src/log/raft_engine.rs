@@ -13,6 +13,7 @@ use raft_engine::{
     env::{DefaultFileSystem, FileSystem, Handle, Permission},
 };
 use std::{
+    any::Any,
     collections::BTreeMap,
     fs::File,
     io,
@@ -78,6 +79,7 @@ impl<F: FileSystem> RaftEngineLogStore<F> {
         compression: Compression,
     ) -> Result<RaftEngineLogStore<F>, EngineError> {
         check.damage.clone().map_or(Ok(()), Err)?;
+        check.delete_skipped(&disk)?;
         let (folder, torn_writes) = (&check.folder, check.cut_tails(&disk)?);
         let config = Config {
             dir: folder.to_string_lossy().into_owned(),
@@ -92,7 +94,7 @@ impl<F: FileSystem> RaftEngineLogStore<F> {
         };
         let file_system = Arc::new(LogFileSystem { disk, marker: Arc::default() });
         let opened = catch_unwind(AssertUnwindSafe(|| Engine::open_with_file_system(config, file_system.clone())));
-        let opened = opened.map_err(|_| EngineError::damaged(folder, "raft-engine cannot replay it"))?;
+        let opened = opened.map_err(|panic| opening_error(folder, panic_message(&*panic)))?;
         let engine = opened.map_err(EngineError::failed("cannot open the log"))?;
         let marker = Marker::start(folder, sync_files(&file_system.disk, folder)?, check.mark.map_or(0, |mark| mark.sequence))?;
         file_system.marker.get_or_init(|| marker);
@@ -148,8 +150,7 @@ impl<F: FileSystem> RaftEngineLogStore<F> {
             Ok(done) => done.map_err(EngineError::failed(doing)),
             Err(panic) => {
                 self.is_poisoned.store(true, Ordering::SeqCst);
-                let said = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
-                Err(EngineError::Failed { doing, reason: said.unwrap_or("raft-engine panicked").to_owned() })
+                Err(EngineError::Failed { doing, reason: panic_message(&*panic).to_owned() })
             }
         }
     }
@@ -244,6 +245,20 @@ impl<F: FileSystem> LogStore for RaftEngineLogStore<F> {
 }
 
 const SYNC_MARK: &str = "cannot sync the mark of the log";
+
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
+    let message = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
+    message.unwrap_or("raft-engine panicked")
+}
+
+/// raft-engine asserts what it replays, and unwraps the errors of the system, such as a limit on threads. Those say nothing about the log.
+fn opening_error(folder: &Path, panic: &str) -> EngineError {
+    if panic.contains("Result::unwrap()") {
+        EngineError::Failed { doing: "cannot open the log", reason: panic.to_owned() }
+    } else {
+        EngineError::damaged(folder, format!("raft-engine cannot replay it: {panic}"))
+    }
+}
 
 /// raft-engine does not sync an empty batch.
 fn batch_without_effect() -> EngineBatch {

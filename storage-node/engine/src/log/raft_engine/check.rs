@@ -4,7 +4,7 @@
 //! | --- | --- | --- |
 //! | a bad batch in a closed file | damage | damage |
 //! | a bad batch in the newest file | damage before the mark, torn behind it | damage if a sound batch follows |
-//! | a missing file, or a cut between batches | damage | left to the caller, who compares the log with the tablets |
+//! | a missing file, or a cut between batches | damage | damage if entries are skipped; the caller also compares the log with the tablets |
 
 use super::{
     format::{Batch, FileId, Item, Queue},
@@ -34,14 +34,40 @@ pub struct LogCheck {
     pub is_new: bool,
     /// Whether a current mark proves that nothing is missing.
     pub is_marked: bool,
+    /// Whether it still begins with the first file that it ever had.
+    pub has_first_file: bool,
     /// The copies of the mark that are damaged or missing. Opening the log writes them anew.
     pub lost_marks: Vec<PathBuf>,
     /// What it holds of each replica.
     pub shards: BTreeMap<ShardId, ShardOutline>,
     pub(super) folder: PathBuf,
     pub(super) mark: Option<Mark>,
-    /// The newest file of each queue, where its sound part ends, and whether a torn write follows.
+    /// Each file that was open for writing, where its sound part ends, and whether a torn write follows.
     ends: Vec<(FileId, usize, bool)>,
+    appended: Appended,
+}
+
+/// Follows the append queue, where no entry is ever skipped. raft-engine panics at such a hole, even if a later cut covers it.
+#[derive(Debug, Default)]
+struct Appended {
+    last: BTreeMap<ShardId, u64>,
+    first_skipped: Option<(ShardId, u64)>,
+}
+
+impl Appended {
+    fn replay(&mut self, shard: ShardId, item: &Item<'_>) {
+        let last = self.last.remove(&shard);
+        let last = match *item {
+            Item::Entries(from, ref places) => {
+                self.first_skipped = self.first_skipped.or(last.filter(|last| last + 1 < from).map(|last| (shard, last + 1)));
+                Some(from + places.len() as u64 - 1)
+            }
+            Item::Clean => None,
+            Item::Compact(cut) => last.filter(|last| cut <= *last),
+            Item::Put(..) => last,
+        };
+        self.last.extend(last.map(|last| (shard, last)));
+    }
 }
 
 /// The log of one replica, without its entries.
@@ -84,6 +110,7 @@ impl LogCheck {
         let mut check = LogCheck {
             is_new: mark.is_none() && Queue::Append.files(folder)?.is_empty(),
             is_marked: is_kept && mark.is_some(),
+            has_first_file: Queue::Append.replayed_files(folder)?.first().is_some_and(|id| id.number == 1),
             lost_marks: copies.into_iter().filter(|(mark, _)| is_kept && mark.is_none()).map(|(_, path)| path).collect(),
             folder: folder.to_owned(),
             mark,
@@ -93,7 +120,16 @@ impl LogCheck {
             Err(damage @ EngineError::Damaged { .. }) => check.damage = Some(damage),
             checked => checked?,
         }
+        if let Some((shard, index)) = check.appended.first_skipped {
+            check.note_lack(shard, &format!("entry {index}"));
+        }
         Ok(check)
+    }
+
+    /// Records that the log lacks something of a shard, unless other damage explains it.
+    pub fn note_lack(&mut self, shard: ShardId, what: &str) {
+        let reason = format!("it lacks {what} of shard {shard}: a file is missing or was cut");
+        self.damage.get_or_insert(EngineError::damaged(&self.folder, reason));
     }
 
     /// Fails unless each queue has a file with a header, as it has once the log was opened.
@@ -126,10 +162,15 @@ impl LogCheck {
                 return Err(EngineError::missing(&FileId { queue, number }.path(&self.folder)));
             }
         }
+        let Some(&newest) = files.last() else { return Ok(()) };
+        // If a full disk refuses the header of a new file, raft-engine goes on writing to the one before.
+        let has_header = FileReader::open(disk, &self.folder, newest, usize::MAX, &mut |_| {})?.first_batch.is_some();
         let mut lengths = Vec::new();
         for &id in &files {
             let synced = mark.filter(|mark| mark.last == id.number).map_or(0, |mark| mark.last_bytes as usize);
-            lengths.push((id.number, self.check_file(disk, id, synced, files.last() == Some(&id))?));
+            let was_open = id == newest || (!has_header && id.number + 1 == newest.number);
+            // Only the newest file may lack its header.
+            lengths.push((id.number, self.check_file(disk, id, synced.max(usize::from(id != newest)), was_open)?));
         }
         let Some(mark) = mark.filter(|_| self.is_marked) else { return Ok(()) };
         let found = QueueMark::of(lengths.into_iter().filter(|(number, _)| (mark.first..=mark.last).contains(number)));
@@ -141,20 +182,25 @@ impl LogCheck {
     }
 
     /// Returns where the sound part ends.
-    fn check_file(&mut self, disk: &impl FileSystem, id: FileId, synced: usize, is_newest: bool) -> Result<usize, EngineError> {
+    fn check_file(&mut self, disk: &impl FileSystem, id: FileId, synced: usize, was_open: bool) -> Result<usize, EngineError> {
         let pace = &mut |_| {};
         let mut file = FileReader::open(disk, &self.folder, id, usize::MAX, pace)?;
         let replay = |batch: &Batch<'_>| {
-            batch.items.iter().for_each(|(shard, item)| self.shards.entry(*shard).or_default().replay(item));
+            for (shard, item) in &batch.items {
+                self.shards.entry(*shard).or_default().replay(item);
+                if id.queue == Queue::Append {
+                    self.appended.replay(*shard, item);
+                }
+            }
             Ok(())
         };
         let end = file.first_batch.map_or(Ok(0), |first| file.walk(first, replay))?;
         // raft-engine syncs a file before it begins the next.
-        let required = if is_newest { synced } else { synced.max(file.length).max(1) };
+        let required = if was_open { synced } else { synced.max(file.length) };
         if end < required || file.unreadable.is_some() {
             return Err(file.damage_at(end));
         }
-        if is_newest {
+        if was_open {
             // Unsynced pages reach the disk in any order, so behind a mark a sound batch proves nothing.
             let tail = file.tail(end)?;
             if tail.next_batch.is_some() && !self.is_marked {
@@ -165,7 +211,7 @@ impl LogCheck {
         Ok(end)
     }
 
-    /// Cuts the newest files behind their sound part. Returns a warning for each torn write.
+    /// Cuts the files that were open behind their sound part. Returns a warning for each torn write.
     pub(super) fn cut_tails(&self, disk: &impl FileSystem) -> Result<Vec<String>, EngineError> {
         let mut warnings = Vec::new();
         for &(id, end, is_torn) in &self.ends {
@@ -179,10 +225,20 @@ impl LogCheck {
                     };
                 warnings.push(format!("cut a torn write off {} at byte {end}; {kept}", path.display()));
             }
-            let cut = disk.open(&path, Permission::ReadWrite).and_then(|file| file.truncate(end));
+            let cut = disk.open(&path, Permission::ReadWrite).and_then(|file| file.truncate(end).and_then(|()| file.sync()));
             cut.map_err(EngineError::at("cannot cut the end of the log", &path))?;
         }
         Ok(warnings)
+    }
+
+    /// Deletes the files that a purge has left before a gap, which raft-engine skips for ever. Only a mark proves that nothing needs them.
+    pub(super) fn delete_skipped(&self, disk: &impl FileSystem) -> Result<(), EngineError> {
+        let replayed = Queue::Append.replayed_files(&self.folder)?;
+        for id in Queue::Append.files(&self.folder)?.into_iter().filter(|id| self.is_marked && Some(id) < replayed.first()) {
+            let path = id.path(&self.folder);
+            disk.delete(&path).map_err(EngineError::at("cannot delete a purged file of the log", &path))?;
+        }
+        Ok(())
     }
 
     fn keep_torn(&self, bytes: &[u8]) -> io::Result<PathBuf> {

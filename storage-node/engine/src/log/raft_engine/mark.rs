@@ -108,8 +108,14 @@ impl Mark {
 pub(super) struct Marker {
     paths: [PathBuf; 2],
     state: Mutex<State>,
-    /// The sequence number of the second copy. Held while a copy is synced, which writers of the log do not wait for.
-    synced: Mutex<u64>,
+    /// Held while it is synced. A write to the log waits for that only when it reuses a file.
+    second_copy: Mutex<SyncedCopy>,
+}
+
+struct SyncedCopy {
+    /// Stays open, since the process may run out of file descriptors.
+    file: File,
+    sequence: u64,
 }
 
 struct State {
@@ -131,11 +137,15 @@ impl Marker {
         let start = || {
             let paths = Mark::paths(folder);
             let state = Mutex::new(State { lengths, sequence, first_copy: open(&paths[0])? });
-            let marker = Marker { paths, state, synced: Mutex::default() };
+            let second_copy = Mutex::new(SyncedCopy { file: open(&paths[1])?, sequence: 0 });
+            let marker = Marker { paths, state, second_copy };
             marker.sync_both()?;
             File::open(folder.join(".."))?.sync_all()?;
-            overwrite(&folder.join(TOKEN_FILE), TOKEN)?.sync_data()?;
-            io::Result::Ok(marker)
+            match overwrite(&folder.join(TOKEN_FILE), TOKEN).and_then(|file| file.sync_data()) {
+                // A node must start on a full disk. At worst, its next start is like one after an older build.
+                Err(error) if error.kind() != io::ErrorKind::StorageFull => Err(error),
+                _ => io::Result::Ok(marker),
+            }
         };
         start().map_err(EngineError::at("cannot write the mark of the log", folder))
     }
@@ -163,11 +173,12 @@ impl Marker {
 
     /// Makes the mark durable, if it has moved.
     pub(super) fn sync(&self) -> io::Result<()> {
-        let mut synced = lock(&self.synced);
+        let mut copy = lock(&self.second_copy);
         let mark = lock(&self.state).mark();
-        if *synced < mark.sequence {
-            overwrite(&self.paths[1], &mark.encode())?.sync_data()?;
-            *synced = mark.sequence;
+        if copy.sequence < mark.sequence {
+            copy.file.write_all_at(&mark.encode(), 0)?;
+            copy.file.sync_data()?;
+            copy.sequence = mark.sequence;
         }
         Ok(())
     }
@@ -181,7 +192,12 @@ impl Marker {
             state.first_copy.try_clone()?
         };
         first_copy.sync_data()?;
-        self.sync()
+        let mut copy = lock(&self.second_copy);
+        let mark = lock(&self.state).mark();
+        copy.file = overwrite(&self.paths[1], &mark.encode())?;
+        copy.file.sync_data()?;
+        copy.sequence = mark.sequence;
+        Ok(())
     }
 }
 

@@ -70,11 +70,14 @@ impl LogRemains {
     /// Reads a log that was checked. Changes nothing.
     pub fn read(check: &LogCheck) -> Result<LogRemains, EngineError> {
         let (folder, mut files) = (&check.folder, Vec::new());
+        // Without a mark, a missing file shows as damage of the whole folder.
+        let may_lack_file =
+            matches!(&check.damage, Some(EngineError::Damaged { what, .. }) if check.is_marked || *what == folder.to_string_lossy());
         for queue in Queue::ALL {
             // Files before a gap count only if damage may have made it. Those that a purge has left there hold outdated records.
             let replayed = queue.replayed_files(folder)?.first().map_or(0, |id| id.number);
             let marked = check.mark.map_or(0, |mark| mark.queues[queue as usize].first);
-            let first = if check.damage.is_some() { replayed.min(marked) } else { replayed };
+            let first = if may_lack_file { replayed.min(marked) } else { replayed };
             files.extend(queue.files(folder)?.into_iter().filter(|id| id.number >= first));
         }
         let mut shards: BTreeMap<ShardId, ShardRemains> = BTreeMap::new();

@@ -207,6 +207,14 @@ fn a_file_that_a_purge_has_left_before_a_gap_is_neither_damage_nor_remains() {
         assert!(!remains_of(&folder).shards.contains_key(&ShardId(9)));
         flip(&newest(&folder, &lengths).0, 3, 0);
     }
+    Mark::paths(folder.path()).iter().for_each(|copy| fs::remove_file(copy).expect("it is removed"));
+    flip(&newest(&folder, &lengths).0, 3, 0);
+    assert!(blamed(&folder).is_some() && !remains_of(&folder).shards.contains_key(&ShardId(9)));
+    flip(&newest(&folder, &lengths).0, 3, 0);
+    for is_marked in [false, true] {
+        drop(open(&folder));
+        assert_eq!(folder.path().join(name).exists(), !is_marked);
+    }
 }
 
 #[test]
@@ -226,4 +234,52 @@ fn remains_end_at_a_lost_entry_or_replacement_and_only_for_its_shard() {
     assert_eq!([SHARD, BUSY].map(|shard| row(&remains, shard)), [1..5, 1..10]);
     remains.copy([(BUSY, 1..10)].into(), &copy).expect("they are copied");
     assert_eq!(content(&copy)[&BUSY], expected[&BUSY]);
+}
+
+#[test]
+fn a_file_that_a_full_disk_has_left_without_a_header_does_not_close_the_one_before() {
+    for queue in Queue::ALL {
+        let (folder, lengths) = aged(true);
+        let (id, length) = lengths.into_iter().rfind(|(id, _)| id.queue == queue).expect("it has files");
+        let (path, expected) = (id.path(folder.path()), content(&open(&folder)));
+        File::options().write(true).open(&path).and_then(|file| file.set_len(length as u64 + 1_000)).expect("space is allocated");
+        fs::write(format::FileId { queue, number: id.number + 1 }.path(folder.path()), "").expect("it is created");
+        flip(&path, length - 1, 0);
+        assert_blames(&folder, &path, "the last byte");
+        flip(&path, length - 1, 0);
+        for _ in 0..2 {
+            assert_eq!(content(&open(&folder)), expected);
+        }
+    }
+}
+
+#[test]
+fn without_a_mark_a_skipped_entry_is_damage_even_behind_a_later_cut() {
+    let folder = Folder::new();
+    let log = open(&folder);
+    (0..4).for_each(|_| write(&log, vec![Part::Append { back: 0, count: 1, bytes: 3_000 }.batch(SHARD, log.bounds(SHARD), 0)]));
+    write(&log, vec![ReplicaBatch { shard: SHARD, cut_before: Some(4), ..ReplicaBatch::default() }]);
+    drop(log);
+    Mark::paths(folder.path()).iter().for_each(|copy| fs::remove_file(copy).expect("it is removed"));
+    let id = format::FileId { queue: Queue::Append, number: 1 };
+    let cut = batch_offsets(&folder, id)[1] as u64;
+    File::options().write(true).open(id.path(folder.path())).and_then(|file| file.set_len(cut)).expect("it is cut");
+    assert!(blamed(&folder).is_some_and(|damage| damage.contains("it lacks entry 2")));
+}
+
+#[test]
+fn an_error_of_the_system_that_raft_engine_unwraps_is_no_damage() {
+    let is_damage = |panic: &str| matches!(opening_error(Path::new("log"), panic), EngineError::Damaged { .. });
+    assert!(!is_damage("called `Result::unwrap()` on an `Err` value: ThreadPoolBuildError { kind: IOError(..) }"));
+    assert!(is_damage("memtable 1 has a hole"));
+}
+
+#[test]
+fn syncing_the_mark_opens_no_file() {
+    let folder = Folder::new();
+    let (log, [first, second], moved) = (open(&folder), Mark::paths(folder.path()), folder.path().with_extension("moved"));
+    fs::rename(second, &moved).expect("it is moved");
+    age(&log, 1);
+    log.sync_mark().expect("it is synced");
+    assert_eq!(Mark::read(&moved), Mark::read(&first));
 }
