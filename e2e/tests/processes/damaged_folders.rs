@@ -1,5 +1,6 @@
 //! A node starts on a damaged data folder. It serves the right data or names the file, and goes on with less only when a person accepts that.
 
+mod copies;
 mod members;
 mod salvage;
 mod single_faults;
@@ -77,6 +78,12 @@ impl Site {
 
     fn kill(&mut self) {
         self.ward = None;
+    }
+
+    /// Kills the node, and removes what older builds do not write.
+    fn leave_as_older_build(&mut self) {
+        self.kill();
+        ["log.mark", "log.mark2", "log/LOCK", "users.sha256"].iter().for_each(|name| drop(fs::remove_file(self.data.join(name))));
     }
 
     async fn stop(&mut self) -> Result<(), Failure> {

@@ -121,22 +121,23 @@ impl Disk {
     pub fn open(mut self, sizes: &Sizes) -> Result<(Stores, OpenDisk), Failure> {
         let requested = restart::requested(&self.data_dir)?;
         let accepts_loss = requested == Some(Restart::AcceptLoss);
-        if accepts_loss && self.survey.identity_damage.is_some() {
-            tracing::error!("a store without its identity cannot go on: discard it");
-            restart::clear(&self.data_dir)?;
-        } else if accepts_loss && self.survey.log.damage.is_some() {
-            Salvage::plan(&self)?.replace_log(&mut self)?;
-        }
+        let obstacle = if accepts_loss { self.salvage_log()? } else { None };
         let opened = match (requested, self.survey.store_damage()) {
             (Some(Restart::Quarantine(reason)), _) => Err(reason),
-            (_, Some(damage)) => Err(damage.to_string()),
+            (_, Some(damage)) => Err(match obstacle {
+                Some(error) => format!("{damage}; the salvage has failed: {error}"),
+                None => damage.to_string(),
+            }),
             (_, None) => match self.open_log(sizes) {
-                Err(damage @ EngineError::Damaged { .. }) if !self.is_standalone() => Err(damage.to_string()),
+                Err(damage @ EngineError::Damaged { .. }) if !is_standalone(&self.identity) => Err(damage.to_string()),
                 log => Ok(Arc::new(log?)),
             },
         };
-        if let Some(log) = opened.as_ref().ok().filter(|_| accepts_loss) {
-            SyncHistory::reset(&**log, self.clock.now().wall_ms)?;
+        if accepts_loss {
+            if let Ok(log) = &opened {
+                SyncHistory::reset(&**log, self.clock.now().wall_ms)?;
+            }
+            // Also after a failure: the marker would accept the next loss unasked.
             restart::clear(&self.data_dir)?;
         }
         for (shard, tablet) in self.survey.tablets {
@@ -152,15 +153,25 @@ impl Disk {
         }
     }
 
-    fn is_standalone(&self) -> bool {
-        self.identity.membership.as_ref().is_some_and(|membership| membership.cluster == STANDALONE)
+    /// Replaces a damaged log. Returns the cause if that fails with the old files in place: the node must then run, to take other orders.
+    fn salvage_log(&mut self) -> Result<Option<EngineError>, EngineError> {
+        if self.survey.identity_damage.is_some() {
+            tracing::error!("a store without its identity cannot go on: discard it");
+        } else if self.survey.log.damage.is_some() {
+            let earlier = salvage::count(&self.data_dir);
+            match Salvage::plan(self).and_then(|plan| plan.replace_log(self)) {
+                Err(error) if salvage::count(&self.data_dir) == earlier => return salvage::finish(&self.data_dir).map(|()| Some(error)),
+                replaced => replaced?,
+            }
+        }
+        Ok(None)
     }
 
     fn open_log(&self, sizes: &Sizes) -> Result<RaftEngineLogStore, EngineError> {
         let (check, tablets) = (&self.survey.log, self.data_dir.join(TABLETS_FOLDER));
         // Before the mark vouches for the copy.
         repair_identity(&self.data_dir)?;
-        if !check.is_marked && self.identity.membership.is_some() && !self.is_standalone() {
+        if !check.is_marked && self.identity.membership.is_some() && !is_standalone(&self.identity) {
             // After an upgrade the node must serve its shards even while the one with the users is down.
             stored_users::adopt(&self.data_dir).map_err(EngineError::at("cannot store the users", &self.data_dir))?;
         }
@@ -203,6 +214,10 @@ impl OpenDisk {
     }
 }
 
+fn is_standalone(identity: &Identity) -> bool {
+    identity.membership.as_ref().is_some_and(|membership| membership.cluster == STANDALONE)
+}
+
 fn lock(data_dir: &Path) -> Result<File, String> {
     let folder = data_dir.display();
     fs::create_dir_all(data_dir)
@@ -222,7 +237,7 @@ fn repair_identity(data_dir: &Path) -> Result<(), EngineError> {
 /// Reads the founding of a standalone node. One that archives must have it.
 pub fn read_founding(data_dir: &Path, identity: &Identity) -> Result<Option<Founding>, EngineError> {
     let path = data_dir.join(FOUNDING_FILE);
-    let is_required = !identity.archive.is_null() && identity.membership.as_ref().is_some_and(|member| member.cluster == STANDALONE);
+    let is_required = !identity.archive.is_null() && is_standalone(identity);
     match small_file::read(&path).map_err(EngineError::at("cannot read the founding", &path))? {
         Some(bytes) => Founding::decode(&bytes).map(Some).map_err(|error| EngineError::damaged(&path, error)),
         None if is_required => Err(EngineError::damaged(data_dir, format!("it is archived, but its {FOUNDING_FILE} is gone"))),

@@ -24,6 +24,13 @@ fn a_damaged_log_or_identity_quarantines_the_store_until_its_loss_is_accepted() 
         assert_eq!(cluster.restart(0).await?.integrity.quarantine.as_ref(), Some(&quarantine));
         assert_eq!(files(&data), before);
 
+        // A file is in the way of the salvage.
+        ["damaged", "ACCEPT-LOSS"].iter().for_each(|name| fs::write(data.join(name), "").expect("it is written"));
+        let quarantine = cluster.restart(0).await?.integrity.quarantine.unwrap_or_default();
+        assert!(quarantine.contains("the salvage has failed"), "{quarantine:?}");
+        fs::remove_file(data.join("damaged")).expect("it is removed");
+        assert_eq!(files(&data), before);
+
         let _may_end_before_it_answers = cluster.order(0, OrderKind::AcceptLoss { quarantine }).await;
         wait::until(DEADLINE, "the node exits", async || cluster.check_alive().err().map(drop).ok_or("it runs".to_owned())).await?;
         for count in ["1", "2"] {

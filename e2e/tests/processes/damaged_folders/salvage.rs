@@ -82,7 +82,7 @@ async fn without_a_mark_the_tablets_show_what_the_log_has_lost() -> Result<(), F
     let mut site = Site::new()?;
     set_each(&mut site.start("--feature-level 6").await?, 0..100).await?;
     site.stop().await?;
-    ["log.mark", "log.mark2", "log/LOCK"].iter().for_each(|name| drop(fs::remove_file(site.data.join(name))));
+    site.leave_as_older_build();
     let mut flag = String::new();
     for (length, words) in [(5_000, "it lacks entry"), (69, "it lacks the record"), (0, FIRST_LOG)] {
         edit(&site.data.join(FIRST_LOG), |bytes| bytes.truncate(length));
@@ -94,5 +94,41 @@ async fn without_a_mark_the_tablets_show_what_the_log_has_lost() -> Result<(), F
     site.kill();
     let unfinished = site.data.join("salvage");
     fs::create_dir(&unfinished).and_then(|()| fs::rename(site.data.join("tablets"), unfinished.join("tablets"))).expect("they are moved");
+    fs::remove_dir_all(site.data.join("damaged")).expect("the old files are removed");
     site.start("").await?.expect("DBSIZE", "100").await
+}
+
+#[tokio::test]
+async fn without_a_mark_a_log_file_that_is_lost_before_the_first_flush_is_noticed() -> Result<(), Failure> {
+    let mut site = Site::new()?;
+    set_each(&mut site.start("--feature-level 6 --shards 2").await?, 0..10).await?;
+    site.leave_as_older_build();
+    // Only the header of a second file is left.
+    edit(&site.data.join(FIRST_LOG), |bytes| bytes.truncate(69));
+    fs::rename(site.data.join(FIRST_LOG), site.data.join(FIRST_LOG.replace('1', "2"))).expect("it is renamed");
+    site.refuses("", &["it lacks the record"]).await.map(drop)
+}
+
+#[tokio::test]
+async fn the_users_of_an_older_build_stay() -> Result<(), Failure> {
+    let mut site = Site::new()?;
+    site.start("--feature-level 6").await?.expect_each(&[("SET a flipped", "OK"), ("ACL SETUSER default >sesame", "OK")]).await?;
+    site.leave_as_older_build();
+    flip_in(&site.data.join(FIRST_LOG), "flipped");
+    let flag = site.refuses("", &[FIRST_LOG]).await?;
+    site.start(&flag).await?.expect_each(&[("GET a", "-NOAUTH"), ("AUTH sesame", "OK"), ("GET a", "nil")]).await
+}
+
+#[tokio::test]
+async fn a_damaged_log_hides_no_loss_of_tablets_or_users() -> Result<(), Failure> {
+    let mut site = Site::new()?;
+    site.start("").await?.expect_each(&[("SET a flipped", "OK"), ("ACL SETUSER default >sesame", "OK")]).await?;
+    site.kill();
+    flip_in(&site.data.join(FIRST_LOG), "flipped");
+    flip_in(&site.data.join("users"), "default");
+    fs::remove_dir_all(site.data.join("tablets")).expect("they are removed");
+    let flag = site.refuses("", &["files of 1 shard(s)", "users and passwords"]).await?;
+    site.start(&flag).await?;
+    assert!(site.data.join("damaged/1/users").exists());
+    Ok(())
 }

@@ -2,6 +2,7 @@
 
 use super::{Site, bucket};
 use crate::damaged_folders::{accepting, flip_in};
+use std::fs::{self, File};
 use strata_e2e::{failure::Failure, harness::process::Options, scene::play_archived};
 
 #[test]
@@ -23,12 +24,37 @@ fn a_salvaged_folder_leaves_its_archive_alone_and_can_begin_another() -> Result<
             let mut copy = Site::new(scene.cluster.folder(), path)?;
             copy.start(&bucket(ground, &format!("--from {path}"))).await?;
             copy.expect(&[("GET a", "kept"), ("GET b", b), ("GET c", c)]).await?;
+            copy.ward = None;
+            flip_in(&copy.data.join("founding.json"), path);
+            copy.refuses("", &["founding.json is damaged", "cold values"]).await?;
         }
 
         site.ward = None;
         flip_in(&site.data.join("founding.json"), "new");
         site.refuses(&new, &["founding.json is damaged"]).await?;
-        site.start(&accepting(&site.said())?).await?;
+        let flag = accepting(&site.said())?;
+        site.refuses(&format!("{new} {flag}"), &["Nothing was changed", "and no bucket"]).await?;
+        site.start(&flag).await?;
         site.expect(&[("DBSIZE", "2"), ("GET c", "later")]).await
+    })
+}
+
+#[test]
+fn a_restore_that_an_older_build_has_left_before_its_first_record_goes_on() -> Result<(), Failure> {
+    play_archived("a_restore_that_an_older_build_has_left_before_its_first_record_goes_on", Options::one_node(1), async |scene, ground| {
+        let (flags, parent) = (bucket(ground, "--path alone --feature-level 6"), scene.cluster.folder());
+        let (mut lost, mut heir) = (Site::new(parent, "lost")?, Site::new(parent, "heir")?);
+        lost.start(&flags).await?;
+        lost.expect(&[("SET a 1", "OK"), ("WAITARCHIVED 30000", "1")]).await?;
+        lost.ward = None;
+        heir.launch(&flags)?;
+        heir.until_said("waiting 90 s").await?;
+        heir.ward = None;
+        // No mark, and only the header of the log.
+        ["log.mark", "log.mark2"].iter().for_each(|name| fs::remove_file(heir.data.join(name)).expect("it is removed"));
+        let log = File::options().write(true).open(heir.data.join("log/0000000000000001.raftlog"));
+        log.and_then(|file| file.set_len(69)).expect("it is cut");
+        heir.launch(&flags)?;
+        heir.until_said("waiting 90 s").await
     })
 }

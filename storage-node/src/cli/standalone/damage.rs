@@ -46,7 +46,7 @@ pub(super) fn require_sound(arguments: &Arguments, config: &Config, disk: &mut D
         return Err(error.clone().into());
     }
     if !damage.is_empty() {
-        salvage_if_accepted(arguments, config, disk, founding.ok().flatten().as_ref(), &damage)?;
+        salvage_if_accepted(arguments, config, disk, &founding, &damage)?;
     } else if arguments.accept_data_loss.is_some() {
         tracing::warn!("nothing is damaged: leave out --accept-data-loss, which makes each start read all files");
     }
@@ -58,10 +58,11 @@ fn salvage_if_accepted(
     arguments: &Arguments,
     config: &Config,
     disk: &mut Disk,
-    founding: Option<&Founding>,
+    founding: &Result<Option<Founding>, EngineError>,
     damage: &[EngineError],
 ) -> Result<(), Failure> {
-    let (salvage, is_scratch) = (Salvage::plan(disk)?, founding.is_some_and(Founding::is_scratch));
+    let (is_founding_lost, founding) = (founding.is_err(), founding.as_ref().ok().and_then(Option::as_ref));
+    let is_scratch = founding.is_some_and(Founding::is_scratch);
     let is_archived = !is_scratch && (founding.is_some() || !disk.identity.archive.is_null());
     let mut found: Vec<String> = damage.iter().take(NAMED_MAX).map(ToString::to_string).collect();
     found.extend((damage.len() > NAMED_MAX).then(|| format!("and {} more", damage.len() - NAMED_MAX)));
@@ -69,7 +70,13 @@ fn salvage_if_accepted(
         true => "restore from the bucket by starting with the same flags and an empty --data",
         false => "start from a backup of the folder (it has no bucket to restore from)",
     };
-    let refusal = format!("{}. Nothing was changed. If you have what is lost, put it back, or {restore}", found.join("; "));
+    let found = found.join("; ");
+    let refusal = format!(
+        "{found}. Nothing was changed. If this folder was copied while its node ran, stop that node and copy it again. If you have what is lost, \
+         put it back, or {restore}"
+    );
+    tracing::info!("{found}; reading what is left");
+    let salvage = Salvage::plan(disk).map_err(|error| format!("{refusal}. What is left cannot be read: {error}"))?;
 
     // A restore that has not ended has served nobody, and its tablets may be incomplete.
     let is_restoring = is_archived && !disk.identity.is_published && founding.is_some_and(|founding| founding.first.parent.is_some());
@@ -78,33 +85,44 @@ fn salvage_if_accepted(
     let Some((shards, identity)) = identity.and_then(|identity| Some((descriptors(disk, &identity, founding)?, identity))) else {
         return Err(refusal.into());
     };
-    let loss = describe_loss(disk, &salvage, is_archived);
+    let bucket_loss = match (is_archived, is_founding_lost) {
+        (true, _) => Some("the tie to its archive, which stays as it is"),
+        (false, true) => Some("the tie to its bucket, and the cold values that only the bucket has"),
+        (false, false) => None,
+    };
+    let loss = describe_loss(disk, &salvage, &shards, bucket_loss);
     let state = format!("{damage:?} {loss} {:?} {}", salvage.last_entries(), salvage::count(&config.data_dir));
     let code = &Digest::of(state.replace(&config.data_dir.join("").display().to_string(), "").as_bytes()).to_string()[..8];
-    let keeps_path =
-        is_archived && founding.zip(config.archive.as_ref()).is_some_and(|(founding, archive)| founding.archive.path == archive.path);
+    // Without the founding, any path may be the old one.
+    let (path, keeps_path) = match founding.filter(|_| is_archived) {
+        Some(old) => (" and a new --path, or no bucket", config.archive.as_ref().is_some_and(|archive| archive.path == old.archive.path)),
+        None if is_founding_lost => (" and no bucket", config.archive.is_some()),
+        None => ("", false),
+    };
     if arguments.accept_data_loss.as_deref() != Some(code) || keeps_path {
-        let (path, kept) = (if is_archived { " and a new --path, or no bucket" } else { "" }, config.data_dir.join(salvage::KEPT));
+        let kept = config.data_dir.join(salvage::KEPT);
         return Err(format!(
             "{refusal}. To go on with what is left, start with --accept-data-loss {code}{path}: that keeps the damaged files in {}, and loses {loss}",
             kept.display()
         )
         .into());
     }
-    tracing::warn!("{}; accepting the loss of {loss}", found.join("; "));
+    tracing::warn!("{found}; accepting the loss of {loss}");
     salvage.replace_store(disk, identity, shards, is_scratch)?;
     disk.survey.damage().next().map_or(Ok(()), |damage| Err(format!("{damage}, right after the salvage: replace the disk").into()))
 }
 
-fn describe_loss(disk: &Disk, salvage: &Salvage, is_archived: bool) -> String {
-    let tablets = disk.survey.tablets.values().filter(|tablet| tablet.damage.is_some()).count();
+fn describe_loss(disk: &Disk, salvage: &Salvage, shards: &[Descriptor], bucket_loss: Option<&str>) -> String {
+    let tablets = shards.iter().filter(|descriptor| !salvage.has_sound_tablet(descriptor.shard)).count();
+    let may_lose_users = !salvage.knows_users() && (tablets > 0 || disk.survey.log.damage.is_some());
     let losses = [
         disk.survey.log.damage.is_some().then(|| salvage.log_loss()),
         (tablets > 0).then(|| {
             format!("the writes that only the damaged files of {tablets} shard(s) held (their keys may be missing, be older, or be back after a deletion)")
         }),
         disk.survey.identity_damage.is_some().then(|| "the folder's settings (it gets the newest feature level)".to_owned()),
-        is_archived.then(|| "the tie to its archive, which stays as it is".to_owned()),
+        may_lose_users.then(|| "perhaps its users and passwords, which have no sound copy (it may then let everybody in: check ACL LIST)".to_owned()),
+        bucket_loss.map(str::to_owned),
         Some("the history of its change stream, if it has one".to_owned()),
     ];
     losses.into_iter().flatten().collect::<Vec<_>>().join("; ")

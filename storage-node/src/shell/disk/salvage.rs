@@ -9,7 +9,7 @@
 //! Each shard keeps its tablet, and its entries up to the first that is lost.
 
 use super::{
-    Disk, FOUNDING_FILE, LOG_FOLDER, TABLETS_FOLDER,
+    Disk, FOUNDING_FILE, LOG_FOLDER, TABLETS_FOLDER, is_standalone,
     rebuild::Rebuild,
     survey::{Survey, record_of},
 };
@@ -18,6 +18,7 @@ use crate::{
     host::FIRST_GENERATION,
     shell::client::cluster_settings::stored_users,
 };
+use bytes::Bytes;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs::{self, File},
@@ -45,6 +46,8 @@ const SALVAGE: &str = "cannot salvage the store";
 pub struct Salvage {
     remains: LogRemains,
     shards: BTreeMap<ShardId, ShardSalvage>,
+    /// The users that the node has last known, if their file can be trusted.
+    users: Option<Bytes>,
 }
 
 struct ShardSalvage {
@@ -54,6 +57,7 @@ struct ShardSalvage {
     base: (u64, u64),
     /// The entries that are kept. They include `base`, or begin right after it.
     row: Range<u64>,
+    has_sound_tablet: bool,
 }
 
 impl Salvage {
@@ -68,6 +72,9 @@ impl Salvage {
                 Some(ReplicaRecord::Here { truncated_index, truncated_term, .. }) => (truncated_index, truncated_term),
                 _ => (Start::ORIGIN, Start::ORIGIN),
             };
+            // The survey compares no tablet with the records of a damaged log.
+            let has_sound_tablet =
+                tablet.zip(state).is_some_and(|(tablet, (applied, _))| tablet.damage.is_none() && applied.index >= base.0);
             if let Some((tablet, (applied, descriptor))) = tablet.zip(state) {
                 let peer = descriptor.stores.iter().find(|(_, store)| *store == disk.identity.store).map(|(peer, _)| *peer);
                 // The tablet counts unless it is that of a member which has left.
@@ -82,10 +89,21 @@ impl Salvage {
                     record = peer.filter(|_| !is_recorded).map(|peer| record_at(peer, tablet.generation, base)).or(record);
                 }
             }
-            let is_sole_voter = disk.is_standalone() || state.is_some_and(|(_, descriptor)| descriptor.stores.len() == 1);
-            shards.insert(shard, ShardSalvage { record, base, row: found.row_through(base, is_sole_voter) });
+            let is_sole_voter = is_standalone(&disk.identity) || state.is_some_and(|(_, descriptor)| descriptor.stores.len() == 1);
+            shards.insert(shard, ShardSalvage { record, base, row: found.row_through(base, is_sole_voter), has_sound_tablet });
         }
-        Ok(Salvage { remains, shards })
+        let unchecked = || stored_users::load_unchecked(&disk.data_dir).filter(|_| !disk.survey.log.is_marked);
+        Ok(Salvage { remains, shards, users: stored_users::load(&disk.data_dir).or_else(unchecked) })
+    }
+
+    /// Whether a shard's tablet is there, undamaged, and has applied what was cut from the log.
+    pub fn has_sound_tablet(&self, shard: ShardId) -> bool {
+        self.shards.get(&shard).is_some_and(|salvage| salvage.has_sound_tablet)
+    }
+
+    /// Whether the users stay even if their shard has lost them.
+    pub fn knows_users(&self) -> bool {
+        self.users.is_some()
     }
 
     /// The shards that have a record or a tablet, and the last entry that each keeps.
@@ -98,7 +116,7 @@ impl Salvage {
         let kept: u64 = self.shards.values().map(|shard| shard.row.end - 1 - shard.base.0).sum();
         let lost: usize = self.shards.iter().map(|(id, shard)| self.remains.shards[id].terms.range(shard.row.end..).count()).sum();
         format!(
-            "the writes that only the damaged part of the log held, and {lost} later log entries (the tablets and {kept} entries after them stay)"
+            "the writes that only the damaged part of the log held, and {lost} later log entries (the sound tablets and {kept} entries after them stay)"
         )
     }
 
@@ -106,7 +124,7 @@ impl Salvage {
     pub(super) fn replace_log(self, disk: &mut Disk) -> Result<(), EngineError> {
         let (folder, log) = self.copy_log(disk)?;
         let mut replicas = Vec::new();
-        for (&shard, ShardSalvage { record, base, row }) in &self.shards {
+        for (&shard, ShardSalvage { record, base, row, .. }) in &self.shards {
             let found = &self.remains.shards[&shard];
             let term_of = |index| if index == base.0 { base.1 } else { found.terms[&index] };
             let mut batch = ReplicaBatch { shard, cut_before: Some(row.end), ..ReplicaBatch::default() };
@@ -145,11 +163,11 @@ impl Salvage {
     ) -> Result<(), EngineError> {
         let (folder, log) = self.copy_log(disk)?;
         let (new, mut replicas) = (RocksTabletStore::new(&folder.join(TABLETS_FOLDER), disk.settings)?, Vec::new());
-        let (users, scratch) = (stored_users::load(&disk.data_dir), folder.join("scratch"));
+        let (users, scratch) = (self.users.as_deref(), folder.join("scratch"));
         for descriptor in &shards {
             let shard = descriptor.shard;
             let Some(ShardSalvage { base, row, .. }) = self.shards.get(&shard) else { continue };
-            let rebuild = Rebuild { descriptor, log: &log, base: *base, row: row.clone(), users: users.as_deref(), scratch: &scratch };
+            let rebuild = Rebuild { descriptor, log: &log, base: *base, row: row.clone(), users, scratch: &scratch };
             let applied = rebuild.run(&disk.tablets, disk.survey.tablets.get(&shard), &new)?;
             let record = record_at(descriptor.voters[0], FIRST_GENERATION, (applied.index, applied.term));
             let hard_state = HardState { term: applied.term, vote: 0, commit: applied.index };
@@ -157,6 +175,9 @@ impl Salvage {
             replicas.push(ReplicaBatch { shard, cut_before: Some(row.end), states, ..ReplicaBatch::default() });
         }
         remove_folder(&scratch)?;
+        if users.is_none() {
+            set_aside(&folder, Path::new(stored_users::TEXT))?;
+        }
         if !keeps_founding {
             set_aside(&folder, Path::new(FOUNDING_FILE))?;
         }
@@ -208,11 +229,13 @@ pub fn count(data_dir: &Path) -> u64 {
 /// Completes a salvage whose files were all made, and forgets any other.
 pub(super) fn finish(data_dir: &Path) -> Result<(), EngineError> {
     remove_folder(&data_dir.join(UNFINISHED))?;
-    let (new, kept) = (data_dir.join(FINISHED), data_dir.join(KEPT).join(count(data_dir).to_string()));
-    if !new.exists() || !kept.exists() {
+    let (new, kept) = (data_dir.join(FINISHED), data_dir.join(KEPT).join(count(data_dir).max(1).to_string()));
+    // This may be somebody else's folder. The mark of a new log is in one of two places.
+    if !new.exists() || ![new.as_path(), data_dir].iter().any(|folder| folder.join(LOG_FOLDER).with_extension("mark").exists()) {
         return Ok(());
     }
     let swap = || {
+        fs::create_dir_all(&kept)?;
         for entry in fs::read_dir(&new)?.collect::<io::Result<Vec<_>>>()? {
             let (old, found) = (data_dir.join(entry.file_name().to_string_lossy().replace('+', "/")), entry.metadata()?);
             if fs::exists(&old)? {

@@ -3,7 +3,7 @@
 //! The host removes the tablets that its log does not know, and RocksDB the files that its MANIFEST does not. So neither may see a log or a
 //! MANIFEST that has lost something.
 
-use super::LOG_FOLDER;
+use super::{LOG_FOLDER, is_standalone};
 use crate::descriptor::{APPLIED_KEY, Applied, DESCRIPTOR_KEY, Descriptor, ReplicaRecord};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,7 +15,9 @@ use strata_engine::{
     identity::Identity,
     log::{LogCheck, LogState, ShardOutline},
     tablet::{RocksTabletStore, TabletFamily, TabletStore},
+    tier::documents::{ClusterDocument, Document},
 };
+use strata_node_api::ArchiveClaim;
 use strata_raft_group::Start;
 
 /// What a data folder holds.
@@ -62,11 +64,16 @@ impl Survey {
                 (_, Some(&newest)) => {
                     let tablet = unrecorded.entry(shard).or_insert(TabletSurvey::take(store, shard, newest, 0));
                     let awaits_snapshot = matches!(record, Some(ReplicaRecord::Here { generation: 0, .. }));
-                    (!log.is_marked && !awaits_snapshot && tablet.has_served()).then(|| "the record".to_owned())
+                    // A record is written with the first entry at the latest, and by a standalone node before any client's write.
+                    let was_recorded = (tablet.has_served() && !is_restoring(identity))
+                        || (record.is_none() && outline.bounds.is_some())
+                        || (is_standalone(identity) && !log.has_first_file && tablet.state.is_some());
+                    (!log.is_marked && !awaits_snapshot && was_recorded).then(|| "the record".to_owned())
                 }
             };
-            let damage = |what| EngineError::damaged(&folder, format!("it lacks {what} of shard {shard}: a file is missing or was cut"));
-            log.damage = log.damage.or(lack.map(damage));
+            if let Some(what) = lack {
+                log.note_lack(shard, &what);
+            }
         }
         if log.damage.is_some() {
             tablets.append(&mut unrecorded);
@@ -113,6 +120,13 @@ impl TabletSurvey {
                 > descriptor.split.filter(|split| split.child == descriptor.shard).map_or(Start::ORIGIN, |split| split.point.index)
         })
     }
+}
+
+/// Whether the store belongs to a restore that has served nobody yet. Its tablets begin with the applied index of their source.
+fn is_restoring(identity: &Identity) -> bool {
+    !identity.is_published
+        && serde_json::from_value::<ArchiveClaim>(identity.archive.clone())
+            .is_ok_and(|claim| ClusterDocument::decode(claim.document.as_bytes()).is_ok_and(|first| first.parent.is_some()))
 }
 
 pub(super) fn record_of(outline: &ShardOutline) -> Option<ReplicaRecord> {

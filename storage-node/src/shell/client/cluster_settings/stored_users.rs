@@ -3,14 +3,21 @@
 use bytes::Bytes;
 use std::{fs, io, path::Path};
 use strata_engine::{small_file, tier::documents::Digest};
+use strata_kv::acl::Users;
 
-const TEXT: &str = "users";
+/// The name of their file.
+pub const TEXT: &str = "users";
 const CHECKSUM: &str = "users.sha256";
 
 /// None if they are damaged or missing, or a crash came between the two files.
 pub fn load(data_dir: &Path) -> Option<Bytes> {
     let text = fs::read(data_dir.join(TEXT)).unwrap_or_default();
     (fs::read_to_string(data_dir.join(CHECKSUM)).ok()? == Digest::of(&text).to_string()).then(|| text.into())
+}
+
+/// What an older build has left, which keeps no checksum; none unless it parses.
+pub fn load_unchecked(data_dir: &Path) -> Option<Bytes> {
+    fs::read(data_dir.join(TEXT)).ok().filter(|text| Users::parse(text).is_ok()).map(Bytes::from)
 }
 
 /// Stores them unless they are there already.
