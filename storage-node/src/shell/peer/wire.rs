@@ -59,9 +59,7 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
         PeerMessage::VolumesBehind { archived_until_ms } => {
             Kind::VolumesBehind(proto::VolumesBehind { archived_until_ms, is_taken_over: None })
         }
-        PeerMessage::Fenced(fence) => {
-            Kind::VolumesBehind(proto::VolumesBehind { archived_until_ms: 0, is_taken_over: Some(fence == Fence::TakenOver) })
-        }
+        PeerMessage::Fenced(fence) => Kind::Fenced(proto::Fenced { is_taken_over: fence == Fence::TakenOver }),
         PeerMessage::CheckpointAsk { shard, number, min_index } => {
             Kind::CheckpointAsk(proto::CheckpointAsk { shard: shard.0, number, min_index })
         }
@@ -128,8 +126,10 @@ pub fn from_wire(message: proto::Message) -> Option<PeerMessage> {
             PeerMessage::Archived { shard: ShardId(archived.shard), index: archived.index, hlc: Hlc::from_u64(archived.hlc) }
         }
         Kind::ArchiveEnds(told) => PeerMessage::ArchiveEnds { ends: told.ends.into_iter().map(end_from_wire).collect() },
-        Kind::VolumesBehind(proto::VolumesBehind { is_taken_over: Some(true), .. }) => PeerMessage::Fenced(Fence::TakenOver),
-        Kind::VolumesBehind(proto::VolumesBehind { is_taken_over: Some(false), .. }) => PeerMessage::Fenced(Fence::Superseded),
+        Kind::Fenced(proto::Fenced { is_taken_over })
+        | Kind::VolumesBehind(proto::VolumesBehind { is_taken_over: Some(is_taken_over), .. }) => {
+            PeerMessage::Fenced(if is_taken_over { Fence::TakenOver } else { Fence::Superseded })
+        }
         Kind::VolumesBehind(told) => PeerMessage::VolumesBehind { archived_until_ms: told.archived_until_ms },
         Kind::CheckpointAsk(ask) => PeerMessage::CheckpointAsk { shard: ShardId(ask.shard), number: ask.number, min_index: ask.min_index },
         Kind::CheckpointAnswer(told) => {
@@ -337,6 +337,15 @@ mod tests {
             |time_ms| from_wire(proto::Message { kind: Some(Kind::Standing(proto::Standing { time_ms, ..Default::default() })) });
         assert!(standing(None).is_some() && standing(Some(1_700_000_000_000)).is_some());
         assert_eq!(standing(Some(WALL_MS_END)), None);
+    }
+
+    #[test]
+    fn a_fence_is_not_sent_as_the_message_that_halts_older_builds() {
+        for message in [Fence::TakenOver, Fence::Superseded].map(PeerMessage::Fenced) {
+            let sent = to_wire(message.clone());
+            assert!(!matches!(sent.kind, Some(Kind::VolumesBehind(_))));
+            assert_eq!(from_wire(sent), Some(message));
+        }
     }
 
     #[test]
