@@ -20,7 +20,7 @@ pub use ends::LogEnds;
 use super::{
     Answered, Call, CallId,
     archive::{archive_missing, object_missing},
-    documents::{ClusterDocument, ParentReference, Seal},
+    documents::{Beat, ClusterDocument, ParentReference, Seal},
     layout::{LifeId, Name},
     log_object::LogPlace,
     reader::{Object, Task},
@@ -73,6 +73,8 @@ pub struct Finding {
     pub seals: Vec<Seal>,
     /// Where the archive ends. Each leader must find that in its log.
     pub ends: LogEnds,
+    /// The last heartbeat, unless it is absent or damaged.
+    pub beat: Option<Beat>,
 }
 
 /// One audit. It only reads.
@@ -124,7 +126,7 @@ async fn audit(source: &Source, subject: &Subject) -> Verdict {
 async fn examine(source: &Source, subject: &Subject, is_uploaded: bool) -> Result<Finding, ObjectError> {
     let agreed = &subject.agreed;
     let before = async { if agreed.number > 0 { source.cluster(agreed.number - 1).await } else { Object::Absent } };
-    let (before, beating, lost) = join3(before, source.beating_life(), lost_object(source, subject)).await;
+    let (before, beat, lost) = join3(before, source.beat(), lost_object(source, subject)).await;
     if !planted(Mistake::StoreTrusted) {
         // A leader that published into an older copy would make it look current.
         if !is_uploaded && matches!(before, Object::Absent) && (subject.is_published || agreed.number > 0) {
@@ -134,11 +136,12 @@ async fn examine(source: &Source, subject: &Subject, is_uploaded: bool) -> Resul
             return Err(object_missing(&source.at.place, &source.at.path, &key));
         }
     }
-    let before = before.whole();
+    let (before, beating) = (before.whole(), beat.as_ref().map(|beat| beat.life));
     let (lives, mut earlier) = (agreed.life_ids(), before.as_ref().map(ClusterDocument::life_ids).unwrap_or_default());
     earlier.extend(beating.filter(|life| !lives.contains(life) && agreed.seals().iter().all(|seal| seal.life != *life)));
     let is_settled = if agreed.number == 0 { earlier.is_empty() } else { before.is_some() && lives == earlier };
     let mut ends = subject.ends.clone().unwrap_or_default();
+    agreed.sealed_ends().into_iter().for_each(|(shard, end)| ends.note(shard, end));
     if subject.ends.is_none() || !is_settled {
         let old_seals = before.as_ref().map(ClusterDocument::seals).unwrap_or_default();
         let sealed = agreed.seals().into_iter().filter(|seal| !old_seals.contains(seal)).map(|seal| (seal.life, seal.objects));
@@ -152,7 +155,7 @@ async fn examine(source: &Source, subject: &Subject, is_uploaded: bool) -> Resul
     }
     let left: BTreeSet<LifeId> = &earlier - &lives;
     let seals = left.iter().map(|life| Seal { life: *life, objects: ends.objects[life] }).collect();
-    Ok(Finding { is_uploaded, is_settled, replaces_all: !left.is_empty() && left == earlier, seals, ends })
+    Ok(Finding { is_uploaded, is_settled, replaces_all: !left.is_empty() && left == earlier, seals, ends, beat })
 }
 
 /// The key of the store's last log object, if the bucket should have it and does not.

@@ -10,7 +10,7 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 use strata_engine::tier::{
-    archive::{Archive, ArchiveMemory, ArchiveSettings, Fence, Position},
+    archive::{Archive, ArchiveEvent, ArchiveMemory, ArchiveSettings, Fence, Position},
     documents::ClusterDocument,
     layout::LifeId,
 };
@@ -91,6 +91,8 @@ impl Archiver {
             Some(open) if open.claim.document == claim.document => {
                 open.claim = claim;
                 open.publication.begin_anew();
+                // The new claim may have to watch this cluster's own heartbeat.
+                self.tell(ArchiveEvent::LeadsBeat(false));
             }
             _ => {
                 (self.state.first, self.state.refuses_writes, self.state.behind_until_ms) = (Some(first.clone()), false, None);

@@ -55,7 +55,7 @@ impl Archiver {
     /// Goes on with the claim and the documents, if this node leads the first shard.
     pub(super) fn run_publication<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
         let (first, now_ms) = (cx.shards.first_shard_led(), cx.env.now.monotonic_ms);
-        let is_behind = self.state.is_behind();
+        let (is_behind, lacks_leader) = (self.state.is_behind(), first.is_some() && self.lacks_remote_leader(&cx.view()));
         let Some(open) = self.open().filter(|_| !is_behind) else { return };
         let Some(first) = first else {
             if open.publication.state != ClaimState::Elsewhere {
@@ -64,6 +64,9 @@ impl Archiver {
             }
             return;
         };
+        if lacks_leader {
+            open.publication.leaderless_ms = now_ms;
+        }
         match open.publication.state {
             ClaimState::Elsewhere => {
                 open.publication.state = ClaimState::Claiming;
@@ -75,6 +78,7 @@ impl Archiver {
             ClaimState::Taken if open.has_lost_path() && open.publication.may_claim_again(now_ms) => {
                 // A late request of a predecessor may have put its name back. Whoever really lives there is seen by its beat.
                 open.publication.begin_anew();
+                self.tell_beat(false);
             }
             ClaimState::Taken => {
                 if open.publication.takeover.is_some() {
@@ -142,6 +146,10 @@ impl Archiver {
                     if is_published {
                         return;
                     }
+                }
+                // The bucket still names this process, so the heartbeats were those of this cluster's own nodes, which write one as they start.
+                TakeoverEffect::Refused(Refusal::OwnerLives { .. }) if self.may_write_objects() => {
+                    return self.open().into_iter().for_each(|open| open.publication.begin_anew());
                 }
                 TakeoverEffect::Refused(refusal) => {
                     if let Some(open) = self.open() {
@@ -239,10 +247,17 @@ impl Archiver {
         }
     }
 
-    /// Whether the audited document may go ahead: it keeps some of the processes, or the volumes have what those archived.
+    /// Whether the audited document may go ahead: it replaces no other copy of the volumes, or the volumes have what that archived.
     fn may_replace<T>(&self, cx: &ArchiveContext<'_, T>) -> bool {
-        let Some(audited) = self.open.as_ref().and_then(|open| open.publication.audited.as_ref()) else { return false };
-        !audited.finding.replaces_all || self.seems_current(&cx.view(), cx.env.now.monotonic_ms - audited.ends_ms)
+        let Some(Publication { audited: Some(audited), leaderless_ms, .. }) = self.open.as_ref().map(|open| &open.publication) else {
+            return false;
+        };
+        let now_ms = cx.env.now.monotonic_ms;
+        // A peer that was left out while it was not heard goes on uploading, so the archive would never stand still.
+        let is_peer = |life: LifeId| self.lives.iter().any(|(store, known)| *known == life && cx.node.is_heard(*store));
+        !audited.finding.replaces_all
+            || audited.finding.seals.iter().any(|seal| is_peer(seal.life))
+            || self.seems_current(&cx.view(), now_ms - audited.ends_ms, now_ms - *leaderless_ms)
     }
 
     /// Begins an audit of the agreed document, or goes on with the one under way.
@@ -408,6 +423,9 @@ impl Archiver {
         let audited = self.open.as_ref()?.publication.audited.as_ref()?;
         let (last, seals, is_settled) = (audited.document.clone(), audited.finding.seals.clone(), audited.finding.is_settled);
         let mut next = ClusterDocument { number: last.number + 1, ..ClusterDocument::clone(&last) };
+        if audited.finding.replaces_all {
+            next.seal_ends(&self.unproven_ends(&cx.view()));
+        }
         self.describe_tables(cx, first, &mut next);
         let own = (cx.node.identity.store, LifeId(cx.node.life));
         // A node that is not heard may have restarted, and its registered life must not be replaced by an older one.
@@ -449,48 +467,4 @@ fn agreed_document<T>(cx: &ArchiveContext<'_, T>) -> Option<Agreed> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::host::{
-        TierSettings,
-        testing::{add_bucket, host_with_voters},
-    };
-    use strata_engine::{
-        identity::Membership,
-        tier::{Place, archive::WhenFull, layout::Layout},
-    };
-    use strata_node_api::ArchiveClaim;
-
-    #[test]
-    fn a_document_that_arrives_between_two_terms_as_leader_is_no_sign_of_old_volumes() {
-        let text = include_str!("../../../engine/testdata/format/v1/cluster.json");
-        let ClusterDocument { cluster, incarnation, .. } = ClusterDocument::decode(text.as_bytes()).expect("it is a fixture");
-        let mut host = host_with_voters(3);
-        host.join(Membership { cluster, incarnation });
-        add_bucket(
-            &mut host,
-            TierSettings {
-                place: Place { store: "store".to_owned(), bucket: "bucket".to_owned() },
-                layout: Layout::new("shop").expect("it is a path"),
-                flush_interval_ms: 1_000,
-                local_log_bound_bytes: 1 << 20,
-                when_full: WhenFull::RefuseWrites,
-                checkpoint_interval_ms: None,
-                checkpoint_log_objects: u64::MAX,
-                part_bytes: 1 << 20,
-                cold_after_ms: None,
-                read_only: false,
-            },
-        );
-        let (namespace_uid, kv_cluster_uid, document) = (String::new(), String::new(), text.to_owned());
-        let claim = ArchiveClaim { namespace_uid, kv_cluster_uid, may_continue: true, gone: None, retire: Vec::new(), document };
-        host.open_archive(claim);
-
-        // It asked as the leader, and is a follower now.
-        let (archiver, mut cx) = host.archiver_mut();
-        let document = archiver.open().expect("it was opened").first.clone();
-        archiver.on_verdict(&mut cx, document, Verdict::Superseded);
-        let publication = &archiver.open().expect("it was opened").publication;
-        assert!(!publication.is_in_doubt() && publication.may_ask(0), "at {:?}", publication.stage);
-    }
-}
+mod tests;

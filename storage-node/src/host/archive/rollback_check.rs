@@ -29,13 +29,16 @@ use strata_base::{ShardId, rfc3339};
 use strata_engine::tier::{
     Cut,
     archive::{ArchiveEvent, Fence},
+    layout::Name,
+    limits::BEAT_PERIOD_MS,
 };
 use strata_node_api::{ClaimState, ObjectProblem};
 
-/// Maximum time for which a cluster document waits until a local replica has the end of the archive, in milliseconds. Its shard may lack a quorum.
-const LOCAL_COMPARISON_MILLIS_MAX: u64 = 30_000;
+/// Maximum time for which a cluster document waits for comparisons while the archive stands still, in milliseconds: a shard may lack a
+/// quorum for good. A copy that runs writes a heartbeat in that time.
+const COMPARISON_MILLIS_MAX: u64 = BEAT_PERIOD_MS * 3 / 2;
 
-/// How long it waits for an objection from a shard without a local replica, in milliseconds: an election, and gossip both ways.
+/// How long it waits for an objection from a shard without a local replica, in milliseconds: a round of its quorum, and gossip both ways.
 const REMOTE_COMPARISON_MILLIS: u64 = 5_000;
 
 /// Where the archive ends, as far as this node was told.
@@ -48,14 +51,33 @@ pub(crate) struct Ends {
 }
 
 impl Archiver {
-    /// Whether the volumes seem to continue the archive, whose end has been known for `waited_ms`. Each leader checks its own shard before it
-    /// uploads. This only keeps an outdated copy from stopping the cluster that runs.
-    pub(super) fn seems_current<T>(&self, cx: &ArchiveView<'_, T>, waited_ms: u64) -> bool {
-        let mut ends = self.open.iter().flat_map(|open| &open.ends).flat_map(|ends| &ends.entries);
-        ends.all(|(shard, end)| match cx.shards.status(*shard) {
-            Some(replica) => waited_ms >= LOCAL_COMPARISON_MILLIS_MAX || self.holds(cx, replica, *end) == Some(true),
-            None => waited_ms >= REMOTE_COMPARISON_MILLIS || cx.node.is_dropped(*shard),
-        })
+    /// Whether the volumes seem to continue the archive, which has stood still for `still_ms`. Shards without a local replica have had leaders for
+    /// `led_ms`. Each leader checks its own shard before it uploads. This only keeps an outdated copy from stopping the cluster that runs.
+    pub(super) fn seems_current<T>(&self, cx: &ArchiveView<'_, T>, still_ms: u64, led_ms: u64) -> bool {
+        let is_current = |(shard, end): (ShardId, Cut)| match cx.shards.status(shard) {
+            Some(replica) => self.holds(cx, replica, end) == Some(true),
+            None => still_ms.min(led_ms) >= REMOTE_COMPARISON_MILLIS || cx.node.is_dropped(shard),
+        };
+        still_ms >= COMPARISON_MILLIS_MAX || self.known_ends().all(is_current)
+    }
+
+    /// Whether a shard that only other nodes can compare has no leader to do so.
+    pub(super) fn lacks_remote_leader<T>(&self, cx: &ArchiveView<'_, T>) -> bool {
+        let is_led = |shard| cx.node.routes.by_shard(shard).and_then(|route| route.leader).is_some_and(|store| cx.node.is_heard(store));
+        self.known_ends().any(|(shard, _)| cx.shards.status(shard).is_none() && !cx.node.is_dropped(shard) && !is_led(shard))
+    }
+
+    /// The ends of the archive that no local replica has applied.
+    pub(super) fn unproven_ends<T>(&self, cx: &ArchiveView<'_, T>) -> Vec<(ShardId, Cut)> {
+        let is_unproven = |&(shard, end): &(ShardId, Cut)| match cx.shards.status(shard) {
+            Some(replica) => replica.applied.index < end.index || self.holds(cx, replica, end) != Some(true),
+            None => !cx.node.is_dropped(shard),
+        };
+        self.known_ends().filter(is_unproven).collect()
+    }
+
+    fn known_ends(&self) -> impl Iterator<Item = (ShardId, Cut)> {
+        self.open.iter().flat_map(|open| &open.ends).flat_map(|ends| &ends.entries).map(|(shard, end)| (*shard, *end))
     }
 
     /// Has every leader on this node ask its quorum again, and returns the version that the answers will name.
@@ -102,6 +124,12 @@ impl Archiver {
             Some(true) => {
                 self.compared.insert(shard, version);
                 self.inbox.extend(open.is_registered.then_some(ArchiveEvent::Compared { shard }));
+                // An earlier process has archived writes that are later than all in the bucket, so this may be an incomplete copy of it.
+                let (archived, bucket_ms) = (replica.archived, last_write_ms(ends.entries.values()));
+                let is_missing = bucket_ms > 0 && (bucket_ms + 1..cx.env.started.wall_ms).contains(&archived.hlc.millis());
+                if is_missing && replica.checkpoint_document().is_none_or(|last| last.at.hlc < archived.hlc) {
+                    self.force_checkpoint(shard, archived.index);
+                }
             }
             Some(false) => {
                 let until_ms = last_write_ms(ends.entries.values());
@@ -169,9 +197,13 @@ impl Archiver {
             Fence::TakenOver => "ForeignOwner",
             Fence::Superseded => "VolumesBehind",
         };
-        let message = match self.state.behind_until_ms.filter(|ms| *ms > 0) {
-            Some(until_ms) => format!("{fence}. The archive holds later writes, up to {}", rfc3339(until_ms)),
-            None => fence.to_string(),
+        let message = match (self.state.behind_until_ms.filter(|ms| *ms > 0), open.publication.superseded_document()) {
+            (Some(until_ms), _) => format!("{fence}. The archive holds later writes, up to {}", rfc3339(until_ms)),
+            (None, Some(number)) => {
+                let key = self.settings.layout.key(Name::Cluster(open.first.incarnation, number));
+                format!("{fence}. The last cluster document of these volumes is {key}")
+            }
+            (None, None) => fence.to_string(),
         };
         let is_found = self.state.is_behind() || open.own_fence().or(open.told_fence).is_some();
         Some(ObjectProblem {

@@ -41,7 +41,8 @@ pub fn archive_missing(place: &Place, layout: &Layout) -> ObjectError {
     ObjectError::new(ErrorClass::NotFound, message)
 }
 
-/// The same, with the object by which that was noticed.
+/// The same, with the log object by which that was noticed.
 pub(crate) fn object_missing(place: &Place, layout: &Layout, key: &str) -> ObjectError {
-    ObjectError::new(ErrorClass::NotFound, format!("{key} is missing, so {}", archive_missing(place, layout).message))
+    let remedy = "If this log object is lost for good, put any small file under its key, and then make a backup";
+    ObjectError::new(ErrorClass::NotFound, format!("{key} is missing, so {}. {remedy}", archive_missing(place, layout).message))
 }

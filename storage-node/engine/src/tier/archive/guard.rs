@@ -220,6 +220,8 @@ impl Guard {
             (Probe::LastObject, Some(_)) => return Ok(Outcome::Passed),
             // The answer is about an earlier document or object.
             _ if self.request(settings, probe).is_none_or(|request| request.key() != key) => return Ok(Outcome::AskAgain),
+            // The cluster document stood in for a log object.
+            (Probe::LastObject, None) if !matches!(settings.layout.parse(key), Ok(Name::Log(..))) => false,
             (Probe::LastObject, None) => return Ok(Outcome::Refused(object_missing(&settings.place, &settings.layout, key))),
             (Probe::SameDocument, found) => {
                 found.map(Response::into_bytes).as_ref() == self.registration.newest().map(|named| &named.checksum)

@@ -108,7 +108,9 @@ impl Registration {
 
     fn read_newest(&mut self, settings: &ArchiveSettings, key: &str, bytes: Option<Bytes>) {
         match (bytes.map(|bytes| (ClusterDocument::decode(&bytes), bytes)), &self.named_in) {
-            (Some((Err(error), _)), _) => self.error = Some(ObjectError::damaged(key, error)),
+            (Some((Err(error), _)), _) => {
+                self.error = Some(ObjectError::damaged(key, format!("{error}; delete it, and the cluster uploads it again")))
+            }
             (Some((Ok(document), bytes)), _) if document.names(settings.life) => {
                 let checksum = Bytes::copy_from_slice(&bytes[bytes.len().saturating_sub(CHECKSUM_BYTES)..]);
                 (self.named_in, self.refusal) = (Some(Named { document, checksum }), None);

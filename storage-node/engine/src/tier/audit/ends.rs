@@ -32,11 +32,16 @@ impl LogEnds {
             self.objects.insert(*life, objects);
             for run in footers.iter().flat_map(|footer| &footer.runs) {
                 let end = Cut { fork_epoch: run.fork_epoch, index: run.last, term: run.last_term, hlc: run.last_hlc };
-                let known = self.entries.entry(run.shard).or_insert(end);
-                if (known.fork_epoch, known.index) < (end.fork_epoch, end.index) {
-                    *known = end;
-                }
+                self.note(run.shard, end);
             }
+        }
+    }
+
+    /// The archived log of a shard reaches at least this far.
+    pub(super) fn note(&mut self, shard: ShardId, end: Cut) {
+        let known = self.entries.entry(shard).or_insert(end);
+        if (known.fork_epoch, known.index) < (end.fork_epoch, end.index) {
+            *known = end;
         }
     }
 }

@@ -4,13 +4,14 @@ use crate::{
     tier::{
         Entry,
         archive::{Archive, ArchiveEffect, ArchiveEvent, ArchiveSettings, Position, WhenFull},
-        documents::{Beat, Document, LifeDocument},
+        documents::{Document, LifeDocument},
+        history::{Found, History, Query},
         limits::{ENDS_OBJECTS_READ, SEALS_MAX},
         restore::{Options, Target},
         testing::{INCARNATION, Simulated, World, at, cut, entries, entry, layout, owner, place},
     },
 };
-use strata_base::{ShardId, StoreId};
+use strata_base::{Hlc, ShardId, StoreId};
 
 mod twins;
 
@@ -151,4 +152,37 @@ fn a_document_keeps_the_latest_seals_of_processes_that_it_does_not_name() {
     assert!(registering(&one, 1, &[]).settings.is_empty());
     let many = (2..300).fold(one, |last, life| registering(&last, life + 1, &[seal(life)])).seals();
     assert_eq!((many.len(), many.last()), (SEALS_MAX, Some(&seal(299))));
+}
+
+#[test]
+fn a_sealed_end_is_compared_when_its_log_is_no_longer_read() {
+    let (world, mut first) = archive(2);
+    first.seal_ends(&[(SHARD, cut(0, 2))]);
+    let stored = serde_json::json!([["0000000000000007", {"forkEpoch": 0, "index": 2, "term": 1, "hlc": 131_072_000}]]);
+    assert_eq!(first.settings["sealedEnds"], stored, "this is a stored format");
+    let last = (2..5).fold(first, |last, life| publish(&world, registering(&last, life, &[])));
+    assert_eq!(finding(verdict(&world, subject(&last))).ends.entries.get(&SHARD), Some(&cut(0, 2)));
+}
+
+/// What a change stream reads behind entry 2.
+fn streamed(world: &World, last: u64) -> Option<Vec<Found>> {
+    let (mut history, after) = (History::new(at(1)), Hlc::from_millis(2_000));
+    history.ask(after, vec![Query { shard: SHARD, fork_epoch: 0, after, index: Some(2), last, bytes: u64::MAX }]);
+    let mut calls = history.step(0, None);
+    while let Some(Call { id, request, .. }) = calls.pop() {
+        calls.extend(history.step(0, Some((id, world.bucket.answer(0, request).result))));
+    }
+    history.take_found()
+}
+
+#[test]
+fn a_change_stream_reads_a_late_upload_only_where_it_fills_a_hole() {
+    for (last, mut expected) in [(3, Vec::new()), (5, entries(3, 4))] {
+        let (world, first) = archive(4);
+        publish(&world, registering(&first, 2, &[Seal { life: LifeId(1), objects: 2 }]));
+        let of_successor = entry(last, 9_000, "another");
+        world.put_log(1, 2, 0, &[(SHARD.0, 0, vec![of_successor.clone()])]);
+        expected.push(of_successor);
+        assert_eq!(streamed(&world, last), Some(vec![Found::Entries(last, expected)]));
+    }
 }

@@ -7,12 +7,15 @@
 
 use super::ClusterDocument;
 use crate::tier::{
+    Cut,
     layout::LifeId,
     limits::{LOG_UPLOADS_MAX, SEALS_MAX},
 };
 use serde::{Deserialize, Serialize};
+use strata_base::ShardId;
 
 const SETTING: &str = "seals";
+const ENDS_SETTING: &str = "sealedEnds";
 
 /// The end of the log of one process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +34,19 @@ impl Seal {
 }
 
 impl ClusterDocument {
+    /// Where shards ended when all processes were last replaced, if the leader could not compare them itself. Later audits do not read those logs.
+    pub fn sealed_ends(&self) -> Vec<(ShardId, Cut)> {
+        self.settings.get(ENDS_SETTING).and_then(|ends| Vec::<(ShardId, Cut)>::deserialize(ends).ok()).unwrap_or_default()
+    }
+
+    /// Replaces [`ClusterDocument::sealed_ends`].
+    pub fn seal_ends(&mut self, ends: &[(ShardId, Cut)]) {
+        match ends {
+            [] => self.settings.remove(ENDS_SETTING),
+            ends => self.settings.insert(ENDS_SETTING.to_owned(), serde_json::json!(ends)),
+        };
+    }
+
     /// The latest seals, oldest first. A process that is registered again has none.
     pub fn seals(&self) -> Vec<Seal> {
         let mut seals = self.settings.get(SETTING).and_then(|seals| Vec::<Seal>::deserialize(seals).ok()).unwrap_or_default();

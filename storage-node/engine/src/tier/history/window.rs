@@ -71,6 +71,8 @@ struct Log {
     anchor: Option<u64>,
     /// The runs that reach beyond it, by their last and first index.
     runs: BTreeMap<(u64, u64), (LogPlace, RunSummary)>,
+    /// Those behind a seal. They may hold writes of another copy of the volumes, so they only fill holes.
+    late: Vec<(LogPlace, RunSummary)>,
 }
 
 impl Log {
@@ -80,6 +82,7 @@ impl Log {
         while let Some(first) = self.runs.first_entry().filter(|first| Some(first.key().0) <= self.anchor) {
             first.remove();
         }
+        self.late.retain(|(_, run)| Some(run.last) > self.anchor);
     }
 }
 
@@ -185,9 +188,32 @@ impl Window {
                 },
             };
             if !self.make_room(&past) || !self.read_more(until_ms.saturating_add(NEAR_MS)).await {
-                return otherwise;
+                // Only a patient search knows that no other process has archived the missing entries.
+                let is_filled = patience_ms > 0 && matches!(otherwise, Search::Hole(_)) && self.fill_holes(&past);
+                if !is_filled {
+                    return otherwise;
+                }
             }
         }
+    }
+
+    /// Admits the late runs that end in a hole, as a restore does. Returns whether there were any.
+    fn fill_holes(&mut self, past: &[Stretch]) -> bool {
+        let seals = self.found().newest().map(ClusterDocument::seals).unwrap_or_default();
+        let mut is_filled = false;
+        for (_, log) in self.logs.iter_mut().filter(|((shard, _), _)| past.iter().any(|stretch| stretch.shard == *shard)) {
+            // The process that was sealed last goes first.
+            log.late.sort_by_key(|(object, _)| seals.iter().position(|seal| seal.life == object.life));
+            while let Some((object, run)) = log.late.pop() {
+                let next_first = log.runs.range((run.last, 0)..).map(|((_, first), _)| *first).min();
+                if next_first.is_some_and(|first| first > run.last) {
+                    log.runs.insert((run.last, run.first), (object, run));
+                    is_filled = true;
+                }
+            }
+            log.prune(self.position);
+        }
+        is_filled
     }
 
     /// The logs that make up a shard's past, each with the last index before it and its own last one.
@@ -249,14 +275,15 @@ impl Window {
             for item in items {
                 let LogItem::Whole(footer, _) = item else { continue };
                 life.position_ms = oldest_ms(&footer.runs).unwrap_or(life.position_ms);
-                // It may hold writes of another copy of the volumes.
-                if seals.iter().any(|seal| seal.is_late(footer.at.life, footer.at.seq)) {
-                    continue;
-                }
+                let is_late = seals.iter().any(|seal| seal.is_late(footer.at.life, footer.at.seq));
                 for run in footer.runs {
                     self.reached_ms = self.reached_ms.max(run.last_hlc.millis());
                     let log = self.logs.entry((run.shard, run.fork_epoch)).or_default();
-                    log.runs.insert((run.last, run.first), (footer.at, run));
+                    if is_late {
+                        log.late.push((footer.at, run));
+                    } else {
+                        log.runs.insert((run.last, run.first), (footer.at, run));
+                    }
                     log.prune(self.position);
                 }
             }

@@ -160,7 +160,7 @@ impl Source {
             }
         }
         // A document that cannot be read may be the only one to name a life. So may one that a copy of the volumes has overwritten.
-        if !is_complete || self.beating_life().await.is_some_and(|life| !lives.contains(&life)) {
+        if !is_complete || self.beat().await.is_some_and(|beat| !lives.contains(&beat.life)) {
             lives.extend(self.listed_lives().await);
         }
         lives

@@ -53,10 +53,10 @@ impl Source {
         Object::Whole(ClusterDocument { parent: document.parent.map(|parent| parent.read_in(&self.at.place)), ..document })
     }
 
-    /// The process that wrote the last heartbeat. Nothing needs a damaged one, and the next one replaces it.
-    pub(crate) async fn beating_life(&self) -> Option<LifeId> {
+    /// The last heartbeat. Nothing needs a damaged one, and the next one replaces it.
+    pub(crate) async fn beat(&self) -> Option<Beat> {
         let response = self.reader.ask(&self.at.place, Request::get(self.key(Name::Beat(self.at.incarnation)))).await?;
-        Beat::decode(&response.into_bytes()).ok().map(|beat| beat.life)
+        Beat::decode(&response.into_bytes()).ok()
     }
 
     pub(crate) async fn checkpoint(&self, shard: ShardId, number: u64) -> Object<CheckpointDocument> {

@@ -28,6 +28,8 @@ pub(crate) struct Publication {
     pub(super) is_named: bool,
     /// The last audit that passed.
     pub(super) audited: Option<Audited>,
+    /// When a shard that only other nodes can compare with the archive was last seen without a leader.
+    pub(super) leaderless_ms: u64,
     /// The last audit found a foreign document. A later leader may have written it, so it counts only once a quorum has confirmed this one.
     pub(super) doubt: Option<Doubt>,
     /// Why this leader has the cluster refuse writes.
@@ -50,7 +52,7 @@ pub(super) struct Audited {
     pub(super) document: Arc<ClusterDocument>,
     pub(super) finding: Finding,
     pub(super) finished_ms: u64,
-    /// Since when audits have found this end of the archive.
+    /// Since when audits have found this end of the archive, and this heartbeat.
     pub(super) ends_ms: u64,
 }
 
@@ -143,7 +145,8 @@ impl Publication {
 
     pub(super) fn pass_audit(&mut self, now_ms: u64, document: Arc<ClusterDocument>, finding: Finding) {
         let same_ends = self.audited.as_ref().filter(|last| last.finding.ends.entries == finding.ends.entries);
-        let ends_ms = same_ends.map_or(now_ms, |last| last.ends_ms);
+        let has_same_beat = |last: &&Audited| last.finding.beat.as_ref().zip(finding.beat.as_ref()).is_none_or(|(old, new)| old == new);
+        let ends_ms = same_ends.filter(has_same_beat).map_or(now_ms, |last| last.ends_ms);
         // A failure to upload the document stands until it is there.
         if finding.is_uploaded || self.sent != Some(document.number) {
             self.failure = None;
@@ -160,6 +163,11 @@ impl Publication {
 
     pub(crate) fn is_in_doubt(&self) -> bool {
         self.doubt.is_some()
+    }
+
+    /// The number of the last agreed document, if the bucket has a foreign one in its place or behind it.
+    pub(crate) fn superseded_document(&self) -> Option<u64> {
+        self.doubt.as_ref().map(|doubt| doubt.number)
     }
 
     pub(crate) fn has_read_ends(&self) -> bool {

@@ -15,6 +15,8 @@ pub(super) fn patience(request: &Request) -> Option<Duration> {
     let bytes = match request {
         // A copy that lands late must change nothing, and only these two objects are ever overwritten.
         Request::Put { key, .. } if key.ends_with("/OWNER") || key.ends_with("/BEAT") => return None,
+        // A late copy would bring back a cluster document that was withdrawn.
+        Request::Put { key, .. } if key.rsplit('/').nth(1) == Some("cluster") => return None,
         Request::Put { bytes, .. } => bytes.len() as u64,
         Request::Get { range: Range::From { length, .. } | Range::Last(length), .. } => *length,
         // Every upload of log waits for these.
@@ -65,6 +67,13 @@ mod tests {
             }
         };
         (matches!(timeout(deadline, hedged(Duration::from_millis(1), &spare, ask)).await, Ok(Ok(_))), sent.get())
+    }
+
+    #[test]
+    fn a_cluster_document_is_put_only_once() {
+        let is_hedged = |key: &str| patience(&Request::put(key.to_owned(), bytes::Bytes::new())).is_some();
+        assert!(!is_hedged("shop/01/cluster/02.json"));
+        assert!(is_hedged("shop/cluster/01/log/02/03"));
     }
 
     #[tokio::test]

@@ -1,0 +1,249 @@
+//! A node that leads the first shard, beside a bucket in memory. `cluster/0` names only an earlier process.
+
+use super::*;
+use crate::{
+    clock::Moment,
+    host::{
+        Effect, Event, Host, TierSettings,
+        testing::{add_bucket, host_with_voters},
+    },
+};
+use strata_base::{Hlc, IncarnationId, StoreId};
+use strata_engine::{
+    identity::Membership,
+    objects::{MemoryObjects, SimulatedObjects},
+    tier::{
+        Cut, Entry, Place,
+        archive::WhenFull,
+        documents::Beat,
+        layout::Layout,
+        log_object::{self, LogPlace, Run},
+    },
+};
+use strata_node_api::ArchiveClaim;
+
+const INCARNATION: IncarnationId = IncarnationId(2);
+const EARLIER: LifeId = LifeId(11);
+/// A shard without a replica on the node, and without a leader.
+const REMOTE: ShardId = ShardId(7);
+const START_MS: u64 = 1_700_000_000_000;
+
+fn layout() -> Layout {
+    Layout::new("shop").expect("it is a path")
+}
+
+fn first() -> ClusterDocument {
+    let text = include_str!("../../../../engine/testdata/format/v1/cluster.json");
+    ClusterDocument { parent: None, ..ClusterDocument::decode(text.as_bytes()).expect("it is a fixture") }
+}
+
+fn claim(uid: &str) -> ArchiveClaim {
+    let (namespace_uid, kv_cluster_uid) = (uid.to_owned(), uid.to_owned());
+    let document = String::from_utf8(first().encode().to_vec()).expect("it is JSON");
+    ArchiveClaim { namespace_uid, kv_cluster_uid, may_continue: true, gone: None, retire: Vec::new(), document }
+}
+
+struct Node {
+    host: Host<()>,
+    bucket: MemoryObjects,
+    now_ms: u64,
+}
+
+impl Node {
+    fn new(voters: u64) -> Node {
+        let mut host = host_with_voters(voters);
+        host.join(Membership { cluster: first().cluster, incarnation: INCARNATION });
+        let settings = TierSettings {
+            place: Place { store: "store".to_owned(), bucket: "bucket".to_owned() },
+            layout: layout(),
+            flush_interval_ms: 1_000,
+            local_log_bound_bytes: 1 << 20,
+            when_full: WhenFull::RefuseWrites,
+            checkpoint_interval_ms: None,
+            checkpoint_log_objects: u64::MAX,
+            part_bytes: 1 << 20,
+            cold_after_ms: None,
+            read_only: false,
+        };
+        add_bucket(&mut host, settings);
+        host.open_archive(claim("first"));
+        host.state_mut().is_time_known = true;
+        Node { host, bucket: MemoryObjects::default(), now_ms: 0 }
+    }
+
+    /// A node that `cluster/2` has registered.
+    fn archiving() -> Node {
+        let mut node = Node::new(1);
+        node.run(10);
+        node.assert_archives();
+        node
+    }
+
+    /// Ticks for so many seconds. The disk and the bucket answer at once.
+    fn run(&mut self, seconds: u64) {
+        for _ in 0..seconds * 20 {
+            self.now_ms += 50;
+            let (now, mut events) = (Moment { monotonic_ms: self.now_ms, wall_ms: START_MS + self.now_ms }, vec![Event::Tick]);
+            while !events.is_empty() {
+                for effect in self.host.turn(now, std::mem::take(&mut events)) {
+                    match effect {
+                        Effect::WriteLog { batch, id } => {
+                            self.host.env().log.writable().write(batch).expect("memory takes it");
+                            events.push(Event::LogWritten(id));
+                        }
+                        Effect::Call(Call { id, request, .. }) => {
+                            events.push(Event::Answered { id, answered: self.bucket.answer(0, request).result })
+                        }
+                        _ => {}
+                    }
+                }
+            }
+        }
+    }
+
+    /// Replaces or deletes an object, and gives the node time to notice.
+    fn change(&mut self, name: Name, bytes: Option<Bytes>) {
+        self.bucket.tamper(&layout().key(name), |_| bytes);
+        self.run(30);
+    }
+
+    fn read<D: Document>(&self, name: Name) -> Option<D> {
+        D::decode(&self.bucket.peek(&layout().key(name))?).ok()
+    }
+
+    fn document(&self, number: u64) -> Option<ClusterDocument> {
+        self.read(Name::Cluster(INCARNATION, number))
+    }
+
+    fn upload_as_earlier(&self, seq: u64) {
+        let (at, hlc) = (LogPlace { incarnation: INCARNATION, life: EARLIER, seq }, Hlc::from_millis(START_MS));
+        let run =
+            Run { shard: REMOTE, fork_epoch: 0, entries: vec![Entry { index: seq + 1, term: 1, hlc, payload: Bytes::from("write") }] };
+        self.bucket.tamper(&layout().key(Name::Log(INCARNATION, EARLIER, seq)), |_| Some(log_object::encode(at, seq, hlc, &[run])));
+    }
+
+    fn beat_as_earlier(&mut self, periods: u64) {
+        for count in 0..periods {
+            self.change(Name::Beat(INCARNATION), Some(Beat { incarnation: INCARNATION, life: EARLIER, count }.encode()));
+        }
+    }
+
+    fn problem(&self) -> String {
+        let (archiver, view) = self.host.archiver();
+        archiver.report(&view).archive.and_then(|archive| archive.problem).map(|problem| problem.message).unwrap_or_default()
+    }
+
+    #[track_caller]
+    fn assert_archives(&self) {
+        let open = self.host.archiver().0.open.as_ref().expect("it was opened");
+        assert_eq!((open.publication.claim_state(), open.may_write(), self.problem()), (ClaimState::Taken, true, String::new()));
+    }
+}
+
+#[test]
+fn a_document_that_arrives_between_two_terms_as_leader_is_no_sign_of_old_volumes() {
+    let mut node = Node::new(3);
+    // It asked as the leader, and is a follower now.
+    let (archiver, mut cx) = node.host.archiver_mut();
+    archiver.on_verdict(&mut cx, Arc::new(first()), Verdict::Superseded);
+    let publication = &archiver.open().expect("it was opened").publication;
+    assert!(!publication.is_in_doubt() && publication.may_ask(0), "at {:?}", publication.stage);
+}
+
+#[test]
+fn a_cluster_that_is_adopted_in_another_namespace_is_not_fenced_by_its_own_heartbeats() {
+    for beats_of_peers in [0, 4] {
+        let mut node = Node::archiving();
+        let (archiver, mut cx) = node.host.archiver_mut();
+        archiver.open_archive(&mut cx, claim("second"), Arc::new(first()));
+        node.beat_as_earlier(beats_of_peers);
+        node.run(110);
+        node.assert_archives();
+        assert_eq!(node.read::<Owner>(Name::Owner).expect("it is there").kv_cluster_uid, "second");
+    }
+}
+
+#[test]
+fn a_copy_with_an_uncompared_shard_waits_while_the_original_runs_and_then_records_the_end() {
+    let mut node = Node::new(1);
+    node.upload_as_earlier(0);
+    node.beat_as_earlier(3);
+    assert_eq!(node.document(1), None);
+    node.run(30);
+    node.assert_archives();
+    let end = Cut { fork_epoch: 0, index: 1, term: 1, hlc: Hlc::from_millis(START_MS) };
+    assert_eq!(node.document(2).expect("it is there").sealed_ends(), [(REMOTE, end)]);
+}
+
+#[test]
+fn uploads_of_a_peer_that_is_heard_again_hold_no_document_back() {
+    let mut node = Node::new(1);
+    for seq in 0..20 {
+        node.upload_as_earlier(seq);
+        if seq < 10 {
+            assert_eq!(node.document(1), None);
+        } else {
+            let state = node.host.state_mut();
+            state.heard.insert(StoreId(2), state.tick);
+            node.host.archiver_mut().0.lives.insert(StoreId(2), EARLIER);
+        }
+        node.run(1);
+    }
+    node.assert_archives();
+}
+
+#[test]
+fn a_fence_ends_when_the_document_of_a_copy_that_archived_nothing_is_deleted() {
+    let mut node = Node::archiving();
+    let foreign = ClusterDocument { number: 3, lives: vec![LifeDocument { life: LifeId(99), store: StoreId(1) }], ..first() };
+    node.change(Name::Cluster(INCARNATION, 3), Some(foreign.encode()));
+    assert!(node.problem().ends_with(&layout().key(Name::Cluster(INCARNATION, 2))), "{}", node.problem());
+    node.change(Name::Cluster(INCARNATION, 3), None);
+    node.assert_archives();
+}
+
+#[test]
+fn a_fence_ends_when_the_owner_of_a_successor_that_never_lived_is_deleted() {
+    let mut node = Node::archiving();
+    let successor = Owner { incarnation: IncarnationId(3), ..node.read::<Owner>(Name::Owner).expect("it is there") };
+    node.change(Name::Owner, Some(successor.encode()));
+    node.run(limits::CLAIM_AGAIN_MILLIS / 1_000);
+    let publication = &mut node.host.archiver_mut().0.open().expect("it was opened").publication;
+    assert!(matches!(&publication.state, ClaimState::Refused { message } if message.contains("delete shop/OWNER")));
+    // As a restart does.
+    publication.begin_anew();
+    node.change(Name::Owner, None);
+    node.assert_archives();
+}
+
+#[test]
+fn archiving_resumes_when_a_file_stands_in_for_a_lost_log_object() {
+    let mut node = Node::archiving();
+    let last = node.host.archiver().0.state.memory.last_object.expect("it has uploaded");
+    node.change(Name::Log(INCARNATION, last.life, last.seq), None);
+    assert!(node.problem().contains("put any small file"), "{}", node.problem());
+    node.change(Name::Log(INCARNATION, last.life, last.seq), Some(Bytes::from("lost")));
+    node.assert_archives();
+}
+
+#[test]
+fn a_damaged_document_is_uploaded_again_once_it_is_deleted() {
+    let mut node = Node::archiving();
+    node.change(Name::Cluster(INCARNATION, 2), Some(Bytes::from(vec![0; 100])));
+    assert!(node.problem().contains("delete it"), "{}", node.problem());
+    node.change(Name::Cluster(INCARNATION, 2), None);
+    node.assert_archives();
+}
+
+#[test]
+fn a_bucket_that_ends_before_what_earlier_processes_archived_gets_a_checkpoint() {
+    for (bucket_ms, is_wanted) in [(START_MS + 10_000, false), (START_MS - 1, true)] {
+        let mut node = Node::archiving();
+        let (archiver, cx) = node.host.archiver_mut();
+        cx.env.started.wall_ms = START_MS + 10_000;
+        archiver.note_ends([(REMOTE, Cut { hlc: Hlc::from_millis(bucket_ms), ..Cut::default() })].into());
+        node.run(5);
+        let (archiver, mut cx) = node.host.archiver_mut();
+        assert_eq!(archiver.may_begin(&mut cx, ShardId(1)), is_wanted);
+    }
+}
