@@ -252,7 +252,7 @@ impl Node {
         });
         self.tasks.spawn(listener::close_idle(node.clone()).map(Ok));
         let router = Router::new(self.host.clone(), self.peers.clone());
-        self.tasks.spawn(router.clone().watch_leaders().map(Ok));
+        self.tasks.spawn(router.clone().watch_leaders(self.clients.notices.subscribe()).map(Ok));
         let (shared, asking) = (node.clone(), router.clone());
         self.tasks.spawn(async move {
             cluster_settings::follow(shared, asking).await;

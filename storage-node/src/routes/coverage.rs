@@ -6,12 +6,13 @@
 //! | what happens | SCAN | KEYS, DBSIZE, flushes |
 //! | --- | --- | --- |
 //! | a leader changes during the round | also covers that shard | are refused |
-//! | the slot map lacks a primary | is refused | are refused |
-//! | the slot map names a node that leads nothing | covers all shards | are refused |
+//! | the slot map may lack a primary | also covers that primary's shards | are refused once |
+//! | the slot map names a node that leads nothing | covers all shards | are refused if that node may be the only one that is asked |
 //!
 //! A refusal makes the client reload its map and repeat the round. The protocol tells a node neither when a round began nor how old the map is, so
 //! the node assumes the earliest time for which it has evidence: see [`Client`]. All times are monotonic microseconds.
 
+mod clients;
 pub mod limits;
 mod scans;
 #[cfg(test)]
@@ -19,6 +20,8 @@ mod tests;
 
 use super::{Route, RouteTable};
 use bytes::Bytes;
+use clients::Origins;
+pub use clients::{Client, Notice, Told};
 pub use scans::{Scan, Scans};
 use std::collections::BTreeMap;
 use strata_base::{SlotRange, StoreId};
@@ -35,19 +38,11 @@ pub struct Leaders {
     own: StoreId,
     /// Sorted, and without a gap.
     ranges: Vec<Range>,
-    /// Since when each other node has led at least one shard.
+    /// Since when each node has led at least one shard.
     primaries: BTreeMap<StoreId, u64>,
-    /// Some clients fetch the slot map on a connection that they then close.
-    hosts: BTreeMap<String, Host>,
-}
-
-/// What this node has told the clients at one address.
-#[derive(Debug)]
-struct Host {
-    /// The time of the oldest slot map that they may have.
-    since_micros: u64,
-    /// Whether the last map was that of CLUSTER NODES, which calls every node a master.
-    asks_every_node: bool,
+    /// Whether there are fewer shards than nodes. Maps then name replicas, and often a single primary.
+    has_few_shards: bool,
+    origins: Origins,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -61,18 +56,6 @@ struct Range {
     own_changed_micros: u64,
 }
 
-/// What a connection shows of the age of its client's slot map.
-#[derive(Clone, Debug)]
-pub struct Client {
-    host: String,
-    /// When it connected, fetched the map, or was last checked.
-    since_micros: u64,
-    /// Whether it has fetched the map itself. The maps of its host then belong to other clients.
-    has_map: bool,
-    /// Whether it was told to reload its map, and its caller has yet to get an error.
-    pub is_redirected: bool,
-}
-
 /// The changes of leaders that may fall into a client's round.
 #[derive(Clone, Copy, Debug)]
 pub struct Round {
@@ -80,15 +63,14 @@ pub struct Round {
     since_micros: u64,
     /// This node's own gains and losses count from here on, for a client that pauses between two nodes.
     own_since_micros: u64,
-    /// Whether a node has become a primary that the client may not ask.
-    pub lacks_primary: bool,
+    /// The client may not ask a node that has become a primary since.
+    map_micros: u64,
 }
 
-impl Client {
-    /// A client that has just connected from `host:port`.
-    pub fn new(address: &str, now_micros: u64) -> Client {
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
-        Client { host, since_micros: now_micros, has_map: false, is_redirected: false }
+impl Round {
+    fn new(map_micros: u64, now_micros: u64) -> Round {
+        let own_since_micros = map_micros.max(now_micros.saturating_sub(limits::PAUSE_MICROS_MAX));
+        Round { since_micros: now_micros.saturating_sub(limits::SETTLE_MICROS), own_since_micros, map_micros }
     }
 }
 
@@ -110,7 +92,7 @@ impl Coverage {
 
 impl Leaders {
     fn new(own: StoreId) -> Leaders {
-        Leaders { own, ranges: Vec::new(), primaries: BTreeMap::new(), hosts: BTreeMap::new() }
+        Leaders { own, ranges: Vec::new(), primaries: BTreeMap::new(), has_few_shards: false, origins: Origins::default() }
     }
 
     fn observe(&mut self, routes: &RouteTable, name: &[u8], now_micros: u64) {
@@ -123,8 +105,9 @@ impl Leaders {
             true => shards.iter().map(|Route { slots, leader, .. }| next(slots.served(), *leader)).collect(),
             false => vec![next(SlotRange::ALL, None)],
         };
-        let others = self.ranges.iter().filter_map(|range| range.leader).filter(|leader| *leader != self.own);
-        self.primaries = others.map(|leader| (leader, self.primaries.get(&leader).copied().unwrap_or(now_micros))).collect();
+        self.has_few_shards = self.ranges.len() == 1 || self.ranges.len() < routes.nodes().count();
+        let leaders = self.ranges.iter().filter_map(|range| range.leader);
+        self.primaries = leaders.map(|leader| (leader, self.primaries.get(&leader).copied().unwrap_or(now_micros))).collect();
     }
 
     /// Gives a range the times of those that had its slots. A split or a load changes nothing for slots that keep their leader.
@@ -139,46 +122,66 @@ impl Leaders {
         range
     }
 
-    /// The client is about to get the slot map.
-    pub fn announce(&mut self, client: &mut Client, names_every_node: bool, now_micros: u64) {
-        (client.since_micros, client.has_map) = (now_micros, true);
-        self.remember_host(&client.host, now_micros).asks_every_node = names_every_node;
+    /// The client is about to get a map or a refusal. Returns what the other nodes should hear.
+    pub fn tell(&mut self, client: &mut Client, told: Told, now_micros: u64) -> Option<Notice> {
+        client.checked_micros = now_micros;
+        let notice = Notice { told, origin: client.origin() };
+        self.origins.note(&notice, true, now_micros);
+        // Stale clients do not ask the newest primary, so no node may rely on its refusals.
+        let is_established =
+            self.primaries.get(&self.own).is_some_and(|own| self.primaries.values().filter(|since| *since >= own).count() > 1);
+        (told != Told::ToReload || is_established).then_some(notice)
     }
 
-    fn remember_host(&mut self, address: &str, since_micros: u64) -> &mut Host {
-        if self.hosts.len() >= limits::HOSTS_MAX
-            && !self.hosts.contains_key(address)
-            && let Some(oldest) = self.hosts.iter().min_by_key(|(_, host)| host.since_micros).map(|(address, _)| address.clone())
-        {
-            self.hosts.remove(&oldest);
-        }
-        self.hosts.entry(address.to_owned()).or_insert(Host { since_micros, asks_every_node: false })
+    /// Takes the notice that another node sent at that time.
+    pub fn hear(&mut self, notice: &Notice, sent_micros: u64) {
+        self.origins.note(notice, false, sent_micros);
     }
 
-    /// Whether this node leads nothing, and the client may be asking it in place of its successor. One refusal does not cure every client.
+    /// Whether the client may be asking this node in place of its successor. redis-py 4 does so even after a reload, if the map names it as a replica.
     pub fn is_mistaken_for_primary(&self, client: &Client, is_flush: bool) -> bool {
-        // A script may add up the sizes of all nodes, but none expects a replica to accept a flush.
+        // A client may add up the sizes of all nodes, but none expects a replica to accept a flush.
         let is_suspect = is_flush || self.ranges.iter().any(|range| range.own_changed_micros > 0);
-        is_suspect && self.led().next().is_none() && !self.hosts.get(&client.host).is_some_and(|host| host.asks_every_node)
+        is_suspect && self.is_replica() && self.origins.of(client).map == Some(Told::Primaries)
     }
 
-    /// Begins this node's part of a round. The client's map counts as current from now on: either it is, or the caller refuses the command.
-    pub fn begin_round(&mut self, client: &mut Client, now_micros: u64) -> Round {
-        let mut map_micros = std::mem::replace(&mut client.since_micros, now_micros);
-        if !client.has_map {
-            if self.led().next().is_none() {
-                // No current map names this node. It may have led before its start.
-                self.remember_host(&client.host, 0);
-            }
-            if let Some(host) = self.hosts.get_mut(&client.host) {
-                map_micros = map_micros.min(std::mem::replace(&mut host.since_micros, now_micros));
-            }
+    fn is_replica(&self) -> bool {
+        self.has_few_shards && self.led().next().is_none()
+    }
+
+    /// Begins this node's part of a scan. The evidence of a stale map stays until the client fetches another.
+    pub fn begin_scan(&self, client: &mut Client, now_micros: u64) -> Round {
+        let map_micros = self.origins.of(client).map_micros(client, now_micros);
+        client.checked_micros = client.checked_micros.max(map_micros);
+        Round::new(map_micros, now_micros)
+    }
+
+    /// Whether the client's map may be too old for an exact round.
+    pub fn doubts(&self, client: &Client, now_micros: u64) -> bool {
+        let round = Round::new(self.origins.of(client).map_micros(client, now_micros), now_micros);
+        !self.is_steady(Round { since_micros: now_micros, ..round })
+    }
+
+    /// Begins this node's part of a round that must cover each slot exactly once. None if it must be refused.
+    pub fn begin_exact(&self, client: &mut Client, now_micros: u64) -> Option<Round> {
+        let origin = self.origins.of(client);
+        let mut map_micros = origin.warned_micros(client, now_micros);
+        if self.is_replica() && origin.map != Some(Told::AllNodes) {
+            // This node may have been the only primary before its start.
+            map_micros = map_micros.min(origin.refused_micros);
         }
-        Round {
-            since_micros: now_micros.saturating_sub(limits::SETTLE_MICROS),
-            own_since_micros: map_micros.max(now_micros.saturating_sub(limits::PAUSE_MICROS_MAX)),
-            lacks_primary: self.primaries.values().any(|since| *since > map_micros),
-        }
+        client.checked_micros = client.checked_micros.max(map_micros);
+        Some(Round::new(map_micros, now_micros)).filter(|round| self.is_steady(*round))
+    }
+
+    /// Whether a client with a new map could begin an exact round.
+    pub fn is_settled(&self, now_micros: u64) -> bool {
+        self.is_steady(Round::new(now_micros, now_micros))
+    }
+
+    /// Whether the table is known to have a single shard.
+    pub fn is_one_shard(&self) -> bool {
+        matches!(self.ranges[..], [Range { leader: Some(_), .. }])
     }
 
     /// The slots that this node leads.
@@ -191,20 +194,22 @@ impl Leaders {
         [0, self.ranges.len()].contains(&self.led().count())
     }
 
-    /// Whether every shard has kept its leader throughout the round so far.
+    /// Whether every shard has kept its leader throughout the round so far, and the client knows them all.
     pub fn is_steady(&self, round: Round) -> bool {
-        self.ranges.iter().all(|range| range.is_steady(round))
+        self.ranges.iter().all(|range| self.is_left_to_leader(range, round))
     }
 
     /// The slots that a scan must cover, as far as is known by now.
     fn to_scan(&self, round: Round) -> impl Iterator<Item = SlotRange> {
-        let is_wanted = move |range: &&Range| range.leader == Some(self.own) || range.is_led_by_older_build || !range.is_steady(round);
+        let is_wanted =
+            move |range: &&Range| range.leader == Some(self.own) || range.is_led_by_older_build || !self.is_left_to_leader(range, round);
         self.ranges.iter().filter(is_wanted).map(|range| range.slots)
     }
-}
 
-impl Range {
-    fn is_steady(&self, round: Round) -> bool {
-        self.leader.is_some() && self.changed_micros <= round.since_micros && self.own_changed_micros <= round.own_since_micros
+    fn is_left_to_leader(&self, range: &Range, round: Round) -> bool {
+        let is_asked = |leader: StoreId| leader == self.own || self.primaries.get(&leader).is_some_and(|since| *since <= round.map_micros);
+        range.leader.is_some_and(is_asked)
+            && range.changed_micros <= round.since_micros
+            && range.own_changed_micros <= round.own_since_micros
     }
 }

@@ -120,8 +120,8 @@ fn all_keys_are_covered_while_a_node_is_down_and_when_it_returns() -> Result<(),
         let cursor = page(&mut Connection::open(cluster.ports(2).cluster).await?, "0", &mut keys).await?;
         cluster.kill(2);
         let mut stale = Vec::new();
-        for line in ["SCAN 0", "KEYS *", "DBSIZE", "FLUSHDB", "FLUSHALL"] {
-            stale.push((line, Primaries::steady(cluster, 0).await?));
+        for _ in 0..4 {
+            stale.push(Primaries::steady(cluster, 0).await?);
         }
         let old_map = Primaries::ports(cluster, 0).await?;
         let mut library = connect_redis_rs(cluster).await?;
@@ -130,11 +130,11 @@ fn all_keys_are_covered_while_a_node_is_down_and_when_it_returns() -> Result<(),
         cluster.spread_leaders().await?;
         finish_scan(&mut Connection::open(cluster.ports(2).cluster).await?, cursor, &mut keys).await?;
         expect_all(&keys)?;
-        Primaries::connect(&old_map).await?.expect_refusal("SCAN 0").await?;
+        Primaries::connect(&old_map).await?.scan(async || Ok(())).await?;
         let mut current = Primaries::steady(cluster, 0).await?;
-        for (line, primaries) in &mut stale {
-            primaries.expect_refusal(line).await?;
-        }
+        stale[0].scan(async || Ok(())).await?;
+        stale[0].expect_refusal("KEYS *").await?;
+        stale[1].expect_refusal("DBSIZE").await?;
         expect_size(&mut library).await?;
 
         let mut sizes = current.ask("DBSIZE").await?;
@@ -142,6 +142,8 @@ fn all_keys_are_covered_while_a_node_is_down_and_when_it_returns() -> Result<(),
         sizes[0] = Reply::Text("0".to_owned());
         assert_eq!(current.ask("DBSIZE").await?, sizes, "a node flushes only what it leads");
         assert!(!current.ask("RANDOMKEY").await?.contains(&Reply::Nil), "the table has keys");
+        stale[2].expect_refusal("FLUSHDB").await?;
+        stale[3].expect_refusal("FLUSHALL").await?;
         current.ask("FLUSHDB").await?;
         Connection::open(cluster.ports(0).plain).await?.expect("DBSIZE", "0").await
     })
@@ -164,10 +166,37 @@ fn all_keys_are_covered_when_the_only_primary_changes() -> Result<(), Failure> {
         let mut stale = Primaries::connect(&old_map).await?;
         stale.scan(async || Ok(())).await?;
         stale.expect_refusal("DBSIZE").await?;
-        stale.expect_refusal("FLUSHALL").await?;
-        stale.ask("CLUSTER NODES").await?;
         stale.ask("FLUSHALL").await?;
-        Primaries::steady(cluster, 0).await.map(drop)
+        Connection::open(cluster.ports(0).plain).await?.expect("DBSIZE", "0").await
+    })
+}
+
+#[test]
+fn a_new_primary_costs_a_client_one_refusal_at_most() -> Result<(), Failure> {
+    play("a_new_primary_costs_a_client_one_refusal_at_most", Options { nodes: 4, ..Options::three_nodes(16) }, async |scene| {
+        let cluster = &mut scene.cluster;
+        fill(cluster).await?;
+        cluster.spread_leaders().await?;
+        cluster.kill(3);
+        Primaries::steady(cluster, 0).await?;
+        cluster.restart(3).await?;
+        cluster.until_whole().await?;
+        let ports: BTreeSet<u16> = cluster.indexes().map(|node| cluster.ports(node).cluster).collect();
+        let (mut go, mut python) = (Primaries::connect(&ports).await?, Primaries::connect(&ports).await?);
+        go.ask("CLIENT SETINFO lib-name go-redis").await?;
+        python.ask("CLIENT SETINFO lib-name redis-py").await?;
+        // The node that has returned comes last.
+        python.0.swap(ports.range(..cluster.ports(3).cluster).count(), 3);
+        cluster.spread_leaders().await?;
+        Primaries::steady(cluster, 0).await?;
+
+        go.0[0].call("CLUSTER SLOTS").await?;
+        go.ask("DBSIZE").await?;
+        assert_eq!(go.scan(async || Ok(())).await?, KEYS);
+        python.expect_refusal("FLUSHALL").await?;
+        python.0[0].call("CLUSTER SLOTS").await?;
+        python.ask("FLUSHALL").await?;
+        Connection::open(cluster.ports(0).plain).await?.expect("DBSIZE", "0").await
     })
 }
 
@@ -176,7 +205,6 @@ fn all_keys_are_covered_across_moves_and_splits_on_four_nodes() -> Result<(), Fa
     play("all_keys_are_covered_across_moves_and_splits_on_four_nodes", Options { nodes: 4, ..Options::three_nodes(16) }, async |scene| {
         let cluster = &mut scene.cluster;
         fill(cluster).await?;
-        // Otherwise a transfer could make a new primary, and the scan would be refused.
         cluster.spread_leaders().await?;
         cluster.change_catalog(|catalog| catalog.feature_level = FeatureLevel::SCAN_TICKETS).await?;
         let (mut primaries, mut shards) = (Primaries::steady(cluster, 0).await?, cluster.shards());

@@ -6,8 +6,17 @@ pub const SETTLE_MICROS: u64 = 2_000_000;
 /// Maximum time for which a node's own gains and losses count, for a client that it knew before them.
 pub const PAUSE_MICROS_MAX: u64 = 60_000_000;
 
-/// Maximum number of client hosts that a node remembers for each table.
-pub const HOSTS_MAX: usize = 4_096;
+/// Maximum time for which a command waits for the notice that its client has fetched a map from another node.
+pub const NOTICE_MICROS: u64 = 200_000;
+
+/// Maximum number of notices that wait to be read. Older ones are lost.
+pub const NOTICES_MAX: usize = 1_024;
+
+/// Maximum number of client origins that a node remembers for each table.
+pub const ORIGINS_MAX: usize = 4_096;
+
+/// Maximum length of a library's name within an origin.
+pub const LIBRARY_BYTES_MAX: usize = 64;
 
 /// Maximum number of scan cursors that a node keeps: two for each scan under way. One takes about 200 bytes, and under 3 KiB with 512 shards.
 pub const CURSORS_MAX: usize = 8_192;

@@ -39,18 +39,40 @@ impl Cluster {
         Client::new(&format!("{host}:{}", self.now % 60_000), self.now)
     }
 
-    fn round(&mut self, node: usize, client: &mut Client) -> Round {
+    fn tell(&mut self, node: usize, client: &mut Client, told: Told) {
         let now = self.now;
-        self.node(node).begin_round(client, now)
+        let Some(notice) = self.node(node).tell(client, told, now) else { return };
+        let (notice, sent) = Notice::decode(&notice.encode(now)).expect("it was just encoded");
+        (0..4).filter(|other| *other != node).for_each(|other| self.node(other).hear(&notice, sent));
+    }
+
+    /// On a connection of its own.
+    fn tell_host(&mut self, node: usize, host: &str, told: Told) {
+        let mut client = self.connect(host);
+        self.tell(node, &mut client, told);
     }
 
     fn admits(&mut self, node: usize, client: &mut Client) -> bool {
-        let round = self.round(node, client);
-        !round.lacks_primary && self.node(node).is_steady(round)
+        let now = self.now;
+        self.node(node).begin_exact(client, now).is_some()
+    }
+
+    /// Node 3 becomes a primary, and a long time passes.
+    fn add_primary(&mut self) {
+        self.elect("0123");
+        self.now += 100_000 * SECOND;
+    }
+
+    /// The first slots of the shards that node 0 would scan.
+    fn covers(&mut self, client: &mut Client) -> Vec<u16> {
+        let now = self.now;
+        let round = self.node(0).begin_scan(client, now);
+        self.node(0).to_scan(round).map(|slots| slots.first()).collect()
     }
 
     fn begin_scan(&mut self, node: usize) -> Option<Scan> {
-        let round = self.round(node, &mut self.connect("scanner"));
+        let (mut client, now) = (self.connect("scanner"), self.now);
+        let round = self.node(node).begin_scan(&mut client, now);
         Scan::begin(Bytes::new(), self.node(node), round)
     }
 
@@ -112,22 +134,66 @@ fn a_move_disturbs_all_nodes_briefly_and_its_own_two_for_longer() {
 }
 
 #[test]
-fn whoever_may_not_know_a_primary_is_refused_once() {
-    let mut cluster = Cluster::steady("0113");
-    let (connected, mut fetcher, now) = (cluster.connect("a"), cluster.connect("b"), cluster.now);
-    cluster.node(0).announce(&mut fetcher, false, now);
+fn a_scan_covers_a_new_primary_until_the_client_has_fetched_a_map() {
+    let mut cluster = Cluster::steady("0122");
+    let mut old = cluster.connect("a");
+    cluster.tell_host(1, "a", Told::Primaries);
+    cluster.add_primary();
+    let [mut new, mut stranger] = ["a", "b"].map(|host| cluster.connect(host));
+    assert_eq!(cluster.covers(&mut stranger), [0]);
+    for _ in 0..2 {
+        assert_eq!(cluster.covers(&mut new), [0, 12288]);
+        cluster.tell(0, &mut new, Told::ToReload);
+    }
+    cluster.tell_host(2, "a", Told::Primaries);
+    assert_eq!(cluster.covers(&mut new), [0]);
+    assert_eq!(cluster.covers(&mut old), [0, 12288], "another process may have fetched");
+    cluster.tell(0, &mut old, Told::Primaries);
+    assert_eq!(cluster.covers(&mut old), [0]);
+}
+
+#[test]
+fn one_refusal_clears_a_client_at_all_nodes_but_not_its_neighbour() {
+    let mut cluster = Cluster::steady("0122");
+    let (mut connections, mut neighbour) = (["a"; 3].map(|host| cluster.connect(host)), cluster.connect("a"));
+    cluster.add_primary();
+    cluster.tell_host(3, "a", Told::ToReload);
+    assert_eq!([0, 1, 2].map(|node| cluster.admits(node, &mut connections[node])), [false; 3], "none relies on the new primary");
+    cluster.tell(0, &mut connections[0], Told::ToReload);
+    cluster.tell_host(3, "a", Told::Primaries);
+    for _ in 0..2 {
+        assert_eq!([0, 1, 2].map(|node| cluster.admits(node, &mut connections[node])), [true; 3]);
+        assert!(!cluster.admits(0, &mut neighbour));
+        cluster.now += 10 * SECOND;
+    }
+    cluster.tell(0, &mut connections[0], Told::ToReload);
+    cluster.tell(1, &mut connections[1], Told::ToReload);
+    assert_eq!([0, 1].map(|node| cluster.admits(node, &mut neighbour)), [false; 2], "both have refused at once");
+}
+
+#[test]
+fn go_redis_is_trusted_just_after_its_own_reload() {
+    let mut cluster = Cluster::steady("0122");
+    let mut client = cluster.connect("a");
+    client.set_library(b"go-redis(,go1.24)");
+    cluster.add_primary();
+    cluster.tell_host(1, "a", Told::Primaries);
+    assert!(!cluster.admits(0, &mut client), "that was another library");
+    cluster.tell(1, &mut client.clone(), Told::Primaries);
+    assert!(cluster.admits(0, &mut client.clone()));
+    assert_eq!(cluster.covers(&mut client.clone()), [0]);
+    cluster.now += 10 * SECOND;
+    assert!(!cluster.admits(0, &mut client));
+}
+
+#[test]
+fn an_idle_node_answers_if_there_are_enough_shards() {
+    let mut cluster = Cluster::steady("0123");
+    cluster.tell_host(0, "a", Told::Primaries);
     cluster.elect("0122");
-    cluster.now += 100_000 * SECOND;
-    let now = cluster.now;
-    cluster.node(0).announce(&mut fetcher, false, now);
-    for (who, node, mut client, is_current) in [
-        ("an old connection", 0, connected, false),
-        ("one that has reloaded its map", 0, fetcher, true),
-        ("a new one from a host with an old map", 0, cluster.connect("b"), false),
-        ("a new host", 0, cluster.connect("c"), true),
-        ("a new host at a node that leads nothing", 3, cluster.connect("c"), false),
-    ] {
-        assert_eq!([(); 2].map(|()| cluster.admits(node, &mut client)), [is_current, true], "{who}");
+    cluster.now += 100 * SECOND;
+    for mut client in ["a", "b"].map(|host| cluster.connect(host)) {
+        assert!(cluster.admits(3, &mut client) && !cluster.node(3).is_mistaken_for_primary(&client, true));
     }
 }
 
@@ -135,12 +201,28 @@ fn whoever_may_not_know_a_primary_is_refused_once() {
 fn a_former_primary_answers_only_clients_that_ask_every_node() {
     let mut cluster = Cluster::steady("0");
     cluster.elect("1");
-    let (mut client, now) = (cluster.connect("a"), cluster.now);
-    for (is_flush, expected) in [(false, [true, false, false]), (true, [true, false, true])] {
-        assert_eq!([0, 1, 2].map(|node| cluster.node(node).is_mistaken_for_primary(&client, is_flush)), expected);
+    let client = cluster.connect("a");
+    for _ in 0..2 {
+        assert!(!cluster.node(0).is_mistaken_for_primary(&client, true));
+        cluster.tell_host(1, "a", Told::Primaries);
+        for (is_flush, expected) in [(false, [true, false, false]), (true, [true, false, true])] {
+            assert_eq!([0, 1, 2].map(|node| cluster.node(node).is_mistaken_for_primary(&client, is_flush)), expected);
+        }
+        cluster.tell_host(2, "a", Told::AllNodes);
     }
-    cluster.node(0).announce(&mut client, true, now);
-    assert!(!cluster.node(0).is_mistaken_for_primary(&client, true));
+}
+
+#[test]
+fn finished_scans_displace_no_handle() {
+    let (mut cluster, mut scans) = (Cluster::steady("01"), Scans::new(0));
+    let scan = cluster.begin_scan(0).expect("it leads a shard");
+    let slow = scans.keep(scan.clone());
+    for _ in 0..limits::CURSORS_MAX {
+        let handle = scans.keep(scan.clone());
+        let resumed = scans.resume(&Bytes::new(), handle).expect("it was kept");
+        assert_eq!(scans.advance(resumed, cluster.node(0), Cursor::default()), Cursor::default());
+    }
+    assert!(scans.resume(&Bytes::new(), slow).is_some());
 }
 
 #[test]
@@ -155,7 +237,9 @@ fn a_load_changes_the_primaries_of_its_own_table_only() {
         cluster.elect("012");
         cluster.connect("a")
     });
-    assert!(cluster.nodes[1].of_table(b"carts").expect("it exists").is_mistaken_for_primary(&client, false));
+    let carts = cluster.nodes[1].of_table(b"carts").expect("it exists");
+    carts.tell(&mut client, Told::Primaries, cluster.now);
+    assert!(carts.is_mistaken_for_primary(&client, false));
     assert!(cluster.admits(1, &mut client));
 }
 

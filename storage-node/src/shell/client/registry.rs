@@ -6,7 +6,7 @@
 //! ```
 
 use super::tracking::{TrackedTable, TrackedTables};
-use crate::{limits, shell::peer::client::Peers};
+use crate::{limits, routes::coverage::limits::NOTICES_MAX, shell::peer::client::Peers};
 use bytes::Bytes;
 use std::{
     collections::BTreeMap,
@@ -23,7 +23,10 @@ use strata_kv::{
     session::Session,
     tracking::{Invalidation, Trackers},
 };
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{broadcast, mpsc, oneshot};
+
+/// Notices about slot maps travel as publications of this table, which cannot exist. So no client hears them, and older builds drop them.
+pub(super) const NOTICE_TABLE: &[u8] = b"\0maps";
 
 /// How a connection is reached by others.
 struct Door {
@@ -72,6 +75,8 @@ pub struct Clients {
     listeners: Mutex<BTreeMap<Bytes, Listeners>>,
     scripts: Mutex<Scripts>,
     peers: Peers,
+    /// What other nodes have told their cluster clients. The channel is the name of the table.
+    pub notices: broadcast::Sender<Publication>,
     /// Who caches what.
     pub tracked: TrackedTables,
     /// The connections that hear all commands, each with the name of its table.
@@ -88,6 +93,7 @@ impl Clients {
             listeners: Mutex::default(),
             scripts: Mutex::default(),
             peers,
+            notices: broadcast::channel(NOTICES_MAX).0,
             tracked: TrackedTables::default(),
             monitors: Mutex::default(),
             has_monitors: AtomicBool::new(false),
@@ -175,6 +181,10 @@ impl Clients {
 
     /// Tells a publication to the connections of this node that listen; how many do.
     pub fn hear(&self, table: &[u8], publication: &Publication) -> u64 {
+        if table == NOTICE_TABLE {
+            let _ = self.notices.send(publication.clone());
+            return 0;
+        }
         // Until all have it nobody ends to listen: what comes behind the reply to that would be taken for another reply.
         let listeners = self.listeners();
         let heard = listeners.get(table).map(|listeners| listeners.hear(publication)).unwrap_or_default();

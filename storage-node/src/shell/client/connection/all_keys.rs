@@ -28,6 +28,7 @@ impl Connection {
         if std::mem::take(&mut self.client.is_redirected) {
             return Reply::Error(REPEAT);
         }
+        self.client.set_library(&self.session.library_name);
         let routed = match call.spec.run {
             Run::Cursor(_) => self.scan_part(call).await,
             _ => self.router.route_to_led(&mut self.client, &call).await,
@@ -43,7 +44,7 @@ impl Connection {
 
     async fn scan_part(&mut self, mut call: Call) -> Result<Reply, Reply> {
         let parse = |text: &[u8]| Cursor::parse(text).map_err(Reply::Error);
-        let Some(scan) = self.router.scan_at(&mut self.client, parse(&call.arguments[1])?)? else { return Ok(self.scan(call).await) };
+        let Some(scan) = self.router.scan_at(&mut self.client, parse(&call.arguments[1])?).await? else { return Ok(self.scan(call).await) };
         call.arguments[1] = scan.position.as_u64().to_string().into();
         let mut page = self.scan(call).await;
         if let Reply::Array(parts) = &mut page

@@ -63,7 +63,7 @@ impl Connection {
         let may_change = changes(call.spec.name) || matches!(&execution, Some(Ok(execution)) if execution.has(changes));
         // One after the other, so that each hears what became of its own change.
         let _alone = if may_change { Some(node.shared.changing.lock().await) } else { None };
-        self.router.note_announcement(&mut self.client, call);
+        self.router.note_announcement(&mut self.client, &self.session.library_name, call);
         let reply = match execution {
             Some(Ok(execution)) => self.execute(execution).await,
             Some(Err(error)) => Reply::Error(error),

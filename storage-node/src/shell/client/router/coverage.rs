@@ -4,15 +4,19 @@ use super::{REPLACED, Router, command_deadline, hold, replies::unknown};
 use crate::{
     routes::{
         RouteTable,
-        coverage::{Client, Coverage, Leaders, Scan, Scans},
+        coverage::{Client, Coverage, Leaders, Notice, Scan, Scans, Told, limits::NOTICE_MICROS},
     },
-    shell::runtime::deadline,
+    shell::{client::registry::NOTICE_TABLE, runtime::deadline},
 };
+use bytes::Bytes;
 use std::sync::{Arc, MutexGuard, PoisonError, Weak};
+use strata_base::SlotRange;
 use strata_kv::{
     ErrorReply, Reply,
     command::{Call, scan::Cursor},
+    pubsub::Publication,
 };
+use tokio::sync::broadcast;
 
 /// After CLUSTERDOWN, redis-py reloads its slot map and repeats the round, and go-redis returns the error.
 const CHANGED: Reply = Reply::Error(ErrorReply::fixed(
@@ -38,13 +42,48 @@ impl Rounds {
 }
 
 impl Router {
-    /// Notes when leaders change, until the host ends.
-    pub async fn watch_leaders(self) {
+    /// Notes when leaders change and what other nodes tell their clients, until the host ends.
+    pub async fn watch_leaders(self, mut notices: broadcast::Receiver<Publication>) {
         let mut routes = self.host.routes.clone();
         routes.mark_changed();
-        while routes.changed().await.is_ok() {
-            drop(self.rounds());
+        loop {
+            tokio::select! {
+                biased;
+                changed = routes.changed() => match changed {
+                    Ok(()) => drop(self.rounds()),
+                    Err(_) => return,
+                },
+                heard = notices.recv() => match heard {
+                    Ok(publication) => self.hear_notice(&publication),
+                    Err(broadcast::error::RecvError::Lagged(_)) => {}
+                    Err(broadcast::error::RecvError::Closed) => return,
+                },
+            }
         }
+    }
+
+    fn hear_notice(&self, publication: &Publication) {
+        let Some((notice, sent_ms)) = Notice::decode(&publication.message) else { return };
+        let age_micros = self.host.clock.now().wall_ms.saturating_sub(sent_ms).saturating_mul(1_000);
+        if let Some(leaders) = self.rounds().coverage.of_table(&publication.channel) {
+            leaders.hear(&notice, self.host.clock.micros().saturating_sub(age_micros));
+        }
+    }
+
+    fn note_told(&self, client: &mut Client, told: Told) {
+        if let Ok(Some(notice)) = self.with_leaders(|leaders, now| leaders.tell(client, told, now)) {
+            let (channel, message) = (self.table_name().clone(), notice.encode(self.host.clock.now().wall_ms));
+            self.peers.publish(&Bytes::from_static(NOTICE_TABLE), &Publication { is_sharded: false, channel, message });
+        }
+    }
+
+    /// Waits a moment if the client may just have fetched its map from another node.
+    async fn await_notice(&self, client: &Client) -> Result<(), Reply> {
+        let (mut routes, end) = (self.host.routes.clone(), self.host.clock.micros() + NOTICE_MICROS);
+        while self.with_leaders(|leaders, now| now < end && client.may_outrun_notice(now) && leaders.doubts(client, now))? {
+            hold(&mut routes, command_deadline()).await;
+        }
+        Ok(())
     }
 
     /// Brings the coverage up to date with the routes.
@@ -63,10 +102,14 @@ impl Router {
     }
 
     /// Takes note if a call is about to give the client the slot map.
-    pub fn note_announcement(&self, client: &mut Client, call: &Call) {
-        if let name @ ("cluster|slots" | "cluster|shards" | "cluster|nodes") = call.spec.name {
-            self.with_leaders(|leaders, now| leaders.announce(client, name == "cluster|nodes", now)).unwrap_or_default();
-        }
+    pub fn note_announcement(&self, client: &mut Client, library: &[u8], call: &Call) {
+        let told = match call.spec.name {
+            "cluster|slots" | "cluster|shards" => Told::Primaries,
+            "cluster|nodes" => Told::AllNodes,
+            _ => return,
+        };
+        client.set_library(library);
+        self.note_told(client, told);
     }
 
     /// A call such as DBSIZE, for the shards that this node leads.
@@ -77,18 +120,21 @@ impl Router {
             let led = self.with_leaders(|leaders, _| Vec::from_iter(leaders.led()))?;
             return Ok(self.route_to_slots(call, &led, deadline).await);
         }
-        let mut begin = || {
-            self.with_leaders(|leaders, now| {
-                let round = leaders.begin_round(client, now);
-                (!round.lacks_primary && leaders.is_steady(round)).then(|| (round, Vec::from_iter(leaders.led())))
-            })
-        };
-        let Some((round, led)) = begin()? else {
+        if call.spec.is_write() && self.with_leaders(|leaders, _| leaders.is_one_shard())? {
+            // Whichever node the client takes for the primary, a flush can only mean this shard.
+            let reply = self.route_to_slots(call, &[SlotRange::ALL], deadline).await;
+            return if self.is_replaced(&reply) { Err(CHANGED) } else { Ok(reply) };
+        }
+        self.await_notice(client).await?;
+        let begun =
+            self.with_leaders(|leaders, now| leaders.begin_exact(client, now).map(|round| (round, Vec::from_iter(leaders.led()))))?;
+        let Some((round, led)) = begun else {
             // Waiting cannot save this round, as other nodes may have answered. It lets the next one succeed: clients retry only a few times.
             let mut routes = self.host.routes.clone();
-            while begin()?.is_none() && !deadline::has_come(deadline) {
+            while !self.with_leaders(|leaders, now| leaders.is_settled(now))? && !deadline::has_come(deadline) {
                 hold(&mut routes, deadline).await;
             }
+            self.note_told(client, Told::ToReload);
             return Err(CHANGED);
         };
         if self.with_leaders(|leaders, _| leaders.is_mistaken_for_primary(client, call.spec.is_write()))? {
@@ -103,17 +149,15 @@ impl Router {
     }
 
     /// The scan that a cursor begins or continues. None if it covers the whole table, as on the plain port.
-    pub fn scan_at(&self, client: &mut Client, cursor: Cursor) -> Result<Option<Scan>, Reply> {
+    pub async fn scan_at(&self, client: &mut Client, cursor: Cursor) -> Result<Option<Scan>, Reply> {
         if cursor != Cursor::default() {
             return Ok(self.rounds().scans.resume(self.table_name(), cursor));
         }
-        self.with_leaders(|leaders, now| {
-            if leaders.scans_everything() {
-                return Ok(None);
-            }
-            let round = leaders.begin_round(client, now);
-            if round.lacks_primary { Err(CHANGED) } else { Ok(Scan::begin(self.table_name().clone(), leaders, round)) }
-        })?
+        if self.with_leaders(|leaders, _| leaders.scans_everything())? {
+            return Ok(None);
+        }
+        self.await_notice(client).await?;
+        self.with_leaders(|leaders, now| Scan::begin(self.table_name().clone(), leaders, leaders.begin_scan(client, now)))
     }
 
     /// The client's cursor after a page that has returned the cursor `next`.
