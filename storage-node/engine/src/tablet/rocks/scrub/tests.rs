@@ -27,10 +27,10 @@ fn store(folder: &Path) -> RocksTabletStore {
     RocksTabletStore::new(folder, settings).expect("a store")
 }
 
-/// Adds a table file and a blob file.
+/// Adds a table file and a blob file. With a single key, a compaction would move such files without reading them.
 fn write(tablet: &dyn Tablet) {
-    let change = TabletChange::Put(TabletFamily::Data, "key".into(), vec![7; 5_000].into());
-    tablet.write(vec![change]).and_then(|()| tablet.flush()).expect("it takes a record");
+    let changes = ["key", "other"].map(|key| TabletChange::Put(TabletFamily::Data, key.into(), vec![7; 5_000].into()));
+    tablet.write(changes.to_vec()).and_then(|()| tablet.flush()).expect("it takes a record");
 }
 
 /// A tablet with files, of which nothing is cached.
