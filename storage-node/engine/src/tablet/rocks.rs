@@ -130,7 +130,7 @@ impl RocksTabletStore {
         if attachment.is_some() {
             attached::tolerate_absence(&mut options);
         }
-        let damage = Damage::watch(path, &mut options);
+        let damage = Damage::watch(path, &mut options, attachment.is_none());
         let shares = self.open_tablets.shares_with_next();
         let files = self.open_tablets.files_per_share(shares);
         options.set_max_open_files(files);

@@ -24,9 +24,6 @@ use std::{
 /// Lies in the folder of a damaged tablet, and holds the reason. Only its presence decides anything.
 const MARKER: &str = "DAMAGED";
 
-/// I/O errors that say nothing about a file.
-const SHORTAGES: [&str; 4] = ["No space left", "quota exceeded", "Too many open files", "Cannot allocate memory"];
-
 /// What is known of the damage in one tablet.
 #[derive(Default)]
 pub(super) struct Damage {
@@ -40,12 +37,15 @@ pub(super) struct Damage {
 
 impl Damage {
     /// Reads the marker of the tablet that is about to be opened with `options`, and listens to its compactions.
-    pub(super) fn watch(folder: &Path, options: &mut Options) -> Arc<Damage> {
+    pub(super) fn watch(folder: &Path, options: &mut Options, is_complete: bool) -> Arc<Damage> {
         let (damage, marker) = (Arc::new(Damage { folder: folder.to_owned(), ..Damage::default() }), folder.join(MARKER));
         if marker.exists() {
             let reason = fs::read_to_string(&marker).ok().filter(|reason| !reason.is_empty());
             damage.mark.note(reason.unwrap_or_else(|| format!("{} exists", marker.display())));
             damage.has_marker.store(true, Relaxed);
+            // Files may have piled up during a pause. Resuming allows for them, whereas opening would stall writes.
+            options.set_disable_auto_compactions(true);
+            damage.has_paused_compactions.store(is_complete, Relaxed);
         }
         options.add_event_listener(Listener(damage.clone()));
         damage
@@ -93,7 +93,7 @@ impl Damage {
 fn is_damage(error: &rocksdb::Error) -> bool {
     match error.kind() {
         ErrorKind::Corruption => true,
-        ErrorKind::IOError => !SHORTAGES.iter().any(|shortage| error.as_ref().contains(shortage)),
+        ErrorKind::IOError => !DamageMark::is_shortage(error.as_ref()),
         _ => false,
     }
 }
@@ -123,14 +123,14 @@ impl RocksTabletStore {
 impl RocksTablet {
     fn record_damage(&self) -> Result<(), EngineError> {
         let (damage, reason) = (&self.damage, self.damage.mark.reason());
-        damage.store_marker(reason.as_deref())?;
+        let stored = damage.store_marker(reason.as_deref());
         damage.has_failed_compaction.fetch_and(reason.is_some(), Relaxed);
         let pauses = damage.stops_compactions();
         if pauses != damage.has_paused_compactions.load(Relaxed) {
             if pauses { self.pause_compactions() } else { self.resume_compactions() }?;
             damage.has_paused_compactions.store(pauses, Relaxed);
         }
-        Ok(())
+        stored
     }
 
     /// RocksDB would repeat the failed compaction every second, and in the end stall writes for it.

@@ -85,6 +85,13 @@ impl LiveTablet<'_> {
         if self.list()?.iter().any(|live| live.name == file.name) { Err(file.damaged(reason)) } else { Ok(()) }
     }
 
+    /// Has RocksDB verify the blocks of all table files, at full speed: for files without a [checksum](LiveFile::has_checksum).
+    pub fn verify_blocks(&self) -> Result<(), EngineError> {
+        let Some(tablet) = self.open().filter(|tablet| tablet.attachment().is_none()) else { return Ok(()) };
+        let verified = tablet.db.verify_checksum().map_err(EngineError::failed("cannot read a tablet"));
+        if self.open().is_some() { verified } else { Ok(()) }
+    }
+
     /// Has RocksDB write MANIFEST, CURRENT and OPTIONS anew, from its memory.
     pub fn rewrite_metadata(&self) -> Result<(), EngineError> {
         /// RocksDB's defaults.
@@ -111,6 +118,11 @@ impl LiveTablet<'_> {
 }
 
 impl LiveFile {
+    /// Early builds recorded none. [`LiveTablet::verify`] then checks only the length.
+    pub fn has_checksum(&self) -> bool {
+        self.checksum.is_some()
+    }
+
     fn damaged(&self, reason: impl Display) -> EngineError {
         EngineError::damaged(&self.path, reason)
     }

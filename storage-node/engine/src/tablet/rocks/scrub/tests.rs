@@ -105,7 +105,19 @@ fn a_failed_compaction_leaves_the_tablet_writable_and_is_remembered_until_it_is_
     for remembered in [Some(reason), None] {
         let tablet = store.open(SHARD, 1).expect("it opens");
         assert_eq!(tablet.damage().reason(), remembered);
+        assert!(remembered.is_none() || !tablet.is_stalled(), "the files of the pause stall no write");
         tablet.damage().set(None);
         store.record_damage().expect("it is recorded");
     }
+}
+
+#[test]
+fn a_bad_block_is_found_without_the_checksum_of_its_file() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (store, tablet) = written(folder.path());
+    let (live, path) = (&store.live_tablets()[0], path_of(&tablet, ".sst"));
+    assert_eq!(live.verify_blocks(), Ok(()));
+    FAULTS[0](&path);
+    let found = live.verify_blocks().expect_err("it is damaged").to_string();
+    assert!(found.contains(&*path.to_string_lossy()), "{found}");
 }
