@@ -104,7 +104,10 @@ pub const REPAIR_PAUSE_TICKS: u64 = 40;
 pub const REPAIR_ATTEMPTS_MAX: u32 = 6;
 
 /// A leader that does not answer a damaged member for so many ticks is taken for an older build.
-pub const REPAIR_UNANSWERED_TICKS: u64 = 200;
+pub const REPAIR_UNANSWERED_TICKS: u64 = 60;
+
+/// A sound replica that has known no leader for so many ticks repairs damaged members itself.
+pub const REPAIR_LEADERLESS_TICKS: u64 = 100;
 
 /// Maximum size of the entries that a replica appends while its tablet does not open, in bytes. It cannot cut its log meanwhile.
 pub const UNAPPLIED_LOG_BYTES_MAX: usize = 256 << 20;

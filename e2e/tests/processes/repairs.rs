@@ -78,6 +78,26 @@ fn one_sound_copy_repairs_two_that_do_not_open() -> Result<(), Failure> {
 }
 
 #[test]
+fn a_lagging_copy_and_a_log_without_a_tablet_lose_no_write() -> Result<(), Failure> {
+    play("a_lagging_copy_and_a_log_without_a_tablet_lose_no_write", scrubbed(Options::three_nodes(1), 0), async |scene| {
+        let cluster = &mut scene.cluster;
+        found_with_files(cluster).await?;
+        cluster.kill(2);
+        cluster.until_led(&[0, 1]).await?;
+        Connection::open(cluster.ports(0).plain).await?.expect("SET last write", "OK").await?;
+        cluster.kill_all(&[0, 1]);
+        let file = largest_table(cluster, 0, cluster.shards()[0])?;
+        fs::write(&file, "cut").map_err(Failure::of("cut a table file"))?;
+        cluster.restart(0).await?;
+        cluster.restart(2).await?;
+        until_repaired(cluster, &[(0, file)]).await?;
+        cluster.until_led(&[0, 2]).await?;
+        Connection::open(cluster.ports(2).plain).await?.expect("GET last", "write").await?;
+        read_all(cluster, 0).await
+    })
+}
+
+#[test]
 fn the_scrub_finds_what_nobody_reads_and_repairs_stall_no_write() -> Result<(), Failure> {
     play("the_scrub_finds_what_nobody_reads_and_repairs_stall_no_write", scrubbed(Options::three_nodes(1), 1), async |scene| {
         found_with_files(&mut scene.cluster).await?;

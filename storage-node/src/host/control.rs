@@ -38,6 +38,8 @@ pub(crate) struct Control {
     history: SyncHistory,
     /// Whether the log has an older history.
     history_changed: bool,
+    /// Whether a damaged file of the Raft log has stayed for so long that the store should be replaced.
+    is_log_overdue: bool,
     /// The number of halves of the ordered split that this node led at the last turn.
     led_halves: usize,
     /// Whether all replicas had caught up with their leaders at some moment since the start.
@@ -60,6 +62,7 @@ impl Control {
             agreed_catalog,
             history,
             history_changed: false,
+            is_log_overdue: false,
             was_ready: false,
             led_halves: 0,
             step_version: 0,

@@ -116,6 +116,8 @@ pub enum Event<T> {
         begun_ms: u64,
         /// Whether the receiver has it.
         succeeded: bool,
+        /// Whether the receiver has refused it for a reason that waiting may not cure.
+        is_rejected: bool,
     },
     /// The operator asks for something.
     Order {
@@ -159,6 +161,8 @@ pub enum Event<T> {
     LogVerified {
         /// What is still wrong, and in which file.
         damage: Option<String>,
+        /// Whether the log has had its time to delete that file by itself.
+        is_overdue: bool,
     },
     /// From now on clients want to hear this of changes to keys.
     Notifications(Notifications),

@@ -83,6 +83,13 @@ pub enum HostEvent {
         /// Why.
         reason: String,
     },
+    /// A snapshot has reached a damaged replica, and did not repair it.
+    RepairFailed {
+        /// The shard.
+        shard: ShardId,
+        /// Why.
+        reason: String,
+    },
     /// The tablet of a replica is damaged, or more is known of its damage.
     ReplicaDamaged {
         /// The shard.
@@ -149,6 +156,7 @@ impl HostEvent {
             | HostEvent::ShardSplit { shard, .. }
             | HostEvent::ReplicaRemoved { shard, .. }
             | HostEvent::ReplicaDamaged { shard, .. }
+            | HostEvent::RepairFailed { shard, .. }
             | HostEvent::ReplicaRepaired { shard }
             | HostEvent::ReplicaStopped { shard, .. }
             | HostEvent::CopyOutrun { shard, .. } => (Some(*shard), None, None),
@@ -161,7 +169,11 @@ impl HostEvent {
     pub fn is_warning(&self) -> bool {
         matches!(
             self,
-            HostEvent::ReplicaStopped { .. } | HostEvent::ReplicaDamaged { .. } | HostEvent::CopyOutrun { .. } | HostEvent::SlowDisk { .. }
+            HostEvent::ReplicaStopped { .. }
+                | HostEvent::ReplicaDamaged { .. }
+                | HostEvent::RepairFailed { .. }
+                | HostEvent::CopyOutrun { .. }
+                | HostEvent::SlowDisk { .. }
         )
     }
 }
@@ -186,6 +198,7 @@ impl fmt::Display for HostEvent {
             HostEvent::ReplicaRemoved { shard, peer } => write!(out, "replica removed: {peer} is no longer a member of shard {shard}"),
             HostEvent::ReplicaStopped { shard, reason } => write!(out, "replica of shard {shard} stopped: {reason}"),
             HostEvent::ReplicaDamaged { shard, reason } => write!(out, "replica of shard {shard} is damaged: {reason}"),
+            HostEvent::RepairFailed { shard, reason } => write!(out, "replica of shard {shard} needs another snapshot: {reason}"),
             HostEvent::ReplicaRepaired { shard } => write!(out, "replica of shard {shard} is sound again"),
             HostEvent::SnapshotInstalled { shard, index, .. } => write!(out, "snapshot of shard {shard} installed, up to index {index}"),
             HostEvent::SnapshotSent { shard, store } => write!(out, "snapshot of shard {shard} sent to store {store}"),

@@ -204,7 +204,7 @@ pub enum Health {
     Sound,
     /// It needs a snapshot.
     Damaged,
-    /// It has got one, and cannot lead yet.
+    /// It has got one and cannot lead yet, or has asked an older leader for one.
     Repairing,
     /// It is sound, but the Raft log of its store is not.
     LogDamaged,

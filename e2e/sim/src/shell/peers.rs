@@ -95,7 +95,13 @@ pub(super) fn take_snapshot(
     let Some(whole) = tablets::verified(cx, cluster, node, transfer.shard, &transfer.tablet) else {
         return cluster.nodes[node].arrive(
             cx,
-            Event::SnapshotSent { shard: transfer.shard, to: transfer.to_peer, begun_ms: transfer.begun_ms, succeeded: false },
+            Event::SnapshotSent {
+                shard: transfer.shard,
+                to: transfer.to_peer,
+                begun_ms: transfer.begun_ms,
+                succeeded: false,
+                is_rejected: false,
+            },
         );
     };
     let Some(copy) = process::durable_step(cx, cluster, connections, node, &[Step::ReadSnapshot], |_, _, _| whole.duplicate()) else {
@@ -137,5 +143,5 @@ pub(super) fn land_snapshot(
         observer.snapshot_landed(cx, cluster, node, shard, to_peer, taken);
     }
     let delay = cx.rng.network.u64(MILLI..20 * MILLI);
-    cluster.nodes[node].arrive_after(cx, delay, Event::SnapshotSent { shard, to: to_peer, begun_ms, succeeded });
+    cluster.nodes[node].arrive_after(cx, delay, Event::SnapshotSent { shard, to: to_peer, begun_ms, succeeded, is_rejected: !succeeded });
 }

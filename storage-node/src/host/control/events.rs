@@ -45,7 +45,7 @@ impl Control {
                 (disk.total_bytes, disk.free_bytes) = (total_bytes, free_bytes);
                 self.state.written_at_look = self.state.common.written_bytes.load(Ordering::Relaxed);
             }
-            Event::LogVerified { damage } => self.on_log_verified(cx, damage),
+            Event::LogVerified { damage, is_overdue } => self.on_log_verified(cx, damage, is_overdue),
             Event::Purged { late, disk_bytes } => {
                 disk.log_bytes = disk_bytes;
                 late.into_iter().for_each(|shard| self.give(cx, shard, Task::FreeLog));

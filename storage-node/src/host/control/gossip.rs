@@ -50,7 +50,7 @@ impl Control {
         for route in routes {
             self.routes_changed |= self.state.routes.learn(route);
             if !route.stores.contains(&self.state.identity.store) && cx.shards.status(route.shard).is_some() {
-                self.give(cx, route.shard, Task::Removed(route.epoch));
+                self.give(cx, route.shard, Task::Removed(route.epoch, route.term));
             }
         }
     }

@@ -47,17 +47,19 @@ impl Control {
     }
 
     /// A damaged log is flushed and cut as far as possible, so that little depends on it.
-    pub(super) fn on_log_verified<T>(&mut self, cx: &mut ControlContext<'_, T>, damage: Option<String>) {
+    pub(super) fn on_log_verified<T>(&mut self, cx: &mut ControlContext<'_, T>, damage: Option<String>, is_overdue: bool) {
         if damage.is_some() {
             let shards: Vec<_> = cx.shards.statuses().map(|replica| replica.shard).collect();
             shards.into_iter().for_each(|shard| self.give(cx, shard, Task::FreeLog));
         }
         self.state.log_damage = damage.map(Into::into);
+        self.is_log_overdue = is_overdue;
     }
 
-    /// By the tick: a store with a damaged log has itself replaced, once that costs no shard its quorum.
+    /// By the tick: a store whose log stays damaged has itself replaced, once that costs no shard its quorum.
     pub(super) fn watch_log_damage<T>(&self, cx: &mut ControlContext<'_, T>) {
         if let Some(reason) = &self.state.log_damage
+            && self.is_log_overdue
             && self.state.others().next().is_some()
             && cx.shards.statuses().all(|replica| replica.is_stopped || replica.is_dispensable)
         {

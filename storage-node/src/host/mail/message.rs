@@ -80,8 +80,8 @@ pub(crate) enum Task {
         to: PeerId,
         bytes: Bytes,
     },
-    /// The leader's gossip names no member on this node, as of this epoch.
-    Removed(Epoch),
+    /// The leader's gossip names no member on this node, as of this epoch and term.
+    Removed(Epoch, u64),
     /// The leader's gossip says how far the shard is.
     Led(Led),
     /// The old entries of the replica keep files of the log alive.
@@ -163,7 +163,7 @@ pub(crate) enum RouteChange {
 impl Message {
     /// Whether it is so frequent, and in so little hurry, that it travels with the sender's next tick.
     pub(super) fn may_wait_for_tick(&self) -> bool {
-        matches!(self, Message::Feed(Feed::Committed { .. } | Feed::Hint { .. }) | Message::Task(_, Task::Removed(_) | Task::Led(_)))
+        matches!(self, Message::Feed(Feed::Committed { .. } | Feed::Hint { .. }) | Message::Task(_, Task::Removed(..) | Task::Led(_)))
     }
 
     /// Its size, if a full mailbox may drop it; otherwise 0.

@@ -38,7 +38,9 @@ impl<T> ShardTurn<'_, T> {
             Event::Flushed { shard, generation, applied } => self.on_flushed(shard, generation, applied),
             Event::SnapshotArrived { shard, from, to, bytes, tablet } => self.on_snapshot_arrived(shard, from, to, &bytes, tablet),
             Event::SnapshotOnItsWay { shard, to, done_bytes, total_bytes } => self.on_snapshot_progress(shard, to, done_bytes, total_bytes),
-            Event::SnapshotSent { shard, to, begun_ms, succeeded } => self.on_snapshot_sent(shard, to, begun_ms, succeeded),
+            Event::SnapshotSent { shard, to, begun_ms, succeeded, is_rejected } => {
+                self.on_snapshot_sent(shard, to, begun_ms, succeeded, is_rejected)
+            }
             Event::Made(made) => self.on_made(*made),
             Event::Prefetched(prefetched) => self.on_prefetched(*prefetched),
             Event::DiskReadReturned(returned) => self.on_disk_read_returned(returned),

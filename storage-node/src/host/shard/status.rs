@@ -45,6 +45,8 @@ pub(crate) struct LoopStatus {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Usage {
     pub(super) replicas: usize,
+    /// Those with absent or damaged files.
+    pub(super) incomplete: usize,
     /// Flushed entries that the log holds because they are not archived.
     pub(super) unarchived_entries: u64,
     /// The log that is kept for snapshot transfers, and the longest for one replica.
@@ -57,6 +59,7 @@ impl Usage {
     pub(super) fn plus(self, other: Usage) -> Usage {
         Usage {
             replicas: self.replicas + other.replicas,
+            incomplete: self.incomplete + other.incomplete,
             unarchived_entries: self.unarchived_entries + other.unarchived_entries,
             copy_log_bytes: self.copy_log_bytes + other.copy_log_bytes,
             copy_log_entries: self.copy_log_entries + other.copy_log_entries,

@@ -74,7 +74,7 @@ impl<T> ShardTurn<'_, T> {
             Task::Compare { ticket, comparison } => self.answer(ticket, |shards| shards.order_comparison(shard, comparison)),
             Task::Propose { term, proposal } => self.on_proposal(shard, term, proposal),
             Task::Raft { store, from, to, bytes } => self.on_raft_message(store, shard, from, to, &bytes),
-            Task::Removed(epoch) => self.notice_removal(shard, epoch),
+            Task::Removed(epoch, term) => self.notice_removal(shard, epoch, term),
             Task::Led(led) => self.replicas.get_mut(&shard).into_iter().for_each(|replica| hear_led(replica, led)),
             Task::FreeLog => self.free_log(shard),
             Task::Archived(position) => self.note_archived(shard, position),

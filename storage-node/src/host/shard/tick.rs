@@ -67,7 +67,7 @@ impl<T> ShardTurn<'_, T> {
                 replica.settle_thaws(&mut self.cx);
                 self.cx.note_uses(replica);
                 damage::tick(replica, &mut self.cx);
-                repair::tick(replica);
+                repair::tick(replica, &self.cx);
                 recovery::tick(replica, &mut self.cx);
                 split::tick(replica, &mut self.cx);
                 trim::begin_count(replica, &mut self.cx);

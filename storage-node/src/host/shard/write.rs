@@ -69,6 +69,8 @@ pub(super) struct WriteState<T> {
     prefetches: Prefetches,
     expiry: Expiry,
     trim: Trim,
+    /// The tick in which the stream state last could not be read. Every turn asks for it, but the disk is read once a tick.
+    stream_failed_tick: Option<u64>,
     pub(super) marks: Marks,
     pub(super) durability: DurabilityState,
     pub(super) stream: role::Stream,
@@ -96,6 +98,7 @@ impl<T> WriteState<T> {
             prefetches: Prefetches::default(),
             expiry: Expiry::default(),
             trim: Trim::After(0),
+            stream_failed_tick: None,
             marks: Marks::default(),
             durability: DurabilityState::default(),
             stream: role::Stream::default(),

@@ -29,7 +29,7 @@ use strata_base::ShardId;
 use strata_engine::{
     EngineError,
     log::LogStore,
-    tablet::{LiveFile, LiveTablet, RocksTabletStore},
+    tablet::{DamageMark, LiveFile, LiveTablet, RocksTabletStore},
 };
 
 /// How often the idle thread looks for work.
@@ -40,6 +40,9 @@ const STORE_MILLIS: u64 = 2_000;
 
 /// The time between two verifications of a marked tablet or a damaged log, in milliseconds.
 const RECHECK_MILLIS: u64 = 60_000;
+
+/// The rate at which a replaced store is assumed to be filled again, in bytes a millisecond.
+const REFILL_RATE: u64 = 100_000;
 
 /// What a scrub works on.
 pub struct Scrub {
@@ -63,8 +66,10 @@ struct Scrubber<'a> {
     stored_ms: u64,
     /// When each marked tablet, by shard and generation, is verified next.
     rechecks: BTreeMap<(ShardId, u64), u64>,
-    /// Likewise for the Raft log, while it is damaged.
-    log_recheck_ms: Option<u64>,
+    /// No marked tablet is verified before this time, which leaves half of all time to the pass.
+    rechecks_resume_ms: u64,
+    /// While the Raft log is damaged: when that was found, and when it is verified next.
+    log_recheck: Option<(u64, u64)>,
     /// The shards that the scrub has marked, and of which the host has yet to tell.
     marked: BTreeSet<ShardId>,
     /// Whether something else has found damage since the last pass began.
@@ -76,8 +81,17 @@ impl Scrub {
     pub fn run(self) {
         let (pace, progress) = (Pace::new(self.host.clock), Progress::load(&self.data_dir).unwrap_or_default());
         let (rechecks, marked) = Default::default();
-        let mut scrubber =
-            Scrubber { scrub: &self, pace, progress, stored_ms: 0, log_recheck_ms: None, rechecks, marked, is_suspect: false };
+        let mut scrubber = Scrubber {
+            scrub: &self,
+            pace,
+            progress,
+            stored_ms: 0,
+            rechecks_resume_ms: 0,
+            log_recheck: None,
+            rechecks,
+            marked,
+            is_suspect: false,
+        };
         loop {
             if self.interval_ms > 0 {
                 scrubber.run_pass();
@@ -118,8 +132,8 @@ impl Scrubber<'_> {
     /// Verifies what belongs to no single replica.
     fn scrub_shared_files(&mut self) {
         let log = self.scrub.log.verify(&mut |bytes| self.count_read(bytes)).err();
-        if log.is_some() && self.log_recheck_ms.is_none() {
-            self.schedule_log_recheck();
+        if log.is_some() && self.log_recheck.is_none() {
+            self.schedule_log_recheck(self.scrub.host.clock.monotonic_ms());
         }
         for error in verify_small_files(&self.scrub.data_dir).err().into_iter().chain(log) {
             self.scrub.host.integrity.count.fetch_add(1, Relaxed);
@@ -127,24 +141,26 @@ impl Scrubber<'_> {
         }
     }
 
-    /// A busy node soon deletes a damaged log file anyway. So the host, which may give up the whole store, hears only of damage that lasts.
-    fn recheck_log(&mut self) {
+    /// Most of the log is dead entries, and new writes push a damaged file out. The store waits for that as long as replacing it would take.
+    fn recheck_log(&mut self, found_ms: u64) {
         self.pace.adjust(URGENT_RATE);
         let verified = self.scrub.log.verify(&mut |bytes| self.count_read(bytes));
         let damage = verified.err().filter(|error| matches!(error, EngineError::Damaged { .. })).map(|error| error.to_string());
-        self.log_recheck_ms = None;
+        self.log_recheck = None;
         if let Some(damage) = &damage {
             tracing::error!(
                 "{damage}; the node serves on, but will not open this Raft log again: copy or archive data that has no other replica"
             );
-            self.schedule_log_recheck();
+            self.schedule_log_recheck(found_ms);
         }
         lock(&self.scrub.host.integrity.log).clone_from(&damage);
-        self.scrub.host.give(Event::LogVerified { damage });
+        let store_bytes: u64 = self.scrub.tablets.live_tablets().iter().map(|tablet| tablet.bytes).sum();
+        let is_overdue = self.scrub.host.clock.monotonic_ms() >= found_ms + store_bytes / REFILL_RATE;
+        self.scrub.host.give(Event::LogVerified { damage, is_overdue });
     }
 
-    fn schedule_log_recheck(&mut self) {
-        self.log_recheck_ms = Some(self.scrub.host.clock.monotonic_ms() + RECHECK_MILLIS.min(self.scrub.interval_ms));
+    fn schedule_log_recheck(&mut self, found_ms: u64) {
+        self.log_recheck = Some((found_ms, self.scrub.host.clock.monotonic_ms() + RECHECK_MILLIS.min(self.scrub.interval_ms)));
     }
 
     fn scrub_tablet(&mut self, tablet: &LiveTablet<'_>) {
@@ -152,6 +168,11 @@ impl Scrubber<'_> {
             Ok(files) => files,
             Err(error) => return self.mark(tablet, &error),
         };
+        if !files.iter().all(LiveFile::has_checksum)
+            && let Err(error) = tablet.verify_blocks()
+        {
+            self.mark(tablet, &error);
+        }
         for file in files {
             let position = Some((tablet.shard, tablet.generation, file.number));
             let Some(pass) = self.progress.current.as_mut().filter(|pass| pass.cursor < position) else { continue };
@@ -180,6 +201,10 @@ impl Scrubber<'_> {
     }
 
     fn mark(&mut self, tablet: &LiveTablet<'_>, error: &EngineError) {
+        if DamageMark::is_shortage(&error.to_string()) {
+            tracing::warn!(%error, "the scrub cannot read a file now, and leaves it to the next pass");
+            return;
+        }
         if tablet.damage().reason().is_none() {
             self.marked.insert(tablet.shard);
         }
@@ -194,39 +219,45 @@ impl Scrubber<'_> {
         }
     }
 
-    /// Takes note of what others have found, and verifies the marked tablets that are due.
+    /// Takes note of what others have found, and verifies the marked tablet that is due first.
     fn watch_damage(&mut self) {
         let Scrub { tablets, host: HostHandle { integrity: findings, clock, .. }, .. } = self.scrub;
-        if self.log_recheck_ms.is_some_and(|due_ms| due_ms <= clock.monotonic_ms()) {
-            self.recheck_log();
+        if let Some((found_ms, _)) = self.log_recheck.filter(|(_, due_ms)| *due_ms <= clock.monotonic_ms()) {
+            self.recheck_log(found_ms);
         }
         for shard in std::mem::take(&mut *lock(&findings.unseen)) {
             self.is_suspect |= !self.marked.remove(&shard);
         }
-        let due = std::mem::take(&mut self.rechecks);
-        if lock(&findings.replicas).is_empty() {
+        let mut marked = if lock(&findings.replicas).is_empty() { Vec::new() } else { tablets.live_tablets() };
+        marked.retain(|tablet| tablet.damage().reason().is_some());
+        let key = |tablet: &LiveTablet<'_>| (tablet.shard, tablet.generation);
+        self.rechecks.retain(|known, _| marked.iter().any(|tablet| key(tablet) == *known));
+        let first = marked.iter().map(|tablet| (self.rechecks.get(&key(tablet)).copied(), tablet)).min_by_key(|(due_ms, _)| *due_ms);
+        let begun_ms = clock.monotonic_ms();
+        let Some((due_ms, tablet)) = first.filter(|(due_ms, _)| due_ms.unwrap_or(0).max(self.rechecks_resume_ms) <= begun_ms) else {
             return;
+        };
+        match self.recheck(tablet).map_err(|error| error.to_string()) {
+            Err(found) if !DamageMark::is_shortage(&found) => tablet.damage().set(Some(found)),
+            // A record that does not decode lies in a file that verifies. Its repair gets until the second time.
+            Ok(true) if due_ms.is_some() => tablet.damage().set(None),
+            _ => {}
         }
-        for tablet in tablets.live_tablets() {
-            let (Some(reason), key) = (tablet.damage().reason(), (tablet.shard, tablet.generation)) else { continue };
-            let next_ms = due.get(&key).copied().filter(|due_ms| *due_ms > clock.monotonic_ms()).unwrap_or_else(|| {
-                let found = self.recheck(&tablet, &reason).err();
-                // A record that does not decode lies in a file that verifies. Its repair gets until the second time.
-                if found.is_some() || due.contains_key(&key) {
-                    tablet.damage().set(found.map(|error| error.to_string()));
-                }
-                clock.monotonic_ms() + RECHECK_MILLIS
-            });
-            self.rechecks.insert(key, next_ms);
-        }
+        let ended_ms = clock.monotonic_ms();
+        self.rechecks.insert(key(tablet), ended_ms + RECHECK_MILLIS);
+        self.rechecks_resume_ms = ended_ms + (ended_ms - begun_ms);
     }
 
-    /// Verifies a tablet up to its first damaged file, beginning with the one that `reason` names.
-    fn recheck(&mut self, tablet: &LiveTablet<'_>, reason: &str) -> Result<(), EngineError> {
+    /// Verifies a tablet up to its first damaged file, beginning with the one that its mark names. Returns whether checksums prove it sound.
+    fn recheck(&mut self, tablet: &LiveTablet<'_>) -> Result<bool, EngineError> {
+        let reason = tablet.damage().reason().unwrap_or_default();
         self.pace.adjust(URGENT_RATE);
         let mut files = self.files_of(tablet)?;
+        if !files.iter().all(LiveFile::has_checksum) {
+            return Ok(false);
+        }
         files.sort_by_cached_key(|file| !reason.contains(&*file.path.to_string_lossy()));
-        files.iter().try_for_each(|file| tablet.verify(file, &mut |path, take| self.read(path, take)))
+        files.iter().try_for_each(|file| tablet.verify(file, &mut |path, take| self.read(path, take))).map(|()| true)
     }
 
     fn read(&self, path: &Path, take: &mut dyn FnMut(&[u8])) -> io::Result<()> {

@@ -17,6 +17,7 @@ use strata_base::{
     PeerId, StoreId,
     planted::{Mistake, planted},
 };
+use strata_engine::tablet::DamageMark;
 use strata_kv::{ErrorReply, Reply};
 
 /// What a replica knows of damage in its shard.
@@ -27,6 +28,8 @@ pub(crate) struct DamageState {
     /// The members that have told their health of late. All others count as sound.
     pub(super) peers: BTreeMap<PeerId, PeerHealth>,
     handovers: Backoff,
+    /// The handovers to members that are not sound, since this replica began to lead.
+    doubtful_handovers: Backoff,
     has_damaged_log: bool,
 }
 
@@ -38,6 +41,10 @@ pub(super) struct PeerHealth {
     gives_up: bool,
     /// The snapshots that this replica has sent to repair it.
     pub(super) snapshots: Backoff,
+    /// How many of them it has rejected, or received in vain.
+    pub(super) failures: u32,
+    /// Whether it has the files of the last one.
+    pub(super) has_files: bool,
 }
 
 /// Attempts with pauses that double.
@@ -70,6 +77,18 @@ impl DamageState {
 
     pub(crate) fn is_dispensable(&self, tick: u64) -> bool {
         self.peers.values().any(|known| known.gives_up && tick <= known.heard_tick + 2 * limits::GOSSIP_TICKS)
+    }
+
+    /// Whether a handover may begin now. A damaged member may have no tablet to lead with, and each attempt holds writes.
+    pub(crate) fn try_handover(&mut self, to: PeerId, tick: u64) -> bool {
+        if self.health_of(to) == Health::Sound {
+            return true;
+        }
+        let is_due = tick >= self.doubtful_handovers.next_tick;
+        if is_due {
+            self.doubtful_handovers.count_attempt(tick);
+        }
+        is_due
     }
 
     pub(crate) fn health_of(&self, peer: PeerId) -> Health {
@@ -111,6 +130,9 @@ pub(in crate::host::shard) fn tick<T>(replica: &mut Replica<T>, cx: &mut LoopCon
     if health(replica) != Health::Sound && tick.is_multiple_of(limits::GOSSIP_TICKS) {
         announce(replica, cx);
     }
+    if !replica.group.is_leader() {
+        replica.damage.doubtful_handovers = Backoff::default();
+    }
     // Each transfer holds writes, so one that fails is repeated ever more seldom.
     if replica.damage.is_unsound()
         && !replica.raft.is_transferring()
@@ -139,7 +161,11 @@ pub(super) fn is_sound_and_current<T>(replica: &Replica<T>, tick: u64, peer: Pee
 
 /// Tells the other members how the replica is.
 pub(super) fn announce<T>(replica: &Replica<T>, cx: &mut LoopContext<'_, T>) {
-    let (shard, from, health) = (replica.shard, replica.group.peer(), health(replica));
+    let (shard, from) = (replica.shard, replica.group.peer());
+    let health = match health(replica) {
+        Health::Damaged if replica.repair.has_asked() => Health::Repairing,
+        health => health,
+    };
     let members = replica.descriptor.iter().flat_map(|descriptor| descriptor.stores.iter().copied());
     for (to, store) in members.chain(replica.raft.correspondents()).filter(|(peer, _)| *peer != from) {
         cx.env.queue_message(store, PeerMessage::Health(HealthNotice { shard, from, to, health, gives_up: false }));
@@ -168,13 +194,19 @@ pub(in crate::host::shard) fn on_notice<T>(replica: &mut Replica<T>, cx: &mut Lo
 
 /// Ends a command that the replica cannot evaluate for `reason`. It had no effect.
 pub(in crate::host::shard) fn fail<T>(replica: &Replica<T>, cx: &mut LoopContext<'_, T>, command: Command<T>, reason: &str) {
+    let is_shortage = replica.is_serving() && DamageMark::is_shortage(reason);
     // An earlier attempt of a retry may still be executed, which an error would deny.
-    if command.tag.is_some_and(|tag| tag.is_retry) || may_another_answer(replica, cx) {
+    if command.tag.is_some_and(|tag| tag.is_retry) || (!is_shortage && may_another_answer(replica, cx)) {
         // It is tried again, so nothing of its pipeline may pass it.
         if !command.is_beside_queue {
             command.room.halt();
         }
         return cx.env.refuse(command.token, NotDone::Stopped);
+    }
+    if is_shortage {
+        let (shard, cause) = (replica.shard, reason.replace(['\r', '\n'], " "));
+        let error = ErrorReply::new(format!("ERR shard {shard}: {cause}; the command was not executed; retry, or raise the node's limit"));
+        return cx.env.done(command.token, Outcome::Reply(Reply::Error(error)));
     }
     let remedy = match &cx.node.identity.membership {
         _ if replica.stopped.is_some() => "check the disk and restart the node, or restore from the bucket",

@@ -103,6 +103,7 @@ impl<T> Replica<T> {
         if self.group.is_leader()
             && self.raft.transfer.is_none()
             && let Some(to) = self.best_successor(cx, may_take)
+            && self.damage.try_handover(to, cx.env.tick)
         {
             self.begin_transfer(to, cx.env.tick);
         }

@@ -37,7 +37,15 @@ impl<T> ShardTurn<'_, T> {
         self.replicas.values().fold(Usage::default(), |sum, replica| {
             let (copy_log_bytes, copy_log_entries) = (replica.raft.copies.log_bytes(), replica.raft.copies.log_entries());
             let unarchived_entries = self.cx.unarchived_entries(replica);
-            sum.plus(Usage { replicas: 1, unarchived_entries, copy_log_bytes, copy_log_entries, longest_copy_log_bytes: copy_log_bytes })
+            let incomplete = usize::from(replica.attachment().is_some() || replica.damage.is_damaged());
+            sum.plus(Usage {
+                replicas: 1,
+                incomplete,
+                unarchived_entries,
+                copy_log_bytes,
+                copy_log_entries,
+                longest_copy_log_bytes: copy_log_bytes,
+            })
         })
     }
 

@@ -20,8 +20,9 @@ impl<T> ShardTurn<'_, T> {
         let count = self.cx.replica_count.max(1) as u64;
         let share = (self.cx.env.settings.log_bytes / (2 * count)).min(limits::UNFLUSHED_BYTES_MAX);
         let is_over_budget = self.cx.node.disk.log_bytes > self.cx.env.settings.log_bytes + self.bound_copies();
+        let kept_max = self.kept_entries_max();
         for replica in self.replicas.values_mut() {
-            let bound = replica.cut_bound(&self.cx, is_over_budget);
+            let bound = replica.cut_bound(&self.cx, is_over_budget, kept_max);
             // What was deleted takes its room until the deletion itself is flushed.
             let ticks_max = if self.cx.env.tick < replica.raft.shrinks_until_tick {
                 limits::SHRINKING_FLUSH_TICKS_MAX
@@ -41,6 +42,11 @@ impl<T> ShardTurn<'_, T> {
         self.cx.write_log();
     }
 
+    /// Maximum number of entries that one replica with absent or damaged files keeps.
+    fn kept_entries_max(&self) -> u64 {
+        (limits::COPY_LOG_ENTRIES_MAX / self.usage().plus(self.cx.shared.others).incomplete.max(1)) as u64
+    }
+
     pub(crate) fn on_flushed(&mut self, shard: ShardId, generation: u64, applied: Option<u64>) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         if replica.generation == generation {
@@ -56,8 +62,9 @@ impl<T> ShardTurn<'_, T> {
 
     /// The old entries of a replica keep files of the log alive.
     pub(crate) fn free_log(&mut self, shard: ShardId) {
+        let kept_max = self.kept_entries_max();
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        let bound = replica.cut_bound(&self.cx, true);
+        let bound = replica.cut_bound(&self.cx, true, kept_max);
         // What others need of the log is not freed by a flush.
         if replica.raft.flushed < bound {
             replica.begin_flush(&mut self.cx);
@@ -93,8 +100,8 @@ impl<T> Replica<T> {
 
     /// Up to where the log may be cut once the tablet has flushed so much: nobody else needs it. Members that lag a little are waited for, unless the log is
     /// over its budget, or nears it while this shard holds its oldest files: then they get a snapshot. Those that are sent one are waited for in any case.
-    fn cut_bound(&self, cx: &LoopContext<'_, T>, is_over_budget: bool) -> u64 {
-        if self.keeps_whole_log(cx) || self.repair.next_generation().is_some() {
+    fn cut_bound(&self, cx: &LoopContext<'_, T>, is_over_budget: bool, kept_max: u64) -> u64 {
+        if self.keeps_whole_log(cx, kept_max) || self.repair.next_generation().is_some() {
             return 0;
         }
         let mut bound = self.applied.index.min(self.group.persisted_index()).min(self.raft.copies.keeps_after());
@@ -124,7 +131,7 @@ impl<T> Replica<T> {
 
     /// A replica with absent or damaged files can send no snapshot, so it keeps its log for members that are away, within the bounds that copies have.
     /// A repair also replays the log behind its snapshot.
-    fn keeps_whole_log(&self, cx: &LoopContext<'_, T>) -> bool {
+    fn keeps_whole_log(&self, cx: &LoopContext<'_, T>, kept_max: u64) -> bool {
         let entries = self.applied.index.saturating_sub(self.group.truncated().0);
         let has_peers = self.descriptor.as_ref().is_some_and(|descriptor| descriptor.stores.len() > 1);
         let awaits_repair = self.damage.is_damaged() && has_peers;
@@ -132,7 +139,7 @@ impl<T> Replica<T> {
             && cx.node.disk.log_bytes <= cx.node.disk.free_bytes / limits::COPY_LOG_DISK_SHARE
             // At this bound the node would refuse writes.
             && cx.node.log_bound(&cx.env.settings).map_or(awaits_repair, |bound| cx.node.disk.log_bytes < bound / 2)
-            && entries <= (limits::COPY_LOG_ENTRIES_MAX / cx.replica_count.max(1)) as u64
+            && entries <= kept_max
     }
 }
 

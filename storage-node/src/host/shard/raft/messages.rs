@@ -100,11 +100,12 @@ impl<T> ShardTurn<'_, T> {
     /// The leader of a shard tells which stores have its members, and others go: those that applied their removal, and those that missed it and know
     /// nobody any more who is left. Not before: while a majority of those that stay has not heard that the change ended, the next election may need
     /// the vote of a member that leaves. So leaders tell where they are settled ([`RaftGroup::is_settled`]).
-    pub(crate) fn notice_removal(&mut self, shard: ShardId, epoch: Epoch) {
+    pub(crate) fn notice_removal(&mut self, shard: ShardId, epoch: Epoch, term: u64) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         // A replica whose tablet does not open knows no epoch. If it were a member, that leader would have spoken to it long ago.
+        // But a leader of an earlier term may be from before it joined.
         let leaderless_ms = replica.raft.leaderless_since.map_or(0, |since| (self.cx.env.tick - since) * self.cx.env.settings.tick_millis);
-        let is_forgotten = replica.damage.is_damaged() && leaderless_ms >= limits::LEADERLESS_MILLIS;
+        let is_forgotten = replica.damage.is_damaged() && leaderless_ms >= limits::LEADERLESS_MILLIS && term >= replica.group.term();
         if replica.descriptor.as_ref().map_or(is_forgotten, |descriptor| descriptor.epoch <= epoch) {
             replica.raft.is_removed = !planted(Mistake::RemovedStays);
         }

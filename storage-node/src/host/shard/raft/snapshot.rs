@@ -61,9 +61,11 @@ impl<T> ShardTurn<'_, T> {
     }
 
     /// A transfer has ended. One that was begun before this replica led anew says nothing of the one that is under way.
-    pub(crate) fn on_snapshot_sent(&mut self, shard: ShardId, to: PeerId, begun_ms: u64, succeeded: bool) {
+    pub(crate) fn on_snapshot_sent(&mut self, shard: ShardId, to: PeerId, begun_ms: u64, succeeded: bool, is_rejected: bool) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        if !repair::on_sent(replica, self.cx.env.tick, to, begun_ms) && replica.raft.copies.is_newest(to, begun_ms) {
+        if !repair::on_sent(replica, self.cx.env.tick, (to, begun_ms), succeeded, is_rejected)
+            && replica.raft.copies.is_newest(to, begun_ms)
+        {
             replica.group.snapshot_sent(to, succeeded);
         }
         let receiver = replica.descriptor.as_ref().and_then(|descriptor| descriptor.store_of(to));

@@ -84,7 +84,8 @@ impl<T> Replica<T> {
             return Some(Kept::Done);
         }
         let purpose = step.purpose();
-        if !self.may_step(cx) || !cx.may_propose() || self.writes.prefetches.is_running(purpose) {
+        let has_just_failed = purpose == Purpose::Stream && self.writes.stream_failed_tick == Some(cx.env.tick);
+        if has_just_failed || !self.may_step(cx) || !cx.may_propose() || self.writes.prefetches.is_running(purpose) {
             return None;
         }
         let reader = self.writes.prefetches.reader(purpose, &*tablet);
@@ -111,6 +112,9 @@ impl<T> Replica<T> {
             Err(Failure::Reply(_)) => return Some(Kept::Done),
             Err(Failure::Read(error)) => {
                 damage::note(self, cx, error.to_string());
+                if purpose == Purpose::Stream {
+                    self.writes.stream_failed_tick = Some(cx.env.tick);
+                }
                 if matches!(step, Maintenance::Stream { wanted, .. } if wanted.role.is_some()) {
                     // The queue waits for this step.
                     self.writes.queue_bytes = 0;

@@ -9,7 +9,7 @@ use strata_base::{
     FeatureLevel, SlotRange,
     planted::{Mistake, planted},
 };
-use strata_engine::tablet::Access;
+use strata_engine::tablet::{Access, DamageMark};
 use strata_kv::trim::ForeignKeys;
 
 /// How far a leader is.
@@ -53,6 +53,7 @@ pub(in crate::host::shard) fn on_counted<T>(
     if matches!(replica.writes.trim, Trim::Counting(counted) if counted == index) {
         match result {
             Ok(foreign) => replica.writes.trim = foreign.map_or(Trim::Done, |foreign| Trim::Counted(Maintenance::Trim(foreign))),
+            Err(reason) if DamageMark::is_shortage(&reason) => replica.writes.restart_trim(),
             Err(reason) => damage::note(replica, cx, format!("cannot count the keys outside its slots: {reason}")),
         }
         cx.touch(replica.shard);

@@ -20,7 +20,7 @@ use std::{
 use strata_base::{PeerId, ShardId};
 use strata_engine::tablet::{FileChecksums, Tablet, is_immutable};
 use tokio::time::timeout;
-use tonic::{Status, Streaming};
+use tonic::{Code, Status, Streaming};
 
 const PIECE_DEADLINE: Duration = Duration::from_millis(limits::SNAPSHOT_PIECE_MILLIS_MAX);
 
@@ -64,7 +64,7 @@ pub async fn receive(host: &HostHandle, incoming: &Path, open: &OpenReceived, mu
         bytes: head.message,
         tablet,
     };
-    host.offer(event).then_some(()).ok_or_else(|| Status::resource_exhausted("the node is busy"))
+    host.offer(event).then_some(()).ok_or_else(|| Status::unavailable("the node is busy"))
 }
 
 /// Whether a snapshot is for this node, and its names stay where they belong.
@@ -141,7 +141,9 @@ impl Receiving {
         if let Some(disk) = disk_bytes(&receiving.folder) {
             let room = Room::take(needed, disk);
             let lacking = |left| format!("the snapshot needs {needed} bytes, and {left} are left on the disk beside others and a reserve");
-            receiving.room = Some(room.map_err(|left| Status::resource_exhausted(lacking(left)))?);
+            // Each repair frees a damaged copy, so there may be room once the other transfers have ended.
+            let code = if Room::is_any_promised() { Code::Unavailable } else { Code::ResourceExhausted };
+            receiving.room = Some(room.map_err(|left| Status::new(code, lacking(left)))?);
         }
         for number in &receiving.found {
             let file =
@@ -306,7 +308,7 @@ mod tests {
         (0..3).for_each(|file| receiving.take(&piece(file)).expect("it is in order"));
         let damaged: OpenReceived = Arc::new(|_: &Path| Err("a block is damaged".to_owned()));
         let refused = receiving.finish(&damaged).err().expect("it is damaged");
-        assert_eq!(refused.code(), tonic::Code::DataLoss);
+        assert_eq!(refused.code(), Code::DataLoss);
         assert!(Kept::of(incoming.path(), &head(Vec::new())).numbers(&head(Vec::new())).is_empty());
     }
 }

@@ -28,6 +28,10 @@ impl Room {
         Ok(Room(bytes))
     }
 
+    pub(super) fn is_any_promised() -> bool {
+        *promised() > 0
+    }
+
     /// So many bytes were written, and the disk says so itself.
     pub(super) fn written(&mut self, bytes: u64) {
         let bytes = bytes.min(self.0);

@@ -54,7 +54,10 @@ pub enum SnapshotError {
     /// The disk or the tablet failed.
     #[error("cannot read the checkpoint: {0}")]
     Read(String),
-    /// The receiver is unknown or unreachable, or it refused.
+    /// The receiver is unknown, unreachable or busy.
+    #[error("the receiver cannot take it now: {0}")]
+    Unavailable(String),
+    /// The receiver refused.
     #[error("the receiver rejected it: {0}")]
     NotTaken(String),
 }
@@ -80,8 +83,11 @@ pub async fn send(
     tablet: Arc<dyn Tablet>,
     tell: impl Fn(u64, u64) + Send + 'static,
 ) -> Result<(), SnapshotError> {
-    let not_taken = |status: Status| SnapshotError::NotTaken(status.message().to_owned());
-    let mut client = peers.snapshots(head.to).ok_or_else(|| SnapshotError::NotTaken("its address is not known".to_owned()))?;
+    let not_taken = |status: Status| match status.code() {
+        Code::Unavailable => SnapshotError::Unavailable(status.message().to_owned()),
+        _ => SnapshotError::NotTaken(status.message().to_owned()),
+    };
+    let mut client = peers.snapshots(head.to).ok_or_else(|| SnapshotError::Unavailable("its address is not known".to_owned()))?;
     let (folder, source) = (unique_folder(outgoing, head.shard), Arc::clone(&tablet));
     let made = tokio::task::spawn_blocking(move || (source.defer_rewrites(), make_checkpoint(folder, &source))).await;
     let (deferred, checkpoint) = made.map_err(|error| SnapshotError::Read(error.to_string()))?;

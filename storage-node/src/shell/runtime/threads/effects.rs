@@ -103,7 +103,8 @@ impl Performer {
                 let reason = reason.clone();
                 handle.give(Event::TabletDamaged { shard, tablet, reason });
             }
-            handle.give(Event::SnapshotSent { shard, to, begun_ms, succeeded: sent.is_ok() });
+            let is_rejected = matches!(sent, Err(SnapshotError::NotTaken(_)));
+            handle.give(Event::SnapshotSent { shard, to, begun_ms, succeeded: sent.is_ok(), is_rejected });
         });
     }
 }
