@@ -124,6 +124,7 @@ impl Catalog {
             let is_alone = next.ordered_split() == Some(split) && !self.splits.iter().any(|other| other.involves(split.parent));
             require(is_alone, "another split must finish first")?;
         }
+        require(next.splits.iter().filter(|split| split.point.is_none()).count() <= 1, "another split must finish first")?;
         let is_first_list = self.default_shards.is_empty() && next.ordered_split().is_some();
         let is_whole = SlotRange::cover_all(next.default_shards.iter().map(|shard| shard.slots));
         require(if is_first_list { is_whole } else { self.default_shards == next.default_shards }, "the default table has other shards")
@@ -161,6 +162,7 @@ mod tests {
         assert_eq!(before.check_next(&ordered), Ok(()));
         let finish = |catalog: &Catalog| catalog.check_next(&Catalog { splits: Vec::new(), ..catalog.clone() });
         assert!(finish(&ordered).is_err());
+        assert!(ordered.check_next(&Catalog { splits: ordered.splits.repeat(2), ..ordered.clone() }).is_err());
         let point = SplitPoint { index: 9, term: 6, hlc: Hlc::from_millis(1) };
         let published = ordered.with_split_published(ShardId(999), point).expect("it is ordered");
         assert_eq!(Vec::from_iter(published.default_shards.iter().map(|shard| shard.slots)), SlotRange::split_evenly(2));
