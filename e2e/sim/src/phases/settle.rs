@@ -4,10 +4,12 @@ use crate::{
     checkers::convergence,
     limits::{ARCHIVED_BOUND, CONVERGED_BOUND, FOUNDED_BOUND, ROLLED_OUT_BOUND, SERVING_BOUND, STREAMS_BOUND},
     simulation::Simulation,
+    time::MILLI,
     violation::{Check, Violation, must_live},
     workloads::{clients, streams::phase::Phase},
 };
 use strata_e2e::history::Call;
+use strata_engine::tier::limits::STREAM_HEARTBEAT_MS;
 
 /// Since when the cluster has to serve: since everything was mended, or since operators have founded it after that.
 pub(super) fn founded_since(sim: &mut Simulation, mended: u64) -> Result<u64, Violation> {
@@ -102,11 +104,17 @@ fn await_streams(sim: &mut Simulation, phase: Phase, check: impl Fn(&Simulation)
     sim.workloads.streams.phase = phase;
     // A shard that has written by a clock an hour ahead holds up its stream for that hour.
     let is_excused = |sim: &Simulation| !sim.cx.options.time_is_sound && is_a_clock_behind_the_log(sim);
-    let is_done = sim.run_until(sim.cx.now() + STREAMS_BOUND, |sim| is_excused(sim) || check(sim).is_ok())?;
+    // A reader learns of dropped entries by a later one, which an idle shard writes only with its heartbeat. Its clock may be slow.
+    let drops = sim.cx.options.archive_bound.is_some_and(|bound| bound.drops);
+    let bound = STREAMS_BOUND + if drops { STREAM_HEARTBEAT_MS * MILLI * 10 / 9 } else { 0 };
+    let is_done = sim.run_until(sim.cx.now() + bound, |sim| is_excused(sim) || check(sim).is_ok())?;
     must_live(is_done, || format!("everything is mended, and {}", check(sim).err().unwrap_or_default()))
 }
 
 fn is_a_clock_behind_the_log(sim: &Simulation) -> bool {
     let newest_ms = sim.checkers.committed.newest().millis();
-    sim.cluster.nodes.iter().any(|node| node.moment(sim.cx.now() + STREAMS_BOUND / 4).wall_ms < newest_ms)
+    let walls = sim.cluster.nodes.iter().map(|node| node.moment(sim.cx.now()).wall_ms);
+    // Nodes that all started by a wrong wall clock follow its correction only slowly.
+    let times = sim.cluster.reports().into_iter().filter_map(|report| report.time_millis);
+    walls.chain(times).any(|clock_ms| clock_ms + STREAMS_BOUND / 4 / MILLI < newest_ms)
 }

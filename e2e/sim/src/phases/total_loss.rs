@@ -17,6 +17,7 @@ use crate::{
     violation::{Violation, must_live},
     workloads::{clients, streams::phase::Phase},
 };
+use std::collections::BTreeMap;
 use strata_base::StoreId;
 use strata_crds::ErrorClass;
 
@@ -72,14 +73,16 @@ pub(super) fn play(sim: &mut Simulation, losses: &[Loss]) -> Result<(), Violatio
     Ok(())
 }
 
-/// All disks but one are lost, one after the other. New stores join, and no snapshot reaches them in time. Returns their nodes.
+/// Disks are lost one after the other, up to the last copy of some shard. New stores join, and no snapshot reaches them in time. Returns their nodes.
 fn lose_in_turn(sim: &mut Simulation) -> Result<Vec<usize>, Violation> {
     if sim.control.operators.is_none() || settle::is_converged(sim).and_then(|()| settle::is_archived(sim)).is_err() {
         return Ok(Vec::new());
     }
     let mut nodes: Vec<usize> = (0..sim.cluster.nodes.len()).collect();
     sim.cx.rng.operator.shuffle(&mut nodes);
-    nodes.pop();
+    let reports = nodes.iter().enumerate().filter_map(|(turn, node)| Some((turn, sim.cluster.nodes[*node].host.as_ref()?.report())));
+    let last_turns: BTreeMap<_, _> = reports.flat_map(|(turn, report)| report.shards.into_iter().map(move |of| (of.shard, turn))).collect();
+    nodes.truncate(last_turns.into_values().min().unwrap_or_default());
     (sim.cluster.changes_members, sim.cluster.network.holds_snapshots) = (true, true);
     for node in &nodes {
         sim.cx.tell(format!("node {node} loses its disk in its turn"));

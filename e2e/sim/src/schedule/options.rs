@@ -265,6 +265,10 @@ fn size(rng: &mut Rng) -> (usize, usize) {
     (nodes, replicas)
 }
 
+fn draw_skew_millis(is_wild: bool, rng: &mut Rng) -> i64 {
+    if is_wild { rng.choice([700, 3_000, 100_000, 3_600_000]).unwrap_or(700) } else { 450 }
+}
+
 /// Only one node's clock goes wrong, and the others stay a majority.
 fn skew_only(swarm: &mut Swarm, victim: usize) {
     (swarm.only_victim, swarm.whole_crashes, swarm.replacement) = (Some(victim), false, false);
@@ -297,9 +301,7 @@ impl Options {
         let (has_reader, abandons, skew_stays, is_lost_amid) = (often(50), often(40), often(50), often(50));
         let most_shards = if often(60) { SHARDS_MAX / 2 } else { SHARDS_MAX };
         swarm.calm_micros = rng.u64(80..=500) * MILLI;
-        if is_skewed {
-            swarm.skew_millis = if is_wild { rng.choice([700, 3_000, 100_000, 3_600_000]).unwrap_or(700) } else { 450 };
-        }
+        swarm.skew_millis = if is_skewed { draw_skew_millis(is_wild, rng) } else { 0 };
         if is_skewed && is_wild && keeps_time {
             skew_only(&mut swarm, rng.usize(..nodes));
         }

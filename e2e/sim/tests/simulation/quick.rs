@@ -11,7 +11,7 @@ const RUNS_MIN: usize = 2;
 /// Maximum number of runs until one must have reached what its family is about.
 const RUNS_MAX: usize = 10;
 /// The seeds among which a family's runs are sought. Drawing a run costs next to nothing.
-const SEEDS: std::ops::RangeInclusive<u64> = 1..=2_000;
+const SEEDS: std::ops::RangeInclusive<u64> = 1..=20_000;
 
 /// Plays the first runs whose options fit. All must pass every check, linearizability included, and one must have the counts.
 fn check(draw: fn(u64) -> Run, fits: fn(&Options) -> bool, is_reached: fn(&Counts) -> bool) -> Result<(), Failure> {
