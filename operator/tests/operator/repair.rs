@@ -178,6 +178,7 @@ fn lost_in_turn(more: &str) -> Observation {
 fn copy(seen: &mut Observation, millis: u64) {
     let mut held = node(&mut seen_after(RUNNING), B).shards.remove(0);
     (held.applied, held.committed, held.last_index, held.hlc) = (900, 900, 901, Hlc::from_millis(millis));
+    (held.role, held.leader) = (ShardRole::Candidate, None);
     node(seen, A).shards.push(held);
 }
 
@@ -189,7 +190,8 @@ fn stores_that_hold_no_more_than_the_bucket_make_way_for_its_restore() {
         change(&mut seen);
         assert_eq!(irreversible(&seen), "delete data-orders-a-0, delete data-orders-b-0");
     }
-    let kept: [(Change, &str); 7] = [
+    let kept: [(Change, &str); 8] = [
+        (|seen| node(seen, A).shards[0].role = ShardRole::Leader, "would stop the other shards"),
         (|seen| copy(seen, 9_500), "writes that the bucket lacks"),
         (|seen| node(seen, A).shards[0].committed += 1, "writes that the bucket lacks"),
         (|seen| seen.cluster.spec.bootstrap.policy = BootstrapPolicy::InitOnly, "InitOnly"),
