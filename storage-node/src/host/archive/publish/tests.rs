@@ -237,10 +237,14 @@ fn a_damaged_document_is_uploaded_again_once_it_is_deleted() {
 
 #[test]
 fn a_bucket_that_ends_before_what_earlier_processes_archived_gets_a_checkpoint() {
-    for (bucket_ms, is_wanted) in [(START_MS + 10_000, false), (START_MS - 1, true)] {
+    for (bucket_ms, is_wanted) in [(START_MS + 60_000, false), (START_MS - 1, true)] {
         let mut node = Node::archiving();
-        let (archiver, cx) = node.host.archiver_mut();
-        cx.env.started.wall_ms = START_MS + 10_000;
+        // Documents have no time of their own. A stamp stands in for a write, without the checkpoint that it asks for.
+        node.host.archiver_mut().1.propose(ShardId(1), Proposal::Stamp);
+        node.run(5);
+        let (archiver, mut cx) = node.host.archiver_mut();
+        archiver.abandon_checkpoint(&mut cx, ShardId(1));
+        cx.env.started.wall_ms = START_MS + 60_000;
         archiver.note_ends([(REMOTE, Cut { hlc: Hlc::from_millis(bucket_ms), ..Cut::default() })].into());
         node.run(5);
         let (archiver, mut cx) = node.host.archiver_mut();
