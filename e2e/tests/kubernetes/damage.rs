@@ -71,7 +71,8 @@ async fn damage_store(world: &World, node: &Node, fault: Fault, load: &Load) -> 
     let damaged = match fault {
         Fault::DamagedLog => flip(newest, 3),
         Fault::MissingLog => log.iter().try_for_each(fs::remove_file),
-        Fault::DamagedIdentity => flip(&node.folder.join("STORE"), 0),
+        // One of the two alone is repaired from the other.
+        Fault::DamagedIdentity => ["STORE", "STORE.copy"].iter().try_for_each(|name| flip(&node.folder.join(name), 0)),
         Fault::RolledBack => {
             let snapshot = world.folder.join("snapshot");
             copy(&node.folder, &snapshot).await?;
