@@ -13,7 +13,7 @@ use std::{fmt, str::FromStr};
 /// | 4 | shards that split, and forced recoveries |
 /// | 5 | retry marks, locks, and durability settings |
 /// | 6 | change streams, and standbys |
-/// | 7 | checksums for the small files of a store, and a record of which files it must have |
+/// | 7 | the durable mark of the Raft log always counts |
 ///
 /// A change that the previous release cannot read gets a new level, and is used only once the catalog has that level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -50,7 +50,7 @@ impl FeatureLevel {
     pub const DURABILITY: FeatureLevel = FeatureLevel(5);
     /// Entries may carry the notes of a change stream, and a table may be a standby.
     pub const CHANGE_STREAMS: FeatureLevel = FeatureLevel(6);
-    /// The small files of a store have checksums, and no build opens it that would not keep its durable mark.
+    /// No build opens the store that would not keep the durable mark of its log.
     pub const CHECKED_FILES: FeatureLevel = FeatureLevel(7);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
