@@ -22,7 +22,7 @@ pub struct Format {
     pub place: Place,
     /// Its fixtures: files, or the folder of one, from the root of the repository.
     pub fixtures: &'static [&'static str],
-    /// The target that reads it; none where a library of others does, or where it has a fixed size.
+    /// The target that reads it; none where a library of others does.
     pub target: Option<&'static str>,
 }
 
@@ -54,7 +54,7 @@ pub const FORMATS: &[Format] = &[
     ),
     format("the absent files of a tablet", Disk, &["storage-node/engine/testdata/format/v1/attachment.json"], "attachments"),
     format("identities with a checksum", Disk, &["storage-node/engine/testdata/format/v1/checked_identities.txt"], "identities"),
-    Format { name: "the mark of a log", place: Disk, fixtures: &["storage-node/engine/testdata/format/v1/log_marks.txt"], target: None },
+    format("the mark of a log", Disk, &["storage-node/engine/testdata/format/v1/log_marks.txt"], "log_marks"),
     format("the sync history of a log", Disk, &["storage-node/engine/testdata/format/v1/sync_histories.txt"], "sync_histories"),
     format("the identity of a store", Disk, &["storage-node/engine/testdata/format/v1/identities.txt"], "identities"),
     format("the founding of a standalone node", Disk, &["storage-node/founding/testdata/format/v1"], "foundings"),

@@ -7,6 +7,7 @@ mod bucket;
 mod clients;
 mod disk;
 mod follow;
+mod integrity;
 mod load;
 mod log;
 mod peer;
@@ -49,6 +50,10 @@ pub static TARGETS: &[Target] = &[
     disk::FOUNDINGS,
     disk::CONFIGURATIONS,
     disk::VERSION_EDITS,
+    integrity::LOG_BATCHES,
+    integrity::LOG_MARKS,
+    integrity::SCRUB_POSITIONS,
+    integrity::ARCHIVE_CLAIMS,
     bucket::LOG_OBJECTS,
     bucket::SEGMENTS,
     bucket::OWNERS,
@@ -60,6 +65,7 @@ pub static TARGETS: &[Target] = &[
     bucket::OUTLINES,
     bucket::OBJECT_NAMES,
     peer::ENVELOPES,
+    peer::MAP_NOTICES,
     peer::FORWARD_REQUESTS,
     peer::FORWARD_REPLIES,
     peer::SNAPSHOT_PIECES,

@@ -197,14 +197,9 @@ const NO_TARGET: &[(&str, &str)] = &[
     ("storage-node/kv/src/command/expire.rs", "arguments of commands, likewise"),
     ("storage-node/kv/src/change_stream/request.rs", "arguments of XREAD and XRANGE, which their own parsers read"),
     ("storage-node/lua/src/json.rs", "texts that scripts decode, likewise"),
-    ("storage-node/engine/src/log/raft_engine/format.rs", "raft-engine's files: the log's tests flip, zero and cut them"),
-    ("storage-node/engine/src/log/raft_engine/mark.rs", "eleven numbers and their checksum, likewise"),
     ("storage-node/load/src/parquet/metadata.rs", "a part of Parquet's footer: the loader's tests flip each bit of a file"),
     ("storage-node/src/shell/peer/snapshot/kept.rs", "a map of numbers that serde reads alone: without it, all files are verified"),
     ("storage-node/src/host/shard/lifecycle/recovery.rs", "a catalog, as orders and envelopes carry it"),
-    ("storage-node/src/shell/disk/survey.rs", "a claim, as orders carry it"),
-    ("storage-node/src/shell/integrity/progress.rs", "plain data that serde reads alone: without it, the scrub starts again"),
-    ("storage-node/src/routes/coverage/clients.rs", "a kind and a time before opaque bytes, without any length"),
 ];
 
 /// Code of a source without its tests and comments.

@@ -4,6 +4,10 @@ use crate::EngineError;
 use bytes::Bytes;
 use strata_base::ShardId;
 
+#[cfg_attr(not(feature = "disk"), expect(dead_code, reason = "the fuzz targets use only its decoder"))]
+pub mod format;
+#[cfg_attr(not(feature = "disk"), expect(dead_code, reason = "the fuzz targets use only its decoder"))]
+pub mod mark;
 mod memory;
 #[cfg(feature = "disk")]
 mod raft_engine;

@@ -1,7 +1,7 @@
 //! Damage on the node's disk: the scrub that looks for it, and what probes, metrics and INFO say of it without asking the host.
 
-#[cfg(feature = "disk")]
-mod progress;
+#[cfg_attr(not(feature = "disk"), expect(dead_code, reason = "the fuzz targets use only its decoder"))]
+pub mod progress;
 #[cfg(feature = "disk")]
 mod reader;
 pub mod restart;

@@ -3,7 +3,7 @@
 use super::Target;
 use crate::{
     Verdict,
-    check::steady,
+    check::{exact, steady},
     meter::{FACTOR, bounded_by},
 };
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use strata_kv::{Reply, pubsub::Publication};
 use strata_node::{
     clock::{ClusterClock, Moment},
     host::{HeardSighting, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage},
-    routes::{Route, RouteTable},
+    routes::{Route, RouteTable, coverage::Notice},
     shell::{
         peer::{forward, wire},
         proto::{Envelope, FilePiece, ForwardReply, ForwardRequest, SnapshotFile, SnapshotHead, SnapshotPiece, snapshot_piece::Kind},
@@ -27,6 +27,14 @@ pub(super) const ENVELOPES: Target = Target {
     sources: &["storage-node/src/shell/peer/wire.rs", "storage-node/src/routes.rs"],
     play: envelopes,
     samples: envelope_samples,
+};
+
+pub(super) const MAP_NOTICES: Target = Target {
+    name: "map_notices",
+    from: "other nodes",
+    sources: &["storage-node/src/routes/coverage/clients.rs"],
+    play: |bytes| exact(bytes, |bytes| Notice::decode(&bytes), |(notice, wall_ms)| notice.encode(*wall_ms)),
+    samples: || vec![("all_nodes", [&[1][..], &1_700_000_000_000_u64.to_be_bytes()[..], &b"10.0.0.7 redis-py"[..]].concat())],
 };
 
 pub(super) const FORWARD_REQUESTS: Target = Target {

@@ -1,11 +1,13 @@
 //! The log on disk: one raft-engine. The only module that names it.
 
-use self::{
-    file_system::LogFileSystem,
-    format::Queue,
-    mark::{Lengths, Marker},
+use self::file_system::LogFileSystem;
+use super::{
+    LogBatch, LogState, LogStore, ReplicaBatch, StoredEntry, WHOLE_STORE, WRITE,
+    format::{self, Queue},
+    mark::{self, Lengths, Marker},
+    missing, poisoned,
+    stored::WireEntry,
 };
-use super::{LogBatch, LogState, LogStore, ReplicaBatch, StoredEntry, WHOLE_STORE, WRITE, missing, poisoned, stored::WireEntry};
 use crate::EngineError;
 use bytes::Bytes;
 use raft_engine::{
@@ -323,8 +325,6 @@ mod check;
 #[cfg(test)]
 mod disk;
 mod file_system;
-mod format;
-mod mark;
 mod reader;
 mod remains;
 #[cfg(test)]

@@ -22,7 +22,7 @@ pub(super) const URGENT_RATE: u64 = 32 << 20;
 
 /// Times are milliseconds since the Unix epoch.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Progress {
+pub struct Progress {
     /// The last complete pass, and when it ended.
     pub(super) last: Option<(Pass, u64)>,
     pub(super) current: Option<Pass>,
@@ -59,14 +59,23 @@ impl Pass {
 
 impl Progress {
     pub(super) fn load(data_dir: &Path) -> Option<Progress> {
-        let text = fs::read_to_string(data_dir.join(FILE)).ok()?;
-        let (_, json) = text.split_once('\n').filter(|(first, json)| *first == header(json))?;
-        serde_json::from_str(json).ok()
+        Progress::decode(&fs::read(data_dir.join(FILE)).ok()?)
     }
 
     pub(super) fn store(&self, data_dir: &Path) -> io::Result<()> {
-        let json = serde_json::to_string(self)?;
-        small_file::replace(&data_dir.join(FILE), format!("{}\n{json}", header(&json)).as_bytes())
+        small_file::replace(&data_dir.join(FILE), &self.encode())
+    }
+
+    /// None if it is damaged, or of another version.
+    pub fn decode(bytes: &[u8]) -> Option<Progress> {
+        let (_, json) = std::str::from_utf8(bytes).ok()?.split_once('\n').filter(|(first, json)| *first == header(json))?;
+        serde_json::from_str(json).ok()
+    }
+
+    /// The bytes of the file.
+    pub fn encode(&self) -> Vec<u8> {
+        let json = serde_json::to_string(self).expect("plain data is JSON");
+        format!("{}\n{json}", header(&json)).into_bytes()
     }
 
     /// Whether the next pass shall begin. `is_suspect` says that something else has found damage since the last one began.

@@ -24,6 +24,9 @@ const MAGIC: &[u8] = b"RAFT-LOG-FILE-HEADER-9986AB3E47F320B394C8E84916EB0ED5";
 pub(super) const FILE_HEADER_BYTES: usize = MAGIC.len() + 16;
 pub(super) const BATCH_HEADER_BYTES: usize = 16;
 
+/// Maximum ratio by which LZ4 compresses.
+const COMPRESSION_MAX: usize = 255;
+
 /// A sequence of files. Recovery replays them in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Queue {
@@ -99,7 +102,7 @@ pub(super) enum Item<'a> {
 }
 
 /// A batch whose entries match their checksum. Its items do if it has the signature of its file.
-pub(super) struct Batch<'a> {
+pub struct Batch<'a> {
     pub(super) items: Vec<(ShardId, Item<'a>)>,
     pub(super) signature: u32,
     pub(super) length: usize,
@@ -123,7 +126,8 @@ impl BatchHeader {
 }
 
 impl<'a> Batch<'a> {
-    pub(super) fn decode(bytes: &'a [u8]) -> Option<Batch<'a>> {
+    /// The batch that these bytes begin with.
+    pub fn decode(bytes: &'a [u8]) -> Option<Batch<'a>> {
         let BatchHeader { length, items_offset, is_compressed } = BatchHeader::decode(bytes)?;
         let (encoded_items, checksum) = bytes.get(items_offset..length)?.split_last_chunk()?;
         let (items, entry_bytes) = decode_items(Fields(encoded_items))?;
@@ -134,11 +138,12 @@ impl<'a> Batch<'a> {
         // No checksum covers the header, so a wrong compression shows only here.
         let stated_bytes = if is_compressed { u32::from_le_bytes(*entries.first_chunk()?) as usize } else { entries.len() };
         let signature = crc32fast::hash(encoded_items) ^ u32::from_le_bytes(*checksum);
-        (stated_bytes == entry_bytes).then_some(Batch { items, signature, length, entries, is_compressed })
+        let fits = stated_bytes == entry_bytes && stated_bytes <= entries.len() * COMPRESSION_MAX;
+        fits.then_some(Batch { items, signature, length, entries, is_compressed })
     }
 
     /// Its entries, in order.
-    pub(super) fn entries(&self) -> Option<Vec<(ShardId, StoredEntry)>> {
+    pub fn entries(&self) -> Option<Vec<(ShardId, StoredEntry)>> {
         let bytes: Cow<'_, [u8]> =
             if self.is_compressed { lz4_flex::block::decompress_size_prepended(self.entries).ok()?.into() } else { self.entries.into() };
         let mut entries = Vec::new();
@@ -160,7 +165,7 @@ fn decode_items(mut fields: Fields<'_>) -> Option<(Vec<(ShardId, Item<'_>)>, usi
         let item = match (fields.number()?, fields.number()?) {
             (1, 0) => continue,
             (1, count) => {
-                let first = fields.number()?;
+                let first = fields.number().filter(|first| first.checked_add(count).is_some())?;
                 let place = |_| fields.number().map(|end| std::mem::replace(&mut entry_bytes, end as usize)..end as usize);
                 Item::Entries(first, (0..count).map(place).collect::<Option<_>>()?)
             }

@@ -27,8 +27,9 @@ const TOKEN: &[u8] = b"the mark is kept\n";
 /// The synced length of each file, in bytes.
 pub(super) type Lengths = BTreeMap<FileId, usize>;
 
+/// The content of one copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Mark {
+pub struct Mark {
     /// Grows with every change.
     pub(super) sequence: u64,
     pub(super) queues: [QueueMark; 2],
@@ -82,7 +83,7 @@ impl Mark {
     }
 
     /// `version(1) sequence(8)`, the five numbers(8) of each queue, `crc32(4)`.
-    fn encode(&self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(128);
         bytes.put_u8(VERSION);
         bytes.put_u64(self.sequence);
@@ -93,7 +94,8 @@ impl Mark {
         bytes
     }
 
-    fn decode(bytes: &[u8]) -> Option<Mark> {
+    /// None if it is damaged, or of another version.
+    pub fn decode(bytes: &[u8]) -> Option<Mark> {
         let (body, _) = bytes.split_last_chunk().filter(|(body, crc)| crc32fast::hash(body) == u32::from_be_bytes(**crc))?;
         let mut numbers = body.strip_prefix(&[VERSION])?;
         let mut next = || numbers.try_get_u64().ok();
