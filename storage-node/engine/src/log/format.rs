@@ -78,6 +78,11 @@ impl FileId {
         folder.join(format!("{:016}.{}", self.number, self.queue.extension()))
     }
 
+    /// Its length in bytes; 0 if that cannot be read.
+    pub(super) fn length(self, folder: &Path) -> u64 {
+        fs::metadata(self.path(folder)).map_or(0, |found| found.len())
+    }
+
     /// The length of the file's header, and the signature of its batches. raft-engine gives version 1 to a file whose header was torn.
     pub(super) fn decode_header(self, bytes: &[u8]) -> Option<(usize, u32)> {
         let (version, rest) = bytes.strip_prefix(MAGIC)?.split_first_chunk()?;

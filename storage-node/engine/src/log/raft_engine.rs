@@ -59,7 +59,7 @@ pub enum Compression {
 impl RaftEngineLogStore {
     /// Opens the log in `folder`, which is created where it is missing. Files that were cut are removed before the log exceeds `budget_bytes`.
     pub fn open(folder: &Path, budget_bytes: u64) -> Result<RaftEngineLogStore, EngineError> {
-        RaftEngineLogStore::open_checked(&LogCheck::read(folder, FeatureLevel::FIRST)?, budget_bytes, Compression::Usual)
+        RaftEngineLogStore::open_checked(&LogCheck::read(folder, FeatureLevel::FIRST, &mut |_, _| {})?, budget_bytes, Compression::Usual)
     }
 
     /// Opens a log that was just checked, unless it is damaged. The compression may differ from one start to the next.

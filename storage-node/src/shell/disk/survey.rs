@@ -20,6 +20,9 @@ use strata_engine::{
 use strata_node_api::ArchiveClaim;
 use strata_raft_group::Start;
 
+/// Minimum number of bytes between two lines about the progress of the log's check. A smaller log gets none.
+const PROGRESS_BYTES_MIN: u64 = 128 << 20;
+
 /// What a data folder holds.
 pub struct Survey {
     /// Why its identity is not known.
@@ -43,7 +46,7 @@ pub struct TabletSurvey {
 impl Survey {
     pub(super) fn take(data_dir: &Path, identity: &Identity, store: &RocksTabletStore) -> Result<Survey, EngineError> {
         let (folder, stored) = (data_dir.join(LOG_FOLDER), store.shards()?);
-        let mut log = LogCheck::read(&folder, FeatureLevel(identity.format))?;
+        let mut log = LogCheck::read(&folder, FeatureLevel(identity.format), &mut log_progress())?;
         // A node opens its log before it joins, and before it makes a tablet.
         if log.damage.is_none() && (identity.membership.is_some() || !stored.is_empty()) {
             log.damage = log.require_files().err();
@@ -119,6 +122,17 @@ impl TabletSurvey {
             applied.index
                 > descriptor.split.filter(|split| split.child == descriptor.shard).map_or(Start::ORIGIN, |split| split.point.index)
         })
+    }
+}
+
+/// Logs the start and the end of a large log's check, and at most each percent between them.
+fn log_progress() -> impl FnMut(u64, u64) {
+    let mut next = 0_u64;
+    move |done: u64, total: u64| {
+        if total >= PROGRESS_BYTES_MIN && done >= next.min(total) {
+            next = done + PROGRESS_BYTES_MIN.max(total / 100);
+            tracing::info!("checking the Raft log: {} of {} MiB", done >> 20, total >> 20);
+        }
     }
 }
 

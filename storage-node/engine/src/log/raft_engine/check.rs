@@ -98,12 +98,18 @@ impl ShardOutline {
 }
 
 impl LogCheck {
-    /// Reads the whole log in `folder`, of a store at a feature level. Changes nothing.
-    pub fn read(folder: &Path, level: FeatureLevel) -> Result<LogCheck, EngineError> {
-        LogCheck::read_on(&DefaultFileSystem, folder, level)
+    /// Reads the whole log in `folder`, of a store at a feature level. Changes nothing. `progress` gets the bytes that were read and their
+    /// total, before the first file and after each.
+    pub fn read(folder: &Path, level: FeatureLevel, progress: &mut dyn FnMut(u64, u64)) -> Result<LogCheck, EngineError> {
+        LogCheck::read_on(&DefaultFileSystem, folder, level, progress)
     }
 
-    pub(super) fn read_on(disk: &impl FileSystem, folder: &Path, level: FeatureLevel) -> Result<LogCheck, EngineError> {
+    pub(super) fn read_on(
+        disk: &impl FileSystem,
+        folder: &Path,
+        level: FeatureLevel,
+        progress: &mut dyn FnMut(u64, u64),
+    ) -> Result<LogCheck, EngineError> {
         let copies = Mark::paths(folder).map(|path| (Mark::read(&path), path));
         let mark = copies.iter().filter_map(|(mark, _)| *mark).max_by_key(|mark| mark.sequence);
         let is_kept = level >= FeatureLevel::CHECKED_FILES || Mark::was_kept(folder);
@@ -116,7 +122,14 @@ impl LogCheck {
             mark,
             ..LogCheck::default()
         };
-        match Queue::ALL.into_iter().try_for_each(|queue| check.check_queue(disk, queue)) {
+        let files = [Queue::Rewrite.replayed_files(folder)?, Queue::Append.replayed_files(folder)?].concat();
+        let (mut done, total) = (0_u64, files.iter().map(|id| id.length(folder)).sum::<u64>());
+        progress(done, total);
+        let mut on_checked = |id: FileId| {
+            done += id.length(folder);
+            progress(done, total);
+        };
+        match Queue::ALL.into_iter().try_for_each(|queue| check.check_queue(disk, queue, &mut on_checked)) {
             Err(damage @ EngineError::Damaged { .. }) => check.damage = Some(damage),
             checked => checked?,
         }
@@ -152,7 +165,7 @@ impl LogCheck {
         EngineError::damaged(&self.folder, format!("it has no Raft log file {}, which is part of the data", newest.display()))
     }
 
-    fn check_queue(&mut self, disk: &impl FileSystem, queue: Queue) -> Result<(), EngineError> {
+    fn check_queue(&mut self, disk: &impl FileSystem, queue: Queue, on_checked: &mut dyn FnMut(FileId)) -> Result<(), EngineError> {
         let (files, mark) = (queue.replayed_files(&self.folder)?, self.mark.map(|mark| mark.queues[queue as usize]));
         if let Some(mark) = mark {
             let (oldest, newest) = files.first().zip(files.last()).ok_or_else(|| self.no_files(queue))?;
@@ -171,6 +184,7 @@ impl LogCheck {
             let was_open = id == newest || (!has_header && id.number + 1 == newest.number);
             // Only the newest file may lack its header.
             lengths.push((id.number, self.check_file(disk, id, synced.max(usize::from(id != newest)), was_open)?));
+            on_checked(id);
         }
         let Some(mark) = mark.filter(|_| self.is_marked) else { return Ok(()) };
         let found = QueueMark::of(lengths.into_iter().filter(|(number, _)| (mark.first..=mark.last).contains(number)));

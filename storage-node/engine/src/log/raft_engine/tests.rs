@@ -67,7 +67,7 @@ impl Folder {
     }
 
     fn open<F: FileSystem>(&self, disk: F, file_bytes: u64) -> Result<RaftEngineLogStore<F>, EngineError> {
-        let check = LogCheck::read_on(&disk, &self.log, FeatureLevel::CHECKED_FILES)?;
+        let check = LogCheck::read_on(&disk, &self.log, FeatureLevel::CHECKED_FILES, &mut |_, _| {})?;
         RaftEngineLogStore::open_on(disk, &check, file_bytes, 4 * file_bytes, Compression::Usual)
     }
 
@@ -99,7 +99,7 @@ impl Real {
     /// Ends in order, and opens again.
     fn restart(&mut self) {
         self.log = None;
-        let check = LogCheck::read_on(&self.disk, self.folder.path(), FeatureLevel::CHECKED_FILES).expect("it can be read");
+        let check = LogCheck::read_on(&self.disk, self.folder.path(), FeatureLevel::CHECKED_FILES, &mut |_, _| {}).expect("it can be read");
         let log = self.folder.open(self.disk.clone(), FILE_BYTES).expect("what a crash leaves can be opened");
         for (shard, outline) in check.shards {
             let Held { bounds, states } = log.held(shard);

@@ -43,7 +43,7 @@ fn aged(is_closed: bool) -> (Folder, Lengths) {
 
 /// The file that the check calls damaged.
 fn blamed(folder: &Folder) -> Option<String> {
-    LogCheck::read(folder.path(), FeatureLevel::FIRST).expect("it can be read").damage.map(|damage| damage.to_string())
+    LogCheck::read(folder.path(), FeatureLevel::FIRST, &mut |_, _| {}).expect("it can be read").damage.map(|damage| damage.to_string())
 }
 
 fn assert_blames(folder: &Folder, path: &Path, fault: &str) {
@@ -194,7 +194,7 @@ fn verifying_finds_damage_and_takes_no_reused_file_for_it() {
 }
 
 fn remains_of(folder: &Folder) -> LogRemains {
-    LogCheck::read(folder.path(), FeatureLevel::FIRST).and_then(|check| LogRemains::read(&check)).expect("it can be read")
+    LogCheck::read(folder.path(), FeatureLevel::FIRST, &mut |_, _| {}).and_then(|check| LogRemains::read(&check)).expect("it can be read")
 }
 
 #[test]
@@ -282,4 +282,13 @@ fn syncing_the_mark_opens_no_file() {
     age(&log, 1);
     log.sync_mark().expect("it is synced");
     assert_eq!(Mark::read(&moved), Mark::read(&first));
+}
+
+#[test]
+fn the_check_reports_its_progress_after_each_file() {
+    let ((folder, lengths), mut steps) = (aged(true), Vec::new());
+    LogCheck::read(folder.path(), FeatureLevel::FIRST, &mut |done, total| steps.push((done, total))).expect("it can be read");
+    let total: u64 = lengths.keys().map(|id| id.length(folder.path())).sum();
+    assert_eq!((steps[0], &steps[lengths.len()..]), ((0, total), &[(total, total)][..]));
+    assert!(steps.is_sorted_by(|one, next| one < next), "{steps:?}");
 }
