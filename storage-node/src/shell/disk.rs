@@ -6,7 +6,7 @@
 //!                                   └─ the log or identity is ───► quarantine, until the store is discarded or salvaged
 //! ```
 //!
-//! A standalone node has no other copy, so it refuses any damage unless the loss is accepted (`cli/standalone/damage.rs`).
+//! A standalone node has no other copy, so it refuses damage that may cost a write, unless the loss is accepted (`cli/standalone/damage.rs`).
 
 mod rebuild;
 pub mod salvage;
@@ -159,7 +159,8 @@ impl Disk {
             tracing::error!("a store without its identity cannot go on: discard it");
         } else if self.survey.log.damage.is_some() {
             let earlier = salvage::count(&self.data_dir);
-            match Salvage::plan(self).and_then(|plan| plan.replace_log(self)) {
+            let plan = Salvage::plan(self).inspect(|plan| tracing::warn!("accepting the loss of {}", plan.log_loss()));
+            match plan.and_then(|plan| plan.replace_log(self)) {
                 Err(error) if salvage::count(&self.data_dir) == earlier => return salvage::finish(&self.data_dir).map(|()| Some(error)),
                 replaced => replaced?,
             }

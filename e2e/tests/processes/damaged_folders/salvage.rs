@@ -22,8 +22,10 @@ async fn a_code_accepts_the_stated_loss_and_no_later_one() -> Result<(), Failure
     site.kill();
     flip_in(&log, "value-60.");
     let damaged = fs::read(&log).expect("it is there");
-    let flag = site.refuses("", &[FIRST_LOG, "later log entries", "bucket"]).await?;
+    let flag = site.refuses("", &[FIRST_LOG, "later log entries", "bucket", "Keys left: 60"]).await?;
     assert_eq!(site.refuses("--accept-data-loss", &[FIRST_LOG]).await?, flag);
+    assert!(!site.said().contains("is wrong"));
+    assert_eq!(site.refuses("--accept-data-loss yes", &["The code yes is wrong"]).await?, flag);
 
     let mut client = site.start(&flag).await?;
     client
@@ -35,8 +37,39 @@ async fn a_code_accepts_the_stated_loss_and_no_later_one() -> Result<(), Failure
     site.start(&flag).await?.expect_each(&[("DBSIZE", "-NOAUTH"), ("AUTH sesame", "OK"), ("DBSIZE", "70")]).await?;
     site.kill();
     flip_in(&log, "value-109.");
-    assert_ne!(site.refuses(&flag, &[FIRST_LOG]).await?, flag);
+    assert_ne!(site.refuses(&flag, &[FIRST_LOG, "is wrong", "Keys left: 69"]).await?, flag);
     Ok(())
+}
+
+#[tokio::test]
+async fn damage_in_entries_that_the_tablets_have_costs_nothing() -> Result<(), Failure> {
+    let mut site = Site::new()?;
+    set_each(&mut site.start("--shards 2 --changes").await?, 0..20).await?;
+    site.stop().await?;
+    let mut client = site.start("").await?;
+    set_each(&mut client, 20..40).await?;
+    let position = client.call("XRANGE __changes__ - +").await?.items()[38].items()[0].to_string();
+    site.kill();
+    flip_in(&site.data.join(FIRST_LOG), "value-5.");
+
+    let (mut client, all) = (site.start("").await?, [("DBSIZE", "40"), ("GET 5", "value-5."), ("GET 39", "value-39.")]);
+    assert!(site.said().lines().any(|line| line.contains(FIRST_LOG) && line.contains("no write is lost")), "{}", site.said());
+    assert!(site.data.join("damaged/1").join(FIRST_LOG).exists());
+    client.expect_each(&all).await?;
+    let changes = client.call(&format!("XREAD BLOCK 30000 STREAMS __changes__ {position}")).await?.to_string();
+    assert!(changes.contains("value-39."), "{changes}");
+    site.start("").await?.expect_each(&all).await
+}
+
+#[tokio::test]
+async fn damage_after_the_last_known_entry_of_a_shard_is_refused() -> Result<(), Failure> {
+    let mut site = Site::new()?;
+    // The two keys are in different shards.
+    site.start("--shards 2").await?.expect_each(&[("SET a flipped", "OK"), ("SET b later", "OK")]).await?;
+    site.kill();
+    flip_in(&site.data.join(FIRST_LOG), "flipped");
+    let flag = site.refuses("", &[FIRST_LOG, "the last writes of a shard", "Keys left: 1"]).await?;
+    site.start(&flag).await?.expect_each(&[("GET a", "nil"), ("GET b", "later")]).await
 }
 
 #[tokio::test]

@@ -40,6 +40,22 @@ fn a_salvaged_folder_leaves_its_archive_alone_and_can_begin_another() -> Result<
 }
 
 #[test]
+fn a_folder_keeps_its_archive_if_the_damage_of_its_log_costs_no_entry() -> Result<(), Failure> {
+    play_archived("a_folder_keeps_its_archive_if_the_damage_of_its_log_costs_no_entry", Options::one_node(1), async |scene, ground| {
+        let (mut site, flags) = (Site::new(scene.cluster.folder(), "site")?, bucket(ground, "--path kept"));
+        site.start(&flags).await?;
+        site.expect(&[("SET a 1", "OK"), ("WAITARCHIVED 30000", "1"), ("SET b 2", "OK")]).await?;
+        site.ward = None;
+        flip_in(&site.data.join("log/0000000000000001.raftlog"), "FILE-HEADER");
+        site.start(&flags).await?;
+        site.expect(&[("SET c 3", "OK"), ("WAITARCHIVED 30000", "1")]).await?;
+        let mut copy = Site::new(scene.cluster.folder(), "copy")?;
+        copy.start(&bucket(ground, "--from kept")).await?;
+        copy.expect(&[("GET a", "1"), ("GET b", "2"), ("GET c", "3")]).await
+    })
+}
+
+#[test]
 fn a_restore_that_an_older_build_has_left_before_its_first_record_goes_on() -> Result<(), Failure> {
     play_archived("a_restore_that_an_older_build_has_left_before_its_first_record_goes_on", Options::one_node(1), async |scene, ground| {
         let (flags, parent) = (bucket(ground, "--path alone --feature-level 6"), scene.cluster.folder());

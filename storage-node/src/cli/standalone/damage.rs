@@ -2,6 +2,8 @@
 //!
 //! The code is a digest of the statement and of how far each shard is, so a flag that is left in place accepts no later loss. A salvaged folder no
 //! longer continues its archive, and never writes to it again.
+//!
+//! If the damage is proven to lie in a part of the log that nothing needs, the node replaces the log without asking.
 
 use super::Arguments;
 use crate::{
@@ -16,6 +18,7 @@ use crate::{
         integrity::restart,
     },
 };
+use std::collections::BTreeMap;
 use strata_base::{FeatureLevel, IncarnationId, PeerId, ShardId, SlotRange, TableId};
 use strata_engine::{
     EngineError,
@@ -47,6 +50,9 @@ pub(super) fn require_sound(arguments: &Arguments, config: &Config, disk: &mut D
     }
     if !damage.is_empty() {
         salvage_if_accepted(arguments, config, disk, &founding, &damage)?;
+        if let Some(damage) = disk.survey.damage().next() {
+            return Err(format!("{damage}, right after the salvage: replace the disk").into());
+        }
     } else if arguments.accept_data_loss.is_some() {
         tracing::warn!("nothing is damaged: leave out --accept-data-loss, which makes each start read all files");
     }
@@ -64,19 +70,18 @@ fn salvage_if_accepted(
     let (is_founding_lost, founding) = (founding.is_err(), founding.as_ref().ok().and_then(Option::as_ref));
     let is_scratch = founding.is_some_and(Founding::is_scratch);
     let is_archived = !is_scratch && (founding.is_some() || !disk.identity.archive.is_null());
-    let mut found: Vec<String> = damage.iter().take(NAMED_MAX).map(ToString::to_string).collect();
-    found.extend((damage.len() > NAMED_MAX).then(|| format!("and {} more", damage.len() - NAMED_MAX)));
     let restore = match config.archive.is_some() || is_archived || is_scratch {
         true => "restore from the bucket by starting with the same flags and an empty --data",
         false => "start from a backup of the folder (it has no bucket to restore from)",
     };
-    let found = found.join("; ");
+    let found = describe_damage(damage);
     let refusal = format!(
         "{found}. Nothing was changed. If this folder was copied while its node ran, stop that node and copy it again. If you have what is lost, \
          put it back, or {restore}"
     );
     tracing::info!("{found}; reading what is left");
-    let salvage = Salvage::plan(disk).map_err(|error| format!("{refusal}. What is left cannot be read: {error}"))?;
+    let unreadable = |error: EngineError| format!("{refusal}. What is left cannot be read: {error}");
+    let salvage = Salvage::plan(disk).map_err(unreadable)?;
 
     // A restore that has not ended has served nobody, and its tablets may be incomplete.
     let is_restoring = is_archived && !disk.identity.is_published && founding.is_some_and(|founding| founding.first.parent.is_some());
@@ -85,12 +90,17 @@ fn salvage_if_accepted(
     let Some((shards, identity)) = identity.and_then(|identity| Some((descriptors(disk, &identity, founding)?, identity))) else {
         return Err(refusal.into());
     };
-    let bucket_loss = match (is_archived, is_founding_lost) {
-        (true, _) => Some("the tie to its archive, which stays as it is"),
-        (false, true) => Some("the tie to its bucket, and the cold values that only the bucket has"),
-        (false, false) => None,
-    };
-    let loss = describe_loss(disk, &salvage, &shards, bucket_loss);
+    let is_whole = |shard: ShardId| salvage.keeps_all_writes(shard) && (!is_archived || salvage.reaches_cut(shard));
+    if damage.len() == 1 && disk.survey.log.damage.is_some() && shards.iter().all(|descriptor| is_whole(descriptor.shard)) {
+        tracing::warn!(
+            "{found}; no write is lost, since the tablets and the rest of the log have them all. Replacing the log: check the disk"
+        );
+        return salvage
+            .replace_log(disk)
+            .map_err(|error| format!("{found}. No write is lost, but the log cannot be copied: {error}").into());
+    }
+    let keys = describe_keys(&salvage, &shards, &salvage.count_keys(&disk.survey).map_err(unreadable)?);
+    let loss = describe_loss(disk, &salvage, &shards, bucket_loss(is_archived, is_founding_lost));
     let state = format!("{damage:?} {loss} {:?} {}", salvage.last_entries(), salvage::count(&config.data_dir));
     let code = &Digest::of(state.replace(&config.data_dir.join("").display().to_string(), "").as_bytes()).to_string()[..8];
     // Without the founding, any path may be the old one.
@@ -101,22 +111,53 @@ fn salvage_if_accepted(
     };
     if arguments.accept_data_loss.as_deref() != Some(code) || keeps_path {
         let kept = config.data_dir.join(salvage::KEPT);
+        let wrong = arguments.accept_data_loss.as_deref().filter(|given| !given.is_empty() && *given != code);
+        let wrong =
+            wrong.map(|given| format!(" The code {given} is wrong: it is mistyped, or stands for another loss.")).unwrap_or_default();
         return Err(format!(
-            "{refusal}. To go on with what is left, start with --accept-data-loss {code}{path}: that keeps the damaged files in {}, and loses {loss}",
+            "{refusal}.{wrong} To go on with what is left, start with --accept-data-loss {code}{path}: that keeps the damaged files in {}, \
+             and loses {loss}. {keys}",
             kept.display()
         )
         .into());
     }
-    tracing::warn!("{found}; accepting the loss of {loss}");
-    salvage.replace_store(disk, identity, shards, is_scratch)?;
-    disk.survey.damage().next().map_or(Ok(()), |damage| Err(format!("{damage}, right after the salvage: replace the disk").into()))
+    tracing::warn!("{found}; accepting the loss of {loss}. {keys}");
+    Ok(salvage.replace_store(disk, identity, shards, is_scratch)?)
+}
+
+fn describe_damage(damage: &[EngineError]) -> String {
+    let mut found: Vec<String> = damage.iter().take(NAMED_MAX).map(ToString::to_string).collect();
+    found.extend((damage.len() > NAMED_MAX).then(|| format!("and {} more", damage.len() - NAMED_MAX)));
+    found.join("; ")
+}
+
+/// How many keys stay, as a sentence. Only the salvage itself finds out how much of a damaged tablet can be read.
+fn describe_keys(salvage: &Salvage, shards: &[Descriptor], counts: &BTreeMap<ShardId, u64>) -> String {
+    let (sound, damaged): (Vec<ShardId>, Vec<ShardId>) =
+        shards.iter().map(|descriptor| descriptor.shard).partition(|shard| salvage.has_sound_tablet(*shard));
+    let keys: u64 = sound.iter().filter_map(|shard| counts.get(shard)).sum();
+    match damaged.iter().map(|shard| counts.get(shard).copied()).sum::<Option<u64>>() {
+        _ if damaged.is_empty() => format!("Keys left: {keys}"),
+        Some(others) => format!("Keys left: {keys} in sound shards, and those that can be read of the {others} in damaged shards"),
+        None => format!("Keys left: {keys} in sound shards, and those that can be read in damaged shards"),
+    }
+}
+
+fn bucket_loss(is_archived: bool, is_founding_lost: bool) -> Option<&'static str> {
+    match (is_archived, is_founding_lost) {
+        (true, _) => Some("the tie to its archive, which stays as it is"),
+        (false, true) => Some("the tie to its bucket, and the cold values that only the bucket has"),
+        (false, false) => None,
+    }
 }
 
 fn describe_loss(disk: &Disk, salvage: &Salvage, shards: &[Descriptor], bucket_loss: Option<&str>) -> String {
     let tablets = shards.iter().filter(|descriptor| !salvage.has_sound_tablet(descriptor.shard)).count();
-    let may_lose_users = !salvage.knows_users() && (tablets > 0 || disk.survey.log.damage.is_some());
+    let keeps_all_writes = shards.iter().all(|descriptor| salvage.keeps_all_writes(descriptor.shard));
+    let may_lose_entries = disk.survey.log.damage.is_some() && !keeps_all_writes;
+    let may_lose_users = !salvage.knows_users() && (tablets > 0 || may_lose_entries);
     let losses = [
-        disk.survey.log.damage.is_some().then(|| salvage.log_loss()),
+        may_lose_entries.then(|| salvage.log_loss()),
         (tablets > 0).then(|| {
             format!("the writes that only the damaged files of {tablets} shard(s) held (their keys may be missing, be older, or be back after a deletion)")
         }),
@@ -125,7 +166,8 @@ fn describe_loss(disk: &Disk, salvage: &Salvage, shards: &[Descriptor], bucket_l
         bucket_loss.map(str::to_owned),
         Some("the history of its change stream, if it has one".to_owned()),
     ];
-    losses.into_iter().flatten().collect::<Vec<_>>().join("; ")
+    let losses = losses.into_iter().flatten().collect::<Vec<_>>().join("; ");
+    if disk.survey.log.damage.is_some() && keeps_all_writes { format!("no write, only {losses}") } else { losses }
 }
 
 /// The identity of the folder without an archive. If its own is lost, the tablets name the store.

@@ -1,4 +1,4 @@
-//! Makes a sound store of what is left of a damaged one, once a person has accepted the loss.
+//! Makes a sound store of what is left of a damaged one, if that loses no write or a person has accepted the loss.
 //!
 //! ```text
 //! salvage.next/   the new files, while they are made; the old ones are only read
@@ -14,6 +14,8 @@ use super::{
     survey::{Survey, record_of},
 };
 use crate::{
+    agreement::LogEntry,
+    bridge::commands_of,
     descriptor::{Descriptor, ReplicaRecord},
     host::FIRST_GENERATION,
     shell::client::cluster_settings::stored_users,
@@ -33,6 +35,7 @@ use strata_engine::{
     log::{LogBatch, LogRemains, LogState, LogStore, RaftEngineLogStore, ReplicaBatch},
     tablet::RocksTabletStore,
 };
+use strata_kv::AllCounts;
 use strata_raft_group::{HardState, Start};
 
 const UNFINISHED: &str = "salvage.next";
@@ -111,17 +114,47 @@ impl Salvage {
         self.shards.iter().map(|(shard, salvage)| (*shard, salvage.row.end - 1)).collect()
     }
 
-    /// What a damaged log costs, as a phrase.
-    pub fn log_loss(&self) -> String {
-        let kept: u64 = self.shards.values().map(|shard| shard.row.end - 1 - shard.base.0).sum();
-        let lost: usize = self.shards.iter().map(|(id, shard)| self.remains.shards[id].terms.range(shard.row.end..).count()).sum();
-        format!(
-            "the writes that only the damaged part of the log held, and {lost} later log entries (the sound tablets and {kept} entries after them stay)"
-        )
+    /// Whether it is proven that a shard's tablet and the entries after it hold all of its writes.
+    pub fn keeps_all_writes(&self, shard: ShardId) -> bool {
+        let is_whole = |kept: &ShardSalvage| kept.has_sound_tablet && self.remains.shards[&shard].proven_last == Some(kept.row.end - 1);
+        self.shards.get(&shard).is_some_and(is_whole)
     }
 
-    /// Gives a member of a cluster a new log. Its tablets stay as they are, since they must equal those of the other members.
-    pub(super) fn replace_log(self, disk: &mut Disk) -> Result<(), EngineError> {
+    /// Whether the kept entries of a shard reach back to where its log was cut. An archive may need all of those.
+    pub fn reaches_cut(&self, shard: ShardId) -> bool {
+        self.shards.get(&shard).is_some_and(|kept| match record_of(&self.remains.shards[&shard].outline) {
+            Some(ReplicaRecord::Here { truncated_index, .. }) => kept.row.start <= truncated_index + 1,
+            _ => false,
+        })
+    }
+
+    /// The number of keys after the kept entries, for each shard whose tablet opens. A damaged tablet may yield fewer.
+    pub fn count_keys(&self, survey: &Survey) -> Result<BTreeMap<ShardId, u64>, EngineError> {
+        let mut counts: BTreeMap<ShardId, AllCounts> =
+            survey.tablets.iter().filter_map(|(shard, tablet)| Some((*shard, tablet.state.as_ref()?.0.counts))).collect();
+        let counted = self.shards.iter().filter(|(shard, _)| counts.contains_key(*shard));
+        let unapplied = counted.map(|(shard, kept)| (*shard, kept.base.0 + 1..kept.row.end)).collect();
+        self.remains.visit(unapplied, |entries| {
+            for (shard, entry) in entries {
+                if let (Ok(LogEntry::Commands(commands)), Some(count)) = (LogEntry::decode(commands_of(&entry)), counts.get_mut(&shard)) {
+                    commands.effects.iter().for_each(|effect| count.apply(effect));
+                }
+            }
+            Ok(())
+        })?;
+        Ok(counts.into_iter().map(|(shard, count)| (shard, count.total().keys)).collect())
+    }
+
+    /// What a damaged log costs, as a phrase.
+    pub fn log_loss(&self) -> String {
+        match self.shards.iter().map(|(id, shard)| self.remains.shards[id].terms.range(shard.row.end..).count()).sum::<usize>() {
+            0 => "the last writes of a shard, if only the damaged part of the log held them (the rest of the log shows no loss)".to_owned(),
+            lost => format!("the writes in the damaged part of the log, and {lost} later log entries, each of which can hold many writes"),
+        }
+    }
+
+    /// Gives the store a new log. Its tablets stay as they are, since they must equal those of other members and of the archive.
+    pub fn replace_log(self, disk: &mut Disk) -> Result<(), EngineError> {
         let (folder, log) = self.copy_log(disk)?;
         let mut replicas = Vec::new();
         for (&shard, ShardSalvage { record, base, row, .. }) in &self.shards {
@@ -149,7 +182,6 @@ impl Salvage {
             }
             replicas.push(batch);
         }
-        tracing::warn!("accepting the loss of {}", self.log_loss());
         commit(disk, log, replicas)
     }
 

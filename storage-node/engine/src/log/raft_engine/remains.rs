@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     EngineError,
-    log::{LogBatch, LogStore, ReplicaBatch},
+    log::{LogBatch, LogStore, ReplicaBatch, StoredEntry},
 };
 use raft_engine::env::DefaultFileSystem;
 use std::{
@@ -34,9 +34,21 @@ pub struct ShardRemains {
     pub outline: ShardOutline,
     /// The term of each entry that was found.
     pub terms: BTreeMap<u64, u64>,
+    /// The index of its last entry, if that was appended after all damage. Otherwise the damage may hide later ones.
+    pub proven_last: Option<u64>,
     /// The first entry after each gap in the files. The lost part may have replaced the entries before it.
     after_gaps: BTreeSet<u64>,
     gaps_seen: usize,
+}
+
+/// Where a sound batch was found.
+#[derive(Clone, Copy)]
+struct Place {
+    file: FileId,
+    /// The offset at which it ends.
+    end: usize,
+    /// The number of gaps before it.
+    gaps: usize,
 }
 
 impl ShardRemains {
@@ -81,32 +93,53 @@ impl LogRemains {
             files.extend(queue.files(folder)?.into_iter().filter(|id| id.number >= first));
         }
         let mut shards: BTreeMap<ShardId, ShardRemains> = BTreeMap::new();
-        visit_batches(folder, &files, |batch, gaps| {
+        let (mut last_batch, mut last_entries) = (None::<Place>, BTreeMap::<ShardId, (u64, Place)>::new());
+        visit_batches(folder, &files, |batch, place| {
             batch.items.iter().for_each(|(shard, item)| shards.entry(*shard).or_default().outline.replay(item));
-            batch
-                .entries()
-                .into_iter()
-                .flatten()
-                .for_each(|(shard, entry)| shards.entry(shard).or_default().add(entry.index, entry.term, gaps));
+            for (shard, entry) in batch.entries().into_iter().flatten() {
+                shards.entry(shard).or_default().add(entry.index, entry.term, place.gaps);
+                last_entries.insert(shard, (entry.index, place));
+            }
+            last_batch = Some(place);
             Ok(())
         })?;
+        if let Some(last) = last_batch
+            && let Some(uncut) = first_uncut_file(check, &files, last)
+        {
+            for (shard, (index, place)) in last_entries {
+                shards.entry(shard).or_default().proven_last = (place.gaps == last.gaps && place.file >= uncut).then_some(index);
+            }
+        }
         Ok(LogRemains { shards, folder: folder.to_owned(), files })
     }
 
     /// Appends rows of entries to a new log, without a sync.
-    pub fn copy(&self, mut rows: BTreeMap<ShardId, Range<u64>>, to: &dyn LogStore) -> Result<(), EngineError> {
-        // A rewritten entry comes before older ones that were not rewritten, and is then copied by the next pass.
+    pub fn copy(&self, rows: BTreeMap<ShardId, Range<u64>>, to: &dyn LogStore) -> Result<(), EngineError> {
+        self.visit(rows, |entries| {
+            let replicas =
+                entries.into_iter().map(|(shard, entry)| ReplicaBatch { shard, entries: vec![entry], ..ReplicaBatch::default() });
+            to.write(LogBatch { replicas: replicas.collect(), sync: false })
+        })
+    }
+
+    /// Visits rows of entries batch by batch, each row in its order.
+    pub fn visit(
+        &self,
+        mut rows: BTreeMap<ShardId, Range<u64>>,
+        mut take: impl FnMut(Vec<(ShardId, StoredEntry)>) -> Result<(), EngineError>,
+    ) -> Result<(), EngineError> {
+        // A rewritten entry comes before older ones that were not rewritten, and is then visited by the next pass.
         while rows.values().any(|row| !row.is_empty()) {
             let before = rows.clone();
             visit_batches(&self.folder, &self.files, |batch, _| {
-                let mut replicas = Vec::new();
+                let mut entries = Vec::new();
                 for (shard, entry) in batch.entries().into_iter().flatten() {
                     let is_latest = self.shards.get(&shard).is_some_and(|found| found.terms.get(&entry.index) == Some(&entry.term));
                     if is_latest && rows.get_mut(&shard).filter(|row| row.start == entry.index).and_then(Iterator::next).is_some() {
-                        replicas.push(ReplicaBatch { shard, entries: vec![entry], ..ReplicaBatch::default() });
+                        entries.push((shard, entry));
                     }
                 }
-                to.write(LogBatch { replicas, sync: false })
+                take(entries)
             })?;
             if rows == before {
                 return Err(EngineError::damaged(&self.folder, "it reads differently each time: copy the data to another disk"));
@@ -116,11 +149,20 @@ impl LogRemains {
     }
 }
 
-/// Visits every sound batch, with the number of gaps before it.
+/// The oldest file from which on every loss shows as a gap, given the last sound batch. None if the log may have lost its end.
+fn first_uncut_file(check: &LogCheck, files: &[FileId], last: Place) -> Option<FileId> {
+    let mark = check.mark.filter(|_| check.is_marked)?.queues[Queue::Append as usize];
+    let [oldest, newest] = [mark.first, mark.last].map(|number| FileId { queue: Queue::Append, number });
+    // A cut between two batches shows only in the sum of the lengths.
+    let closed_bytes: u64 = files.iter().filter(|id| (oldest..newest).contains(*id)).map(|id| id.length(&check.folder)).sum();
+    ((last.file, last.end as u64) >= (newest, mark.last_bytes)).then_some(if closed_bytes == mark.closed_bytes { oldest } else { newest })
+}
+
+/// Visits every sound batch, oldest first.
 fn visit_batches(
     folder: &Path,
     files: &[FileId],
-    mut visit: impl FnMut(&Batch<'_>, usize) -> Result<(), EngineError>,
+    mut visit: impl FnMut(&Batch<'_>, Place) -> Result<(), EngineError>,
 ) -> Result<(), EngineError> {
     let (mut gaps, pace) = (0, &mut |_| {});
     for queue in Queue::ALL {
@@ -130,7 +172,11 @@ fn visit_batches(
             let mut file = FileReader::open(&DefaultFileSystem, folder, id, usize::MAX, pace)?;
             let mut next_batch = Some(file.first_batch.unwrap_or(0));
             while let Some(offset) = next_batch {
-                let end = file.walk(offset, |batch| visit(batch, gaps))?;
+                let mut place = Place { file: id, end: offset, gaps };
+                let end = file.walk(offset, |batch| {
+                    place.end += batch.length;
+                    visit(batch, place)
+                })?;
                 gaps += usize::from(end < file.length);
                 next_batch = file.tail(end)?.next_batch;
             }

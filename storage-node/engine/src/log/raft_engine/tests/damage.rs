@@ -292,3 +292,33 @@ fn the_check_reports_its_progress_after_each_file() {
     assert_eq!((steps[0], &steps[lengths.len()..]), ((0, total), &[(total, total)][..]));
     assert!(steps.is_sorted_by(|one, next| one < next), "{steps:?}");
 }
+
+#[test]
+fn no_fault_lets_an_earlier_entry_pass_for_the_last() {
+    for is_closed in [true, false] {
+        let (folder, lengths) = aged(is_closed);
+        let proven = || {
+            let remains = remains_of(&folder);
+            [SHARD, BUSY].map(|shard| remains.shards.get(&shard).and_then(|found| found.proven_last))
+        };
+        let truth = proven();
+        assert!(truth[0].is_some() && truth[1] == Some(70), "{truth:?}");
+        let mut proofs = 0;
+        for id in lengths.into_keys() {
+            let path = id.path(folder.path());
+            let bytes = fs::read(&path).expect("a file");
+            for offset in batch_offsets(&folder, id) {
+                let mut flipped = bytes.clone();
+                flipped[offset + format::BATCH_HEADER_BYTES] ^= 1;
+                for damaged in [Some(&flipped[..]), Some(&bytes[..offset]), None] {
+                    damaged.map_or_else(|| fs::remove_file(&path), |damaged| fs::write(&path, damaged)).expect("it is damaged");
+                    let found = proven();
+                    assert!((0..2).all(|at| found[at].is_none() || found[at] == truth[at]), "byte {offset} of {path:?}: {found:?}");
+                    proofs += usize::from(found == truth);
+                }
+            }
+            fs::write(&path, bytes).expect("it is put back");
+        }
+        assert!(proofs > 0, "damage before the last entries hides nothing");
+    }
+}
