@@ -102,9 +102,11 @@ pub(crate) fn accepting(refusal: &str) -> Result<String, Failure> {
 
 /// The length and the time of the last change of each file below a folder.
 fn files(folder: &Path) -> BTreeMap<PathBuf, (u64, SystemTime)> {
-    let below = |entry: fs::DirEntry| match entry.metadata().expect("the file stays") {
-        found if found.is_dir() => files(&entry.path()),
-        found => [(entry.path(), (found.len(), found.modified().expect("files have times")))].into(),
+    let below = |entry: fs::DirEntry| match entry.metadata() {
+        Ok(found) if found.is_dir() => files(&entry.path()),
+        Ok(found) => [(entry.path(), (found.len(), found.modified().expect("files have times")))].into(),
+        // A running node has renamed it.
+        Err(_) => BTreeMap::new(),
     };
     fs::read_dir(folder).into_iter().flatten().flatten().flat_map(below).collect()
 }

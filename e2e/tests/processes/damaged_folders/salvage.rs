@@ -93,17 +93,18 @@ async fn either_the_log_or_the_tablets_bring_a_young_folder_back() -> Result<(),
 
 #[tokio::test]
 async fn a_damaged_tablet_loses_only_the_keys_that_cannot_be_read() -> Result<(), Failure> {
-    let original = Original::write().await?;
-    for (kind, expected) in [("MANIFEST", 0..=0), (".sst", 1..=40), (".blob", 1..=1)] {
+    let (aged, flushed) = (Original::write().await?, Original::write_flushed().await?);
+    // The first blocks of a table file have rows. Its last ones have the index and the dictionary, without which no row can be read.
+    for (original, kind, byte, keys, expected) in [
+        (&aged, "MANIFEST", 100, "in damaged shards", 0..=0),
+        (&flushed, ".sst", 100, "of the 820 in damaged shards", 1..=40),
+        (&flushed, ".sst", 10_000, "of the 820 in damaged shards", 1..=40),
+        (&flushed, ".blob", 1_000, "of the 820 in damaged shards", 1..=1),
+    ] {
         let mut site = original.copy()?;
-        let old = original.values.iter().filter(|(key, _)| key.starts_with("old")).map(|(_, values)| &values[0][..12]);
         let path = largest(&site.data, kind);
-        let text = String::from_utf8_lossy(&fs::read(&path).expect("it is there")).into_owned();
-        match old.into_iter().find(|value| text.contains(value)) {
-            Some(value) => flip_in(&path, value),
-            None => edit(&path, |bytes| bytes[100] ^= 1),
-        }
-        let flag = site.refuses("--accept-data-loss", &[&path.to_string_lossy(), "may be missing"]).await?;
+        edit(&path, |bytes| bytes[byte] ^= 1);
+        let flag = site.refuses("--accept-data-loss", &[&path.to_string_lossy(), "may be missing", keys]).await?;
         let lost = original.lost_keys(&mut site.start(&flag).await?).await?;
         assert!(expected.contains(&lost), "a bit of {path:?} has cost {lost} keys");
     }

@@ -47,19 +47,39 @@ impl Fault {
 
 /// A folder to copy, and every value that each of its keys has had.
 pub(super) struct Original {
-    pub(super) site: Site,
-    pub(super) values: BTreeMap<String, Vec<String>>,
+    site: Site,
+    values: BTreeMap<String, Vec<String>>,
     rng: Rng,
 }
 
 impl Original {
-    /// A stopped node with a password, table files, blob files, and a log that has rewritten and reused files. The log lacks the keys `old…`.
-    pub(super) async fn write() -> Result<Original, Failure> {
+    /// A running node with a password and the keys `old…`.
+    async fn begin(flags: &str) -> Result<(Original, Connection), Failure> {
         let mut original = Original { site: Site::new()?, values: BTreeMap::new(), rng: Rng::with_seed(1) };
-        let mut client = original.site.start("--shards 2").await?;
+        let mut client = original.site.start(flags).await?;
         client.expect("ACL SETUSER default >sesame", "OK").await?;
         original.set(&mut client, "old", 600, 100).await?;
         original.set(&mut client, "old-blob", 20, 5_000).await?;
+        Ok((original, client))
+    }
+
+    /// A folder whose files do not depend on timing: only one table file and one blob file have the keys `old…`, and only the log has the others.
+    pub(super) async fn write_flushed() -> Result<Original, Failure> {
+        let (mut original, _) = Original::begin("").await?;
+        original.site.kill();
+        // A salvage flushes all entries, and begins an empty log.
+        fs::remove_dir_all(original.site.data.join("tablets")).expect("they are removed");
+        let flag = original.site.refuses("", &[]).await?;
+        let mut client = original.site.start(&flag).await?;
+        client.expect("AUTH sesame", "OK").await?;
+        original.set(&mut client, "new", 200, 100).await?;
+        original.site.kill();
+        Ok(original)
+    }
+
+    /// A stopped node with table files, blob files, and a log that has rewritten and reused files.
+    pub(super) async fn write() -> Result<Original, Failure> {
+        let (mut original, mut client) = Original::begin("--shards 2").await?;
         wait::until(DEADLINE, "the first file of the log is reused", async || {
             original.set(&mut client, "churn", 4, 50_000).await.map_err(|failure| failure.to_string())?;
             if original.site.data.join(FIRST_LOG).exists() { Err("it is there".to_owned()) } else { Ok(()) }
