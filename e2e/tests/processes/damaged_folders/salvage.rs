@@ -1,6 +1,6 @@
 //! `--accept-data-loss` of a standalone node.
 
-use super::{FIRST_LOG, Site, edit, flip_in, largest, single_faults::Original};
+use super::{FIRST_LOG, Site, edit, files, flip_in, largest, single_faults::Original};
 use std::fs;
 use strata_e2e::{failure::Failure, harness::resp::Connection};
 
@@ -109,6 +109,20 @@ async fn a_damaged_tablet_loses_only_the_keys_that_cannot_be_read() -> Result<()
         assert!(expected.contains(&lost), "a bit of {path:?} has cost {lost} keys");
     }
     Ok(())
+}
+
+#[tokio::test]
+async fn a_damaged_file_that_only_has_the_catalog_is_refused_with_a_way_out() -> Result<(), Failure> {
+    let mut site = Site::new()?;
+    site.start("").await?;
+    site.stop().await?;
+    // An older file has the descriptor, and a newer one will have the applied index.
+    let path = files(&site.data).into_keys().rfind(|path| path.extension() == Some("sst".as_ref())).expect("the stop has flushed");
+    site.start("").await?.expect("SET a 1", "OK").await?;
+    site.stop().await?;
+    edit(&path, |bytes| bytes[10] ^= 1);
+    let flag = site.refuses("", &[&path.to_string_lossy()]).await?;
+    site.start(&flag).await?.expect("GET a", "1").await
 }
 
 #[tokio::test]

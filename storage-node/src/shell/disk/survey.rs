@@ -4,7 +4,10 @@
 //! MANIFEST that has lost something.
 
 use super::{LOG_FOLDER, is_standalone};
-use crate::descriptor::{APPLIED_KEY, Applied, DESCRIPTOR_KEY, Descriptor, ReplicaRecord};
+use crate::{
+    agreement::AgreementKind,
+    descriptor::{APPLIED_KEY, Applied, DESCRIPTOR_KEY, Descriptor, ReplicaRecord},
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
@@ -105,15 +108,18 @@ impl Survey {
 impl TabletSurvey {
     /// Of a tablet that must have applied the entries up to `truncated`, since its log begins after them.
     fn take(store: &RocksTabletStore, shard: ShardId, generation: u64, truncated: u64) -> TabletSurvey {
+        let mut unreadable_row = None;
         let state = store.inspect(shard, generation).and_then(|(tablet, manifest)| {
             let get = |key| tablet.get(TabletFamily::System, key).map_err(|error| as_damage(&store.path(shard, generation), error));
             let applied = get(APPLIED_KEY)?.and_then(|bytes| Applied::decode(&bytes));
             // A tablet that was split off or restored begins as that of another shard.
             let descriptor = get(DESCRIPTOR_KEY)?.and_then(|bytes| Descriptor::decode(&bytes).ok()).filter(|own| own.shard == shard);
+            // The host opens no replica without these, and they may lie in other files.
+            unreadable_row = AgreementKind::ALL.into_iter().find_map(|kind| get(kind.key()).err());
             let is_behind = || EngineError::damaged(&manifest, format!("it has lost its end: the tablet lacks entries up to {truncated}"));
             applied.filter(|applied| applied.index >= truncated).zip(descriptor).ok_or_else(is_behind)
         });
-        TabletSurvey { generation, damage: state.as_ref().err().cloned(), state: state.ok() }
+        TabletSurvey { generation, damage: state.as_ref().err().cloned().or(unreadable_row), state: state.ok() }
     }
 
     /// Whether it has applied an entry. A crash can leave a new tablet without its record.
