@@ -10,6 +10,7 @@
 
 use super::{
     certificates::{Authority, Identity, Mounted},
+    folder,
     node_client::NodeClient,
     node_process::{NodePorts, NodeProcess, Settings, node_binary},
     ports::Ports,
@@ -22,7 +23,6 @@ use crate::{failure::Failure, workload::client::Endpoints};
 use std::{
     io,
     path::{Path, PathBuf},
-    process::Command,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -404,8 +404,7 @@ impl ProcessCluster {
     pub fn replace_disk(&mut self, index: usize, other: &Path) -> Result<(), Failure> {
         let disk = self.idle_disk(index);
         std::fs::remove_dir_all(&disk).map_err(Failure::of(format!("empty {}", disk.display())))?;
-        let copied = Command::new("cp").arg("-a").arg(other).arg(&disk).status().map_err(Failure::of("run cp"))?;
-        if copied.success() { Ok(()) } else { Err(Failure::broken(format!("cp of {} ended with {copied}", other.display()))) }
+        folder::copy(other, &disk)
     }
 
     fn idle_disk(&self, index: usize) -> PathBuf {

@@ -14,10 +14,8 @@ use strata_crds::KVClusterStatus;
 use strata_e2e::{
     failure::Failure,
     harness::{
-        kubernetes::{
-            cluster::{Cluster, is_whole},
-            command::Call,
-        },
+        folder::copy,
+        kubernetes::cluster::{Cluster, is_whole},
         wait,
     },
     say::say,
@@ -75,12 +73,12 @@ async fn damage_store(world: &World, node: &Node, fault: Fault, load: &Load) -> 
         Fault::DamagedIdentity => ["STORE", "STORE.copy"].iter().try_for_each(|name| flip(&node.folder.join(name), 0)),
         Fault::RolledBack => {
             let snapshot = world.folder.join("snapshot");
-            copy(&node.folder, &snapshot).await?;
+            copy(&node.folder, &snapshot)?;
             node.signal(Signal::CONT)?;
             load.until_acknowledged(2_000).await?;
             node.signal(Signal::STOP)?;
             fs::remove_dir_all(&node.folder).map_err(Failure::of("empty the volume"))?;
-            copy(&snapshot, &node.folder).await?;
+            copy(&snapshot, &node.folder)?;
             fs::remove_dir_all(snapshot)
         }
         Fault::TableFiles(_) => unreachable!("they are damaged while the node runs"),
@@ -149,9 +147,4 @@ fn flip(path: &Path, offset: u64) -> io::Result<()> {
     let (file, mut byte) = (File::options().read(true).write(true).open(path)?, [0]);
     file.read_exact_at(&mut byte, offset)?;
     file.write_all_at(&[byte[0] ^ 1], offset)
-}
-
-/// Copies a folder with its owners.
-async fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
-    Call::new("cp", &["--archive", &from.to_string_lossy(), &to.to_string_lossy()], REPAIR_DEADLINE).run().await.map(drop)
 }

@@ -1,9 +1,10 @@
 //! One volume is rolled back to a snapshot of the same boot. Its store has forgotten acknowledged writes, and must not vote again.
 
-use std::{path::PathBuf, process::Command, time::Duration};
+use std::{path::PathBuf, time::Duration};
 use strata_e2e::{
     failure::Failure,
     harness::{
+        folder::copy,
         process::{Options, ProcessCluster},
         wait,
     },
@@ -85,9 +86,8 @@ async fn begin(scene: &mut Scene) -> Result<Load, Failure> {
 fn take_snapshot(cluster: &ProcessCluster) -> Result<PathBuf, Failure> {
     let snapshot = cluster.folder().join("snapshot");
     cluster.stop(ROLLED_BACK)?;
-    let copied = Command::new("cp").arg("-a").arg(cluster.disk(ROLLED_BACK)).arg(&snapshot).status().map_err(Failure::of("run cp"))?;
-    cluster.cont(ROLLED_BACK)?;
-    Failure::unless(copied.success(), || format!("cp ended with {copied}")).map(|()| snapshot)
+    copy(&cluster.disk(ROLLED_BACK), &snapshot)?;
+    cluster.cont(ROLLED_BACK).map(|()| snapshot)
 }
 
 /// Restarts the rolled-back node beside the lagging one, and returns why it is quarantined.

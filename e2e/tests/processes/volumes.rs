@@ -1,10 +1,10 @@
 //! What people do with volumes and stores: an older snapshot of all volumes comes back, and a cluster is pointed at a store without its archive.
 
-use std::{path::Path, process::Command, time::Duration};
+use std::time::Duration;
 use strata_base::IncarnationId;
 use strata_e2e::{
     failure::Failure,
-    harness::{process::Options, s3_proxy::Mode, wait},
+    harness::{folder::copy, process::Options, s3_proxy::Mode, wait},
     scene::{Scene, play_archived},
     workload::client::{Door, RedisClient},
 };
@@ -32,11 +32,6 @@ async fn until_reported(scene: &Scene, class: &str, nodes: usize) -> Result<(), 
         if found >= nodes { Ok(()) } else { Err(scene.cluster.archives().await) }
     })
     .await
-}
-
-fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
-    let copied = Command::new("cp").arg("-a").arg(from).arg(to).status().map_err(Failure::of("run cp"))?;
-    Failure::unless(copied.success(), || format!("cp of {} ended with {copied}", from.display()))
 }
 
 #[test]

@@ -2,21 +2,14 @@
 
 use super::{START_DEADLINE, Site, bucket, only_read};
 use rustix::process::Signal;
-use std::{path::Path, process::Command};
 use strata_base::rfc3339;
 use strata_e2e::{
     failure::Failure,
-    harness::{archive::unix_millis, process::Options, s3_proxy::Mode, wait},
+    harness::{archive::unix_millis, folder::copy, process::Options, s3_proxy::Mode, wait},
     scene::{Ground, play_archived},
 };
 
 pub(super) const ARCHIVED: (&str, &str) = ("WAITARCHIVED 30000", "1");
-
-/// Copies a folder with the attributes of its files.
-pub(super) fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
-    let status = Command::new("cp").arg("-a").args([from, to]).status().map_err(Failure::of("run cp"))?;
-    Failure::unless(status.success(), || format!("cp of {} ended with {status}", from.display()))
-}
 
 /// Starts a node and kills it as soon as each of these is in its folder.
 async fn kill_at(site: &mut Site, flags: &str, signs: &[(&str, &str)]) -> Result<(), Failure> {

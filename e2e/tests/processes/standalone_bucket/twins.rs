@@ -1,15 +1,11 @@
 //! Copies of an archived folder, and of its bucket: each path has one writer.
 
-use super::{
-    Site,
-    archived::{ARCHIVED, copy},
-    bucket, only_read,
-};
+use super::{Site, archived::ARCHIVED, bucket, only_read};
 use rustix::process::Signal;
 use std::path::Path;
 use strata_e2e::{
     failure::Failure,
-    harness::{process::Options, s3_proxy::Mode},
+    harness::{folder::copy, process::Options, s3_proxy::Mode},
     scene::{Ground, play_archived},
 };
 
