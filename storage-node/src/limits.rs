@@ -564,9 +564,6 @@ pub const CLAIM_AGAIN_MILLIS: u64 = 60_000;
 /// shard whose files have more parts than this, the number of parts counts: the files then take longer than the log.
 pub const CHECKPOINT_LOG_OBJECTS: u64 = 4_096;
 
-/// How often the checkpoints of a shard verify each file that is in the bucket already, in milliseconds.
-pub const SCRUB_PERIOD_MILLIS: u64 = 7 * 24 * 3_600_000;
-
 /// Checkpoints of one node at the same time: their uploads share its network.
 pub const CHECKPOINTS_MAX: usize = 2;
 

@@ -57,6 +57,12 @@ pub const FORMATS: &[Format] = &[
     format("the mark of a log", Disk, &["storage-node/engine/testdata/format/v1/log_marks.txt"], "log_marks"),
     format("the sync history of a log", Disk, &["storage-node/engine/testdata/format/v1/sync_histories.txt"], "sync_histories"),
     format("the identity of a store", Disk, &["storage-node/engine/testdata/format/v1/identities.txt"], "identities"),
+    Format {
+        name: "the position of a scrub",
+        place: Disk,
+        fixtures: &["storage-node/testdata/format/v1/scrub_positions.txt"],
+        target: None,
+    },
     format("the founding of a standalone node", Disk, &["storage-node/founding/testdata/format/v1"], "foundings"),
     Format {
         name: "a whole disk: the log of raft-engine, a tablet of RocksDB",

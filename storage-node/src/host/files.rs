@@ -35,8 +35,6 @@ pub enum FilesWork {
         tablet: Arc<dyn Tablet>,
         /// Immutable files of the same tablet whose checksums are known already.
         known: Vec<LocalFile>,
-        /// Files that are in the bucket, and are read only to verify them.
-        scrubbed: Vec<String>,
     },
     /// Read a part of a file of a checkpoint. Comes back as [`FilesDone::CheckpointRead`].
     ReadCheckpoint {

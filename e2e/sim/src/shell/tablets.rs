@@ -101,10 +101,10 @@ pub(super) fn work_with_files(cx: &mut Context, cluster: &mut Cluster, observer:
         observer.tablet_restored(cx, cluster, *shard, &whole.map_or(tablet.clone(), |whole| whole));
     }
     let work = match work {
-        FilesWork::Checkpoint { shard, attempt, tablet, known, scrubbed } => {
+        FilesWork::Checkpoint { shard, attempt, tablet, known } => {
             // What is not whole says so again when it is read.
             let tablet = verified(cx, cluster, node, shard, &tablet).unwrap_or(tablet);
-            FilesWork::Checkpoint { shard, attempt, tablet, known, scrubbed }
+            FilesWork::Checkpoint { shard, attempt, tablet, known }
         }
         work => work,
     };

@@ -136,6 +136,15 @@ mod tests {
     }
 
     #[test]
+    fn files_of_version_1_mean_what_they_meant() {
+        let folder = tempfile::tempdir().expect("a folder");
+        strata_golden::check_fixture("testdata/format/v1/scrub_positions.txt", |encoding| {
+            fs::write(folder.path().join(FILE), encoding.replace("\\n", "\n")).expect("it is written");
+            format!("{:?}", Progress::load(folder.path()).expect("an old position loads"))
+        });
+    }
+
+    #[test]
     fn a_file_with_a_flipped_bit_is_ignored() {
         let folder = tempfile::tempdir().expect("a folder");
         let progress = Progress { last: None, current: Some(Pass { cursor: Some((ShardId(7), 1, 12)), ..Pass::new(5, 9, true) }) };

@@ -66,8 +66,8 @@ impl FilesWorker {
 
     fn perform(&self, work: FilesWork) -> Option<FilesDone> {
         Some(match work {
-            FilesWork::Checkpoint { shard, attempt, tablet, known, scrubbed } => {
-                let result = self.checkpoint(shard, attempt, &tablet, known, &scrubbed);
+            FilesWork::Checkpoint { shard, attempt, tablet, known } => {
+                let result = self.checkpoint(shard, attempt, &tablet, known);
                 if let Err(error) = &result {
                     tracing::warn!(%shard, error, "cannot create checkpoint");
                 }
@@ -132,7 +132,6 @@ impl FilesWorker {
         attempt: u64,
         tablet: &Arc<dyn Tablet>,
         known: Vec<LocalFile>,
-        scrubbed: &[String],
     ) -> Result<(Vec<LocalFile>, Applied), String> {
         let folder = self.checkpoint_folder(shard, attempt);
         let failed = |error: io::Error| format!("cannot read a checkpoint: {error}");
@@ -151,7 +150,7 @@ impl FilesWorker {
             let crc32 = match known.get(&name).filter(|file| file.size == size && is_immutable(&name)) {
                 Some(file) => file.crc32,
                 None => {
-                    let read = self.checksums(&entry.path(), scrubbed.contains(&name));
+                    let read = Self::checksums(&entry.path());
                     let (crc32, crc32c) =
                         read.inspect_err(|error| tablet.damage().note(format!("cannot read {name}: {error}"))).map_err(failed)?;
                     is_doubtful |= is_immutable(&name) && recorded.of(&name) != Some(crc32c);
@@ -180,7 +179,7 @@ impl FilesWorker {
     }
 
     /// The CRC-32 of a file, for the bucket, and its CRC-32C, which RocksDB has recorded. A new file is paced when it is uploaded.
-    fn checksums(&self, path: &Path, is_paced: bool) -> io::Result<(u32, u32)> {
+    fn checksums(path: &Path) -> io::Result<(u32, u32)> {
         let (mut hasher, mut crc32c) = (crc32fast::Hasher::new(), 0);
         let mut file = File::open(path)?;
         let mut buffer = vec![0; 1 << 20];
@@ -189,7 +188,6 @@ impl FilesWorker {
             if length == 0 {
                 return Ok((hasher.finalize(), crc32c));
             }
-            self.pace.take(if is_paced { length as u64 } else { 0 });
             hasher.update(&buffer[..length]);
             crc32c = crc32c::crc32c_append(crc32c, &buffer[..length]);
         }

@@ -177,7 +177,7 @@ impl Archiver {
     }
 
     fn begin_attempt<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) {
-        let (now_ms, monotonic_ms) = (cx.env.now_ms, cx.env.now.monotonic_ms);
+        let monotonic_ms = cx.env.now.monotonic_ms;
         let Some(replica) = cx.shards.status(shard) else { return };
         let Some(tablet) = replica.tablet().filter(|tablet| tablet.attachment().is_none()) else { return };
         let attempt = self.next_attempt();
@@ -187,8 +187,9 @@ impl Archiver {
         let Some(job) = jobs.get_mut(&shard).filter(is_due) else { return };
         job.stage = Stage::Linking { attempt, since_ms: monotonic_ms };
         let previous = replica.checkpoint_document().filter(|previous| previous.source == job.source);
-        let (known, scrubbed) = previous.map(|previous| split_for_scrub(previous, now_ms)).unwrap_or_default();
-        cx.env.effects.push(Effect::Files(FilesWork::Checkpoint { shard, attempt, tablet, known, scrubbed }));
+        let uploaded = previous.into_iter().flat_map(|previous| previous.files);
+        let known = uploaded.map(|FileDocument { name, size, crc32, .. }| LocalFile { name, size, crc32 }).collect();
+        cx.env.effects.push(Effect::Files(FilesWork::Checkpoint { shard, attempt, tablet, known }));
     }
 
     pub(in crate::host::archive) fn on_linked<T>(
@@ -306,16 +307,6 @@ fn local_problem(store: StoreId, reason: &str) -> ObjectProblem {
     ObjectProblem { class: ErrorClass::Internal.name().to_owned(), message, millis: 0, attempts: 0 }
 }
 
-/// The files of the previous checkpoint that need not be read again, and the names of those that do. Each file has its moment in the week, and is
-/// verified by the first checkpoint after it. So disks are scrubbed evenly, and no restart forgets how far that was.
-fn split_for_scrub(previous: CheckpointDocument, now_ms: u64) -> (Vec<LocalFile>, Vec<String>) {
-    let week = |file: &FileDocument, ms: u64| (ms + u64::from(file.crc32)) / limits::SCRUB_PERIOD_MILLIS;
-    let (known, scrubbed): (Vec<_>, Vec<_>) =
-        previous.files.into_iter().partition(|file| week(file, previous.at.hlc.millis()) == week(file, now_ms));
-    let known = known.into_iter().map(|file| LocalFile { name: file.name, size: file.size, crc32: file.crc32 });
-    (known.collect(), scrubbed.into_iter().map(|file| file.name).collect())
-}
-
 pub(super) fn next_number(replica: &ReplicaStatus) -> u64 {
     replica.checkpoint_number().map_or(0, |last| last + 1)
 }
@@ -329,28 +320,4 @@ fn source(store: StoreId, replica: &ReplicaStatus) -> String {
 pub(super) fn keeper_of(replica: &ReplicaStatus, document: &CheckpointDocument) -> Option<StoreId> {
     let (name, _) = document.source.split_once('/')?;
     replica.descriptor.as_ref()?.stores.iter().map(|(_, store)| *store).find(|store| store.to_string() == name)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use strata_base::{Hlc, IncarnationId};
-    use strata_engine::tier::layout::ObjectId;
-
-    #[test]
-    fn a_week_of_checkpoints_reads_each_file_once_and_few_at_a_time() {
-        const CHECKPOINTS: u64 = 28;
-        let mut rng = fastrand::Rng::with_seed(1);
-        let file = |nth: u128| FileDocument { name: format!("{nth}.sst"), object: ObjectId(nth), size: 1, crc32: rng.u32(..) };
-        let files: Vec<FileDocument> = (0..1_000).map(file).collect();
-        let moment_ms = |nth: u64| 1_700_000_000_000 + nth * limits::SCRUB_PERIOD_MILLIS / CHECKPOINTS;
-        let read = |nth: u64| {
-            let (at, files) = (Cut { hlc: Hlc::from_millis(moment_ms(nth)), ..Cut::default() }, files.clone());
-            let (incarnation, shard) = (IncarnationId(1), ShardId(1));
-            let previous = CheckpointDocument { incarnation, shard, number: nth, at, source: String::new(), files, manifest: None };
-            split_for_scrub(previous, moment_ms(nth + 1)).1.len()
-        };
-        let counts: Vec<usize> = (0..CHECKPOINTS).map(read).collect();
-        assert!(counts.iter().sum::<usize>() == 1_000 && counts.iter().all(|count| *count < 70), "{counts:?}");
-    }
 }
