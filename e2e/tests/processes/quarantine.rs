@@ -1,6 +1,7 @@
 //! One volume is rolled back to a snapshot of the same boot. Its store has forgotten acknowledged writes, and must not vote again.
 
 use std::{path::PathBuf, time::Duration};
+use strata_base::StoreId;
 use strata_e2e::{
     failure::Failure,
     harness::{
@@ -72,6 +73,30 @@ fn a_restarted_follower_finds_a_rollback_and_the_loss_can_be_accepted() -> Resul
         end_quarantine(&mut scene.cluster, OrderKind::AcceptLoss { quarantine }).await?;
         scene.cluster.until_whole().await?;
         scene.judge(load).await
+    })
+}
+
+#[test]
+fn a_rollback_that_loses_only_a_ban_is_found() -> Result<(), Failure> {
+    play("a_rollback_that_loses_only_a_ban_is_found", Options::three_nodes(1), async |scene| {
+        let cluster = &mut scene.cluster;
+        cluster.join_all().await?;
+        cluster.until_heard().await?;
+        let snapshot = take_snapshot(cluster)?;
+        cluster.obey(ROLLED_BACK, OrderKind::Ban { stores: [StoreId(7)].into() }).await?;
+        wait::until(DEADLINE, "the log is synced", async || match cluster.report(ROLLED_BACK).await?.disk.fsyncs {
+            0 => Err("it never was".to_owned()),
+            _ => Ok(()),
+        })
+        .await?;
+        until_it_has_run(cluster, ROLLED_BACK, REMEMBERED_MILLIS).await?;
+        cluster.until_heard().await?;
+        cluster.kill(ROLLED_BACK);
+        cluster.replace_disk(ROLLED_BACK, &snapshot)?;
+        cluster.launch(ROLLED_BACK)?;
+        until_it_exits(cluster).await?;
+        let reason = cluster.restart(ROLLED_BACK).await?.integrity.quarantine.unwrap_or_default();
+        Failure::unless(reason.contains("rolled back"), || format!("the report says {reason:?}"))
     })
 }
 

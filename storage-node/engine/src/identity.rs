@@ -49,6 +49,9 @@ pub struct Identity {
     /// The number of shards of a standalone node that was created with several. Builds that would create another number refuse the field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shards: Option<u16>,
+    /// Set during a quarantine. Builds that would let the store vote refuse the field; for this build it decides nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub quarantined: bool,
 }
 
 /// Whose a store is.
@@ -75,6 +78,7 @@ impl Identity {
             is_published: false,
             catalog,
             shards: None,
+            quarantined: false,
             banned: Default::default(),
         }
     }
@@ -106,6 +110,14 @@ impl Identity {
         let damage = damage.or_else(|| read(&copy).err().filter(|_| copy.exists()));
         let mut stale = [folder.join(NAME), copy].into_iter().filter(|path| !fs::read(path).is_ok_and(|found| found == bytes));
         stale.try_for_each(|path| write(&path, &bytes)).map(|()| damage)
+    }
+
+    /// Changes [`Identity::quarantined`] in `folder`.
+    pub fn set_quarantined(folder: &Path, quarantined: bool) -> Result<(), EngineError> {
+        let _alone = WRITER.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(identity) = Identity::load(folder)?.filter(|identity| identity.quarantined != quarantined) else { return Ok(()) };
+        let bytes = Identity { quarantined, ..identity }.encode();
+        [NAME, COPY].into_iter().try_for_each(|name| write(&folder.join(name), &bytes))
     }
 
     /// The bytes of the file.

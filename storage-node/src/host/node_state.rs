@@ -37,8 +37,8 @@ pub(crate) struct NodeState {
     pub(super) log_damage: Option<Arc<str>>,
     /// Whether this process has ended a quarantine, and goes on with what was left.
     pub(super) has_accepted_loss: bool,
-    /// The peers that remember nothing which this store lacks. None if it was empty at the start, and so has nothing to lack.
-    pub(super) checked_peers: Option<BTreeSet<StoreId>>,
+    /// The peers that remember nothing which this store lacks. An empty store is checked too: it may be a snapshot from before its Join.
+    pub(super) checked_peers: BTreeSet<StoreId>,
     /// The boot id of this process.
     pub(super) life: u64,
     /// The directory, as the operator last told it.
@@ -97,7 +97,7 @@ impl NodeState {
             quarantine: None,
             has_accepted_loss: false,
             log_damage: None,
-            checked_peers: identity.membership.is_some().then(BTreeSet::new),
+            checked_peers: BTreeSet::new(),
             identity: Arc::new(identity),
             life,
             nodes,
@@ -130,9 +130,7 @@ impl NodeState {
 
     /// Whether the shard loops listen to a peer.
     pub(super) fn may_replicate_with(&self, peer: StoreId) -> bool {
-        self.quarantine.is_none()
-            && !self.is_banned(peer)
-            && self.checked_peers.as_ref().is_none_or(|checked| checked.contains(&peer) || planted(Mistake::PeersUnchecked))
+        self.quarantine.is_none() && !self.is_banned(peer) && (self.checked_peers.contains(&peer) || planted(Mistake::PeersUnchecked))
     }
 
     /// Whether a node was heard of late.

@@ -140,6 +140,12 @@ impl Disk {
             // Also after a failure: the marker would accept the next loss unasked.
             restart::clear(&self.data_dir)?;
         }
+        if opened.is_ok() {
+            self.identity.quarantined = false;
+            Identity::set_quarantined(&self.data_dir, false)?;
+        } else if self.survey.identity_damage.is_none() {
+            restart::lock_out_older_builds(&self.data_dir);
+        }
         for (shard, tablet) in self.survey.tablets {
             tablet.damage.into_iter().for_each(|damage| self.tablets.refuse(shard, tablet.generation, damage));
         }

@@ -18,23 +18,27 @@ fn a_damaged_log_or_identity_quarantines_the_store_until_its_loss_is_accepted() 
         Connection::open(port).await?.expect_each(&[("SET a kept", "OK"), ("SET b flipped", "OK"), ("SET c behind", "OK")]).await?;
         cluster.kill(0);
         flip_in(&data.join(FIRST_LOG), "flipped");
-        let before = files(&data);
+        let data_files = || Vec::from_iter(files(&data).into_iter().filter(|(path, _)| !path.with_extension("").ends_with("STORE")));
+        let locks_out_older_builds = || fs::read_to_string(data.join("STORE")).expect("it is there").contains("quarantined");
+        let before = data_files();
         let quarantine = cluster.restart(0).await?.integrity.quarantine.unwrap_or_default();
         assert!(quarantine.contains(FIRST_LOG), "{quarantine:?}");
         assert_eq!(cluster.restart(0).await?.integrity.quarantine.as_ref(), Some(&quarantine));
-        assert_eq!(files(&data), before);
+        assert_eq!(data_files(), before);
+        assert!(locks_out_older_builds());
 
         // A file is in the way of the salvage.
         ["damaged", "ACCEPT-LOSS"].iter().for_each(|name| fs::write(data.join(name), "").expect("it is written"));
         let quarantine = cluster.restart(0).await?.integrity.quarantine.unwrap_or_default();
         assert!(quarantine.contains("the salvage has failed"), "{quarantine:?}");
         fs::remove_file(data.join("damaged")).expect("it is removed");
-        assert_eq!(files(&data), before);
+        assert_eq!(data_files(), before);
 
         let _may_end_before_it_answers = cluster.order(0, OrderKind::AcceptLoss { quarantine }).await;
         wait::until(DEADLINE, "the node exits", async || cluster.check_alive().err().map(drop).ok_or("it runs".to_owned())).await?;
         for count in ["1", "2"] {
             assert_eq!(cluster.restart(0).await?.integrity.quarantine, None);
+            assert!(!locks_out_older_builds());
             Connection::open(port).await?.expect_each(&[("MGET a b c", "[kept nil nil]"), ("INCR count", count)]).await?;
         }
         assert!(data.join("damaged/1").join(FIRST_LOG).exists());

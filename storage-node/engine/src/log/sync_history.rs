@@ -112,6 +112,11 @@ pub fn write_counted(log: &dyn LogStore, mut batch: LogBatch) -> Result<(), Engi
     log.write(batch)
 }
 
+/// Changes nothing, but has its batch synced and counted: for a promise that is stored outside the log.
+pub fn placeholder() -> ReplicaBatch {
+    ReplicaBatch { shard: WHOLE_STORE, ..ReplicaBatch::default() }
+}
+
 fn count_record(number: u64) -> ReplicaBatch {
     record(LogState::Syncs, Bytes::copy_from_slice(&number.to_be_bytes()))
 }

@@ -36,7 +36,7 @@ impl Control {
             let reason = format!("the volume was rolled back: its Raft log lacks write {}, which store {peer} has seen", lost.number);
             return cx.env.effects.push(Effect::Restart(Restart::Quarantine(reason)));
         }
-        if self.state.checked_peers.as_mut().is_some_and(|checked| checked.insert(peer)) {
+        if self.state.checked_peers.insert(peer) {
             cx.env.post.announce_state();
         }
         let known = self.history.peers.get(&peer).map_or(0, |known| known.number);
@@ -91,4 +91,61 @@ pub(super) fn obey<T>(cx: &mut ControlContext<'_, T>, reason: &str, order: &Orde
 
 pub(super) fn describe(reason: &str) -> String {
     format!("the store is quarantined: {reason}")
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{
+        clock::Moment,
+        host::{
+            Effect, Event, Host, PeerMessage, SyncGossip,
+            testing::{host_over_log, host_with_voters},
+        },
+    };
+    use std::sync::Arc;
+    use strata_base::{Epoch, IncarnationId, StoreId};
+    use strata_node_api::{NodeAddress, Order, OrderKind};
+
+    const PEER: StoreId = StoreId(2);
+
+    fn hear(host: &mut Host<()>, message: PeerMessage) -> Vec<Effect<()>> {
+        host.turn(Moment::default(), [Event::Messages { from: PEER, messages: vec![message] }])
+    }
+
+    fn order(host: &mut Host<()>, epoch: u64, order: OrderKind) -> Vec<Effect<()>> {
+        let order = Order { epoch: Epoch(epoch), cluster: "shop".to_owned(), incarnation: IncarnationId(1), store: StoreId(1), order };
+        host.turn(Moment::default(), [Event::Order { order: Box::new(order), ticket: 1 }])
+    }
+
+    #[test]
+    fn a_store_that_started_empty_waits_for_the_memory_of_a_peer() {
+        let mut host = host_over_log(Arc::default());
+        order(&mut host, 1, OrderKind::Join);
+        assert!(!host.state_mut().may_replicate_with(PEER));
+        hear(&mut host, PeerMessage::Standing { time_ms: None, led: Vec::new(), syncs: SyncGossip::default() });
+        assert!(host.state_mut().may_replicate_with(PEER));
+    }
+
+    #[test]
+    fn a_new_epoch_or_ban_is_followed_by_a_sync() {
+        let (mut host, (zone, peer, client_host)) = (host_over_log(Arc::default()), Default::default());
+        let nodes = vec![NodeAddress { store: PEER, zone, peer, client_host, plain_port: 1, cluster_port: 2 }];
+        order(&mut host, 1, OrderKind::Join);
+        order(&mut host, 1, OrderKind::Directory { nodes, copy_bytes_per_second: None });
+        let ban = OrderKind::Ban { stores: [StoreId(3)].into() };
+        let syncs = [(1, OrderKind::Join), (2, OrderKind::Join), (2, ban.clone()), (2, ban)].map(|(epoch, kind)| {
+            order(&mut host, epoch, kind).iter().any(|effect| matches!(effect, Effect::WriteLog { batch, .. } if batch.sync))
+        });
+        assert_eq!(syncs, [false, true, true, false]);
+    }
+
+    #[test]
+    fn a_quarantined_store_does_not_answer_gossip_about_tables() {
+        for is_quarantined in [false, true] {
+            let mut host = host_with_voters(3);
+            host.state_mut().quarantine = is_quarantined.then(|| "the log is missing".into());
+            let effects = hear(&mut host, PeerMessage::Tables { version: 1, closed: Vec::new() });
+            assert_eq!(effects.iter().any(|effect| matches!(effect, Effect::Send { .. })), !is_quarantined);
+        }
+    }
 }

@@ -169,6 +169,10 @@ impl Control {
     pub(crate) fn on_tables<T>(&mut self, cx: &mut ControlContext<'_, T>, from: StoreId, version: u64, closed: &[ShardId]) {
         let Some(incarnation) = self.state.incarnation() else { return };
         closed.iter().for_each(|shard| self.routes_changed |= self.state.routes.learn_closed(*shard));
+        // Its peers would count it as heard.
+        if self.state.quarantine.is_some() {
+            return;
+        }
         let catalog = self.state.routes.catalog().clone();
         if version < catalog.version {
             cx.env.queue_message(from, PeerMessage::Catalog { incarnation, catalog });

@@ -22,6 +22,7 @@ use strata_base::{
     Hlc, PeerId, ShardId,
     planted::{Mistake, planted},
 };
+use strata_engine::log::sync_history;
 use strata_node_api::{Answer, RefusalClass};
 
 impl<T> ShardTurn<'_, T> {
@@ -42,6 +43,12 @@ impl<T> ShardTurn<'_, T> {
         }
         if node.disk.log_bytes != before.disk.log_bytes {
             self.measure_log();
+        }
+        // Peers remember only syncs of the log, so without one they would not notice that an epoch or a ban was rolled back.
+        let has_promised = node.identity.epoch != before.identity.epoch || node.identity.banned != before.identity.banned;
+        if has_promised && self.cx.shared.number == 0 && node.quarantine.is_none() && node.others().next().is_some() {
+            self.cx.append(sync_history::placeholder(), true);
+            self.cx.write_log();
         }
         let awaited = |node: &NodeState| (node.identity.is_published, node.is_time_known, node.is_stepping);
         if awaited(node) != awaited(before) {

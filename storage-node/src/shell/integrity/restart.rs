@@ -6,6 +6,7 @@ use std::{
     io::{self, Write},
     path::Path,
 };
+use strata_engine::identity::Identity;
 
 /// Holds the reason, for people. Only its presence decides anything.
 const QUARANTINE: &str = "QUARANTINE";
@@ -26,9 +27,20 @@ pub fn request(data_dir: &Path, restart: &Restart) -> String {
         file.sync_all()?;
         sync(data_dir)
     };
-    match write() {
+    let written = write();
+    if matches!(restart, Restart::Quarantine(_)) {
+        lock_out_older_builds(data_dir);
+    }
+    match written {
         Ok(()) => format!("the node must be restarted {purpose}"),
         Err(error) => format!("cannot write {} ({error}) {purpose}", path.display()),
+    }
+}
+
+/// Makes builds that know no quarantine refuse the folder. A disk that takes no writes must still be able to report its quarantine.
+pub fn lock_out_older_builds(data_dir: &Path) {
+    if let Err(error) = Identity::set_quarantined(data_dir, true) {
+        tracing::warn!("{error}; do not start an older version on this volume, since it would ignore the quarantine");
     }
 }
 
