@@ -1,18 +1,19 @@
 //! One volume is rolled back to a snapshot of the same boot. Its store has forgotten acknowledged writes, and must not vote again.
 
 use std::{path::PathBuf, time::Duration};
-use strata_base::StoreId;
+use strata_base::{FeatureLevel, PeerId, StoreId};
 use strata_e2e::{
     failure::Failure,
     harness::{
         folder::copy,
         process::{Options, ProcessCluster},
+        resp::Connection,
         wait,
     },
     scene::{Scene, play},
     workload::{Load, Size},
 };
-use strata_node_api::{Answer, NodeState, OrderKind};
+use strata_node_api::{Answer, MemberChange, NodeState, OrderKind};
 
 const DEADLINE: Duration = Duration::from_secs(30);
 
@@ -98,6 +99,75 @@ fn a_rollback_that_loses_only_a_ban_is_found() -> Result<(), Failure> {
         let reason = cluster.restart(ROLLED_BACK).await?.integrity.quarantine.unwrap_or_default();
         Failure::unless(reason.contains("rolled back"), || format!("the report says {reason:?}"))
     })
+}
+
+#[test]
+fn the_last_copy_of_a_write_outlives_its_removal_and_can_be_recovered() -> Result<(), Failure> {
+    play("the_last_copy_of_a_write_outlives_its_removal_and_can_be_recovered", Options::three_nodes(1), async |scene| {
+        let cluster = &mut scene.cluster;
+        diverge(cluster).await?;
+        until_it_is_kept(cluster).await?;
+        let shard = cluster.shards()[0];
+        wait::until(DEADLINE, "the shard has removed the replica", async || {
+            let view = cluster.view().await;
+            let (node, led) = view.leader(shard).ok_or("nobody leads")?;
+            if led.members.len() == 2 && !led.is_joint {
+                return Ok(());
+            }
+            let changes = vec![MemberChange::Remove { peer: PeerId(1) }];
+            Err(format!("{:?}", cluster.order(node, OrderKind::ChangeMembers { shard, shard_epoch: led.shard_epoch, changes }).await))
+        })
+        .await?;
+        cluster.restart(LEADER).await?;
+        until_it_is_kept(cluster).await?;
+        until_it_has_run(cluster, LEADER, 1_000).await?;
+
+        cluster.kill_all(&[ROLLED_BACK, LAGGING]);
+        cluster.restart(LEADER).await?;
+        cluster.recover_from(LEADER).await?;
+        cluster.restart(LEADER).await?;
+        cluster.until_led(&[LEADER]).await?;
+        Connection::open(cluster.ports(LEADER).plain).await?.expect("GET 20", "acknowledged").await
+    })
+}
+
+/// The two other nodes go on without writes that the first one has committed. Then that one returns.
+async fn diverge(cluster: &mut ProcessCluster) -> Result<(), Failure> {
+    cluster.bootstrap().await?;
+    cluster.change_catalog(|catalog| catalog.feature_level = FeatureLevel::FORCED_RECOVERY).await?;
+    cluster.until_converged().await?;
+    cluster.kill(LAGGING);
+    cluster.until_led(&[LEADER, ROLLED_BACK]).await?;
+    let (snapshot, shard) = (take_snapshot(cluster)?, cluster.shards()[0]);
+    let mut client = Connection::open(cluster.ports(LEADER).plain).await?;
+    // More entries than the elections of the others will make.
+    for key in 1..=20 {
+        client.expect(&format!("SET {key} acknowledged"), "OK").await?;
+    }
+    let term = wait::until(DEADLINE, "the first node has applied the writes", async || {
+        cluster.report(LEADER).await?.shards.iter().find(|replica| replica.keys == 20).map(|replica| replica.term).ok_or(String::new())
+    })
+    .await?;
+    cluster.kill(ROLLED_BACK);
+    cluster.shut_down(LEADER).await?;
+    cluster.replace_disk(ROLLED_BACK, &snapshot)?;
+    // Otherwise the first node would have this one quarantined, and the other history would lose its leader.
+    std::fs::write(cluster.disk(ROLLED_BACK).join("ACCEPT-LOSS"), "").map_err(Failure::of("accept the loss"))?;
+    cluster.restart(ROLLED_BACK).await?;
+    cluster.restart(LAGGING).await?;
+    while let Some((node, _)) = cluster.until_led(&[ROLLED_BACK, LAGGING]).await?.leader(shard).filter(|(_, led)| led.term <= term) {
+        cluster.restart(node).await?;
+    }
+    cluster.restart(LEADER).await.map(drop)
+}
+
+async fn until_it_is_kept(cluster: &ProcessCluster) -> Result<(), Failure> {
+    wait::until(DEADLINE, "the first node has stopped its replica", async || {
+        let replicas = cluster.report(LEADER).await?.shards;
+        let is_kept = replicas.iter().filter_map(|replica| replica.stopped.as_ref()).any(|reason| reason.contains("rolled back"));
+        if is_kept { Ok(()) } else { Err(format!("{replicas:?}")) }
+    })
+    .await
 }
 
 async fn begin(scene: &mut Scene) -> Result<Load, Failure> {

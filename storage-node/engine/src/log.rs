@@ -44,6 +44,8 @@ pub enum LogState {
     Syncs = 3,
     /// Of the whole store: its [`sync_history::SyncHistory`].
     SyncHistory = 4,
+    /// The id of a member that has committed entries which its leader lacks, in eight bytes, big-endian; 0 for none.
+    Diverged = 5,
 }
 
 /// The place of records that belong to no replica.
@@ -51,7 +53,7 @@ const WHOLE_STORE: ShardId = ShardId(u64::MAX);
 
 impl LogState {
     /// Every kind of record that a replica has.
-    pub const ALL: [LogState; 2] = [LogState::HardState, LogState::Replica];
+    pub const ALL: [LogState; 3] = [LogState::HardState, LogState::Replica, LogState::Diverged];
 }
 
 /// What to write for one replica, in this order: drop, cut, entries, states.

@@ -141,7 +141,7 @@ impl Step {
                 steps.push(if entries.iter().any(is_change) { Step::AppendChange } else { Step::Append });
             }
             steps.extend(states.iter().map(|(state, _)| match state {
-                LogState::HardState | LogState::Syncs | LogState::SyncHistory => Step::WriteHardState,
+                LogState::HardState | LogState::Syncs | LogState::SyncHistory | LogState::Diverged => Step::WriteHardState,
                 LogState::Replica if log.shards().contains(shard) => Step::WriteReplica,
                 LogState::Replica => Step::CreateReplica,
             }));

@@ -1,6 +1,7 @@
 //! How a replica begins on an order, and how it is closed and removed.
 
 pub(super) mod damage;
+pub(super) mod divergence;
 pub(super) mod recovery;
 pub(super) mod repair;
 pub(super) mod shutdown;

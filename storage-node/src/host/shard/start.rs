@@ -4,7 +4,7 @@ use super::{
     ShardTurn,
     archive_feed::ArchiveProgress,
     context::LoopContext,
-    lifecycle::damage,
+    lifecycle::{damage, divergence},
     raft::{
         RaftState,
         snapshot::{State, read_state},
@@ -62,6 +62,7 @@ impl<T> ShardTurn<'_, T> {
                     }
                     let mut replica = self.cx.open_replica(tablets, shard, peer, generation, (truncated_index, truncated_term))?;
                     replica.archive = ArchiveProgress::at(Position { index: archived_index, hlc: archived_hlc });
+                    divergence::load(&mut replica, &self.cx);
                     // What it pledged before it stopped is forgotten.
                     if !planted(Mistake::PledgeForgotten) {
                         replica.pledge_until(self.cx.env.now.monotonic_ms + self.cx.env.settings.pledge_millis);

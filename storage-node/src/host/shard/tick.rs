@@ -3,7 +3,7 @@
 use super::{
     ShardTurn,
     catch_up::note_caught_up,
-    lifecycle::{damage, recovery, repair, split},
+    lifecycle::{damage, divergence, recovery, repair, split},
     write::{expiry::expiry_steps_per_shard, trim},
 };
 use crate::limits;
@@ -68,6 +68,7 @@ impl<T> ShardTurn<'_, T> {
                 self.cx.note_uses(replica);
                 damage::tick(replica, &mut self.cx);
                 repair::tick(replica, &self.cx);
+                divergence::tick(replica, &mut self.cx);
                 recovery::tick(replica, &mut self.cx);
                 split::tick(replica, &mut self.cx);
                 trim::begin_count(replica, &mut self.cx);
@@ -77,7 +78,7 @@ impl<T> ShardTurn<'_, T> {
             }
             note_caught_up(replica);
             replica.tick_expiry(&self.cx, expiry_steps);
-            if replica.raft.is_removed() {
+            if replica.raft.is_removed() && !replica.recovery.is_diverged {
                 self.remove_replica(shard);
             }
             self.cx.touch(shard);

@@ -6,6 +6,7 @@
 //!
 //! All of it goes through the Raft log. A crash before the last entry leaves a follower that knows more, and the order is given again.
 
+use super::divergence;
 use crate::{
     agreement::{Agreed, AgreementKind, RecoveryEntry},
     descriptor::{Applied, DESCRIPTOR_KEY},
@@ -43,6 +44,8 @@ pub(crate) struct RecoveryState {
     stage: Stage,
     /// Why the last attempt has failed.
     failure: Option<String>,
+    /// Whether it has [another history](divergence) than its shard.
+    pub(in crate::host::shard) is_diverged: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -59,13 +62,13 @@ enum Stage {
 impl RecoveryState {
     /// Whether the replica keeps out of Raft. The other survivors must not learn what it has committed.
     pub(crate) fn is_silent(&self) -> bool {
-        self.stage != Stage::None
+        self.stage != Stage::None || self.is_diverged
     }
 }
 
 /// What a replica reports while its shard has no quorum but for banned stores.
 pub(in crate::host::shard) fn survivor<T>(replica: &Replica<T>, node: &NodeState) -> Option<Survivor> {
-    let (is_chosen, failure) = (replica.recovery.is_silent(), replica.recovery.failure.clone());
+    let (is_chosen, failure) = (replica.recovery.stage != Stage::None, replica.recovery.failure.clone());
     let is_lost = is_chosen || replica.descriptor.as_ref()?.lacks_quorum_without(&node.identity.banned);
     (is_lost && replica.stopped.is_none()).then(|| Survivor { last_term: replica.group.last_term(), is_chosen, failure })
 }
@@ -107,6 +110,10 @@ pub(in crate::host::shard) fn tick<T>(replica: &mut Replica<T>, cx: &mut LoopCon
 
 /// The next entries that the bucket has. They were committed, so they replace a tail that conflicts.
 pub(in crate::host::shard) fn adopt<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, entries: Vec<Entry>) {
+    if replica.recovery.is_diverged && entries.iter().any(|entry| entry.term > replica.applied.term) {
+        replica.recovery.stage = Stage::Failed;
+        return replica.stop(cx, "the bucket continues the history of the volumes that were rolled back: restore the cluster".to_owned());
+    }
     if replica.recovery.stage == Stage::Working
         && !replica.group.force_commit(entries.into_iter().map(|Entry { index, term, payload, .. }| (Place { index, term }, payload)))
     {
@@ -122,10 +129,11 @@ pub(in crate::host::shard) fn finish<T>(replica: &mut Replica<T>, cx: &mut LoopC
     let place = Place { index: replica.group.last_index() + 1, term: replica.group.term() + limits::RECOVERY_JUMP };
     match end.and_then(|end| recovery_entry(replica, cx, end)) {
         Ok(entry) if replica.group.force_commit([(place, entry.encode())]) => {
+            divergence::end(replica, cx);
             cx.env.note(HostEvent::ShardRecovered { shard: replica.shard, index: place.index - 1 })
         }
         Ok(_) => replica.stop(cx, "its log cannot take the entry of its recovery".to_owned()),
-        Err(reason) => replica.recovery = RecoveryState { stage: Stage::Failed, failure: Some(reason) },
+        Err(reason) => (replica.recovery.stage, replica.recovery.failure) = (Stage::Failed, Some(reason)),
     }
 }
 

@@ -4,7 +4,7 @@ use crate::{
     host::{
         Effect, PeerMessage, Restart,
         mail::message::Task,
-        shard::{ShardTurn, replica::Replica},
+        shard::{ShardTurn, lifecycle::divergence, replica::Replica},
     },
     limits,
 };
@@ -65,12 +65,7 @@ impl<T> ShardTurn<'_, T> {
                     format!("the Raft log was rolled back or cut: it lacks entry {index} of shard {shard}, which it had acknowledged");
                 self.cx.env.effects.push(Effect::Restart(Restart::Quarantine(reason)));
             }
-            Err(Contradiction::Overwritten(index)) => {
-                replica.stop(
-                    &mut self.cx,
-                    format!("the leader lacks the committed entry {index}: the volumes of other replicas were rolled back"),
-                );
-            }
+            Err(Contradiction::Overwritten(index)) => divergence::begin(replica, &mut self.cx, index),
         }
         self.cx.touch(shard);
     }

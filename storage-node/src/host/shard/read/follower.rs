@@ -129,7 +129,8 @@ impl<T> Replica<T> {
 
     /// A follower has a lease as long as it follows, and another one for each tablet: a snapshot brings a new one.
     fn open_follower_lease(&mut self, cx: &mut LoopContext<'_, T>) {
-        let follows = !self.group.is_leader() && self.stopped.is_none() && !self.is_closed() && !self.damage.is_damaged();
+        let is_sound = self.stopped.is_none() && !self.damage.is_damaged() && !self.recovery.is_diverged;
+        let follows = !self.group.is_leader() && !self.is_closed() && is_sound;
         let generation = self.tablet.is_some().then_some(self.generation).filter(|_| follows);
         let known = self.reads.follower_lease.as_ref().map(|lease| lease.generation);
         if generation != known {
