@@ -103,6 +103,12 @@ pub const REPAIR_PAUSE_TICKS: u64 = 40;
 /// Maximum number of snapshots for a damaged member before it is left to the operator. With their pauses they take over a minute.
 pub const REPAIR_ATTEMPTS_MAX: u32 = 6;
 
+/// Minimum number of ticks between two handovers by one replica of a shard without a sound member. Each handover holds writes.
+pub const ROTATION_TICKS: u64 = 100;
+
+/// Maximum number of ticks for which commands are held after a finding, so that their error can name the damaged file.
+pub const DAMAGE_SEARCH_TICKS: u64 = 20;
+
 /// A leader that does not answer a damaged member for so many ticks is taken for an older build.
 pub const REPAIR_UNANSWERED_TICKS: u64 = 60;
 

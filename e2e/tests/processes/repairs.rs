@@ -15,9 +15,10 @@ use strata_e2e::{
         resp::Connection,
         wait,
     },
-    scene::play,
+    scene::{play, play_archived},
     workload::Size,
 };
+use strata_engine::tier::restore::Target;
 use strata_node_api::{Integrity, OrderKind};
 
 const KEYS: u64 = 1_500;
@@ -191,6 +192,63 @@ fn the_last_copies_fail_only_the_reads_of_their_bad_blocks() -> Result<(), Failu
 }
 
 #[test]
+fn three_damaged_copies_serve_every_key_and_the_archive_restores_them() -> Result<(), Failure> {
+    const NAME: &str = "three_damaged_copies_serve_every_key_and_the_archive_restores_them";
+    play_archived(NAME, scrubbed(Options::three_nodes(1), 1), async |scene, _| {
+        let cluster = &mut scene.cluster;
+        cluster.bootstrap_archived().await?;
+        fill_files(cluster).await?;
+        cluster.kill_all(&[0, 1, 2]);
+        for node in cluster.indexes() {
+            let file = largest_table(cluster, node, cluster.shards()[0])?;
+            flip_at(&file, length(&file) * (node as u64 + 1) / 5)?;
+        }
+        cluster.restart_all().await?;
+        for node in cluster.indexes() {
+            until_reported(cluster, node, |found| found.damaged.len() == 1).await?;
+        }
+        let mut client = Connection::open(cluster.ports(0).plain).await?;
+        for key in 0..KEYS {
+            until_answered(&mut client, &format!("GET filed-{key}"), &value(key)).await?;
+        }
+        client.expect("SET last write", "OK").await?;
+        cluster.until_archived().await?;
+        cluster.lose_everything().await?;
+        cluster.restore(Target::Latest).await?;
+        Connection::open(cluster.ports(0).plain).await?.expect("GET last", "write").await?;
+        read_all(cluster, 0).await
+    })
+}
+
+#[test]
+fn a_bad_blob_file_is_named_and_can_be_put_back() -> Result<(), Failure> {
+    play("a_bad_blob_file_is_named_and_can_be_put_back", scrubbed(Options::one_node(1), 0), async |scene| {
+        let (cluster, long) = (&mut scene.cluster, (0..50).map(value).collect::<String>());
+        cluster.bootstrap().await?;
+        Connection::open(cluster.ports(0).plain).await?.expect(&format!("SET long {long}"), "OK").await?;
+        cluster.shut_down(0).await?;
+        let file = largest_file(cluster, 0, cluster.shards()[0], "blob")?;
+        flip_at(&file, 1_000)?;
+        cluster.restart(0).await?;
+        cluster.until_led(&[0]).await?;
+        let (mut client, name) = (Connection::open(cluster.ports(0).plain).await?, file.display().to_string());
+        let first = client.call("GET long").await?.to_string();
+        let is_helpful = (first.contains(&name) || first.contains("will name it")) && !first.contains("bucket");
+        Failure::unless(is_helpful, || format!("the client heard {first}"))?;
+        until_answered(&mut client, "GET long", &name).await?;
+
+        let marker = file.with_file_name("DAMAGED");
+        wait::until(DEADLINE, "the damage is recorded", async || fs::metadata(&marker).map_err(|error| error.to_string())).await?;
+        cluster.kill(0);
+        flip_at(&file, 1_000)?;
+        cluster.restart(0).await?;
+        let is_withdrawn = async || if marker.exists() { Err("the marker is there".to_owned()) } else { Ok(()) };
+        wait::until(DEADLINE / 2, "the first verification withdraws the damage", is_withdrawn).await?;
+        Connection::open(cluster.ports(0).plain).await?.expect("GET long", &long).await
+    })
+}
+
+#[test]
 fn a_scrub_resumes_after_a_kill() -> Result<(), Failure> {
     play("a_scrub_resumes_after_a_kill", scrubbed(Options::one_node(4), WEEK_SECONDS), async |scene| {
         scene.cluster.bootstrap().await?;
@@ -226,6 +284,10 @@ fn value(key: u64) -> String {
 /// Founds the cluster with keys that lie in table files, and in no cache.
 async fn found_with_files(cluster: &mut ProcessCluster) -> Result<(), Failure> {
     cluster.bootstrap().await?;
+    fill_files(cluster).await
+}
+
+async fn fill_files(cluster: &mut ProcessCluster) -> Result<(), Failure> {
     let writes: Vec<String> = (0..KEYS).map(|key| format!("SET filed-{key} {}", value(key))).collect();
     Connection::open(cluster.ports(0).plain).await?.run(&writes).await?;
     cluster.until_converged().await?;
@@ -238,10 +300,14 @@ async fn found_with_files(cluster: &mut ProcessCluster) -> Result<(), Failure> {
 }
 
 fn largest_table(cluster: &ProcessCluster, node: usize, shard: ShardId) -> Result<PathBuf, Failure> {
+    largest_file(cluster, node, shard, "sst")
+}
+
+fn largest_file(cluster: &ProcessCluster, node: usize, shard: ShardId, kind: &str) -> Result<PathBuf, Failure> {
     let list = |folder: PathBuf| fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     let files = list(cluster.disk(node).join("tablets").join(shard.to_string())).flat_map(list);
-    let tables = files.filter(|path| path.extension().is_some_and(|extension| extension == "sst"));
-    tables.max_by_key(|path| length(path)).ok_or_else(|| Failure::broken(format!("node {node} has no table file of shard {shard}")))
+    let of_kind = files.filter(|path| path.extension().is_some_and(|extension| extension == kind));
+    of_kind.max_by_key(|path| length(path)).ok_or_else(|| Failure::broken(format!("node {node} has no {kind} file of shard {shard}")))
 }
 
 fn length(path: &Path) -> u64 {
@@ -274,6 +340,15 @@ async fn read(cluster: &ProcessCluster, node: usize) -> Result<Vec<String>, Fail
 async fn read_all(cluster: &ProcessCluster, node: usize) -> Result<(), Failure> {
     let errors = read(cluster, node).await?;
     Failure::unless(errors.is_empty(), || format!("clients heard {errors:?}"))
+}
+
+/// Repeats a command until its reply contains a text.
+async fn until_answered(client: &mut Connection, command: &str, text: &str) -> Result<(), Failure> {
+    wait::until(DEADLINE, &format!("{command} is answered with {text}"), async || {
+        let reply = client.call(command).await.map_err(|failure| failure.to_string())?.to_string();
+        if reply.contains(text) { Ok(()) } else { Err(reply) }
+    })
+    .await
 }
 
 fn log_of(cluster: &ProcessCluster, node: usize) -> String {

@@ -84,6 +84,16 @@ fn a_quarantined_store_is_discarded_only_behind_a_sound_majority_of_every_shard(
 }
 
 #[test]
+fn the_status_names_shards_without_a_sound_replica() {
+    let mut seen = seen_after(RUNNING);
+    for pod in [A, B, C] {
+        damage(&mut seen, pod);
+        assert_eq!(said(&seen, ErrorClass::ReplicaDamaged).contains("2 shards have no sound replica"), pod == C);
+        assert_eq!(irreversible(&seen), "");
+    }
+}
+
+#[test]
 fn a_store_without_its_identity_is_not_empty() {
     let empty = "pod orders-a-0 holds a2\npod orders-b-0 holds b2\npod orders-c-0 holds c2\n> look";
     for before in ["", "archive\nbucket holds 7 of old-uid until 9000\n", RUNNING] {

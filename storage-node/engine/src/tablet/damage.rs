@@ -10,6 +10,9 @@ const SHORTAGES: [&str; 4] = ["No space left", "quota exceeded", "Too many open 
 pub struct DamageMark(Mutex<Option<String>>);
 
 impl DamageMark {
+    /// Precedes the tablet's folder in a reason that names no file.
+    pub const UNKNOWN_FILE: &str = "in a file of";
+
     /// Whether an error says that the node lacks space, file descriptors or memory.
     pub fn is_shortage(reason: &str) -> bool {
         SHORTAGES.iter().any(|shortage| reason.contains(shortage))

@@ -224,7 +224,7 @@ impl Router {
         let (Reply::Error(error), true) = (&reply, reply == nobody_leads(Port::Plain)) else { return reply };
         let is_it = |damaged: ShardId| shard.map_or_else(|| self.routes().by_shard(damaged).is_none(), |shard| shard == damaged);
         let Some((_, reason)) = self.host.integrity.replicas().into_iter().find(|(damaged, _)| is_it(*damaged)) else { return reply };
-        let remedy = "start the other nodes of the shard, or restore from the bucket";
+        let remedy = "start the other nodes of the shard, or restore the cluster if it has an archive";
         Reply::Error(ErrorReply::new(format!("{}; its replica on this node is damaged ({reason}): {remedy}", error.text())))
     }
 

@@ -66,6 +66,8 @@ struct Scrubber<'a> {
     stored_ms: u64,
     /// When each marked tablet, by shard and generation, is verified next.
     rechecks: BTreeMap<(ShardId, u64), u64>,
+    /// The tablets that an earlier process has marked, until they are verified. A person may have put their files back.
+    inherited: BTreeSet<(ShardId, u64)>,
     /// No marked tablet is verified before this time, which leaves half of all time to the pass.
     rechecks_resume_ms: u64,
     /// While the Raft log is damaged: when that was found, and when it is verified next.
@@ -81,6 +83,7 @@ impl Scrub {
     pub fn run(self) {
         let (pace, progress) = (Pace::new(self.host.clock), Progress::load(&self.data_dir).unwrap_or_default());
         let (rechecks, marked) = Default::default();
+        let damaged = self.tablets.live_tablets().into_iter().filter(|tablet| tablet.damage().reason().is_some());
         let mut scrubber = Scrubber {
             scrub: &self,
             pace,
@@ -89,6 +92,7 @@ impl Scrub {
             rechecks_resume_ms: 0,
             log_recheck: None,
             rechecks,
+            inherited: damaged.map(|tablet| (tablet.shard, tablet.generation)).collect(),
             marked,
             is_suspect: false,
         };
@@ -237,10 +241,11 @@ impl Scrubber<'_> {
         let Some((due_ms, tablet)) = first.filter(|(due_ms, _)| due_ms.unwrap_or(0).max(self.rechecks_resume_ms) <= begun_ms) else {
             return;
         };
+        let is_inherited = self.inherited.remove(&key(tablet));
         match self.recheck(tablet).map_err(|error| error.to_string()) {
             Err(found) if !DamageMark::is_shortage(&found) => tablet.damage().set(Some(found)),
             // A record that does not decode lies in a file that verifies. Its repair gets until the second time.
-            Ok(true) if due_ms.is_some() => tablet.damage().set(None),
+            Ok(true) if due_ms.is_some() || is_inherited => tablet.damage().set(None),
             _ => {}
         }
         let ended_ms = clock.monotonic_ms();

@@ -61,7 +61,7 @@ impl Damage {
         let reason = if error.as_ref().contains('/') || !self.is_watched() {
             error.to_string()
         } else {
-            format!("{error} in {}", self.folder.display())
+            format!("{error} {} {}", DamageMark::UNKNOWN_FILE, self.folder.display())
         };
         let failed = EngineError::Failed { doing, reason };
         if is_damage(error) {

@@ -1,7 +1,8 @@
 //! A replica whose tablet is damaged and whose log is sound.
 //!
 //! It goes on voting and appending, so damage costs its shard no quorum. It tells the other members, hands leadership to a sound one, and is
-//! [repaired](super::repair) by its leader. If no member is sound, the leader stays, and fails only the commands that need a bad block.
+//! [repaired](super::repair) by its leader. If no member is sound, a command that meets a bad block sends leadership round the members, whose bad
+//! blocks hold other keys. It fails at the first leader that has passed leadership on of late.
 
 use super::repair;
 use crate::{
@@ -31,6 +32,12 @@ pub(crate) struct DamageState {
     /// The handovers to members that are not sound, since this replica began to lead.
     doubtful_handovers: Backoff,
     has_damaged_log: bool,
+    /// When the reason was last changed.
+    found_tick: u64,
+    /// The unsound member that gets leadership at the next tick, for a command that this replica cannot read.
+    rotates_to: Option<PeerId>,
+    /// No such member is chosen before this tick.
+    next_rotation_tick: u64,
 }
 
 #[derive(Default)]
@@ -117,7 +124,7 @@ fn set_reason<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, reason: 
         replica.writes.restart_trim();
     }
     replica.group.withhold_snapshots(reason.is_some());
-    (replica.damage.reason, replica.damage.handovers) = (reason, Backoff::default());
+    (replica.damage.reason, replica.damage.handovers, replica.damage.found_tick) = (reason, Backoff::default(), cx.env.tick);
     announce(replica, cx);
 }
 
@@ -132,6 +139,9 @@ pub(in crate::host::shard) fn tick<T>(replica: &mut Replica<T>, cx: &mut LoopCon
     }
     if !replica.group.is_leader() {
         replica.damage.doubtful_handovers = Backoff::default();
+    }
+    if let Some(to) = replica.damage.rotates_to.take().filter(|_| replica.group.is_leader() && !replica.raft.is_transferring()) {
+        replica.begin_transfer(to, tick);
     }
     // Each transfer holds writes, so one that fails is repeated ever more seldom.
     if replica.damage.is_unsound()
@@ -195,8 +205,13 @@ pub(in crate::host::shard) fn on_notice<T>(replica: &mut Replica<T>, cx: &mut Lo
 /// Ends a command that the replica cannot evaluate for `reason`. It had no effect.
 pub(in crate::host::shard) fn fail<T>(replica: &Replica<T>, cx: &mut LoopContext<'_, T>, command: Command<T>, reason: &str) {
     let is_shortage = replica.is_serving() && DamageMark::is_shortage(reason);
+    // The scrub names the file where RocksDB does not.
+    let known = replica.damage.reason().filter(|_| replica.stopped.is_none() && !reason.contains(".sst") && !reason.contains(".blob"));
+    let cause = known.map_or(reason, String::as_str).replace(['\r', '\n'], " ");
+    let is_searched = known.is_some() && cause.contains(DamageMark::UNKNOWN_FILE);
+    let awaits_name = is_searched && cx.env.tick < replica.damage.found_tick + limits::DAMAGE_SEARCH_TICKS;
     // An earlier attempt of a retry may still be executed, which an error would deny.
-    if command.tag.is_some_and(|tag| tag.is_retry) || (!is_shortage && may_another_answer(replica, cx)) {
+    if command.tag.is_some_and(|tag| tag.is_retry) || (!is_shortage && (awaits_name || may_another_answer(replica, cx))) {
         // It is tried again, so nothing of its pipeline may pass it.
         if !command.is_beside_queue {
             command.room.halt();
@@ -208,33 +223,61 @@ pub(in crate::host::shard) fn fail<T>(replica: &Replica<T>, cx: &mut LoopContext
         let error = ErrorReply::new(format!("ERR shard {shard}: {cause}; the command was not executed; retry, or raise the node's limit"));
         return cx.env.done(command.token, Outcome::Reply(Reply::Error(error)));
     }
-    let remedy = match &cx.node.identity.membership {
-        _ if replica.stopped.is_some() => "check the disk and restart the node, or restore from the bucket",
-        Some(membership) if membership.cluster == STANDALONE => {
-            "restore from the bucket into an empty --data folder, or restart with --accept-data-loss to see what would be lost"
-        }
-        _ => "no sound replica answers: start the other nodes of the shard, or restore the cluster from its bucket",
-    };
-    // The scrub names the file where RocksDB does not.
-    let known = replica.damage.reason().filter(|_| replica.stopped.is_none() && !reason.contains(".sst"));
-    let cause = known.map_or(reason, String::as_str).replace(['\r', '\n'], " ");
-    let error = ErrorReply::new(format!("DAMAGED shard {}: {cause}; the command was not executed; {remedy}", replica.shard));
+    let (shard, remedy) = (replica.shard, remedy(replica, cx));
+    let search = if is_searched { " (INFO persistence will name it)" } else { "" };
+    let error = ErrorReply::new(format!("DAMAGED shard {shard}: {cause}{search}; the command was not executed; {remedy}"));
     cx.env.done(command.token, Outcome::Reply(Reply::Error(error)));
+}
+
+fn remedy<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>) -> String {
+    let is_standalone = cx.node.identity.membership.as_ref().is_some_and(|membership| membership.cluster == STANDALONE);
+    let first = if replica.stopped.is_some() {
+        "check the disk and restart the node"
+    } else if is_standalone {
+        "restart with --accept-data-loss to see what would be lost"
+    } else if replica.has_other_voters() {
+        "no sound replica answers: retry in a few seconds for another copy, and start any node that is down"
+    } else {
+        "the shard has no other replica: put a copy of the file back and restart the node"
+    };
+    match (&cx.env.settings.tier, is_standalone) {
+        (None, _) => first.to_owned(),
+        (Some(_), true) => format!("restore from the bucket into an empty --data folder, or {first}"),
+        (Some(_), false) => format!("{first}, or restore the cluster from its bucket"),
+    }
 }
 
 /// A command has met damage.
 pub(in crate::host::shard) fn on_failed_read<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, command: Command<T>, reason: &str) {
     note(replica, cx, reason.to_owned());
+    if !DamageMark::is_shortage(reason) && !may_another_answer(replica, cx) {
+        rotate(replica, cx.env.tick);
+    }
     fail(replica, cx, command, reason);
 }
 
-/// Whether a sound member may lead before a client's deadline.
+/// Chooses the next voter in the order of ids as the leader. One without a tablet ignores that, so each further attempt goes one voter further.
+fn rotate<T>(replica: &mut Replica<T>, tick: u64) {
+    let (own, mut others) = (replica.group.peer(), replica.group.configuration().voters.clone());
+    others.retain(|peer| *peer != own && replica.raft.lags().behind(tick, *peer).is_none());
+    others.sort_unstable_by_key(|peer| (*peer < own, *peer));
+    let damage = &mut replica.damage;
+    if tick >= damage.next_rotation_tick
+        && let Some(&to) = others.iter().cycle().nth(damage.doubtful_handovers.attempts as usize)
+        && damage.try_handover(to, tick)
+    {
+        (damage.rotates_to, damage.next_rotation_tick) = (Some(to), tick + limits::ROTATION_TICKS);
+    }
+}
+
+/// Whether another member may lead before a client's deadline.
 fn may_another_answer<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>) -> bool {
     let mut others = replica.group.configuration().voters.iter().filter(|peer| **peer != replica.group.peer());
     let may_lead = |peer: PeerId| {
         matches!(replica.damage.health_of(peer), Health::Sound | Health::Repairing)
             && replica.raft.lags().behind(cx.env.tick, peer).is_none_or(|ticks| ticks <= limits::UNHEARD_TICKS)
     };
+    let hands_over = replica.damage.rotates_to.is_some() || replica.raft.is_transferring();
     // A stopped replica hears nothing of the others.
-    !replica.group.is_leader() || others.any(|peer| replica.stopped.is_some() || may_lead(*peer))
+    !replica.group.is_leader() || hands_over || others.any(|peer| replica.stopped.is_some() || may_lead(*peer))
 }
