@@ -7,7 +7,8 @@
 //! ```
 //!
 //! A change is handed out once every shard was read up to its HLC. Only applied entries move the watermark: a clock, or a promise that is not in
-//! the log, would not bind the next leader. So even a deposed leader's answer is true.
+//! the log, would not bind the next leader. So even a deposed leader's answer is true. A shard that holds others up is told the highest HLC
+//! that they have applied, and moves its own there, so a stream never waits for a clock.
 //!
 //! A cursor is only a cache. It can be made anew from its position on any node.
 
@@ -100,6 +101,8 @@ pub struct Cursor {
     lanes: Vec<Lane>,
     /// The changes of these slots are left out up to these HLCs.
     heads: Vec<(SlotRange, Hlc)>,
+    /// The highest HLC that a shard is known to have applied. Unlike a position, it never comes from a client.
+    reached: Option<Hlc>,
 }
 
 /// What was read of one shard.
@@ -121,7 +124,17 @@ struct Lane {
 impl Cursor {
     /// A cursor for the changes of some slots behind an id.
     pub fn new(slots: SlotRange, audience: Audience, after: StreamId) -> Cursor {
-        Cursor { slots, audience, position: after, merged: after, ready: VecDeque::new(), bytes: 0, lanes: Vec::new(), heads: Vec::new() }
+        Cursor {
+            slots,
+            audience,
+            position: after,
+            merged: after,
+            ready: VecDeque::new(),
+            bytes: 0,
+            lanes: Vec::new(),
+            heads: Vec::new(),
+            reached: None,
+        }
     }
 
     /// A consumer's cursor behind the last entry of each shard. No single id says that: a shard with a slower clock writes below the others.
@@ -173,18 +186,24 @@ impl Cursor {
         self.bytes
     }
 
+    /// Notes an HLC that a shard of the table has applied, perhaps outside the cursor's slots.
+    pub fn note_applied(&mut self, hlc: Hlc) {
+        self.reached = self.reached.max(Some(hlc));
+    }
+
     /// Begins a round with the shards that cover its slots. Idle ones are asked for a clock tick if they are behind `goal`, or behind a change that waits.
     pub fn asks(&mut self, routes: &[&Route], goal: Hlc) -> Vec<Ask> {
         if !self.lanes.iter().map(|lane| (lane.shard, lane.slots)).eq(routes.iter().map(|route| (route.shard, route.slots))) {
             self.lanes = routes.iter().map(|route| Lane::new(route, self.start_of(route.slots))).collect();
         }
-        let wanted = self.lanes.iter().filter_map(|lane| lane.changes.back()).map(|last| hlc_of(last.id)).fold(goal, Hlc::max);
+        let waiting = self.lanes.iter().filter_map(|lane| lane.changes.back()).map(|last| hlc_of(last.id)).max();
+        let (wanted, reached) = (goal.max(waiting.unwrap_or_default()), self.reached.max(waiting));
         // The clocks of idle shards lag, and the next event can be on any other.
         let ahead_ms = if self.is_caught_up() { u64::MAX } else { self.watermark().millis() + limits::READ_AHEAD_MILLIS };
         let bytes = self.lane_bytes();
         let is_due = |lane: &&Lane| (lane.bytes as u64) < bytes && lane.after.millis() <= ahead_ms;
         let ask = |lane: &Lane| {
-            let question = Question { after: lane.after, place: lane.place, wanted, bytes };
+            let question = Question { after: lane.after, place: lane.place, wanted, reached, bytes };
             Ask { shard: lane.shard, slots: lane.slots, call: read_log_call(lane.slots.first(), question.encode()) }
         };
         self.lanes.iter().filter(is_due).map(ask).collect()
@@ -220,6 +239,7 @@ impl Cursor {
             Log::Entries { last, applied, payloads } => {
                 lane.read(last, payloads, (self.slots, self.audience, self.merged))?;
                 (lane.after, lane.is_caught_up) = (lane.after.max(applied.unwrap_or_default()), applied.is_some());
+                self.reached = self.reached.max(applied);
             }
         }
         Ok(None)
@@ -336,8 +356,7 @@ mod tests {
         Entry { origin: 0, hlc, effects }.encode()
     }
 
-    #[test]
-    fn a_cursor_from_now_on_has_the_writes_of_a_slower_clock_and_no_earlier_ones() {
+    fn two_routes() -> Vec<Route> {
         let route = |(shard, slots)| Route {
             shard: ShardId(shard),
             table: TableId::DEFAULT,
@@ -347,7 +366,24 @@ mod tests {
             leader: None,
             stores: Vec::new(),
         };
-        let routes = Vec::from_iter((0..).zip(SlotRange::split_evenly(2)).map(route));
+        (0..).zip(SlotRange::split_evenly(2)).map(route).collect()
+    }
+
+    #[test]
+    fn leaders_are_told_what_other_shards_have_applied_and_no_time_of_a_client() {
+        let (routes, future, applied) = (two_routes(), Hlc::from_millis(9_000), Some(Hlc::from_millis(500)));
+        let mut cursor = Cursor::new(SlotRange::ALL, Audience::Consumer, end_of(future));
+        for expected in [None, applied] {
+            let asks = cursor.asks(&Vec::from_iter(&routes), future);
+            assert_eq!(Question::decode(&asks[0].call.arguments[1]).expect("it decodes").reached, expected);
+            let log = Log::Entries { last: 2, applied, payloads: Vec::new() };
+            cursor.on_answer(asks[1].shard, Answer { stream: 1, recoveries: 0, log }).expect("it decodes");
+        }
+    }
+
+    #[test]
+    fn a_cursor_from_now_on_has_the_writes_of_a_slower_clock_and_no_earlier_ones() {
+        let routes = two_routes();
         let heads = routes.iter().map(|route| route.slots).zip([100, 400].map(Hlc::from_millis));
         let mut cursor = Cursor::behind(SlotRange::ALL, heads.collect());
         for (ask, written) in cursor.asks(&Vec::from_iter(&routes), Hlc::ZERO).into_iter().zip([[100, 110], [400, 410]]) {

@@ -14,6 +14,9 @@ pub struct Question {
     pub place: Option<(u64, u64)>,
     /// The asker waits for an entry with this HLC or a later one.
     pub wanted: Hlc,
+    /// An HLC that some shard of the table has applied. The leader may move its own up to here, whatever its clock shows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reached: Option<Hlc>,
     /// No further entry is returned beyond this many bytes.
     pub bytes: u64,
 }

@@ -68,7 +68,7 @@ fn mirror_samples() -> Vec<(&'static str, Vec<u8>)> {
         ("status", ShardStatus { slots, applied: Hlc::ZERO, state: State::default() }.encode()),
         ("read", ReadRequest { slots, standby: 1, after, until }.encode()),
         ("batch", Batch { slots, expected: after, stream: 2, is_drained: false, page }.encode()),
-        ("question", Question { after: Hlc::ZERO, place: Some((5, 0)), wanted: Hlc::ZERO, bytes: 1 }.encode()),
+        ("question", Question { after: Hlc::ZERO, place: Some((5, 0)), wanted: Hlc::ZERO, reached: None, bytes: 1 }.encode()),
     ];
     (0..).zip(samples).map(|(kind, (name, bytes))| (name, [&[kind], &bytes[..]].concat())).collect()
 }

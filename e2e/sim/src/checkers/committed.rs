@@ -146,9 +146,9 @@ impl CommittedLog {
         self.shards.values().filter(move |shard| shard.table == table && shard.slots.overlap(slots).is_some())
     }
 
-    /// The highest HLC of any entry.
-    pub(crate) fn newest(&self) -> Hlc {
-        self.shards.values().map(|shard| shard.hlc).max().unwrap_or_default()
+    /// The highest HLC of any entry of a table.
+    pub(crate) fn newest(&self, table: TableId) -> Hlc {
+        self.shards_of(table, SlotRange::ALL).map(|shard| shard.hlc).max().unwrap_or_default()
     }
 
     /// The entries of a shard behind an index may be lost with these stores.

@@ -102,19 +102,9 @@ pub(super) fn drain_streams(sim: &mut Simulation) -> Result<(), Violation> {
 
 fn await_streams(sim: &mut Simulation, phase: Phase, check: impl Fn(&Simulation) -> Result<(), String>) -> Result<(), Violation> {
     sim.workloads.streams.phase = phase;
-    // A shard that has written by a clock an hour ahead holds up its stream for that hour.
-    let is_excused = |sim: &Simulation| !sim.cx.options.time_is_sound && is_a_clock_behind_the_log(sim);
     // A reader learns of dropped entries by a later one, which an idle shard writes only with its heartbeat. Its clock may be slow.
     let drops = sim.cx.options.archive_bound.is_some_and(|bound| bound.drops);
     let bound = STREAMS_BOUND + if drops { STREAM_HEARTBEAT_MS * MILLI * 10 / 9 } else { 0 };
-    let is_done = sim.run_until(sim.cx.now() + bound, |sim| is_excused(sim) || check(sim).is_ok())?;
+    let is_done = sim.run_until(sim.cx.now() + bound, |sim| check(sim).is_ok())?;
     must_live(is_done, || format!("everything is mended, and {}", check(sim).err().unwrap_or_default()))
-}
-
-fn is_a_clock_behind_the_log(sim: &Simulation) -> bool {
-    let newest_ms = sim.checkers.committed.newest().millis();
-    let walls = sim.cluster.nodes.iter().map(|node| node.moment(sim.cx.now()).wall_ms);
-    // Nodes that all started by a wrong wall clock follow its correction only slowly.
-    let times = sim.cluster.reports().into_iter().filter_map(|report| report.time_millis);
-    walls.chain(times).any(|clock_ms| clock_ms + STREAMS_BOUND / 4 / MILLI < newest_ms)
 }

@@ -160,6 +160,9 @@ impl Mirror {
         let (reader, waited_ms) = (self.reader.as_mut().expect("each read has a cursor"), (cx.now() - since) / MILLI);
         let idle_goal = (waited_ms >= limits::MIRROR_WAIT_MILLIS).then(|| StreamId::new(EPOCH_MILLIS + since / MILLI, 0));
         let goal = (until < StreamId::MAX).then_some(until).or(idle_goal);
+        if idle_goal.is_some() && until < StreamId::MAX && reader.cursor.slots() != SlotRange::ALL {
+            reader.cursor.note_applied(committed.newest(reader.table));
+        }
         match reader.advance(cx, cluster, committed, router, goal.map_or(Hlc::ZERO, hlc_of))? {
             Round::UnderWay => Ok(None),
             Round::Lost(_) => {

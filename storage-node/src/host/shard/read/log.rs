@@ -56,7 +56,7 @@ pub(in crate::host::shard) fn on_call<T>(
     if planted(Mistake::WatermarkFromClock) {
         applied.1 = applied.1.max(Hlc::from_millis(cx.env.now_ms));
     }
-    replica.writes.stream.want_tick(question.wanted);
+    replica.writes.stream.want_tick(&question);
     question.place.take_if(|(_, before)| *before != recoveries);
     let log = if question.after < state.since {
         Log::Begins { since: state.since, is_empty: state.began_empty }
@@ -158,8 +158,10 @@ mod tests {
         store
             .write(LogBatch { replicas: vec![ReplicaBatch { shard, entries, ..ReplicaBatch::default() }], sync: true })
             .expect("it is in memory");
-        let (question, applied) =
-            (Question { after: Hlc::from_millis(1), place: None, wanted: Hlc::ZERO, bytes: 1 << 20 }, (3, Hlc::from_millis(3)));
+        let (question, applied) = (
+            Question { after: Hlc::from_millis(1), place: None, wanted: Hlc::ZERO, reached: None, bytes: 1 << 20 },
+            (3, Hlc::from_millis(3)),
+        );
         let read = || {
             let (log, (token, stream, recoveries, fork_epoch, truncated)) = (ReadOnlyLog::new(store.clone()), Default::default());
             let read =

@@ -5,7 +5,7 @@
 
 use super::maintenance::{Kept, Maintenance};
 use crate::{
-    change_stream::limits,
+    change_stream::{Question, limits},
     host::{
         env::Env,
         shard::{context::LoopContext, replica::Replica},
@@ -33,6 +33,8 @@ pub(crate) struct Stream {
     pub(super) holds_steps: bool,
     /// A reader waits for an entry with this HLC.
     wanted: Hlc,
+    /// The highest HLC that readers have seen in the table's logs.
+    reached: Hlc,
     /// When the last clock tick was proposed, in monotonic milliseconds.
     ticked_ms: u64,
     /// The mirror's last report, and when it came.
@@ -60,8 +62,9 @@ impl Stream {
         }
     }
 
-    pub(crate) fn want_tick(&mut self, hlc: Hlc) {
-        self.wanted = self.wanted.max(hlc);
+    pub(crate) fn want_tick(&mut self, question: &Question) {
+        self.wanted = self.wanted.max(question.wanted);
+        self.reached = self.reached.max(question.reached.unwrap_or_default());
     }
 
     pub(crate) fn hear_mirror(&mut self, now_ms: u64, reason: &Bytes, message: &Bytes) {
@@ -127,7 +130,13 @@ pub(in crate::host::shard) fn tick_if_due<T>(replica: &mut Replica<T>, cx: &mut 
     let (stream, last) = (&replica.writes.stream, replica.applied.hlc.max(replica.writes.proposed_hlc));
     let is_due = last < stream.wanted || last.millis() + STREAM_HEARTBEAT_MS <= cx.env.now_ms;
     let now_ms = cx.env.now.monotonic_ms;
-    if stream.settled().is_some() && is_due && now_ms >= stream.ticked_ms + limits::TICK_MILLIS && replica.propose_stamp(cx).is_some() {
+    if stream.settled().is_none() || !is_due || now_ms < stream.ticked_ms + limits::TICK_MILLIS || !replica.may_step(cx) {
+        return;
+    }
+    // The clock may be hours behind the log of another shard. `wanted` alone must not move the HLC: a client can name any time, and keys would expire.
+    let hlc = stream.wanted.min(stream.reached);
+    replica.writes.raise_hlc(hlc);
+    if replica.propose_stamp(cx).is_some() {
         (replica.writes.stream.ticked_ms, replica.writes.stream.wanted) = (now_ms, Hlc::ZERO);
     }
 }

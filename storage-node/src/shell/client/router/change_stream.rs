@@ -122,6 +122,8 @@ impl Router {
         let [tick, last] =
             [limits::MIRROR_WAIT_MILLIS, limits::OVERTIME_MILLIS].map(|millis| deadline::after(Duration::from_millis(millis)));
         let mut goal = (until < StreamId::MAX).then_some(until);
+        // That end may be the time of a shard which this cursor does not read.
+        let mut lacks_head = goal.is_some() && slots != SlotRange::ALL;
         loop {
             let (changes, passed) = (reader.cursor.take(usize::MAX, until), reader.cursor.passed().min(until));
             if !changes.is_empty() || goal.is_some_and(|goal| passed >= goal) || deadline::has_come(last) {
@@ -131,6 +133,12 @@ impl Router {
             if goal.is_none() && deadline::has_come(tick) {
                 let now_ms = self.host.clock.monotonic_ms().wrapping_add(self.routes().ahead_ms);
                 goal = Some(StreamId::new(now_ms.saturating_sub(limits::TICK_MILLIS), 0));
+            }
+            if deadline::has_come(tick)
+                && std::mem::take(&mut lacks_head)
+                && let Ok(head) = self.head(SlotRange::ALL).await
+            {
+                reader.cursor.note_applied(hlc_of(head));
             }
             if let Err(failed) = self.advance(&mut reader, goal.map_or(Hlc::ZERO, hlc_of)).await {
                 return failed.into();
