@@ -273,3 +273,9 @@ fn history_names_a_lost_object_and_waits_at_the_end() {
     assert!(matches!(found[..2], [Found::Lost(behind), Found::Entries(102, _)] if behind == hlc(102)), "{found:?}");
     assert_eq!(archive.replay(archive.age, &[]).0, vec![Found::Pending; IDLE as usize]);
 }
+
+#[test]
+fn history_names_holes_that_follow_closely_as_one() {
+    let lost = [101, 104, 110, 140].map(|seq| layout().key(Name::Log(INCARNATION, LifeId(0), seq)));
+    assert_eq!(Archive::of_days(1, true).replay(100, &lost).0[0], Found::Lost(hlc(111)));
+}

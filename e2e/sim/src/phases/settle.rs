@@ -4,12 +4,10 @@ use crate::{
     checkers::convergence,
     limits::{ARCHIVED_BOUND, CONVERGED_BOUND, FOUNDED_BOUND, ROLLED_OUT_BOUND, SERVING_BOUND, STREAMS_BOUND},
     simulation::Simulation,
-    time::MILLI,
     violation::{Check, Violation, must_live},
     workloads::{clients, streams::phase::Phase},
 };
 use strata_e2e::history::Call;
-use strata_engine::tier::limits::STREAM_HEARTBEAT_MS;
 
 /// Since when the cluster has to serve: since everything was mended, or since operators have founded it after that.
 pub(super) fn founded_since(sim: &mut Simulation, mended: u64) -> Result<u64, Violation> {
@@ -102,9 +100,6 @@ pub(super) fn drain_streams(sim: &mut Simulation) -> Result<(), Violation> {
 
 fn await_streams(sim: &mut Simulation, phase: Phase, check: impl Fn(&Simulation) -> Result<(), String>) -> Result<(), Violation> {
     sim.workloads.streams.phase = phase;
-    // A reader learns of dropped entries by a later one, which an idle shard writes only with its heartbeat. Its clock may be slow.
-    let drops = sim.cx.options.archive_bound.is_some_and(|bound| bound.drops);
-    let bound = STREAMS_BOUND + if drops { STREAM_HEARTBEAT_MS * MILLI * 10 / 9 } else { 0 };
-    let is_done = sim.run_until(sim.cx.now() + bound, |sim| check(sim).is_ok())?;
+    let is_done = sim.run_until(sim.cx.now() + STREAMS_BOUND, |sim| check(sim).is_ok())?;
     must_live(is_done, || format!("everything is mended, and {}", check(sim).err().unwrap_or_default()))
 }

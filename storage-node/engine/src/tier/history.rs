@@ -26,6 +26,9 @@ use window::{Piece, Scope, Search, Window};
 /// How far before a position its anchor is looked for first.
 const NEAR_MS: u64 = 4 * CLOCK_ERROR_MS;
 
+/// Holes with no more than this much log between them count as one, in milliseconds. Each costs a search, and its consumer a copy of all keys.
+const BETWEEN_HOLES_MS: u64 = 10_000;
+
 /// What is wanted of one shard, and of those that it was split from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Query {
@@ -71,10 +74,11 @@ impl History {
     pub fn ask(&mut self, position: Hlc, queries: Vec<Query>) {
         let (at, mut window) = (self.at.clone(), self.task.finished_mut().and_then(|(window, _)| window.take()));
         self.task.restart(|reader| async move {
-            let (source, mut located) = (Source::new(&reader, at), Vec::new());
+            let (source, mut located) = (Source::new(&reader, at), Vec::<Result<Vec<Piece>, Found>>::new());
             window.take_if(|window| !window.advance(position));
             for query in &queries {
-                located.push(locate(&source, &mut window, position, query).await);
+                let is_lost = located.iter().any(|earlier| matches!(earlier, Err(Found::Lost(_))));
+                located.push(locate(&source, &mut window, position, query, is_lost).await);
             }
             let found = runs::read_all(&source, located).await;
             // Retention may have removed what the window names, and new objects may follow it.
@@ -99,12 +103,13 @@ impl History {
 }
 
 /// The next runs of a shard, or the answer without any. A hole counts only when a window that was opened after it was seen has it, too: an
-/// earlier one may have passed one node's objects before another's arrived.
-async fn locate(source: &Source, kept: &mut Option<Window>, position: Hlc, query: &Query) -> Result<Vec<Piece>, Found> {
+/// earlier one may have passed one node's objects before another's arrived. That proof is spared if the reader `is_lost` by another shard.
+async fn locate(source: &Source, kept: &mut Option<Window>, position: Hlc, query: &Query, is_lost: bool) -> Result<Vec<Piece>, Found> {
     if let Some(window) = kept.as_mut().filter(|window| window.is_whole()) {
         match window.search(query, 0).await {
             Search::Done(Err(Found::Pending)) if !window.sees_end() => {}
             Search::Done(done) => return done,
+            Search::Hole(later) if is_lost && window.sees_end() => return Err(Found::Lost(window.behind_holes(query, &later))),
             Search::NoAnchor | Search::Hole(_) => {}
         }
     }
@@ -137,7 +142,7 @@ async fn locate(source: &Source, kept: &mut Option<Window>, position: Hlc, query
                 if let Some(anchor) = entries.iter().rfind(|entry| !entry.payload.is_empty() && entry.hlc <= query.after) {
                     return Err(Found::Entries(anchor.index.min(*later.indexes.end()).min(query.last), Vec::new()));
                 }
-                lost = later.run.last_hlc;
+                lost = window.behind_holes(&query, &later);
             }
         }
     }

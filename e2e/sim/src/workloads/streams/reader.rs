@@ -133,11 +133,12 @@ impl Reader {
                     return Ok(None);
                 };
                 let pause_ms = if found.contains(&Found::Pending) { limits::ARCHIVE_POLL_MILLIS } else { 0 };
+                let mut stop = None;
                 for (asked, found) in archived.iter().zip(found) {
                     cx.counts.streams.bucket_reads += u64::from(matches!(&found, Found::Entries(_, entries) if !entries.is_empty()));
-                    self.cursor.on_history(asked, found)?;
+                    stop = stop.max(self.cursor.on_history(asked, found).err());
                 }
-                Ok(Some(pause_ms))
+                stop.map_or(Ok(Some(pause_ms)), Err)
             }
         }
     }

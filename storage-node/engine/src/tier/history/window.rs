@@ -1,6 +1,6 @@
 //! The footers of all lives around a position, which move on with it. All shards of a reader share them.
 
-use super::{Found, NEAR_MS, Query};
+use super::{BETWEEN_HOLES_MS, Found, NEAR_MS, Query};
 use crate::{
     objects::Range,
     tier::{
@@ -251,6 +251,19 @@ impl Window {
             Some(Piece { object: *object, run: run.clone(), indexes: run.first..=run.last.min(until) })
         });
         later.min_by_key(|piece| piece.run.last_hlc)
+    }
+
+    /// The HLC behind which reading can go on, given the first run behind a hole. It passes the known holes that follow closely.
+    pub(super) fn behind_holes(&self, query: &Query, first: &Piece) -> Hlc {
+        let (past, query) = (self.past(query.shard), Query { bytes: u64::MAX, ..*query });
+        let end_of = |piece: &Piece| (*piece.indexes.end(), piece.run.last_hlc);
+        let (mut index, mut hlc) = end_of(first);
+        loop {
+            let (last, last_hlc) = self.chain(&past, index, &query).last().map_or((index, hlc), end_of);
+            let is_short = last < query.last && last_hlc.millis() <= hlc.millis() + BETWEEN_HOLES_MS;
+            let Some(later) = self.behind_hole(&past, last).filter(|_| is_short) else { return hlc };
+            (index, hlc) = end_of(&later);
+        }
     }
 
     /// Whether there is room for more runs.
