@@ -121,7 +121,7 @@ impl Injector {
             Fault::RotTablet { node, shard, one_in } => self.disks.rot_tablet(cx, cluster, control, node, shard, one_in),
             Fault::SnapshotVolume { node } => self.disks.take_snapshot(cluster, node),
             Fault::Forget { node, how, micros } => {
-                self.disks.may_harm(cx, cluster, control, node) && self.disks.forget(cx, cluster, control, connections, node, (how, micros))
+                self.disks.may_harm(cx, cluster, control) && self.disks.forget(cx, cluster, control, connections, node, (how, micros))
             }
             Fault::CrashLeader { shard, micros } => {
                 cluster.nth_leader(shard).is_some_and(|(_, node, _)| process::crash_for(cx, cluster, connections, node, micros))
@@ -139,7 +139,7 @@ impl Injector {
         self.rival.give_up();
         for node in 0..cluster.nodes.len() {
             cluster.nodes[node].heal(cx);
-            if !cluster.nodes[node].unflushed.is_empty() {
+            if cluster.nodes[node].has_failed_flush {
                 process::crash(cx, cluster, connections, node);
             }
             if cluster.nodes[node].host.is_none() {

@@ -1,7 +1,7 @@
 //! Disks that are full, are lost, lose synced writes, or rot, so that records and entries cannot be read any more.
 //!
 //! Amid other faults only one disk of a run is harmed, so that every shard keeps a sound majority. Nodes repair rotten tablets, and the admin or the
-//! operators discard quarantined stores. A flush that failed needs a process that starts anew.
+//! operators discard quarantined stores.
 
 use super::scrub::Scrub;
 use crate::{
@@ -56,9 +56,9 @@ impl DiskFaults {
         false
     }
 
-    /// Whether every shard keeps a majority without this node's disk.
-    pub(super) fn may_harm(&self, cx: &Context, cluster: &Cluster, control: &ControlPlane, node: usize) -> bool {
-        let is_whole = !self.has_lost_disk && !is_other_given_up(cluster, node) && cluster.damaged().is_none();
+    /// Whether every shard keeps a majority without one more disk.
+    pub(super) fn may_harm(&self, cx: &Context, cluster: &Cluster, control: &ControlPlane) -> bool {
+        let is_whole = !self.has_lost_disk && cluster.damaged().is_none();
         is_whole && control.is_founded() && control.admin.is_idle() && cx.options.replicas > 2
     }
 
@@ -122,7 +122,7 @@ impl DiskFaults {
         shard: usize,
         one_in: u32,
     ) -> bool {
-        let Some(shard) = self.may_rot(cx, cluster, control, node, shard).filter(|_| !is_other_given_up(cluster, node)) else {
+        let Some(shard) = self.may_rot(cx, cluster, control, node, shard) else {
             return false;
         };
         let disk = &mut cluster.nodes[node].disk;
@@ -156,10 +156,6 @@ fn needs_person(cx: &Context, cluster: &Cluster, node: usize) -> bool {
     let is_unseen = disk.forgot_after.is_some() && !(0..cluster.nodes.len()).any(|peer| cluster.is_witness(peer, node));
     let has_stopped = cx.options.operator.is_none() && disk.damaged.iter().any(|shard| cluster.has_stopped(disk.identity.store, *shard));
     disk.marker.is_none() && (is_unseen || has_stopped)
-}
-
-fn is_other_given_up(cluster: &Cluster, node: usize) -> bool {
-    cluster.nodes.iter().enumerate().any(|(other, at)| other != node && at.is_given_up)
 }
 
 /// A disk is full for a while; the node hears of both within a second.

@@ -16,7 +16,7 @@ use crate::{
 };
 use fastrand::Rng;
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, VecDeque},
     sync::Arc,
 };
 use strata_base::{FeatureLevel, ShardId, StoreId};
@@ -68,10 +68,8 @@ pub(crate) struct Node {
     pub(crate) next_append_fails: Option<u64>,
     /// Where its next flush fails: how much later its process is started anew, in microseconds.
     pub(crate) next_flush_fails: Option<u64>,
-    /// Shards whose tablets this process could not flush.
-    pub(crate) unflushed: BTreeSet<ShardId>,
-    /// Whether a flush failed while operators were at work, who may have removed the replica for it.
-    pub(crate) is_given_up: bool,
+    /// Whether a flush of this process has failed.
+    pub(crate) has_failed_flush: bool,
     /// At which step its process ends.
     pub(crate) crash_point: Option<CrashPoint>,
     /// What its connections were last told of leaders.
@@ -100,8 +98,7 @@ impl Node {
             full_until: 0,
             next_append_fails: None,
             next_flush_fails: None,
-            unflushed: BTreeSet::new(),
-            is_given_up: false,
+            has_failed_flush: false,
             crash_point: None,
             routes: Arc::default(),
             witness: Witness::default(),
@@ -188,7 +185,7 @@ impl Node {
         self.life += 1;
         (self.threads, self.placement, self.ordered, self.witness) = Default::default();
         (self.stalled_until, self.writing) = (0, 0);
-        self.unflushed.clear();
+        self.has_failed_flush = false;
         self.disk.files.crash();
         let written = rng.usize(..=self.writes.len());
         for (_, batch) in self.writes.drain(..).take(written) {
@@ -214,7 +211,7 @@ impl Node {
 
     /// Whether its replica of a shard has a reason to stop.
     pub(crate) fn may_stop(&self, shard: ShardId) -> bool {
-        self.disk.damaged.contains(&shard) || self.unflushed.contains(&shard)
+        self.disk.damaged.contains(&shard)
     }
 
     /// The monotonic time that its connections see.

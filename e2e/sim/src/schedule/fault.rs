@@ -83,7 +83,7 @@ pub enum Fault {
     EndAt { node: usize, step: Step, is_done: bool, micros: u64 },
     /// Something befalls the operators, where there are any.
     Operator(OperatorFault),
-    /// The next flush of a tablet of a node fails: its replica stops, and the process is started anew `micros` later.
+    /// The next flush of a tablet of a node fails, and the process is started anew `micros` later.
     FailFlush { node: usize, micros: u64 },
     /// On the disk of a node one record in `one_in` of a shard's tablet cannot be read any more.
     RotTablet { node: usize, shard: usize, one_in: u32 },

@@ -26,9 +26,7 @@ pub(super) fn flush(
     tablet: &Arc<dyn Tablet>,
     (shard, generation, applied): (ShardId, u64, u64),
 ) {
-    if may_fail_flush(cx, cluster, node)
-        && let Some(micros) = cluster.nodes[node].next_flush_fails.take()
-    {
+    if let Some(micros) = cluster.nodes[node].next_flush_fails.take() {
         return flush_fails(cx, cluster, node, (shard, generation), micros);
     }
     match process::durable_step(cx, cluster, connections, node, &[Step::Flush], |_, _, _| tablet.flush()) {
@@ -41,17 +39,10 @@ pub(super) fn flush(
     }
 }
 
-/// Operators remove a replica whose flush has failed. With a log that has lost writes on another node, that would be two voters of three.
-fn may_fail_flush(cx: &Context, cluster: &Cluster, node: usize) -> bool {
-    let mut others = cluster.nodes.iter().enumerate().filter(|(other, _)| *other != node).map(|(_, at)| &at.disk);
-    cx.options.operator.is_none() || others.all(|disk| disk.forgot_after.is_none() && !disk.has_rotten_log())
-}
-
-/// A tablet was not flushed. Who looks after the node sees that a replica stopped, and starts the process anew.
+/// A tablet was not flushed. The process is restarted later, which helps even if no replica is left to repair the others.
 fn flush_fails(cx: &mut Context, cluster: &mut Cluster, node: usize, (shard, generation): (ShardId, u64), micros: u64) {
     cx.tell(format!("  the flush of node {node} fails"));
-    cluster.nodes[node].unflushed.insert(shard);
-    cluster.nodes[node].is_given_up |= cx.options.operator.is_some();
+    cluster.nodes[node].has_failed_flush = true;
     cluster.nodes[node].arrive(cx, Event::Flushed { shard, generation, applied: None });
     let (era, fault) = (cx.era, Fault::Crash { node, micros: 50 * MILLI });
     cx.queue.after(micros, Action::Fault { era, fault });

@@ -524,7 +524,7 @@ impl Tablet for RocksTablet {
         let deleted = std::mem::take(&mut *self.deleted.lock().unwrap_or_else(PoisonError::into_inner));
         self.db.flush_cfs_opt(&families, &options).map_err(EngineError::failed("cannot flush a tablet"))?;
         let compact = |(family, from, to)| self.db.suggest_compact_range_cf(self.family(family), Some(from), Some(to));
-        // A failed flush stops the replica. The regular compaction of tombstones tries this again, and reports it.
+        // A failed flush costs the tablet. The regular compaction of tombstones tries this again, and reports it.
         let _best_effort = self.switch_blob_garbage_collection();
         deleted.into_iter().try_for_each(compact).map_err(EngineError::failed("cannot compact a tablet"))
     }

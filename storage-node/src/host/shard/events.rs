@@ -92,7 +92,7 @@ impl<T> ShardTurn<'_, T> {
             let hint = self.hint(shard);
             return self.cx.env.refuse(command.token, NotDone::NotLeader(hint));
         };
-        if let Some(reason) = &replica.stopped {
+        if let Some(reason) = replica.failure() {
             return damage::fail(replica, &mut self.cx, command, reason);
         }
         if !replica.has_room() || !is_routed_to(command.slots, replica.slots()) {

@@ -176,6 +176,11 @@ impl<T> Replica<T> {
             || self.unpublished_split(node).is_some_and(|split| split.child == self.shard && !planted(Mistake::ChildArchivedEarly))
     }
 
+    /// Why it applies no entries: it has stopped, or its tablet takes no writes.
+    pub(super) fn failure(&self) -> Option<&String> {
+        self.stopped.as_ref().or(self.damage.write_failure.as_ref())
+    }
+
     /// Whether it leads and serves.
     pub(super) fn is_serving(&self) -> bool {
         matches!(self.lead, Lead::Serving(_)) && self.stopped.is_none()

@@ -22,8 +22,7 @@ pub(super) fn draw_amnesia(options: &mut Options, swarm: &Swarm, faults: &mut Ve
     let drawn = rng.choice(any).filter(|_| rng.u8(..AMNESIA_SHARE) == 0);
     let is_survivable = swarm.only_victim.is_none() && !options.durability.on_receipt;
     let Some(how) = planted.map_or(drawn, amnesia_for).filter(|_| is_survivable) else { return };
-    // Operators would remove a replica whose flush has failed, and the log would then be spared.
-    faults.retain(|timed| !timed.fault.harms_disk() && (options.operator.is_none() || !matches!(timed.fault, Fault::FailFlush { .. })));
+    faults.retain(|timed| !timed.fault.harms_disk());
     // As with a lost disk, a clock that stays wrong would be a second member.
     options.skew_stays = false;
 

@@ -26,6 +26,8 @@ use strata_kv::{ErrorReply, Reply};
 pub(crate) struct DamageState {
     /// The mark of its tablet as last seen, or why the tablet did not open.
     reason: Option<String>,
+    /// Why its tablet takes no more writes. This is not in the mark: the files are sound, and the next process can use them.
+    pub(in crate::host::shard) write_failure: Option<String>,
     /// The members that have told their health of late. All others count as sound.
     pub(super) peers: BTreeMap<PeerId, PeerHealth>,
     handovers: Backoff,
@@ -110,9 +112,21 @@ pub(in crate::host::shard) fn note<T>(replica: &mut Replica<T>, cx: &mut LoopCon
     watch_mark(replica, cx);
 }
 
+/// A write or a flush of the tablet has failed. The replica keeps its vote, and applies nothing until it has another tablet.
+pub(in crate::host::shard) fn on_failed_write<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, reason: String) {
+    if replica.group.configuration().voters.iter().all(|voter| *voter == replica.group.peer()) {
+        return replica.stop(cx, reason);
+    }
+    replica.damage.write_failure = Some(reason);
+    replica.close_lease(cx);
+    replica.refuse_waiting(cx, NotDone::Stopped);
+    watch_mark(replica, cx);
+}
+
 /// Follows the mark of the tablet, which other threads set and clear, too.
 pub(in crate::host::shard) fn watch_mark<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>) {
-    if let Some(reason) = replica.tablet.as_ref().map(|tablet| tablet.damage().reason()).filter(|reason| *reason != replica.damage.reason) {
+    let found = replica.tablet.as_ref().map(|tablet| tablet.damage().reason().or_else(|| replica.damage.write_failure.clone()));
+    if let Some(reason) = found.filter(|reason| *reason != replica.damage.reason) {
         set_reason(replica, cx, reason);
     }
 }
@@ -204,7 +218,7 @@ pub(in crate::host::shard) fn on_notice<T>(replica: &mut Replica<T>, cx: &mut Lo
 
 /// Ends a command that the replica cannot evaluate for `reason`. It had no effect.
 pub(in crate::host::shard) fn fail<T>(replica: &Replica<T>, cx: &mut LoopContext<'_, T>, command: Command<T>, reason: &str) {
-    let is_shortage = replica.is_serving() && DamageMark::is_shortage(reason);
+    let is_shortage = replica.is_serving() && replica.failure().is_none() && DamageMark::is_shortage(reason);
     // The scrub names the file where RocksDB does not.
     let known = replica.damage.reason().filter(|_| replica.stopped.is_none() && !reason.contains(".sst") && !reason.contains(".blob"));
     let cause = known.map_or(reason, String::as_str).replace(['\r', '\n'], " ");
@@ -231,7 +245,7 @@ pub(in crate::host::shard) fn fail<T>(replica: &Replica<T>, cx: &mut LoopContext
 
 fn remedy<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>) -> String {
     let is_standalone = cx.node.identity.membership.as_ref().is_some_and(|membership| membership.cluster == STANDALONE);
-    let first = if replica.stopped.is_some() {
+    let first = if replica.failure().is_some() {
         "check the disk and restart the node"
     } else if is_standalone {
         "restart with --accept-data-loss to see what would be lost"

@@ -70,7 +70,7 @@ impl RecoveryState {
 pub(in crate::host::shard) fn survivor<T>(replica: &Replica<T>, node: &NodeState) -> Option<Survivor> {
     let (is_chosen, failure) = (replica.recovery.stage != Stage::None, replica.recovery.failure.clone());
     let is_lost = is_chosen || replica.descriptor.as_ref()?.lacks_quorum_without(&node.identity.banned);
-    (is_lost && replica.stopped.is_none()).then(|| Survivor { last_term: replica.group.last_term(), is_chosen, failure })
+    (is_lost && replica.failure().is_none()).then(|| Survivor { last_term: replica.group.last_term(), is_chosen, failure })
 }
 
 /// The order to go on alone.

@@ -237,7 +237,7 @@ pub(in crate::host::shard) fn advance<T>(replica: &mut Replica<T>, cx: &mut Loop
             replica.replace_tablet(cx, *opened, generation, ReplicaBatch::default());
             cx.touch(replica.shard);
         }
-        Stage::Replaying(until) if until <= replica.applied.index => {
+        Stage::Replaying(until) if until <= replica.applied.index || replica.failure().is_some() => {
             damage::announce(replica, cx);
             cx.touch(replica.shard);
         }

@@ -10,7 +10,7 @@ use crate::{
         shard::{
             archive_feed::archived_entry,
             context::LoopContext,
-            lifecycle::{recovery, split},
+            lifecycle::{damage, recovery, split},
             replica::Replica,
         },
     },
@@ -53,7 +53,7 @@ impl<T> Replica<T> {
     /// An entry that cannot be applied stops the replica; none is ever skipped. Returns false if the rest is held for the child of a split.
     fn apply_now(&mut self, cx: &mut LoopContext<'_, T>, committed: Vec<Committed>) -> bool {
         let mut committed = committed.into_iter();
-        while let Some(next) = committed.as_slice().first().filter(|_| self.stopped.is_none()) {
+        while let Some(next) = committed.as_slice().first().filter(|_| self.failure().is_none()) {
             if split::awaits_child(self, cx, next) {
                 self.raft.held.push_front(committed.collect());
                 return false;
@@ -90,11 +90,13 @@ impl<T> Replica<T> {
         if changes.iter().any(frees_space) {
             self.raft.shrinks_until_tick = cx.env.tick + limits::FLUSH_TICKS_MAX;
         }
+        let changes_shard = changes.iter().any(|change| matches!(change, TabletChange::Put(TabletFamily::System, ..)));
         changes.push(TabletChange::Put(TabletFamily::System, Bytes::from_static(APPLIED_KEY), applied.encode()));
         let Some(tablet) = &self.tablet else { return self.stop(cx, "it has entries to apply and no tablet".to_owned()) };
         self.writes.observe(&changes);
         if let Err(error) = tablet.write(changes) {
-            return self.stop(cx, error.to_string());
+            // A repair delivers these entries again. But new members, slots and documents are in effect already, and cannot be taken back.
+            return if changes_shard { self.stop(cx, error.to_string()) } else { damage::on_failed_write(self, cx, error.to_string()) };
         }
         self.applied = applied;
         self.note_members(cx, epoch_before);
@@ -133,9 +135,9 @@ impl<T> Replica<T> {
         self.agreed.values().map(|agreed| agreed.number + 1).sum()
     }
 
-    /// Whether its tablet would keep a writer waiting.
+    /// Whether its tablet would keep a writer waiting, or takes no writes.
     fn is_stalled(&self) -> bool {
-        self.tablet.as_ref().is_some_and(|tablet| tablet.is_stalled())
+        self.damage.write_failure.is_some() || self.tablet.as_ref().is_some_and(|tablet| tablet.is_stalled())
     }
 
     /// Whether so much waits for the tablet's disk that no more is taken.

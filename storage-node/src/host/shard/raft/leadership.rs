@@ -130,7 +130,7 @@ impl<T> Replica<T> {
 
     /// A planned transfer stops evaluating, applies what is appended, then transfers: nobody's outcome is unknown because of it.
     pub(crate) fn step_transfer(&mut self, cx: &mut LoopContext<'_, T>) {
-        let is_stuck = self.raft.is_stuck();
+        let is_stuck = self.raft.is_stuck() || self.failure().is_some();
         let Some(transfer) = &mut self.raft.transfer else { return };
         if !self.group.is_leader() || cx.env.tick > transfer.until_tick {
             self.raft.transfer = None;

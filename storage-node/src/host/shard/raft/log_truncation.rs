@@ -3,7 +3,7 @@
 use crate::{
     host::{
         Effect,
-        shard::{ShardTurn, context::LoopContext, replica::Replica},
+        shard::{ShardTurn, context::LoopContext, lifecycle::damage, replica::Replica},
     },
     limits,
 };
@@ -54,7 +54,7 @@ impl<T> ShardTurn<'_, T> {
             match applied {
                 Some(_) if planted(Mistake::FlushCountsLater) => replica.raft.flushed = replica.applied.index,
                 Some(applied) => replica.raft.flushed = replica.raft.flushed.max(applied),
-                None => replica.stop(&mut self.cx, "its tablet could not be flushed".to_owned()),
+                None => damage::on_failed_write(replica, &mut self.cx, "its tablet could not be flushed".to_owned()),
             }
         }
         self.cx.touch(shard);
@@ -88,7 +88,7 @@ impl<T> Replica<T> {
     pub(crate) fn begin_flush(&mut self, cx: &mut LoopContext<'_, T>) {
         if let Some(tablet) = &self.tablet
             && !self.raft.is_flushing
-            && self.stopped.is_none()
+            && self.failure().is_none()
         {
             self.raft.is_flushing = true;
             self.raft.flush_tick = cx.env.tick;

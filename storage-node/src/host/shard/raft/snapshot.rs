@@ -155,6 +155,7 @@ impl<T> Replica<T> {
         cx.shared.appends.after_next(Effect::RetainTablet { shard: self.shard, keep: Some(generation), closes });
         self.give_up_pending(cx, applied.index, "a snapshot replaced the log that would tell");
         self.repair.forget_skipped();
+        self.damage.write_failure = None;
         damage::watch_mark(self, cx);
     }
 

@@ -122,6 +122,16 @@ fn a_snapshot_that_does_not_open_leaves_the_replica_with_its_vote_and_its_tablet
 }
 
 #[test]
+fn a_failed_flush_stops_only_a_replica_that_nobody_can_repair() {
+    for (voters, expected) in [(1, (true, Health::Sound)), (3, (false, Health::Damaged))] {
+        let mut host = host_with_voters(voters);
+        let generation = with(&mut host, |replica, _| replica.generation);
+        host.shards().on_flushed(SHARD, generation, None);
+        assert_eq!(with(&mut host, |replica, _| (replica.stopped.is_some(), damage::health(replica))), expected);
+    }
+}
+
+#[test]
 fn a_shortage_is_no_damage() {
     with(&mut host_with_voters(3), |replica, cx| {
         for (error, is_damage) in [("Too many open files", false), ("Input/output error", true)] {
