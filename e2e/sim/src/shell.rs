@@ -99,7 +99,8 @@ fn execute(cx: &mut Context, cluster: &mut Cluster, observer: &mut impl Observer
         }
         Effect::Send { to, messages } => peers::send(cx, cluster, node, to, messages),
         Effect::SendSnapshot { to, shard, from_peer, to_peer, bytes, tablet, begun_ms, .. } => {
-            let transfer = SnapshotTransfer { to, shard, from_peer, to_peer, bytes, tablet, begun_ms, taken: None };
+            let is_repair = peers::is_repair(&cluster.nodes[node], shard, to_peer, &bytes);
+            let transfer = SnapshotTransfer { to, shard, from_peer, to_peer, bytes, tablet, begun_ms, is_repair, taken: None };
             let delay = cluster.nodes[node].slowness(cx) * cx.rng.disks.u64(100..20 * MILLI);
             cluster.nodes[node].schedule(cx, delay, Task::TakeSnapshot { transfer });
         }

@@ -97,17 +97,12 @@ impl ReplicaChecker {
         if let Some(told) = replica.comparison.clone() {
             self.hear(shard, node, told)?;
         }
-        let tablet = cluster.nodes[node].disk.tablets.newest(shard);
-        let tablet = tablet.ok_or_else(|| Check::Replicas.says(format!("node {node} lost its tablet of shard {shard}")))?;
-        // `get` fails where the disk has rotted.
-        let applied = tablet.records(TabletFamily::System).into_iter().find(|(key, _)| key == APPLIED_KEY);
-        let applied = applied.and_then(|(_, bytes)| Applied::decode(&bytes));
-        let is_repaired =
-            || cluster.nodes[node].host.iter().flat_map(|host| host.report().integrity.damaged).any(|damaged| damaged.shard == shard);
-        if applied.as_ref().is_some_and(|applied| applied.index > replica.applied || (applied.index < replica.applied && is_repaired())) {
-            // A snapshot is there, and its host has not heard of it. That of a repair may be older than the tablet.
-            return Ok(());
-        }
+        // A snapshot may lie beside the tablet that the replica uses.
+        let mut tablets = cluster.nodes[node].disk.tablets.newest_first(shard).into_iter();
+        let found = tablets.find_map(|tablet| Some((applied_of(&tablet).filter(|applied| applied.index == replica.applied)?, tablet)));
+        let Some((applied, tablet)) = found else {
+            return Err(Check::Replicas.says(format!("node {node} has no tablet of shard {shard} at entry {}", replica.applied)));
+        };
         let content = content(&tablet, replica);
         let ahead = replica.hlc.millis().saturating_sub(EPOCH_MILLIS + cx.now() / MILLI);
         if cx.options.time_is_sound && ahead > AHEAD_MILLIS_MAX {
@@ -137,7 +132,7 @@ impl ReplicaChecker {
             // The keys of the other half of a split lose their entries in the expiry index before they go.
             None if cx.options.splits.is_some() && has_foreign_keys(&tablet, replica.slots) => Ok(()),
             // Whoever is seen at this entry later must hold the same.
-            None => structure(&tablet, replica.slots, &applied.map(|applied| applied.counts).unwrap_or_default())
+            None => structure(&tablet, replica.slots, &applied.counts)
                 .map_err(|problem| Check::Structure.says(format!("shard {shard} on node {node}, entry {}: {problem}", replica.applied))),
         }
     }
@@ -197,6 +192,12 @@ pub(crate) fn has_foreign_keys(tablet: &MemoryTablet, slots: SlotRange) -> bool 
         has_some |= key[0] < record::DATABASES && record::place(key).is_some_and(|(slot, _)| !slots.contains(slot));
     });
     has_some
+}
+
+/// Unlike `get`, this works where the disk has rotted.
+fn applied_of(tablet: &MemoryTablet) -> Option<Applied> {
+    let (_, bytes) = tablet.records(TabletFamily::System).into_iter().find(|(key, _)| key == APPLIED_KEY)?;
+    Applied::decode(&bytes)
 }
 
 fn structure(tablet: &MemoryTablet, slots: SlotRange, counts: &AllCounts) -> Result<(), String> {

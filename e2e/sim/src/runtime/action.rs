@@ -101,6 +101,8 @@ pub(crate) struct SnapshotTransfer {
     pub(crate) bytes: bytes::Bytes,
     pub(crate) tablet: Arc<dyn Tablet>,
     pub(crate) begun_ms: u64,
+    /// The receiver of a repair replays its own log, so the sender need keep none.
+    pub(crate) is_repair: bool,
     /// The sender's term, and what it had applied, when the files were taken; none where it did not lead then.
     pub(crate) taken: Option<(u64, u64)>,
 }

@@ -14,7 +14,7 @@ use crate::{
     time::{MILLI, SECOND},
     violation::Check,
 };
-use strata_base::StoreId;
+use strata_base::{PeerId, ShardId, StoreId};
 use strata_node::host::{Event, PeerMessage};
 
 pub(super) fn send(cx: &mut Context, cluster: &Cluster, node: usize, to: StoreId, mut messages: Vec<PeerMessage>) {
@@ -84,6 +84,12 @@ pub(super) fn remember_gossip(cluster: &mut Cluster, node: usize, ticks: u64) {
     witness.take_turn(ticks, &mut disk.peer_syncs, |peer| routes.node(peer).is_some());
 }
 
+/// Whether a snapshot that a node begins now is a repair: it has no Raft message, or the leader goes on sending entries.
+pub(super) fn is_repair(sender: &Node, shard: ShardId, to: PeerId, message: &[u8]) -> bool {
+    message.is_empty()
+        || sender.led(shard).is_some_and(|leader| leader.progress.iter().any(|member| member.peer == to && !member.in_snapshot))
+}
+
 /// The files of a snapshot are taken: from here on the tablet may change.
 pub(super) fn take_snapshot(
     cx: &mut Context,
@@ -109,10 +115,7 @@ pub(super) fn take_snapshot(
     };
     let Some(copy) = copy else { return cx.fail(Check::Host.says("a tablet in memory has no copy")) };
     transfer.tablet = copy;
-    // A member that is being repaired gets its entries meanwhile, so the leader keeps no log for it.
-    let leader = cluster.nodes[node].led(transfer.shard);
-    let leader = leader.filter(|leader| leader.progress.iter().all(|member| member.peer != transfer.to_peer || member.in_snapshot));
-    transfer.taken = leader.map(|replica| (replica.term, replica.applied));
+    transfer.taken = cluster.nodes[node].led(transfer.shard).filter(|_| !transfer.is_repair).map(|replica| (replica.term, replica.applied));
     let longest = if cx.rng.network.u8(..5) == 0 { 2 * SECOND } else { 50 * MILLI };
     let delay = cluster.network.delay(&mut cx.rng.network) + cx.rng.network.u64(MILLI..longest);
     cx.counts.snapshots += 1;

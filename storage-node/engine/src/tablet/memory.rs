@@ -421,6 +421,11 @@ impl MemoryTabletStore {
         self.lock().range((shard, 0)..=(shard, u64::MAX)).next_back().map(|(_, tablet)| tablet.lacking(None))
     }
 
+    /// Likewise all its generations, the highest first.
+    pub fn newest_first(&self, shard: ShardId) -> Vec<Arc<MemoryTablet>> {
+        self.lock().range((shard, 0)..=(shard, u64::MAX)).rev().map(|(_, tablet)| tablet.lacking(None)).collect()
+    }
+
     fn lock(&self) -> MutexGuard<'_, BTreeMap<(ShardId, u64), Arc<MemoryTablet>>> {
         self.tablets.lock().unwrap_or_else(PoisonError::into_inner)
     }
