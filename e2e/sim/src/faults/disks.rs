@@ -49,10 +49,10 @@ impl DiskFaults {
         may_lose
     }
 
-    /// Takes a snapshot of a volume that belongs to a cluster. It makes a difference only later.
+    /// Takes a snapshot of a volume. It makes a difference only later.
     pub(crate) fn take_snapshot(&mut self, cluster: &Cluster, node: usize) -> bool {
         let disk = &cluster.nodes[node].disk;
-        self.snapshots.extend(disk.identity.membership.is_some().then(|| (disk.identity.store, disk.copy())));
+        self.snapshots.insert(disk.identity.store, disk.copy());
         false
     }
 
@@ -82,6 +82,9 @@ impl DiskFaults {
             Amnesia::LogDamaged | Amnesia::LogLost => {
                 (disk.log, disk.peer_syncs, disk.forgot_after) = (older.log, older.peer_syncs, forgot_after)
             }
+        }
+        if disk.identity.membership.is_none() && control.operators.is_none() {
+            control.admin.provisioner.join_again(node);
         }
         control.operators.iter_mut().for_each(|operators| operators.checker.forget_epoch(store));
         self.has_lost_disk = true;

@@ -77,6 +77,11 @@ impl Provisioner {
         }
     }
 
+    /// Queues a Join for a store that has forgotten its first one.
+    pub(crate) fn join_again(&mut self, node: usize) {
+        self.queues[node].todo.push_back(OrderKind::Join);
+    }
+
     /// Gives every node the order that is due, again where no answer came.
     pub(crate) fn step(&mut self, cx: &mut Context, cluster: &Cluster, orders: &mut Orders) {
         let now = cx.now();

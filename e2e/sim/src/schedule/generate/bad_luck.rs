@@ -35,7 +35,7 @@ pub(super) fn draw_amnesia(options: &mut Options, swarm: &Swarm, faults: &mut Ve
     if rng.bool() {
         quiet(faults, taken_at - SECOND..later + 2 * SECOND);
     }
-    faults.extend([at(taken_at, Fault::SnapshotVolume { node }), at(lost_at, Fault::Forget { node, how, micros })]);
+    faults.push(at(lost_at, Fault::Forget { node, how, micros }));
     faults.extend(match rng.u8(..5) {
         0 => vec![at(later, Fault::CrashLeader { shard, micros: 3 * SECOND })],
         1 => vec![at(later, Fault::Isolate { whom: Victim::LeaderOf { shard, or_node: peer } })],
@@ -45,6 +45,8 @@ pub(super) fn draw_amnesia(options: &mut Options, swarm: &Swarm, faults: &mut Ve
         3 => vec![at(lost_at, Fault::CrashAll { micros: vec![micros; options.nodes] })],
         _ => late_witnesses(options, node, peer, taken_at, lost_at),
     });
+    let is_before_join = rng.u8(..5) == 0;
+    faults.push(at(if is_before_join { 0 } else { taken_at }, Fault::SnapshotVolume { node }));
 }
 
 /// One peer hears nothing of the lost writes. The node hears only that peer at first, and so makes new syncs with the numbers of the lost ones.
