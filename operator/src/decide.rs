@@ -8,6 +8,7 @@
 //! volumes are smaller than declared               grow them (every pass)
 //! pods leave, or have been silent for too long    delete the volumes that no shard counts on
 //! a store is quarantined, or its machine gone     replace it, once every shard has a sound majority without it
+//! no volume holds some shards                     restore them from the bucket
 //! a pod runs nothing: outdated, or misplaced      delete it, so that it is made anew (every pass)
 //! no incarnation yet, or all its disks are gone   adopt, restore, initialise, wait or refuse; what is decided is persisted, and nothing else done
 //! the epoch is another operator's                 a higher one is persisted, and nothing else is done
@@ -125,7 +126,7 @@ pub fn decide(seen: &Observation) -> Decision {
         }
         Ok(Some(state)) => {
             decision.acts.extend(bans);
-            if !total_loss::resolve(seen, &Life::of(state), &mut decision) {
+            if !total_loss::resolve(seen, &Life::of(state), Epoch(state.epoch), &mut decision) {
                 is_safe = go_on(seen, state, &mut decision);
             }
         }

@@ -2,36 +2,18 @@
 
 use crate::world::World;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use redis::Value;
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
-use strata_crds::{KVClusterStatus, MemberState, MemberStatus};
+use std::time::{Duration, Instant};
 use strata_e2e::{
     failure::Failure,
     harness::{
-        kubernetes::{
-            cluster::{Cluster, is_ready},
-            install,
-            manifest::archived,
-        },
+        kubernetes::{cluster::Cluster, install},
         wait,
     },
     say::say,
-    workload::{
-        Load,
-        client::{Door, RedisClient},
-    },
+    workload::Load,
 };
 
 const DEADLINE: Duration = Duration::from_secs(180);
-
-/// Keys of the large shard: 48 MiB, which take longer to copy than two disks take to be lost.
-const LARGE_KEYS: i64 = 768;
-
-/// Keys that are spread over all shards.
-const SMALL_KEYS: i64 = 32;
 
 pub async fn machines_are_deleted_and_replaced_in_turn(world: &mut World) -> Result<(), Failure> {
     let cluster = world.cluster().await?;
@@ -86,42 +68,4 @@ async fn replace_machine(world: &World, cluster: &Cluster, load: &Load, pod: &st
         say(format!("machine_deleted_to_new_claim: {:.1?}", deleted.elapsed()));
     }
     world.lab.release(&kubelet).await.map(|()| machine)
-}
-
-pub async fn disks_are_lost_in_turn_and_the_cluster_is_restored(world: &mut World) -> Result<(), Failure> {
-    world.object_store().await?;
-    let cluster = world.declare("unlucky", &archived("  balance: {rate: 1M}\n")).await?;
-    let keys = (0..LARGE_KEYS).map(|nth| format!("{{large}}{nth}")).chain((0..SMALL_KEYS).map(|nth| nth.to_string()));
-    world.fill(&cluster, keys).await?;
-    crate::bucket::until_archived(&cluster, k8s_openapi::jiff::Timestamp::now()).await?;
-    let before = cluster.until_whole().await?;
-    let lose = async |member: &MemberStatus| world.lab.empty_disk(&cluster.volume_of(&member.pod).await?).await;
-
-    lose(&before.members[0]).await?;
-    let has_some = |status: &KVClusterStatus| match &status.members[0] {
-        member if member.store != before.members[0].store && member.state == MemberState::Up && member.replicas > 4 => Ok(()),
-        member => Err(format!("{member:?}")),
-    };
-    cluster.until(DEADLINE, "has copied a small shard", has_some).await?;
-    // If this node came back in time, small shards would keep a quorum on the new disks, and a person would have to decide.
-    let kubelet = format!("{}.kubelet", cluster.machine_of(&before.members[1].pod).await?);
-    world.lab.hold(&kubelet).await?;
-    lose(&before.members[1]).await?;
-    let lost = Instant::now();
-    cluster.until(DEADLINE, "is not Ready", |status| is_ready(status).err().map(drop).ok_or_else(|| "it is".to_owned())).await?;
-    say(format!("quorum_lost_to_not_ready: {:.1?}", lost.elapsed()));
-    lose(&before.members[2]).await?;
-    world.lab.release(&kubelet).await?;
-
-    let lost = Instant::now();
-    let is_restored = |status: &KVClusterStatus| match status.incarnation == before.incarnation {
-        true => Err(format!("{:?}", status.problems)),
-        false => is_ready(status),
-    };
-    cluster.until(DEADLINE, "is restored", is_restored).await?;
-    say(format!("last_disk_lost_to_restored: {:.1?}", lost.elapsed()));
-    let mut client = RedisClient::new(Door::Plain, Arc::new(cluster.endpoints().await?), 0);
-    let keys = wait::until(DEADLINE, "the keys are counted", async || client.ask(&redis::cmd("DBSIZE")).await).await?;
-    Failure::unless(keys == Value::Int(LARGE_KEYS + SMALL_KEYS), || format!("{keys:?} keys were restored"))?;
-    world.remove(&cluster).await
 }

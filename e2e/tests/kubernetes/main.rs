@@ -14,6 +14,7 @@ mod examples;
 mod faults;
 mod install;
 mod load;
+mod lost_disks;
 mod machines;
 mod monitoring;
 mod neighbours;
@@ -139,7 +140,7 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
         "two_of_three_disks_are_lost_and_the_third_recovers" => recovery::two_of_three_disks_are_lost_and_the_third_recovers(world).await,
         "a_standby_follows_from_afar_and_takes_over" => standby::a_standby_follows_from_afar_and_takes_over(world).await,
         "machines_are_deleted_and_replaced_in_turn" => machines::machines_are_deleted_and_replaced_in_turn(world).await,
-        "disks_are_lost_in_turn_and_the_cluster_is_restored" => machines::disks_are_lost_in_turn_and_the_cluster_is_restored(world).await,
+        "disks_are_lost_in_turn_and_the_cluster_is_restored" => lost_disks::disks_are_lost_in_turn_and_the_cluster_is_restored(world).await,
         "damaged_volumes_are_repaired_under_load" => damage::damaged_volumes_are_repaired_under_load(world).await,
         other => Err(Failure::broken(format!("no story is called {other}"))),
     }

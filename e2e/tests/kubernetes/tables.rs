@@ -101,7 +101,7 @@ async fn play(
     draws: &mut fastrand::Rng,
 ) -> Result<(), Failure> {
     if night != Night::Repeated {
-        build(world, version, draws.u16(2..=5)).await?;
+        build(world, &format!("nights/{version}"), (ROWS, version), draws.u16(2..=5)).await?;
     }
     if night == Night::Damaged {
         damage(&loads(world).join(version.to_string()), draws).map_err(Failure::of("damage a load"))?;
@@ -137,7 +137,8 @@ async fn kill(world: &World, cluster: &Cluster, night: Night, draws: &mut fastra
     cluster.until_restarted(&pod, restarts).await
 }
 
-async fn build(world: &World, version: u64, shards: u16) -> Result<(), Failure> {
+/// Builds a load of so many rows, each with `version` as its value.
+pub async fn build(world: &World, path: &str, (count, version): (usize, u64), shards: u16) -> Result<(), Failure> {
     let work = tempfile::tempdir().map_err(Failure::of("make a folder"))?;
     for (name, text) in [("id", ACCESS_KEY), ("key", SECRET_KEY)] {
         fs::write(work.path().join(name), text).map_err(Failure::of("write credentials"))?;
@@ -145,11 +146,16 @@ async fn build(world: &World, version: u64, shards: u16) -> Result<(), Failure> 
     let endpoint = world.kube.kubectl(&["get", "kvobjectstore", "s3", "--output=jsonpath={.spec.endpoint}"]).await?;
     let (endpoint, work) = (endpoint.trim(), work.path().display());
     let line = format!(
-        "build --endpoint={endpoint} --bucket=strata --path=nights/{version} --shards={shards} --access-key-id-file={work}/id \
+        "build --endpoint={endpoint} --bucket=strata --path={path} --shards={shards} --access-key-id-file={work}/id \
          --secret-access-key-file={work}/key --work-dir={work} -"
     );
-    let rows: String = (0..ROWS).map(|row| format!("{{\"key\": \"row:{row}\", \"value\": \"{version}\"}}\n")).collect();
-    Call::new(built("strata-load")?, &line.split(' ').collect::<Vec<_>>(), DEADLINE).input(rows).run().await.map(drop)
+    let rows: String = (0..count).map(|row| format!("{{\"key\": \"row:{row}\", \"value\": \"{version}\"}}\n")).collect();
+    Call::new(built("strata-load")?, &line.split(' ').collect::<Vec<_>>(), deadline_for(count)).input(rows).run().await.map(drop)
+}
+
+/// The deadline of a step that handles so many rows.
+pub fn deadline_for(rows: usize) -> Duration {
+    DEADLINE + Duration::from_secs(rows as u64 / 20_000)
 }
 
 /// Removes one object below a folder, or flips a bit of it.
@@ -174,7 +180,7 @@ fn loads(world: &World) -> PathBuf {
     world.folder.join("s3/strata/nights")
 }
 
-fn resource(kind: &str, name: &str, spec: &str) -> String {
+pub fn resource(kind: &str, name: &str, spec: &str) -> String {
     format!("apiVersion: strata.dev/v1alpha1\nkind: {kind}\nmetadata: {{name: {name}}}\nspec: {{{spec}}}\n")
 }
 

@@ -32,7 +32,8 @@ pub(super) fn without_banned(seen: &Observation) -> (Cow<'_, Observation>, Vec<A
     (left, seen.state().map(|state| ban(seen, &Life::of(state), Epoch(state.epoch), &banned)).unwrap_or_default())
 }
 
-fn ban(seen: &Observation, life: &Life, epoch: Epoch, stores: &BTreeSet<StoreId>) -> Vec<Act> {
+/// The orders to the nodes that have yet to ban some of these stores.
+pub(super) fn ban(seen: &Observation, life: &Life, epoch: Epoch, stores: &BTreeSet<StoreId>) -> Vec<Act> {
     let order = |(pod, report): (&String, &Report)| {
         orders::order(
             life,

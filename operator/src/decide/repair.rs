@@ -2,6 +2,7 @@
 //!
 //! Nothing is deleted unless this pass has seen its data elsewhere: on a majority of sound replicas, or in the bucket.
 
+mod lost_shards;
 pub(super) mod machines;
 pub(super) mod quarantine;
 pub(super) mod total_loss;

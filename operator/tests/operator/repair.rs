@@ -1,5 +1,7 @@
 //! When a store is given up, and when it is kept: quarantine, deleted machines, and disks that are lost in turn.
 
+mod lost_shards;
+
 use crate::{
     decide::seen_after,
     readiness::{Change, RUNNING, damage, ready_after, replicas},
@@ -251,7 +253,7 @@ fn a_confirmation_begins_anew_after_an_obstacle_a_failed_pass_or_a_change_of_ope
 }
 
 #[test]
-fn no_restore_stops_a_shard_that_has_a_quorum_whatever_factor_is_declared() {
+fn no_full_restore_stops_a_shard_that_has_a_quorum_whatever_factor_is_declared() {
     let serving: Change = |_| {};
     let electing: Change = |seen| replicas(seen).for_each(|held| held.role = ShardRole::Candidate);
     let joint: Change = |seen| {

@@ -17,6 +17,8 @@ pub(crate) struct Network {
     pub(crate) delay_micros: u64,
     /// Whether snapshots stay on their way, as those of large shards do.
     pub(crate) holds_snapshots: bool,
+    /// The shards whose snapshots do so in any case.
+    pub(crate) large_shards: BTreeSet<strata_base::ShardId>,
 }
 
 impl Network {

@@ -1,4 +1,4 @@
-//! A majority of a shard's disks is destroyed under load, and people declare those stores lost.
+//! A majority of a shard's disks is destroyed under load, and people declare those stores lost. Or all of them are, and nobody helps.
 //!
 //! The survivors crash at the durable steps of their recovery, and a lost store may return. Checked: every entry that a survivor or the bucket had is
 //! kept, nothing counts as archived before its fork is published, and all shards get their replicas back. A later loss of everything restores
@@ -10,7 +10,10 @@ use crate::{
     limits::REPAIRED_BOUND,
     models::{bucket::plan_from, cluster::Cluster},
     runtime::Context,
-    schedule::steps::{CrashPoint, Step},
+    schedule::{
+        fault::Disaster,
+        steps::{CrashPoint, Step},
+    },
     shell::{observer::Connections, process},
     simulation::Simulation,
     time::{MILLI, SECOND},
@@ -19,7 +22,7 @@ use crate::{
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::{FeatureLevel, Hlc, ShardId, StoreId};
 use strata_engine::{tablet::Tablet, tier::restore::Target};
-use strata_node_api::{Recovery, ShardReport};
+use strata_node_api::{MemberRole, Recovery, ShardReport, ShardRole};
 
 /// The durable steps of a recovery.
 const STEPS: [Step; 6] = [Step::StoreIdentity, Step::Append, Step::WriteHardState, Step::Flush, Step::PutCluster, Step::PutLog];
@@ -33,15 +36,18 @@ pub(super) fn play(sim: &mut Simulation) -> Result<bool, Violation> {
         return Ok(true);
     }
     let_operators_split(sim)?;
-    let victims = work_and_destroy(sim)?;
+    let is_in_turn = sim.cx.options.disaster == Some(Disaster::ShardLost) && sim.cluster.catalog().splits.is_empty();
+    let victims = if is_in_turn { destroy_in_turn(sim)? } else { work_and_destroy(sim)? };
+    let is_shard_lost = victims.len() == sim.cx.options.replicas;
     let stores: Vec<StoreId> = victims.iter().map(|(_, store)| *store).collect();
     // Requests of the dead take effect, and survivors finish their appends.
     sim.run_for(6 * SECOND)?;
     sim.run_until(sim.cx.now() + 10 * SECOND, |sim| !sim.workloads.clients.is_waiting())?;
     let reads_followers = std::mem::take(&mut sim.cx.options.reads_followers);
     let kept = forget_lost_entries(sim, &stores);
+    sim.cluster.network.large_shards.clear();
     if let Some(operators) = &mut sim.control.operators {
-        operators.declare_lost(&sim.cx, &stores);
+        if is_shard_lost { operators.disturb(&sim.cx) } else { operators.declare_lost(&sim.cx, &stores) }
     }
     let deadline = sim.cx.now() + REPAIRED_BOUND;
     let is_banned = |sim: &Simulation| {
@@ -74,6 +80,7 @@ pub(super) fn play(sim: &mut Simulation) -> Result<bool, Violation> {
         return Err(Check::Promise.says(format!("shard {shard} was recovered up to {last_write}, and {:?} had survived", kept.get(&shard))));
     }
     sim.cx.counts.recoveries += kept.len() as u64;
+    sim.cx.counts.disasters += u64::from(is_shard_lost);
     sim.cluster.nodes.iter_mut().for_each(|node| node.crash_point = None);
     must_live(sim.run_until(deadline, |sim| settle::is_converged(sim).is_ok())?, || {
         format!("after the recovery: {:?}", settle::is_converged(sim))
@@ -136,19 +143,57 @@ fn work_and_destroy(sim: &mut Simulation) -> Result<Vec<(usize, StoreId)>, Viola
     Ok(members)
 }
 
+/// The members of one shard lose their disks in turn, under writes. It is never copied in time, and other shards are copied at random. The last
+/// member stays if no other node has any data, which would be a total loss.
+fn destroy_in_turn(sim: &mut Simulation) -> Result<Vec<(usize, StoreId)>, Violation> {
+    let nth = sim.cx.rng.admin.usize(..sim.cluster.shards.len());
+    let (_, _, leader) = sim.cluster.nth_leader(nth).expect("a cluster at rest has leaders");
+    let mut members: Vec<(usize, StoreId)> = sim.cluster.nodes.iter().map(|node| node.store()).enumerate().collect();
+    members.retain(|(_, store)| leader.members.iter().any(|member| member.store == *store));
+    sim.cx.rng.admin.shuffle(&mut members);
+    sim.cluster.changes_members = true;
+    let mut victims = Vec::new();
+    for (node, store) in members {
+        let pause = if victims.is_empty() { 0 } else { sim.cx.rng.admin.u64(2 * SECOND..25 * SECOND) };
+        sim.run_for(pause)?;
+        let mut others = sim.cluster.reports().into_iter().filter(|report| report.store != store).flat_map(|report| report.shards);
+        if others.all(|replica| replica.members.is_empty()) {
+            break;
+        }
+        sim.workloads.clients.reopen();
+        sim.run_for(SECOND / 2)?;
+        sim.check();
+        sim.workloads.clients.close_with(Vec::new());
+        for (shard, _) in sim.cluster.shards.clone() {
+            if shard == leader.shard || sim.cx.rng.admin.u8(..4) == 0 {
+                sim.cluster.network.large_shards.insert(shard);
+            }
+        }
+        sim.cx.tell(format!("node {node}, a member of shard {}, loses its disk in its turn", leader.shard));
+        sim.control.lose_disk(&mut sim.cx, &mut sim.cluster, &mut sim.workloads.clients, node);
+        sim.cluster.nodes[node].restart_after(&mut sim.cx, SECOND);
+        victims.push((node, store));
+    }
+    Ok(victims)
+}
+
 /// The checks forget what only the lost stores had. Returns the last write that each shard without a quorum must keep.
 fn forget_lost_entries(sim: &mut Simulation, lost: &[StoreId]) -> BTreeMap<ShardId, Hlc> {
     (0..sim.cluster.nodes.len()).for_each(|node| sim.workloads.clients.disconnect(&mut sim.cx, &sim.cluster, node));
     sim.workloads.clients.forget();
     let plan = sim.cluster.bucket.as_ref().and_then(|bucket| plan_from(bucket.store.inner(), sim.cx.now() / MILLI, Target::Latest).ok());
-    let is_broken =
-        |replica: &ShardReport| 2 * replica.members.iter().filter(|member| lost.contains(&member.store)).count() > replica.members.len();
+    let is_broken = |replica: &ShardReport| {
+        let voters = || replica.members.iter().filter(|member| member.role == MemberRole::Voter);
+        2 * voters().filter(|member| lost.contains(&member.store)).count() >= voters().count()
+    };
+    let replicas: Vec<ShardReport> = sim.cluster.reports().into_iter().flat_map(|report| report.shards).collect();
     let mut ends: BTreeMap<ShardId, (u64, Hlc)> = BTreeMap::new();
-    for replica in sim.cluster.reports().into_iter().flat_map(|report| report.shards).filter(is_broken) {
-        let archived =
-            plan.iter().flat_map(|plan| &plan.shards).filter(|of| of.shard == replica.shard).map(|of| (of.cut.index, of.cut.hlc));
-        let end = ends.entry(replica.shard).or_default();
-        *end = archived.fold((replica.applied, replica.hlc).max(*end), Ord::max);
+    for (shard, _) in &sim.cluster.shards {
+        let copies = || replicas.iter().filter(|replica| replica.shard == *shard && !replica.members.is_empty());
+        if copies().all(is_broken) && copies().all(|replica| replica.role != ShardRole::Leader) {
+            let archived = plan.iter().flat_map(|plan| &plan.shards).filter(|of| of.shard == *shard).map(|of| (of.cut.index, of.cut.hlc));
+            ends.insert(*shard, copies().map(|replica| (replica.applied, replica.hlc)).chain(archived).max().unwrap_or_default());
+        }
     }
     for (shard, (index, _)) in &ends {
         sim.checkers.forget_after(*shard, *index, lost);

@@ -202,6 +202,8 @@ pub enum Disaster {
     TabletsRot,
     /// Machines are deleted with their local volumes, one after the other.
     MachinesDeleted,
+    /// A run that loses a quorum loses all disks of that shard, in turn, while other shards are copied. Nobody helps.
+    ShardLost,
     /// All volumes are copied, and the copies run as a second cluster on the same path of the bucket.
     Twin,
     /// The cluster is frozen until another one has restored its path, and then goes on.

@@ -131,7 +131,7 @@ pub(super) fn land_snapshot(
     node: usize,
     transfer: SnapshotTransfer,
 ) {
-    if cluster.network.holds_snapshots {
+    if cluster.network.holds_snapshots || cluster.network.large_shards.contains(&transfer.shard) {
         return cluster.nodes[node].schedule(cx, SECOND, Task::LandSnapshot { transfer });
     }
     let reached =

@@ -80,6 +80,11 @@ fn operators_recover_a_lost_quorum() -> Result<(), Failure> {
 }
 
 #[test]
+fn operators_restore_a_lost_shard_beside_the_others() -> Result<(), Failure> {
+    check(with_one_loss, |options| options.loses_quorum && options.disaster == Some(Disaster::ShardLost), |of| of.disasters > 0)
+}
+
+#[test]
 fn a_lost_cluster_is_restored_and_copied() -> Result<(), Failure> {
     check(
         with_one_loss,

@@ -1,12 +1,14 @@
 //! Shards that no volume holds any more.
 //!
-//! When disks are lost in turn, the first new stores join before the last old one goes. They hold little or nothing, but a restore needs empty
-//! stores. So their volumes are replaced too, provided that the bucket has every committed write that they have.
+//! ```text
+//! other shards have a copy        only the lost ones are restored, and no volume is deleted   (lost_shards.rs)
+//! no shard has one                the stores that have joined get new volumes, since a new incarnation needs empty ones
+//! ```
 //!
-//! A person decides while any shard has a quorum, since it may acknowledge writes at any moment, and while any volume is unseen, since a deleted
-//! Node says nothing about its disk.
+//! Where single shards cannot be restored, the second way is taken if no shard has a quorum, and the bucket has every committed write that is left.
+//! A person decides while any volume is unseen, since a deleted Node says nothing about its disk.
 
-use super::{has_lasted, known, replace_volume, tell};
+use super::{has_lasted, known, lost_shards, replace_volume, tell};
 use crate::{
     bucket::{PlannedRestore, Question},
     decide::readiness,
@@ -19,7 +21,7 @@ use crate::{
     tables,
 };
 use strata_base::{
-    StoreId, TableId,
+    Epoch, StoreId, TableId,
     planted::{Mistake, planted},
 };
 use strata_crds::{BootstrapPolicy, ClusterPhase, ErrorClass};
@@ -27,6 +29,12 @@ use strata_node_api::{MemberRole, NodeState, ShardReport, ShardRole};
 use strata_planner::bootstrap::BucketFact;
 
 const READING: &str = "the bucket is being read";
+
+/// What is restored from the bucket.
+enum Scope {
+    LostShards(Box<PlannedRestore>),
+    Cluster,
+}
 
 /// The tables that have lost a shard. None while any volume is unknown: silent, quarantined, of another incarnation, or with replicas that do not open.
 fn lost_tables(seen: &Observation, life: &Life) -> Vec<TableId> {
@@ -47,28 +55,33 @@ fn survivors<'a>(seen: &'a Observation, life: &Life) -> Vec<&'a ShardReport> {
     replicas.filter(|replica| !replica.members.is_empty() && tables::is_in_use(tables::catalog(seen), replica.table)).collect()
 }
 
-/// Whether any shard serves, or could elect a leader.
+/// Whether any shard serves, could elect a leader, or is being recovered.
 fn has_any_quorum(seen: &Observation, life: &Life) -> bool {
     let exists = |store: &StoreId| seen.reports.values().any(|report| report.store == *store);
     let has_quorum = |replica: &&ShardReport| {
         let voters = replica.members.iter().filter(|member| member.role == MemberRole::Voter).map(|member| member.store);
+        let goes_on = replica.role == ShardRole::Leader || replica.survivor.as_ref().is_some_and(|survivor| survivor.failure.is_none());
         // Half of the voters of a joint change can be a majority of both its sides.
-        replica.role == ShardRole::Leader || 2 * voters.clone().filter(exists).count() + usize::from(replica.is_joint) > voters.count()
+        goes_on || 2 * voters.clone().filter(exists).count() + usize::from(replica.is_joint) > voters.count()
     };
     survivors(seen, life).iter().any(has_quorum)
 }
 
 /// What to ask the bucket: the plan of the restore, before anything is given up for it.
 pub(in crate::decide) fn question(seen: &Observation, life: &Life) -> Option<Question> {
-    (!lost_tables(seen, life).is_empty() && !has_any_quorum(seen, life)).then(|| origin::next_question(seen))?
+    (!lost_tables(seen, life).is_empty()).then(|| origin::next_question(seen))?
 }
 
-/// Says that shards are lost, and clears the way for the restore. Returns whether it does the latter: no store must join meanwhile.
-pub(in crate::decide) fn resolve(seen: &Observation, life: &Life, decision: &mut Decision) -> bool {
+/// Says that shards are lost, and takes the next step of their restore. Returns whether it deletes volumes: no store must join meanwhile.
+pub(in crate::decide) fn resolve(seen: &Observation, life: &Life, epoch: Epoch, decision: &mut Decision) -> bool {
     let lost = lost_tables(seen, life);
     let Some(table) = lost.first() else { return false };
     let checked = check_restore(seen, life);
-    let next = checked.as_ref().err().map_or("the cluster is restored from the bucket, on new volumes", String::as_str);
+    let next = match &checked {
+        Ok(Scope::LostShards(_)) => "they are restored from the bucket, and the other shards keep their data",
+        Ok(Scope::Cluster) => "the cluster is restored from the bucket, on new volumes",
+        Err(why) => why.as_str(),
+    };
     let finding = format!("no volume holds some shards of table {} any more", tables::name(seen, *table));
     // The remedy is part of what must last, so the confirmation begins when nothing is in the way any more.
     let message = format!("{finding}; {next}");
@@ -77,18 +90,22 @@ pub(in crate::decide) fn resolve(seen: &Observation, life: &Life, decision: &mut
         Some(last) if next == READING => decision.status.problems.push(last.clone()),
         _ => tell(seen, &mut decision.status, ErrorClass::ShardsLost, &message, ""),
     }
-    let is_due =
-        checked.is_ok() && has_lasted(seen, ErrorClass::ShardsLost, &message, LOSS_CONFIRMED_MILLIS) && !planted(Mistake::JoinedStoresKept);
-    if is_due {
-        let used =
-            places(seen).into_iter().filter(|place| seen.reports.get(&place.pod).is_none_or(|report| report.state != NodeState::Empty));
-        decision.acts.extend(used.flat_map(|place| replace_volume(seen, &place.pod)));
+    let is_due = has_lasted(seen, ErrorClass::ShardsLost, &message, LOSS_CONFIRMED_MILLIS);
+    match checked {
+        Ok(Scope::LostShards(plan)) if is_due => lost_shards::restore(seen, life, epoch, &plan, decision),
+        Ok(Scope::Cluster) if is_due && !planted(Mistake::JoinedStoresKept) => {
+            let used =
+                places(seen).into_iter().filter(|place| seen.reports.get(&place.pod).is_none_or(|report| report.state != NodeState::Empty));
+            decision.acts.extend(used.flat_map(|place| replace_volume(seen, &place.pod)));
+            return true;
+        }
+        _ => {}
     }
-    is_due
+    false
 }
 
-/// Why the operator does not restore by itself.
-fn check_restore(seen: &Observation, life: &Life) -> Result<(), String> {
+/// What the operator restores by itself, or why nothing.
+fn check_restore(seen: &Observation, life: &Life) -> Result<Scope, String> {
     const BY_HAND: &str = "bring a lost volume back, or delete all volume claims and pods to restore from the bucket";
     if seen.cluster.spec.archive.is_none() || seen.cluster.status.as_ref().is_some_and(|last| last.adding_archive.is_some()) {
         return Err("there is no archive to restore: bring a lost volume back, or create the table or the cluster anew".to_owned());
@@ -96,18 +113,19 @@ fn check_restore(seen: &Observation, life: &Life) -> Result<(), String> {
     if seen.cluster.spec.bootstrap.policy == BootstrapPolicy::InitOnly {
         return Err("spec.bootstrap.policy InitOnly forbids a restore: choose RestoreIfExists".to_owned());
     }
-    if has_any_quorum(seen, life) {
-        return Err(format!("a restore would stop the other shards: {BY_HAND}"));
-    }
     let plan = match (origin::bucket(seen), origin::chosen(seen)) {
         ((BucketFact::Lineage { .. }, _), Some(chosen)) if chosen.plan.parent.incarnation == life.incarnation => chosen.plan,
         ((BucketFact::Reading, _), _) => return Err(READING.to_owned()),
         ((BucketFact::Unusable { message, .. }, _) | (_, Some((_, message))), _) => return Err(format!("the restore waits: {message}")),
         _ => return Err("the latest state in the bucket is not that of these volumes: check the KVObjectStore".to_owned()),
     };
-    match survivors(seen, life).iter().all(|replica| is_archived(replica, &plan)) {
-        true => Ok(()),
-        false => Err(format!("other shards have writes that the bucket lacks, so their volumes are kept: {BY_HAND}")),
+    let survivors = survivors(seen, life);
+    match lost_shards::check_possible(seen) {
+        _ if survivors.is_empty() => Ok(Scope::Cluster),
+        Ok(()) => lost_shards::check_silence(seen).map(|()| Scope::LostShards(Box::new(plan))),
+        Err(why) if has_any_quorum(seen, life) => Err(format!("{why}, and a full restore would stop the other shards: {BY_HAND}")),
+        Err(_) if survivors.iter().all(|replica| is_archived(replica, &plan)) => Ok(Scope::Cluster),
+        Err(why) => Err(format!("{why}, and other shards have writes that the bucket lacks: {BY_HAND}")),
     }
 }
 

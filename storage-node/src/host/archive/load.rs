@@ -14,7 +14,7 @@ use strata_node_api::{Answer, RestoreOrder, RestoreShard, RestoreState, Table, T
 impl Archiver {
     /// Goes on with the fetch. Once all of it is here, has the missing replicas created.
     pub(super) fn load<T>(&mut self, cx: &mut ArchiveContext<'_, T>, table: &Table, missing: Vec<TableShard>) {
-        if order_of(table).is_some_and(|order| self.fetch_load(cx, order)) {
+        if !self.restores_lost_shards() && order_of(table).is_some_and(|order| self.fetch_load(cx, order)) {
             for TableShard { shard, slots, members, origin } in missing {
                 self.create_restored(cx, None, Descriptor::create(shard, table.id, slots, &members), origin);
             }

@@ -10,6 +10,7 @@
 //! - Nothing is served before an order names it, so a restore that fails shows nothing partial.
 //! - A store that fails is asked again for ever. A damaged or missing object ends the restore with its key; the same order begins it anew.
 //! - Files that were fetched whole are kept by the ids of their objects until all shards are created: interrupted, it does not fetch them twice.
+//! - A shard that has lost all replicas is fetched likewise, with itself as its origin.
 //! - An attach-first restore leaves large files in the bucket, for [`super::backfill`].
 
 use super::{
@@ -74,6 +75,13 @@ pub(crate) struct Restore {
     created: BTreeSet<ShardId>,
 }
 
+impl Restore {
+    /// The shards that continue themselves, and have no replica here yet.
+    fn lost_shards(&self) -> impl Iterator<Item = &RestoreShard> {
+        self.wanted.values().filter(|wanted| wanted.origin.shard == wanted.shard && !self.created.contains(&wanted.shard))
+    }
+}
+
 /// What a tablet is to do as soon as it is there.
 enum Held {
     Replay(Vec<Entry>),
@@ -99,7 +107,9 @@ impl Archiver {
         if wanted.is_empty() {
             return Answer::Done;
         }
-        if let Some(known) = self.restore.as_ref().filter(|known| known.order == order) {
+        // An order for lost shards also names the cuts of those that serve, which move on.
+        let has_all = |known: &Restore| wanted.values().all(|shard| known.lost_shards().any(|lost| lost == shard));
+        if let Some(known) = self.restore.as_ref().filter(|known| known.order == order || has_all(known)) {
             match &known.state {
                 RestoreState::Ready => return Answer::Done,
                 RestoreState::Failed { .. } => {}
@@ -152,8 +162,18 @@ impl Archiver {
     /// Time for a restore under way.
     pub(super) fn run_restore<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
         let Some(restore) = self.restore.as_ref().filter(|restore| restore.reserving_version.is_none()) else { return };
+        let is_back = restore
+            .lost_shards()
+            .filter_map(|lost| cx.node.routes.by_shard(lost.shard)?.leader)
+            .any(|store| store != cx.node.identity.store && cx.node.is_heard(store) && !cx.node.is_banned(store));
+        let is_dropped = restore.lost_shards().any(|lost| cx.node.is_dropped(lost.shard));
         let attempt = restore.attempt;
         match restore.state {
+            // Nobody will order that replica, and this restore keeps snapshots and loads waiting.
+            _ if is_back || is_dropped => {
+                self.abandon_restore(cx);
+                cx.env.effects.push(Effect::Files(FilesWork::ClearFetched));
+            }
             RestoreState::Planning => self.step_plan(cx, attempt, PlannerEvent::Tick),
             RestoreState::Fetching => self.step_fetch(cx, attempt, FetchEvent::Tick),
             RestoreState::Ready | RestoreState::Failed { .. } => {}
@@ -367,6 +387,11 @@ impl Archiver {
         if restore.wanted.values().all(|wanted| restore.created.contains(&wanted.shard)) {
             cx.env.effects.push(Effect::Files(FilesWork::ClearFetched));
         }
+    }
+
+    /// Whether this node is bringing back shards that have lost all replicas.
+    pub(super) fn restores_lost_shards(&self) -> bool {
+        self.restore.as_ref().is_some_and(|restore| restore.lost_shards().next().is_some())
     }
 
     /// What this node restores, or restored last.

@@ -156,9 +156,17 @@ impl Control {
     }
 
     /// Has a loop create a replica. With an origin, it begins with the tablet that the archiver has restored.
-    fn create_replica<T>(&mut self, cx: &mut ControlContext<'_, T>, ticket: u64, descriptor: Descriptor, origin: Option<ShardOrigin>) {
+    fn create_replica<T>(&mut self, cx: &mut ControlContext<'_, T>, ticket: u64, mut descriptor: Descriptor, origin: Option<ShardOrigin>) {
         let shard = descriptor.shard;
         self.place(cx, shard);
+        if origin.is_some_and(|origin| origin.shard == shard) {
+            // A lost shard continues itself. Its epoch must exceed all that it had, also by recoveries that the catalog has missed, each of
+            // which took a ban.
+            let recoveries = &self.state.routes.catalog().recoveries;
+            let listed = recoveries.iter().map(|recovery| recovery.shard_epoch.0).max().unwrap_or(0);
+            descriptor.epoch.0 += listed + limits::RECOVERY_JUMP * self.state.identity.banned.len() as u64;
+            descriptor.recoveries = recoveries.iter().filter(|recovery| recovery.shard == shard).copied().collect();
+        }
         if let Some(origin) = origin.filter(|_| cx.has_archiver()) {
             return cx.env.post.archive_task(ArchiveTask::Create { ticket, descriptor, origin });
         }

@@ -73,7 +73,8 @@ impl<T> ShardTurn<'_, T> {
         let Some(peer) = descriptor.stores.iter().find(|(_, store)| *store == own).map(|(peer, _)| *peer) else {
             return Err(refused(RefusalClass::Invalid, format!("store {own} is not among the members of shard {shard}")));
         };
-        if self.gone.contains_key(&shard) {
+        let is_lost_shard = restored.is_some() && descriptor.lacks_quorum_without(&self.cx.node.identity.banned);
+        if self.gone.contains_key(&shard) && !is_lost_shard {
             return Err(refused(RefusalClass::Conflict, format!("the replica of shard {shard} was removed from this store for ever")));
         }
         let is_other = || refused(RefusalClass::Conflict, format!("shard {shard} exists here with another membership or range"));

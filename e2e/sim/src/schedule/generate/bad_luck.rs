@@ -70,6 +70,9 @@ pub(super) fn draw_disaster(options: &mut Options, losses: &mut Vec<Loss>, plant
     ];
     let drawn = table.get(rng.usize(..=table.len())).map(|(_, disaster)| *disaster);
     options.disaster = planted.map_or(drawn, disaster_for).filter(|disaster| table.contains(&(true, *disaster)));
+    if planted.is_none() && has_operators && has_bucket {
+        options.disaster.get_or_insert(Disaster::ShardLost);
+    }
     if planted.is_some_and(Planted::needs_second_cluster) {
         losses.clear();
     }
