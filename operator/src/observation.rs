@@ -178,7 +178,7 @@ pub enum Stranded {
     MachineDeleted(String),
     /// The machine of this name has registered since the node fell silent, and does not mount the volume.
     MachineReplaced(String),
-    /// The operator may not read machines. The scheduler says that one would take the pod, and that the volume is on none.
+    /// The operator may not read machines. The scheduler says that one would take the pod, and that the volume is on none that is worth waiting for.
     Unschedulable,
     /// Likewise, but the volume may be on a machine that the scheduler has ruled out for another reason, such as a taint.
     Unclear {

@@ -3,6 +3,7 @@
 use crate::world::World;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use std::time::{Duration, Instant};
+use strata_crds::KVClusterStatus;
 use strata_e2e::{
     failure::Failure,
     harness::{
@@ -29,10 +30,13 @@ pub async fn machines_are_deleted_and_replaced_in_turn(world: &mut World) -> Res
     // By default the operator hears only the scheduler, which blames a volume only if another machine stands in its zone.
     world.until_replaced(&cluster, second).await?;
     move_to_zone(world, &spare, &third.zone).await?;
+    let tainted = cluster.machine_of(&second.pod).await?;
+    world.kube.kubectl(&["taint", "node", &tainted, "dedicated=others:NoSchedule"]).await?;
     let replaced = match replace_machine(world, &cluster, &load, &third.pod, false).await {
         Ok(_) => world.until_replaced(&cluster, third).await,
         Err(failure) => Err(failure),
     };
+    world.kube.kubectl(&["taint", "node", &tainted, "dedicated-"]).await?;
     move_to_zone(world, &spare, &first.zone).await?;
     replaced?;
     world.until_replaced(&cluster, first).await?;
@@ -55,6 +59,12 @@ async fn replace_machine(world: &World, cluster: &Cluster, load: &Load, pod: &st
     let drain = ["drain", &machine, "--force", "--delete-emptydir-data", "--timeout=40s"];
     wait::until(DEADLINE, &format!("{machine} is drained"), async || world.kube.kubectl(&drain).await.map_err(|why| why.to_string()))
         .await?;
+    let has_noticed = |status: &KVClusterStatus| match status.waiting.iter().any(|line| line.starts_with(pod) && line.contains("cordoned"))
+    {
+        true => Ok(()),
+        false => Err(format!("{:?}", status.waiting)),
+    };
+    cluster.until(DEADLINE, "has noticed the drain", has_noticed).await?;
     let kubelet = format!("{machine}.kubelet");
     world.lab.hold(&kubelet).await?;
     world.lab.empty_disk(&volume).await?;

@@ -20,8 +20,15 @@ const MACHINE_LABELS: [&str; 5] = ["/hostname", "/node", "/nodename", "/nodeid",
 /// How versions of the scheduler say that a machine would take a pod but for its volume.
 const VOLUME_CONFLICTS: [&str; 2] = ["had volume node affinity conflict", "didn't match PersistentVolume's node affinity"];
 
-/// The scheduler's reason for a machine of another zone or pool.
-const NOT_SELECTED: &str = "didn't match Pod's node affinity/selector";
+/// The scheduler's reasons for a machine that the pod should not wait for, even if its volume is there: one of another zone or pool, of the control
+/// plane, or without room. No restart or maintenance of a machine causes them.
+const LASTING_REASONS: [&str; 5] = [
+    "didn't match Pod's node affinity/selector",
+    "taint {node-role.kubernetes.io/",
+    "Insufficient cpu",
+    "Insufficient memory",
+    "Too many pods",
+];
 
 /// A request that fails is no evidence, and fails no pass.
 pub(super) async fn find_stranded(reader: Reader<'_>, seen: &mut Observation, pods: &[Pod], claims: &[PersistentVolumeClaim]) {
@@ -89,7 +96,7 @@ fn read_verdict(message: &str, pod_created: Timestamp) -> Option<Stranded> {
     let (_, rest) = message.split_once("nodes are available: ")?;
     let mut reasons = rest.split(". ").next()?.split(", ");
     let is_conflict = |reason: &str| VOLUME_CONFLICTS.iter().any(|phrase| reason.contains(phrase));
-    let is_clear = reasons.clone().all(|reason| is_conflict(reason) || reason.contains(NOT_SELECTED));
+    let is_clear = reasons.clone().all(|reason| is_conflict(reason) || LASTING_REASONS.iter().any(|phrase| reason.contains(phrase)));
     reasons.any(is_conflict).then_some(if is_clear { Stranded::Unschedulable } else { Stranded::Unclear { pod_created } })
 }
 
@@ -141,7 +148,10 @@ mod tests {
             ("2 node(s) had untolerated taint {example.com/maintenance: }", false),
             ("2 node(s) had untolerated taint(s)", false),
             ("2 node(s) didn't match pod anti-affinity rules", false),
-            ("2 Too many pods", false),
+            ("2 node(s) had untolerated taint {node.kubernetes.io/unreachable: }", false),
+            ("2 node(s) had untolerated taint {node-role.kubernetes.io/control-plane: }", true),
+            ("1 Insufficient cpu, 1 Insufficient memory, 1 Too many pods", true),
+            ("1 Insufficient cpu, 1 node(s) were unschedulable", false),
         ] {
             for conflict in VOLUME_CONFLICTS {
                 let expected = if is_clear { Stranded::Unschedulable } else { Stranded::Unclear { pod_created } };

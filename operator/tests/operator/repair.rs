@@ -180,6 +180,31 @@ fn an_unclear_verdict_of_the_scheduler_is_renewed_until_the_repair_is_due() {
     assert_eq!(irreversible(&seen), "");
 }
 
+#[test]
+fn taints_delay_no_replacement_once_the_cordon_of_a_drained_machine_has_gone() {
+    let (tainted, cordoned) = ("3 node(s) had untolerated taint(s)", "3 node(s) had untolerated taint(s), 1 node(s) were unschedulable");
+    for (verdicts, expected) in [
+        ([(cordoned, ""), ("", ""), (tainted, "")], "delete data-orders-c-0"),
+        ([(cordoned, ""), ("", ""), (cordoned, "")], ""),
+        ([(tainted, ""), ("", ""), (tainted, "")], ""),
+        ([(cordoned, ""), ("", "m3"), (tainted, "")], ""),
+    ] {
+        let mut seen = seen_after(RUNNING);
+        for (verdict, machine) in verdicts {
+            let pod_created = seen.now;
+            strand(&mut seen, C, (!verdict.is_empty()).then_some(Stranded::Unclear { pod_created }));
+            let pod = seen.pods.get_mut(C).expect("it exists");
+            (pod.waits, pod.machine) = (Some(verdict.to_owned()), machine.to_owned());
+            ready_after(&mut seen, 30);
+            assert_eq!(irreversible(&seen), "");
+        }
+        ready_after(&mut seen, 60);
+        assert_eq!(irreversible(&seen), expected, "{verdicts:?}");
+        damage(&mut seen, B);
+        assert_eq!(irreversible(&seen), "");
+    }
+}
+
 /// Every disk was lost, and the first two of the new stores had joined by then.
 fn lost_in_turn(more: &str) -> Observation {
     let stores = "pod orders-a-0 holds a2\npod orders-a-0 joined\npod orders-b-0 holds b2\npod orders-b-0 joined\npod orders-c-0 holds c2";
