@@ -35,7 +35,7 @@ const TURN: Duration = Duration::from_secs(25);
 const LARGE_KEYS: usize = 2_048;
 
 pub async fn disks_are_lost_in_turn_and_the_cluster_is_restored(world: &mut World) -> Result<(), Failure> {
-    let rows: usize = std::env::var("STRATA_ROWS").map_or(Ok(20_000), |rows| rows.parse()).map_err(Failure::of("read STRATA_ROWS"))?;
+    let rows = std::env::var("STRATA_ROWS").map_or(Ok(20_000), |rows| rows.parse::<usize>()).map_err(Failure::of("read STRATA_ROWS"))?;
     let deadline = 2 * tables::deadline_for(rows);
     world.object_store().await?;
     let cluster = world.declare("unlucky", &archived("  tables: [{name: rows, shards: 1}]\n")).await?;

@@ -173,14 +173,25 @@ impl<'a> Pass<'a> {
         !self.view.is_able(store, &policy) && (self.seen.stores().values().all(|known| *known != store) || is_silent())
     }
 
-    /// Whether a shard has lost its quorum for good: it can neither close nor answer anybody.
+    /// Whether a store is known to answer no client. One that is only silent may be cut off, and serve an old table to the clients on its side.
+    fn is_fenced(&self, store: StoreId) -> bool {
+        let pod = self.seen.stores().into_iter().find(|(_, known)| *known == store);
+        self.seen.banned().contains(&store) || pod.is_none_or(|(pod, _)| self.seen.quarantined().any(|(other, _)| *other == pod))
+    }
+
+    /// Whether a shard has lost its quorum for good, and so cannot close. Silence is enough only if its table is dropped, and not replaced.
     fn is_lost(&self, id: ShardId) -> bool {
+        let is_dropped = self.catalog.tables.iter().filter(|table| table.shard_ids().any(|shard| shard == id)).any(|table| {
+            !tables::is_in_use(self.catalog, table.id)
+                || tables::declared(self.seen, &table.name).is_some_and(|spec| spec.state == DeclaredState::Dropped)
+        });
+        let is_out = |store: StoreId| self.is_gone(store) && (is_dropped || self.is_fenced(store));
         if let Some(shard) = self.view.shards.iter().find(|shard| shard.shard == id && !shard.members.is_empty()) {
-            return shard.voters().filter(|voter| !voter.is_stopped && !self.is_gone(voter.store)).count()
+            return shard.voters().filter(|voter| !voter.is_stopped && !is_out(voter.store)).count()
                 < Policy::quorum(shard.voters().count());
         }
         let stores = self.seen.stores();
-        let lacks_it = |pod: &String| self.seen.reports.contains_key(pod) || stores.get(pod).is_some_and(|store| self.is_gone(*store));
+        let lacks_it = |pod: &String| self.seen.reports.contains_key(pod) || stores.get(pod).is_some_and(|store| is_out(*store));
         places(self.seen).iter().all(|place| lacks_it(&place.pod))
     }
 

@@ -84,6 +84,36 @@ fn only_the_word_dropped_deletes_a_table() {
 }
 
 #[test]
+fn a_silent_old_shard_holds_up_its_successor_until_its_volume_is_replaced() {
+    for is_replaced in [true, false] {
+        let mut seen = with_table("{name: features, shards: 1}");
+        let mut next = catalog(&seen).clone();
+        if is_replaced {
+            let mut successor = next.tables[0].clone();
+            (successor.id.0, successor.shards[0].shard.0, next.last_table.0) = (2, 77, 2);
+            next.tables.push(successor);
+        }
+        next.tables[0].state = TableState::Closing;
+        // Only the last node has the old shard.
+        for report in seen.reports.values_mut() {
+            report.shards.truncate(2);
+            (report.uptime_millis, report.heard) = (3_600_000, Vec::new());
+            report.tables.get_or_insert_default().catalog = next.clone();
+        }
+        let (pod, mut report) = seen.reports.pop_last().expect("it has nodes");
+        let is_closing = |mut seen: Observation| {
+            pass(&mut seen);
+            states(catalog(&seen)).contains(&TableState::Closing)
+        };
+        assert_eq!(is_closing(seen.clone()), is_replaced, "only a table that is dropped goes without it");
+        (report.store.0, report.shards) = (0xc2, Vec::new());
+        seen.reports.insert(pod, report);
+        let decided = decide(&seen).status.waiting;
+        assert!(decided.iter().all(|line| !line.contains("old shards")), "{decided:?}");
+    }
+}
+
+#[test]
 fn a_table_has_a_replication_factor_of_its_own() {
     let seen = with_table("{name: features, shards: 1, replicationFactor: 1}");
     let view = view::view(&seen, &Life::of(seen.state().expect("it has begun")), Default::default(), Vec::new());

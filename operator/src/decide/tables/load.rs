@@ -193,7 +193,7 @@ impl Pass<'_> {
     fn switch(&mut self, old: &Table, new: &Table) -> Step {
         // One shard that cannot close would hold the commands of all.
         if old.shard_ids().any(|shard| self.leader(shard).is_none() && !self.is_lost(shard)) {
-            let message = "a shard of the old table has no leader: repair its nodes, or wait for spec.repair.after";
+            let message = "a shard of the old table has no leader: repair its nodes, or turn them off and delete their claims and pods";
             return Step::Waits(ErrorClass::QuorumLost, message.to_owned());
         }
         self.set_state(old.id, TableState::Closing);
