@@ -109,10 +109,14 @@ impl Site {
         self.ward.iter().try_for_each(|ward| ward.signal(signal))
     }
 
-    /// Waits until the node refuses writes with these words. It stays idle meanwhile, since the key does not exist.
+    /// Waits until the node shows a fence, confirms nothing, and refuses writes with these words. It stays idle meanwhile, since the key does not exist.
     async fn until_fenced(&self, words: &str) -> Result<(), Failure> {
         wait::until(FENCED_DEADLINE, "the node refuses writes", async || {
-            self.expect(&[("DEL nothing", &format!("-{words}"))]).await.map_err(|failure| failure.to_string())
+            let info = format!("{:?}", self.client().ask(redis::cmd("INFO").arg("persistence")).await?);
+            if !["superseded", "taken_over"].iter().any(|fence| info.contains(&format!("strata_archive_fence:{fence}"))) {
+                return Err(info);
+            }
+            self.expect(&[("DEL nothing", &format!("-{words}")), ("WAITARCHIVED 0", "0")]).await.map_err(|failure| failure.to_string())
         })
         .await
     }

@@ -101,6 +101,43 @@ fn a_store_without_the_archive_is_named_until_the_archive_is_copied_there() -> R
 }
 
 #[test]
+fn former_followers_confirm_nothing_in_an_older_copy_of_the_bucket() -> Result<(), Failure> {
+    play_archived("former_followers_confirm_nothing_in_an_older_copy_of_the_bucket", Options::three_nodes(1), async |scene, ground| {
+        scene.cluster.bootstrap_archived().await?;
+        scene.cluster.until_archived().await?;
+        let (copied, mut client) = (ground.store.keys(PATH)?, scene.client(Door::Plain, 0));
+        // Followers hear that the first write is archived before they get the second one.
+        for value in ["first", "second"] {
+            set(&mut client, "key", value).await?;
+            scene.cluster.until_archived().await?;
+        }
+        scene.cluster.until_converged().await?;
+        let leader = scene.cluster.leader_now(scene.cluster.shards()[0]).await?.0;
+        ground.proxy.set_mode(Mode::Refuse);
+        scene.cluster.kill(leader);
+        let mut later = Vec::new();
+        for key in ground.store.keys(PATH)?.into_iter().filter(|key| key.contains("/log/") && !copied.contains(key)) {
+            let bytes = ground.store.read(&key)?;
+            std::fs::remove_file(ground.store.object(&key)).map_err(Failure::of("remove a log object"))?;
+            later.push((key, bytes));
+        }
+        ground.proxy.set_mode(Mode::Pass);
+
+        let mut client = scene.client(Door::Plain, (leader + 1) % 3);
+        set(&mut client, "key", "behind the hole").await?;
+        until_reported(scene, "ArchiveMissing", 1).await?;
+        let reply = client.ask(redis::cmd("WAITARCHIVED").arg(0)).await;
+        Failure::unless(reply != Ok(redis::Value::Int(1)), || "a write behind the hole is confirmed".to_owned())?;
+
+        later.iter().try_for_each(|(key, bytes)| ground.store.write(key, bytes))?;
+        scene.cluster.restart(leader).await?;
+        scene.cluster.until_archived().await?;
+        let report = scene.cluster.verify_bucket().await?;
+        Failure::unless(report.is_sound(), || format!("the bucket is not sound: {report:?}"))
+    })
+}
+
+#[test]
 fn a_cluster_whose_path_was_taken_over_refuses_writes_also_after_a_restart_without_its_store() -> Result<(), Failure> {
     const NAME: &str = "a_cluster_whose_path_was_taken_over_refuses_writes_also_after_a_restart_without_its_store";
     play_archived(NAME, Options::three_nodes(4), async |scene, ground| {

@@ -46,6 +46,8 @@ pub enum LogState {
     SyncHistory = 4,
     /// The id of a member that has committed entries which its leader lacks, in eight bytes, big-endian; 0 for none.
     Diverged = 5,
+    /// The log object by which the replica's shard reached its archived position. Older builds ignore it.
+    Anchor = 6,
 }
 
 /// The place of records that belong to no replica.
@@ -53,7 +55,7 @@ const WHOLE_STORE: ShardId = ShardId(u64::MAX);
 
 impl LogState {
     /// Every kind of record that a replica has.
-    pub const ALL: [LogState; 3] = [LogState::HardState, LogState::Replica, LogState::Diverged];
+    pub const ALL: [LogState; 4] = [LogState::HardState, LogState::Replica, LogState::Diverged, LogState::Anchor];
 }
 
 /// What to write for one replica, in this order: drop, cut, entries, states.

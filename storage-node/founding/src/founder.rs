@@ -250,7 +250,8 @@ impl Founder {
         let class = if matches!(archive.claim, ClaimState::Refused { .. }) { "ForeignOwner" } else { &problem?.class };
         match class {
             "ForeignOwner" => Some(format!(
-                "another node has taken {path} over, so this folder takes no writes any more: use that node, or restore into an empty folder"
+                "another node has taken {path} over, so this folder takes no writes any more: use that node, or restore into an empty folder. \
+                 If that node was removed before it was ever ready, delete {path}/OWNER and start again"
             )),
             "VolumesBehind" => Some(format!(
                 "the data folder is older than its archive {path}, since it was rolled back or a copy of it was started, and takes no writes \

@@ -32,6 +32,8 @@ pub(crate) struct ArchiveState {
     pub(super) behind_until_ms: Option<u64>,
     /// Whether writes are refused because of another writer, and the last upload. Control stores it.
     pub(super) memory: ArchiveMemory,
+    /// Whether a restore would miss something below the archived positions.
+    pub(super) is_incomplete: bool,
     /// The age at which the values of each led shard move into the bucket, in milliseconds. It shrinks while the disk is nearly full.
     pub(super) cold_ages_ms: BTreeMap<ShardId, u64>,
     /// The shards that are being restored on this node, and have no replica yet.
@@ -53,6 +55,11 @@ impl ArchiveState {
     /// Whether the cluster was restored from another incarnation.
     pub(super) fn has_parent(&self) -> bool {
         self.first.as_ref().is_some_and(|first| first.parent.is_some())
+    }
+
+    /// Whether WAITARCHIVED may confirm anything.
+    pub(super) fn may_confirm(&self) -> bool {
+        self.memory.fence.is_none() && !self.is_incomplete
     }
 
     /// Whether these volumes are known to lack what the archive holds.

@@ -7,6 +7,7 @@ use super::{Effect, env::Env};
 use crate::limits;
 use std::{collections::BTreeMap, fmt, sync::Arc};
 use strata_base::{PeerId, ShardId, StoreId};
+use strata_engine::tier::archive::Fence;
 use strata_node_api::{Catalog, Member, MemberRole};
 use strata_raft_group::Role;
 
@@ -129,6 +130,8 @@ pub enum HostEvent {
     },
     /// The node acts on another version of the catalog.
     CatalogChanged(Arc<Catalog>),
+    /// Another writer has the archive's path, or no longer has it.
+    FenceChanged(Option<Fence>),
     /// The log took long to sync, so that writes waited.
     SlowDisk {
         /// The longest time since this was told last, in microseconds.
@@ -161,7 +164,7 @@ impl HostEvent {
             | HostEvent::ReplicaStopped { shard, .. }
             | HostEvent::CopyOutrun { shard, .. } => (Some(*shard), None, None),
             HostEvent::SnapshotSent { shard, store } => (Some(*shard), None, Some(*store)),
-            HostEvent::CatalogChanged(_) | HostEvent::SlowDisk { .. } => (None, None, None),
+            HostEvent::CatalogChanged(_) | HostEvent::FenceChanged(_) | HostEvent::SlowDisk { .. } => (None, None, None),
         }
     }
 
@@ -174,6 +177,7 @@ impl HostEvent {
                 | HostEvent::RepairFailed { .. }
                 | HostEvent::CopyOutrun { .. }
                 | HostEvent::SlowDisk { .. }
+                | HostEvent::FenceChanged(Some(_))
         )
     }
 }
@@ -207,6 +211,8 @@ impl fmt::Display for HostEvent {
                 write!(out, "catalog version {}, feature level {}", catalog.version, catalog.feature_level)?;
                 catalog.tables.iter().try_for_each(|table| write!(out, "; table {} (id {}) is {:?}", table.name, table.id, table.state))
             }
+            HostEvent::FenceChanged(Some(fence)) => write!(out, "fenced: {fence}"),
+            HostEvent::FenceChanged(None) => out.write_str("no longer fenced: writes are accepted again"),
             HostEvent::SlowDisk { micros, syncs } => {
                 write!(out, "slow disk: log fsync took {} ms, {syncs} of them above the bound since the last warning", micros / 1_000)
             }

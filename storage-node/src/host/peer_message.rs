@@ -6,7 +6,7 @@ use std::sync::Arc;
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId};
 use strata_engine::{
     log::sync_history::SyncPoint,
-    tier::{Cut, archive::Fence, layout::LifeId, ownership::Sighting, retention::Horizon},
+    tier::{Cut, archive::Fence, layout::LifeId, log_object::LogPlace, ownership::Sighting, retention::Horizon},
 };
 use strata_kv::pubsub::Publication;
 use strata_node_api::{Catalog, Checkpointing, SplitPoint};
@@ -109,6 +109,8 @@ pub enum PeerMessage {
         index: u64,
         /// Its HLC.
         hlc: Hlc,
+        /// The log object by which it got there. A bucket without it is an older copy.
+        anchor: Option<LogPlace>,
     },
     /// The archive ended like this before new lives were registered, says the leader of the first shard.
     ArchiveEnds {

@@ -17,6 +17,7 @@ use std::{
     },
 };
 use strata_base::ShardId;
+use strata_engine::tier::archive::Fence;
 use strata_node_api::ScrubReport;
 
 /// What the host and the scrub have found.
@@ -32,6 +33,7 @@ pub struct Findings {
     /// Lasting damage in the Raft log.
     log: Mutex<Option<String>>,
     scrub: Mutex<Option<ScrubStatus>>,
+    fence: Mutex<Option<Fence>>,
 }
 
 /// How far the scrub is.
@@ -55,6 +57,7 @@ impl Findings {
                 }
             }
             HostEvent::ReplicaRepaired { shard } | HostEvent::ReplicaRemoved { shard, .. } => drop(lock(&self.replicas).remove(shard)),
+            HostEvent::FenceChanged(fence) => *lock(&self.fence) = *fence,
             _ => {}
         }
     }
@@ -84,6 +87,12 @@ impl Findings {
     pub fn info(&self) -> Vec<(String, String)> {
         let replicas = self.replicas();
         let mut fields = vec![("strata_replicas_damaged".to_owned(), replicas.len().to_string())];
+        let fence = match *lock(&self.fence) {
+            None => "none",
+            Some(Fence::TakenOver) => "taken_over",
+            Some(Fence::Superseded) => "superseded",
+        };
+        fields.push(("strata_archive_fence".to_owned(), fence.to_owned()));
         // Clients take a value with a comma and an equals sign for a list of fields.
         let text = |reason: &str| one_line(reason).replace(',', ";").replace('=', "is");
         fields.extend(replicas.iter().map(|(shard, reason)| (format!("strata_damaged_{shard}"), text(reason))));

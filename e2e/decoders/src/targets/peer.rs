@@ -158,7 +158,7 @@ fn envelope_samples() -> Vec<(&'static str, Vec<u8>)> {
         ("standing_guess", PeerMessage::Standing { time_ms: None, led: Vec::new(), syncs: Default::default() }),
         ("confirm", PeerMessage::Confirm { round: 1, leads: leads.clone() }),
         ("confirmed", PeerMessage::Confirmed { round: 1, leads }),
-        ("archived", PeerMessage::Archived { shard, index: 40, hlc: Hlc::from_millis(1_700_000_000_000) }),
+        ("archived", PeerMessage::Archived { shard, index: 40, hlc: Hlc::from_millis(1_700_000_000_000), anchor: None }),
         ("archive_ends", PeerMessage::ArchiveEnds { ends: vec![(shard, end)] }),
         ("published", PeerMessage::Published(publication.clone())),
         ("published_in", PeerMessage::PublishedIn { table: "features".into(), publication }),

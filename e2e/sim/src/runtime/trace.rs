@@ -25,7 +25,7 @@ impl Trace {
                 PeerMessage::Received { shard, peer, term, index } => self.note((shard.0, peer.0, term, index)),
                 PeerMessage::Health(notice) => self.note(notice),
                 PeerMessage::Gone { shard, peer, epoch } => self.note((shard.0, peer.0, epoch.0)),
-                PeerMessage::Archived { shard, index, hlc } => self.note((shard.0, index, hlc.as_u64())),
+                PeerMessage::Archived { shard, index, hlc, .. } => self.note((shard.0, index, hlc.as_u64())),
                 PeerMessage::Confirm { round, leads } | PeerMessage::Confirmed { round, leads } => {
                     self.note(*round);
                     leads.iter().for_each(|lead| self.note((lead.shard.0, lead.peer.0, lead.term)));

@@ -144,6 +144,7 @@ impl Step {
                 LogState::HardState | LogState::Syncs | LogState::SyncHistory | LogState::Diverged => Step::WriteHardState,
                 LogState::Replica if log.shards().contains(shard) => Step::WriteReplica,
                 LogState::Replica => Step::CreateReplica,
+                LogState::Anchor => Step::WriteReplica,
             }));
         }
         steps

@@ -3,11 +3,13 @@
 use super::{Site, archived::ARCHIVED, bucket, only_read};
 use rustix::process::Signal;
 use std::path::Path;
+use strata_base::IncarnationId;
 use strata_e2e::{
     failure::Failure,
     harness::{folder::copy, process::Options, s3_proxy::Mode},
     scene::{Ground, play_archived},
 };
+use strata_engine::tier::documents::{Document, Owner};
 
 const COPY_STARTED: &str = "a copy of them was started";
 
@@ -104,5 +106,45 @@ fn a_copy_of_the_bucket_is_taken_only_with_the_last_write() -> Result<(), Failur
         node.start(&elsewhere).await?;
         node.expect(&[("INCR count", "3"), ARCHIVED]).await?;
         expect_restored(parent, &other, "3").await
+    })
+}
+
+#[test]
+fn an_empty_file_for_a_lost_log_object_brings_its_writes_back_into_the_archive() -> Result<(), Failure> {
+    const NAME: &str = "an_empty_file_for_a_lost_log_object_brings_its_writes_back_into_the_archive";
+    play_archived(NAME, Options::one_node(1), async |scene, ground| {
+        let (flags, parent) = (bucket(ground, "--path alone"), scene.cluster.folder());
+        let mut node = Site::new(parent, "node")?;
+        node.start(&flags).await?;
+        node.expect(&[("INCR count", "1"), ARCHIVED]).await?;
+        node.signal(Signal::TERM)?;
+        node.until_said("exiting").await?;
+        let lost: Vec<String> = ground.store.keys("alone")?.into_iter().filter(|key| key.contains("/log/")).collect();
+        lost.iter().try_for_each(|key| std::fs::remove_file(ground.store.object(key))).map_err(Failure::of("lose the log"))?;
+        node.refuses(&flags, &["is missing", "put an empty file"]).await?;
+
+        lost.iter().try_for_each(|key| ground.store.write(key, &[]))?;
+        node.start(&flags).await?;
+        node.expect(&[("SET other 1", "OK"), ARCHIVED]).await?;
+        expect_restored(parent, ground, "1").await
+    })
+}
+
+#[test]
+fn a_folder_goes_on_once_the_owner_of_an_abandoned_restore_is_deleted() -> Result<(), Failure> {
+    play_archived("a_folder_goes_on_once_the_owner_of_an_abandoned_restore_is_deleted", Options::one_node(1), async |scene, ground| {
+        let (flags, parent) = (bucket(ground, "--path alone"), scene.cluster.folder());
+        let mut node = Site::new(parent, "node")?;
+        node.start(&flags).await?;
+        node.expect(&[("INCR count", "1"), ARCHIVED]).await?;
+        let owner = Owner::decode(&ground.store.read("alone/OWNER")?).map_err(Failure::of("decode OWNER"))?;
+        ground.store.write("alone/OWNER", &Owner { incarnation: IncarnationId(99), ..owner }.encode())?;
+        node.until_fenced("taken the archive's path over").await?;
+        node.refuses(&flags, &["delete alone/OWNER"]).await?;
+
+        std::fs::remove_file(ground.store.object("alone/OWNER")).map_err(Failure::of("delete OWNER"))?;
+        node.start(&flags).await?;
+        node.expect(&[ARCHIVED, ("INCR count", "2"), ARCHIVED]).await?;
+        expect_restored(parent, ground, "2").await
     })
 }

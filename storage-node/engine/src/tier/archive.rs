@@ -14,6 +14,7 @@
 //! - An object counts only if both still hold after it was stored. So whoever replaces this process finds it ([`super::audit`]).
 //! - Nothing of a shard is uploaded before its log was compared with where the archive ends ([`ArchiveEvent::Compared`]): a volume that was rolled
 //!   back would add a second history. Where one is found, the archive halts for good.
+//! - Nor before the bucket was found to hold the log that it continues ([`ArchiveEvent::Anchor`]).
 //! - What waits is uploaded after the flush interval or at 4 MiB. What an earlier leader left has waited already, and is uploaded at once.
 //! - Nothing new, no PUT. The leader of shard 0 writes BEAT every 30 s ([`ArchiveEvent::LeadsBeat`]), and every process once at its start.
 //! - Memory is bounded: what does not fit into the buffer is counted, and read from the log again when there is room
@@ -29,6 +30,7 @@
 //! Not done here, and why: the archived position of followers. It travels as a hint ([`ArchiveEvent::Hint`]), and it is the host that keeps
 //! each log up to it.
 
+mod anchors;
 mod fence;
 mod guard;
 mod lane;
@@ -49,6 +51,7 @@ use super::{
     log_object::LogPlace,
 };
 use crate::objects::ObjectError;
+use anchors::Anchors;
 use guard::{Guard, Probe};
 use lane::{Lane, Taken};
 use std::collections::BTreeMap;
@@ -116,6 +119,13 @@ pub enum ArchiveEvent {
         committed: u64,
         /// How many bytes lie between, roughly.
         bytes: u64,
+    },
+    /// The position of the last [`ArchiveEvent::Lead`] or the next [`ArchiveEvent::Hint`] holds only in a bucket that has this object.
+    Anchor {
+        /// The shard.
+        shard: ShardId,
+        /// What [`Archive::last_object`] was when a leader reached that position.
+        object: LogPlace,
     },
     /// This node no longer leads the shard. What is on its way goes on.
     Follow {
@@ -269,6 +279,7 @@ enum Ask {
     ReadBack(u64),
     Probe(Probe),
     Registration,
+    Anchor(LogPlace),
     Beat,
 }
 
@@ -281,6 +292,7 @@ pub struct Archive {
     lanes: BTreeMap<ShardId, Lane>,
     uploads: Uploads,
     guard: Guard,
+    anchors: Anchors,
     calls: Calls<Ask>,
     pressure: Pressure,
     problem: Option<Problem>,
@@ -302,6 +314,7 @@ impl Archive {
             lanes: BTreeMap::new(),
             uploads: Uploads::default(),
             guard: Guard::default(),
+            anchors: Anchors::default(),
             calls: Calls::default(),
             pressure: Pressure::Normal,
             problem: None,
@@ -343,6 +356,7 @@ impl Archive {
                 self.lanes.insert(shard, Lane::added(fork_epoch, after, committed, bytes));
                 effects.push(ArchiveEffect::NeedCheckpoint { shard, above: after.index });
             }
+            ArchiveEvent::Anchor { shard, object } => self.lanes.get_mut(&shard).into_iter().for_each(|lane| lane.anchor = Some(object)),
             ArchiveEvent::Follow { shard } => drop(self.lanes.remove(&shard)),
             ArchiveEvent::Committed { shard, entries } => {
                 let room = limits::ARCHIVE_BUFFER_BYTES_MAX.saturating_sub(self.buffered_bytes());
@@ -387,34 +401,59 @@ impl Archive {
     fn answered(&mut self, now_ms: u64, id: CallId, answered: Answered, effects: &mut Vec<ArchiveEffect>) {
         let Some(ask) = self.calls.end(id) else { return };
         let is_failure = answered.as_ref().is_err_and(|error| !error.is_not_found());
+        let known_stand_in = self.guard.stand_in;
         match ask {
             Ask::Put(seq) => self.write_error = self.uploads.put(now_ms, seq, self.guard.begin_check(now_ms), answered).err(),
             Ask::ReadBack(seq) => self.write_error = self.uploads.read_back(now_ms, seq, answered).err(),
             Ask::Beat => self.write_error = self.guard.beat_written(now_ms, answered).err(),
             Ask::Probe(probe) => self.guard.probed(now_ms, &self.settings, probe, answered),
             Ask::Registration => self.guard.registration.answered(now_ms, &self.settings, answered),
+            Ask::Anchor(anchor) => self.anchors.answered(now_ms, &self.settings, &self.guard, anchor, answered),
         }
+        if self.guard.stand_in.is_some() && self.guard.stand_in != known_stand_in {
+            // The lost object may have held log of any shard that this node leads.
+            for (shard, lane) in &mut self.lanes {
+                lane.anchor = lane.anchor.or(self.guard.stand_in);
+                effects.push(ArchiveEffect::NeedCheckpoint { shard: *shard, above: lane.start_anew() });
+            }
+        }
+        self.track_anchors(effects);
         let (since_ms, attempts) =
             self.problem.as_ref().map_or((now_ms, 1), |known| (known.since_ms, known.attempts + u64::from(is_failure)));
-        let error = self.guard.refusal().or(self.guard.error()).or(self.write_error.as_ref());
+        let error = self.guard.refusal().or(self.guard.error()).or(self.anchors.error(&self.guard)).or(self.write_error.as_ref());
         self.problem = error.map(|error| Problem { error: error.clone(), since_ms, attempts });
-        for run in self.uploads.take_confirmed(self.guard.passed()) {
+        for run in self.uploads.take_confirmed(self.guard.passed().min(self.anchors.passed())) {
             let ArchiveSettings { incarnation, life, .. } = self.settings;
             self.guard.last_object = Some(LogPlace { incarnation, life, seq: self.uploads.confirmed() - 1 });
-            let lane = self.lanes.get_mut(&run.shard).filter(|lane| lane.fork_epoch == run.fork_epoch);
-            if let Some(position) = lane.and_then(|lane| lane.confirm(&run)) {
+            let Some(lane) = self.lanes.get_mut(&run.shard).filter(|lane| lane.fork_epoch == run.fork_epoch) else { continue };
+            if self.anchors.admits(lane.anchor) {
+                lane.anchor = None;
+            }
+            if let Some(position) = lane.confirm(&run) {
                 effects.push(ArchiveEffect::Archived { shard: run.shard, fork_epoch: run.fork_epoch, position });
             }
         }
     }
 
+    /// Has the anchors of all lanes looked for. A lane whose anchor is lost starts anew.
+    fn track_anchors(&mut self, effects: &mut Vec<ArchiveEffect>) {
+        for (shard, lane) in &mut self.lanes {
+            if lane.anchor.take_if(|anchor| self.anchors.is_lost(*anchor)).is_some() && !lane.awaits_first_checkpoint() {
+                effects.push(ArchiveEffect::NeedCheckpoint { shard: *shard, above: lane.start_anew() });
+            }
+        }
+        self.anchors.track(self.lanes.values().filter_map(|lane| lane.anchor).chain(self.guard.stand_in).collect());
+    }
+
     /// Does what has become possible or due.
     fn advance(&mut self, now_ms: u64, effects: &mut Vec<ArchiveEffect>) {
+        self.track_anchors(effects);
         self.refill(effects);
         self.keep_bound(effects);
         self.flush(now_ms);
         if self.registered {
             let mut requests = self.guard.requests(now_ms, &self.settings, self.uploads.has_unsent(now_ms));
+            requests.extend(self.anchors.requests(now_ms, &self.settings, &self.guard));
             requests.extend(self.uploads.requests(now_ms, self.guard.has_written && self.guard.is_fresh(now_ms)));
             requests.into_iter().for_each(|(ask, request)| self.call(ask, request, effects));
         }
@@ -468,14 +507,16 @@ impl Archive {
 
     /// Makes log objects of what waits, when it is enough or has waited long enough.
     fn flush(&mut self, now_ms: u64) {
+        let anchors = &self.anchors;
+        let may_upload = |lane: &Lane| lane.is_compared && anchors.admits(lane.anchor);
         loop {
-            let waiting = self.lanes.values().filter(|lane| lane.is_compared).map(Lane::buffered_bytes).sum::<u64>();
+            let waiting = self.lanes.values().filter(|lane| may_upload(lane)).map(Lane::buffered_bytes).sum::<u64>();
             if waiting == 0 {
                 self.waiting_since_ms = None;
                 return;
             }
             let since_ms = *self.waiting_since_ms.get_or_insert(now_ms);
-            let is_enough = waiting >= limits::LOG_OBJECT_BYTES || self.lanes.values().any(|lane| lane.is_compared && lane.holds_urgent());
+            let is_enough = waiting >= limits::LOG_OBJECT_BYTES || self.lanes.values().any(|lane| may_upload(lane) && lane.holds_urgent());
             let due = is_enough || now_ms.saturating_sub(since_ms) >= self.settings.flush_interval_ms;
             // Entries get a seq only when they can be sent: what is bound to one can no longer be dropped.
             if !due || !self.may_write() || self.uploads.len() >= limits::LOG_UPLOADS_MAX {
@@ -484,7 +525,7 @@ impl Archive {
             let mut room = limits::LOG_OBJECT_BYTES;
             let mut runs: Vec<Taken> = Vec::new();
             let (before, from): (Vec<_>, Vec<_>) = self.lanes.iter_mut().partition(|(shard, _)| **shard < self.turn);
-            for (shard, lane) in from.into_iter().chain(before).filter(|(_, lane)| lane.is_compared) {
+            for (shard, lane) in from.into_iter().chain(before).filter(|(_, lane)| may_upload(lane)) {
                 self.turn = *shard;
                 if room == 0 {
                     break;
@@ -519,6 +560,11 @@ impl Archive {
     /// Why writes must be refused, by what this process has read itself.
     pub fn fence(&self) -> Option<Fence> {
         self.guard.fence()
+    }
+
+    /// Whether a restore would miss something below the archived positions: the bucket lacks an object, or a shard its first checkpoint.
+    pub fn is_incomplete(&self) -> bool {
+        self.problem.as_ref().is_some_and(|problem| problem.error.is_not_found()) || self.lanes.values().any(Lane::awaits_first_checkpoint)
     }
 
     /// The last log object that this store has uploaded.

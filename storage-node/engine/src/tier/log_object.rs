@@ -24,6 +24,9 @@ pub const VERSION: u8 = 1;
 /// The length of the tail in bytes.
 pub const TAIL_BYTES: usize = 16;
 
+/// The size of an object without runs.
+pub(crate) const EMPTY_BYTES: u64 = (HEAD.len() + FOOTER_HEAD_BYTES + TAIL_BYTES) as u64;
+
 const HEAD: &[u8; 8] = b"STRATALG";
 const MAGIC: &[u8; 7] = b"STRATAL";
 const FOOTER_HEAD_BYTES: usize = 44;
@@ -78,6 +81,19 @@ pub struct LogPlace {
     pub life: LifeId,
     /// Its number in that life, from 0.
     pub seq: u64,
+}
+
+impl LogPlace {
+    /// Its three numbers, as peers and the Raft log get them.
+    pub fn to_bytes(self) -> Bytes {
+        [self.incarnation.0, self.life.0, self.seq].into_iter().flat_map(u64::to_be_bytes).collect()
+    }
+
+    /// Reads what [`LogPlace::to_bytes`] wrote.
+    pub fn from_bytes(mut bytes: Bytes) -> Option<LogPlace> {
+        let is_whole = bytes.len() == 3 * size_of::<u64>();
+        is_whole.then(|| LogPlace { incarnation: IncarnationId(bytes.get_u64()), life: LifeId(bytes.get_u64()), seq: bytes.get_u64() })
+    }
 }
 
 /// What an object says of itself at its end.

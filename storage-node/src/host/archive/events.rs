@@ -48,13 +48,14 @@ impl Archiver {
 
     pub(crate) fn on_feed<T>(&mut self, cx: &mut ArchiveContext<'_, T>, feed: Feed) {
         match feed {
-            Feed::Lead(replica) => self.tell(replica.lead_event(&self.state)),
+            Feed::Lead(replica) => self.tell_lead(&replica),
             Feed::Committed { shard, entries } => self.tell(ArchiveEvent::Committed { shard, entries }),
             Feed::Closed { shard, term, hlc, pending_bytes, ends_version } => {
                 self.tell(ArchiveEvent::Closed { shard, hlc, pending_bytes });
                 self.compare_with_archive(cx, shard, term, ends_version);
             }
-            Feed::Hint { shard, archived } => {
+            Feed::Hint { shard, archived, anchor } => {
+                anchor.into_iter().for_each(|object| self.tell(ArchiveEvent::Anchor { shard, object }));
                 let fork_epoch = cx.shards.status(shard).map_or(0, |replica| replica.fork_epoch());
                 self.tell(ArchiveEvent::Hint { shard, fork_epoch, archived });
             }

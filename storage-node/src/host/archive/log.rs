@@ -3,7 +3,11 @@
 pub(super) mod recovery;
 
 use super::{Archiver, context::ArchiveContext, object_calls::Requester};
-use crate::{agreement::LogEntry, host::mail::message::Task, limits};
+use crate::{
+    agreement::LogEntry,
+    host::{mail::message::Task, shard::ReplicaStatus},
+    limits,
+};
 use strata_base::{Hlc, ShardId};
 use strata_engine::tier::{
     Entry,
@@ -20,10 +24,18 @@ pub(super) struct LogWanted {
 }
 
 impl Archiver {
+    /// This node leads a shard from now on.
+    pub(super) fn tell_lead(&mut self, replica: &ReplicaStatus) {
+        self.tell(replica.lead_event(&self.state));
+        replica.anchor.into_iter().for_each(|object| self.tell(ArchiveEvent::Anchor { shard: replica.shard, object }));
+    }
+
     pub(super) fn step_archive<T>(&mut self, cx: &mut ArchiveContext<'_, T>, event: ArchiveEvent) {
         let now_ms = cx.env.now_ms;
         let Some(open) = self.open() else { return };
-        for effect in open.archive.step(now_ms, event) {
+        let effects = open.archive.step(now_ms, event);
+        let anchor = open.archive.last_object();
+        for effect in effects {
             match effect {
                 ArchiveEffect::Call(call) => self.call(cx, Requester::Archive, call),
                 ArchiveEffect::ReadLog { shard, from, to, bytes_max } => {
@@ -31,7 +43,7 @@ impl Archiver {
                         open.wanted.push(LogWanted { shard, from, to, bytes_max });
                     }
                 }
-                ArchiveEffect::Archived { shard, position, .. } => cx.give(shard, Task::Archived(position)),
+                ArchiveEffect::Archived { shard, position, .. } => cx.give(shard, Task::Archived(position, anchor)),
                 ArchiveEffect::NeedCheckpoint { shard, above } => self.force_checkpoint(shard, above),
                 ArchiveEffect::Released { shard, index } => cx.give(shard, Task::Released(index)),
                 ArchiveEffect::Pressure(pressure) => {
@@ -61,6 +73,9 @@ impl Archiver {
             // The status may be ahead of the mail. Entries that are archived already would get the HLC of the last such entry.
             if wanted.from <= replica.archived.index {
                 let hint = ArchiveEvent::Hint { shard: wanted.shard, fork_epoch: replica.fork_epoch(), archived: replica.archived };
+                if let Some(object) = replica.anchor {
+                    self.step_archive(cx, ArchiveEvent::Anchor { shard: wanted.shard, object });
+                }
                 self.step_archive(cx, hint);
                 continue;
             }

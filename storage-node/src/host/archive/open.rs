@@ -4,6 +4,7 @@ use super::{
     Archiver, checkpoint::Checkpoints, context::ArchiveContext, log::LogWanted, publish::Publication, retention::Retaining,
     rollback_check::Ends,
 };
+use crate::host::{Effect, HostEvent};
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::{
     ShardId,
@@ -30,6 +31,8 @@ pub(crate) struct Open {
     pub(super) told_fence: Option<Fence>,
     /// Likewise, the fence of the store's previous process.
     pub(super) remembered_fence: Option<Fence>,
+    /// The fence that the log and INFO show.
+    logged_fence: Option<Fence>,
     /// Where the archive ended before new lives were registered; none while nobody has told.
     pub(super) ends: Option<Ends>,
     pub(super) wanted: Vec<LogWanted>,
@@ -109,23 +112,29 @@ impl Archiver {
                     is_registered: false,
                     told_fence: None,
                     remembered_fence: self.state.memory.fence,
+                    logged_fence: None,
                     ends: None,
                     wanted: Vec::new(),
                     read_to: BTreeMap::new(),
                 });
-                cx.shards.statuses().filter(|replica| replica.is_serving()).for_each(|replica| self.tell(replica.lead_event(&self.state)));
+                cx.shards.statuses().filter(|replica| replica.is_serving()).for_each(|replica| self.tell_lead(replica));
             }
         }
     }
 
-    /// Tells the shard loops and control at once of a new fence, or a new last upload.
+    /// Tells the shard loops and control at once of a new fence, a new last upload, or an incomplete bucket.
     pub(super) fn update_memory<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
         let Some(open) = &mut self.open else { return };
         // It outlasts the leadership of this node.
         open.told_fence = open.publication.fence.or(open.told_fence);
         let fence = open.own_fence().or(self.state.is_behind().then_some(Fence::Superseded)).or(open.told_fence).or(open.remembered_fence);
         let memory = ArchiveMemory { last_object: open.archive.last_object(), fence };
-        if std::mem::replace(&mut self.state.memory, memory) != memory {
+        if std::mem::replace(&mut open.logged_fence, fence) != fence {
+            cx.env.effects.push(Effect::Log(HostEvent::FenceChanged(fence)));
+        }
+        let news = (memory, open.archive.is_incomplete());
+        if (self.state.memory, self.state.is_incomplete) != news {
+            (self.state.memory, self.state.is_incomplete) = news;
             cx.env.post.announce_state();
         }
     }

@@ -124,12 +124,6 @@ impl Archiver {
             Some(true) => {
                 self.compared.insert(shard, version);
                 self.inbox.extend(open.is_registered.then_some(ArchiveEvent::Compared { shard }));
-                // An earlier process has archived writes that are later than all in the bucket, so this may be an incomplete copy of it.
-                let (archived, bucket_ms) = (replica.archived, last_write_ms(ends.entries.values()));
-                let is_missing = bucket_ms > 0 && (bucket_ms + 1..cx.env.started.wall_ms).contains(&archived.hlc.millis());
-                if is_missing && replica.checkpoint_document().is_none_or(|last| last.at.hlc < archived.hlc) {
-                    self.force_checkpoint(shard, archived.index);
-                }
             }
             Some(false) => {
                 let until_ms = last_write_ms(ends.entries.values());

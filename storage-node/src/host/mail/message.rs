@@ -14,7 +14,7 @@ use std::sync::Arc;
 use strata_base::{Epoch, Hlc, PeerId, ShardId, StoreId};
 use strata_engine::{
     tablet::Tablet,
-    tier::{Answered, Call, Entry, archive::Position, documents::ClusterDocument},
+    tier::{Answered, Call, Entry, archive::Position, documents::ClusterDocument, log_object::LogPlace},
 };
 use strata_kv::record::Stub;
 use strata_node_api::{Answer, ArchiveClaim, MemberChange, OrderKind, ShardOrigin, Table, TableShard};
@@ -86,8 +86,8 @@ pub(crate) enum Task {
     Led(Led),
     /// The old entries of the replica keep files of the log alive.
     FreeLog,
-    /// The shard is archived this far.
-    Archived(Position),
+    /// The shard is archived this far, by this log object.
+    Archived(Position, Option<LogPlace>),
     /// The archive has given up the log up to this index, by policy.
     Released(u64),
     /// The answer to [`Feed::FetchFrame`].
@@ -131,7 +131,7 @@ pub(crate) enum Feed {
     /// A promise that a quorum has confirmed in `term`, and the version of the archive's end that was known before that.
     Closed { shard: ShardId, term: u64, hlc: Hlc, pending_bytes: u64, ends_version: u64 },
     /// Another member says how far the shard is archived.
-    Hint { shard: ShardId, archived: Position },
+    Hint { shard: ShardId, archived: Position, anchor: Option<LogPlace> },
     /// The replica leads no more.
     Follow(ShardId),
     /// In place of `Committed`, from a mailbox that has overflowed: the archiver reads these entries from the Raft log.

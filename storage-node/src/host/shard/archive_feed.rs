@@ -19,7 +19,7 @@ use strata_base::{
     Hlc, ShardId,
     planted::{Mistake, planted},
 };
-use strata_engine::tier::{Entry, archive::Position};
+use strata_engine::tier::{Entry, archive::Position, log_object::LogPlace};
 use strata_raft_group::{Committed, Payload};
 
 /// A promise to the archive that waits for its confirmation.
@@ -43,6 +43,8 @@ pub(crate) struct Closing {
 pub(super) struct ArchiveProgress {
     /// Up to where the shard is known to be archived.
     archived: Position,
+    /// The log object by which it got there. The next leader looks for it in its own bucket.
+    pub(super) anchor: Option<LogPlace>,
     /// Up to where the log need not be kept for the archive, by policy.
     released: u64,
     closing: Option<Closing>,
@@ -118,19 +120,20 @@ pub(super) fn advance_step<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_,
 
 impl<T> ShardTurn<'_, T> {
     /// The shard is archived this far: its log may be cut, and the other members shall know.
-    pub(crate) fn note_archived(&mut self, shard: ShardId, position: Position) {
+    pub(crate) fn note_archived(&mut self, shard: ShardId, position: Position, anchor: Option<LogPlace>) {
         let Some(replica) = self.replicas.get_mut(&shard).filter(|replica| replica.archive.archived.index <= position.index) else {
             return;
         };
         if !is_archived_at_all(replica.archive.archived) && position.index != replica.archive.archived.index {
             replica.raft.outdate_record();
         }
-        replica.archive.archived = position;
+        let anchor = anchor.or(replica.archive.anchor);
+        (replica.archive.archived, replica.archive.anchor) = (position, anchor);
         let own = self.cx.node.identity.store;
         let members = replica.descriptor.iter().flat_map(|descriptor| &descriptor.stores).map(|(_, store)| *store);
         let others: Vec<_> = members.filter(|store| *store != own).collect();
         for store in others {
-            self.cx.env.queue_message(store, PeerMessage::Archived { shard, index: position.index, hlc: position.hlc });
+            self.cx.env.queue_message(store, PeerMessage::Archived { shard, index: position.index, hlc: position.hlc, anchor });
         }
     }
 
@@ -138,22 +141,20 @@ impl<T> ShardTurn<'_, T> {
     pub(crate) fn repeat_archived(&mut self) {
         let led = self.replicas.values().filter(|replica| replica.is_serving() && replica.archive.archived.index > 0);
         let known: Vec<(ShardId, Position)> = led.map(|replica| (replica.shard, replica.archive.archived)).collect();
-        known.into_iter().for_each(|(shard, position)| self.note_archived(shard, position));
+        known.into_iter().for_each(|(shard, position)| self.note_archived(shard, position, None));
     }
 
     /// The leader says how far its shard is archived.
-    pub(crate) fn on_archived(&mut self, shard: ShardId, position: Position) {
-        let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        if position.index > replica.archive.archived.index {
-            // A log that a snapshot began: while its record says less than where it begins, a leader that starts from there finds a gap that is none. The
-            // next batch writes it anew.
-            if replica.archive.archived.index < replica.group.truncated().0 || !is_archived_at_all(replica.archive.archived) {
-                replica.raft.outdate_record();
-            }
-            replica.archive.archived = position;
+    pub(crate) fn on_archived(&mut self, shard: ShardId, position: Position, anchor: Option<LogPlace>) {
+        let Some(replica) = self.replicas.get_mut(&shard).filter(|replica| replica.archive.archived.index < position.index) else { return };
+        // A log that a snapshot began: while its record says less than where it begins, a leader that starts from there finds a gap that is none. The
+        // next batch writes it anew.
+        if replica.archive.archived.index < replica.group.truncated().0 || !is_archived_at_all(replica.archive.archived) {
+            replica.raft.outdate_record();
         }
+        (replica.archive.archived, replica.archive.anchor) = (position, anchor.or(replica.archive.anchor));
         if replica.is_serving() {
-            self.cx.feed(Feed::Hint { shard, archived: position });
+            self.cx.feed(Feed::Hint { shard, archived: position, anchor });
         }
     }
 

@@ -23,12 +23,14 @@ use crate::{
     descriptor::{Applied, Descriptor, LastSplit, ReplicaRecord},
     host::{Led, NotDone, node_state::NodeState},
 };
+use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::{
     ShardId, SlotRange,
     planted::{Mistake, planted},
 };
 use strata_engine::{
+    log::LogState,
     tablet::{Attachment, Tablet},
     tier::archive::Position,
 };
@@ -129,6 +131,7 @@ impl<T> Replica<T> {
             last_write: self.last_write,
             agreed: self.agreed.clone(),
             archived: self.archive.archived(),
+            anchor: self.archive.anchor,
             closed: self.archive.closed(),
             lead: self.lead,
             is_unknown_to_archive: self.is_unknown_to_archive(cx.node),
@@ -142,6 +145,12 @@ impl<T> Replica<T> {
         let Position { index: archived_index, hlc: archived_hlc } = self.archive.archived();
         let (peer, generation) = (self.group.peer(), self.generation);
         ReplicaRecord::Here { peer, generation, truncated_index, truncated_term, archived_index, archived_hlc }
+    }
+
+    /// The record, with the anchor of its archived position.
+    pub(super) fn records(&self) -> Vec<(LogState, Bytes)> {
+        let anchor = self.archive.anchor.map(|anchor| (LogState::Anchor, anchor.to_bytes()));
+        [(LogState::Replica, self.record().encode())].into_iter().chain(anchor).collect()
     }
 
     /// The files that its tablet lacks; none if it is complete.

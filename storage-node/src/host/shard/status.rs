@@ -21,6 +21,7 @@ use strata_engine::{
     tier::{
         archive::Position,
         documents::{CheckpointDocument, Document},
+        log_object::LogPlace,
     },
 };
 use strata_node_api::{Catalog, Recovery, SplitWork};
@@ -105,6 +106,8 @@ pub(crate) struct ReplicaStatus {
     /// The documents that the shard agreed on last.
     pub(crate) agreed: BTreeMap<AgreementKind, Agreed>,
     pub(crate) archived: Position,
+    /// The log object by which the shard reached that position.
+    pub(crate) anchor: Option<LogPlace>,
     /// The last promise to the archive that was confirmed in this term.
     pub(crate) closed: Hlc,
     pub(super) lead: Lead,

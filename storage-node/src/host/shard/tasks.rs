@@ -84,7 +84,7 @@ impl<T> ShardTurn<'_, T> {
             Task::Removed(epoch, term) => self.notice_removal(shard, epoch, term),
             Task::Led(led) => self.replicas.get_mut(&shard).into_iter().for_each(|replica| hear_led(replica, led)),
             Task::FreeLog => self.free_log(shard),
-            Task::Archived(position) => self.note_archived(shard, position),
+            Task::Archived(position, anchor) => self.note_archived(shard, position, anchor),
             Task::Released(index) => self.replicas.get_mut(&shard).into_iter().for_each(|replica| replica.archive.release(index)),
             Task::Thawed(stub, answered) => self.on_thawed(shard, stub, &answered),
         }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId};
 use strata_engine::{
     log::sync_history::SyncPoint,
-    tier::{Cut, archive::Fence, layout::LifeId, retention::Horizon},
+    tier::{Cut, archive::Fence, layout::LifeId, log_object::LogPlace, retention::Horizon},
 };
 use strata_kv::{ErrorReply, Reply, RequestId, pubsub::Publication, reply_codec};
 use strata_node_api::SplitPoint;
@@ -52,7 +52,7 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
         PeerMessage::Committed { round, led } => {
             Kind::Committed(proto::Committed { round, led: led.into_iter().map(led_to_wire).collect() })
         }
-        PeerMessage::Archived { shard, index, hlc } => Kind::Archived(proto::Archived { shard: shard.0, index, hlc: hlc.as_u64() }),
+        PeerMessage::Archived { shard, index, hlc, anchor } => Kind::Archived(archived_to_wire(shard, index, hlc, anchor)),
         PeerMessage::ArchiveEnds { ends } => {
             Kind::ArchiveEnds(proto::ArchiveEnds { ends: ends.into_iter().map(|(shard, end)| end_to_wire(shard, end)).collect() })
         }
@@ -122,8 +122,8 @@ pub fn from_wire(message: proto::Message) -> Option<PeerMessage> {
         Kind::Committed(told) => PeerMessage::Committed { round: told.round, led: told.led.into_iter().map(led_from_wire).collect() },
         Kind::Confirm(asked) => PeerMessage::Confirm { round: asked.round, leads: leads_from_wire(asked) },
         Kind::Confirmed(answer) => PeerMessage::Confirmed { round: answer.round, leads: leads_from_wire(answer) },
-        Kind::Archived(archived) => {
-            PeerMessage::Archived { shard: ShardId(archived.shard), index: archived.index, hlc: Hlc::from_u64(archived.hlc) }
+        Kind::Archived(proto::Archived { shard, index, hlc, anchor }) => {
+            PeerMessage::Archived { shard: ShardId(shard), index, hlc: Hlc::from_u64(hlc), anchor: LogPlace::from_bytes(anchor) }
         }
         Kind::ArchiveEnds(told) => PeerMessage::ArchiveEnds { ends: told.ends.into_iter().map(end_from_wire).collect() },
         Kind::Fenced(proto::Fenced { is_taken_over })
@@ -223,6 +223,10 @@ fn led_to_wire(led: Led) -> proto::Led {
 
 fn led_from_wire(led: proto::Led) -> Led {
     Led { shard: ShardId(led.shard), term: led.term, committed: led.committed }
+}
+
+fn archived_to_wire(shard: ShardId, index: u64, hlc: Hlc, anchor: Option<LogPlace>) -> proto::Archived {
+    proto::Archived { shard: shard.0, index, hlc: hlc.as_u64(), anchor: anchor.map(LogPlace::to_bytes).unwrap_or_default() }
 }
 
 fn end_to_wire(shard: ShardId, end: Cut) -> proto::ArchiveEnd {

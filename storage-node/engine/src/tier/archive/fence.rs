@@ -43,6 +43,6 @@ pub fn archive_missing(place: &Place, layout: &Layout) -> ObjectError {
 
 /// The same, with the log object by which that was noticed.
 pub(crate) fn object_missing(place: &Place, layout: &Layout, key: &str) -> ObjectError {
-    let remedy = "If this log object is lost for good, put any small file under its key, and then make a backup";
+    let remedy = "If only log objects are lost, and for good, put an empty file under the key of each, and then make a backup";
     ObjectError::new(ErrorClass::NotFound, format!("{key} is missing, so {}. {remedy}", archive_missing(place, layout).message))
 }

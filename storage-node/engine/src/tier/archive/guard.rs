@@ -15,7 +15,7 @@ use crate::{
         documents::{Beat, Document, Owner},
         layout::Name,
         limits::{BEAT_PERIOD_MS, CHECK_FRESH_MS, CHECK_PERIOD_MS},
-        log_object::LogPlace,
+        log_object::{EMPTY_BYTES, LogPlace},
     },
 };
 use strata_base::planted::{Mistake, planted};
@@ -59,9 +59,11 @@ pub(super) struct Guard {
     pub(super) registration: Registration,
     /// The last log object that this store has uploaded, in this process or an earlier one.
     pub(super) last_object: Option<LogPlace>,
+    /// That object, if a [stand-in](super::anchors) was found in its place.
+    pub(super) stand_in: Option<LogPlace>,
     probes: [ProbeState; PROBES.len()],
     /// The number of the latest check, from 1 on.
-    begun: u64,
+    pub(super) begun: u64,
     begun_ms: Option<u64>,
     /// The first check after the process was last frozen.
     after_freeze: u64,
@@ -217,7 +219,15 @@ impl Guard {
         let is_unchanged = match (probe, found) {
             (Probe::Owner, Some(response)) => return self.judge_owner(settings, key, &response.into_bytes()),
             (Probe::Owner, None) => return Ok(Outcome::Refused(archive_missing(&settings.place, &settings.layout))),
-            (Probe::LastObject, Some(_)) => return Ok(Outcome::Passed),
+            (Probe::LastObject, Some(response)) => {
+                self.stand_in = match (response, settings.layout.parse(key)) {
+                    (Response::Size { size }, Ok(Name::Log(incarnation, life, seq))) if size <= EMPTY_BYTES => {
+                        Some(LogPlace { incarnation, life, seq })
+                    }
+                    _ => None,
+                };
+                return Ok(Outcome::Passed);
+            }
             // The answer is about an earlier document or object.
             _ if self.request(settings, probe).is_none_or(|request| request.key() != key) => return Ok(Outcome::AskAgain),
             // The cluster document stood in for a log object.

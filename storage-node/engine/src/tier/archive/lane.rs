@@ -7,7 +7,7 @@
 use super::Position;
 use crate::tier::{
     Entry,
-    log_object::{Run, RunSummary},
+    log_object::{LogPlace, Run, RunSummary},
 };
 use std::collections::VecDeque;
 use strata_base::{Hlc, ShardId};
@@ -26,6 +26,8 @@ pub(super) struct Lane {
     pub(super) fork_epoch: u64,
     /// Whether the shard's log is known to continue the archive.
     pub(super) is_compared: bool,
+    /// The [anchor](super::anchors) of the position that it has inherited, until an upload of its own counts.
+    pub(super) anchor: Option<LogPlace>,
     /// Up to where everything counts.
     pub(super) archived: Position,
     pub(super) gaps: Vec<Gap>,
@@ -68,7 +70,7 @@ struct Broken {
     beyond: Position,
     /// What the gap holds and what is archived behind it, in bytes.
     bytes: u64,
-    /// Whether the gap holds all that the shard had before it was added to the archive.
+    /// Whether the gap holds all of the shard's past: it was added to the archive, or its anchor is lost.
     is_first: bool,
 }
 
@@ -88,6 +90,7 @@ impl Lane {
         Lane {
             fork_epoch,
             is_compared: false,
+            anchor: None,
             archived,
             gaps: Vec::new(),
             closed: archived.hlc,
@@ -107,6 +110,15 @@ impl Lane {
     pub(super) fn added(fork_epoch: u64, after: Position, committed: u64, bytes: u64) -> Lane {
         let broken = Some(Broken { last: after.index, beyond: after, bytes: 0, is_first: true });
         Lane { archived: Position::default(), broken, ..Lane::new(fork_epoch, after, committed, bytes) }
+    }
+
+    /// The bucket has lost log of the shard. Nothing counts before a checkpoint at or above the returned index.
+    pub(super) fn start_anew(&mut self) -> u64 {
+        let archived = std::mem::take(&mut self.archived);
+        let broken = self.broken.get_or_insert(Broken { last: archived.index, beyond: archived, bytes: 0, is_first: true });
+        // What was uploaded behind an earlier gap may be lost, too.
+        (broken.last, broken.is_first) = (broken.beyond.index, true);
+        broken.last
     }
 
     pub(super) fn awaits_first_checkpoint(&self) -> bool {

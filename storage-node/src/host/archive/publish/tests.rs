@@ -221,9 +221,11 @@ fn archiving_resumes_when_a_file_stands_in_for_a_lost_log_object() {
     let mut node = Node::archiving();
     let last = node.host.archiver().0.state.memory.last_object.expect("it has uploaded");
     node.change(Name::Log(INCARNATION, last.life, last.seq), None);
-    assert!(node.problem().contains("put any small file"), "{}", node.problem());
-    node.change(Name::Log(INCARNATION, last.life, last.seq), Some(Bytes::from("lost")));
+    assert!(node.problem().contains("put an empty file"), "{}", node.problem());
+    node.change(Name::Log(INCARNATION, last.life, last.seq), Some(Bytes::new()));
     node.assert_archives();
+    let (archiver, mut cx) = node.host.archiver_mut();
+    assert!(archiver.may_begin(&mut cx, ShardId(1)) && !archiver.state.may_confirm(), "a checkpoint comes first");
 }
 
 #[test]
@@ -233,21 +235,4 @@ fn a_damaged_document_is_uploaded_again_once_it_is_deleted() {
     assert!(node.problem().contains("delete it"), "{}", node.problem());
     node.change(Name::Cluster(INCARNATION, 2), None);
     node.assert_archives();
-}
-
-#[test]
-fn a_bucket_that_ends_before_what_earlier_processes_archived_gets_a_checkpoint() {
-    for (bucket_ms, is_wanted) in [(START_MS + 60_000, false), (START_MS - 1, true)] {
-        let mut node = Node::archiving();
-        // Documents have no time of their own. A stamp stands in for a write, without the checkpoint that it asks for.
-        node.host.archiver_mut().1.propose(ShardId(1), Proposal::Stamp);
-        node.run(5);
-        let (archiver, mut cx) = node.host.archiver_mut();
-        archiver.abandon_checkpoint(&mut cx, ShardId(1));
-        cx.env.started.wall_ms = START_MS + 60_000;
-        archiver.note_ends([(REMOTE, Cut { hlc: Hlc::from_millis(bucket_ms), ..Cut::default() })].into());
-        node.run(5);
-        let (archiver, mut cx) = node.host.archiver_mut();
-        assert_eq!(archiver.may_begin(&mut cx, ShardId(1)), is_wanted);
-    }
 }

@@ -12,7 +12,7 @@ use strata_base::{
     ShardId,
     planted::{Mistake, planted},
 };
-use strata_engine::log::{LogState, ReplicaBatch};
+use strata_engine::log::ReplicaBatch;
 
 impl<T> ShardTurn<'_, T> {
     /// Flushes tablets whose entries keep the log long, and cuts the log behind flushed tablets.
@@ -125,7 +125,7 @@ impl<T> Replica<T> {
         if !self.group.truncate(cut_to) {
             return self.watch_log(cx);
         }
-        let states = vec![(LogState::Replica, self.record().encode())];
+        let states = self.records();
         cx.append(ReplicaBatch { shard: self.shard, cut_before: Some(cut_to + 1), states, ..ReplicaBatch::default() }, false);
     }
 

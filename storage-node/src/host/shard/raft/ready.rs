@@ -81,7 +81,7 @@ impl<T> Replica<T> {
         self.raft.lazy_hard_state = None;
         if !self.raft.is_recorded {
             self.raft.is_recorded = true;
-            batch.states.push((LogState::Replica, self.record().encode()));
+            batch.states.extend(self.records());
         }
         cx.append(batch, (ready.append.must_sync && !planted(Mistake::AppendUnsynced)) || has_install);
         let write = Some(cx.next_write());
@@ -143,7 +143,7 @@ mod tests {
         let (mut host, shard) = host_over(vec![(LogState::Replica, here.encode())]);
         for (archived, is_written_anew) in [(50, true), (150, true), (200, false)] {
             host.first_loop_mut().replicas.get_mut(&shard).expect("it is here").raft.is_recorded = true;
-            host.shards().on_archived(shard, Position { index: archived, hlc: Hlc::from_millis(1) });
+            host.shards().on_archived(shard, Position { index: archived, hlc: Hlc::from_millis(1) }, None);
             assert_eq!(
                 host.first_loop().replicas[&shard].raft.is_recorded,
                 !is_written_anew,

@@ -21,7 +21,7 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 use strata_engine::{
-    log::{LogState, ReplicaBatch},
+    log::ReplicaBatch,
     tablet::{Tablet, TabletFamily},
 };
 use strata_raft_group::{Ready, SnapshotInstall};
@@ -149,7 +149,7 @@ impl<T> Replica<T> {
         self.raft.correspondents.clear();
         self.raft.is_recorded = true;
         cx.env.note(HostEvent::SnapshotInstalled { shard: self.shard, term: applied.term, index: applied.index });
-        let states = vec![(LogState::Replica, self.record().encode())];
+        let states = self.records();
         cx.append(ReplicaBatch { shard: self.shard, states, ..cut }, true);
 
         cx.shared.appends.after_next(Effect::RetainTablet { shard: self.shard, keep: Some(generation), closes });

@@ -43,3 +43,75 @@ fn a_check_takes_four_reads_for_each_upload_or_every_five_seconds() {
     }
     assert_eq!(calls(&mut bench), 20 * (2 + 4));
 }
+
+fn log_key(life: u64, seq: u64) -> String {
+    layout().key(crate::tier::layout::Name::Log(INCARNATION, LifeId(life), seq))
+}
+
+/// Sets the size of a log object of the earlier leader, or deletes it.
+fn set_object(bench: &Bench, seq: u64, size: Option<usize>) {
+    bench.store.bucket().tamper(&log_key(9, seq), |_| size.map(|size| vec![0; size].into()));
+}
+
+fn misses(bench: &Bench, seq: u64) -> bool {
+    bench.archive.is_incomplete() && bench.archive.problem().is_some_and(|problem| problem.error.message.contains(&log_key(9, seq)))
+}
+
+/// A new leader. Process 9 has archived entry 5 by its object 2.
+fn former_follower() -> Bench {
+    let (mut bench, archived) = (Bench::healthy(), Position { index: 5, hlc: Hlc::ZERO });
+    bench.give(ArchiveEvent::Lead { shard: SHARD, fork_epoch: 0, archived, committed: 5, bytes: 0 });
+    bench.give(ArchiveEvent::Anchor { shard: SHARD, object: LogPlace { incarnation: INCARNATION, life: LifeId(9), seq: 2 } });
+    bench
+}
+
+#[test]
+fn a_new_leader_confirms_nothing_while_the_bucket_lacks_its_anchor() {
+    for was_there in [false, true] {
+        let mut bench = former_follower();
+        set_object(&bench, 2, was_there.then_some(500));
+        bench.run(5_500);
+        set_object(&bench, 2, None);
+        bench.commit(SHARD, vec![entry(6, bench.now_ms, "a")]);
+        bench.run(20_000);
+        assert_eq!((bench.shard().archived.index, misses(&bench, 2), bench.puts() > 0), (5, true, was_there));
+        set_object(&bench, 2, Some(500));
+        bench.run(20_000);
+        assert_eq!((bench.shard().archived.index, bench.archive.is_incomplete()), (6, false));
+    }
+}
+
+/// The lane has asked for a checkpoint at this index, and confirms the next entry only with it.
+fn assert_starts_anew(bench: &mut Bench, index: u64) {
+    assert!(bench.seen.contains(&ArchiveEffect::NeedCheckpoint { shard: SHARD, above: index }));
+    assert_eq!((bench.shard().archived.index, bench.archive.is_incomplete(), bench.archive.problem()), (0, true, None));
+    bench.give(ArchiveEvent::Checkpointed { shard: SHARD, at: Cut { index, ..Cut::default() } });
+    bench.run(10_000);
+    assert_eq!((bench.shard().archived.index, bench.archive.is_incomplete()), (index + 1, false));
+}
+
+#[test]
+fn stand_ins_for_all_lost_objects_let_a_new_leader_start_from_a_checkpoint() {
+    let mut bench = former_follower();
+    bench.commit(SHARD, vec![entry(6, 0, "a")]);
+    set_object(&bench, 0, Some(500));
+    set_object(&bench, 2, Some(0));
+    bench.run(20_000);
+    assert!(misses(&bench, 1));
+    set_object(&bench, 1, Some(0));
+    bench.run(20_000);
+    assert_starts_anew(&mut bench, 5);
+}
+
+#[test]
+fn a_stand_in_for_the_own_last_object_becomes_readable_and_takes_a_checkpoint() {
+    let mut bench = Bench::healthy();
+    bench.commit(SHARD, vec![entry(1, 0, "a")]);
+    bench.run(1_500);
+    bench.store.bucket().tamper(&log_key(1, 0), |_| Some("lost".into()));
+    bench.commit(SHARD, vec![entry(2, bench.now_ms, "b")]);
+    bench.run(20_000);
+    let at = LogPlace { incarnation: INCARNATION, life: LifeId(1), seq: 0 };
+    assert!(log_object::decode(&bench.store.bucket().peek(&log_key(1, 0)).expect("it is there"), at).is_ok());
+    assert_starts_anew(&mut bench, 1);
+}
