@@ -12,6 +12,7 @@
 //! - A process is admitted once two documents in a row name the same processes. A rival's late PUT can replace one of them, but the rival then finds
 //!   the other. So a restore knows every log that counts, and so does the rival's next audit.
 //! - A rival that has repeated a PUT can replace both. Then BEAT tells, which each process writes once it is admitted and before it uploads.
+//! - A rival that stops after its first document has admitted nobody. That document may be overwritten, which is no worse than a late PUT.
 
 mod ends;
 
@@ -27,7 +28,7 @@ use super::{
     survey::Source,
 };
 use crate::objects::{ObjectError, Request};
-use futures_util::future::{join, join3};
+use futures_util::future::{join, join_all, join3};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -47,6 +48,8 @@ pub struct Subject {
     pub last_object: Option<LogPlace>,
     /// What the last audit of this leader has found.
     pub ends: Option<LogEnds>,
+    /// A document of [`Verdict::Contested`] that has stood for so long that it counts as absent.
+    pub abandoned: Option<Arc<ClusterDocument>>,
 }
 
 /// The result of an audit.
@@ -56,6 +59,8 @@ pub enum Verdict {
     Current(Finding),
     /// The bucket has a cluster document that the first shard did not agree on, as far as the auditor knows.
     Superseded,
+    /// Likewise, but it is only the first document of a copy of the volumes, which may never write its second one.
+    Contested(Arc<ClusterDocument>),
     /// The bucket lacks something that was uploaded (`NotFound`), or the agreed document is damaged there.
     Unusable(ObjectError),
 }
@@ -110,17 +115,47 @@ async fn audit(source: &Source, subject: &Subject) -> Verdict {
     loop {
         let found = match source.reader.document(&source.at.place, key.clone(), |_: &ClusterDocument| true).await {
             Object::Whole(stored) if stored == *subject.agreed => examine(source, subject, true).await,
-            Object::Whole(_) if !trusts_volumes => return Verdict::Superseded,
+            Object::Whole(_) if !trusts_volumes => return contest(source, subject, number).await,
             Object::Whole(_) | Object::Absent => examine(source, subject, false).await,
             Object::Damaged => Err(ObjectError::damaged(&key, "delete it, and the cluster uploads it again")),
         };
         let was_absent = found.as_ref().is_ok_and(|found| !found.is_uploaded);
         match join(source.has_cluster(number + 1), async { was_absent && source.has_cluster(number).await }).await {
-            (true, _) if !trusts_volumes => return Verdict::Superseded,
+            (true, _) if was_absent && !trusts_volumes => return Verdict::Superseded,
+            (true, _) if !trusts_volumes => return contest(source, subject, number + 1).await,
             (_, true) if !trusts_volumes => {}
             _ => return found.map_or_else(Verdict::Unusable, Verdict::Current),
         }
     }
+}
+
+/// The verdict on a foreign document, which has the number of the agreed one or the next.
+async fn contest(source: &Source, subject: &Subject, number: u64) -> Verdict {
+    let Some(rival) = unfinished_rival(source, &subject.agreed, number).await else { return Verdict::Superseded };
+    if subject.abandoned.as_deref() != Some(&rival) {
+        return Verdict::Contested(Arc::new(rival));
+    }
+    // Nobody is admitted before a document of these volumes has taken its place.
+    let found = examine(source, subject, number > subject.agreed.number).await;
+    found.map_or_else(Verdict::Unusable, |found| Verdict::Current(Finding { is_settled: false, ..found }))
+}
+
+/// The document of this number, if it is the newest, replaces all processes, and has admitted none.
+async fn unfinished_rival(source: &Source, agreed: &ClusterDocument, number: u64) -> Option<ClusterDocument> {
+    let (before, rival) = join(source.cluster(number.checked_sub(1)?), source.cluster(number)).await;
+    let (before, rival) = (before.whole()?, rival.whole()?);
+    let (lives, old_seals) = (rival.life_ids(), before.seals());
+    let replaces_all = lives.is_disjoint(&before.life_ids()) && lives.is_disjoint(&agreed.life_ids());
+    // A second document whose first one was overwritten differs only by its new seals.
+    if !replaces_all || rival.seals().iter().any(|seal| !old_seals.contains(seal)) {
+        return None;
+    }
+    // Older builds upload after one document.
+    let logs = join_all(lives.iter().map(|life| source.footer(*life, rival.first_log(*life))).collect::<Vec<_>>()).await;
+    let has_beat = source.beat().await.is_some_and(|beat| lives.contains(&beat.life));
+    let has_written = has_beat || logs.iter().any(|first| !matches!(first, Object::Absent));
+    let is_newest = !source.has_cluster(number + 1).await;
+    (is_newest && !has_written).then_some(rival)
 }
 
 async fn examine(source: &Source, subject: &Subject, is_uploaded: bool) -> Result<Finding, ObjectError> {

@@ -273,7 +273,8 @@ impl Archiver {
             let (place, path) = (self.settings.place.clone(), self.settings.layout.clone());
             let at = ParentReference { place, path, incarnation: open.first.incarnation };
             let (last_object, ends) = (open.archive.last_object(), publication.audited.as_ref().map(|last| last.finding.ends.clone()));
-            let audit = Box::new(Audit::new(Subject { at, agreed: document.clone(), is_published, last_object, ends }));
+            let abandoned = publication.abandoned(now_ms);
+            let audit = Box::new(Audit::new(Subject { at, agreed: document.clone(), is_published, last_object, ends, abandoned }));
             publication.stage = Stage::Auditing { attempt, document, audit };
         }
         if let Stage::Auditing { attempt, .. } = publication.stage {
@@ -311,14 +312,17 @@ impl Archiver {
         {
             return;
         }
-        let ends_version = if verdict == Verdict::Superseded { self.renew_ends() } else { 0 };
+        let ends_version = if matches!(verdict, Verdict::Superseded | Verdict::Contested(_)) { self.renew_ends() } else { 0 };
         let Some(publication) = self.open().map(|open| &mut open.publication) else { return };
+        if let Verdict::Contested(rival) = &verdict {
+            publication.note_rival(now_ms, rival.clone());
+        }
         match verdict {
             Verdict::Unusable(error) => {
                 (publication.audited, publication.lives) = (None, None);
                 publication.fail(now_ms, error);
             }
-            Verdict::Superseded => {
+            Verdict::Superseded | Verdict::Contested(_) => {
                 (publication.audited, publication.lives, publication.failure) = (None, None, None);
                 (publication.doubt, publication.retry_ms) = (Some(Doubt { number, ends_version }), now_ms + CHECK_PERIOD_MS);
             }
@@ -345,7 +349,8 @@ impl Archiver {
     }
 
     /// The volumes are behind. If this leader has just replaced the processes of another copy, it deletes that document, which has admitted nobody,
-    /// and the other copy goes on. It tries once: a late repetition could delete a document of that copy.
+    /// and the other copy goes on. It tries once: a late repetition could delete a document of that copy. If that fails, the
+    /// other copy overwrites the document once it counts as abandoned.
     pub(super) fn withdraw_document<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
         let (Some(open), Some(Agreed { number, .. })) = (&mut self.open, agreed_document(cx)) else { return };
         let has_replaced = open.publication.uploaded(number).is_some_and(|audited| audited.finding.replaces_all);

@@ -44,7 +44,7 @@ fn publish(world: &World, document: ClusterDocument) -> ClusterDocument {
 }
 
 fn subject(agreed: &ClusterDocument) -> Subject {
-    Subject { at: at(1), agreed: Arc::new(agreed.clone()), is_published: true, last_object: None, ends: None }
+    Subject { at: at(1), agreed: Arc::new(agreed.clone()), is_published: true, last_object: None, ends: None, abandoned: None }
 }
 
 /// The verdict, and the number of requests.
@@ -134,6 +134,27 @@ fn the_heartbeat_names_a_process_whose_documents_were_both_overwritten() {
     let of_rival = (0..2).fold(first, |last, _| publish(&world, registering(&last, 3, &[])));
     let found = finding(verdict(&world, subject(&of_rival)));
     assert_eq!((found.is_settled, found.ends.entries[&SHARD], restored(&world)), (false, cut(0, 2), Ok(vec![1, 2])));
+}
+
+#[test]
+fn only_a_document_that_has_admitted_nobody_can_be_abandoned() {
+    for sign in ["none", "second document", "seal", "heartbeat", "log", "same process"] {
+        let (world, first) = archive(1);
+        let seals = Vec::from_iter((sign == "seal").then_some(Seal { life: LifeId(1), objects: 1 }));
+        let rival = Arc::new(publish(&world, registering(&first, if sign == "same process" { 1 } else { 2 }, &seals)));
+        match sign {
+            "second document" => drop(publish(&world, registering(&rival, 2, &[]))),
+            "heartbeat" => world.put(Name::Beat(INCARNATION), Beat { incarnation: INCARNATION, life: LifeId(2), count: 1 }.encode()),
+            "log" => world.put_log(1, 2, 0, &[(SHARD.0, 0, entries(2, 2))]),
+            _ => {}
+        }
+        let later = verdict(&world, Subject { abandoned: Some(rival.clone()), ..subject(&first) });
+        if sign == "none" {
+            assert_eq!((verdict(&world, subject(&first)), finding(later).is_settled), (Verdict::Contested(rival), false));
+        } else {
+            assert_eq!(later, Verdict::Superseded, "{sign}");
+        }
+    }
 }
 
 #[test]

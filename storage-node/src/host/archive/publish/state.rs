@@ -10,6 +10,7 @@ use strata_engine::{
         audit::{Audit, Finding},
         documents::ClusterDocument,
         layout::LifeId,
+        limits::{BEAT_PERIOD_MS, BEAT_PERIODS_WATCHED},
         ownership::{Sighting, Takeover},
     },
 };
@@ -32,6 +33,8 @@ pub(crate) struct Publication {
     pub(super) leaderless_ms: u64,
     /// The last audit found a foreign document. A later leader may have written it, so it counts only once a quorum has confirmed this one.
     pub(super) doubt: Option<Doubt>,
+    /// That document, if it has admitted nobody, and since when audits have found it.
+    rival: Option<(Arc<ClusterDocument>, u64)>,
     /// Why this leader has the cluster refuse writes.
     pub(crate) fence: Option<Fence>,
     /// The processes that may upload.
@@ -143,10 +146,25 @@ impl Publication {
         self.audited.as_ref().filter(|audited| audited.document.number == number && audited.finding.is_uploaded)
     }
 
+    pub(super) fn note_rival(&mut self, now_ms: u64, document: Arc<ClusterDocument>) {
+        if self.rival.as_ref().is_none_or(|(known, _)| *known != document) {
+            self.rival = Some((document, now_ms));
+        }
+    }
+
+    /// The rival's document, once a copy that runs would have written its next one.
+    pub(super) fn abandoned(&self, now_ms: u64) -> Option<Arc<ClusterDocument>> {
+        let (document, since_ms) = self.rival.as_ref()?;
+        (now_ms.saturating_sub(*since_ms) >= BEAT_PERIOD_MS * BEAT_PERIODS_WATCHED).then(|| document.clone())
+    }
+
     pub(super) fn pass_audit(&mut self, now_ms: u64, document: Arc<ClusterDocument>, finding: Finding) {
         let same_ends = self.audited.as_ref().filter(|last| last.finding.ends.entries == finding.ends.entries);
         let has_same_beat = |last: &&Audited| last.finding.beat.as_ref().zip(finding.beat.as_ref()).is_none_or(|(old, new)| old == new);
         let ends_ms = same_ends.filter(has_same_beat).map_or(now_ms, |last| last.ends_ms);
+        if finding.is_uploaded && finding.is_settled {
+            self.rival = None;
+        }
         // A failure to upload the document stands until it is there.
         if finding.is_uploaded || self.sent != Some(document.number) {
             self.failure = None;

@@ -192,14 +192,37 @@ fn uploads_of_a_peer_that_is_heard_again_hold_no_document_back() {
     node.assert_archives();
 }
 
-#[test]
-fn a_fence_ends_when_the_document_of_a_copy_that_archived_nothing_is_deleted() {
+/// A node that is fenced by these documents of a copy. Number 2 is a late PUT over its own newest one.
+fn fenced_by(numbers: &[u64]) -> Node {
     let mut node = Node::archiving();
-    let foreign = ClusterDocument { number: 3, lives: vec![LifeDocument { life: LifeId(99), store: StoreId(1) }], ..first() };
-    node.change(Name::Cluster(INCARNATION, 3), Some(foreign.encode()));
-    assert!(node.problem().ends_with(&layout().key(Name::Cluster(INCARNATION, 2))), "{}", node.problem());
-    node.change(Name::Cluster(INCARNATION, 3), None);
-    node.assert_archives();
+    for &number in numbers {
+        let foreign = ClusterDocument { number, lives: vec![LifeDocument { life: LifeId(99), store: StoreId(1) }], ..first() };
+        node.change(Name::Cluster(INCARNATION, number), Some(foreign.encode()));
+    }
+    assert!(!node.host.archiver().0.state.may_confirm());
+    node
+}
+
+#[test]
+fn a_fence_ends_by_itself_when_a_copy_has_stopped_after_its_first_document() {
+    for number in [2, 3] {
+        let mut node = fenced_by(&[number]);
+        node.run(90);
+        node.assert_archives();
+        assert!(node.host.archiver().0.state.may_confirm() && !node.document(number).expect("it is there").names(LifeId(99)));
+    }
+}
+
+#[test]
+fn a_fence_ends_when_the_documents_of_a_copy_that_archived_nothing_are_deleted() {
+    for numbers in [[2, 3], [3, 4]] {
+        let mut node = fenced_by(&numbers);
+        node.run(90);
+        assert!(node.problem().ends_with(&layout().key(Name::Cluster(INCARNATION, 2))), "{}", node.problem());
+        numbers.into_iter().for_each(|number| node.bucket.tamper(&layout().key(Name::Cluster(INCARNATION, number)), |_| None));
+        node.run(30);
+        node.assert_archives();
+    }
 }
 
 #[test]

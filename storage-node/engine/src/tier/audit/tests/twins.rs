@@ -1,4 +1,6 @@
 //! Two copies of one node start, write and restart, while the store takes their requests in any order and after any delay.
+//!
+//! `STRATA_SEEDS=10000` plays so many schedules.
 
 use super::*;
 use crate::objects::faulty_draws;
@@ -22,6 +24,10 @@ struct Twin {
     life: u64,
     archive: Archive,
     audit: Option<Audit>,
+    /// Whether it neither audits nor publishes, and has not halted.
+    is_idle: bool,
+    /// The next audit takes this document for abandoned: safety must not depend on how long a leader waits.
+    rival: Option<Arc<ClusterDocument>>,
     outbox: Vec<(Asker, Request)>,
 }
 
@@ -37,7 +43,8 @@ impl Twin {
             local_log_bound_bytes: u64::MAX,
             when_full: WhenFull::RefuseWrites,
         });
-        let mut twin = Twin { audit: Some(Audit::new(subject(&agreed))), agreed, log, archived, life, archive, outbox: Vec::new() };
+        let mut twin = Twin { audit: None, is_idle: true, rival: None, agreed, log, archived, life, archive, outbox: Vec::new() };
+        twin.begin_audit();
         let position = Position { index: archived, ..Position::default() };
         twin.tell(0, ArchiveEvent::Lead { shard: SHARD, fork_epoch: 0, archived: position, committed: archived, bytes: 0 });
         twin
@@ -62,23 +69,32 @@ impl Twin {
         }
     }
 
+    fn begin_audit(&mut self) {
+        (self.audit, self.is_idle) = (Some(Audit::new(Subject { abandoned: self.rival.clone(), ..subject(&self.agreed) })), false);
+    }
+
     fn step_audit(&mut self, now_ms: u64, answer: Option<(CallId, Answered)>) {
         let Some(audit) = &mut self.audit else { return };
         self.outbox.extend(audit.step(now_ms, answer).into_iter().map(|call| (Asker::Audit(call.id), call.request)));
         let Some(verdict) = audit.finished().cloned() else { return };
         self.audit = None;
+        if let Verdict::Contested(rival) = &verdict {
+            self.rival = Some(rival.clone());
+        }
+        self.is_idle = !matches!(verdict, Verdict::Current(_));
         let Verdict::Current(found) = verdict else { return };
         if found.ends.entries.values().any(|end| self.log.get(end.index as usize - 1).is_none_or(|own| own.term != end.term)) {
-            return;
+            return self.tell(now_ms, ArchiveEvent::Halt);
         }
         if !found.is_uploaded {
             self.outbox.push((Asker::Put, Request::put(key(self.agreed.number), self.agreed.encode())));
         } else if found.is_settled && self.agreed.names(LifeId(self.life)) {
+            self.is_idle = true;
             self.tell(now_ms, ArchiveEvent::Registered);
             self.tell(now_ms, ArchiveEvent::Compared { shard: SHARD });
         } else {
             self.agreed = registering(&self.agreed, self.life, &found.seals);
-            self.audit = Some(Audit::new(subject(&self.agreed)));
+            self.begin_audit();
         }
     }
 
@@ -86,13 +102,13 @@ impl Twin {
         match asker {
             Asker::Archive(id) => self.tell(now_ms, ArchiveEvent::Answered { id, answered }),
             Asker::Audit(id) => self.step_audit(now_ms, Some((id, answered))),
-            Asker::Put => self.audit = Some(Audit::new(subject(&self.agreed))),
+            Asker::Put => self.begin_audit(),
         }
     }
 }
 
-/// Plays one schedule, and returns which twins may write at its end.
-fn play(seed: u64) -> Vec<bool> {
+/// Plays one schedule, and returns which twins may write at its end. With `retries`, a fenced twin audits again.
+fn play(seed: u64, retries: bool) -> Vec<bool> {
     let ((world, first), mut draw) = (archive(0), faulty_draws(seed));
     let (mut twins, mut logs) = (vec![Twin::start(first, Vec::new(), 0, 2)], BTreeMap::new());
     let (copied_at, write_period, mut in_flight) = (draw(2) * draw(150), 3 + draw(60), Vec::new());
@@ -111,6 +127,9 @@ fn play(seed: u64) -> Vec<bool> {
                 logs.insert(twin.life, twin.log.clone());
             }
             twin.tell(now_ms, ArchiveEvent::Tick);
+            if retries && turn % 40 == 0 && twin.is_idle && !twin.archive.may_write() {
+                twin.begin_audit();
+            }
             twin.step_audit(now_ms, None);
             for (asker, request) in twin.outbox.drain(..) {
                 let delay = if !is_calm && request.is_write() && draw(4) == 0 { draw(150) } else { draw(2) };
@@ -133,9 +152,14 @@ fn play(seed: u64) -> Vec<bool> {
     twins.iter().map(|twin| twin.archive.may_write()).collect()
 }
 
+#[expect(clippy::disallowed_methods, reason = "whoever runs the test chooses its length")]
+fn seeds() -> u64 {
+    std::env::var("STRATA_SEEDS").map_or(100, |count| count.parse().expect("STRATA_SEEDS is a number"))
+}
+
 #[test]
 fn all_that_either_twin_has_confirmed_can_be_restored_and_at_most_one_goes_on() {
-    let outcomes: BTreeSet<Vec<bool>> = (0..100).chain([3_166]).map(play).collect();
+    let outcomes: BTreeSet<Vec<bool>> = (0..seeds()).chain([3_166]).map(|seed| play(seed, seed % 2 == 1)).collect();
     assert!(!outcomes.contains(&vec![true, true]));
     assert!(outcomes.contains(&vec![true, false]) && outcomes.contains(&vec![false, true]), "either can win: {outcomes:?}");
 }
