@@ -118,7 +118,7 @@ fn former_followers_confirm_nothing_in_an_older_copy_of_the_bucket() -> Result<(
         let mut later = Vec::new();
         for key in ground.store.keys(PATH)?.into_iter().filter(|key| key.contains("/log/") && !copied.contains(key)) {
             let bytes = ground.store.read(&key)?;
-            std::fs::remove_file(ground.store.object(&key)).map_err(Failure::of("remove a log object"))?;
+            ground.store.remove(&key)?;
             later.push((key, bytes));
         }
         ground.proxy.set_mode(Mode::Pass);

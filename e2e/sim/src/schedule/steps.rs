@@ -140,7 +140,7 @@ impl Step {
             if !entries.is_empty() {
                 steps.push(if entries.iter().any(is_change) { Step::AppendChange } else { Step::Append });
             }
-            steps.extend(states.iter().map(|(state, _)| match state {
+            steps.extend(states.iter().filter(|(state, _)| *state != LogState::Anchor).map(|(state, _)| match state {
                 LogState::HardState | LogState::Syncs | LogState::SyncHistory | LogState::Diverged => Step::WriteHardState,
                 LogState::Replica if log.shards().contains(shard) => Step::WriteReplica,
                 LogState::Replica => Step::CreateReplica,

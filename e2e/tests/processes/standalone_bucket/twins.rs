@@ -120,7 +120,7 @@ fn an_empty_file_for_a_lost_log_object_brings_its_writes_back_into_the_archive()
         node.signal(Signal::TERM)?;
         node.until_said("exiting").await?;
         let lost: Vec<String> = ground.store.keys("alone")?.into_iter().filter(|key| key.contains("/log/")).collect();
-        lost.iter().try_for_each(|key| std::fs::remove_file(ground.store.object(key))).map_err(Failure::of("lose the log"))?;
+        lost.iter().try_for_each(|key| ground.store.remove(key))?;
         node.refuses(&flags, &["is missing", "put an empty file"]).await?;
 
         lost.iter().try_for_each(|key| ground.store.write(key, &[]))?;
@@ -142,7 +142,7 @@ fn a_folder_goes_on_once_the_owner_of_an_abandoned_restore_is_deleted() -> Resul
         node.until_fenced("taken the archive's path over").await?;
         node.refuses(&flags, &["delete alone/OWNER"]).await?;
 
-        std::fs::remove_file(ground.store.object("alone/OWNER")).map_err(Failure::of("delete OWNER"))?;
+        ground.store.remove("alone/OWNER")?;
         node.start(&flags).await?;
         node.expect(&[ARCHIVED, ("INCR count", "2"), ARCHIVED]).await?;
         expect_restored(parent, ground, "2").await

@@ -204,3 +204,22 @@ pub(crate) fn archived_entry(committed: &Committed, hlc: Hlc) -> Entry {
     };
     Entry { index: committed.index, term: committed.term, hlc, payload }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{descriptor::ReplicaRecord, host::testing::host_over};
+    use strata_base::{IncarnationId, PeerId};
+    use strata_engine::{log::LogState, tier::layout::LifeId};
+
+    #[test]
+    fn a_follower_keeps_the_anchor_of_its_archived_position_across_a_restart() {
+        let (truncated_index, truncated_term, archived_index, archived_hlc) = Default::default();
+        let here = ReplicaRecord::Here { peer: PeerId(1), generation: 0, truncated_index, truncated_term, archived_index, archived_hlc };
+        let (mut host, shard) = host_over(vec![(LogState::Replica, here.encode())]);
+        let anchor = Some(LogPlace { incarnation: IncarnationId(2), life: LifeId(9), seq: 3 });
+        host.shards().on_archived(shard, Position { index: 40, hlc: Hlc::ZERO }, anchor);
+        let (restarted, _) = host_over(host.first_loop().replicas[&shard].records());
+        assert_eq!(restarted.first_loop().replicas[&shard].archive.anchor, anchor);
+    }
+}
