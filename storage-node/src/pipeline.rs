@@ -2,6 +2,7 @@
 //!
 //! A shard answers reads beside its queue of writes. Between two clients that is right in any order; one client that sends `SET k`, `GET k` must read
 //! what it wrote, and one that sends `GET k`, `SET k` must not. So a connection that writes to a shard reads from it through the queue, too.
+//! Reads beside the queue keep their own order in `shell/runtime/threads/ordered_reads.rs`.
 
 pub mod retry;
 

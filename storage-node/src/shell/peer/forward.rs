@@ -18,6 +18,7 @@ use crate::{
     },
 };
 use bytes::Bytes;
+use futures_util::future::join_all;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use strata_base::{ShardId, StoreId};
 use strata_kv::{
@@ -274,7 +275,7 @@ impl Served {
         Ok(rights)
     }
 
-    /// Gives a batch to the host, in its order. Reads beside the queue have no order, and many of them take long: a task of their own
+    /// Gives a batch to the host, in its order. Many reads beside the queue take long: a task of their own
     /// answers them, so that other clients' commands are not behind them.
     fn submit(&mut self, requests: Vec<ForwardRequest>) {
         let (mut commands, mut reads, room) = (Vec::new(), Vec::new(), ReplyRoom::default());
@@ -317,10 +318,16 @@ impl Served {
 }
 
 async fn read_in_turn(host: HostHandle, reads: Batch) {
+    let mut unanswered: BTreeMap<ShardId, Batch> = BTreeMap::new();
     for read in reads {
-        host.submit(host.read_now(read).into_iter().collect());
+        if let Some(earlier) = unanswered.get_mut(&read.shard) {
+            earlier.push(read);
+        } else if let Some(read) = host.read_now(read) {
+            unanswered.insert(read.shard, vec![read]);
+        }
         tokio::task::yield_now().await;
     }
+    join_all(unanswered.into_values().map(|reads| host.clone().read_in_order(reads))).await;
 }
 
 #[cfg(test)]

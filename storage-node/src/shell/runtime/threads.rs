@@ -4,6 +4,7 @@
 mod effects;
 mod handle;
 mod inboxes;
+mod ordered_reads;
 mod turns;
 
 pub use super::token::Token;

@@ -37,6 +37,11 @@ impl Token {
         Token::new(Client::InBatch(completion), span)
     }
 
+    /// Another token in the same trace, for an attempt whose outcome may not be the last.
+    pub(in crate::shell) fn fork(&self) -> (Token, oneshot::Receiver<Outcome>) {
+        Token::channel(&self.trace.as_ref().map_or_else(Span::none, |trace| trace.parent.clone()))
+    }
+
     fn new(client: Client, span: &Span) -> Token {
         let trace = (!span.is_disabled()).then(|| Box::new(Trace { stage: Span::none(), parent: span.clone() }));
         Token { client, trace }

@@ -94,6 +94,7 @@ impl<T> Replica<T> {
         changes.push(TabletChange::Put(TabletFamily::System, Bytes::from_static(APPLIED_KEY), applied.encode()));
         let Some(tablet) = &self.tablet else { return self.stop(cx, "it has entries to apply and no tablet".to_owned()) };
         self.writes.observe(&changes);
+        self.warn_lease(applied.hlc);
         if let Err(error) = tablet.write(changes) {
             // A repair delivers these entries again. But new members, slots and documents are in effect already, and cannot be taken back.
             return if changes_shard { self.stop(cx, error.to_string()) } else { damage::on_failed_write(self, cx, error.to_string()) };

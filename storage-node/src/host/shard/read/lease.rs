@@ -41,7 +41,7 @@ use strata_base::{
 use strata_engine::tablet::{Reach, Tablet};
 use strata_kv::{
     AllCounts, Facts, ReadError, Reply, change_stream, changes,
-    command::{Call, Run},
+    command::{self, Call, Run},
     watches,
 };
 use strata_raft_group::Role;
@@ -60,6 +60,8 @@ pub struct ReadLease {
     pub(super) ahead_ms: AtomicU64,
     /// The HLC of the last applied entry, or of an earlier one.
     applied: AtomicU64,
+    /// No write in the tablet has a later HLC. The maximum once the lease is closed, since it hears of no more writes.
+    applying: AtomicU64,
     /// The shard's keys as of that entry or a later one, and those of them with a time to live.
     counts: Mutex<AllCounts>,
     /// How many records it may visit.
@@ -119,7 +121,7 @@ impl ReadLease {
         if now_ms >= self.until_ms.load(Ordering::SeqCst) || (self.is_held.load(Ordering::SeqCst) && !planted(Mistake::ReceivedUnread)) {
             return Leased::Host;
         }
-        let applied = Hlc::from_u64(self.applied.load(Ordering::Acquire));
+        let applied = self.applied();
         let hlc = applied.max(Hlc::from_millis(now_ms.wrapping_add(self.ahead_ms.load(Ordering::Relaxed))));
         let random = fastrand::Rng::with_seed(seed()).u64(..);
         let counts = if call.asks_for_counts() { self.counts() } else { AllCounts::NONE };
@@ -142,6 +144,38 @@ impl ReadLease {
         };
         fence(Ordering::SeqCst);
         if clock() < self.until_ms.load(Ordering::SeqCst) { Leased::Reply(reply) } else { Leased::Host }
+    }
+
+    /// Every write up to this HLC is in the tablet.
+    pub fn applied(&self) -> Hlc {
+        Hlc::from_u64(self.applied.load(Ordering::Acquire))
+    }
+
+    /// Whether a reply that was read after `since` was applied is sure to hold still.
+    pub fn is_current(&self, call: &Call, reply: &Reply, since: Hlc) -> bool {
+        /// Their reads depend only on what WATCH guards. Scripts and SORT can read keys that they do not name.
+        const GUARDED_GROUPS: [&str; 9] = ["string", "bitmap", "hyperloglog", "hash", "list", "set", "sorted-set", "geo", "generic"];
+        if self.applying.load(Ordering::SeqCst) <= since.as_u64() {
+            return true;
+        }
+        let is_guarded = GUARDED_GROUPS.contains(&call.spec.group) || matches!(call.spec.name, "xrange" | "xrevrange");
+        if !is_guarded || matches!(call.spec.name, "sort_ro" | "keyrange") || !call.wrappers.is_empty() {
+            return false;
+        }
+        let keys = call.key_positions().map(|at| call.arguments[at].clone());
+        let Ok(mut watch) = command::parse(std::iter::once(bytes::Bytes::from_static(b"watch")).chain(keys).collect()) else {
+            return false;
+        };
+        watch.keyspace = call.keyspace;
+        let applied = self.applied();
+        let (found, _) = self.read_memory(&watch, applied, Facts { applied, node: None, ..self.facts });
+        let is_unchanged = |written: &Reply| match written {
+            // The key is absent, and may have been deleted since.
+            Reply::Integer(0) => *reply == Reply::Null,
+            Reply::Integer(hlc) => hlc.cast_unsigned() <= since.as_u64(),
+            _ => false,
+        };
+        matches!(found, Ok(Some(Reply::Array(written))) if written.iter().all(is_unchanged))
     }
 
     /// Keys of the shard, and those of them with a time to live.
@@ -192,6 +226,7 @@ impl<T> LoopContext<'_, T> {
             until_ms: AtomicU64::new(0),
             ahead_ms: AtomicU64::new(self.ahead_ms()),
             applied: AtomicU64::new(replica.applied.hlc.as_u64()),
+            applying: AtomicU64::new(replica.applied.hlc.as_u64()),
             counts: Mutex::new(replica.applied.counts),
             records_at_once: self.env.settings.records_at_once,
             script_clock: self.env.settings.script_clock,
@@ -226,6 +261,13 @@ impl<T> Replica<T> {
     /// The feature level has risen.
     pub(crate) fn tell_level(&self, level: FeatureLevel) {
         self.reads.lease.iter().chain(&self.reads.follower_lease).for_each(|lease| lease.level.store(level.0, Ordering::Relaxed));
+    }
+
+    /// Entries up to this HLC are about to be written to the tablet.
+    pub(crate) fn warn_lease(&self, hlc: Hlc) {
+        if let Some(lease) = &self.reads.lease {
+            lease.applying.store(hlc.as_u64(), Ordering::SeqCst);
+        }
     }
 
     /// More was applied.
@@ -278,6 +320,7 @@ impl<T> Replica<T> {
 
     /// Ends the lease for the rest of this term.
     pub(crate) fn close_lease(&mut self, cx: &mut LoopContext<'_, T>) {
+        self.warn_lease(Hlc::MAX);
         if let Some(lease) = self.reads.lease.take() {
             lease.end();
             cx.env.post.route(RouteChange::Lease(self.shard, None));
@@ -298,7 +341,7 @@ mod tests {
     use std::cell::Cell;
     use strata_base::ShardId;
     use strata_engine::tablet::MemoryTablet;
-    use strata_kv::{Counts, Overlay, View, command};
+    use strata_kv::{Counts, Overlay, View};
 
     const UNTIL_MS: u64 = 100;
 
@@ -324,6 +367,20 @@ mod tests {
         tablet.write(changes).expect("memory takes it");
     }
 
+    #[test]
+    fn a_reply_stays_current_until_its_keys_may_have_been_written() {
+        let tablet: Arc<dyn Tablet> = Arc::new(MemoryTablet::default());
+        write(&tablet, &["a".to_owned()]);
+        let lease = lease(tablet);
+        lease.applying.store(Hlc::from_millis(2).as_u64(), Ordering::SeqCst);
+        let since = |words: &[&str], reply: Reply| [0, 1, 2].map(|ms| lease.is_current(&call(words), &reply, Hlc::from_millis(ms)));
+        assert_eq!(since(&["get", "a"], Reply::bulk("a")), [false, true, true]);
+        assert_eq!(since(&["zcard", "a"], Reply::Integer(1)), [false, true, true]);
+        assert_eq!(since(&["get", "absent"], Reply::Null), [true; 3]);
+        assert_eq!(since(&["get", "deleted"], Reply::bulk("a")), [false, false, true]);
+        assert_eq!(since(&["eval_ro", "return 1", "1", "a"], Reply::Integer(1)), [false, false, true]);
+    }
+
     fn lease(tablet: Arc<dyn Tablet>) -> ReadLease {
         ReadLease {
             tablet,
@@ -333,6 +390,7 @@ mod tests {
             until_ms: AtomicU64::new(UNTIL_MS),
             ahead_ms: AtomicU64::new(0),
             applied: AtomicU64::new(0),
+            applying: AtomicU64::new(0),
             counts: Default::default(),
             records_at_once: limits::RECORDS_AT_ONCE,
             script_clock: None,

@@ -3,6 +3,7 @@
 use super::{Router, Sent, Target, command_deadline, to_reply, unanswered};
 use crate::{
     host::{Command, Grant, Leased, NotDone, Outcome, ReplyRoom},
+    limits,
     pipeline::{PipelineOrder, retry::Attempts},
     shell::{
         client::completions::CompletionQueue,
@@ -12,13 +13,14 @@ use crate::{
         },
     },
 };
-use std::{ops::ControlFlow, sync::Arc};
+use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
 use strata_base::{ShardId, StoreId};
 use strata_kv::{
     Reply, RequestId,
     command::{Call, Run},
     session::Port,
 };
+use tokio::task::JoinSet;
 use tracing::{Instrument, Span};
 
 /// Commands that a connection begins before it waits for any. It is submitted once.
@@ -42,6 +44,10 @@ pub struct Batch {
     is_moving: bool,
     /// The shard and the number of the first command for it that was not waited for any longer.
     given_up: Vec<(ShardId, usize)>,
+    /// The shards on which a read was repeated. The replies to later reads are older than its reply, so those are repeated too.
+    reread: Vec<ShardId>,
+    /// A task for each shard of this node that has several unanswered reads. Made for the first.
+    readers: Option<JoinSet<()>>,
 }
 
 /// A command of a batch.
@@ -76,6 +82,8 @@ impl Batch {
             id: None,
             is_moving: false,
             given_up: Vec::new(),
+            reread: Vec::new(),
+            readers: None,
         }
     }
 
@@ -144,13 +152,18 @@ impl Router {
         let (own, shard, is_write) = (self.host.store, target.shard, call.spec.is_write());
         let leader = batch.routes.by_shard(shard).and_then(|route| route.leader).filter(|leader| *leader == own || port == Port::Plain);
         let (Some(leader), Run::Keyed { .. }) = (leader, call.spec.run) else { return Err(call) };
+        let argument_bytes = batch.argument_bytes + call.arguments.iter().map(|argument| argument.len()).sum::<usize>();
+        if !is_write && argument_bytes > limits::PIPELINE_BYTES_MAX {
+            // It might be forwarded in a message of its own, and a leader orders only the reads of one message.
+            return Err(call);
+        }
         let is_first_write = is_write && batch.order.is_beside_queue(shard, false);
         if is_first_write {
             batch.queue_earlier_reads(shard, leader);
         }
         let is_beside_queue = batch.order.is_beside_queue(shard, is_write);
         batch.order.begin(shard, is_write, batch.outgoing.iter_mut().map(|(_, command)| command));
-        batch.argument_bytes += call.arguments.iter().map(|argument| argument.len()).sum::<usize>();
+        batch.argument_bytes = argument_bytes;
         let (call, number) = (Arc::new(call), batch.outcomes.len());
         let token = Token::in_batch(batch.completions.get_or_insert_default().expect(number as u64), span);
         // Who was granted a read has it here.
@@ -169,8 +182,23 @@ impl Router {
         while let Some(&(to, _)) = batch.outgoing.first() {
             let mut commands = Vec::with_capacity(batch.outgoing.len());
             commands.extend(batch.outgoing.extract_if(.., |(leader, _)| *leader == to).map(|(_, command)| command));
-            if to == self.host.store { self.host.submit(commands) } else { self.peers.forward(self.client_id, to, commands) }
+            if to == self.host.store { self.submit_here(batch, commands) } else { self.peers.forward(self.client_id, to, commands) }
         }
+    }
+
+    fn submit_here(&self, batch: &mut Batch, mut commands: Vec<Command<Token>>) {
+        let mut by_shard: BTreeMap<ShardId, Vec<Command<Token>>> = BTreeMap::new();
+        if commands.len() > 1 {
+            commands.extract_if(.., |command| command.is_beside_queue).for_each(|read| by_shard.entry(read.shard).or_default().push(read));
+        }
+        for reads in by_shard.into_values() {
+            if reads.len() == 1 {
+                commands.extend(reads);
+            } else {
+                batch.readers.get_or_insert_default().spawn(self.host.clone().read_in_order(reads));
+            }
+        }
+        self.host.submit(commands);
     }
 
     /// Waits for the outcome of a command. The first that it gets stays: a later answer changes nothing.
@@ -186,6 +214,12 @@ impl Router {
             for (number, outcome) in completed {
                 batch.outcomes[number as usize].get_or_insert(outcome);
             }
+        }
+        if batch.reread.contains(&begun.shard())
+            && !begun.call.spec.is_write()
+            && matches!(batch.outcomes[begun.number], Some(Outcome::Reply(_)))
+        {
+            batch.outcomes[begun.number] = Some(Outcome::NotDone(NotDone::Busy));
         }
         batch.outcomes[begun.number].get_or_insert_with(|| {
             batch.given_up.push((begun.shard(), begun.number));
@@ -235,6 +269,10 @@ impl Router {
         let reply =
             Box::pin(self.retry_slot(port, (&begun.call, &mut attempts), begun.target.slot, deadline).instrument(span.clone())).await;
         batch.is_moving = !deadline::has_come(deadline);
+        let has_read = !begun.call.spec.is_write() && (batch.is_moving || !matches!(reply, Reply::Error(_)));
+        if has_read && !batch.reread.contains(&begun.shard()) {
+            batch.reread.push(begun.shard());
+        }
         Some(reply)
     }
 }
