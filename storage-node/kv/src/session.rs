@@ -200,7 +200,9 @@ impl Session {
         let users = node.users();
         let user = users.shared(&self.user).filter(|user| self.follows(user) && self.table == user.table()).ok_or(GONE)?;
         let checked = user.check_change_stream(call, node.feature_level());
-        checked.inspect_err(|denial| self.remember_denial(denial, node)).map_err(|denial| denial.change_stream_error())
+        checked
+            .inspect_err(|denial| self.remember_denial(denial, node))
+            .map_err(|denial| ErrorReply::new(format!("NOPERM {}", user.explain_change_stream(&denial, node.feature_level()))))
     }
 
     fn remember_denial(&self, denial: &Denial, node: &dyn Node) {
@@ -378,6 +380,9 @@ pub trait Node {
 
     /// The feature level in effect, as far as this node knows.
     fn feature_level(&self) -> FeatureLevel;
+
+    /// Whether the table of this name has a change stream.
+    fn has_change_stream(&self, table: &[u8]) -> bool;
 
     /// What INFO shows.
     fn facts(&self) -> NodeFacts;

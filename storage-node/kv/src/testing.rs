@@ -138,6 +138,10 @@ impl Node for FixedNode {
         self.level.unwrap_or(FeatureLevel::NEWEST)
     }
 
+    fn has_change_stream(&self, _: &[u8]) -> bool {
+        false
+    }
+
     fn facts(&self) -> NodeFacts {
         self.facts.clone()
     }

@@ -44,8 +44,14 @@ async fn the_stream_shows_nothing_that_its_reader_could_not_get() -> Result<(), 
         ] {
             let reply = reader.call(line).await?.to_string();
             Failure::unless(reply.starts_with("-NOPERM") != is_allowed, || format!("with {rules}, {line} gives {reply}"))?;
+            let verdict = admin.call(&format!("ACL DRYRUN reader {line}")).await?.to_string();
+            Failure::unless((verdict == "OK") == is_allowed, || format!("with {rules}, a dry run of {line} gives {verdict}"))?;
         }
     }
+    let mut reader = log_in(&mut admin, &node, "~* +@stream").await?;
+    reader.expect("XRANGE __changes__ - +", "-give it +get +hgetall +lrange +smembers +zrange +scan, or +@read").await?;
+    admin.expect("ACL SETUSER elsewhere ~* +@stream table=without-stream", "OK").await?;
+    admin.expect("ACL DRYRUN elsewhere XRANGE __changes__ - +", "OK").await?;
     let mut reader = log_in(&mut admin, &node, "~* +@all -get").await?;
     let conversation = [
         ("XRANGE plain - +", "[[1-1 [a b]]]"),

@@ -1,10 +1,7 @@
 //! Who may read the change stream. It shows the name of every key and the values of all types, so its reader must be able to get them anyway.
 
 use super::{Denial, User};
-use crate::{
-    ErrorReply,
-    command::{self, Call},
-};
+use crate::command::{self, Call};
 use strata_base::FeatureLevel;
 
 /// The commands that list the keys, and that read a whole value of each type.
@@ -23,20 +20,22 @@ impl User {
         if call.spec.name == "mirror|read" && allowing().any(|selector| selector.has_rule("+mirror|read") || selector.has_rule("+mirror")) {
             return Ok(());
         }
-        let is_allowed = |spec| of_all_keys().any(|selector| selector.allows_command(spec, level));
-        let missing = READS.into_iter().find(|name| !command::find(name.as_bytes()).is_some_and(is_allowed));
-        missing.map_or(Ok(()), |name| Err(Denial::Command(name)))
+        self.missing_reads(level).into_iter().next().map_or(Ok(()), |name| Err(Denial::Command(name)))
     }
-}
 
-impl Denial {
-    /// The reply to a reader of the change stream.
-    pub(crate) fn change_stream_error(&self) -> ErrorReply {
-        match self {
-            Denial::Command(name) => ErrorReply::new(format!(
-                "NOPERM the change stream shows all data, and the user may not run '{name}' on all keys: give it +{name}, or +@read"
-            )),
-            Denial::Key(..) | Denial::Channel(..) => ErrorReply::fixed("NOPERM the change stream shows all keys: give the user ~* or %R~*"),
+    fn missing_reads(&self, level: FeatureLevel) -> Vec<&'static str> {
+        let is_allowed = |spec| self.selectors.iter().any(|selector| selector.reads_all_keys() && selector.allows_command(spec, level));
+        READS.into_iter().filter(|name| !command::find(name.as_bytes()).is_some_and(is_allowed)).collect()
+    }
+
+    /// Why the user may not read the change stream, with every command that it lacks.
+    pub(crate) fn explain_change_stream(&self, denial: &Denial, level: FeatureLevel) -> String {
+        let Denial::Command(name) = denial else { return "the change stream shows all keys: give the user ~* or %R~*".to_owned() };
+        let missing = self.missing_reads(level);
+        if !missing.contains(name) {
+            return format!("the user may no longer run '{name}': give it +{name}");
         }
+        let (names, rules) = (missing.join("', '"), missing.join(" +"));
+        format!("the change stream shows all data, and the user may not run '{names}' on all keys: give it +{rules}, or +@read")
     }
 }

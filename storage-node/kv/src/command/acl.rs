@@ -6,6 +6,7 @@ use super::{Keys, Run, Spec, lookup, parse};
 use crate::{
     ErrorReply, Failure, Reply,
     acl::{self, DEFAULT_USER},
+    change_stream,
     error::shown,
     limits, number,
     session::{self, Node, Session},
@@ -282,7 +283,15 @@ fn dry_run(arguments: &[Bytes], _: &mut Session, node: &dyn Node) -> Result<Repl
     if !is_known {
         return Err(ErrorReply::new(format!("ERR Command '{}' not found", named(&call[0]))).into());
     }
-    Ok(user.check(&parse(call)?, node.feature_level()).map_or_else(|denial| Reply::bulk(denial.explain(name)), |()| Reply::OK))
+    let (call, level) = (parse(call)?, node.feature_level());
+    if let Err(denial) = user.check(&call, level) {
+        return Ok(Reply::bulk(denial.explain(name)));
+    }
+    let reads_stream = call.spec.name == "mirror|read" || (change_stream::is_request(&call) && node.has_change_stream(user.table()));
+    if reads_stream && let Err(denial) = user.check_change_stream(&call, level) {
+        return Ok(Reply::bulk(user.explain_change_stream(&denial, level)));
+    }
+    Ok(Reply::OK)
 }
 
 fn generate_password(arguments: &[Bytes], _: &mut Session, node: &dyn Node) -> Result<Reply, Failure> {

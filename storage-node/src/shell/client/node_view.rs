@@ -161,6 +161,10 @@ impl Node for NodeInTable<'_> {
         self.host.current_routes().catalog().feature_level
     }
 
+    fn has_change_stream(&self, table: &[u8]) -> bool {
+        str::from_utf8(table).is_ok_and(|name| self.host.current_routes().catalog().streams.contains_key(name))
+    }
+
     fn facts(&self) -> NodeFacts {
         let routes = self.host.routes.borrow().clone();
         let all = routes.announced(self.table);
