@@ -108,21 +108,26 @@ pub(crate) fn ttl_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, Str
 /// The unit of a number without `--time-unit`: seconds in a column named like `ttl_seconds`. A number in one like `ttl_ms`, `ttlMillis` or
 /// `TTL (days)` is refused.
 pub(crate) fn named_unit(column: &[u8], cell: &Cell) -> Result<Option<Unit>, String> {
+    match unit_in_name(column) {
+        Some("s") => Ok(Some(Unit::Seconds)),
+        Some(unit) if is_number(cell) => {
+            Err(format!("has a name that suggests another unit than seconds: give --time-unit {unit}, or --time-unit s"))
+        }
+        _ => Ok(None),
+    }
+}
+
+/// The value of `--time-unit` that the name of a column suggests.
+fn unit_in_name(column: &[u8]) -> Option<&'static str> {
     let is_same_word = |one: &u8, next: &u8| {
         one.is_ascii_alphabetic() && next.is_ascii_alphabetic() && (one.is_ascii_uppercase() || next.is_ascii_lowercase())
     };
     let words = column.chunk_by(is_same_word).filter(|word| word[0].is_ascii_alphabetic()).rev();
     // A short word is a unit only at the end: `min_ttl` is not in minutes.
     let mut words = words.enumerate().filter(|(nth, word)| *nth == 0 || word.len() > 3);
-    match words
+    words
         .find_map(|(_, word)| UNIT_WORDS.iter().find(|(_, known)| known.iter().any(|known| word.eq_ignore_ascii_case(known.as_bytes()))))
-    {
-        Some(("s", _)) => Ok(Some(Unit::Seconds)),
-        Some((unit, _)) if is_number(cell) => {
-            Err(format!("has a name that suggests another unit than seconds: give --time-unit {unit}, or --time-unit s"))
-        }
-        _ => Ok(None),
-    }
+        .map(|(unit, _)| *unit)
 }
 
 /// An expire time in milliseconds since the Unix epoch; none for a key that does not expire.
@@ -149,11 +154,19 @@ pub(crate) fn unix_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, St
 
 /// Refuses an expire time without `--time-unit` whose row would pass for expired only because it is read as seconds.
 pub(crate) fn check_unmarked_time(column: &[u8], cell: &Cell) -> Result<(), String> {
-    match time(cell) {
-        // In a column named like `expiry_days`, a small number is a time to live.
-        Time::Number(number) if number > 0.0 && number < DOUBTFUL_UNIX_SECONDS.start => named_unit(column, cell).map(drop),
-        Time::Number(number) if DOUBTFUL_UNIX_SECONDS.contains(&number) && named_unit(column, cell)?.is_none() => Err(format!(
-            "is {number}, which as seconds is in the 1970s: write a date such as 2030-01-31, or give its unit with --time-unit d, h, min or s"
+    let Time::Number(number) = time(cell) else { return Ok(()) };
+    let is_small = number > 0.0 && number < DOUBTFUL_UNIX_SECONDS.end;
+    match unit_in_name(column) {
+        Some("s") => Ok(()),
+        // The unit alone would not help: 30 days after 1970 have passed too.
+        Some(unit) if is_small && millis(number, Unit::from_str(unit, false).ok()) <= UNMARKED_TTL_MILLIS_MAX => Err(format!(
+            "is {number}, which looks like a time to live, since as an expire time it has long passed: name the column with --ttl-column \
+             instead, and give --time-unit {unit}"
+        )),
+        Some(_) if is_small => named_unit(column, cell).map(drop),
+        None if DOUBTFUL_UNIX_SECONDS.contains(&number) => Err(format!(
+            "is {number}, which as seconds is in the 1970s: name the column with --ttl-column if it is a time to live; otherwise write a \
+             date such as 2030-01-31, or give its unit with --time-unit d, h, min or s"
         )),
         _ => Ok(()),
     }

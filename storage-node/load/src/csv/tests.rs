@@ -105,6 +105,21 @@ fn days_since_1970_do_not_pass_for_expired_rows() {
 }
 
 #[test]
+fn a_time_to_live_that_is_given_as_an_expire_time_names_its_flag() {
+    for (column, number, is_ttl) in [
+        ("expiry_days", 30, true),
+        ("expiry_days", 3_650, true),
+        ("expiry_ms", 60_000, true),
+        ("expiry", 86_400, true),
+        ("expiry_days", 21_915, false),
+    ] {
+        let rows = format!("key,value,{column}\na,x,{number}\n");
+        let error = load(rows.as_bytes(), &format!("--expires-at-column {column}")).expect_err(column).to_string();
+        assert_eq!(error.contains("--ttl-column"), is_ttl, "{error}");
+    }
+}
+
+#[test]
 fn a_time_in_the_1970s_needs_a_unit_whatever_its_column_is_called() {
     let rows = |time: &str| format!("key,value,expires_at\na,x,{time}\n");
     for time in ["2030", "21915", "20300131"] {
