@@ -1,11 +1,12 @@
 //! Which slots a node covers when a cluster client asks for all keys.
 //!
 //! Such a client sends SCAN, KEYS, DBSIZE or a flush to each primary of its slot map, and joins the replies. That is one *round*. Each node answers
-//! for the slots that it leads. No key is named, so no MOVED corrects the client, and a round can go wrong in three ways:
+//! for the slots that it leads. No key is named, so no MOVED corrects the client, and a round can go wrong in four ways:
 //!
 //! | what happens | SCAN | KEYS, DBSIZE, flushes |
 //! | --- | --- | --- |
 //! | a leader changes during the round | also covers that shard | are refused |
+//! | this node has lost a shard since the slot map was made | also covers that shard | are refused once, within a minute |
 //! | the slot map may lack a primary | also covers that primary's shards | are refused once |
 //! | the slot map names a node that leads nothing | covers all shards | are refused if that node may be the only one that is asked |
 //!
@@ -20,8 +21,8 @@ mod tests;
 
 use super::{Route, RouteTable};
 use bytes::Bytes;
-use clients::Origins;
 pub use clients::{Client, Notice, Told};
+use clients::{Origin, Origins};
 pub use scans::{Scan, Scans};
 use std::collections::BTreeMap;
 use strata_base::{SlotRange, StoreId};
@@ -69,8 +70,7 @@ pub struct Round {
 
 impl Round {
     fn new(map_micros: u64, now_micros: u64) -> Round {
-        let own_since_micros = map_micros.max(now_micros.saturating_sub(limits::PAUSE_MICROS_MAX));
-        Round { since_micros: now_micros.saturating_sub(limits::SETTLE_MICROS), own_since_micros, map_micros }
+        Round { since_micros: now_micros.saturating_sub(limits::SETTLE_MICROS), own_since_micros: map_micros, map_micros }
     }
 }
 
@@ -125,8 +125,8 @@ impl Leaders {
     /// The client is about to get a map or a refusal. Returns what the other nodes should hear.
     pub fn tell(&mut self, client: &mut Client, told: Told, now_micros: u64) -> Option<Notice> {
         client.checked_micros = now_micros;
-        let notice = Notice { told, origin: client.origin() };
-        self.origins.note(&notice, true, now_micros);
+        let notice = Notice { told, primaries: self.primaries.keys().copied().collect(), origin: client.origin() };
+        self.origins.note(&notice, true, None, now_micros);
         // Stale clients do not ask the newest primary, so no node may rely on its refusals.
         let is_established =
             self.primaries.get(&self.own).is_some_and(|own| self.primaries.values().filter(|since| *since >= own).count() > 1);
@@ -135,7 +135,18 @@ impl Leaders {
 
     /// Takes the notice that another node sent at that time.
     pub fn hear(&mut self, notice: &Notice, sent_micros: u64) {
-        self.origins.note(notice, false, sent_micros);
+        let omitted = self.primaries.iter().filter(|(primary, _)| notice.told == Told::Primaries && !notice.primaries.contains(*primary));
+        let oldest = omitted.min_by_key(|(_, since)| **since).map(|(primary, _)| *primary);
+        self.origins.note(notice, false, oldest, sent_micros);
+    }
+
+    /// A node that lags gives out a map that is stale already. It counts as fetched before the primary that it omits became one.
+    fn origin_of(&self, client: &Client) -> Origin {
+        let mut origin = self.origins.of(client);
+        if let Some(since) = origin.omitted.and_then(|primary| self.primaries.get(&primary)) {
+            origin.fetched_micros = origin.fetched_micros.min(since.saturating_sub(1));
+        }
+        origin
     }
 
     /// Whether the client may be asking this node in place of its successor. redis-py 4 does so even after a reload, if the map names it as a replica.
@@ -151,27 +162,29 @@ impl Leaders {
 
     /// Begins this node's part of a scan. The evidence of a stale map stays until the client fetches another.
     pub fn begin_scan(&self, client: &mut Client, now_micros: u64) -> Round {
-        let map_micros = self.origins.of(client).map_micros(client, now_micros);
+        let map_micros = self.origin_of(client).map_micros(client, now_micros);
         client.checked_micros = client.checked_micros.max(map_micros);
         Round::new(map_micros, now_micros)
     }
 
-    /// Whether the client's map may be too old for an exact round.
+    /// Whether the client's map may be too old to leave each shard to its leader.
     pub fn doubts(&self, client: &Client, now_micros: u64) -> bool {
-        let round = Round::new(self.origins.of(client).map_micros(client, now_micros), now_micros);
+        let round = Round::new(self.origin_of(client).map_micros(client, now_micros), now_micros);
         !self.is_steady(Round { since_micros: now_micros, ..round })
     }
 
     /// Begins this node's part of a round that must cover each slot exactly once. None if it must be refused.
     pub fn begin_exact(&self, client: &mut Client, now_micros: u64) -> Option<Round> {
-        let origin = self.origins.of(client);
+        let origin = self.origin_of(client);
         let mut map_micros = origin.warned_micros(client, now_micros);
         if self.is_replica() && origin.map != Some(Told::AllNodes) {
             // This node may have been the only primary before its start.
             map_micros = map_micros.min(origin.refused_micros);
         }
         client.checked_micros = client.checked_micros.max(map_micros);
-        Some(Round::new(map_micros, now_micros)).filter(|round| self.is_steady(*round))
+        // Such a round is one call of a library, so it is short. Without a bound, every move would cost every client a refusal.
+        let own_since_micros = map_micros.max(now_micros.saturating_sub(limits::PAUSE_MICROS_MAX));
+        Some(Round { own_since_micros, ..Round::new(map_micros, now_micros) }).filter(|round| self.is_steady(*round))
     }
 
     /// Whether a client with a new map could begin an exact round.

@@ -34,7 +34,12 @@ pub(super) const MAP_NOTICES: Target = Target {
     from: "other nodes",
     sources: &["storage-node/src/routes/coverage/clients.rs"],
     play: |bytes| exact(bytes, |bytes| Notice::decode(&bytes), |(notice, wall_ms)| notice.encode(*wall_ms)),
-    samples: || vec![("all_nodes", [&[1][..], &1_700_000_000_000_u64.to_be_bytes()[..], &b"10.0.0.7 redis-py"[..]].concat())],
+    samples: || {
+        vec![(
+            "all_nodes",
+            [&[1][..], &1_700_000_000_000_u64.to_be_bytes()[..], &[0, 1][..], &[7; 8][..], &b"10.0.0.7 redis-py"[..]].concat(),
+        )]
+    },
 };
 
 pub(super) const FORWARD_REQUESTS: Target = Target {

@@ -6,6 +6,7 @@
 use super::limits;
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use strata_base::StoreId;
 
 /// One connection.
 #[derive(Clone, Debug)]
@@ -63,21 +64,28 @@ pub enum Told {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notice {
     pub(super) told: Told,
+    /// As the sender knew them.
+    pub(super) primaries: Vec<StoreId>,
     pub(super) origin: Vec<u8>,
 }
 
 impl Notice {
     /// Includes the Unix time, since a notice can wait long for a node that is cut off.
     pub fn encode(&self, wall_ms: u64) -> Bytes {
-        [&[self.told as u8][..], &wall_ms.to_be_bytes()[..], &self.origin[..]].concat().into()
+        let count = (self.primaries.len() as u16).to_be_bytes();
+        let primaries: Vec<u8> = self.primaries.iter().flat_map(|primary| primary.0.to_be_bytes()).collect();
+        [&[self.told as u8][..], &wall_ms.to_be_bytes()[..], &count[..], &primaries[..], &self.origin[..]].concat().into()
     }
 
     /// The notice and its Unix time. None if this build does not know its kind.
     pub fn decode(bytes: &[u8]) -> Option<(Notice, u64)> {
         let (kind, rest) = bytes.split_first()?;
-        let (wall_ms, origin) = rest.split_first_chunk::<8>()?;
+        let (wall_ms, rest) = rest.split_first_chunk::<8>()?;
+        let (count, rest) = rest.split_first_chunk::<2>()?;
+        let (primaries, origin) = rest.split_at_checked(usize::from(u16::from_be_bytes(*count)) * 8)?;
+        let primaries = primaries.as_chunks::<8>().0.iter().map(|id| StoreId(u64::from_be_bytes(*id))).collect();
         let told = [Told::Primaries, Told::AllNodes, Told::ToReload].into_iter().find(|told| *told as u8 == *kind)?;
-        Some((Notice { told, origin: origin.to_vec() }, u64::from_be_bytes(*wall_ms)))
+        Some((Notice { told, primaries, origin: origin.to_vec() }, u64::from_be_bytes(*wall_ms)))
     }
 }
 
@@ -85,7 +93,9 @@ impl Notice {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Origin {
     pub(super) map: Option<Told>,
-    fetched_micros: u64,
+    pub(super) fetched_micros: u64,
+    /// The oldest primary that this node knew and that map did not name.
+    pub(super) omitted: Option<StoreId>,
     pub(super) refused_micros: u64,
     is_refused_here: bool,
 }
@@ -122,7 +132,7 @@ impl Origins {
         self.0.get(&client.origin()).copied().unwrap_or_default()
     }
 
-    pub(super) fn note(&mut self, notice: &Notice, is_own: bool, micros: u64) {
+    pub(super) fn note(&mut self, notice: &Notice, is_own: bool, omitted: Option<StoreId>, micros: u64) {
         if self.0.len() >= limits::ORIGINS_MAX && !self.0.contains_key(&notice.origin) {
             let oldest = self.0.iter().min_by_key(|(_, origin)| origin.fetched_micros.max(origin.refused_micros));
             let name = oldest.map(|(name, _)| name.clone()).unwrap_or_default();
@@ -133,7 +143,7 @@ impl Origins {
             // Two nodes that refuse at once must not each rely on the other.
             Told::ToReload if !is_own && origin.is_refused_here && is_recent(origin.refused_micros, micros) => {}
             Told::ToReload => (origin.refused_micros, origin.is_refused_here) = (origin.refused_micros.max(micros), is_own),
-            map => (origin.map, origin.fetched_micros) = (Some(map), origin.fetched_micros.max(micros)),
+            map => (origin.map, origin.omitted, origin.fetched_micros) = (Some(map), omitted, origin.fetched_micros.max(micros)),
         }
     }
 }

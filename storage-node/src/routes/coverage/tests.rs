@@ -153,6 +153,31 @@ fn a_scan_covers_a_new_primary_until_the_client_has_fetched_a_map() {
 }
 
 #[test]
+fn a_node_scans_what_the_map_gave_it_however_long_the_client_pauses() {
+    let mut cluster = Cluster::steady("0012");
+    cluster.tell_host(1, "a", Told::Primaries);
+    cluster.elect("0112");
+    cluster.now += 100_000 * SECOND;
+    let mut client = cluster.connect("a");
+    assert_eq!(cluster.covers(&mut client), [0, 4096], "node 1 may have been scanned before the move");
+    cluster.tell_host(1, "a", Told::Primaries);
+    assert_eq!(cluster.covers(&mut client), [0]);
+}
+
+#[test]
+fn a_new_map_from_a_node_that_lags_counts_as_stale() {
+    let mut cluster = Cluster::steady("0122");
+    let lagging = std::mem::take(&mut cluster.nodes[1]);
+    cluster.add_primary();
+    cluster.nodes[1] = lagging;
+    for (seed, covered, is_admitted) in [(1, vec![0, 12288], false), (2, vec![0], true)] {
+        cluster.tell_host(seed, "a", Told::Primaries);
+        let mut client = cluster.connect("a");
+        assert_eq!((cluster.covers(&mut client), cluster.admits(0, &mut client)), (covered, is_admitted));
+    }
+}
+
+#[test]
 fn one_refusal_clears_a_client_at_all_nodes_but_not_its_neighbour() {
     let mut cluster = Cluster::steady("0122");
     let (mut connections, mut neighbour) = (["a"; 3].map(|host| cluster.connect(host)), cluster.connect("a"));
