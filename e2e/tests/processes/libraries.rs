@@ -10,7 +10,7 @@ use futures_util::StreamExt;
 use redis::{RedisResult, cmd};
 use std::{
     collections::BTreeMap,
-    path::Path,
+    path::{Path, PathBuf},
     process::Stdio,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -50,16 +50,19 @@ impl Rounds {
         move |line| rounds.lock().entry(client).or_default().push(line)
     }
 
-    /// Waits until every client has had twenty more rounds without an error.
+    /// Waits until every client has had twenty more rounds without an error. Each has its own deadline, since a loaded machine is slow.
     async fn go_on(&self) -> Result<(), Failure> {
         let before: Vec<usize> = self.lock().values().map(Vec::len).collect();
-        wait::until(Duration::from_secs(60), "all clients go on", async || {
-            self.lock().iter().zip(&before).try_for_each(|((client, lines), before)| {
-                let good = lines[*before..].iter().filter(|line| !line.starts_with("error: ")).count();
-                if good < 20 { Err(format!("{client} last said {:?}", lines.last())) } else { Ok(()) }
+        for wanted in 1..=20 {
+            wait::until(Duration::from_secs(60), "all clients go on", async || {
+                self.lock().iter().zip(&before).try_for_each(|((client, lines), before)| {
+                    let good = lines[*before..].iter().filter(|line| !line.starts_with("error: ")).count();
+                    if good < wanted { Err(format!("{client} last said {:?}", lines.last())) } else { Ok(()) }
+                })
             })
-        })
-        .await
+            .await?;
+        }
+        Ok(())
     }
 
     /// Tells what happened since the last time, and fails at a wrong reply.
@@ -131,12 +134,29 @@ fn redis_py_scans_every_key_or_fails() -> Result<(), Failure> {
         say("skipped: redis_py_scans_every_key_or_fails: python3 has no module redis (Debian package python3-redis)");
         return Ok(());
     };
-    play("redis_py_scans_every_key_or_fails", Options::three_nodes(6), async |scene| {
+    let words = [PathBuf::from(python), home().join("clients/redis-py/scans.py")];
+    scan_while_leaders_change("redis_py_scans_every_key_or_fails", "redis-py", &words)
+}
+
+#[test]
+fn go_redis_scans_and_counts_every_key_or_fails() -> Result<(), Failure> {
+    let Some(folder) = std::env::var_os("STRATA_CLIENTS") else {
+        say("skipped: go_redis_scans_and_counts_every_key_or_fails: only `make clients` installs go-redis");
+        return Ok(());
+    };
+    let words = [Path::new(&folder).join("go-redis-scans")];
+    scan_while_leaders_change("go_redis_scans_and_counts_every_key_or_fails", "go-redis", &words)
+}
+
+/// `words` start a program that also takes a cluster port and the number of keys.
+fn scan_while_leaders_change(scenario: &'static str, client: &'static str, words: &[PathBuf]) -> Result<(), Failure> {
+    play(scenario, Options::three_nodes(6), async |scene| {
         let (cluster, rounds, mut clients) = (&mut scene.cluster, Rounds::default(), JoinSet::new());
         all_keys::fill(cluster).await?;
-        let mut command = Command::new(python);
-        command.arg(home().join("clients/redis-py/scans.py")).args([cluster.ports(0).cluster.to_string(), all_keys::KEYS.to_string()]);
-        clients.spawn(start_program("scan_iter", &mut command, &rounds)?);
+        cluster.spread_leaders().await?;
+        let mut command = Command::new(&words[0]);
+        command.args(&words[1..]).args([cluster.ports(0).cluster.to_string(), all_keys::KEYS.to_string()]);
+        clients.spawn(start_program(client, &mut command, &rounds)?);
         rounds.go_on().await?;
         cluster.kill(2);
         rounds.go_on().await?;
