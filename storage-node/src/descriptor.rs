@@ -99,6 +99,17 @@ impl Descriptor {
         descriptor
     }
 
+    /// Gives a shard that has lost all replicas the past that the catalog knows. Its epoch must exceed all that it had, also by recoveries that
+    /// the catalog has missed, each of which took one of the `bans`.
+    pub(crate) fn continue_lost(&mut self, catalog: &Catalog, bans: usize) {
+        let (shard, catalog_version) = (self.shard, catalog.version);
+        let listed = catalog.recoveries.iter().map(|recovery| recovery.shard_epoch.0).max().unwrap_or(0);
+        self.epoch.0 += listed + crate::limits::RECOVERY_JUMP * bans as u64;
+        self.recoveries = catalog.recoveries.iter().filter(|recovery| recovery.shard == shard).copied().collect();
+        let unfinished = catalog.splits.iter().find(|split| split.involves(shard));
+        self.split = unfinished.and_then(|split| Some(LastSplit { child: split.child, point: split.point?, catalog_version }));
+    }
+
     /// The parent and the child after a split. Both go on from the same epoch, since the ids of new members follow from it.
     pub fn halves(&self, split: LastSplit) -> Option<(Descriptor, Descriptor)> {
         let (lower, upper) = self.slots.halves()?;

@@ -54,10 +54,7 @@ pub(super) fn check_possible(seen: &Observation) -> Result<(), String> {
     }
     let is_led = |shard: ShardId| copies(seen, shard).any(|replica| replica.role == ShardRole::Leader);
     let has_copy = |shard: ShardId| copies(seen, shard).next().is_some();
-    let broken = catalog.splits.iter().find(|split| match split.point {
-        Some(_) => !has_copy(split.parent) || !has_copy(split.child),
-        None => !is_led(split.parent) || (has_copy(split.child) && !is_led(split.child)),
-    });
+    let broken = catalog.ordered_split().filter(|split| !is_led(split.parent) || (has_copy(split.child) && !is_led(split.child)));
     broken.map_or(Ok(()), |split| Err(format!("shard {} was in the middle of a split", split.parent)))
 }
 

@@ -160,12 +160,7 @@ impl Control {
         let shard = descriptor.shard;
         self.place(cx, shard);
         if origin.is_some_and(|origin| origin.shard == shard) {
-            // A lost shard continues itself. Its epoch must exceed all that it had, also by recoveries that the catalog has missed, each of
-            // which took a ban.
-            let recoveries = &self.state.routes.catalog().recoveries;
-            let listed = recoveries.iter().map(|recovery| recovery.shard_epoch.0).max().unwrap_or(0);
-            descriptor.epoch.0 += listed + limits::RECOVERY_JUMP * self.state.identity.banned.len() as u64;
-            descriptor.recoveries = recoveries.iter().filter(|recovery| recovery.shard == shard).copied().collect();
+            descriptor.continue_lost(self.state.routes.catalog(), self.state.identity.banned.len());
         }
         if let Some(origin) = origin.filter(|_| cx.has_archiver()) {
             return cx.env.post.archive_task(ArchiveTask::Create { ticket, descriptor, origin });
