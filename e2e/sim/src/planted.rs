@@ -122,8 +122,8 @@ impl Planted {
 
     /// Whether only a consumer or a mirror can show it.
     pub fn needs_streams(self) -> bool {
-        use Mistake::{DuplicateRun, FreezeEmitted, PositionApart, StandbyExpires, WatermarkFromClock};
-        matches!(self.rule(), Some(DuplicateRun | FreezeEmitted | PositionApart | StandbyExpires | WatermarkFromClock))
+        use Mistake::{DuplicateRun, FreezeEmitted, PositionApart, StandbyExpires, StreamAwaitsClocks, WatermarkFromClock};
+        matches!(self.rule(), Some(DuplicateRun | FreezeEmitted | PositionApart | StandbyExpires | StreamAwaitsClocks | WatermarkFromClock))
     }
 
     fn needs_archived_splits(self) -> bool {
@@ -134,8 +134,8 @@ impl Planted {
 
     fn needs_repair(self) -> bool {
         use Mistake::{
-            AbsentMemberSilent, AcceptedLossQuarantined, ArchiveAwaitsClocks, DeletedMachineAwaited, DiscardUnsafe, JoinedStoresKept,
-            ReadyKept, StrandedVolumeUnsafe,
+            AbsentMemberSilent, AcceptedLossQuarantined, ArchiveAwaitsClocks, DeletedMachineAwaited, DiscardUnsafe, HeartbeatUnchecked,
+            JoinedStoresKept, ReadyKept, StrandedVolumeUnsafe,
         };
         let rules = [
             AbsentMemberSilent,
@@ -143,6 +143,7 @@ impl Planted {
             ArchiveAwaitsClocks,
             DeletedMachineAwaited,
             DiscardUnsafe,
+            HeartbeatUnchecked,
             JoinedStoresKept,
             ReadyKept,
             StrandedVolumeUnsafe,
@@ -152,11 +153,11 @@ impl Planted {
 
     /// Whether it can only show where two clusters use one path.
     pub(crate) fn needs_second_cluster(self) -> bool {
-        matches!(self.rule(), Some(Mistake::TakeoverIgnored | Mistake::TwinUnnoticed | Mistake::UploadUnchecked))
+        matches!(self.rule(), Some(Mistake::SealIgnored | Mistake::TakeoverIgnored | Mistake::TwinUnnoticed | Mistake::UploadUnchecked))
     }
 
     fn needs_recovery(self) -> bool {
-        matches!(self.rule(), Some(Mistake::RecoveryWithoutTail | Mistake::ForkUnpublished))
+        matches!(self.rule(), Some(Mistake::RecoveryWithoutTail | Mistake::ForkUnpublished | Mistake::LostShardAwaited))
     }
 
     /// Whether it can only show where leaders read by leases, or where they do not.

@@ -283,6 +283,14 @@ mistakes! {
     JoinedStoresKept = "joined-stores-kept",
     /// An added archive is not complete until clocks that were set back have passed the last write.
     ArchiveAwaitsClocks = "archive-awaits-clocks",
+    /// A log object counts like any other although it landed behind the seal of its process.
+    SealIgnored = "seal-ignored",
+    /// A replica whose flush has failed stops, and so loses its vote.
+    FailedFlushStops = "failed-flush-stops",
+    /// A change stream stands still until clocks that were set back have passed the last write.
+    StreamAwaitsClocks = "stream-awaits-clocks",
+    /// A shard without any copy is not restored while other shards have one.
+    LostShardAwaited = "lost-shard-awaited",
 }
 
 #[cfg(feature = "planted")]

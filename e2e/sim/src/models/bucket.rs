@@ -34,6 +34,8 @@ pub(crate) struct Bucket {
     pub(crate) is_down: bool,
     /// Whether it forgets the next upload in several parts, once it has one of them.
     pub(crate) forgets_upload: bool,
+    /// Whether this cluster's uploads of log objects stay in flight.
+    pub(crate) delays_log: bool,
     /// The keys of writes that have timed out, and so may still take effect.
     pub(crate) timed_out: BTreeSet<String>,
     /// Uploads of segments that succeeded, and those that failed.
@@ -111,6 +113,7 @@ impl Bucket {
             last_owner: None,
             is_down: false,
             forgets_upload: false,
+            delays_log: false,
             timed_out: BTreeSet::new(),
 
             segment_uploads: (0, 0),
@@ -163,6 +166,11 @@ impl Bucket {
         self.set_outage(false);
         self.forgets_upload = false;
         self.store.set_faults(PerMille::default());
+    }
+
+    /// Whether a request has yet to reach the store.
+    pub(crate) fn delays(&self, request: &Request) -> bool {
+        self.delays_log && request.is_write() && matches!(layout().parse(request.key()), Ok(Name::Log(..)))
     }
 
     /// Answers a request, and forgets the upload that it belongs to where that was to happen. Whether it did.

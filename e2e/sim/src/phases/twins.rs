@@ -37,6 +37,9 @@ const WRITE_INTERVAL: u64 = 100 * MILLI;
 /// A cluster that has applied no write for so long has stopped taking them, in microseconds.
 const STOPPED_AFTER: u64 = 10 * SECOND;
 
+/// Maximum time for which uploads stay in flight, in microseconds.
+const UPLOAD_DELAY_MAX: u64 = 30 * SECOND;
+
 /// A client that writes each key once, and waits for the archive.
 #[derive(Default)]
 struct Writer {
@@ -90,13 +93,19 @@ pub(super) fn play(first: &mut Simulation, run: &Run) -> Result<(), Violation> {
     // The other checkers know of one cluster only.
     first.cluster.are_volumes_old = true;
     let mut second = beside(first, run);
+    // A small bound would drop the log that waits.
+    let has_late_uploads = disaster == Disaster::Twin && run.options.archive_bound.is_none() && first.cx.rng.admin.bool();
     if disaster == Disaster::Twin {
-        copy_volumes(first, &mut second);
+        let restarts = !has_late_uploads && first.cx.rng.admin.bool();
+        copy_volumes(first, &mut second, restarts);
     } else {
         take_path(first, &mut second)?;
     }
+    let mut writers = [(); 2].map(|()| Writer { applied_at: first.cx.now(), ..Writer::default() });
+    if has_late_uploads {
+        overtake_uploads(first, &mut second, &mut writers)?;
+    }
     let begun = first.cx.now();
-    let mut writers = [(); 2].map(|()| Writer { applied_at: begun, ..Writer::default() });
     let writes_from = [(); 2].map(|()| begun + first.cx.rng.admin.u64(..8 * SECOND).saturating_sub(3 * SECOND));
     let faults_end = begun + first.cx.rng.admin.u64(..10 * SECOND);
     while !(writers[1].has_outlasted(&writers[0]) || (disaster == Disaster::Twin && writers[0].has_outlasted(&writers[1]))) {
@@ -114,7 +123,7 @@ pub(super) fn play(first: &mut Simulation, run: &Run) -> Result<(), Violation> {
         run_both(first, &mut second, WRITE_INTERVAL)?;
     }
     first.cx.counts.disasters += 1;
-    check_restore(first, writers.into_iter().flat_map(|writer| writer.confirmed))
+    check_restore(first, &writers)
 }
 
 /// A simulation at the same time and with the same bucket, whose nodes have not started.
@@ -131,8 +140,8 @@ fn beside(first: &Simulation, run: &Run) -> Simulation {
 }
 
 /// The originals run on, or restart too.
-fn copy_volumes(first: &mut Simulation, second: &mut Simulation) {
-    let (restarts, longest) = (first.cx.rng.admin.bool(), first.cx.rng.admin.u64(MILLI..3 * SECOND));
+fn copy_volumes(first: &mut Simulation, second: &mut Simulation, restarts: bool) {
+    let longest = first.cx.rng.admin.u64(MILLI..3 * SECOND);
     first.cx.tell(format!("all volumes are copied and started; the originals {}", if restarts { "restart" } else { "run on" }));
     for (node, copy) in second.cluster.nodes.iter_mut().enumerate() {
         let [ours, theirs] = [(); 2].map(|()| first.cx.rng.admin.u64(..longest));
@@ -142,6 +151,23 @@ fn copy_volumes(first: &mut Simulation, second: &mut Simulation) {
         copy.disk = first.cluster.nodes[node].disk.copy();
         copy.restart_after(&mut second.cx, theirs);
     }
+}
+
+/// The originals' uploads land only after the copy has archived a write. Otherwise the copy is nearly always behind, and replaces nobody.
+fn overtake_uploads(first: &mut Simulation, second: &mut Simulation, writers: &mut [Writer; 2]) -> Result<(), Violation> {
+    first.cx.tell("the originals' uploads of log are delayed");
+    first.cluster.bucket.iter_mut().for_each(|bucket| bucket.delays_log = true);
+    let deadline = first.cx.now() + UPLOAD_DELAY_MAX;
+    while writers[1].confirmed.is_empty() && first.cx.now() < deadline {
+        writers[0].step(first, "first");
+        writers[1].step(second, "second");
+        run_both(first, second, WRITE_INTERVAL)?;
+    }
+    first.cx.tell("the delayed uploads land");
+    first.cluster.bucket.iter_mut().for_each(|bucket| bucket.delays_log = false);
+    run_both(first, second, WRITE_INTERVAL)?;
+    // The next checkpoints will hide the indexes that both have uploaded.
+    check_restore(first, writers)
 }
 
 /// The first cluster is frozen until the second one has restored its archive, and archives there itself.
@@ -174,11 +200,11 @@ fn run_both(first: &mut Simulation, second: &mut Simulation, micros: u64) -> Res
     Ok(())
 }
 
-fn check_restore(sim: &Simulation, mut confirmed: impl Iterator<Item = String>) -> Result<(), Violation> {
+fn check_restore(sim: &Simulation, writers: &[Writer; 2]) -> Result<(), Violation> {
     let (store, plan) = (bucket_of(&sim.cluster).store.inner(), latest_plan(sim)?);
     let tablets: Result<Vec<_>, _> = plan.shards.iter().map(|shard| restores::restore(store, shard)).collect();
     let tablets = tablets.map_err(|error| Check::Restore.says(format!("the path of two clusters cannot be restored: {error}")))?;
-    let lost = confirmed.find(|key| !tablets.iter().any(|tablet| has_key(tablet.clone(), key)));
+    let lost = writers.iter().flat_map(|writer| &writer.confirmed).find(|key| !tablets.iter().any(|tablet| has_key(tablet.clone(), key)));
     lost.map_or(Ok(()), |key| Err(Check::Promise.says(format!("{key} was called archived, and a restore lacks it"))))
 }
 

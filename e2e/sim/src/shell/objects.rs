@@ -28,6 +28,9 @@ pub(super) fn ask(cx: &mut Context, cluster: &Cluster, node: usize, call: Call) 
 pub(crate) fn answer(cx: &mut Context, cluster: &mut Cluster, connections: &mut impl Connections, node: usize, life: u64, call: &Call) {
     let now_ms = cx.now() / MILLI;
     let delay = cx.rng.store.u64(MILLI..20 * MILLI);
+    if cluster.bucket.as_ref().is_some_and(|bucket| bucket.delays(&call.request)) {
+        return cx.queue.after(delay, Action::Ask { node, life, call: call.clone() });
+    }
     let reply = |answered| Action::Process { node, life, task: Task::Arrive { event: Event::Answered { id: call.id, answered } } };
     if let Some(answered) = wrong_store_answers(cx, cluster, node, &call.request) {
         return cx.queue.after(delay, reply(answered));

@@ -92,7 +92,9 @@ pub(in crate::decide) fn resolve(seen: &Observation, life: &Life, epoch: Epoch, 
     }
     let is_due = has_lasted(seen, ErrorClass::ShardsLost, &message, LOSS_CONFIRMED_MILLIS);
     match checked {
-        Ok(Scope::LostShards(plan)) if is_due => lost_shards::restore(seen, life, epoch, &plan, decision),
+        Ok(Scope::LostShards(plan)) if is_due && !planted(Mistake::LostShardAwaited) => {
+            lost_shards::restore(seen, life, epoch, &plan, decision)
+        }
         Ok(Scope::Cluster) if is_due && !planted(Mistake::JoinedStoresKept) => {
             let used =
                 places(seen).into_iter().filter(|place| seen.reports.get(&place.pod).is_none_or(|report| report.state != NodeState::Empty));

@@ -70,7 +70,7 @@ pub(super) fn draw_disaster(options: &mut Options, losses: &mut Vec<Loss>, plant
     ];
     let drawn = table.get(rng.usize(..=table.len())).map(|(_, disaster)| *disaster);
     options.disaster = planted.map_or(drawn, disaster_for).filter(|disaster| table.contains(&(true, *disaster)));
-    if planted.is_none() && has_operators && has_bucket {
+    if planted.is_none_or(|planted| planted == Planted::Rule(Mistake::LostShardAwaited)) && has_operators && has_bucket {
         options.disaster.get_or_insert(Disaster::ShardLost);
     }
     if planted.is_some_and(Planted::needs_second_cluster) {
@@ -105,10 +105,15 @@ pub(super) fn draw_clocks_back(
         && options.time_is_sound
         && is_drawn(planted, Mistake::ArchiveAwaitsClocks, 3, rng)
     {
-        (options.skew_stays, options.time_is_sound, options.loses_quorum) = (true, false, false);
-        faults.push(at(added_at, Fault::SetClocks { millis: vec![-3_600_000; options.nodes] }));
-        faults.push(at(added_at, Fault::CrashAll { micros: vec![SECOND; options.nodes] }));
+        set_clocks_back(options, faults, added_at);
     }
+}
+
+/// All clocks go an hour back for good, and all nodes restart.
+pub(super) fn set_clocks_back(options: &mut Options, faults: &mut Vec<TimedFault>, at_micros: u64) {
+    (options.skew_stays, options.time_is_sound, options.loses_quorum) = (true, false, false);
+    faults.push(at(at_micros, Fault::SetClocks { millis: vec![-3_600_000; options.nodes] }));
+    faults.push(at(at_micros, Fault::CrashAll { micros: vec![SECOND; options.nodes] }));
 }
 
 /// True in one of `share` seeds. With a mutant, true if it is the one that needs this.
@@ -117,18 +122,18 @@ fn is_drawn(planted: Option<Planted>, needed_by: Mistake, share: u8, rng: &mut R
 }
 
 fn amnesia_for(planted: Planted) -> Option<Amnesia> {
-    use Mistake::{BootIgnored, HeartbeatUnchecked, PeerSyncsUnstored, PeersUnchecked, SyncsToldEarly};
-    matches!(planted.rule()?, BootIgnored | HeartbeatUnchecked | PeerSyncsUnstored | PeersUnchecked | SyncsToldEarly)
-        .then_some(Amnesia::RolledBack)
+    use Mistake::{BootIgnored, PeerSyncsUnstored, PeersUnchecked, SyncsToldEarly};
+    matches!(planted.rule()?, BootIgnored | PeerSyncsUnstored | PeersUnchecked | SyncsToldEarly).then_some(Amnesia::RolledBack)
 }
 
 fn disaster_for(planted: Planted) -> Option<Disaster> {
     Some(match planted.rule()? {
         Mistake::DamagedLeaderStays | Mistake::DamagedReplicaSilent | Mistake::RepairUndrained => Disaster::TabletsRot,
         Mistake::ReadyKept | Mistake::StrandedVolumeUnsafe => Disaster::LongOutage,
-        Mistake::DiscardUnsafe | Mistake::AcceptedLossQuarantined => Disaster::MajorityForgets,
+        // Gossip exposes a rollback before any heartbeat does, unless the loss was accepted.
+        Mistake::HeartbeatUnchecked | Mistake::DiscardUnsafe | Mistake::AcceptedLossQuarantined => Disaster::MajorityForgets,
         Mistake::DeletedMachineAwaited => Disaster::MachinesDeleted,
-        Mistake::TwinUnnoticed | Mistake::UploadUnchecked => Disaster::Twin,
+        Mistake::SealIgnored | Mistake::TwinUnnoticed | Mistake::UploadUnchecked => Disaster::Twin,
         Mistake::TakeoverIgnored => Disaster::PathTaken,
         _ => return None,
     })

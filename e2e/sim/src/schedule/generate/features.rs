@@ -90,6 +90,10 @@ pub(crate) fn draw_streams(run: &mut Run, rng: &mut Rng) {
             Fault::MendCuts | Fault::MendClocks | Fault::StoreReturns | Fault::SnapshotVolume { .. } | Fault::Forget { .. }
         ) || (timed.at_micros >= calm_micros && rng.u8(..one_in) == 0)
     });
+    if run.planted == Some(Planted::Rule(Mistake::StreamAwaitsClocks)) {
+        (run.faults, run.losses) = (Vec::new(), Vec::new());
+        super::bad_luck::set_clocks_back(options, &mut run.faults, 5 * SECOND);
+    }
     // The admin restores only the default table.
     run.losses.truncate(usize::from(pair.is_none()));
     let faults = run.faults.iter_mut().chain(run.losses.iter_mut().flat_map(|loss| loss.all_faults_mut()));

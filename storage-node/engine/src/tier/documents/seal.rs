@@ -12,7 +12,10 @@ use crate::tier::{
     limits::{LOG_UPLOADS_MAX, SEALS_MAX},
 };
 use serde::{Deserialize, Serialize};
-use strata_base::ShardId;
+use strata_base::{
+    ShardId,
+    planted::{Mistake, planted},
+};
 
 const SETTING: &str = "seals";
 const ENDS_SETTING: &str = "sealedEnds";
@@ -29,7 +32,9 @@ pub struct Seal {
 impl Seal {
     /// Whether this log object may have been in flight when the seal was made.
     pub(crate) fn is_late(&self, life: LifeId, seq: u64) -> bool {
-        life == self.life && seq.checked_sub(self.objects).is_some_and(|behind| behind < LOG_UPLOADS_MAX as u64)
+        life == self.life
+            && seq.checked_sub(self.objects).is_some_and(|behind| behind < LOG_UPLOADS_MAX as u64)
+            && !planted(Mistake::SealIgnored)
     }
 }
 

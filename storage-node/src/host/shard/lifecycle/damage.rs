@@ -114,7 +114,7 @@ pub(in crate::host::shard) fn note<T>(replica: &mut Replica<T>, cx: &mut LoopCon
 
 /// A write or a flush of the tablet has failed. The replica keeps its vote, and applies nothing until it has another tablet.
 pub(in crate::host::shard) fn on_failed_write<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, reason: String) {
-    if replica.group.configuration().voters.iter().all(|voter| *voter == replica.group.peer()) {
+    if replica.group.configuration().voters.iter().all(|voter| *voter == replica.group.peer()) || planted(Mistake::FailedFlushStops) {
         return replica.stop(cx, reason);
     }
     replica.damage.write_failure = Some(reason);

@@ -12,7 +12,10 @@ use crate::{
     },
 };
 use bytes::Bytes;
-use strata_base::{Hlc, StreamRole};
+use strata_base::{
+    Hlc, StreamRole,
+    planted::{Mistake, planted},
+};
 use strata_engine::{
     tablet::{TabletChange, TabletFamily},
     tier::limits::{CLOCK_ERROR_MS, STREAM_HEARTBEAT_MS},
@@ -135,7 +138,9 @@ pub(in crate::host::shard) fn tick_if_due<T>(replica: &mut Replica<T>, cx: &mut 
     }
     // The clock may be hours behind the log of another shard. `wanted` alone must not move the HLC: a client can name any time, and keys would expire.
     let hlc = stream.wanted.min(stream.reached);
-    replica.writes.raise_hlc(hlc);
+    if !planted(Mistake::StreamAwaitsClocks) {
+        replica.writes.raise_hlc(hlc);
+    }
     if replica.propose_stamp(cx).is_some() {
         (replica.writes.stream.ticked_ms, replica.writes.stream.wanted) = (now_ms, Hlc::ZERO);
     }
