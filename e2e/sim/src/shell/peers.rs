@@ -40,7 +40,7 @@ pub(super) fn send(cx: &mut Context, cluster: &Cluster, node: usize, to: StoreId
     cx.queue.after(delay, Action::Deliver { to, from, messages, synced_at });
 }
 
-/// Messages come out of the network, unless their receiver is not there, or has joined no cluster.
+/// Messages come out of the network, unless their receiver is not there.
 pub(crate) fn deliver(
     cx: &mut Context,
     cluster: &mut Cluster,
@@ -50,8 +50,7 @@ pub(crate) fn deliver(
     synced_at: Option<u64>,
 ) {
     let (Some(node), Some(sender)) = (cluster.node_of(to), cluster.node_of(from)) else { return };
-    if cluster.nodes[node].host.is_some() && cluster.nodes[node].disk.identity.membership.is_some() && cluster.network.carries(sender, node)
-    {
+    if cluster.nodes[node].host.is_some() && cluster.network.carries(sender, node) {
         messages.retain(|message| !is_beyond_guarantee(cluster, sender, node, message));
         if messages.iter().any(|message| matches!(message, PeerMessage::Standing { .. })) {
             cluster.nodes[node].witness.inbox.push((from, synced_at));
