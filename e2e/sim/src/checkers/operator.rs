@@ -1,10 +1,10 @@
 //! What must hold of all operators together, whatever each of them sees.
 //!
 //! - A cluster begins once, and again only after everything was lost; then from the bucket, where it holds a life.
-//! - What survives is adopted as it is.
+//! - What survives is adopted as it is. A single shard comes back from the bucket only if it has no copy left.
 //! - An epoch is one operator's. A node that obeyed an epoch obeys no older one.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use strata_base::{IncarnationId, ShardId, StoreId};
 use strata_node_api::{Answer, Order, OrderKind};
 
@@ -33,6 +33,8 @@ pub(crate) struct OperatorChecker {
     obeyed: BTreeMap<StoreId, u64>,
     /// The members that each shard was created with.
     created: BTreeMap<ShardId, OrderKind>,
+    /// The shards that have lost their last copy beside others that have one.
+    pub(crate) lost_shards: BTreeSet<ShardId>,
 }
 
 impl OperatorChecker {
@@ -62,7 +64,10 @@ impl OperatorChecker {
         if owner != identity {
             return Err(format!("{owner} and {identity} both gave orders of epoch {}", order.epoch));
         }
-        if let OrderKind::CreateShard { shard, .. } = &order.order {
+        if let OrderKind::CreateShard { shard, origin, .. } = &order.order {
+            if origin.is_some_and(|origin| origin.shard == *shard) {
+                return if self.lost_shards.contains(shard) { Ok(()) } else { Err(format!("shard {shard} is restored, and was not lost")) };
+            }
             let first = self.created.entry(*shard).or_insert_with(|| order.order.clone());
             if *first != order.order {
                 return Err(format!("shard {shard} is created twice: {first:?}, and {:?}", order.order));

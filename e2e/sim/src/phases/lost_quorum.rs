@@ -190,6 +190,9 @@ fn forget_lost_entries(sim: &mut Simulation, lost: &[StoreId]) -> BTreeMap<Shard
     let mut ends: BTreeMap<ShardId, (u64, Hlc)> = BTreeMap::new();
     for (shard, _) in &sim.cluster.shards {
         let copies = || replicas.iter().filter(|replica| replica.shard == *shard && !replica.members.is_empty());
+        if let Some(operators) = sim.control.operators.as_mut().filter(|_| copies().next().is_none()) {
+            operators.checker.lost_shards.insert(*shard);
+        }
         if copies().all(is_broken) && copies().all(|replica| replica.role != ShardRole::Leader) {
             let archived = plan.iter().flat_map(|plan| &plan.shards).filter(|of| of.shard == *shard).map(|of| (of.cut.index, of.cut.hlc));
             ends.insert(*shard, copies().map(|replica| (replica.applied, replica.hlc)).chain(archived).max().unwrap_or_default());
