@@ -66,14 +66,14 @@ impl Original {
     /// A folder whose files do not depend on timing: only one table file and one blob file have the keys `old…`, and only the log has the others.
     pub(super) async fn write_flushed() -> Result<Original, Failure> {
         let (mut original, _) = Original::begin("").await?;
-        original.site.kill();
-        // A salvage flushes all entries, and begins an empty log.
-        fs::remove_dir_all(original.site.data.join("tablets")).expect("they are removed");
+        original.site.stop().await?;
+        fs::remove_dir_all(original.site.data.join("log")).expect("it is removed");
         let flag = original.site.refuses("", &[]).await?;
         let mut client = original.site.start(&flag).await?;
         client.expect("AUTH sesame", "OK").await?;
         original.set(&mut client, "new", 200, 100).await?;
         original.site.kill();
+        fs::remove_dir_all(original.site.data.join("damaged")).expect("the old files are removed");
         Ok(original)
     }
 
