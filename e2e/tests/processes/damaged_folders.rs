@@ -111,10 +111,16 @@ fn files(folder: &Path) -> BTreeMap<PathBuf, (u64, SystemTime)> {
     fs::read_dir(folder).into_iter().flatten().flatten().flat_map(below).collect()
 }
 
-/// The largest file whose path contains a text.
-fn largest(folder: &Path, part: &str) -> PathBuf {
-    let found = files(folder).into_iter().filter(|(path, _)| path.to_string_lossy().contains(part));
-    found.max_by_key(|(_, (length, _))| *length).expect("there is such a file").0
+/// The largest file whose path contains a text, and those beside it of a similar size: a kill can leave both input and output of a compaction.
+fn large_files(folder: &Path, part: &str) -> Vec<PathBuf> {
+    let mut found = files(folder);
+    found.retain(|path, _| path.to_string_lossy().contains(part));
+    let (largest, (most, _)) = found.iter().max_by_key(|(_, (length, _))| *length).expect("there is such a file");
+    found
+        .iter()
+        .filter(|(path, (length, _))| path.parent() == largest.parent() && *length > most / 3)
+        .map(|(path, _)| path.clone())
+        .collect()
 }
 
 fn edit(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {

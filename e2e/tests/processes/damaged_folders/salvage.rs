@@ -1,6 +1,6 @@
 //! `--accept-data-loss` of a standalone node.
 
-use super::{FIRST_LOG, Site, edit, files, flip_in, largest, single_faults::Original};
+use super::{FIRST_LOG, Site, edit, files, flip_in, large_files, single_faults::Original};
 use std::fs;
 use strata_e2e::{failure::Failure, harness::resp::Connection};
 
@@ -102,11 +102,12 @@ async fn a_damaged_tablet_loses_only_the_keys_that_cannot_be_read() -> Result<()
         (&flushed, ".blob", 1_000, "of the 820 in damaged shards", 1..=1),
     ] {
         let mut site = original.copy()?;
-        let path = largest(&site.data, kind);
-        edit(&path, |bytes| bytes[byte] ^= 1);
-        let flag = site.refuses("--accept-data-loss", &[&path.to_string_lossy(), "may be missing", keys]).await?;
+        let paths = large_files(&site.data, kind);
+        paths.iter().for_each(|path| edit(path, |bytes| bytes[byte] ^= 1));
+        let flag = site.refuses("--accept-data-loss", &["may be missing", keys]).await?;
+        assert!(paths.iter().any(|path| site.said().contains(&*path.to_string_lossy())), "{}", site.said());
         let lost = original.lost_keys(&mut site.start(&flag).await?).await?;
-        assert!(expected.contains(&lost), "a bit of {path:?} has cost {lost} keys");
+        assert!(expected.contains(&lost), "a bit of {paths:?} has cost {lost} keys");
     }
     Ok(())
 }

@@ -63,7 +63,7 @@ impl Original {
         Ok((original, client))
     }
 
-    /// A folder whose files do not depend on timing: only one table file and one blob file have the keys `old…`, and only the log has the others.
+    /// A folder in which one live table file and one blob file have the keys `old…`, and only the log has the others.
     pub(super) async fn write_flushed() -> Result<Original, Failure> {
         let (mut original, _) = Original::begin("").await?;
         original.site.stop().await?;

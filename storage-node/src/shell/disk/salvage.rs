@@ -148,7 +148,7 @@ impl Salvage {
     /// What a damaged log costs, as a phrase.
     pub fn log_loss(&self) -> String {
         match self.shards.iter().map(|(id, shard)| self.remains.shards[id].terms.range(shard.row.end..).count()).sum::<usize>() {
-            0 => "the last writes of a shard, if only the damaged part of the log held them (the rest of the log shows no loss)".to_owned(),
+            0 => "the last writes of a shard, if only the damaged part of the log held them".to_owned(),
             lost => format!("the writes in the damaged part of the log, and {lost} later log entries, each of which can hold many writes"),
         }
     }
