@@ -207,11 +207,14 @@ fn three_damaged_copies_serve_every_key_and_the_archive_restores_them() -> Resul
         for node in cluster.indexes() {
             until_reported(cluster, node, |found| found.damaged.len() == 1).await?;
         }
-        let mut client = Connection::open(cluster.ports(0).plain).await?;
-        for key in 0..KEYS {
-            until_answered(&mut client, &format!("GET filed-{key}"), &value(key)).await?;
-        }
-        client.expect("SET last write", "OK").await?;
+        let mut unread = Vec::from_iter(0..KEYS);
+        wait::until(DEADLINE, "every key was read", async || {
+            let errors = read_keys(cluster, 0, &unread).await.map_err(|failure| failure.to_string())?;
+            unread = errors.iter().map(|(key, _)| *key).collect();
+            errors.into_iter().next().map_or(Ok(()), |(_, reply)| Err(reply))
+        })
+        .await?;
+        until_answered(&mut Connection::open(cluster.ports(0).plain).await?, "SET last write", "OK").await?;
         cluster.until_archived().await?;
         cluster.lose_everything().await?;
         cluster.restore(Target::Latest).await?;
@@ -327,11 +330,15 @@ fn flip_at(path: &Path, offset: u64) -> Result<(), Failure> {
 
 /// Reads all keys through a node, and returns the replies that are not their values.
 async fn read(cluster: &ProcessCluster, node: usize) -> Result<Vec<String>, Failure> {
+    Ok(read_keys(cluster, node, &Vec::from_iter(0..KEYS)).await?.into_iter().map(|(_, reply)| reply).collect())
+}
+
+async fn read_keys(cluster: &ProcessCluster, node: usize, keys: &[u64]) -> Result<Vec<(u64, String)>, Failure> {
     let (mut client, mut others) = (Connection::open(cluster.ports(node).plain).await?, Vec::new());
-    for keys in Vec::from_iter(0..KEYS).chunks(100) {
+    for keys in keys.chunks(100) {
         client.send(&keys.iter().map(|key| format!("GET filed-{key}")).collect::<Vec<_>>()).await?;
         for key in keys {
-            others.extend(Some(client.read().await?.to_string()).filter(|reply| *reply != value(*key)));
+            others.extend(Some(client.read().await?.to_string()).filter(|reply| *reply != value(*key)).map(|reply| (*key, reply)));
         }
     }
     Ok(others)
