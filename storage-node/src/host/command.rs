@@ -58,6 +58,12 @@ impl ReplyRoom {
         self.shared.taken.fetch_add(reply.size(), Relaxed);
     }
 
+    /// A reply is discarded. A room that is spent stays so.
+    pub fn give_back(&self, reply: &Reply) {
+        let less = |taken: usize| (taken <= limits::REPLY_BUFFER_BYTES_MAX).then(|| taken.saturating_sub(reply.size()));
+        let _ = self.shared.taken.fetch_update(Relaxed, Relaxed, less);
+    }
+
     /// One of the commands must wait for the bucket, or their client went away: the rest is refused without effect.
     pub fn halt(&self) {
         self.shared.is_halted.store(true, Relaxed);
@@ -123,5 +129,17 @@ mod tests {
         assert!(room.is_spent(), "it is shared by all that was begun with it");
         room.take(&Reply::Null);
         assert!(room.is_spent() && !ReplyRoom::default().is_spent(), "and nobody else");
+    }
+
+    #[test]
+    fn a_discarded_reply_frees_its_part_unless_the_room_is_spent() {
+        let (room, reply) = (ReplyRoom::default(), Reply::bulk(vec![0; limits::REPLY_BUFFER_BYTES_MAX / 3 * 2]));
+        room.take(&reply);
+        room.give_back(&reply);
+        room.take(&reply);
+        assert!(!room.is_spent());
+        room.take(&reply);
+        room.give_back(&reply);
+        assert!(room.is_spent());
     }
 }

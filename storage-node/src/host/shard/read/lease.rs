@@ -151,8 +151,8 @@ impl ReadLease {
         Hlc::from_u64(self.applied.load(Ordering::Acquire))
     }
 
-    /// Whether a reply that was read after `since` was applied is sure to hold still.
-    pub fn is_current(&self, call: &Call, reply: &Reply, since: Hlc) -> bool {
+    /// Whether a reply that was read after `since` was applied is sure to hold still at the monotonic time `now_ms`.
+    pub fn is_current(&self, call: &Call, reply: &Reply, since: Hlc, now_ms: u64) -> bool {
         /// Their reads depend only on what WATCH guards. Scripts and SORT can read keys that they do not name.
         const GUARDED_GROUPS: [&str; 9] = ["string", "bitmap", "hyperloglog", "hash", "list", "set", "sorted-set", "geo", "generic"];
         if self.applying.load(Ordering::SeqCst) <= since.as_u64() {
@@ -168,7 +168,8 @@ impl ReadLease {
         };
         watch.keyspace = call.keyspace;
         let applied = self.applied();
-        let (found, _) = self.read_memory(&watch, applied, Facts { applied, node: None, ..self.facts });
+        let hlc = applied.max(Hlc::from_millis(now_ms.wrapping_add(self.ahead_ms.load(Ordering::Relaxed))));
+        let (found, _) = self.read_memory(&watch, hlc, Facts { applied, node: None, ..self.facts });
         let is_unchanged = |written: &Reply| match written {
             // The key is absent, and may have been deleted since.
             Reply::Integer(0) => *reply == Reply::Null,
@@ -358,10 +359,14 @@ mod tests {
     }
 
     fn write(tablet: &Arc<dyn Tablet>, keys: &[String]) {
+        write_with(tablet, keys, &[]);
+    }
+
+    fn write_with(tablet: &Arc<dyn Tablet>, keys: &[String], options: &[&str]) {
         let (reader, mut overlay, mut changes) = (TabletReader(tablet.clone()), Overlay::default(), Vec::new());
         for key in keys {
             let mut view = View::with_facts(&reader, &mut overlay, Hlc::from_millis(1), Facts::default());
-            call(&["set", key, key]).try_evaluate(&mut view).expect("it is a plain SET");
+            call(&[&["set", key.as_str(), key.as_str()][..], options].concat()).try_evaluate(&mut view).expect("it is a plain SET");
             view.finish().effects.into_iter().for_each(|effect| apply_effect(effect, &mut changes, &mut AllCounts::default()));
         }
         tablet.write(changes).expect("memory takes it");
@@ -370,11 +375,12 @@ mod tests {
     #[test]
     fn a_reply_stays_current_until_its_keys_may_have_been_written() {
         let tablet: Arc<dyn Tablet> = Arc::new(MemoryTablet::default());
-        write(&tablet, &["a".to_owned()]);
+        write_with(&tablet, &["a".to_owned()], &["px", "5000"]);
         let lease = lease(tablet);
         lease.applying.store(Hlc::from_millis(2).as_u64(), Ordering::SeqCst);
-        let since = |words: &[&str], reply: Reply| [0, 1, 2].map(|ms| lease.is_current(&call(words), &reply, Hlc::from_millis(ms)));
+        let since = |words: &[&str], reply: Reply| [0, 1, 2].map(|ms| lease.is_current(&call(words), &reply, Hlc::from_millis(ms), 0));
         assert_eq!(since(&["get", "a"], Reply::bulk("a")), [false, true, true]);
+        assert!(!lease.is_current(&call(&["get", "a"]), &Reply::bulk("a"), Hlc::from_millis(1), 6_000), "it has expired");
         assert_eq!(since(&["zcard", "a"], Reply::Integer(1)), [false, true, true]);
         assert_eq!(since(&["get", "absent"], Reply::Null), [true; 3]);
         assert_eq!(since(&["get", "deleted"], Reply::bulk("a")), [false, false, true]);

@@ -30,8 +30,9 @@ impl HostHandle {
             let mut outcome = await_outcome(outcome, end).await;
             if nth > 0
                 && let (Outcome::Reply(reply), Some((lease, since))) = (&outcome, &start)
-                && !lease.is_current(&read.call, reply, *since)
+                && !lease.is_current(&read.call, reply, *since, self.clock.monotonic_ms())
             {
+                read.room.give_back(reply);
                 outcome = self.repeat(&mut read, end).await;
             }
             // A client that went away takes no reply.
