@@ -106,6 +106,12 @@ pub const REPAIR_ATTEMPTS_MAX: u32 = 6;
 /// Minimum number of ticks between two handovers by one replica of a shard without a sound member. Each handover holds writes.
 pub const ROTATION_TICKS: u64 = 100;
 
+/// That pause doubles up to this many ticks.
+pub const ROTATION_TICKS_MAX: u64 = 1_200;
+
+/// How often a node whose tablet ran out of space checks whether a restart would help, in ticks.
+pub const REOPEN_TICKS: u64 = 600;
+
 /// Maximum number of ticks for which commands are held after a finding, so that their error can name the damaged file.
 pub const DAMAGE_SEARCH_TICKS: u64 = 20;
 

@@ -11,7 +11,7 @@ use std::{
     path::Path,
     sync::{Mutex, PoisonError},
 };
-use strata_base::{Epoch, FeatureLevel, IncarnationId, StoreId, UnsupportedLevel};
+use strata_base::{Epoch, FeatureLevel, IncarnationId, ShardId, StoreId, UnsupportedLevel};
 
 const NAME: &str = "STORE";
 const COPY: &str = "STORE.copy";
@@ -52,6 +52,9 @@ pub struct Identity {
     /// Set during a quarantine. Builds that would let the store vote refuse the field; for this build it decides nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub quarantined: bool,
+    /// The shards whose replicas here have acknowledged writes that the others have lost. Builds that would delete them refuse the field.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub diverged: BTreeSet<ShardId>,
 }
 
 /// Whose a store is.
@@ -79,6 +82,7 @@ impl Identity {
             catalog,
             shards: None,
             quarantined: false,
+            diverged: BTreeSet::new(),
             banned: Default::default(),
         }
     }

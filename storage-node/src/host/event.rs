@@ -72,8 +72,8 @@ pub enum Event<T> {
         shard: ShardId,
         /// Which generation.
         generation: u64,
-        /// Every entry up to this one is in files now; `None` where the flush failed.
-        applied: Option<u64>,
+        /// Every entry up to this one is in files now, or why the flush failed.
+        applied: Result<u64, String>,
     },
     /// The log was purged.
     Purged {
@@ -304,6 +304,8 @@ pub enum Restart {
     Discard,
     /// It opens what is left of them.
     AcceptLoss,
+    /// It opens them as usual, and replays what a full disk has kept from the tablets.
+    Reopen,
 }
 
 pub(crate) fn refused(class: RefusalClass, message: impl Into<String>) -> Answer {

@@ -230,7 +230,7 @@ impl ScratchCopy<'_> {
             Effect::PurgeLog => Some(Event::Purged { late: disk.log.purge().map_err(failed)?, disk_bytes: disk.log.disk_bytes() }),
             Effect::Flush { shard, generation, applied, tablet } => {
                 tablet.flush().map_err(failed)?;
-                Some(Event::Flushed { shard, generation, applied: Some(applied) })
+                Some(Event::Flushed { shard, generation, applied: Ok(applied) })
             }
             Effect::Make(making) => Some(Event::Made(Box::new(making.perform(&*disk.tablets)))),
             Effect::RetainTablet { shard, keep, .. } => disk.tablets.retain(shard, keep).map(|()| None).map_err(failed)?,

@@ -125,7 +125,7 @@ impl Disk {
                 (self.marker, self.forgot_after, self.peer_syncs) = Default::default();
                 self.damaged.extend(self.log.shards());
             }
-            Some(Restart::Quarantine(_)) | None => {}
+            Some(Restart::Quarantine(_) | Restart::Reopen) | None => {}
         }
         Ok(())
     }

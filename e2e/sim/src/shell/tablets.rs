@@ -32,7 +32,7 @@ pub(super) fn flush(
     match process::durable_step(cx, cluster, connections, node, &[Step::Flush], |_, _, _| tablet.flush()) {
         Some(Ok(())) => {
             let delay = cx.rng.disks.u64(100..5 * MILLI);
-            cluster.nodes[node].arrive_after(cx, delay, Event::Flushed { shard, generation, applied: Some(applied) });
+            cluster.nodes[node].arrive_after(cx, delay, Event::Flushed { shard, generation, applied: Ok(applied) });
         }
         Some(Err(error)) => cx.fail(Check::Host.says(error.to_string())),
         None => {}
@@ -43,7 +43,7 @@ pub(super) fn flush(
 fn flush_fails(cx: &mut Context, cluster: &mut Cluster, node: usize, (shard, generation): (ShardId, u64), micros: u64) {
     cx.tell(format!("  the flush of node {node} fails"));
     cluster.nodes[node].has_failed_flush = true;
-    cluster.nodes[node].arrive(cx, Event::Flushed { shard, generation, applied: None });
+    cluster.nodes[node].arrive(cx, Event::Flushed { shard, generation, applied: Err("Input/output error".to_owned()) });
     let (era, fault) = (cx.era, Fault::Crash { node, micros: 50 * MILLI });
     cx.queue.after(micros, Action::Fault { era, fault });
 }

@@ -94,6 +94,7 @@ impl Control {
         self.state.tick = cx.env.tick;
         self.tick_time(cx);
         self.watch_readiness(cx);
+        self.store_divergence(cx);
         self.watch_log_damage(cx);
         if cx.env.tick.is_multiple_of(limits::GOSSIP_TICKS) && self.state.quarantine.is_none() {
             self.repeat_tables(cx);

@@ -28,7 +28,7 @@ impl Control {
             return cx.env.answer(ticket, refusal);
         }
         if let Some(reason) = &self.state.quarantine {
-            return quarantine::obey(cx, reason, &order.order, ticket);
+            return quarantine::obey(cx, &self.state.identity, reason, &order.order, ticket);
         }
         if order.epoch > self.state.identity.epoch && planted(Mistake::EpochUnstored) {
             Arc::make_mut(&mut self.state.identity).epoch = order.epoch;

@@ -18,6 +18,7 @@ use strata_base::{
     StoreId,
     planted::{Mistake, planted},
 };
+use strata_engine::identity::Identity;
 use strata_node_api::{Answer, OrderKind, RefusalClass};
 
 impl Control {
@@ -67,6 +68,22 @@ impl Control {
         }
     }
 
+    /// By the tick: names the diverged replicas in the identity, which outlasts a damaged log.
+    pub(super) fn store_divergence<T>(&mut self, cx: &mut ControlContext<'_, T>) {
+        let mut diverged = self.state.identity.diverged.clone();
+        for replica in cx.shards.statuses() {
+            if replica.is_diverged {
+                diverged.insert(replica.shard);
+            } else {
+                diverged.remove(&replica.shard);
+            }
+        }
+        diverged.retain(|shard| !self.state.is_dropped(*shard));
+        if diverged != self.state.identity.diverged {
+            self.store_identity(cx, |identity| identity.diverged = diverged);
+        }
+    }
+
     /// Stores what is remembered of the peers that the directory or a shard still names.
     pub(super) fn store_history<T>(&mut self, cx: &mut ControlContext<'_, T>) {
         if !std::mem::take(&mut self.history_changed) {
@@ -79,7 +96,11 @@ impl Control {
 }
 
 /// Answers an order to a store that is quarantined for `reason`. An order names the reason, so that a late one cannot end another quarantine.
-pub(super) fn obey<T>(cx: &mut ControlContext<'_, T>, reason: &str, order: &OrderKind, ticket: u64) {
+pub(super) fn obey<T>(cx: &mut ControlContext<'_, T>, identity: &Identity, reason: &str, order: &OrderKind, ticket: u64) {
+    if let (OrderKind::DiscardStore { .. }, Some(shard)) = (order, identity.diverged.first()) {
+        let message = format!("the store may have the only copy of writes to shard {shard}: delete its volume to give them up");
+        return cx.env.answer(ticket, refused(RefusalClass::NotReady, message));
+    }
     let restart = match order {
         OrderKind::DiscardStore { quarantine } if quarantine == reason => Restart::Discard,
         OrderKind::AcceptLoss { quarantine } if quarantine == reason => Restart::AcceptLoss,
@@ -103,7 +124,7 @@ mod tests {
         },
     };
     use std::sync::Arc;
-    use strata_base::{Epoch, IncarnationId, StoreId};
+    use strata_base::{Epoch, IncarnationId, ShardId, StoreId};
     use strata_node_api::{NodeAddress, Order, OrderKind};
 
     const PEER: StoreId = StoreId(2);
@@ -146,6 +167,18 @@ mod tests {
             host.state_mut().quarantine = is_quarantined.then(|| "the log is missing".into());
             let effects = hear(&mut host, PeerMessage::Tables { version: 1, closed: Vec::new() });
             assert_eq!(effects.iter().any(|effect| matches!(effect, Effect::Send { .. })), !is_quarantined);
+        }
+    }
+
+    #[test]
+    fn a_store_with_a_diverged_replica_is_not_discarded() {
+        for is_diverged in [false, true] {
+            let mut host = host_over_log(Arc::default());
+            order(&mut host, 1, OrderKind::Join);
+            host.state_mut().quarantine = Some("rot".into());
+            Arc::make_mut(&mut host.state_mut().identity).diverged.extend(is_diverged.then_some(ShardId(1)));
+            let effects = order(&mut host, 1, OrderKind::DiscardStore { quarantine: "rot".to_owned() });
+            assert_eq!(effects.iter().any(|effect| matches!(effect, Effect::Restart(_))), !is_diverged);
         }
     }
 }

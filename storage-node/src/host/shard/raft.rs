@@ -39,6 +39,7 @@ pub(super) struct RaftState {
     held: VecDeque<Vec<Committed>>,
     /// For how many ticks there have been some.
     held_ticks: u64,
+    held_bytes: usize,
     flushed: u64,
     is_flushing: bool,
     /// When the last flush began.
@@ -84,6 +85,7 @@ impl RaftState {
     /// Another tablet will hold, or apply, the entries that wait for this one.
     pub(super) fn forget_held(&mut self) {
         self.held.clear();
+        self.held_bytes = 0;
     }
 
     pub(super) fn correspondents(&self) -> impl Iterator<Item = (PeerId, StoreId)> {

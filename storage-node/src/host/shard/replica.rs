@@ -117,6 +117,7 @@ impl<T> Replica<T> {
             lacks_files: self.attachment().is_some(),
             is_stopped: self.stopped.is_some(),
             is_damaged: self.damage.is_damaged(),
+            is_diverged: self.recovery.is_diverged,
             is_dispensable: self.damage.is_dispensable(cx.env.tick),
             is_behind: is_awaited(self, cx.env.uptime_ms()),
             term: self.group.term(),

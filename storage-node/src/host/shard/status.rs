@@ -85,6 +85,8 @@ pub(crate) struct ReplicaStatus {
     pub(crate) is_damaged: bool,
     /// Whether its leader has just said that a majority is sound without it.
     pub(crate) is_dispensable: bool,
+    /// Whether it has committed entries that the other members have lost.
+    pub(crate) is_diverged: bool,
     /// Whether it keeps the node from being ready.
     pub(crate) is_behind: bool,
     /// Whether Raft has it for the leader.

@@ -53,7 +53,7 @@ impl<T> ShardTurn<'_, T> {
             // A member whose time is off does not campaign; as a leader it goes on until another one can take over.
             replica.watch_pledge(self.cx.env.now.monotonic_ms);
             if replica.stopped.is_none() {
-                if may_campaign && !replica.recovery.is_silent() && !replica.repair.is_under_way() {
+                if may_campaign && !replica.recovery.is_silent() && damage::may_campaign(replica, self.cx.env.tick) {
                     replica.group.tick()
                 } else {
                     replica.group.tick_without_campaign()
@@ -76,6 +76,7 @@ impl<T> ShardTurn<'_, T> {
             if replica.stopped.is_none() && (gives_way || replica.raft.is_stuck()) {
                 replica.give_way(&mut self.cx);
             }
+            damage::reopen_if_room(replica, &mut self.cx);
             note_caught_up(replica);
             replica.tick_expiry(&self.cx, expiry_steps);
             if replica.raft.is_removed() && !replica.recovery.is_diverged {

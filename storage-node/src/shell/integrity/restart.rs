@@ -16,6 +16,7 @@ const ACCEPT_LOSS: &str = "ACCEPT-LOSS";
 /// Leaves the marker, durably. Returns why the process ends.
 pub fn request(data_dir: &Path, restart: &Restart) -> String {
     let (name, content, purpose) = match restart {
+        Restart::Reopen => return "the node must be restarted to write to its tablets, now that the disk has room".to_owned(),
         Restart::Quarantine(reason) => (QUARANTINE, reason.as_str(), format!("to quarantine the store: {reason}")),
         Restart::Discard => (DISCARD, "", "to discard the quarantined store".to_owned()),
         Restart::AcceptLoss => (ACCEPT_LOSS, "", "to go on with what is left of the quarantined store".to_owned()),

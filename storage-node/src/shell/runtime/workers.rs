@@ -44,7 +44,7 @@ impl SlowWorker {
                     if let Err(error) = &flushed {
                         tracing::error!(%shard, %error, "cannot flush tablet");
                     }
-                    let applied = flushed.is_ok().then_some(applied);
+                    let applied = flushed.map(|()| applied).map_err(|error| error.to_string());
                     self.handle.give(Event::Flushed { shard, generation, applied });
                 }
                 Slow::Retain { shard, keep, closes } => {

@@ -8,7 +8,7 @@ use super::repair;
 use crate::{
     config::STANDALONE,
     host::{
-        Command, Health, HealthNotice, HostEvent, NotDone, Outcome, PeerMessage,
+        Command, Effect, Health, HealthNotice, HostEvent, NotDone, Outcome, PeerMessage, Restart,
         shard::{context::LoopContext, replica::Replica},
     },
     limits,
@@ -40,6 +40,8 @@ pub(crate) struct DamageState {
     rotates_to: Option<PeerId>,
     /// No such member is chosen before this tick.
     next_rotation_tick: u64,
+    /// The pause that ends then.
+    rotation_pause: u64,
 }
 
 #[derive(Default)]
@@ -100,6 +102,15 @@ impl DamageState {
         is_due
     }
 
+    /// Pauses double while clients keep meeting bad blocks.
+    pub(super) fn pause_rotation(&mut self, tick: u64) -> u64 {
+        let was_calm = tick >= self.next_rotation_tick + limits::ROTATION_TICKS_MAX;
+        let doubled = if was_calm { 0 } else { 2 * self.rotation_pause };
+        self.rotation_pause = doubled.clamp(limits::ROTATION_TICKS, limits::ROTATION_TICKS_MAX);
+        self.next_rotation_tick = tick + self.rotation_pause;
+        self.rotation_pause
+    }
+
     pub(crate) fn health_of(&self, peer: PeerId) -> Health {
         self.peers.get(&peer).map_or(Health::Sound, |known| known.health)
     }
@@ -121,6 +132,24 @@ pub(in crate::host::shard) fn on_failed_write<T>(replica: &mut Replica<T>, cx: &
     replica.close_lease(cx);
     replica.refuse_waiting(cx, NotDone::Stopped);
     watch_mark(replica, cx);
+}
+
+/// A replica that cannot apply campaigns seldom, and at other ticks than its peers. It may have to, if its log is the longest.
+pub(in crate::host::shard) fn may_campaign<T>(replica: &Replica<T>, tick: u64) -> bool {
+    let is_its_turn = tick.wrapping_add(replica.group.peer().0).is_multiple_of(limits::REPAIR_PAUSE_TICKS);
+    !replica.repair.is_under_way() && (replica.damage.write_failure.is_none() || is_its_turn)
+}
+
+/// By the tick: a tablet that ran out of space is sound, and the next process can write to it. A standalone node may have no supervisor.
+pub(in crate::host::shard) fn reopen_if_room<T>(replica: &Replica<T>, cx: &mut LoopContext<'_, T>) {
+    if cx.env.tick.is_multiple_of(limits::REOPEN_TICKS)
+        && replica.failure().is_some_and(|reason| reason.contains("No space left"))
+        && !cx.node.has_less_than(cx.node.disk.reserve_bytes.max(limits::HELD_BYTES_MAX as u64))
+        && !replica.repair.is_under_way()
+        && !is_standalone(cx)
+    {
+        cx.env.effects.push(Effect::Restart(Restart::Reopen));
+    }
 }
 
 /// Follows the mark of the tablet, which other threads set and clear, too.
@@ -153,6 +182,9 @@ pub(in crate::host::shard) fn tick<T>(replica: &mut Replica<T>, cx: &mut LoopCon
     }
     if !replica.group.is_leader() {
         replica.damage.doubtful_handovers = Backoff::default();
+    }
+    if replica.damage.write_failure.is_some() && !may_another_answer(replica, cx) {
+        rotate(replica, tick);
     }
     if let Some(to) = replica.damage.rotates_to.take().filter(|_| replica.group.is_leader() && !replica.raft.is_transferring()) {
         replica.begin_transfer(to, tick);
@@ -243,8 +275,12 @@ pub(in crate::host::shard) fn fail<T>(replica: &Replica<T>, cx: &mut LoopContext
     cx.env.done(command.token, Outcome::Reply(Reply::Error(error)));
 }
 
+fn is_standalone<T>(cx: &LoopContext<'_, T>) -> bool {
+    cx.node.identity.membership.as_ref().is_some_and(|membership| membership.cluster == STANDALONE)
+}
+
 fn remedy<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>) -> String {
-    let is_standalone = cx.node.identity.membership.as_ref().is_some_and(|membership| membership.cluster == STANDALONE);
+    let is_standalone = is_standalone(cx);
     let first = if replica.failure().is_some() {
         "check the disk and restart the node"
     } else if is_standalone {
@@ -270,17 +306,18 @@ pub(in crate::host::shard) fn on_failed_read<T>(replica: &mut Replica<T>, cx: &m
     fail(replica, cx, command, reason);
 }
 
-/// Chooses the next voter in the order of ids as the leader. One without a tablet ignores that, so each further attempt goes one voter further.
+/// Chooses the next voter in the order of ids as the leader. One that cannot apply ignores that, so each further attempt goes one voter further.
 fn rotate<T>(replica: &mut Replica<T>, tick: u64) {
     let (own, mut others) = (replica.group.peer(), replica.group.configuration().voters.clone());
     others.retain(|peer| *peer != own && replica.raft.lags().behind(tick, *peer).is_none());
     others.sort_unstable_by_key(|peer| (*peer < own, *peer));
     let damage = &mut replica.damage;
-    if tick >= damage.next_rotation_tick
+    if (tick >= damage.next_rotation_tick || damage.write_failure.is_some())
         && let Some(&to) = others.iter().cycle().nth(damage.doubtful_handovers.attempts as usize)
         && damage.try_handover(to, tick)
     {
-        (damage.rotates_to, damage.next_rotation_tick) = (Some(to), tick + limits::ROTATION_TICKS);
+        damage.rotates_to = Some(to);
+        damage.pause_rotation(tick);
     }
 }
 

@@ -20,9 +20,12 @@ pub(in crate::host::shard) fn begin<T>(replica: &mut Replica<T>, cx: &mut LoopCo
     replica.stop(cx, format!("the leader lacks the committed entry {index}: {KEPT}"));
 }
 
-/// At the start: reads what an earlier process has found.
+/// At the start: reads what an earlier process has found. A salvaged log may have lost the record.
 pub(in crate::host::shard) fn load<T>(replica: &mut Replica<T>, cx: &LoopContext<'_, T>) {
-    replica.recovery.is_diverged = cx.env.log.state(replica.shard, LogState::Diverged) == Some(encode(replica.group.peer()));
+    replica.recovery.is_diverged = match cx.env.log.state(replica.shard, LogState::Diverged) {
+        Some(peer) => peer == encode(replica.group.peer()),
+        None => cx.node.identity.diverged.contains(&replica.shard),
+    };
 }
 
 /// By the tick. After a restart it stops only once it hears of the other history, since a stopped replica cannot be a survivor.

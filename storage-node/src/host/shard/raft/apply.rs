@@ -30,6 +30,7 @@ impl<T> Replica<T> {
         if self.raft.held.is_empty() && !self.is_stalled() {
             self.apply_now(cx, committed);
         } else {
+            self.raft.held_bytes += bytes_of(&committed);
             self.raft.held.push_back(committed);
         }
     }
@@ -43,7 +44,9 @@ impl<T> Replica<T> {
             && self.stopped.is_none()
             && let Some(committed) = self.raft.held.pop_front()
         {
-            bytes += committed.iter().map(Committed::bytes).sum::<usize>();
+            let size = bytes_of(&committed);
+            self.raft.held_bytes -= size;
+            bytes += size;
             if !self.apply_now(cx, committed) {
                 break;
             }
@@ -55,6 +58,7 @@ impl<T> Replica<T> {
         let mut committed = committed.into_iter();
         while let Some(next) = committed.as_slice().first().filter(|_| self.failure().is_none()) {
             if split::awaits_child(self, cx, next) {
+                self.raft.held_bytes += bytes_of(committed.as_slice());
                 self.raft.held.push_front(committed.collect());
                 return false;
             }
@@ -143,8 +147,12 @@ impl<T> Replica<T> {
 
     /// Whether so much waits for the tablet's disk that no more is taken.
     pub(crate) fn is_full(&self) -> bool {
-        self.raft.held.iter().flatten().map(Committed::bytes).sum::<usize>() > limits::HELD_BYTES_MAX
+        self.raft.held_bytes > limits::HELD_BYTES_MAX
     }
+}
+
+fn bytes_of(entries: &[Committed]) -> usize {
+    entries.iter().map(Committed::bytes).sum()
 }
 
 /// Whether a change of a few bytes may free many: values move to a segment, or a large collection or a database goes.

@@ -47,14 +47,14 @@ impl<T> ShardTurn<'_, T> {
         (limits::COPY_LOG_ENTRIES_MAX / self.usage().plus(self.cx.shared.others).incomplete.max(1)) as u64
     }
 
-    pub(crate) fn on_flushed(&mut self, shard: ShardId, generation: u64, applied: Option<u64>) {
+    pub(crate) fn on_flushed(&mut self, shard: ShardId, generation: u64, applied: Result<u64, String>) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         if replica.generation == generation {
             replica.raft.is_flushing = false;
             match applied {
-                Some(_) if planted(Mistake::FlushCountsLater) => replica.raft.flushed = replica.applied.index,
-                Some(applied) => replica.raft.flushed = replica.raft.flushed.max(applied),
-                None => damage::on_failed_write(replica, &mut self.cx, "its tablet could not be flushed".to_owned()),
+                Ok(_) if planted(Mistake::FlushCountsLater) => replica.raft.flushed = replica.applied.index,
+                Ok(applied) => replica.raft.flushed = replica.raft.flushed.max(applied),
+                Err(cause) => damage::on_failed_write(replica, &mut self.cx, format!("its tablet could not be flushed: {cause}")),
             }
         }
         self.cx.touch(shard);
@@ -166,7 +166,7 @@ mod tests {
                     // The flush covers no entry, as if each were followed by new writes.
                     Effect::Flush { shard, generation, .. } => {
                         flushes += 1;
-                        host.shards().on_flushed(shard, generation, Some(0));
+                        host.shards().on_flushed(shard, generation, Ok(0));
                     }
                     _ => {}
                 }

@@ -50,7 +50,12 @@ impl<T> ShardTurn<'_, T> {
             }
         }
 
-        if !replica.raft.held.is_empty() && peek::is_append(bytes) && replica.is_full() {
+        // Such a replica could not serve as a leader, and cannot cut its log.
+        let is_unwritable = replica.damage.write_failure.is_some();
+        if is_unwritable && peek::is_transfer(bytes) {
+            return;
+        }
+        if (replica.is_full() || (is_unwritable && self.cx.node.is_reserve_spent())) && peek::is_append(bytes) {
             // Its leader sees by the next heartbeat what is missing, and sends it again.
             return;
         }

@@ -1,7 +1,7 @@
 //! The decisions around a repair, on member 1 of three.
 
 use super::*;
-use crate::host::{Host, testing::host_with_voters};
+use crate::host::{Host, Restart, testing::host_with_voters};
 use strata_base::{ShardId, StoreId};
 use strata_engine::EngineError;
 use strata_raft_group::{RaftGroup, Start};
@@ -126,7 +126,7 @@ fn a_failed_flush_stops_only_a_replica_that_nobody_can_repair() {
     for (voters, expected) in [(1, (true, Health::Sound)), (3, (false, Health::Damaged))] {
         let mut host = host_with_voters(voters);
         let generation = with(&mut host, |replica, _| replica.generation);
-        host.shards().on_flushed(SHARD, generation, None);
+        host.shards().on_flushed(SHARD, generation, Err("Input/output error".to_owned()));
         assert_eq!(with(&mut host, |replica, _| (replica.stopped.is_some(), damage::health(replica))), expected);
     }
 }
@@ -138,5 +138,47 @@ fn a_shortage_is_no_damage() {
             damage::note(replica, cx, format!("cannot read 000007.sst: {error}"));
             assert_eq!(replica.damage.is_damaged(), is_damage);
         }
+    });
+}
+
+#[test]
+fn a_node_whose_flush_lacked_space_restarts_once_there_is_room() {
+    for (cause, free_bytes, restarts) in [("No space left", 0, false), ("No space left", 1 << 39, true), ("I/O error", 1 << 39, false)] {
+        let mut host = host_with_voters(3);
+        let disk = &mut host.state_mut().disk;
+        (disk.total_bytes, disk.free_bytes) = (1 << 40, free_bytes);
+        let generation = with(&mut host, |replica, _| replica.generation);
+        host.shards().on_flushed(SHARD, generation, Err(cause.to_owned()));
+        host.env().tick = limits::REOPEN_TICKS;
+        with(&mut host, |replica, cx| damage::reopen_if_room(replica, cx));
+        assert_eq!(host.env().effects.iter().any(|effect| matches!(effect, Effect::Restart(Restart::Reopen))), restarts);
+    }
+}
+
+#[test]
+fn a_leader_that_cannot_apply_hands_over_to_a_damaged_member_and_seldom_campaigns() {
+    with(&mut led_by(1), |replica, cx| {
+        replica.look_around(0);
+        [PeerId(2), OTHER].into_iter().for_each(|peer| hear(replica, peer, Health::Damaged));
+        damage::on_failed_write(replica, cx, "Input/output error".to_owned());
+        damage::tick(replica, cx);
+        assert!(replica.raft.is_transferring());
+        assert_eq!((0..limits::REPAIR_PAUSE_TICKS).filter(|now| damage::may_campaign(replica, *now)).count(), 1);
+    });
+}
+
+#[test]
+fn rotations_slow_down_until_a_calm() {
+    let mut state = damage::DamageState::default();
+    assert_eq!([0, 100, 300, 700, 1_500, 9_000].map(|now| state.pause_rotation(now)), [100, 200, 400, 800, 1_200, 100]);
+}
+
+#[test]
+fn a_divergence_outlasts_its_record_in_the_log() {
+    let mut host = host_with_voters(3);
+    Arc::make_mut(&mut host.state_mut().identity).diverged.insert(SHARD);
+    with(&mut host, |replica, cx| {
+        crate::host::shard::lifecycle::divergence::load(replica, cx);
+        assert!(replica.recovery.is_diverged);
     });
 }
