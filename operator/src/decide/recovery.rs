@@ -17,7 +17,7 @@ use crate::{
 use std::{borrow::Cow, collections::BTreeSet};
 use strata_base::{Epoch, FeatureLevel, Hlc, ShardId, StoreId};
 use strata_crds::{ErrorClass, LostQuorum, RecoveredShard, time_of_millis};
-use strata_node_api::{OrderKind, Recovery, Report, ShardReport};
+use strata_node_api::{Catalog, OrderKind, Recovery, Report, ShardReport};
 use strata_planner::{NodeState, Policy, ShardView, View};
 
 /// A replica with data, its node's report, and its pod.
@@ -129,12 +129,8 @@ fn check(seen: &Observation, life: &Life, view: &View, named: &BTreeSet<StoreId>
         let (level, needed) = (catalog.feature_level, FeatureLevel::FORCED_RECOVERY);
         return Err(format!("the cluster is at feature level {level}, and a forced recovery needs {needed}: restore the cluster"));
     }
-    let is_current = |(.., best): Held<'_>| {
-        catalog.serving_shards(best.table).iter().all(|listed| listed.shard != best.shard || listed.slots == best.slots)
-            && catalog.recoveries.iter().all(|earlier| earlier.shard != best.shard || earlier.shard_epoch <= best.shard_epoch)
-    };
     if !tables::are_all_slots_reported(seen, life)
-        || !broken.iter().all(|shard| best_of(&replicas(seen, life, shard.shard)).is_some_and(is_current))
+        || !broken.iter().all(|shard| best_of(&replicas(seen, life, shard.shard)).is_some_and(|(.., best)| is_current(catalog, best)))
     {
         return Err("some shards have no usable survivor: bring one of their nodes back, or restore the cluster".to_owned());
     }
@@ -142,6 +138,12 @@ fn check(seen: &Observation, life: &Life, view: &View, named: &BTreeSet<StoreId>
         Some(split) => Err(format!("shard {} lost its quorum in the middle of a split: restore the cluster", split.parent)),
         None => Ok(()),
     }
+}
+
+/// Whether a replica has seen every split and recovery of its shard. No other can be recovered.
+pub(super) fn is_current(catalog: &Catalog, replica: &ShardReport) -> bool {
+    catalog.serving_shards(replica.table).iter().all(|listed| listed.shard != replica.shard || listed.slots == replica.slots)
+        && catalog.recoveries.iter().all(|earlier| earlier.shard != replica.shard || earlier.shard_epoch <= replica.shard_epoch)
 }
 
 /// Orders the best survivor of a shard to go on, once every other member is banned or agrees that the quorum is lost.

@@ -24,7 +24,7 @@ use super::{begin, orders, status};
 use crate::{
     decision::Decision,
     life::{self, Life},
-    limits::SHARDS_MAX,
+    limits::{LOST_SILENCE_MILLIS, SHARDS_MAX},
     observation::Observation,
     places::places,
     tables, view,
@@ -176,7 +176,9 @@ impl<'a> Pass<'a> {
     /// Whether a store is known to answer no client. One that is only silent may be cut off, and serve an old table to the clients on its side.
     fn is_fenced(&self, store: StoreId) -> bool {
         let pod = self.seen.stores().into_iter().find(|(_, known)| *known == store);
-        self.seen.banned().contains(&store) || pod.is_none_or(|(pod, _)| self.seen.quarantined().any(|(other, _)| *other == pod))
+        // A process may outlive its pod.
+        let is_unheard = view::heard_age(self.seen, store) >= LOST_SILENCE_MILLIS;
+        self.seen.banned().contains(&store) || pod.map_or(is_unheard, |(pod, _)| self.seen.quarantined().any(|(other, _)| *other == pod))
     }
 
     /// Whether a shard has lost its quorum for good, and so cannot close. Silence is enough only if its table is dropped, and not replaced.
@@ -186,13 +188,18 @@ impl<'a> Pass<'a> {
                 || tables::declared(self.seen, &table.name).is_some_and(|spec| spec.state == DeclaredState::Dropped)
         });
         let is_out = |store: StoreId| self.is_gone(store) && (is_dropped || self.is_fenced(store));
-        if let Some(shard) = self.view.shards.iter().find(|shard| shard.shard == id && !shard.members.is_empty()) {
-            return shard.voters().filter(|voter| !voter.is_stopped && !is_out(voter.store)).count()
-                < Policy::quorum(shard.voters().count());
-        }
         let stores = self.seen.stores();
-        let lacks_it = |pod: &String| self.seen.reports.contains_key(pod) || stores.get(pod).is_some_and(|store| is_out(*store));
-        places(self.seen).iter().all(|place| lacks_it(&place.pod))
+        let is_known = |pod: &String| self.seen.reports.contains_key(pod) || stores.get(pod).is_some_and(|store| is_out(*store));
+        let are_all_known = places(self.seen).iter().all(|place| is_known(&place.pod));
+        // The shard may have moved to any store that does not report, whatever a stale replica says of its members.
+        let mut heard = self.seen.reports.values().flat_map(|report| &report.heard).map(|heard| heard.store);
+        let is_harmless = |store: StoreId| self.seen.reports.values().any(|report| report.store == store) || self.is_fenced(store);
+        if !(is_dropped || (are_all_known && heard.all(is_harmless))) {
+            return false;
+        }
+        self.view.shards.iter().find(|shard| shard.shard == id && !shard.members.is_empty()).map_or(are_all_known, |shard| {
+            shard.voters().filter(|voter| !voter.is_stopped && !is_out(voter.store)).count() < Policy::quorum(shard.voters().count())
+        })
     }
 
     /// Whether every shard has a leader, and every voter its data. A node that is down is not waited for: it gets a snapshot when it returns.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use strata_base::FeatureLevel;
 use strata_crds::{ClusterPhase, DeclaredState, ErrorClass, JobPhase, KVLoad, KVLoadStatus, TablePhase};
 use strata_engine::{objects::MemoryObjects, tier::documents::Owner};
-use strata_node_api::{Catalog, OrderKind, ShardReport, ShardRole, TableState};
+use strata_node_api::{Catalog, Heard, OrderKind, Report, ShardReport, ShardRole, TableState};
 use strata_operator::{
     bucket::Inquiry,
     controllers::load,
@@ -106,7 +106,18 @@ fn a_silent_old_shard_holds_up_its_successor_until_its_volume_is_replaced() {
             states(catalog(&seen)).contains(&TableState::Closing)
         };
         assert_eq!(is_closing(seen.clone()), is_replaced, "only a table that is dropped goes without it");
+        let waits = |seen: &Observation| decide(seen).status.waiting.iter().any(|line| line.contains("old shards"));
+        let old = &next.tables[0];
+        let mut stale =
+            ShardReport { table: old.id, shard: old.shards[0].shard, role: ShardRole::Candidate, leader: None, ..report.shards[0].clone() };
+        stale.members.iter_mut().skip(1).for_each(|member| member.store.0 += 0x100);
+        let mut moved = seen.clone();
+        moved.reports.values_mut().next().expect("it has nodes").shards.push(stale);
+        assert_eq!(waits(&moved), is_replaced, "a stale replica does not know where the shard is");
+        let heard = vec![Heard { store: report.store, millis_ago: 50 }];
         (report.store.0, report.shards) = (0xc2, Vec::new());
+        seen.reports.insert(pod.clone(), Report { heard, ..report.clone() });
+        assert_eq!(waits(&seen), is_replaced, "the process has outlived its pod");
         seen.reports.insert(pod, report);
         let decided = decide(&seen).status.waiting;
         assert!(decided.iter().all(|line| !line.contains("old shards")), "{decided:?}");

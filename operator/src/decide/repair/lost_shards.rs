@@ -17,7 +17,7 @@ use crate::{
     places::places,
     tables, view,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{Epoch, FeatureLevel, PeerId, ShardId, StoreId};
 use strata_node_api::{
     ArchivePlace, Member, MemberRole, OrderKind, Report, RestoreOrder, RestoreReport, RestoreShard, RestoreState, ShardOrigin, ShardReport,
@@ -32,7 +32,7 @@ const LOST_MEMBER: Member = Member { peer: PeerId(1), store: StoreId(u64::MAX), 
 const FETCHED_PEER: PeerId = PeerId(LATER_PEERS_FROM);
 
 /// The replicas of a shard that hold data.
-fn copies(seen: &Observation, shard: ShardId) -> impl Iterator<Item = &ShardReport> {
+pub(super) fn copies(seen: &Observation, shard: ShardId) -> impl Iterator<Item = &ShardReport> {
     seen.reports.values().flat_map(|report| &report.shards).filter(move |replica| replica.shard == shard && !replica.members.is_empty())
 }
 
@@ -55,7 +55,38 @@ pub(super) fn check_possible(seen: &Observation) -> Result<(), String> {
     let is_led = |shard: ShardId| copies(seen, shard).any(|replica| replica.role == ShardRole::Leader);
     let has_copy = |shard: ShardId| copies(seen, shard).next().is_some();
     let broken = catalog.ordered_split().filter(|split| !is_led(split.parent) || (has_copy(split.child) && !is_led(split.child)));
-    broken.map_or(Ok(()), |split| Err(format!("shard {} was in the middle of a split", split.parent)))
+    if let Some(split) = broken {
+        return Err(format!("shard {} was in the middle of a split", split.parent));
+    }
+    let is_stale = |shard: ShardId| !is_led(shard) && !copies(seen, shard).any(|replica| recovery::is_current(catalog, replica));
+    let mut held = seen.reports.iter().flat_map(|(pod, report)| report.shards.iter().map(move |replica| (pod, replica)));
+    let stale =
+        held.find(|(_, replica)| !replica.members.is_empty() && tables::is_in_use(catalog, replica.table) && is_stale(replica.shard));
+    stale.map_or(Ok(()), |(pod, replica)| Err(format!("the copy of shard {} on {pod} has missed a split or a recovery", replica.shard)))
+}
+
+/// The shards of a plan that have no copy.
+fn lost<'a>(seen: &Observation, plan: &'a PlannedRestore) -> Vec<&'a ShardCut> {
+    let is_lost =
+        |planned: &&ShardCut| tables::is_in_use(tables::catalog(seen), planned.table) && copies(seen, planned.shard).next().is_none();
+    plan.shards.iter().filter(is_lost).collect()
+}
+
+/// A recovery cuts off the archived writes behind a gap for good, so a person must agree.
+pub(super) fn check_gaps(seen: &Observation, plan: &PlannedRestore) -> Result<(), String> {
+    let token = |planned: &ShardCut| format!("{:016x}", planned.shard.0 ^ planned.cut.index);
+    let accepted = &seen.cluster.spec.repair.accept_data_loss;
+    let broken: Vec<&ShardCut> =
+        lost(seen, plan).into_iter().filter(|planned| planned.gap.is_some() && !accepted.contains(&token(planned))).collect();
+    let Some(first) = broken.first() else { return Ok(()) };
+    Err(format!(
+        "the archived log of {} of them has a gap, that of shard {} after entry {}: bring a lost volume back, or add \"{}\" to \
+         spec.repair.acceptDataLoss to give up its later writes",
+        broken.len(),
+        first.shard,
+        first.cut.index,
+        token(first)
+    ))
 }
 
 /// A process may outlive its pod, and still serve the shards that seem lost.
@@ -68,10 +99,12 @@ pub(super) fn check_silence(seen: &Observation) -> Result<(), String> {
 pub(super) fn restore(seen: &Observation, life: &Life, epoch: Epoch, plan: &PlannedRestore, decision: &mut Decision) {
     let (gone, catalog) = (gone_stores(seen), tables::catalog(seen));
     decision.acts.extend(recovery::ban(seen, life, epoch, &gone));
-    let is_lost = |planned: &&ShardCut| tables::is_in_use(catalog, planned.table) && copies(seen, planned.shard).next().is_none();
-    let lost: Vec<_> = plan.shards.iter().filter(is_lost).map(|planned| (planned, choose_store(seen, planned.shard))).collect();
+    let mut assigned = BTreeMap::new();
+    let lost: Vec<_> = lost(seen, plan).into_iter().map(|planned| (planned, choose_store(seen, planned, &mut assigned))).collect();
     if lost.iter().any(|(_, store)| store.is_none()) {
-        decision.status.waiting.push("a lost shard needs a node that has no empty replica of it: raise spec.nodes".to_owned());
+        decision.status.waiting.push(
+            "a lost shard needs a node with room for it, and no empty replica of it: raise spec.storage.size or spec.nodes".to_owned(),
+        );
     }
     for (pod, report) in life::ours(seen, life) {
         let own: Vec<&ShardCut> = lost.iter().filter(|(_, store)| *store == Some(report.store)).map(|(planned, _)| *planned).collect();
@@ -88,10 +121,23 @@ pub(super) fn restore(seen: &Observation, life: &Life, epoch: Epoch, plan: &Plan
 }
 
 /// Spreads the shards by their ids, which stay the same while disks fill. A member that still awaits its snapshot would be in the way.
-fn choose_store(seen: &Observation, shard: ShardId) -> Option<StoreId> {
+/// `assigned` has the bytes that each store fetches already.
+fn choose_store(seen: &Observation, planned: &ShardCut, assigned: &mut BTreeMap<StoreId, u64>) -> Option<StoreId> {
+    let ShardCut { shard, file_bytes, .. } = *planned;
     let staying = places(seen).into_iter().filter(|place| !place.is_leaving()).filter_map(|place| seen.reports.get(&place.pod));
     let free: Vec<&Report> = staying.filter(|report| report.shards.iter().all(|replica| replica.shard != shard)).collect();
-    shard.0.checked_rem(free.len() as u64).map(|nth| free[nth as usize].store)
+    let (before, from) = free.split_at(shard.0.checked_rem(free.len() as u64)? as usize);
+    let store =
+        from.iter().chain(before).find(|report| has_room(report, file_bytes + assigned.get(&report.store).copied().unwrap_or(0)))?.store;
+    *assigned.entry(store).or_default() += file_bytes;
+    Some(store)
+}
+
+/// Judges by the replicas, since the fetch itself uses up the free bytes.
+fn has_room(report: &Report, bytes: u64) -> bool {
+    let held: u64 = report.shards.iter().map(|replica| replica.file_bytes).sum();
+    report.disk.total_bytes == 0
+        || bytes <= report.disk.total_bytes.saturating_sub(held + report.disk.log_bytes + report.disk.reserve_bytes)
 }
 
 /// A report may be about an earlier restore, so the order to fetch is always repeated. The node refuses to create what it has not fetched.

@@ -21,11 +21,11 @@ use crate::{
     tables,
 };
 use strata_base::{
-    Epoch, StoreId, TableId,
+    Epoch, ShardId, StoreId, TableId,
     planted::{Mistake, planted},
 };
 use strata_crds::{BootstrapPolicy, ClusterPhase, ErrorClass};
-use strata_node_api::{MemberRole, NodeState, ShardReport, ShardRole};
+use strata_node_api::{MemberRole, NodeState, Report, ShardReport, ShardRole};
 use strata_planner::bootstrap::BucketFact;
 
 const READING: &str = "the bucket is being read";
@@ -36,17 +36,43 @@ enum Scope {
     Cluster,
 }
 
-/// The tables that have lost a shard. None while any volume is unknown: silent, quarantined, of another incarnation, or with replicas that do not open.
+/// The tables that have lost a shard. None while any volume is unknown: silent, quarantined, of another incarnation, or with a last copy that does not open.
 fn lost_tables(seen: &Observation, life: &Life) -> Vec<TableId> {
     let is_down = seen.cluster.status.as_ref().is_some_and(|last| last.phase == ClusterPhase::Running && readiness::is_overdue(seen, last));
+    let has_copy = |shard: ShardId| lost_shards::copies(seen, shard).next().is_some();
     let is_known = |pod: &String| match seen.reports.get(pod) {
         None => false,
         Some(report) => {
             let is_ours = report.state == NodeState::Empty || life::ours(seen, life).any(|(ours, _)| ours == pod);
-            is_ours && report.integrity.damaged.is_empty() && report.shards.iter().all(|replica| replica.stopped.is_none())
+            is_ours && unsound(report).all(has_copy)
         }
     };
-    if is_down && places(seen).iter().all(|place| is_known(&place.pod)) { tables::uncovered(seen, life, |_, _| true) } else { Vec::new() }
+    if !is_down || !places(seen).iter().all(|place| is_known(&place.pod)) {
+        return Vec::new();
+    }
+    // A replica that has missed a split still reports the slots of both halves, so the catalog's shards count too.
+    let catalog = tables::catalog(seen);
+    let ids = [TableId::DEFAULT].into_iter().chain(catalog.tables.iter().map(|table| table.id));
+    let uncovered = tables::uncovered(seen, life, |_, _| true);
+    ids.filter(|id| uncovered.contains(id) || catalog.serving_shards(*id).iter().any(|listed| !has_copy(listed.shard))).collect()
+}
+
+/// The shards whose replicas on a node are damaged or stopped.
+fn unsound(report: &Report) -> impl Iterator<Item = ShardId> {
+    let stopped = report.shards.iter().filter(|replica| replica.stopped.is_some()).map(|replica| replica.shard);
+    report.integrity.damaged.iter().map(|damaged| damaged.shard).chain(stopped)
+}
+
+/// A shard without a leader may need a lost volume to repair such a replica, and must not be recovered from it.
+fn check_damage(seen: &Observation) -> Result<(), String> {
+    let lacks_leader = |shard: &ShardId| lost_shards::copies(seen, *shard).all(|replica| replica.role != ShardRole::Leader);
+    let Some((pod, shard)) = seen.reports.iter().find_map(|(pod, report)| Some((pod, unsound(report).find(lacks_leader)?))) else {
+        return Ok(());
+    };
+    Err(format!(
+        "shard {shard} has no leader, and its replica on {pod} is damaged or stopped: bring a lost volume back, or delete that pod and its \
+         claim, which loses the writes that only it has"
+    ))
 }
 
 /// The replicas that hold data.
@@ -115,6 +141,7 @@ fn check_restore(seen: &Observation, life: &Life) -> Result<Scope, String> {
     if seen.cluster.spec.bootstrap.policy == BootstrapPolicy::InitOnly {
         return Err("spec.bootstrap.policy InitOnly forbids a restore: choose RestoreIfExists".to_owned());
     }
+    check_damage(seen)?;
     let plan = match (origin::bucket(seen), origin::chosen(seen)) {
         ((BucketFact::Lineage { .. }, _), Some(chosen)) if chosen.plan.parent.incarnation == life.incarnation => chosen.plan,
         ((BucketFact::Reading, _), _) => return Err(READING.to_owned()),
@@ -124,7 +151,7 @@ fn check_restore(seen: &Observation, life: &Life) -> Result<Scope, String> {
     let survivors = survivors(seen, life);
     match lost_shards::check_possible(seen) {
         _ if survivors.is_empty() => Ok(Scope::Cluster),
-        Ok(()) => lost_shards::check_silence(seen).map(|()| Scope::LostShards(Box::new(plan))),
+        Ok(()) => lost_shards::check_silence(seen).and(lost_shards::check_gaps(seen, &plan)).map(|()| Scope::LostShards(Box::new(plan))),
         Err(why) if has_any_quorum(seen, life) => Err(format!("{why}, and a full restore would stop the other shards: {BY_HAND}")),
         Err(_) if survivors.iter().all(|replica| is_archived(replica, &plan)) => Ok(Scope::Cluster),
         Err(why) => Err(format!("{why}, and other shards have writes that the bucket lacks: {BY_HAND}")),

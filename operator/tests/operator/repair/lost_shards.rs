@@ -3,12 +3,18 @@
 use super::{A, B, C, copy, deleted, irreversible, lost_in_turn, node, quarantine, said, strand};
 use crate::{
     decide::seen_after,
-    readiness::{Change, RUNNING, ready_after, replicas},
+    readiness::{Change, RUNNING, damage, ready_after, replicas},
 };
+use std::sync::Arc;
 use strata_base::{FeatureLevel, ShardId, SlotRange, StoreId, TableId};
 use strata_crds::{BootstrapPolicy, ErrorClass};
-use strata_node_api::{Heard, OrderKind, RestoreReport, RestoreState, ShardReport, ShardRole, Split, Survivor};
-use strata_operator::{decide::decide, decision::Act, observation::Observation};
+use strata_node_api::{Heard, OrderKind, RestoreReport, RestoreState, ShardReport, ShardRole, Split, Survivor, TableShard};
+use strata_operator::{
+    bucket::{Inquiry, ShardCut},
+    decide::decide,
+    decision::Act,
+    observation::Observation,
+};
 
 fn shard(ordinal: u32) -> ShardId {
     ShardId::derive(7, 0, ordinal)
@@ -118,7 +124,15 @@ fn no_store_is_banned_while_the_shard_may_exist_or_cannot_come_back() {
         let split = Split { table: TableId::DEFAULT, parent: shard(1), child: shard(2), slots: SlotRange::ALL, point: None };
         seen.reports.values_mut().for_each(|report| report.tables.get_or_insert_default().catalog.splits = vec![split]);
     };
-    let obstacles: [(Change, &str); 7] = [
+    let missed_split: Change = |seen| {
+        let listed: Vec<_> =
+            node(&mut seen_after(RUNNING), A).shards.iter().map(|held| TableShard::serving(held.shard, held.slots)).collect();
+        seen.reports.values_mut().for_each(|report| report.tables.get_or_insert_default().catalog.default_shards = listed.clone());
+        node(seen, A).shards[0].slots = SlotRange::ALL;
+    };
+    let obstacles: [(Change, &str); 9] = [
+        (missed_split, "on orders-a-0 has missed a split"),
+        (|seen| damage(seen, A), "on orders-a-0 is damaged"),
         (|seen| node(seen, A).heard = vec![Heard { store: StoreId(0xc1), millis_ago: 50 }], "no node hears store"),
         (|seen| node(seen, C).newest_level = FeatureLevel::CHANGE_STREAMS, ""),
         (|seen| seen.cluster.spec.bootstrap.policy = BootstrapPolicy::InitOnly, "InitOnly"),
@@ -134,4 +148,44 @@ fn no_store_is_banned_while_the_shard_may_exist_or_cannot_come_back() {
         assert_eq!(irreversible(&seen), "", "case {nth}");
         assert!(said(&seen, ErrorClass::ShardsLost).contains(why), "case {nth}");
     }
+}
+
+fn change_plan(seen: &mut Observation, change: fn(&mut ShardCut)) {
+    for answer in seen.answers.values_mut() {
+        let Inquiry::Found(finding) = answer else { continue };
+        Arc::make_mut(finding).plan.iter_mut().flatten().flat_map(|plan| &mut plan.shards).for_each(change);
+    }
+}
+
+#[test]
+fn only_a_person_gives_up_the_writes_behind_a_gap() {
+    let (mut seen, token) = (lost_beside(rebuilt), format!("{:016x}", shard(1).0 ^ 8));
+    change_plan(&mut seen, |planned| planned.gap = Some((8, 20)));
+    assert!(said(&seen, ErrorClass::ShardsLost).contains(&token));
+    for (accepted, expected) in [(format!("{:016x}", shard(1).0 ^ 7), ""), (token, "ban")] {
+        seen.cluster.spec.repair.accept_data_loss = vec![accepted];
+        (0..2).for_each(|_| drop(ready_after(&mut seen, 10)));
+        assert_eq!(step(&mut seen), expected);
+    }
+}
+
+#[test]
+fn only_a_node_with_room_fetches_a_lost_shard() {
+    for roomy in [A, B, C, "none"] {
+        let mut seen = lost_beside(lone);
+        change_plan(&mut seen, |planned| planned.file_bytes = 1 << 30);
+        seen.reports.get_mut(roomy).into_iter().for_each(|report| report.disk.total_bytes = 1 << 40);
+        ready_after(&mut seen, 10);
+        (0..2).for_each(|_| drop(step(&mut seen)));
+        assert!(seen.reports.iter().all(|(pod, report)| report.restore.is_some() == (pod == roomy)));
+        assert_eq!(decide(&seen).status.waiting.iter().any(|line| line.contains("with room for it")), roomy == "none");
+    }
+}
+
+#[test]
+fn damage_in_a_shard_with_a_leader_delays_no_restore() {
+    let mut seen = lost_beside(rebuilt);
+    damage(&mut seen, B);
+    ready_after(&mut seen, 10);
+    assert_eq!(step(&mut seen), "ban");
 }

@@ -121,6 +121,11 @@ impl Archiver {
         let options = Options { incarnation: Some(order.incarnation), accept_damage: order.accept_damage, compares_entries: false };
         let place = Place { store: order.source.store.clone(), bucket: order.source.bucket.clone() };
         let target = if planted(Mistake::CutPerReplica) { Target::Latest } else { Target::Cuts(cuts) };
+        // The tablets of the earlier restore go, unless this one goes on with them.
+        if let Some(earlier) = &mut self.restore {
+            earlier.wanted.retain(|_, old| wanted.values().all(|new| new.shard != old.shard));
+        }
+        self.abandon_restore(cx);
         self.state.restoring = wanted.values().map(|wanted| wanted.shard).collect();
         let attempt = self.next_attempt();
         self.restore = Some(Restore {
