@@ -175,6 +175,9 @@ pub struct MemberStatus {
     /// Whether the node is being removed from the cluster. If so, its replicas are being moved to other nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leaving: bool,
+    /// Whether the node's pod has been without a machine since one was cordoned.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub drained: bool,
     /// Number of shards that the node leads.
     pub leaders: i32,
     /// Number of replicas on the node.

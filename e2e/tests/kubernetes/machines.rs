@@ -59,10 +59,9 @@ async fn replace_machine(world: &World, cluster: &Cluster, load: &Load, pod: &st
     let drain = ["drain", &machine, "--force", "--delete-emptydir-data", "--timeout=40s"];
     wait::until(DEADLINE, &format!("{machine} is drained"), async || world.kube.kubectl(&drain).await.map_err(|why| why.to_string()))
         .await?;
-    let has_noticed = |status: &KVClusterStatus| match status.waiting.iter().any(|line| line.starts_with(pod) && line.contains("cordoned"))
-    {
+    let has_noticed = |status: &KVClusterStatus| match status.members.iter().any(|member| member.pod == pod && member.drained) {
         true => Ok(()),
-        false => Err(format!("{:?}", status.waiting)),
+        false => Err(format!("{:?}", status.members)),
     };
     cluster.until(DEADLINE, "has noticed the drain", has_noticed).await?;
     let kubelet = format!("{machine}.kubelet");

@@ -1,6 +1,10 @@
 //! What is said about a cluster.
 
-use super::{health, integrity, readiness, repair::quarantine, volumes};
+use super::{
+    health, integrity, readiness,
+    repair::{machines, quarantine},
+    volumes,
+};
 use crate::{
     life::Life,
     names::{LABEL_CLUSTER, Names},
@@ -103,6 +107,7 @@ fn members(seen: &Observation) -> Vec<MemberStatus> {
             leaders: count(report, |role| matches!(role, ShardRole::Leader | ShardRole::LeaderElect)),
             replicas: count(report, |_| true),
             leaving: is_leaving,
+            drained: store.is_some() && machines::is_drained(seen, &pod),
             version: report.map(|report| report.version.clone()),
             disk_used_percent: report.and_then(disk_used_percent),
             silent_since: if report.is_some() { None } else { silent_since(&pod).or(Some(Time(seen.now))) },

@@ -42,29 +42,19 @@ fn sees_cordon(seen: &Observation, pod: &str) -> bool {
     seen.pods.get(pod).and_then(|fact| fact.waits.as_ref()).is_some_and(|waits| waits.contains("node(s) were unschedulable"))
 }
 
-/// The line of `status.waiting` that remembers a cordon until the pod has a machine again.
-fn drain_note(pod: &str) -> String {
-    format!("{pod} has waited for a machine since one was cordoned")
-}
-
-fn was_drained(seen: &Observation, pod: &str) -> bool {
-    seen.cluster.status.as_ref().is_some_and(|last| last.waiting.contains(&drain_note(pod)))
+/// Whether a pod has waited for a machine since one was cordoned.
+pub(in crate::decide) fn is_drained(seen: &Observation, pod: &str) -> bool {
+    let lacks_machine = !seen.reports.contains_key(pod) && seen.pods.get(pod).is_none_or(|fact| fact.machine.is_empty());
+    lacks_machine && (sees_cordon(seen, pod) || seen.last_member(pod).is_some_and(|member| member.drained))
 }
 
 /// Whether a cordon has ended without the pod's return. Its machine was then deleted, and the taints that remain are those of others.
 fn has_outlasted_drain(seen: &Observation, pod: &str) -> bool {
-    was_drained(seen, pod) && !sees_cordon(seen, pod)
-}
-
-fn note_drains(seen: &Observation, decision: &mut Decision) {
-    let lacks_machine = |pod: &String| !seen.reports.contains_key(pod) && seen.pods.get(pod).is_none_or(|fact| fact.machine.is_empty());
-    let drained = seen.stores().into_keys().filter(lacks_machine).filter(|pod| sees_cordon(seen, pod) || was_drained(seen, pod));
-    decision.status.waiting.extend(drained.map(|pod| drain_note(&pod)));
+    is_drained(seen, pod) && !sees_cordon(seen, pod)
 }
 
 /// Names such volumes, and replaces them if `is_safe` says that no shard needs them.
 pub(in crate::decide) fn resolve(seen: &Observation, is_safe: bool, decision: &mut Decision) {
-    note_drains(seen, decision);
     for (pod, stranded) in seen.pods.keys().filter_map(|pod| Some((pod, stranded(seen, pod)?))) {
         let wait_millis = match stranded {
             Stranded::Unclear { pod_created } if !is_overdue(seen, pod) && !has_outlasted_drain(seen, pod) => {
