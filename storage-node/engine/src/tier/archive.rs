@@ -414,10 +414,10 @@ impl Archive {
             // The lost object may have held log of any shard that this node leads.
             for (shard, lane) in &mut self.lanes {
                 lane.anchor = lane.anchor.or(self.guard.stand_in);
-                effects.push(ArchiveEffect::NeedCheckpoint { shard: *shard, above: lane.start_anew() });
+                effects.push(ArchiveEffect::NeedCheckpoint { shard: *shard, above: lane.start_anew(now_ms) });
             }
         }
-        self.track_anchors(effects);
+        self.track_anchors(now_ms, effects);
         let (since_ms, attempts) =
             self.problem.as_ref().map_or((now_ms, 1), |known| (known.since_ms, known.attempts + u64::from(is_failure)));
         let error = self.guard.refusal().or(self.guard.error()).or(self.anchors.error(&self.guard)).or(self.write_error.as_ref());
@@ -436,18 +436,18 @@ impl Archive {
     }
 
     /// Has the anchors of all lanes looked for. A lane whose anchor is lost starts anew.
-    fn track_anchors(&mut self, effects: &mut Vec<ArchiveEffect>) {
+    fn track_anchors(&mut self, now_ms: u64, effects: &mut Vec<ArchiveEffect>) {
         for (shard, lane) in &mut self.lanes {
             if lane.anchor.take_if(|anchor| self.anchors.is_lost(*anchor)).is_some() && !lane.awaits_first_checkpoint() {
-                effects.push(ArchiveEffect::NeedCheckpoint { shard: *shard, above: lane.start_anew() });
+                effects.push(ArchiveEffect::NeedCheckpoint { shard: *shard, above: lane.start_anew(now_ms) });
             }
         }
-        self.anchors.track(self.lanes.values().filter_map(|lane| lane.anchor).chain(self.guard.stand_in).collect());
+        self.anchors.track(now_ms, self.lanes.values().filter_map(|lane| lane.anchor).chain(self.guard.stand_in).collect());
     }
 
     /// Does what has become possible or due.
     fn advance(&mut self, now_ms: u64, effects: &mut Vec<ArchiveEffect>) {
-        self.track_anchors(effects);
+        self.track_anchors(now_ms, effects);
         self.refill(effects);
         self.keep_bound(effects);
         self.flush(now_ms);
@@ -485,7 +485,7 @@ impl Archive {
         let held: u64 = self.lanes.values().map(Lane::waiting_bytes).sum::<u64>() + self.uploads.bytes();
         let full = held >= bound || (self.pressure == Pressure::RefuseWrites && held >= bound - bound / 8);
         let drops = self.settings.when_full == WhenFull::DropAndRecordGap;
-        let may_drop = |lane: &Lane| full && (drops || lane.awaits_first_checkpoint());
+        let may_drop = |lane: &Lane| full && (drops || lane.is_being_added());
         let longest = self.lanes.iter_mut().filter(|(_, lane)| may_drop(lane)).max_by_key(|(_, lane)| lane.waiting_bytes());
         if let Some((shard, lane)) = longest
             && let Some(above) = lane.drop_waiting()
@@ -497,7 +497,7 @@ impl Archive {
                 return self.keep_bound(effects);
             }
         }
-        let is_all_added = !self.lanes.is_empty() && self.lanes.values().all(Lane::awaits_first_checkpoint);
+        let is_all_added = !self.lanes.is_empty() && self.lanes.values().all(Lane::is_being_added);
         let pressure = if full && !drops && !is_all_added { Pressure::RefuseWrites } else { Pressure::Normal };
         if pressure != self.pressure {
             self.pressure = pressure;
@@ -565,6 +565,11 @@ impl Archive {
     /// Whether a restore would miss something below the archived positions: the bucket lacks an object, or a shard its first checkpoint.
     pub fn is_incomplete(&self) -> bool {
         self.problem.as_ref().is_some_and(|problem| problem.error.is_not_found()) || self.lanes.values().any(Lane::awaits_first_checkpoint)
+    }
+
+    /// Whether the shard waits for a checkpoint that is later than a loss of log, and a stamp at this time would give it one.
+    pub fn needs_stamp(&self, now_ms: u64, shard: ShardId) -> bool {
+        self.lanes.get(&shard).and_then(Lane::lost_at).is_some_and(|lost| lost.millis() <= now_ms)
     }
 
     /// The last log object that this store has uploaded.

@@ -141,7 +141,7 @@ impl Archiver {
         for shard in led {
             if is_time_to_look {
                 self.want_by_interval(cx, shard);
-                self.force_by_log_objects(cx, shard);
+                self.stamp_if_due(cx, shard);
             }
             if self.run_of(shard).is_none() && self.may_begin(cx, shard) {
                 self.begin_checkpoint(cx, shard);
@@ -189,8 +189,8 @@ impl Archiver {
     }
 
     /// A checkpoint has the time of its shard's last write, and a restore reads the log of all shards from the oldest such time on. So the shard is
-    /// stamped first: otherwise one idle shard would drag every restore back for months.
-    fn force_by_log_objects<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) {
+    /// stamped first: otherwise one idle shard would drag every restore back for months, or to before a lost log object.
+    fn stamp_if_due<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) {
         let (settings, Some(open)) = (&self.settings, &self.open) else { return };
         let checkpoints = &open.checkpoints;
         let written = checkpoints.written.get(&shard);
@@ -201,7 +201,7 @@ impl Archiver {
         let parts = written.map_or(0, |written| written.bytes / settings.part_bytes);
         let is_due = checkpoints.growth.objects_since_checkpoint(shard) > settings.checkpoint_log_objects.max(parts);
         let is_coming = checkpoints.runs.contains_key(&shard) || checkpoints.forced.contains_key(&shard);
-        if is_due && !is_coming && settings.checkpoint_interval_ms.is_some() {
+        if !is_coming && ((is_due && settings.checkpoint_interval_ms.is_some()) || open.archive.needs_stamp(cx.env.now_ms, shard)) {
             cx.propose(shard, Proposal::Stamp);
         }
     }

@@ -15,6 +15,7 @@ use crate::{
     host::{PeerMessage, mail::message::Feed},
     limits,
 };
+use bytes::Bytes;
 use strata_base::{
     Hlc, ShardId,
     planted::{Mistake, planted},
@@ -66,6 +67,17 @@ enum WalkStep {
 impl ArchiveProgress {
     pub(super) fn at(archived: Position) -> ArchiveProgress {
         ArchiveProgress { archived, ..ArchiveProgress::default() }
+    }
+
+    /// The archived index, and its anchor.
+    pub(super) fn anchor_record(&self) -> Option<Bytes> {
+        Some(self.archived.index.to_be_bytes().into_iter().chain(self.anchor?.to_bytes()).collect())
+    }
+
+    /// Ignores the anchor of an earlier position: older builds move the position, and leave this record.
+    pub(super) fn load_anchor(&mut self, record: &[u8]) {
+        let current = record.split_first_chunk::<8>().filter(|(index, _)| u64::from_be_bytes(**index) >= self.archived.index);
+        self.anchor = current.and_then(|(_, anchor)| LogPlace::from_bytes(Bytes::copy_from_slice(anchor)));
     }
 
     /// Forgets what holds only within one term as the leader.
@@ -152,7 +164,7 @@ impl<T> ShardTurn<'_, T> {
         if replica.archive.archived.index < replica.group.truncated().0 || !is_archived_at_all(replica.archive.archived) {
             replica.raft.outdate_record();
         }
-        (replica.archive.archived, replica.archive.anchor) = (position, anchor.or(replica.archive.anchor));
+        (replica.archive.archived, replica.archive.anchor) = (position, anchor);
         if replica.is_serving() {
             self.cx.feed(Feed::Hint { shard, archived: position, anchor });
         }
@@ -200,7 +212,7 @@ impl<T> LoopContext<'_, T> {
 pub(crate) fn archived_entry(committed: &Committed, hlc: Hlc) -> Entry {
     let payload = match &committed.payload {
         Payload::Normal(bytes) => bytes.clone(),
-        Payload::Empty | Payload::Change { .. } => bytes::Bytes::new(),
+        Payload::Empty | Payload::Change { .. } => Bytes::new(),
     };
     Entry { index: committed.index, term: committed.term, hlc, payload }
 }
@@ -221,5 +233,13 @@ mod tests {
         host.shards().on_archived(shard, Position { index: 40, hlc: Hlc::ZERO }, anchor);
         let (restarted, _) = host_over(host.first_loop().replicas[&shard].records());
         assert_eq!(restarted.first_loop().replicas[&shard].archive.anchor, anchor);
+
+        // A leader of an older build moves the position.
+        let stale = host.first_loop().replicas[&shard].archive.anchor_record().expect("it has an anchor");
+        host.shards().on_archived(shard, Position { index: 41, hlc: Hlc::ZERO }, None);
+        assert_eq!(host.first_loop().replicas[&shard].archive.anchor, None);
+        let record = host.first_loop().replicas[&shard].record().encode();
+        let (restarted, _) = host_over(vec![(LogState::Replica, record), (LogState::Anchor, stale)]);
+        assert_eq!(restarted.first_loop().replicas[&shard].archive.anchor, None);
     }
 }

@@ -150,7 +150,7 @@ impl<T> Replica<T> {
 
     /// The record, with the anchor of its archived position.
     pub(super) fn records(&self) -> Vec<(LogState, Bytes)> {
-        let anchor = self.archive.anchor.map(|anchor| (LogState::Anchor, anchor.to_bytes()));
+        let anchor = self.archive.anchor_record().map(|record| (LogState::Anchor, record));
         [(LogState::Replica, self.record().encode())].into_iter().chain(anchor).collect()
     }
 

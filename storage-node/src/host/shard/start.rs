@@ -20,12 +20,7 @@ use strata_base::{
     PeerId, ShardId,
     planted::{Mistake, planted},
 };
-use strata_engine::{
-    EngineError,
-    log::LogState,
-    tablet::TabletStore,
-    tier::{archive::Position, log_object::LogPlace},
-};
+use strata_engine::{EngineError, log::LogState, tablet::TabletStore, tier::archive::Position};
 use strata_raft_group::{Configuration, HardState, RaftGroup, Start};
 
 /// The shards that the log knows: table by table, and last those that have left the node. Removes the tablets of all others, which an order or a
@@ -68,7 +63,7 @@ impl<T> ShardTurn<'_, T> {
                     let mut replica = self.cx.open_replica(tablets, shard, peer, generation, (truncated_index, truncated_term))?;
                     replica.archive = ArchiveProgress::at(Position { index: archived_index, hlc: archived_hlc });
                     divergence::load(&mut replica, &self.cx);
-                    replica.archive.anchor = self.cx.env.log.state(shard, LogState::Anchor).and_then(LogPlace::from_bytes);
+                    replica.archive.load_anchor(&self.cx.env.log.state(shard, LogState::Anchor).unwrap_or_default());
                     // What it pledged before it stopped is forgotten.
                     if !planted(Mistake::PledgeForgotten) {
                         replica.pledge_until(self.cx.env.now.monotonic_ms + self.cx.env.settings.pledge_millis);

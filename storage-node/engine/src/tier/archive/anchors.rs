@@ -4,8 +4,8 @@
 //! for it before its first upload of the shard, and again afterwards. From then on, the node's own last object tells an older copy of the bucket.
 //!
 //! A node cannot tell a lost object from an older copy, which may also lack checkpoint files and cold values. So a person accepts a loss, by a
-//! *stand-in*: an empty file under the object's key. The node replaces it with a log object without entries, which restores can read, and looks for
-//! the object before it. The shard then starts anew from a checkpoint.
+//! *stand-in*: an empty file under the object's key. The node replaces it with a log object without entries, which dates the loss, and looks for
+//! the object before it. The shard then starts anew from a checkpoint. Restores count the object as lost for every shard without a later one.
 
 use super::{ArchiveSettings, Ask, guard::Guard, object_missing};
 use crate::{
@@ -29,9 +29,11 @@ pub(super) struct Anchors(BTreeMap<LogPlace, Search>);
 /// The search for one anchor. Checks are those of the [`Guard`].
 #[derive(Debug, Default)]
 struct Search {
+    /// When it began. The anchor and the objects before it are older.
+    since_ms: u64,
     /// The number of stand-ins in a row, from the anchor backwards. The search is at the object before them.
     lost: u64,
-    /// Whether that object is a stand-in that restores cannot read yet.
+    /// Whether that object is a stand-in without a date.
     must_replace: bool,
     /// The check that the request in flight counts for.
     asked: Option<u64>,
@@ -55,10 +57,10 @@ fn key(settings: &ArchiveSettings, LogPlace { incarnation, life, seq }: LogPlace
 
 impl Anchors {
     /// Looks for these anchors from now on.
-    pub(super) fn track(&mut self, wanted: BTreeSet<LogPlace>) {
+    pub(super) fn track(&mut self, now_ms: u64, wanted: BTreeSet<LogPlace>) {
         self.0.retain(|anchor, search| wanted.contains(anchor) || search.asked.is_some());
         for anchor in wanted {
-            self.0.entry(anchor).or_default();
+            self.0.entry(anchor).or_insert_with(|| Search { since_ms: now_ms, ..Search::default() });
         }
     }
 
@@ -94,7 +96,8 @@ impl Anchors {
                 // No restore needs it.
                 None => (search.passed, search.failure) = (u64::MAX, None),
                 Some(object) if requests.len() < room && search.backoff.is_due(now_ms) => {
-                    let (key, empty) = (key(settings, object), || log_object::encode(object, 0, Hlc::from_millis(now_ms), &[]));
+                    let made = Hlc::from_millis(search.since_ms);
+                    let (key, empty) = (key(settings, object), || log_object::encode(object, 0, made, &[]));
                     search.asked = Some(guard.begun);
                     requests
                         .push((Ask::Anchor(*anchor), if search.must_replace { Request::put(key, empty()) } else { Request::Head { key } }));

@@ -70,8 +70,17 @@ struct Broken {
     beyond: Position,
     /// What the gap holds and what is archived behind it, in bytes.
     bytes: u64,
-    /// Whether the gap holds all of the shard's past: it was added to the archive, or its anchor is lost.
-    is_first: bool,
+    cause: Cause,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cause {
+    /// Entries left the log before they were archived.
+    Dropped,
+    /// The shard had data before it had an archive.
+    Added,
+    /// The bucket has lost log from before this time. Restores refuse to start from an earlier checkpoint.
+    Lost(Hlc),
 }
 
 /// Committed entries that only the log holds.
@@ -108,21 +117,31 @@ impl Lane {
 
     /// The lane of a shard that had data before it had an archive. Its first gap is no loss, so it is not among [`Lane::gaps`].
     pub(super) fn added(fork_epoch: u64, after: Position, committed: u64, bytes: u64) -> Lane {
-        let broken = Some(Broken { last: after.index, beyond: after, bytes: 0, is_first: true });
+        let broken = Some(Broken { last: after.index, beyond: after, bytes: 0, cause: Cause::Added });
         Lane { archived: Position::default(), broken, ..Lane::new(fork_epoch, after, committed, bytes) }
     }
 
-    /// The bucket has lost log of the shard. Nothing counts before a checkpoint at or above the returned index.
-    pub(super) fn start_anew(&mut self) -> u64 {
+    /// The bucket has lost log of the shard. Nothing counts before a checkpoint at or above the returned index and this time.
+    pub(super) fn start_anew(&mut self, now_ms: u64) -> u64 {
+        let cause = Cause::Lost(Hlc::from_millis(now_ms));
         let archived = std::mem::take(&mut self.archived);
-        let broken = self.broken.get_or_insert(Broken { last: archived.index, beyond: archived, bytes: 0, is_first: true });
+        let broken = self.broken.get_or_insert(Broken { last: archived.index, beyond: archived, bytes: 0, cause });
         // What was uploaded behind an earlier gap may be lost, too.
-        (broken.last, broken.is_first) = (broken.beyond.index, true);
+        (broken.last, broken.cause) = (broken.beyond.index, cause);
         broken.last
     }
 
     pub(super) fn awaits_first_checkpoint(&self) -> bool {
-        self.broken.is_some_and(|broken| broken.is_first)
+        self.broken.is_some_and(|broken| broken.cause != Cause::Dropped)
+    }
+
+    pub(super) fn is_being_added(&self) -> bool {
+        self.broken.is_some_and(|broken| broken.cause == Cause::Added)
+    }
+
+    /// When it started anew, until a checkpoint has reached that time.
+    pub(super) fn lost_at(&self) -> Option<Hlc> {
+        if let Cause::Lost(at) = self.broken?.cause { Some(at) } else { None }
     }
 
     /// The last index that is known here.
@@ -212,8 +231,8 @@ impl Lane {
     fn open_gap(&mut self, after: Position, last: u64, bytes: u64) {
         self.gaps.push(Gap { after, last });
         let bytes = bytes + self.broken.map_or(0, |broken| broken.bytes);
-        let is_first = self.awaits_first_checkpoint();
-        self.broken = Some(Broken { last, beyond: Position { index: last, hlc: after.hlc }, bytes, is_first });
+        let cause = self.broken.map_or(Cause::Dropped, |broken| broken.cause);
+        self.broken = Some(Broken { last, beyond: Position { index: last, hlc: after.hlc }, bytes, cause });
         if self.buffer.is_empty() {
             self.bound = last;
         }
@@ -268,7 +287,7 @@ impl Lane {
             broken.beyond = position;
             broken.bytes += run.length;
         }
-        self.advance(run.first, position)
+        if self.lost_at().is_some() { None } else { self.advance(run.first, position) }
     }
 
     pub(super) fn hint(&mut self, archived: Position) {
@@ -303,14 +322,14 @@ impl Lane {
 
     /// The bucket has the shard's state at this position. Only a broken lane moves by it: others go on without a gap.
     pub(super) fn checkpointed(&mut self, at: Position) -> Option<Position> {
-        self.broken.filter(|broken| broken.last <= at.index)?;
+        self.broken.filter(|broken| broken.last <= at.index && self.lost_at().is_none_or(|lost| lost <= at.hlc))?;
         self.advance(self.archived.index + 1, at)
     }
 
     /// An HLC up to and including which every write is in the bucket; `in_flight` is the one below the objects on their way. Before the
     /// first checkpoint it says so only of the log behind the gap.
     pub(super) fn safe(&self, in_flight: Option<Hlc>) -> Hlc {
-        if self.broken.is_some_and(|broken| !broken.is_first) {
+        if self.broken.is_some_and(|broken| broken.cause == Cause::Dropped) {
             return self.archived.hlc;
         }
         // An object of an earlier term may hold later entries than those that wait.

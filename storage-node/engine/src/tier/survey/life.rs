@@ -55,7 +55,7 @@ pub struct Lost {
     pub seqs: Range<u64>,
     /// When the readable object before them was made; zero where none was read.
     pub made_before: Hlc,
-    /// When the readable object behind them was made, if there is one.
+    /// When the readable object behind them, or their stand-in, was made, if there is one.
     pub made_behind: Option<Hlc>,
 }
 
@@ -125,10 +125,15 @@ impl LifeSurvey {
     }
 
     fn note_footer(&mut self, footer: &Footer, folding: Option<&Folding>) {
-        self.made = footer.made;
         if let Some(last) = self.lost.last_mut() {
             last.made_behind.get_or_insert(footer.made);
         }
+        if footer.runs.is_empty() {
+            // It stands in for a lost object, which may have held earlier writes of any shard.
+            let seqs = footer.at.seq..footer.at.seq + 1;
+            return self.lost.push(Lost { seqs, made_before: self.made, made_behind: Some(footer.made) });
+        }
+        self.made = footer.made;
         for span in Span::all_of(footer).filter(|span| folding.is_none_or(|folding| folding.keeps(&span.run))) {
             let spans = self.spans.entry(span.run.shard).or_default();
             spans.push(span);
@@ -164,5 +169,19 @@ fn fold(spans: &mut Vec<Span>, lost: &[Lost], folding: &Folding) {
     if is_chain && !has_lost_between && folding.may_fold(&spans[body], &spans[body + 1]) {
         let next = spans.remove(body + 1);
         spans[body].absorb(&next);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tier::{layout::LifeId, testing::INCARNATION};
+
+    #[test]
+    fn a_stand_in_counts_as_lost_up_to_its_own_time() {
+        let (at, made) = (LogPlace { incarnation: INCARNATION, life: LifeId(1), seq: 4 }, Hlc::from_millis(900));
+        let mut survey = LifeSurvey::default();
+        survey.note_footer(&Footer { at, confirmed: 0, made, runs: Vec::new() }, None);
+        assert_eq!(survey.lost(), [Lost { seqs: 4..5, made_before: Hlc::ZERO, made_behind: Some(made) }]);
     }
 }

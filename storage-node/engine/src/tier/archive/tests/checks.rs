@@ -86,6 +86,9 @@ fn assert_starts_anew(bench: &mut Bench, index: u64) {
     assert!(bench.seen.contains(&ArchiveEffect::NeedCheckpoint { shard: SHARD, above: index }));
     assert_eq!((bench.shard().archived.index, bench.archive.is_incomplete(), bench.archive.problem()), (0, true, None));
     bench.give(ArchiveEvent::Checkpointed { shard: SHARD, at: Cut { index, ..Cut::default() } });
+    assert!(bench.archive.is_incomplete() && bench.archive.needs_stamp(bench.now_ms, SHARD), "that checkpoint is older than the loss");
+    let hlc = Hlc::from_millis(bench.now_ms);
+    bench.give(ArchiveEvent::Checkpointed { shard: SHARD, at: Cut { index, hlc, ..Cut::default() } });
     bench.run(10_000);
     assert_eq!((bench.shard().archived.index, bench.archive.is_incomplete()), (index + 1, false));
 }
@@ -114,4 +117,16 @@ fn a_stand_in_for_the_own_last_object_becomes_readable_and_takes_a_checkpoint() 
     let at = LogPlace { incarnation: INCARNATION, life: LifeId(1), seq: 0 };
     assert!(log_object::decode(&bench.store.bucket().peek(&log_key(1, 0)).expect("it is there"), at).is_ok());
     assert_starts_anew(&mut bench, 1);
+}
+
+#[test]
+fn a_stand_in_drops_no_backlog_at_the_bound() {
+    let mut bench = former_follower();
+    bench.give(ArchiveEvent::LogBound(1));
+    bench.commit(SHARD, vec![entry(6, 0, "a")]);
+    set_object(&bench, 1, Some(500));
+    set_object(&bench, 2, Some(0));
+    bench.run(20_000);
+    assert_eq!(bench.archived(SHARD), bench.log[&SHARD]);
+    assert_starts_anew(&mut bench, 5);
 }
