@@ -2828,7 +2828,7 @@ spec:
                 description: Settings for replacing the replicas of an unreachable node.
                 properties:
                   acceptDataLoss:
-                    description: 'Tokens of quarantined stores, from `status.members[].quarantine.token`. Each of these stores goes on with the data that it has left, so acknowledged writes may be lost. Use this only if the other replicas cannot come back. A token names one quarantine, and has no effect afterwards. Default: none.'
+                    description: 'Tokens of quarantined stores, from `status.members[].quarantine.token`. Each of these stores goes on with the data that it has left, so acknowledged writes may be lost. Use this only if the other replicas cannot come back. A token names one quarantine, and has no effect afterwards. The token of a `ShardsLost` problem lets a shard be restored up to a gap in its archive. Default: none.'
                     items:
                       pattern: ^[0-9a-f]{16}$
                       type: string
@@ -3547,6 +3547,9 @@ spec:
                       format: int32
                       nullable: true
                       type: integer
+                    drained:
+                      description: Whether the node's pod has been without a machine since one was cordoned.
+                      type: boolean
                     leaders:
                       description: Number of shards that the node leads.
                       format: int32
