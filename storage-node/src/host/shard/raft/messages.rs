@@ -106,7 +106,9 @@ impl<T> ShardTurn<'_, T> {
         // But a leader of an earlier term may be from before it joined.
         let leaderless_ms = replica.raft.leaderless_since.map_or(0, |since| (self.cx.env.tick - since) * self.cx.env.settings.tick_millis);
         let is_forgotten = replica.damage.is_damaged() && leaderless_ms >= limits::LEADERLESS_MILLIS && term >= replica.group.term();
-        if replica.descriptor.as_ref().map_or(is_forgotten, |descriptor| descriptor.epoch <= epoch) {
+        // Nor does one that awaits its snapshot. Its id follows from the epoch at which it was added, so a forced recovery leaves it far behind.
+        let is_left_behind = term > replica.group.term() && epoch.0.saturating_sub(replica.group.peer().0) > limits::RECOVERY_JUMP / 2;
+        if replica.descriptor.as_ref().map_or(is_forgotten || is_left_behind, |descriptor| descriptor.epoch <= epoch) {
             replica.raft.is_removed = !planted(Mistake::RemovedStays);
         }
     }
