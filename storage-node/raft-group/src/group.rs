@@ -592,6 +592,11 @@ impl<L: LogRead> RaftGroup<L> {
         self.node.raft.state == StateRole::Leader
     }
 
+    /// For a member that cannot campaign, and so never gives up its leader: the number of ticks since it has heard one, or voted.
+    pub fn unled_ticks(&self) -> u64 {
+        self.node.raft.election_elapsed as u64
+    }
+
     /// Whether leadership is being given away.
     pub fn is_transferring(&self) -> bool {
         self.node.raft.lead_transferee.is_some()

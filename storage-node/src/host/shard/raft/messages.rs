@@ -102,13 +102,11 @@ impl<T> ShardTurn<'_, T> {
     /// the vote of a member that leaves. So leaders tell where they are settled ([`RaftGroup::is_settled`]).
     pub(crate) fn notice_removal(&mut self, shard: ShardId, epoch: Epoch, term: u64) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        // A replica whose tablet does not open knows no epoch. If it were a member, that leader would have spoken to it long ago.
-        // But a leader of an earlier term may be from before it joined.
-        let leaderless_ms = replica.raft.leaderless_since.map_or(0, |since| (self.cx.env.tick - since) * self.cx.env.settings.tick_millis);
-        let is_forgotten = replica.damage.is_damaged() && leaderless_ms >= limits::LEADERLESS_MILLIS && term >= replica.group.term();
-        // Nor does one that awaits its snapshot. Its id follows from the epoch at which it was added, so a forced recovery leaves it far behind.
-        let is_left_behind = term > replica.group.term() && epoch.0.saturating_sub(replica.group.peer().0) > limits::RECOVERY_JUMP / 2;
-        if replica.descriptor.as_ref().map_or(is_forgotten || is_left_behind, |descriptor| descriptor.epoch <= epoch) {
+        // A replica that awaits its first snapshot, or whose tablet does not open, knows no epoch. If it were a member, that leader would have
+        // spoken to it long ago. But a leader of an earlier term may be from before it joined.
+        let unled_ms = replica.group.unled_ticks() * self.cx.env.settings.tick_millis;
+        let is_forgotten = unled_ms >= limits::LEADERLESS_MILLIS && term >= replica.group.term();
+        if replica.descriptor.as_ref().map_or(is_forgotten, |descriptor| descriptor.epoch <= epoch) {
             replica.raft.is_removed = !planted(Mistake::RemovedStays);
         }
     }

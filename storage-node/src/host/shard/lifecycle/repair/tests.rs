@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::host::{Host, Restart, testing::host_with_voters};
-use strata_base::{ShardId, StoreId};
+use strata_base::{Epoch, ShardId, StoreId};
 use strata_engine::EngineError;
 use strata_raft_group::{RaftGroup, Start};
 
@@ -51,13 +51,26 @@ fn a_leader_of_an_earlier_term_does_not_remove_a_replica_without_a_tablet() {
     let (epoch, term) = with(&mut host, |replica, cx| {
         replica.tablet = None;
         damage::note(replica, cx, "it does not open".to_owned());
-        replica.look_around(0);
-        cx.env.tick = limits::LEADERLESS_MILLIS;
+        (0..limits::LEADERLESS_MILLIS).for_each(|_| replica.group.tick_without_campaign());
         (replica.descriptor.take().expect("it had one").epoch, replica.group.term())
     });
     for told in [term - 1, term] {
         host.shards().notice_removal(SHARD, epoch, told);
         assert_eq!(with(&mut host, |replica, _| replica.raft.is_removed()), told == term);
+    }
+}
+
+#[test]
+fn a_learner_that_was_removed_before_its_snapshot_goes() {
+    let mut host = host_with_voters(3);
+    with(&mut host, |replica, cx| {
+        let group = RaftGroup::new(cx.raft_settings(), Start::awaiting_snapshot(PeerId(4)), cx.log_reader(SHARD));
+        *replica = Replica::new(SHARD, group.expect("it starts"));
+    });
+    for (ticks, goes) in [(1, false), (limits::LEADERLESS_MILLIS, true)] {
+        with(&mut host, |replica, _| (0..ticks).for_each(|_| replica.group.tick()));
+        host.shards().notice_removal(SHARD, Epoch(9), 1);
+        assert_eq!(with(&mut host, |replica, _| replica.raft.is_removed()), goes);
     }
 }
 
