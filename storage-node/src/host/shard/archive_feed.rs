@@ -225,6 +225,15 @@ mod tests {
     use strata_engine::{log::LogState, tier::layout::LifeId};
 
     #[test]
+    fn the_stored_anchor_keeps_its_format() {
+        const RECORD: &[u8] = b"\0\0\0\0\0\0\0\x28\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0\x03";
+        let mut progress = ArchiveProgress::at(Position { index: 40, hlc: Hlc::ZERO });
+        progress.load_anchor(RECORD);
+        assert_eq!(progress.anchor, Some(LogPlace { incarnation: IncarnationId(2), life: LifeId(9), seq: 3 }));
+        assert_eq!((LogState::Anchor as u8, progress.anchor_record().as_deref()), (6, Some(RECORD)));
+    }
+
+    #[test]
     fn a_follower_keeps_the_anchor_of_its_archived_position_across_a_restart() {
         let (truncated_index, truncated_term, archived_index, archived_hlc) = Default::default();
         let here = ReplicaRecord::Here { peer: PeerId(1), generation: 0, truncated_index, truncated_term, archived_index, archived_hlc };

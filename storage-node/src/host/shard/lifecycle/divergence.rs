@@ -53,3 +53,13 @@ fn record<T>(cx: &mut LoopContext<'_, T>, shard: ShardId, peer: PeerId) {
 fn encode(peer: PeerId) -> Bytes {
     Bytes::copy_from_slice(&peer.0.to_be_bytes())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_mark_keeps_its_format() {
+        assert_eq!((LogState::Diverged as u8, &encode(PeerId(1025))[..]), (5, &[0, 0, 0, 0, 0, 0, 4, 1][..]));
+    }
+}
