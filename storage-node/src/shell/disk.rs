@@ -152,7 +152,10 @@ impl Disk {
         let disk = OpenDisk { tablets: Arc::new(self.tablets), log: opened.clone().ok(), _lock: self.lock };
         match opened {
             Ok(log) => Ok((Stores { log, tablets: disk.tablets.clone(), identity: self.identity, quarantine: None }, disk)),
-            Err(reason) => {
+            Err(mut reason) => {
+                if !self.identity.diverged.is_empty() {
+                    reason += "; it may have the only copy of some writes, and keeps its files until you delete its volume";
+                }
                 tracing::error!("the store is quarantined: {reason}");
                 Ok((Stores::quarantined(self.identity, reason), disk))
             }

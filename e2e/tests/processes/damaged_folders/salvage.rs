@@ -68,7 +68,7 @@ async fn damage_after_the_last_known_entry_of_a_shard_is_refused() -> Result<(),
     site.start("--shards 2").await?.expect_each(&[("SET a flipped", "OK"), ("SET b later", "OK")]).await?;
     site.kill();
     flip_in(&site.data.join(FIRST_LOG), "flipped");
-    let flag = site.refuses("", &[FIRST_LOG, "the last writes of a shard", "Keys left: 1"]).await?;
+    let flag = site.refuses("", &[FIRST_LOG, "all writes that only", "Keys left: 1"]).await?;
     site.start(&flag).await?.expect_each(&[("GET a", "nil"), ("GET b", "later")]).await
 }
 

@@ -99,7 +99,7 @@ pub enum Refusal {
         owner: Box<Owner>,
     },
     /// The claimant had the path, and a successor has it now.
-    #[error("{path} was taken over by cluster {} (KVCluster {}, incarnation {}): use that cluster, and delete this one. If it was deleted before it wrote a cluster document, delete {path}/OWNER and restart the nodes of this one", owner.cluster, owner.kv_cluster_uid, owner.incarnation)]
+    #[error("{path} was taken over by cluster {} (KVCluster {}, incarnation {}): use that cluster, and retire this one once you have saved its unarchived writes. If it was deleted before it wrote a cluster document, delete {path}/OWNER and restart the nodes of this one", owner.cluster, owner.kv_cluster_uid, owner.incarnation)]
     TakenOver {
         /// The path.
         path: String,

@@ -138,7 +138,7 @@ fn describe_keys(salvage: &Salvage, shards: &[Descriptor], counts: &BTreeMap<Sha
     let keys: u64 = sound.iter().filter_map(|shard| counts.get(shard)).sum();
     match damaged.iter().map(|shard| counts.get(shard).copied()).sum::<Option<u64>>() {
         _ if damaged.is_empty() => format!("Keys left: {keys}"),
-        Some(others) => format!("Keys left: {keys} in sound shards, and those that can be read of the {others} in damaged shards"),
+        Some(others) => format!("Keys left: about {}, less the unreadable ones of the {others} in damaged shards", keys + others),
         None => format!("Keys left: {keys} in sound shards, and those that can be read in damaged shards"),
     }
 }

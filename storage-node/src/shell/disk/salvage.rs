@@ -148,7 +148,7 @@ impl Salvage {
     /// What a damaged log costs, as a phrase.
     pub fn log_loss(&self) -> String {
         match self.shards.iter().map(|(id, shard)| self.remains.shards[id].terms.range(shard.row.end..).count()).sum::<usize>() {
-            0 => "the last writes of a shard, if only the damaged part of the log held them".to_owned(),
+            0 => "all writes that only the damaged or missing part of the log held".to_owned(),
             lost => format!("the writes in the damaged part of the log, and {lost} later log entries, each of which can hold many writes"),
         }
     }

@@ -11,12 +11,14 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 pub enum Fence {
     /// OWNER names another cluster, or a later incarnation.
-    #[error("another cluster has taken the archive's path over, so writes are refused: use that cluster, and delete this one")]
+    #[error(
+        "another cluster has taken the archive's path over, so writes are refused: use that cluster, and retire this one once you have saved its unarchived writes"
+    )]
     TakenOver,
     /// Another copy of the same volumes has written to the archive.
     #[error(
         "the archive has gone on without these volumes: they were rolled back to an older state, or a copy of them was started; writes are \
-         refused and nothing is archived. If such a copy runs, use it, and delete this cluster"
+         refused and nothing is archived. If such a copy runs, use it, and retire this one once you have saved its unarchived writes"
     )]
     Superseded,
 }
@@ -43,6 +45,6 @@ pub fn archive_missing(place: &Place, layout: &Layout) -> ObjectError {
 
 /// The same, with the log object by which that was noticed.
 pub(crate) fn object_missing(place: &Place, layout: &Layout, key: &str) -> ObjectError {
-    let remedy = "If only log objects are lost, and for good, put an empty file under the key of each, and then make a backup";
+    let remedy = "If only log objects are lost, and for good, put an empty file under the key of each; in a KVCluster, then make a backup";
     ObjectError::new(ErrorClass::NotFound, format!("{key} is missing, so {}. {remedy}", archive_missing(place, layout).message))
 }
