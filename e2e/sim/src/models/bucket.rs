@@ -229,8 +229,18 @@ pub(crate) fn plan_from(store: &impl SimulatedObjects, now_ms: u64, target: Targ
     finished_planner(store, now_ms, target).finished().expect("it ran to its end").clone()
 }
 
+/// The plan of a KVRestore that names an incarnation.
+pub(crate) fn plan_named(store: &impl SimulatedObjects, now_ms: u64, incarnation: IncarnationId) -> Result<Plan, PlanError> {
+    run_planner(store, now_ms, Target::Latest, Some(incarnation)).finished().expect("it ran to its end").clone()
+}
+
 pub(crate) fn finished_planner(store: &impl SimulatedObjects, now_ms: u64, target: Target) -> Planner {
-    let mut planner = Planner::new(place(), layout(), target, restore::Options { compares_entries: true, ..restore::Options::default() });
+    run_planner(store, now_ms, target, None)
+}
+
+fn run_planner(store: &impl SimulatedObjects, now_ms: u64, target: Target, incarnation: Option<IncarnationId>) -> Planner {
+    let options = restore::Options { incarnation, compares_entries: true, ..restore::Options::default() };
+    let mut planner = Planner::new(place(), layout(), target, options);
     let mut calls = planner.step(now_ms, PlannerEvent::Tick);
     while planner.finished().is_none() {
         let Some(call) = calls.pop() else {

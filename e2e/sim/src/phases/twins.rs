@@ -7,7 +7,7 @@ use crate::{
     checkers::restores,
     limits::{FENCED_BOUND, RESTORED_BOUND},
     models::{
-        bucket::{Bucket, plan_from},
+        bucket::{Bucket, plan_from, plan_named},
         cluster::Cluster,
         cold::ask_whole,
         disk::Disk,
@@ -27,7 +27,10 @@ use strata_base::{Hlc, ShardId, StoreId};
 use strata_e2e::history::Call;
 use strata_engine::{
     tablet::Tablet,
-    tier::restore::{Plan, Target},
+    tier::{
+        lineage::LineageError,
+        restore::{Plan, PlanError, Target},
+    },
 };
 use strata_kv::{Reply, command};
 
@@ -123,7 +126,7 @@ pub(super) fn play(first: &mut Simulation, run: &Run) -> Result<(), Violation> {
         run_both(first, &mut second, WRITE_INTERVAL)?;
     }
     first.cx.counts.disasters += 1;
-    check_restore(first, &writers)
+    check_restore(first, &second, &writers)
 }
 
 /// A simulation at the same time and with the same bucket, whose nodes have not started.
@@ -167,7 +170,7 @@ fn overtake_uploads(first: &mut Simulation, second: &mut Simulation, writers: &m
     first.cluster.bucket.iter_mut().for_each(|bucket| bucket.delays_log = false);
     run_both(first, second, WRITE_INTERVAL)?;
     // The next checkpoints will hide the indexes that both have uploaded.
-    check_restore(first, writers)
+    check_restore(first, second, writers)
 }
 
 /// The first cluster is frozen until the second one has restored its archive, and archives there itself.
@@ -177,7 +180,8 @@ fn take_path(first: &mut Simulation, second: &mut Simulation) -> Result<(), Viol
         new.disk = Disk::empty(StoreId(node.store().0 + 1_000));
         new.restart_after(&mut second.cx, 0);
     }
-    second.control.restore(&mut second.cx, &mut second.cluster, &latest_plan(first)?);
+    let plan = latest_plan(first, second)?;
+    second.control.restore(&mut second.cx, &mut second.cluster, &plan);
     second.cx.queue.after(0, Action::Admin);
     let deadline = first.cx.now() + RESTORED_BOUND;
     while settle::is_converged(second).and_then(|()| settle::is_archived(second)).is_err() {
@@ -200,16 +204,27 @@ fn run_both(first: &mut Simulation, second: &mut Simulation, micros: u64) -> Res
     Ok(())
 }
 
-fn check_restore(sim: &Simulation, writers: &[Writer; 2]) -> Result<(), Violation> {
-    let (store, plan) = (bucket_of(&sim.cluster).store.inner(), latest_plan(sim)?);
+fn check_restore(first: &Simulation, second: &Simulation, writers: &[Writer; 2]) -> Result<(), Violation> {
+    let (store, plan) = (bucket_of(&first.cluster).store.inner(), latest_plan(first, second)?);
     let tablets: Result<Vec<_>, _> = plan.shards.iter().map(|shard| restores::restore(store, shard)).collect();
     let tablets = tablets.map_err(|error| Check::Restore.says(format!("the path of two clusters cannot be restored: {error}")))?;
     let lost = writers.iter().flat_map(|writer| &writer.confirmed).find(|key| !tablets.iter().any(|tablet| has_key(tablet.clone(), key)));
     lost.map_or(Ok(()), |key| Err(Check::Promise.says(format!("{key} was called archived, and a restore lacks it"))))
 }
 
-fn latest_plan(sim: &Simulation) -> Result<Plan, Violation> {
-    let plan = plan_from(bucket_of(&sim.cluster).store.inner(), sim.cx.now() / MILLI, Target::Latest);
+/// An earlier loss may have left a second leaf, whose first document landed late. Then a user names the newest incarnation.
+fn latest_plan(first: &Simulation, second: &Simulation) -> Result<Plan, Violation> {
+    let (store, now_ms) = (bucket_of(&first.cluster).store.inner(), first.cx.now() / MILLI);
+    let (original, newest) = (first.cluster.id.incarnation, second.cluster.id.incarnation);
+    let plan = match plan_from(store, now_ms, Target::Latest) {
+        Err(PlanError::Lineage(LineageError::AmbiguousLineage { leaves, .. }))
+            if leaves.iter().copied().filter(|leaf| *leaf >= original).eq([newest]) =>
+        {
+            first.checkers.promises.may_be_ambiguous()?;
+            plan_named(store, now_ms, newest)
+        }
+        plan => plan,
+    };
     plan.map_err(|error| Check::Bucket.says(format!("the path of two clusters cannot be restored: {error}")))
 }
 
