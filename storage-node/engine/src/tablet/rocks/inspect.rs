@@ -8,7 +8,7 @@ use crate::{
     EngineError,
     tablet::{Tablet, TabletFamily, is_immutable, manifest},
 };
-use rocksdb::{ColumnFamilyDescriptor, DB, ErrorKind, LiveFilesStorageInfoOptions, Options, WriteOptions};
+use rocksdb::{ColumnFamilyDescriptor, DB, ErrorKind, LiveFilesStorageInfoOptions, Options, ReadOptions, WriteOptions};
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -48,7 +48,12 @@ impl RocksTabletStore {
                 require_length(&path.join(&*name), file.size(), &manifest)?;
             }
         }
-        refusal.map_or(Ok(()), |error| Err(open_error(&path, error)))?;
+        if let Some(error) = refusal {
+            // For some damage in a table file, RocksDB blames the MANIFEST. The checksums of the files tell.
+            let is_unnamed = error.kind() != ErrorKind::IOError && !error.as_ref().contains(".sst");
+            let mismatch = is_unnamed.then(|| db.verify_file_checksums_opt(&ReadOptions::default())).and_then(Result::err);
+            return Err(open_error(&path, mismatch.filter(|found| found.kind() == ErrorKind::Corruption).unwrap_or(error)));
+        }
         Ok((Arc::new(RocksTablet::new(db, WriteOptions::default(), &path, false, attachment)), manifest))
     }
 

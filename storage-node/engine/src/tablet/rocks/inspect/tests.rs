@@ -85,6 +85,25 @@ fn a_missing_or_cut_file_is_named_unless_rocksdb_needs_none() {
     }
 }
 
+#[test]
+fn a_table_file_that_does_not_open_is_named() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (path, store) = (fill(folder.path()), store(folder.path()));
+    let tables = files(&path).into_iter().filter(|(path, _)| path.extension().is_some_and(|found| found == "sst"));
+    let (table, bytes) = tables.min_by_key(|(_, bytes)| bytes.len()).expect("there is one");
+    let mut refusals = 0;
+    for at in (0..bytes.len()).step_by(3) {
+        let mut flipped = bytes.clone();
+        flipped[at] ^= 1 << (at % 8);
+        fs::write(&table, flipped).expect("it is written");
+        if let Err(error) = store.inspect(SHARD, 1) {
+            assert!(error.to_string().contains(&*table.to_string_lossy()), "byte {at}: {error}");
+            refusals += 1;
+        }
+    }
+    assert!(refusals > 0);
+}
+
 fn remaining(folder: &Path, family: TabletFamily) -> BTreeMap<Bytes, Bytes> {
     let (store, mut rows) = (store(folder), BTreeMap::new());
     let original = store.inspect(SHARD, 1).ok().map(|(tablet, _)| tablet);
