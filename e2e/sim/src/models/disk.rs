@@ -152,6 +152,11 @@ impl Disk {
         (named..=named + 1).filter_map(move |generation| self.tablets.open(shard, generation).ok())
     }
 
+    /// A shard that has a newer tablet beside the one that the log names.
+    pub(crate) fn unrecorded_tablet(&self) -> Option<ShardId> {
+        self.log.shards().into_iter().find(|shard| self.generations(*shard).count() > 1)
+    }
+
     /// The stores that a process runs on.
     pub(crate) fn open(&self) -> Stores {
         match self.quarantine() {

@@ -26,6 +26,9 @@ pub(crate) fn start(cx: &mut Context, cluster: &mut Cluster, node: usize, has_bu
     if let Err(error) = at.start(&cx.options, tier, seed, now) {
         return cx.fail(Check::Host.says(format!("node {node} does not start: {error}")));
     }
+    if let Some(shard) = at.disk.unrecorded_tablet().filter(|_| at.disk.quarantine().is_none()) {
+        return cx.fail(Check::Host.says(format!("node {node} has started, and keeps a tablet of shard {shard} that no record names")));
+    }
     let disk = at.disk_event(now);
     cx.tell(format!("node {node} starts"));
     cluster.nodes[node].arrive(cx, disk);
