@@ -56,8 +56,25 @@ pub fn planted(mutants: &[Planted], seeds: Seeds) -> Result<bool, Failure> {
     Ok(hit == sought && violations == 0 && are_kept_well)
 }
 
-/// Plays seeds until one fails.
+/// Plays the kept schedules of a mutant. They hold coincidences that few seeds draw.
+fn find_by_schedule(mutant: Planted, folder: &Path) -> Result<Option<Find>, Failure> {
+    for path in kept::schedules(kept::Shelf::Rules)? {
+        let schedule = Run::read(&path)?;
+        for nth in (0..schedule.seeds).filter(|_| schedule.planted == Some(mutant)) {
+            let run = schedule.nth(nth);
+            if let Err(violation) = judge("kept", &run, folder) {
+                return Ok(Some(Find { tried: nth + 1, run, violation }));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Plays kept schedules and then seeds, until a run fails.
 fn find(mutant: Planted, seeds: Seeds, folder: &Path) -> Result<Option<Find>, Failure> {
+    if let Some(found) = find_by_schedule(mutant, folder)? {
+        return Ok(Some(found));
+    }
     let finds: Mutex<BTreeMap<u64, Find>> = Mutex::default();
     Pace::new(seeds).over(|seed| {
         let run = Story::for_mistake(Some(mutant), seed).run(seed, Some(mutant));

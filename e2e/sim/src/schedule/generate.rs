@@ -14,7 +14,6 @@ use super::{
 };
 use crate::planted::Planted;
 use fastrand::Rng;
-use strata_base::planted::Mistake;
 use swarm::{draw_faults, draw_losses};
 
 /// One seed of so many has its replicas compared, again and again.
@@ -78,9 +77,6 @@ impl Run {
         bad_luck::draw_disaster(&mut options, &mut losses, planted, &mut root.fork());
         bad_luck::draw_bare_quorum(&options, &swarm, &mut faults, planted, &mut root.fork());
         bad_luck::draw_clocks_back(&mut options, &swarm, &mut faults, planted, &mut root.fork());
-        if has_bucket && planted == Some(Planted::Rule(Mistake::PromiseWithoutProof)) {
-            faults = scenes::idle_late_word(&mut options);
-        }
         faults.sort_by_key(|timed| timed.at_micros);
         Run { about: format!("drawn from seed {seed}"), planted, expects: None, seed: run_seed, seeds: 1, options, faults, losses }
     }

@@ -47,15 +47,6 @@ pub(crate) fn stage(options: &Options, swarm: &Swarm, faults: &mut Vec<TimedFaul
     faults.extend(played);
 }
 
-/// [`Scene::LateWord`] on shards that are mostly idle. The old leader has nothing to commit or upload, which would hold its promise back, so
-/// the store can leave before its successor archives anything.
-pub(super) fn idle_late_word(options: &mut Options) -> Vec<TimedFault> {
-    (options.is_lost_amid, options.think_micros, options.shards) = (true, SECOND, options.shards.max(4));
-    let begin = options.trouble_micros.saturating_sub(3_800 * MILLI);
-    let whom = Victim::LeaderOf { shard: 0, or_node: 0 };
-    vec![at(begin, Fault::Vanish { whom, micros: 2_800 * MILLI }), at(begin, Fault::StoreLeaves)]
-}
-
 /// The first loop of each node gets no mail while all shards lose their leaders and elect new ones. So a task that was made in one term
 /// arrives in another, and a node that has started with a wrong clock leads before its loop knows the time.
 pub(crate) fn late_mail(options: &Options, others: &[TimedFault], rng: &mut Rng) -> Vec<TimedFault> {
