@@ -109,6 +109,11 @@ fn restores_that_attach_first_keep_every_promise() -> Result<(), Failure> {
 }
 
 #[test]
+fn an_attach_first_restore_ends_after_a_majority_has_restarted_without_its_replicas() -> Result<(), Failure> {
+    hold_restores(40, None).map(drop)
+}
+
+#[test]
 fn an_archive_that_is_added_amid_trouble_restores_exactly_or_not_at_all() -> Result<(), Failure> {
     let (first, count) = (number("STRATA_SEED")?.unwrap_or(21), number("STRATA_SEEDS")?.unwrap_or(4));
     let runs = (first..).map(|seed| (seed, Run::by_operators(seed, true, None)));

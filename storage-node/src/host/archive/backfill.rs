@@ -132,9 +132,10 @@ impl Archiver {
         self.backfill.transfers.retain(|_, transfer| attachment_of(transfer.shard).is_some());
         self.backfill.failures.retain(|(shard, _), _| attachment_of(*shard).is_some());
         self.backfill.fail_stuck(now_ms);
-        if cx.node.identity.is_published {
-            self.backfill.background_from_ms.get_or_insert(now_ms + limits::BACKFILL_DELAY_MILLIS);
-        }
+        // A leader that empty members have elected commits nothing before they have its snapshot, so the restore would never be published.
+        let may_owe_snapshot = cx.shards.statuses().any(|replica| replica.lacks_files && replica.is_leader && !replica.is_serving());
+        let from_ms = self.backfill.background_from_ms.unwrap_or(now_ms + limits::BACKFILL_DELAY_MILLIS);
+        self.backfill.background_from_ms = (cx.node.identity.is_published || may_owe_snapshot).then_some(from_ms);
         while has_space
             && let Some((shard, file, is_wanted)) = self.backfill.next(&attached, now_ms)
             && let Some(attachment) = attachment_of(shard)
