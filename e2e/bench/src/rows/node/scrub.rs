@@ -71,8 +71,9 @@ async fn measure(cluster: &mut ProcessCluster, config: &str, interval_seconds: u
         *p99 = tally.latencies.quantile_ms(0.99) * 1e3;
     }
     let scrub = cluster.report(0).await.map_err(Failure::Broken)?.integrity.scrub;
+    // A pass begins with the Raft log, which does not count towards `done_bytes`.
     let has_lasted =
-        scrub.as_ref().is_some_and(|scrub| scrub.done_bytes > 0 || (interval_seconds == 1 && scrub.completed_millis.is_some()));
+        scrub.as_ref().is_some_and(|scrub| scrub.total_bytes > 0 || (interval_seconds == 1 && scrub.completed_millis.is_some()));
     Failure::unless(has_lasted == (interval_seconds > 0), || format!("the scrub did not last as long as the round: {scrub:?}"))?;
     Ok(p99s)
 }
