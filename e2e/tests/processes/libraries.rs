@@ -31,10 +31,6 @@ use tokio::{
 const RUST: &str = "redis-rs";
 const PROGRAMS: [&str; 6] = ["redis-py", "redis-py-cluster", "redis-py-asyncio", "go-redis", "jedis", "ioredis"];
 const APPLICATIONS: [&str; 5] = ["redis-py-pipeline", "node-redis-cache", "celery", "bullmq", "sidekiq"];
-/// Number of good rounds between two faults.
-const ROUNDS: usize = 20;
-/// The same for whole scans, each of which takes seconds on a loaded machine.
-const SCANS: usize = 6;
 /// Longer than the applications' own deadlines, so that they can say what they were waiting for.
 const APPLICATION_DEADLINE: Duration = Duration::from_secs(90);
 
@@ -54,19 +50,16 @@ impl Rounds {
         move |line| rounds.lock().entry(client).or_default().push(line)
     }
 
-    /// Waits until every client has had so many more rounds without an error. Each has its own deadline, since a loaded machine is slow.
-    async fn go_on(&self, rounds: usize) -> Result<(), Failure> {
+    /// Waits until every client has had twenty more rounds without an error.
+    async fn go_on(&self) -> Result<(), Failure> {
         let before: Vec<usize> = self.lock().values().map(Vec::len).collect();
-        for wanted in 1..=rounds {
-            wait::until(Duration::from_secs(60), "all clients go on", async || {
-                self.lock().iter().zip(&before).try_for_each(|((client, lines), before)| {
-                    let good = lines[*before..].iter().filter(|line| !line.starts_with("error: ")).count();
-                    if good < wanted { Err(format!("{client} last said {:?}", lines.last())) } else { Ok(()) }
-                })
+        wait::until(Duration::from_secs(60), "all clients go on", async || {
+            self.lock().iter().zip(&before).try_for_each(|((client, lines), before)| {
+                let good = lines[*before..].iter().filter(|line| !line.starts_with("error: ")).count();
+                if good < 20 { Err(format!("{client} last said {:?}", lines.last())) } else { Ok(()) }
             })
-            .await?;
-        }
-        Ok(())
+        })
+        .await
     }
 
     /// Tells what happened since the last time, and fails at a wrong reply.
@@ -161,16 +154,16 @@ fn scan_while_leaders_change(scenario: &'static str, client: &'static str, words
         let mut command = Command::new(&words[0]);
         command.args(&words[1..]).args([cluster.ports(0).cluster.to_string(), all_keys::KEYS.to_string()]);
         clients.spawn(start_program(client, &mut command, &rounds)?);
-        rounds.go_on(SCANS).await?;
+        rounds.go_on().await?;
         cluster.kill(2);
-        rounds.go_on(SCANS).await?;
+        rounds.go_on().await?;
         cluster.restart(2).await?;
         cluster.spread_leaders().await?;
-        rounds.go_on(SCANS).await?;
+        rounds.go_on().await?;
         for shard in cluster.shards().repeat(2) {
             cluster.transfer_leader(shard).await?;
         }
-        rounds.go_on(SCANS).await?;
+        rounds.go_on().await?;
         rounds.judge("a kill, a return and transfers")
     })
 }
@@ -182,14 +175,14 @@ fn libraries_work_while_leaders_change() -> Result<(), Failure> {
         cluster.bootstrap().await?;
         let _clients = start_clients(cluster.ports(0).plain, cluster.ports(0).cluster, &rounds)?;
         for shard in cluster.shards() {
-            rounds.go_on(ROUNDS).await?;
+            rounds.go_on().await?;
             cluster.transfer_leader(shard).await?;
         }
         cluster.spread_leaders().await?;
-        rounds.go_on(ROUNDS).await?;
+        rounds.go_on().await?;
         rounds.judge("transfers")?;
         cluster.kill(1);
-        rounds.go_on(ROUNDS).await?;
+        rounds.go_on().await?;
         cluster.restart(1).await?;
         rounds.judge("a kill")
     })
