@@ -3,7 +3,7 @@
 use super::{START_DEADLINE, Site, bucket, expect};
 use redis::{Value, cmd};
 use std::{cell::Cell, time::Duration};
-use strata_base::rfc3339;
+use strata_base::{SLOT_COUNT, rfc3339};
 use strata_e2e::{
     failure::Failure,
     harness::{
@@ -16,6 +16,7 @@ use strata_e2e::{
     scene::{Ground, Scene, play_archived},
     workload::client::{Door, RedisClient},
 };
+use strata_kv::slot::slot_of;
 
 const PATH: &str = "shop/growing";
 const KEYS: usize = 400;
@@ -48,7 +49,13 @@ fn every_moment_around_splits_is_restored_exactly() -> Result<(), Failure> {
         })
         .await?;
         let segments = || ground.store.keys(PATH).map(|keys| Vec::from_iter(keys.into_iter().filter(|key| key.contains("/seg/"))));
-        let shared = segments()?;
+        let mut shared = Vec::new();
+        for segment in segments()? {
+            if !may_stay_with_parent(&ground.store.read(&segment)?) {
+                shared.push(segment);
+            }
+        }
+        Failure::unless(!shared.is_empty(), || "the halves will share no segment".to_owned())?;
         let (moments, ()) = tokio::try_join!(write(&mut client, &is_done, wanted), split(&mut scene.cluster, &is_done))?;
         scene.cluster.until_archived().await?;
         for moment in (0..wanted).map(|nth| &moments[nth * moments.len() / wanted]) {
@@ -69,6 +76,15 @@ fn every_moment_around_splits_is_restored_exactly() -> Result<(), Failure> {
         .await?;
         restore(scene, ground, None, &moments[moments.len() - 1].versions).await
     })
+}
+
+/// Whether the first shard keeps at least half of a segment's values, and so has no reason to rewrite it. It ends with a quarter of the slots.
+/// Which values share a segment depends on when they turned cold.
+fn may_stay_with_parent(segment: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(segment);
+    let (kept, moved): (Vec<_>, Vec<_>) =
+        (0..KEYS).filter(|key| text.contains(&value(*key, 0))).partition(|key| slot_of(key.to_string().as_bytes()) < SLOT_COUNT / 4);
+    kept.len() >= moved.len()
 }
 
 /// Changes one key after the other, and notes the state between each two writes. Half of the keys stay in their first segments.
