@@ -6,7 +6,7 @@
 //! | what happens | SCAN | KEYS, DBSIZE, flushes |
 //! | --- | --- | --- |
 //! | a leader changes during the round | also covers that shard | are refused |
-//! | this node has lost a shard since the slot map was made | also covers that shard | are refused once, within a minute |
+//! | this node has lost a shard since the slot map was made | also covers that shard | are refused once |
 //! | the slot map may lack a primary | also covers that primary's shards | are refused once |
 //! | the slot map names a node that leads nothing | covers all shards | are refused if that node may be the only one that is asked |
 //!
@@ -62,15 +62,14 @@ struct Range {
 pub struct Round {
     /// Every later change counts. A node has to notice those between two others, since it may be the only one that is being asked then.
     since_micros: u64,
-    /// This node's own gains and losses count from here on, for a client that pauses between two nodes.
-    own_since_micros: u64,
-    /// The client may not ask a node that has become a primary since.
+    /// The client may not ask a node that has become a primary since. This node's own gains and losses also count from here on, since the client
+    /// may pause between two nodes for any time.
     map_micros: u64,
 }
 
 impl Round {
     fn new(map_micros: u64, now_micros: u64) -> Round {
-        Round { since_micros: now_micros.saturating_sub(limits::SETTLE_MICROS), own_since_micros: map_micros, map_micros }
+        Round { since_micros: now_micros.saturating_sub(limits::SETTLE_MICROS), map_micros }
     }
 }
 
@@ -182,9 +181,7 @@ impl Leaders {
             map_micros = map_micros.min(origin.refused_micros);
         }
         client.checked_micros = client.checked_micros.max(map_micros);
-        // Such a round is one call of a library, so it is short. Without a bound, every move would cost every client a refusal.
-        let own_since_micros = map_micros.max(now_micros.saturating_sub(limits::PAUSE_MICROS_MAX));
-        Some(Round { own_since_micros, ..Round::new(map_micros, now_micros) }).filter(|round| self.is_steady(*round))
+        Some(Round::new(map_micros, now_micros)).filter(|round| self.is_steady(*round))
     }
 
     /// Whether a client with a new map could begin an exact round.
@@ -221,8 +218,6 @@ impl Leaders {
 
     fn is_left_to_leader(&self, range: &Range, round: Round) -> bool {
         let is_asked = |leader: StoreId| leader == self.own || self.primaries.get(&leader).is_some_and(|since| *since <= round.map_micros);
-        range.leader.is_some_and(is_asked)
-            && range.changed_micros <= round.since_micros
-            && range.own_changed_micros <= round.own_since_micros
+        range.leader.is_some_and(is_asked) && range.changed_micros <= round.since_micros && range.own_changed_micros <= round.map_micros
     }
 }

@@ -3,9 +3,6 @@
 /// Time for which a change of a leader counts for every round. It must exceed the delay of gossip, plus a client's step from one node to the next.
 pub const SETTLE_MICROS: u64 = 2_000_000;
 
-/// Maximum time for which a node's own gains and losses count for KEYS, DBSIZE and the flushes, for a client that it knew before them.
-pub const PAUSE_MICROS_MAX: u64 = 60_000_000;
-
 /// Maximum time for which a command waits for the notice that its client has fetched a map from another node.
 pub const NOTICE_MICROS: u64 = 200_000;
 

@@ -123,13 +123,17 @@ fn slow_scans_of_one_node_after_the_other_miss_no_shard_whatever_moves() {
 }
 
 #[test]
-fn a_move_disturbs_all_nodes_briefly_and_its_own_two_for_longer() {
-    for (seconds, expected) in [(1, [false, false, false]), (10, [false, false, true]), (100, [true, true, true])] {
+fn a_move_disturbs_all_nodes_briefly_and_its_own_two_until_one_has_refused() {
+    for (seconds, expected) in [(1, [false, false, false]), (10, [false, false, true]), (100_000, [false, false, true])] {
         let mut cluster = Cluster::steady("0012");
         let client = cluster.connect("a");
         cluster.elect("0112");
         cluster.now += seconds * SECOND;
         assert_eq!([0, 1, 2].map(|node| cluster.admits(node, &mut client.clone())), expected, "after {seconds} s");
+        cluster.now += 2 * SECOND;
+        let mut connections = [client.clone(), client.clone(), client];
+        cluster.tell(0, &mut connections[0], Told::ToReload);
+        assert_eq!([0, 1, 2].map(|node| cluster.admits(node, &mut connections[node])), [true; 3]);
     }
 }
 
@@ -217,6 +221,9 @@ fn an_idle_node_answers_if_there_are_enough_shards() {
     cluster.tell_host(0, "a", Told::Primaries);
     cluster.elect("0122");
     cluster.now += 100 * SECOND;
+    let mut stale = cluster.connect("a");
+    assert!(!cluster.admits(3, &mut stale), "node 2 may have answered before the move");
+    cluster.tell(3, &mut stale, Told::ToReload);
     for mut client in ["a", "b"].map(|host| cluster.connect(host)) {
         assert!(cluster.admits(3, &mut client) && !cluster.node(3).is_mistaken_for_primary(&client, true));
     }
