@@ -8,7 +8,7 @@
 //!
 //! A change is handed out once every shard was read up to its HLC. Only applied entries move the watermark: a clock, or a promise that is not in
 //! the log, would not bind the next leader. So even a deposed leader's answer is true. A shard that holds others up is told the highest HLC
-//! that they have applied, and moves its own there, so a stream never waits for a clock.
+//! that they have applied, and moves its own there whatever its clock shows: at once, or in real time if keys expire on the way.
 //!
 //! A cursor is only a cache. It can be made anew from its position on any node.
 

@@ -30,6 +30,9 @@ pub const IDLE_QUESTIONS_PER_SECOND_MAX: u32 = 4_000;
 /// The least time between two clock ticks of an idle shard that holds up the events of others, in milliseconds.
 pub const TICK_MILLIS: u64 = 50;
 
+/// Maximum advance of one such tick while keys are about to expire, in milliseconds. A TTL that was set just before can lose this much, once.
+pub const PACED_STEP_MILLIS_MAX: u64 = 200;
+
 /// How long MIRROR READ waits for a change before it returns only a later position, in milliseconds.
 pub const MIRROR_WAIT_MILLIS: u64 = 400;
 

@@ -77,6 +77,13 @@ impl<T> Replica<T> {
         self.writes.expiry.is_active |= cx.env.tick >= self.writes.expiry.next_look_tick;
     }
 
+    /// Whether anything expires before a Unix time. Also true while the index is being read from the disk.
+    pub(super) fn may_expire_before(&mut self, cx: &mut LoopContext<'_, T>, until_ms: u64) -> bool {
+        // Overdue entries count: that of a hash also stands for its later fields.
+        let find = Maintenance::FindDue { from: self.writes.expiry.cursor.clone(), until_ms };
+        !matches!(self.run_maintenance(cx, &find), Some(Kept::Due(step)) if step.next_due_ms.is_none())
+    }
+
     /// Takes the next step, if the rate allows one.
     pub(crate) fn expire_due(&mut self, cx: &mut LoopContext<'_, T>) {
         if !self.writes.expiry.may_step(self.applied.index) || self.writes.prefetches.is_running(Purpose::Expiry) {

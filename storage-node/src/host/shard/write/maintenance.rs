@@ -17,6 +17,8 @@ use strata_kv::{
 pub(crate) enum Maintenance {
     /// Remove what is due.
     Due(expiry::Work),
+    /// Find the first entry of the expiry index from a key on and before a Unix time. Changes nothing.
+    FindDue { from: Bytes, until_ms: u64 },
     /// Put stubs in the place of values that lie in this segment.
     Freeze(Arc<(u32, Segment, Vec<Uploaded>)>),
     /// Need these segments no more.
@@ -49,6 +51,7 @@ impl Maintenance {
     pub(super) fn purpose(&self) -> Purpose {
         match self {
             Maintenance::Due(_) => Purpose::Expiry,
+            Maintenance::FindDue { .. } => Purpose::FindDue,
             Maintenance::Freeze(_) => Purpose::Freeze,
             Maintenance::Detach(_) | Maintenance::Forget(_) => Purpose::RemoveSegments,
             Maintenance::Thaw(_) => Purpose::Thaw,
@@ -62,6 +65,10 @@ impl Maintenance {
     pub(crate) fn evaluate(&self, view: &mut View<'_>) -> Result<Kept, Failure> {
         match self {
             Maintenance::Due(work) => expiry::remove_due(view, work.clone()).map(Kept::Due),
+            Maintenance::FindDue { from, until_ms } => {
+                let horizon_ms = until_ms.saturating_sub(view.now_ms());
+                expiry::remove_due(view, expiry::Work { from: from.clone(), horizon_ms, ..expiry::Work::of(0) }).map(Kept::Due)
+            }
             Maintenance::Freeze(step) => tiering::freeze(view, step.0, &step.1, &step.2).map(Kept::Frozen),
             Maintenance::Detach(unneeded) => tiering::detach(view, unneeded).map(|()| Kept::Done),
             Maintenance::Trim(foreign) => trim::remove(view, foreign).map(|()| Kept::Done),

@@ -37,6 +37,7 @@ use strata_kv::record::Keyspace;
 pub(crate) enum Purpose {
     Commands,
     Expiry,
+    FindDue,
     Freeze,
     RemoveSegments,
     Thaw,

@@ -38,6 +38,8 @@ pub(crate) struct Stream {
     wanted: Hlc,
     /// The highest HLC that readers have seen in the table's logs.
     reached: Hlc,
+    /// The Unix time that the shard could have reached without any jump, and when that was, in monotonic milliseconds.
+    paced: Option<(u64, u64)>,
     /// When the last clock tick was proposed, in monotonic milliseconds.
     ticked_ms: u64,
     /// The mirror's last report, and when it came.
@@ -68,6 +70,14 @@ impl Stream {
     pub(crate) fn want_tick(&mut self, question: &Question) {
         self.wanted = self.wanted.max(question.wanted);
         self.reached = self.reached.max(question.reached.unwrap_or_default());
+    }
+
+    /// The Unix time up to which all TTLs have run out in real time. `shard_ms` is the time from which new ones count.
+    fn pace(&mut self, shard_ms: u64, monotonic_ms: u64) -> u64 {
+        let unbounded_ms = self.paced.map_or(shard_ms, |(paced_ms, at_ms)| paced_ms + monotonic_ms.saturating_sub(at_ms));
+        let paced_ms = unbounded_ms.min(shard_ms + limits::PACED_STEP_MILLIS_MAX);
+        self.paced = Some((paced_ms, monotonic_ms));
+        paced_ms
     }
 
     pub(crate) fn hear_mirror(&mut self, now_ms: u64, reason: &Bytes, message: &Bytes) {
@@ -136,12 +146,114 @@ pub(in crate::host::shard) fn tick_if_due<T>(replica: &mut Replica<T>, cx: &mut 
     if stream.settled().is_none() || !is_due || now_ms < stream.ticked_ms + limits::TICK_MILLIS || !replica.may_step(cx) {
         return;
     }
-    // The clock may be hours behind the log of another shard. `wanted` alone must not move the HLC: a client can name any time, and keys would expire.
-    let hlc = stream.wanted.min(stream.reached);
     if !planted(Mistake::StreamAwaitsClocks) {
-        replica.writes.raise_hlc(hlc);
+        catch_up(replica, cx);
     }
     if replica.propose_stamp(cx).is_some() {
         (replica.writes.stream.ticked_ms, replica.writes.stream.wanted) = (now_ms, Hlc::ZERO);
+    }
+}
+
+/// Moves the HLC towards that of the table's other shards, which may be hours ahead of the clock.
+///
+/// Keys and locks expire by the HLC. So it jumps only if nothing expires on the way, and otherwise advances no faster than real time.
+fn catch_up<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>) {
+    // `wanted` alone must not move the HLC: a client can name any time.
+    let goal = replica.writes.stream.wanted.min(replica.writes.stream.reached);
+    let shard_ms = replica.writes.hlc.millis().max(cx.env.now_ms);
+    let paced_ms = replica.writes.stream.pace(shard_ms, cx.env.now.monotonic_ms);
+    // Any change of the leader can move the time by the clocks' error, too.
+    let is_near = goal.millis() <= shard_ms.max(paced_ms).max(cx.env.now_ms + CLOCK_ERROR_MS);
+    let may_jump = is_near || !replica.may_expire_before(cx, goal.millis());
+    replica.writes.raise_hlc(if may_jump { goal } else { Hlc::from_millis(paced_ms) });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        clock::Moment,
+        host::{Command, Effect, Event, Host, ReplyRoom, testing::host_with_voters},
+    };
+    use strata_base::ShardId;
+    use strata_kv::command::parse;
+
+    const SHARD: ShardId = ShardId(1);
+    const HOUR_MS: u64 = 3_600_000;
+
+    /// Leads a shard whose time is an hour ahead of the clock.
+    struct Leader {
+        host: Host<()>,
+        now_ms: u64,
+    }
+
+    impl Leader {
+        fn new() -> Leader {
+            let mut leader = Leader { host: host_with_voters(1), now_ms: 1_000 };
+            leader.read(0, 4_000);
+            leader.replica().writes.stream.state.get_or_insert_default().role = Role::Primary;
+            assert_eq!(leader.read(HOUR_MS, 200), (HOUR_MS, 0));
+            leader.replica().writes.stream.paced = None;
+            leader
+        }
+
+        fn replica(&mut self) -> &mut Replica<()> {
+            self.host.first_loop_mut().replicas.get_mut(&SHARD).expect("it was created")
+        }
+
+        fn take(&mut self, event: Event<()>) {
+            let (mut events, now_ms) = (vec![event], self.now_ms);
+            while !events.is_empty() {
+                for effect in self.host.turn(Moment { monotonic_ms: now_ms, wall_ms: now_ms }, std::mem::take(&mut events)) {
+                    match effect {
+                        Effect::WriteLog { batch, id } => {
+                            self.host.env().log.writable().write(batch).expect("memory takes it");
+                            events.push(Event::LogWritten(id));
+                        }
+                        Effect::Prefetch(job) => events.push(Event::Prefetched(Box::new(job.perform(|| now_ms)))),
+                        _ => {}
+                    }
+                }
+            }
+        }
+
+        fn write(&mut self, line: &'static str) {
+            let (call, room) = (parse(line.split(' ').map(Bytes::from).collect()).expect("well formed").into(), ReplyRoom::default());
+            let command = Command { shard: SHARD, call, is_beside_queue: false, grant: None, room, token: (), slots: None, tag: None };
+            self.take(Event::Commands(vec![command]));
+        }
+
+        /// A reader waits so long for the time of another shard. Returns this shard's time and its number of keys.
+        fn read(&mut self, goal_ms: u64, millis: u64) -> (u64, u64) {
+            let wanted = Hlc::from_millis(goal_ms);
+            let question = Question { after: Hlc::ZERO, place: None, wanted, reached: Some(wanted), bytes: 1 };
+            for _ in 0..millis / limits::TICK_MILLIS {
+                self.replica().writes.stream.want_tick(&question);
+                self.now_ms += limits::TICK_MILLIS;
+                self.take(Event::Tick);
+            }
+            let applied = &self.replica().applied;
+            (applied.hlc.millis(), applied.counts.of(0).keys)
+        }
+    }
+
+    #[test]
+    fn a_reader_expires_no_key_early_and_waits_for_no_clock() {
+        let mut leader = Leader::new();
+        leader.write("SET lease 1 PX 3000");
+        leader.write("SET later 1 EX 86400");
+        let (shard_ms, keys) = leader.read(2 * HOUR_MS, 3_000);
+        assert!((HOUR_MS + 2_000..=HOUR_MS + 3_000).contains(&shard_ms) && keys == 2, "{keys} keys at {shard_ms}");
+        assert_eq!(leader.read(2 * HOUR_MS, 2_000), (2 * HOUR_MS, 1));
+    }
+
+    #[test]
+    fn neither_an_earlier_jump_nor_an_earlier_pause_counts_against_a_ttl() {
+        let mut leader = Leader::new();
+        leader.read(HOUR_MS + 1, 10_000);
+        leader.write("SET lease 1 PX 5000");
+        assert_eq!(leader.read(HOUR_MS + 4_900, 200), (HOUR_MS + 4_900, 1));
+        assert_eq!(leader.read(2 * HOUR_MS, 4_000), (HOUR_MS + 4_900, 1));
+        assert_eq!(leader.read(2 * HOUR_MS, 3_000), (2 * HOUR_MS, 0));
     }
 }
