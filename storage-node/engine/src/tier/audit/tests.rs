@@ -118,6 +118,20 @@ fn a_late_upload_gives_way_to_the_successor_and_counts_where_it_fills_a_hole() {
 }
 
 #[test]
+fn a_restore_names_the_lost_end_of_a_sealed_log_until_a_successor_covers_it() {
+    for left in [0, 1, 19] {
+        let (world, first) = archive(left);
+        publish(&world, registering(&first, 2, &[Seal { life: LifeId(1), objects: 20 }]));
+        let missing = Err(format!("{} is missing", layout().key(Name::Log(INCARNATION, LifeId(1), left))));
+        assert_eq!(restored(&world), missing);
+        world.put_log(1, 2, 0, &[(SHARD.0, 0, entries(21, 22))]);
+        assert_eq!(restored(&world), missing);
+        world.put_checkpoint(1, SHARD.0, 0, cut(0, 21));
+        assert_eq!(restored(&world), Ok(vec![2]));
+    }
+}
+
+#[test]
 fn of_two_late_uploads_that_of_the_later_process_counts() {
     let (world, first) = archive(2);
     let second = publish(&world, registering(&first, 2, &[Seal { life: LifeId(1), objects: 1 }]));

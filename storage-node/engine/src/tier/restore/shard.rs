@@ -3,7 +3,7 @@
 use super::{Heads, Options, PlanError, RunPlace, ShardPlan, Step, Target};
 use crate::tier::{
     Cut,
-    documents::{CheckpointDocument, ParentReference},
+    documents::{CheckpointDocument, ClusterDocument, ParentReference},
     layout::{LifeId, Name},
     lineage::{self, Stretch},
     survey::{IncarnationSurvey, LifeSurvey, Limit, Lost, Span, Survey},
@@ -45,6 +45,7 @@ impl Scope<'_> {
         // Where the log goes on behind the cut, nothing is missing before it.
         if cut.index == reached && !matches!(self.target, Target::Cuts(_)) && !self.options.accept_damage {
             self.check_damage(start.hlc)?;
+            self.check_seals(steps.last())?;
         }
         if base.is_none() {
             self.check_beginning(reached)?;
@@ -228,6 +229,22 @@ impl Scope<'_> {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Refuses a log that ends before its seal, unless a process that ran longer has continued the shard. `last` is the shard's last step.
+    fn check_seals(&self, last: Option<&Step>) -> Result<(), PlanError> {
+        let Some((at, found)) = self.past.last().and_then(|own| self.survey.incarnations.get_key_value(&own.at)) else { return Ok(()) };
+        let seals = found.newest().map(ClusterDocument::seals).unwrap_or_default();
+        let writer = last.filter(|step| step.place.at == *at).map(|step| step.place.object.life);
+        for seal in seals.iter().skip_while(|seal| writer.is_some_and(|writer| writer != seal.life)) {
+            let lost = found.lives.get(&seal.life).and_then(|log| log.lost_end(seal.objects));
+            // What followed a backup may be trimmed, so the losses of later processes say nothing about it.
+            if let Some(lost) = lost.filter(|lost| !self.is_after_backup(lost) && (self.recorded().is_none() || writer == Some(seal.life)))
+            {
+                return Err(self.unreadable(at, Name::Log(at.incarnation, seal.life, lost.seqs.start)));
+            }
+        }
+        Ok(())
     }
 
     /// Refuses what may be lost in damaged or missing objects: all but those that hold nothing later than the base.

@@ -87,6 +87,16 @@ fn a_log_begins_where_its_shards_document_says() {
 }
 
 #[test]
+fn no_shard_is_restored_while_another_lacks_its_first_checkpoint() {
+    let (world, added) = (World::new(&[(1, None)]), Cut { hlc: Hlc::from_millis(1), ..Cut::default() });
+    world.put_cluster_from(1, None, added, &[1], &[(SHARD, None, Vec::new()), (8, None, Vec::new())]);
+    world.put_checkpoint(1, SHARD, 0, cut(0, 10));
+    assert!(matches!(try_plan(&world, Target::Latest), Err(PlanError::Unfinished { shard: ShardId(8), .. })));
+    world.put_checkpoint(1, 8, 0, cut(0, 10));
+    assert!(try_plan(&world, Target::Latest).is_ok());
+}
+
+#[test]
 fn a_time_is_cut_within_a_run_and_every_earlier_time_is_reached() {
     let world = simple();
     for index in 0..=30 {

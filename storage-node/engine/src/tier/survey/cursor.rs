@@ -57,6 +57,11 @@ impl LogCursor {
         self.is_over
     }
 
+    /// The first object that does not count, once all are read.
+    pub(crate) fn end(&self) -> Option<u64> {
+        self.hole.filter(|_| self.is_over)
+    }
+
     /// The next items; there may be none although more follow.
     pub(crate) async fn next_batch(&mut self) -> Vec<LogItem> {
         let (seqs, confirmed_before) = (self.next..self.next + self.batch, self.confirmed);

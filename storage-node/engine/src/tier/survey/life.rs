@@ -31,6 +31,8 @@ pub struct LifeSurvey {
     lost: Vec<Lost>,
     /// When the last readable object was made.
     made: Hlc,
+    /// The first object that does not count, if the log was read to its end.
+    pub(crate) end: Option<u64>,
 }
 
 /// One run of a shard, or consecutive runs in several objects of a life.
@@ -151,6 +153,12 @@ impl LifeSurvey {
     pub(super) fn single_run(&self, seq: u64, number: usize) -> Option<&RunSummary> {
         let is_it = |span: &&Span| (span.object.seq, span.number, span.last_seq) == (seq, number, seq);
         self.spans.values().flatten().find(is_it).map(|span| &span.run)
+    }
+
+    /// The objects that the end of the log lacks, if it is known to have had so many.
+    pub(crate) fn lost_end(&self, objects: u64) -> Option<Lost> {
+        let end = self.end.filter(|end| *end < objects)?;
+        Some(Lost { seqs: end..objects, made_before: self.made, made_behind: None })
     }
 
     /// The objects that count and cannot be read.

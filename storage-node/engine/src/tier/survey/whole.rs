@@ -102,6 +102,7 @@ async fn read_incarnation(source: &Source, found: &mut IncarnationSurvey) {
         while !cursor.is_over() {
             cursor.next_batch().await.iter().for_each(|item| log.note(item, None));
         }
+        log.end = cursor.end();
         found.lives.insert(life, log);
     }
 }

@@ -228,5 +228,6 @@ impl LifeReader {
                 None => items.iter().for_each(|item| survey.note(item, Some(folding))),
             }
         }
+        survey.end = self.cursor.end();
     }
 }
