@@ -293,6 +293,8 @@ pub struct Archive {
     uploads: Uploads,
     guard: Guard,
     anchors: Anchors,
+    /// The latest HLC in the logs of this node.
+    log_hlc: Hlc,
     calls: Calls<Ask>,
     pressure: Pressure,
     problem: Option<Problem>,
@@ -315,6 +317,7 @@ impl Archive {
             uploads: Uploads::default(),
             guard: Guard::default(),
             anchors: Anchors::default(),
+            log_hlc: Hlc::ZERO,
             calls: Calls::default(),
             pressure: Pressure::Normal,
             problem: None,
@@ -329,6 +332,16 @@ impl Archive {
     pub fn after(mut self, last_object: Option<LogPlace>) -> Archive {
         self.guard.last_object = last_object.filter(|last| last.incarnation == self.settings.incarnation);
         self
+    }
+
+    /// The logs of this node, also of the shards that it follows, reach this time. The clock may be behind it.
+    pub fn note_log_hlc(&mut self, hlc: Hlc) {
+        self.log_hlc = hlc;
+    }
+
+    /// The later of the clock and the logs.
+    fn latest(&self, now_ms: u64) -> Hlc {
+        self.log_hlc.max(Hlc::from_millis(now_ms))
     }
 
     /// Takes one event at `now_ms`, in milliseconds since the Unix epoch by the shard clocks' source.
@@ -401,7 +414,7 @@ impl Archive {
     fn answered(&mut self, now_ms: u64, id: CallId, answered: Answered, effects: &mut Vec<ArchiveEffect>) {
         let Some(ask) = self.calls.end(id) else { return };
         let is_failure = answered.as_ref().is_err_and(|error| !error.is_not_found());
-        let known_stand_in = self.guard.stand_in;
+        let (known_stand_in, now) = (self.guard.stand_in, self.latest(now_ms));
         match ask {
             Ask::Put(seq) => self.write_error = self.uploads.put(now_ms, seq, self.guard.begin_check(now_ms), answered).err(),
             Ask::ReadBack(seq) => self.write_error = self.uploads.read_back(now_ms, seq, answered).err(),
@@ -414,7 +427,7 @@ impl Archive {
             // The lost object may have held log of any shard that this node leads.
             for (shard, lane) in &mut self.lanes {
                 lane.anchor = lane.anchor.or(self.guard.stand_in);
-                effects.push(ArchiveEffect::NeedCheckpoint { shard: *shard, above: lane.start_anew(now_ms) });
+                effects.push(ArchiveEffect::NeedCheckpoint { shard: *shard, above: lane.start_anew(now) });
             }
         }
         self.track_anchors(now_ms, effects);
@@ -437,12 +450,14 @@ impl Archive {
 
     /// Has the anchors of all lanes looked for. A lane whose anchor is lost starts anew.
     fn track_anchors(&mut self, now_ms: u64, effects: &mut Vec<ArchiveEffect>) {
+        let (now, lost_at) = (self.latest(now_ms), self.anchors.lost_at());
         for (shard, lane) in &mut self.lanes {
             if lane.anchor.take_if(|anchor| self.anchors.is_lost(*anchor)).is_some() && !lane.awaits_first_checkpoint() {
-                effects.push(ArchiveEffect::NeedCheckpoint { shard: *shard, above: lane.start_anew(now_ms) });
+                effects.push(ArchiveEffect::NeedCheckpoint { shard: *shard, above: lane.start_anew(now) });
             }
+            lane.postpone_loss(lost_at);
         }
-        self.anchors.track(now_ms, self.lanes.values().filter_map(|lane| lane.anchor).chain(self.guard.stand_in).collect());
+        self.anchors.track(now, self.lanes.values().filter_map(|lane| lane.anchor).chain(self.guard.stand_in).collect());
     }
 
     /// Does what has become possible or due.
@@ -569,7 +584,7 @@ impl Archive {
 
     /// Whether the shard waits for a checkpoint that is later than a loss of log, and a stamp at this time would give it one.
     pub fn needs_stamp(&self, now_ms: u64, shard: ShardId) -> bool {
-        self.lanes.get(&shard).and_then(Lane::lost_at).is_some_and(|lost| lost.millis() <= now_ms)
+        self.lanes.get(&shard).is_some_and(|lane| lane.needs_stamp(now_ms))
     }
 
     /// The last log object that this store has uploaded.

@@ -33,6 +33,10 @@ impl Archiver {
     pub(super) fn step_archive<T>(&mut self, cx: &mut ArchiveContext<'_, T>, event: ArchiveEvent) {
         let now_ms = cx.env.now_ms;
         let Some(open) = self.open() else { return };
+        if matches!(event, ArchiveEvent::Tick | ArchiveEvent::Anchor { .. }) {
+            let ends = cx.shards.statuses().map(|replica| replica.applied.hlc.max(replica.archived.hlc));
+            open.archive.note_log_hlc(ends.max().unwrap_or_default());
+        }
         let effects = open.archive.step(now_ms, event);
         let anchor = open.archive.last_object();
         for effect in effects {

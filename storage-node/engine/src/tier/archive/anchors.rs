@@ -6,6 +6,7 @@
 //! A node cannot tell a lost object from an older copy, which may also lack checkpoint files and cold values. So a person accepts a loss, by a
 //! *stand-in*: an empty file under the object's key. The node replaces it with a log object without entries, which dates the loss, and looks for
 //! the object before it. The shard then starts anew from a checkpoint. Restores count the object as lost for every shard without a later one.
+//! So the date is not before any entry that the node knows of, and a node that finds a dated stand-in goes by that date.
 
 use super::{ArchiveSettings, Ask, guard::Guard, object_missing};
 use crate::{
@@ -29,12 +30,11 @@ pub(super) struct Anchors(BTreeMap<LogPlace, Search>);
 /// The search for one anchor. Checks are those of the [`Guard`].
 #[derive(Debug, Default)]
 struct Search {
-    /// When it began. The anchor and the objects before it are older.
-    since_ms: u64,
+    /// When it began, or the date of a stand-in if that is later. The anchor and the objects before it are older.
+    date: Hlc,
     /// The number of stand-ins in a row, from the anchor backwards. The search is at the object before them.
     lost: u64,
-    /// Whether that object is a stand-in without a date.
-    must_replace: bool,
+    next: Action,
     /// The check that the request in flight counts for.
     asked: Option<u64>,
     /// The last check in which the object was there, or 0.
@@ -42,6 +42,15 @@ struct Search {
     /// The last error, and the latest check when errors began.
     failure: Option<(ObjectError, u64)>,
     backoff: Backoff,
+}
+
+/// What a search does with its object.
+#[derive(Clone, Copy, Debug, Default)]
+enum Action {
+    #[default]
+    Look,
+    WriteDate,
+    ReadDate,
 }
 
 impl Search {
@@ -57,10 +66,10 @@ fn key(settings: &ArchiveSettings, LogPlace { incarnation, life, seq }: LogPlace
 
 impl Anchors {
     /// Looks for these anchors from now on.
-    pub(super) fn track(&mut self, now_ms: u64, wanted: BTreeSet<LogPlace>) {
+    pub(super) fn track(&mut self, now: Hlc, wanted: BTreeSet<LogPlace>) {
         self.0.retain(|anchor, search| wanted.contains(anchor) || search.asked.is_some());
         for anchor in wanted {
-            self.0.entry(anchor).or_insert_with(|| Search { since_ms: now_ms, ..Search::default() });
+            self.0.entry(anchor).or_insert_with(|| Search { date: now, ..Search::default() });
         }
     }
 
@@ -72,6 +81,11 @@ impl Anchors {
     /// Whether the search has ended, and has found a stand-in.
     pub(super) fn is_lost(&self, anchor: LogPlace) -> bool {
         self.0.get(&anchor).is_some_and(|search| search.passed > 0 && search.lost > 0)
+    }
+
+    /// The latest date of the stand-ins that were found, or zero.
+    pub(super) fn lost_at(&self) -> Hlc {
+        self.0.values().filter(|search| search.lost > 0).map(|search| search.date).max().unwrap_or_default()
     }
 
     /// The last check in which all anchors were there that have admitted an upload.
@@ -96,11 +110,14 @@ impl Anchors {
                 // No restore needs it.
                 None => (search.passed, search.failure) = (u64::MAX, None),
                 Some(object) if requests.len() < room && search.backoff.is_due(now_ms) => {
-                    let made = Hlc::from_millis(search.since_ms);
-                    let (key, empty) = (key(settings, object), || log_object::encode(object, 0, made, &[]));
+                    let key = key(settings, object);
+                    let request = match search.next {
+                        Action::Look => Request::Head { key },
+                        Action::WriteDate => Request::put(key, log_object::encode(object, 0, search.date, &[])),
+                        Action::ReadDate => Request::get(key),
+                    };
                     search.asked = Some(guard.begun);
-                    requests
-                        .push((Ask::Anchor(*anchor), if search.must_replace { Request::put(key, empty()) } else { Request::Head { key } }));
+                    requests.push((Ask::Anchor(*anchor), request));
                 }
                 Some(_) => {}
             }
@@ -112,10 +129,15 @@ impl Anchors {
         let Some(search) = self.0.get_mut(&anchor) else { return };
         let (Some(check), Some(object)) = (search.asked.take(), search.object(anchor)) else { return };
         let since = search.failure.take().map_or(guard.begun, |(_, since)| since);
-        search.must_replace = false;
+        search.next = Action::Look;
         match answered {
             Ok(Response::Size { size }) if size > EMPTY_BYTES => (search.passed, search.backoff) = (check, Backoff::default()),
-            Ok(Response::Size { size }) if size < EMPTY_BYTES => search.must_replace = true,
+            Ok(Response::Size { size }) if size < EMPTY_BYTES => search.next = Action::WriteDate,
+            Ok(Response::Size { .. }) => search.next = Action::ReadDate,
+            Ok(Response::Bytes { bytes, .. }) => match log_object::decode(&bytes, object) {
+                Ok((footer, _)) => (search.lost, search.date) = (search.lost + 1, search.date.max(footer.made)),
+                Err(_) => search.next = Action::WriteDate,
+            },
             Ok(_) => search.lost += 1,
             Err(error) => {
                 let missing = || object_missing(&settings.place, &settings.layout, &key(settings, object));

@@ -122,13 +122,25 @@ impl Lane {
     }
 
     /// The bucket has lost log of the shard. Nothing counts before a checkpoint at or above the returned index and this time.
-    pub(super) fn start_anew(&mut self, now_ms: u64) -> u64 {
-        let cause = Cause::Lost(Hlc::from_millis(now_ms));
+    pub(super) fn start_anew(&mut self, now: Hlc) -> u64 {
+        let cause = Cause::Lost(now);
         let archived = std::mem::take(&mut self.archived);
         let broken = self.broken.get_or_insert(Broken { last: archived.index, beyond: archived, bytes: 0, cause });
         // What was uploaded behind an earlier gap may be lost, too.
         (broken.last, broken.cause) = (broken.beyond.index, cause);
         broken.last
+    }
+
+    /// If it has started anew, its checkpoint must also reach this time.
+    pub(super) fn postpone_loss(&mut self, date: Hlc) {
+        if let Some(Broken { cause: Cause::Lost(at), .. }) = &mut self.broken {
+            *at = date.max(*at);
+        }
+    }
+
+    /// Whether it has started anew, and its next entry would be late enough for the checkpoint.
+    pub(super) fn needs_stamp(&self, now_ms: u64) -> bool {
+        self.lost_at().is_some_and(|lost| lost <= Hlc::from_millis(now_ms).max(self.last_hlc).max(self.closed))
     }
 
     pub(super) fn awaits_first_checkpoint(&self) -> bool {
@@ -140,7 +152,7 @@ impl Lane {
     }
 
     /// When it started anew, until a checkpoint has reached that time.
-    pub(super) fn lost_at(&self) -> Option<Hlc> {
+    fn lost_at(&self) -> Option<Hlc> {
         if let Cause::Lost(at) = self.broken?.cause { Some(at) } else { None }
     }
 

@@ -130,3 +130,29 @@ fn a_stand_in_drops_no_backlog_at_the_bound() {
     assert_eq!(bench.archived(SHARD), bench.log[&SHARD]);
     assert_starts_anew(&mut bench, 5);
 }
+
+#[test]
+fn a_stand_in_is_not_dated_before_the_log_when_the_clock_is_behind() {
+    let (mut bench, written) = (Bench::healthy(), Hlc::from_millis(3_600_000));
+    bench.commit(SHARD, vec![entry(1, written.millis(), "a")]);
+    bench.archive.note_log_hlc(written);
+    bench.run(1_500);
+    bench.store.bucket().tamper(&log_key(1, 0), |_| Some("".into()));
+    bench.run(20_000);
+    let at = LogPlace { incarnation: INCARNATION, life: LifeId(1), seq: 0 };
+    let (footer, _) = log_object::decode(&bench.store.bucket().peek(&log_key(1, 0)).expect("it is there"), at).expect("it is dated");
+    assert_eq!((footer.made, bench.archive.needs_stamp(bench.now_ms, SHARD)), (written, true));
+}
+
+#[test]
+fn a_checkpoint_counts_only_from_the_date_that_a_faster_clock_gave_the_stand_in() {
+    let (mut bench, date) = (former_follower(), Hlc::from_millis(60_000));
+    let at = LogPlace { incarnation: INCARNATION, life: LifeId(9), seq: 2 };
+    set_object(&bench, 1, Some(500));
+    bench.store.bucket().tamper(&log_key(9, 2), |_| Some(log_object::encode(at, 0, date, &[])));
+    bench.run(20_000);
+    for (hlc, is_incomplete) in [(Hlc::from_millis(bench.now_ms), true), (date, false)] {
+        bench.give(ArchiveEvent::Checkpointed { shard: SHARD, at: Cut { index: 5, hlc, ..Cut::default() } });
+        assert_eq!(bench.archive.is_incomplete(), is_incomplete);
+    }
+}
