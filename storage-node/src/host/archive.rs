@@ -46,6 +46,7 @@ use strata_base::{ShardId, StoreId};
 use strata_engine::tier::{
     archive::{ArchiveEvent, ArchiveMemory},
     layout::LifeId,
+    verify::CopyCheck,
 };
 
 /// The archiver of a node.
@@ -57,6 +58,8 @@ pub(crate) struct Archiver {
     freezing: Freezing,
     backfill: Backfill,
     recovering: Recovering,
+    /// With its attempt, while the bucket may be a copy with holes.
+    copy_check: Option<(u64, CopyCheck)>,
     calls: ObjectCalls,
     /// The boot ids of the other nodes.
     lives: BTreeMap<StoreId, LifeId>,
@@ -81,6 +84,7 @@ impl Archiver {
             freezing: Freezing::default(),
             backfill: Backfill::default(),
             recovering: Recovering::default(),
+            copy_check: None,
             calls: ObjectCalls::default(),
             lives: BTreeMap::new(),
             catalog: AgreedCatalog::default(),

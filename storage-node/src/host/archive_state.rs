@@ -34,6 +34,8 @@ pub(crate) struct ArchiveState {
     pub(super) memory: ArchiveMemory,
     /// Whether a restore would miss something below the archived positions.
     pub(super) is_incomplete: bool,
+    /// While the bucket may be a copy with holes: the led shards that it restores, each with the term in which that was found.
+    pub(super) restorable: BTreeMap<ShardId, u64>,
     /// The age at which the values of each led shard move into the bucket, in milliseconds. It shrinks while the disk is nearly full.
     pub(super) cold_ages_ms: BTreeMap<ShardId, u64>,
     /// The shards that are being restored on this node, and have no replica yet.
@@ -60,6 +62,11 @@ impl ArchiveState {
     /// Whether WAITARCHIVED may confirm anything.
     pub(super) fn may_confirm(&self) -> bool {
         self.memory.fence.is_none() && !self.is_incomplete
+    }
+
+    /// Whether the bucket may lack something that the leaders before this term have archived of a shard.
+    pub(super) fn may_have_hole(&self, shard: ShardId, term: u64) -> bool {
+        self.memory.is_copy && self.restorable.get(&shard) != Some(&term)
     }
 
     /// Whether these volumes are known to lack what the archive holds.

@@ -34,6 +34,21 @@ pub const CHECK_PERIOD_MS: u64 = 5_000;
 /// Maximum age of the last check when a log object is sent, in milliseconds. Under steady writes, the check after one upload serves the next.
 pub const CHECK_FRESH_MS: u64 = 2_000;
 
+/// Minimum pause after a check has found a hole in a copy of the bucket, in milliseconds. Clients may be waiting.
+pub const COPY_RETRY_MS: u64 = 2_000;
+
+/// Minimum pause after a check of a copy has passed, in milliseconds.
+pub const COPY_PERIOD_MS: u64 = 60_000;
+
+/// A pause lasts at least so many times as long as the check before it, which bounds the requests for a large archive.
+pub const COPY_PAUSE_FACTOR: u64 = 4;
+
+/// How long a check of a copy may run before a failed request ends it, in milliseconds.
+pub const COPY_PATIENCE_MS: u64 = 600_000;
+
+/// How long all checks must find a copy whole before they end, in milliseconds. Other nodes may use the old store for as long as a rollout takes.
+pub const COPY_TRUSTED_MS: u64 = 3_600_000;
+
 /// Maximum number of seals in a cluster document, about 20 KB. Each restart of a node adds one, and only a restore of that time needs it.
 pub const SEALS_MAX: usize = 256;
 

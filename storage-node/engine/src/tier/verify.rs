@@ -9,6 +9,7 @@
 //! - A list that lags can make an object look unlisted, never missing: what a document names is asked for by name.
 //! - Nothing is kept of a log object. Memory grows only with the files of checkpoints, with segments, and with what the report names.
 
+mod copy;
 mod listing;
 mod objects;
 mod pass;
@@ -16,6 +17,7 @@ mod plans;
 mod segments;
 mod walk;
 
+pub use copy::{ArchivedShard, CopyCheck};
 pub use segments::{RowDecoder, SEGMENTS_FILE, SegmentRow};
 
 use super::{

@@ -55,6 +55,7 @@ impl Archiver {
                 self.compare_with_archive(cx, shard, term, ends_version);
             }
             Feed::Hint { shard, archived, anchor } => {
+                self.copy_check.iter_mut().for_each(|(_, check)| check.forget(shard));
                 anchor.into_iter().for_each(|object| self.tell(ArchiveEvent::Anchor { shard, object }));
                 let fork_epoch = cx.shards.status(shard).map_or(0, |replica| replica.fork_epoch());
                 self.tell(ArchiveEvent::Hint { shard, fork_epoch, archived });
@@ -138,6 +139,7 @@ impl Archiver {
         self.step_archive(cx, ArchiveEvent::Tick);
         // This node hears its own number of log objects as the others do.
         self.note_log_objects(cx.node.identity.store, self.state.gossip.log_objects);
+        self.run_copy_check(cx);
         self.checkpoint_children(cx);
         self.run_checkpoints(cx);
         self.run_restore(cx);

@@ -1,5 +1,6 @@
 //! The log archive: feeds it the committed entries of led shards, from memory or from the Raft log, and tells replicas what is archived.
 
+mod copy;
 pub(super) mod recovery;
 
 use super::{Archiver, context::ArchiveContext, object_calls::Requester};

@@ -68,6 +68,7 @@ pub(crate) enum Requester {
     Freeze(u64),
     Retention(u64),
     Recovery(u64),
+    CopyCheck(u64),
     Thaw(ShardId, Stub),
 }
 
@@ -137,6 +138,7 @@ impl Archiver {
             Requester::Freeze(attempt) => self.on_segment(cx, attempt, id, answered),
             Requester::Retention(attempt) => self.step_retention(cx, attempt, RetentionEvent::Answered { id, answered }),
             Requester::Recovery(attempt) => self.step_recoveries(cx, attempt, Some((id, answered))),
+            Requester::CopyCheck(attempt) => self.step_copy_check(cx, attempt, Some((id, answered))),
             Requester::Thaw(shard, stub) => cx.give(shard, Task::Thawed(stub, Box::new(answered))),
         }
     }

@@ -128,12 +128,22 @@ impl Archiver {
         // It outlasts the leadership of this node.
         open.told_fence = open.publication.fence.or(open.told_fence);
         let fence = open.own_fence().or(self.state.is_behind().then_some(Fence::Superseded)).or(open.told_fence).or(open.remembered_fence);
-        let memory = ArchiveMemory { last_object: open.archive.last_object(), fence };
+        let (known, endpoint) = (self.state.memory, crc32fast::hash(self.settings.place.store.as_bytes()));
+        let is_missing = open.archive.problem().is_some_and(|problem| problem.error.is_not_found())
+            || open.publication.problem(cx.env.now.monotonic_ms).is_some_and(|problem| problem.class == "ArchiveMissing");
+        if is_missing {
+            // Earlier checks may have read another bucket.
+            self.copy_check = None;
+        }
+        let is_copy = known.is_copy || is_missing || known.endpoint.is_some_and(|last| last != endpoint);
+        let memory = ArchiveMemory { last_object: open.archive.last_object(), fence, endpoint: Some(endpoint), is_copy };
+        let restorable = self.copy_check.as_ref().map(|(_, check)| check.restorable().clone()).unwrap_or_default();
         if std::mem::replace(&mut open.logged_fence, fence) != fence {
             cx.env.effects.push(Effect::Log(HostEvent::FenceChanged(fence)));
         }
         let news = (memory, open.archive.is_incomplete());
-        if (self.state.memory, self.state.is_incomplete) != news {
+        if (self.state.memory, self.state.is_incomplete) != news || self.state.restorable != restorable {
+            self.state.restorable = restorable;
             (self.state.memory, self.state.is_incomplete) = news;
             cx.env.post.announce_state();
         }

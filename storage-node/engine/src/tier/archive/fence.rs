@@ -31,6 +31,12 @@ pub struct ArchiveMemory {
     pub last_object: Option<LogPlace>,
     /// Holds after a restart, also while the bucket is down, until the new process is registered.
     pub fence: Option<Fence>,
+    /// CRC-32 of the endpoint that it has used last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<u32>,
+    /// Whether the bucket may be a copy with holes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_copy: bool,
 }
 
 /// The error for a store that lacks the archive, or holds only an older copy of it. The archive has no other problem of class `NotFound`.

@@ -252,6 +252,24 @@ fn archiving_resumes_when_a_file_stands_in_for_a_lost_log_object() {
 }
 
 #[test]
+fn after_a_change_of_the_endpoint_writes_are_confirmed_only_once_the_bucket_can_be_restored() {
+    let has_hole = |node: &Node| {
+        let (archiver, view) = node.host.archiver();
+        let term = view.shards.status(ShardId(1)).expect("it was created").term;
+        (archiver.state.may_have_hole(ShardId(1), term), archiver.copy_problem().is_some())
+    };
+    let mut node = Node::archiving();
+    node.upload_as_earlier(1);
+    assert_eq!(has_hole(&node), (false, false));
+    node.host.archiver_mut().0.settings.place.store = "another".to_owned();
+    node.run(5);
+    assert_eq!(has_hole(&node), (true, true));
+    node.upload_as_earlier(0);
+    node.run(5);
+    assert_eq!(has_hole(&node), (false, false));
+}
+
+#[test]
 fn a_damaged_document_is_uploaded_again_once_it_is_deleted() {
     let mut node = Node::archiving();
     node.change(Name::Cluster(INCARNATION, 2), Some(Bytes::from(vec![0; 100])));

@@ -392,7 +392,8 @@ impl<T> Replica<T> {
             return cx.env.refuse(queued.command.token, NotDone::Busy);
         }
         let hlc = self.applied.hlc.max(Hlc::from_millis(now_ms));
-        let is_unknown = self.is_unknown_to_archive(cx.node) || !cx.archive.may_confirm();
+        let is_unknown =
+            self.is_unknown_to_archive(cx.node) || !cx.archive.may_confirm() || cx.archive.may_have_hole(self.shard, self.group.term());
         let log_archived =
             LogArchived { applied: self.applied.index, archived: if is_unknown { 0 } else { self.archive.archived().index } };
         let random = cx.env.rng.u64(..);
