@@ -18,7 +18,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use k8s_openapi::jiff::Timestamp;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, PoisonError},
 };
 use strata_base::{IncarnationId, ShardId};
@@ -29,7 +29,7 @@ use strata_engine::{
         Answered, CallId, Place,
         documents::{ClusterDocument, Document, Owner},
         layout::{Layout, Name},
-        restore::{Options, PlanError, Planner, PlannerEvent, Target},
+        restore::{Options, PlanError, Planner, PlannerEvent, Selection, Target},
     },
 };
 pub use strata_founding::{PlannedRestore, ShardCut};
@@ -108,6 +108,8 @@ pub enum Ask {
 pub enum Moment {
     /// The last that the bucket holds.
     Latest,
+    /// The same, for all shards but these.
+    LatestExcept(BTreeSet<ShardId>),
     /// A time, in milliseconds since the Unix epoch.
     Time(u64),
     /// That of a backup.
@@ -291,8 +293,7 @@ pub async fn survey(
     incarnation: Option<IncarnationId>,
     progress: &watch::Sender<Inquiry>,
 ) -> Finding {
-    let options = Options { incarnation, accept_damage: false, compares_entries: true };
-    let mut planner = Planner::new(place, layout, moment.target(), options);
+    let mut planner = Planner::new(place, layout, moment.target(), moment.options(incarnation));
     // Beats count the time: the machine wants a clock that never falls back, and needs no other.
     let (mut beat, mut now_ms) = (interval(BUCKET_BEAT), 0);
     let mut under_way = FuturesUnordered::new();
@@ -380,11 +381,17 @@ async fn read(store: &dyn Objects, key: &str) -> Result<Option<Bytes>, ObjectErr
 }
 
 impl Moment {
+    /// How a restore to it is planned.
+    pub fn options(&self, incarnation: Option<IncarnationId>) -> Options {
+        let shards = if let Moment::LatestExcept(kept) = self { Selection::Except(kept.clone()) } else { Selection::All };
+        Options { incarnation, accept_damage: false, compares_entries: true, shards }
+    }
+
     /// Up to where a restore to it goes.
     pub fn target(&self) -> Target {
         match self {
             Moment::Named(name) => Target::Named(name.clone()),
-            Moment::Latest => Target::Latest,
+            Moment::Latest | Moment::LatestExcept(_) => Target::Latest,
             Moment::Time(millis) => Target::Time(*millis),
             Moment::Backup { checkpoints, until_millis } => Target::Backup { checkpoints: checkpoints.clone(), until_ms: *until_millis },
         }

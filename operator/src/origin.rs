@@ -16,7 +16,10 @@ use crate::{
     observation::{Observation, RestoreFact},
 };
 use kube::ResourceExt;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 use strata_base::{IncarnationId, ShardId};
 use strata_crds::{BeyondEnd, ErrorClass, JobPhase, KVBackup, KVBackupStatus, KVCluster, KVRestore, RestoreMode, TargetKind};
 use strata_engine::tier::{documents::Owner, lineage::LineageError, restore::PlanError};
@@ -62,8 +65,8 @@ pub fn document_question(seen: &Observation, incarnation: IncarnationId) -> Opti
     Some(Question { store, path: path(&seen.cluster), ask: Ask::Document { incarnation } })
 }
 
-/// Everything a cluster may begin from, in the order it counts.
-pub fn sources(seen: &Observation) -> Result<Vec<Source>, Trouble> {
+/// Everything a cluster may begin from, in the order it counts. Here and below, `kept` are the shards of its own path that need no restore.
+pub fn sources(seen: &Observation, kept: &BTreeSet<ShardId>) -> Result<Vec<Source>, Trouble> {
     let Some(archive) = &seen.cluster.spec.archive else {
         return match &seen.restore {
             None => Ok(Vec::new()),
@@ -71,11 +74,12 @@ pub fn sources(seen: &Observation) -> Result<Vec<Source>, Trouble> {
             Some(_) => Err((ErrorClass::ReferenceMissing, "spec.bootstrap.restoreRef needs a spec.archive: declare one".to_owned())),
         };
     };
+    let moment = if kept.is_empty() { Moment::Latest } else { Moment::LatestExcept(kept.clone()) };
     let own = Source {
         question: Question {
             store: archive.object_store_ref.name.clone(),
             path: path(&seen.cluster),
-            ask: Ask::Plan { moment: Moment::Latest, incarnation: None },
+            ask: Ask::Plan { moment, incarnation: None },
         },
         is_own: true,
         restore: None,
@@ -170,8 +174,8 @@ pub(crate) fn backup_contents(status: &KVBackupStatus) -> Option<(u64, BTreeMap<
 }
 
 /// The next question to ask, for a cluster that has not begun; none when the answers suffice or are waited for.
-pub fn next_question(seen: &Observation) -> Option<Question> {
-    for source in sources(seen).ok()? {
+pub fn next_question(seen: &Observation, kept: &BTreeSet<ShardId>) -> Option<Question> {
+    for source in sources(seen, kept).ok()? {
         match seen.answers.get(&source.question) {
             None => return Some(source.question),
             Some(Inquiry::Found(finding)) if holds_nothing(finding) => {}
@@ -186,8 +190,8 @@ fn holds_nothing(finding: &Finding) -> bool {
 }
 
 /// What the buckets hold, for the decision how to begin; and what is wrong, in one sentence, where they cannot be read.
-pub fn bucket(seen: &Observation) -> (BucketFact, Option<Trouble>) {
-    let sources = match sources(seen) {
+pub fn bucket(seen: &Observation, kept: &BTreeSet<ShardId>) -> (BucketFact, Option<Trouble>) {
+    let sources = match sources(seen, kept) {
         Ok(sources) if sources.is_empty() => return (BucketFact::NotDeclared, None),
         Ok(sources) => sources,
         Err((class, message)) => return (BucketFact::Unreadable { class: class.name() }, Some((class, message))),
@@ -267,7 +271,7 @@ fn beyond_end(source: &Source, plan: &PlannedRestore) -> Option<String> {
     let torn = plan.shards.iter().find(|shard| shard.gap.is_some());
     let torn = torn.map(|torn| format!("the log of shard {} has a gap after {}", torn.shard, until(torn.cut.hlc.millis())));
     let wanted = match moment {
-        Moment::Latest => return None,
+        Moment::Latest | Moment::LatestExcept(_) => return None,
         Moment::Time(wanted) => wanted,
         Moment::Backup { .. } | Moment::Named(_) => {
             let remedy = "choose another backup, or set onTargetBeyondEnd to RestoreToLatest";
@@ -301,7 +305,7 @@ pub fn class_of(error: &PlanError) -> ErrorClass {
 }
 
 /// What the cluster begins from, once it was read.
-pub fn chosen(seen: &Observation) -> Option<Chosen> {
+pub fn chosen(seen: &Observation, kept: &BTreeSet<ShardId>) -> Option<Chosen> {
     let found = |source: Source| match seen.answers.get(&source.question) {
         Some(Inquiry::Found(finding)) => {
             let plan = finding.plan.as_ref()?.as_ref().ok()?.clone();
@@ -309,7 +313,7 @@ pub fn chosen(seen: &Observation) -> Option<Chosen> {
         }
         _ => None,
     };
-    sources(seen).ok()?.into_iter().find_map(found)
+    sources(seen, kept).ok()?.into_iter().find_map(found)
 }
 
 /// Whether the owner of a path is another KVCluster of this namespace that exists.

@@ -12,7 +12,7 @@ use crate::{
     state::{OperatorState, PersistedPlan},
     tables, view,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{FeatureLevel, IncarnationId, SlotRange};
 use strata_crds::{AddingArchive, ClusterPhase, ErrorClass, KVClusterStatus, KVObjectStoreSpec, Slots};
 use strata_engine::tier::documents::{Document, ParentReference, TableDocument};
@@ -64,7 +64,9 @@ fn is_all_new(seen: &Observation, plan: &PersistedPlan) -> bool {
 pub(super) fn question(seen: &Observation) -> Option<Question> {
     let unread = BucketFact::Reading;
     match bootstrap::decide(&view::bootstrap_view(seen, unread)) {
-        Bootstrap::Wait(BootstrapWait::Reading) | Bootstrap::Refuse(BootstrapRefusal::Ambiguous { .. }) => origin::next_question(seen),
+        Bootstrap::Wait(BootstrapWait::Reading) | Bootstrap::Refuse(BootstrapRefusal::Ambiguous { .. }) => {
+            origin::next_question(seen, &BTreeSet::new())
+        }
         _ => None,
     }
 }
@@ -72,7 +74,7 @@ pub(super) fn question(seen: &Observation) -> Option<Question> {
 /// No incarnation yet: how the cluster begins.
 pub(super) fn begin(seen: &Observation, decision: &mut Decision) {
     let status = &mut decision.status;
-    let (bucket, trouble) = origin::bucket(seen);
+    let (bucket, trouble) = origin::bucket(seen, &BTreeSet::new());
     match bootstrap::decide(&view::bootstrap_view(seen, bucket)) {
         Bootstrap::Wait(wait) => {
             if !has_served(seen) {
@@ -99,7 +101,7 @@ pub(super) fn begin(seen: &Observation, decision: &mut Decision) {
             }
         }
         Bootstrap::Refuse(refusal) => refuse(seen, status, &refusal),
-        Bootstrap::Restore { .. } => match origin::chosen(seen) {
+        Bootstrap::Restore { .. } => match origin::chosen(seen, &BTreeSet::new()) {
             Some(chosen) => restore(seen, decision, &chosen),
             None => status.waiting.push("the bucket is being read".to_owned()),
         },

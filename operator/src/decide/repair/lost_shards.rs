@@ -154,7 +154,7 @@ fn next_orders(report: &Report, plan: &PlannedRestore, own: &[&ShardCut]) -> Vec
     }
 }
 
-/// A plan needs the cuts of all shards. The node fetches only those that name its store.
+/// The outline counts only with the cuts of all its shards. The node fetches only those that name its store.
 fn fetch_order(store: StoreId, plan: &PlannedRestore, own: &[&ShardCut]) -> RestoreOrder {
     let shard = |planned: &ShardCut| {
         let is_own = own.iter().any(|lost| lost.shard == planned.shard);

@@ -20,6 +20,7 @@ use crate::{
     places::places,
     tables,
 };
+use std::collections::BTreeSet;
 use strata_base::{
     Epoch, ShardId, StoreId, TableId,
     planted::{Mistake, planted},
@@ -81,6 +82,11 @@ fn survivors<'a>(seen: &'a Observation, life: &Life) -> Vec<&'a ShardReport> {
     replicas.filter(|replica| !replica.members.is_empty() && tables::is_in_use(tables::catalog(seen), replica.table)).collect()
 }
 
+/// The shards that the plan leaves out, so that their objects cannot block it. None where only the whole cluster can be restored.
+fn kept_shards(seen: &Observation, life: &Life) -> BTreeSet<ShardId> {
+    lost_shards::check_possible(seen).map(|()| survivors(seen, life).iter().map(|replica| replica.shard).collect()).unwrap_or_default()
+}
+
 /// Whether any shard serves, could elect a leader, or is being recovered.
 fn has_any_quorum(seen: &Observation, life: &Life) -> bool {
     let exists = |store: &StoreId| seen.reports.values().any(|report| report.store == *store);
@@ -95,7 +101,7 @@ fn has_any_quorum(seen: &Observation, life: &Life) -> bool {
 
 /// What to ask the bucket: the plan of the restore, before anything is given up for it.
 pub(in crate::decide) fn question(seen: &Observation, life: &Life) -> Option<Question> {
-    (!lost_tables(seen, life).is_empty()).then(|| origin::next_question(seen))?
+    (!lost_tables(seen, life).is_empty()).then(|| origin::next_question(seen, &kept_shards(seen, life)))?
 }
 
 /// Says that shards are lost, and takes the next step of their restore. Returns whether it deletes volumes: no store must join meanwhile.
@@ -142,7 +148,8 @@ fn check_restore(seen: &Observation, life: &Life) -> Result<Scope, String> {
         return Err("spec.bootstrap.policy InitOnly forbids a restore: choose RestoreIfExists".to_owned());
     }
     check_damage(seen)?;
-    let plan = match (origin::bucket(seen), origin::chosen(seen)) {
+    let kept = kept_shards(seen, life);
+    let plan = match (origin::bucket(seen, &kept), origin::chosen(seen, &kept)) {
         ((BucketFact::Lineage { .. }, _), Some(chosen)) if chosen.plan.parent.incarnation == life.incarnation => chosen.plan,
         ((BucketFact::Reading, _), _) => return Err(READING.to_owned()),
         ((BucketFact::Unusable { message, .. }, _) | (_, Some((_, message))), _) => return Err(format!("the restore waits: {message}")),

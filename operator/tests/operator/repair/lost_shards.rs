@@ -2,16 +2,18 @@
 
 use super::{A, B, C, copy, deleted, irreversible, lost_in_turn, node, quarantine, said, strand};
 use crate::{
+    bucket,
     decide::seen_after,
     readiness::{Change, RUNNING, damage, ready_after, replicas},
 };
 use std::sync::Arc;
 use strata_base::{FeatureLevel, ShardId, SlotRange, StoreId, TableId};
 use strata_crds::{BootstrapPolicy, ErrorClass};
+use strata_engine::{objects::MemoryObjects, tier::restore::PlanError};
 use strata_node_api::{Heard, OrderKind, RestoreReport, RestoreState, ShardReport, ShardRole, Split, Survivor, TableShard};
 use strata_operator::{
-    bucket::{Inquiry, ShardCut},
-    decide::decide,
+    bucket::{Ask, Inquiry, Moment, ShardCut},
+    decide::{decide, question},
     decision::Act,
     observation::Observation,
 };
@@ -43,6 +45,12 @@ fn lost_beside(survivors: Change) -> Observation {
         report.tables.get_or_insert_default().catalog.feature_level = FeatureLevel::NEWEST;
     }
     survivors(&mut seen);
+    if let Some(asked) = question(&seen) {
+        let objects = Arc::new(MemoryObjects::default());
+        bucket::put_cluster(&objects, &asked.path, 7, "old-uid", 9_000);
+        let finding = bucket::answer(&objects, &asked);
+        seen.answers.insert(asked, Inquiry::Found(Arc::new(finding)));
+    }
     ready_after(&mut seen, 0);
     seen
 }
@@ -155,6 +163,16 @@ fn change_plan(seen: &mut Observation, change: fn(&mut ShardCut)) {
         let Inquiry::Found(finding) = answer else { continue };
         Arc::make_mut(finding).plan.iter_mut().flatten().flat_map(|plan| &mut plan.shards).for_each(change);
     }
+}
+
+#[test]
+fn a_lost_shard_is_restored_although_the_whole_cluster_could_not_be() {
+    let mut seen = lost_beside(rebuilt);
+    let whole = seen.answers.iter_mut().find(|(asked, _)| matches!(asked.ask, Ask::Plan { moment: Moment::Latest, .. }));
+    let Some((_, Inquiry::Found(finding))) = whole else { panic!("the whole cluster was planned while no shard had a copy") };
+    Arc::make_mut(finding).plan = Some(Err(PlanError::Missing { key: "a checkpoint of the first shard".to_owned() }));
+    ready_after(&mut seen, 10);
+    assert_eq!([step(&mut seen), step(&mut seen)], ["ban", "fetch"]);
 }
 
 #[test]

@@ -93,6 +93,30 @@ pub struct Options {
     /// Where runs overlap, read both and compare their entries. Without it only the terms in their footers are compared, which misses two
     /// histories that began with the same election.
     pub compares_entries: bool,
+    /// The shards to plan. Damage that concerns only other shards is no error.
+    pub shards: Selection,
+}
+
+/// Which shards of a target are planned.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Selection {
+    /// Every shard.
+    #[default]
+    All,
+    /// Only these.
+    Only(BTreeSet<ShardId>),
+    /// All but these.
+    Except(BTreeSet<ShardId>),
+}
+
+impl Selection {
+    fn contains(&self, shard: ShardId) -> bool {
+        match self {
+            Selection::All => true,
+            Selection::Only(shards) => shards.contains(&shard),
+            Selection::Except(shards) => !shards.contains(&shard),
+        }
+    }
 }
 
 /// A plan, or what must be read before there can be one.
@@ -347,7 +371,8 @@ impl Subject {
             return Err(PlanError::TooEarly { shard: first.shard, earliest_ms: kept.floor_ms, target_ms: *target_ms });
         }
         let tables = tables::choose(document, target)?;
-        let shards = splits::choose(document, &tables, target)?;
+        let mut shards = splits::choose(document, &tables, target)?;
+        shards.retain(|described| options.shards.contains(described.shard));
         let (feature_level, tables_changed) = (document.feature_level(), Hlc::from_millis(document.tables_changed_ms(u64::MAX)));
         Ok(Subject { parent, target: target.clone(), tables, shards, feature_level, tables_changed })
     }

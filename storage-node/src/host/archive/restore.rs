@@ -43,7 +43,7 @@ use strata_engine::{
         documents::FileDocument,
         fetch::{Fetch, FetchEffect, FetchEvent},
         layout::{Layout, ObjectId},
-        restore::{Options, Outline, Plan, Planner, PlannerEvent, Target},
+        restore::{Options, Outline, Plan, Planner, PlannerEvent, Selection, Target},
     },
 };
 use strata_kv::AllCounts;
@@ -107,7 +107,7 @@ impl Archiver {
         if wanted.is_empty() {
             return Answer::Done;
         }
-        // An order for lost shards also names the cuts of those that serve, which move on.
+        // An order for lost shards also names the cuts of other shards, which may change.
         let has_all = |known: &Restore| wanted.values().all(|shard| known.lost_shards().any(|lost| lost == shard));
         if let Some(known) = self.restore.as_ref().filter(|known| known.order == order || has_all(known)) {
             match &known.state {
@@ -117,8 +117,10 @@ impl Archiver {
             }
         }
         let cuts = order.shards.iter().map(|shard| (shard.origin.shard, cut_of(&shard.origin))).collect();
+        let are_lost = wanted.values().all(|wanted| wanted.origin.shard == wanted.shard);
+        let shards = if are_lost { Selection::Only(wanted.keys().copied().collect()) } else { Selection::All };
         // The operator compared the entries of overlapping runs when it planned these cuts.
-        let options = Options { incarnation: Some(order.incarnation), accept_damage: order.accept_damage, compares_entries: false };
+        let options = Options { incarnation: Some(order.incarnation), accept_damage: order.accept_damage, compares_entries: false, shards };
         let place = Place { store: order.source.store.clone(), bucket: order.source.bucket.clone() };
         let target = if planted(Mistake::CutPerReplica) { Target::Latest } else { Target::Cuts(cuts) };
         // The tablets of the earlier restore go, unless this one goes on with them.

@@ -12,7 +12,7 @@ use strata_engine::{
     objects::{ErrorClass, ObjectError, Request, Response, SimulatedObjects},
     tier::{
         layout::Layout,
-        restore::{Options, Planner, PlannerEvent},
+        restore::{Planner, PlannerEvent},
     },
 };
 use strata_operator::{
@@ -65,9 +65,8 @@ impl Inquiries {
 fn find(bucket: &Bucket, now: u64, question: &Question) -> Result<Finding, ObjectError> {
     match &question.ask {
         Ask::Plan { moment, incarnation } => {
-            let options = Options { incarnation: *incarnation, accept_damage: false, compares_entries: true };
             let layout = Layout::new(&question.path).expect("it is a path");
-            survey(bucket, now, Planner::new(place(), layout, moment.target(), options))
+            survey(bucket, now, Planner::new(place(), layout, moment.target(), moment.options(*incarnation)))
         }
         Ask::Document { incarnation } => {
             let [owner, first] = document_keys(&layout(), *incarnation);

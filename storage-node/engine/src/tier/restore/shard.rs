@@ -1,6 +1,6 @@
 //! The plan of one shard.
 
-use super::{Heads, Options, PlanError, RunPlace, ShardPlan, Step, Target};
+use super::{Heads, Options, PlanError, RunPlace, Selection, ShardPlan, Step, Target};
 use crate::tier::{
     Cut,
     documents::{CheckpointDocument, ClusterDocument, ParentReference},
@@ -44,7 +44,8 @@ impl Scope<'_> {
         }
         // Where the log goes on behind the cut, nothing is missing before it.
         if cut.index == reached && !matches!(self.target, Target::Cuts(_)) && !self.options.accept_damage {
-            self.check_damage(start.hlc)?;
+            // The log is whole up to the cut, so an object from before it can have lost only entries of other shards.
+            self.check_damage(if self.options.shards == Selection::All { start.hlc } else { cut.hlc })?;
             self.check_seals(steps.last())?;
         }
         if base.is_none() {

@@ -297,6 +297,24 @@ fn a_damaged_or_missing_object_is_an_error_that_names_it() {
 }
 
 #[test]
+fn a_plan_of_some_shards_is_stopped_only_by_damage_that_may_concern_them() {
+    const OTHER: u64 = 8;
+    let world = World::new(&[(1, None)]);
+    world.put_cluster(1, None, &[1, 2], &[(SHARD, None, Vec::new()), (OTHER, None, Vec::new())]);
+    world.put_log(1, 1, 0, &[(SHARD, 0, entries(1, 30))]);
+    (0..3).for_each(|seq| world.put_log(1, 2, seq, &[(OTHER, 0, entries(5 * seq + 1, 5 * seq + 5))]));
+    world.bucket.tamper(&layout().key(Name::Log(IncarnationId(1), LifeId(2), 1)), |_| Some("rubbish".into()));
+    let plan_for = |target, shards| world.plan(target, Options { shards, ..Options::default() }).0;
+    for shards in [Selection::All, Selection::Except([ShardId(SHARD)].into())] {
+        assert!(matches!(plan_for(Target::Latest, shards), Err(PlanError::Damaged { .. })));
+    }
+    let planned = plan_for(Target::Latest, Selection::Except([ShardId(OTHER)].into())).expect("its log is whole");
+    assert_eq!((planned.shards.len(), told(&planned).as_str()), (1, "empty 1/1/0:1-30 cut 30@0"));
+    let again = plan_for(planned.cuts(), Selection::Only([ShardId(SHARD)].into())).expect("a node needs no other cut");
+    assert_eq!(told(&again), told(&planned));
+}
+
+#[test]
 fn an_object_behind_one_that_never_arrived_does_not_count() {
     let world = simple();
     world.put_log_after(1, 2, 3, 2, &[(SHARD, 0, entries(35, 36))]);
