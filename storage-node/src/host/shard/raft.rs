@@ -2,6 +2,7 @@
 
 pub(super) mod append;
 pub(super) mod apply;
+mod eviction;
 pub(super) mod group_commit;
 pub(super) mod lag;
 pub(super) mod leadership;
@@ -14,6 +15,7 @@ pub(super) mod snapshot;
 pub(super) mod snapshot_transfer;
 
 use crate::{host::event_log::ToldLeader, limits};
+use eviction::Handovers;
 use lag::Lags;
 use leadership::Transfer;
 use ready::InFlight;
@@ -55,6 +57,7 @@ pub(super) struct RaftState {
     /// Where it leads: which members are sent its files.
     copies: SnapshotTransfers,
     transfer: Option<Transfer>,
+    handovers: Handovers,
     /// The last term in which it told a successor to campaign. That message may arrive at any later time.
     transfer_term: u64,
     /// The tick since which it has known of no leader; none where it knows one.
@@ -99,6 +102,10 @@ impl RaftState {
     /// Whether committed entries have waited for a stalled tablet for so long that another member should lead.
     pub(super) fn is_stuck(&self) -> bool {
         self.held_ticks > limits::HELD_TICKS_MAX
+    }
+
+    pub(super) fn forget_handovers(&mut self) {
+        self.handovers = Handovers::default();
     }
 
     pub(super) fn is_transferring(&self) -> bool {

@@ -75,6 +75,8 @@ impl<T> ShardTurn<'_, T> {
             }
             if replica.stopped.is_none() && (gives_way || replica.raft.is_stuck()) {
                 replica.give_way(&mut self.cx);
+            } else {
+                replica.raft.forget_handovers();
             }
             damage::reopen_if_room(replica, &mut self.cx);
             note_caught_up(replica);

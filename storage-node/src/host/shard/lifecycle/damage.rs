@@ -60,13 +60,13 @@ pub(super) struct PeerHealth {
 
 /// Attempts with pauses that double.
 #[derive(Default)]
-pub(super) struct Backoff {
+pub(in crate::host::shard) struct Backoff {
     pub(super) attempts: u32,
-    pub(super) next_tick: u64,
+    pub(in crate::host::shard) next_tick: u64,
 }
 
 impl Backoff {
-    pub(super) fn count_attempt(&mut self, tick: u64) {
+    pub(in crate::host::shard) fn count_attempt(&mut self, tick: u64) {
         self.next_tick = tick + (limits::REPAIR_PAUSE_TICKS << self.attempts.min(limits::REPAIR_ATTEMPTS_MAX));
         self.attempts = self.attempts.saturating_add(1);
     }

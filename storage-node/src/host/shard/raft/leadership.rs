@@ -99,13 +99,23 @@ impl<T> Replica<T> {
     /// Gives leadership away where this node shall not lead, and where its clock is off and that of another member is not: where none of them is right,
     /// leaders would only change places.
     pub(crate) fn give_way(&mut self, cx: &mut LoopContext<'_, T>) {
-        let may_take = |store| cx.node.is_evicted(cx.env.now) || cx.node.clock.is_right_at(cx.env.now, store);
-        if self.group.is_leader()
-            && self.raft.transfer.is_none()
-            && let Some(to) = self.best_successor(cx, may_take)
-            && self.damage.try_handover(to, cx.env.tick)
+        if !self.group.is_leader() || self.raft.transfer.is_some() {
+            return;
+        }
+        let (now, tick, term) = (cx.env.now, cx.env.tick, self.group.term());
+        self.raft.handovers.note_lead(term, tick);
+        // Even an evicted member is a better leader than one that shuts down or cannot apply.
+        let is_urgent = cx.node.is_leaving || self.raft.is_stuck();
+        let may_take = |store| match cx.node.is_evicted(now) {
+            true => is_urgent || self.raft.handovers.is_due(store, tick),
+            false => cx.node.clock.is_right_at(now, store),
+        };
+        if let Some(to) = self.best_successor(cx, may_take)
+            && let Some(store) = self.store_of(to.0)
+            && self.damage.try_handover(to, tick)
         {
-            self.begin_transfer(to, cx.env.tick);
+            self.raft.handovers.note_attempt(store, term);
+            self.begin_transfer(to, tick);
         }
     }
 
