@@ -70,6 +70,8 @@ pub(super) struct RaftState {
     told_leader: ToldLeader,
     /// Where members lie that wrote to a replica without a descriptor.
     correspondents: BTreeMap<PeerId, StoreId>,
+    /// When a leader last spoke to it while it had no descriptor. The group of a stopped replica counts no ticks.
+    led_tick: u64,
     /// Its shard removed it; it goes at the next tick.
     is_removed: bool,
 }

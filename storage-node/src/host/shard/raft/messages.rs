@@ -28,6 +28,9 @@ impl<T> ShardTurn<'_, T> {
             // A store has one member of a shard, and ids rise: ours was removed, and another one put in its place.
             replica.raft.is_removed = true;
         }
+        if replica.descriptor.is_none() && replica.group.peer() == to && peek::is_from_leader(bytes) {
+            replica.raft.led_tick = self.cx.env.tick;
+        }
         if replica.group.peer() != to
             || replica.stopped.is_some()
             || replica.recovery.is_silent()
@@ -104,7 +107,8 @@ impl<T> ShardTurn<'_, T> {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         // A replica that awaits its first snapshot, or whose tablet does not open, knows no epoch. If it were a member, that leader would have
         // spoken to it long ago. But a leader of an earlier term may be from before it joined.
-        let unled_ms = replica.group.unled_ticks() * self.cx.env.settings.tick_millis;
+        let unled_ticks = if replica.stopped.is_some() { self.cx.env.tick - replica.raft.led_tick } else { replica.group.unled_ticks() };
+        let unled_ms = unled_ticks * self.cx.env.settings.tick_millis;
         let is_forgotten = unled_ms >= limits::LEADERLESS_MILLIS && term >= replica.group.term();
         if replica.descriptor.as_ref().map_or(is_forgotten, |descriptor| descriptor.epoch <= epoch) {
             replica.raft.is_removed = !planted(Mistake::RemovedStays);
@@ -127,6 +131,29 @@ impl<T> ShardTurn<'_, T> {
                 replica.group.unreachable(peer);
                 self.cx.touch(replica.shard);
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::testing::host_with_voters;
+
+    #[test]
+    fn a_stopped_replica_without_a_tablet_goes_once_no_leader_speaks_to_it() {
+        let (mut host, shard) = (host_with_voters(3), ShardId(1));
+        let replica = host.first_loop_mut().replicas.get_mut(&shard).expect("it is there");
+        (replica.tablet, replica.descriptor, replica.stopped) = (None, None, Some("its log cannot be read".to_owned()));
+        let patience = limits::LEADERLESS_MILLIS / host.env().settings.tick_millis;
+        // Field 1, the type, is MsgHeartbeat.
+        let heartbeat = Bytes::from_static(&[8, 8]);
+        host.env().tick = patience;
+        host.shards().on_raft_message(StoreId(2), shard, PeerId(2), PeerId(1), &heartbeat);
+        for (tick, goes) in [(2 * patience - 1, false), (2 * patience, true)] {
+            host.env().tick = tick;
+            host.shards().notice_removal(shard, Epoch(9), 9);
+            assert_eq!(host.first_loop().replicas[&shard].raft.is_removed(), goes);
         }
     }
 }
