@@ -7,7 +7,7 @@ use strata_base::{Epoch, Hlc, PeerId, ShardId, SlotRange, StoreId, TableId};
 use strata_engine::tier::documents::Fork;
 use strata_kv::{AllCounts, Counts, record::DATABASES};
 use strata_node_api::{Catalog, Member, MemberRole, Recovery, SplitPoint};
-use strata_raft_group::{Configuration, Standing};
+use strata_raft_group::{Configuration, Place, Standing};
 
 /// The key of the descriptor in the system family.
 pub const DESCRIPTOR_KEY: &[u8] = b"descriptor";
@@ -199,6 +199,11 @@ impl Applied {
     const VERSION: u8 = 1;
     /// With the counts of database 0.
     const BYTES: usize = 41;
+
+    /// The last entry applied.
+    pub(crate) fn place(&self) -> Place {
+        Place { index: self.index, term: self.term }
+    }
 
     /// The value of [`APPLIED_KEY`]: `version(1) index(8) term(8) hlc(8) keys(8) expires(8)`, and for each further database that has keys
     /// `database(1) keys(8) expires(8)`.

@@ -42,7 +42,7 @@ pub use event_log::{HostEvent, InTerm};
 pub use files::{FilesDone, FilesWork, count_foreign, digest, pack, replay, seal, supply_file};
 pub use machine::{Machine, MachineId, ReportPart};
 pub use mail::{Mail, Mailbox};
-pub use peer_message::{Health, HealthNotice, HeardSighting, KeeperAnswer, LeadTerm, Led, PeerMessage, SyncGossip};
+pub use peer_message::{Health, HealthNotice, HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, PeerMessage, SyncGossip};
 pub use placement::Placement;
 pub use settings::{HostSettings, Stores, TierSettings};
 pub use shard::{

@@ -47,6 +47,8 @@ pub enum PeerMessage {
     },
     /// Whether the sender's tablet of a shard is damaged.
     Health(HealthNotice),
+    /// Whether a shard has the writes of a member that it has removed.
+    History(HistoryCheck),
     /// What the sender leads, and what its wall clock shows.
     Gossip {
         /// Milliseconds since the Unix epoch.
@@ -196,6 +198,23 @@ pub struct HealthNotice {
     pub health: Health,
     /// From a leader: the receiver cannot be repaired in place, and a majority is sound without it.
     pub gives_up: bool,
+}
+
+/// A removed member asks this before it deletes its files. The leader sends it back with the answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct HistoryCheck {
+    /// The shard.
+    pub shard: ShardId,
+    /// The removed member.
+    pub peer: PeerId,
+    /// The epoch of the last forced recovery that it has applied, or 0.
+    pub recovery: Epoch,
+    /// Its last committed entry.
+    pub index: u64,
+    /// That entry's term.
+    pub term: u64,
+    /// The answer: whether the leader provably lacks that entry.
+    pub is_diverged: Option<bool>,
 }
 
 /// The state of a replica's tablet.

@@ -3,7 +3,7 @@
 //! A shard keeps its loop for the life of the process, also when its replica goes and another one comes. Shard ids are hashes, so `id % loops`
 //! would be uneven: control chooses. Nothing of this is stored or told to other nodes, so each start may have another number of loops.
 
-use super::{AppendId, Event, FilesDone, HealthNotice, HostSettings, MachineId, PeerMessage};
+use super::{AppendId, Event, FilesDone, HealthNotice, HistoryCheck, HostSettings, MachineId, PeerMessage};
 use std::collections::BTreeMap;
 use strata_base::{ShardId, TableId};
 
@@ -98,6 +98,7 @@ impl Placement {
             }
             PeerMessage::Received { shard, .. }
             | PeerMessage::Health(HealthNotice { shard, .. })
+            | PeerMessage::History(HistoryCheck { shard, .. })
             | PeerMessage::Gone { shard, .. }
             | PeerMessage::Archived { shard, .. } => give(MachineId::Loop(self.loop_of(shard)), message),
             PeerMessage::Confirm { round, leads } => {

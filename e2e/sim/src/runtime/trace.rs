@@ -24,6 +24,7 @@ impl Trace {
                 PeerMessage::Raft { shard, from, to, bytes } => self.note((shard.0, from.0, to.0, &bytes[..])),
                 PeerMessage::Received { shard, peer, term, index } => self.note((shard.0, peer.0, term, index)),
                 PeerMessage::Health(notice) => self.note(notice),
+                PeerMessage::History(check) => self.note(check),
                 PeerMessage::Gone { shard, peer, epoch } => self.note((shard.0, peer.0, epoch.0)),
                 PeerMessage::Archived { shard, index, hlc, .. } => self.note((shard.0, index, hlc.as_u64())),
                 PeerMessage::Confirm { round, leads } | PeerMessage::Confirmed { round, leads } => {

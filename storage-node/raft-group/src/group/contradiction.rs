@@ -1,6 +1,6 @@
 //! Messages of a leader that cannot occur while every member keeps what it has acknowledged.
 
-use super::RaftGroup;
+use super::{Place, RaftGroup};
 use crate::log::LogRead;
 use raft::eraftpb::{Message, MessageType};
 use strata_base::planted::{Mistake, planted};
@@ -15,6 +15,12 @@ pub enum Contradiction {
 }
 
 impl<L: LogRead> RaftGroup<L> {
+    /// The last entry known to be committed. Its term is 0 where the log cannot be read.
+    pub fn committed_place(&self) -> Place {
+        let log = &self.node.raft.raft_log;
+        Place { index: log.committed, term: log.term(log.committed).unwrap_or(0) }
+    }
+
     pub(super) fn check_leader(&self, message: &Message) -> Result<(), Contradiction> {
         let log = &self.node.raft.raft_log;
         match message.get_msg_type() {

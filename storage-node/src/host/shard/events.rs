@@ -2,7 +2,7 @@
 
 use super::{
     ShardTurn,
-    lifecycle::{damage, split_child},
+    lifecycle::{damage, divergence, split_child},
     read::log,
     read::{barrier::Reading, disk::DiskReadReturn},
     replica::Replica,
@@ -76,6 +76,7 @@ impl<T> ShardTurn<'_, T> {
                 }
             }
             PeerMessage::Health(notice) => self.with_replica(notice.shard, |replica, cx| damage::on_notice(replica, cx, store, notice)),
+            PeerMessage::History(check) => self.with_replica(check.shard, |replica, cx| divergence::on_check(replica, cx, store, check)),
             PeerMessage::Confirm { round, leads } => self.on_confirm(store, round, leads),
             PeerMessage::Confirmed { round, leads } => self.on_confirmed(store, round, &leads),
             PeerMessage::AskCommitted { round, shards } => self.on_ask_committed(store, round, shards),

@@ -13,6 +13,7 @@ pub(super) mod messages;
 pub(super) mod ready;
 pub(super) mod snapshot;
 pub(super) mod snapshot_transfer;
+pub(super) mod terms;
 
 use crate::{host::event_log::ToldLeader, limits};
 use eviction::Handovers;
@@ -112,6 +113,10 @@ impl RaftState {
 
     pub(super) fn is_transferring(&self) -> bool {
         self.transfer.is_some()
+    }
+
+    pub(super) fn mark_removed(&mut self) {
+        self.is_removed = true;
     }
 
     pub(super) fn is_removed(&self) -> bool {

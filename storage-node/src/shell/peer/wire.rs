@@ -1,7 +1,7 @@
 //! Between the host's messages and those of the protocol.
 
 use crate::{
-    host::{Health, HealthNotice, HeardSighting, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage, SyncGossip},
+    host::{Health, HealthNotice, HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage, SyncGossip},
     limits,
     pipeline::retry::Tag,
     routes::Route,
@@ -43,6 +43,7 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
         PeerMessage::Received { shard, peer, term, index } => Kind::Received(proto::Received { shard: shard.0, peer: peer.0, term, index }),
         PeerMessage::Standing { time_ms, led, syncs } => Kind::Standing(standing_to_wire(time_ms, led, syncs)),
         PeerMessage::Health(notice) => Kind::ReplicaHealth(health_to_wire(notice)),
+        PeerMessage::History(check) => Kind::HistoryCheck(history_to_wire(check)),
         PeerMessage::Confirm { round, leads } => Kind::Confirm(leads_to_wire(round, leads)),
         PeerMessage::Confirmed { round, leads } => Kind::Confirmed(leads_to_wire(round, leads)),
         PeerMessage::AskCommitted { round, shards } => {
@@ -116,6 +117,7 @@ pub fn from_wire(message: proto::Message) -> Option<PeerMessage> {
             PeerMessage::Received { shard: ShardId(shard), peer: PeerId(peer), term, index }
         }
         Kind::ReplicaHealth(notice) => PeerMessage::Health(health_from_wire(notice)?),
+        Kind::HistoryCheck(check) => PeerMessage::History(history_from_wire(check)),
         Kind::AskCommitted(asked) => {
             PeerMessage::AskCommitted { round: asked.round, shards: asked.shards.into_iter().map(ShardId).collect() }
         }
@@ -171,6 +173,14 @@ fn health_from_wire(proto::ReplicaHealth { shard, from, to, health, gives_up }: 
         proto::replica_health::Health::LogDamaged => Health::LogDamaged,
     };
     Some(HealthNotice { shard: ShardId(shard), from: PeerId(from), to: PeerId(to), health, gives_up })
+}
+
+fn history_to_wire(HistoryCheck { shard, peer, recovery, index, term, is_diverged }: HistoryCheck) -> proto::HistoryCheck {
+    proto::HistoryCheck { shard: shard.0, peer: peer.0, recovery: recovery.0, index, term, is_diverged }
+}
+
+fn history_from_wire(proto::HistoryCheck { shard, peer, recovery, index, term, is_diverged }: proto::HistoryCheck) -> HistoryCheck {
+    HistoryCheck { shard: ShardId(shard), peer: PeerId(peer), recovery: Epoch(recovery), index, term, is_diverged }
 }
 
 fn answer_to_wire(answer: KeeperAnswer) -> Option<State> {

@@ -46,6 +46,7 @@ pub(crate) struct RecoveryState {
     failure: Option<String>,
     /// Whether it has [another history](divergence) than its shard.
     pub(in crate::host::shard) is_diverged: bool,
+    pub(super) removal: divergence::Removal,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]

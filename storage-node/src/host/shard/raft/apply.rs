@@ -1,6 +1,6 @@
 //! Applying committed entries: bytes into the tablet, in one batch with the applied index; then the replies.
 
-use super::membership::ChangeContext;
+use super::{membership::ChangeContext, terms::TERMS_KEY};
 use crate::{
     agreement::{Agreed, Agreement, Comparison, LogEntry},
     bridge::apply_effect,
@@ -96,6 +96,10 @@ impl<T> Replica<T> {
         }
         let changes_shard = changes.iter().any(|change| matches!(change, TabletChange::Put(TabletFamily::System, ..)));
         changes.push(TabletChange::Put(TabletFamily::System, Bytes::from_static(APPLIED_KEY), applied.encode()));
+        let terms = (applied.term != self.applied.term).then(|| self.terms.extended(self.applied.place(), &places));
+        if let Some(terms) = &terms {
+            changes.push(TabletChange::Put(TabletFamily::System, Bytes::from_static(TERMS_KEY), terms.encode(self.shard)));
+        }
         let Some(tablet) = &self.tablet else { return self.stop(cx, "it has entries to apply and no tablet".to_owned()) };
         self.writes.observe(&changes);
         self.warn_lease(applied.hlc);
@@ -104,6 +108,9 @@ impl<T> Replica<T> {
             return if changes_shard { self.stop(cx, error.to_string()) } else { damage::on_failed_write(self, cx, error.to_string()) };
         }
         self.applied = applied;
+        if let Some(terms) = terms {
+            self.terms = terms;
+        }
         self.note_members(cx, epoch_before);
         if self.agreements() != agreements_before {
             cx.env.post.announce_state();

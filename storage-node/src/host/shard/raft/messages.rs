@@ -26,7 +26,7 @@ impl<T> ShardTurn<'_, T> {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         if replica.group.peer() < to && peek::is_from_leader(bytes) {
             // A store has one member of a shard, and ids rise: ours was removed, and another one put in its place.
-            replica.raft.is_removed = true;
+            divergence::remove_unless_diverged(replica, &mut self.cx);
         }
         if replica.descriptor.is_none() && replica.group.peer() == to && peek::is_from_leader(bytes) {
             replica.raft.led_tick = self.cx.env.tick;
@@ -110,15 +110,18 @@ impl<T> ShardTurn<'_, T> {
         let unled_ticks = if replica.stopped.is_some() { self.cx.env.tick - replica.raft.led_tick } else { replica.group.unled_ticks() };
         let unled_ms = unled_ticks * self.cx.env.settings.tick_millis;
         let is_forgotten = unled_ms >= limits::LEADERLESS_MILLIS && term >= replica.group.term();
-        if replica.descriptor.as_ref().map_or(is_forgotten, |descriptor| descriptor.epoch <= epoch) {
-            replica.raft.is_removed = !planted(Mistake::RemovedStays);
+        if replica.descriptor.as_ref().map_or(is_forgotten, |descriptor| descriptor.epoch <= epoch) && !planted(Mistake::RemovedStays) {
+            divergence::remove_unless_diverged(replica, &mut self.cx);
         }
     }
 
     pub(crate) fn on_gone(&mut self, shard: ShardId, peer: PeerId, epoch: Epoch) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        if replica.group.peer() == peer && replica.descriptor.as_ref().is_some_and(|descriptor| descriptor.epoch < epoch) {
-            replica.raft.is_removed = !planted(Mistake::RemovedStays);
+        if replica.group.peer() == peer
+            && replica.descriptor.as_ref().is_some_and(|descriptor| descriptor.epoch < epoch)
+            && !planted(Mistake::RemovedStays)
+        {
+            divergence::remove_unless_diverged(replica, &mut self.cx);
             self.cx.touch(shard);
         }
     }

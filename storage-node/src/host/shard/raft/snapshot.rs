@@ -1,5 +1,6 @@
 //! Snapshots: a tablet's files instead of a log that is no longer there.
 
+use super::terms::{TERMS_KEY, TermHistory};
 use crate::{
     agreement::{Agreed, AgreementKind},
     descriptor::{APPLIED_KEY, Applied, DESCRIPTOR_KEY, Descriptor},
@@ -8,7 +9,7 @@ use crate::{
         shard::{
             ShardTurn,
             context::LoopContext,
-            lifecycle::{damage, repair},
+            lifecycle::{damage, divergence, repair},
             open_tablet::{Made, Making},
             replica::Replica,
         },
@@ -51,8 +52,10 @@ impl<T> ShardTurn<'_, T> {
         if descriptor.store_of(from).is_none_or(|store| !self.cx.node.may_replicate_with(store)) {
             return;
         }
-        // Raft may refuse it, and have taken another one in this very turn.
-        if replica.group.receive_snapshot(bytes, (applied.index, applied.term), &descriptor.configuration()) {
+        if let Some(index) = divergence::lost_by_snapshot(replica, &state) {
+            divergence::begin(replica, &mut self.cx, index);
+        } else if replica.group.receive_snapshot(bytes, (applied.index, applied.term), &descriptor.configuration()) {
+            // Only now: Raft may refuse it, and have taken another one in this very turn.
             replica.raft.arrived = Some(tablet);
         } else {
             repair::on_snapshot(replica, &mut self.cx, tablet, &state);
@@ -135,7 +138,7 @@ impl<T> Replica<T> {
         generation: u64,
         cut: ReplicaBatch,
     ) {
-        let State { applied, descriptor, agreed } = state;
+        let State { applied, descriptor, agreed, terms } = state;
         let closes = self.tablet.replace(cx.cached(self.shard, tablet));
         self.generation = generation;
         self.applied = if planted(Mistake::SnapshotWithoutHlc) { Applied { hlc: self.applied.hlc, ..applied } } else { applied };
@@ -145,6 +148,7 @@ impl<T> Replica<T> {
         self.writes.begin_after(applied.hlc);
         self.descriptor = Some(descriptor);
         self.agreed = agreed;
+        self.terms = terms;
         self.last_write = applied.index;
         self.raft.correspondents.clear();
         self.raft.is_recorded = true;
@@ -170,6 +174,7 @@ pub(crate) struct State {
     pub(crate) applied: Applied,
     pub(crate) descriptor: Descriptor,
     pub(crate) agreed: BTreeMap<AgreementKind, Agreed>,
+    pub(crate) terms: TermHistory,
 }
 
 /// Reads what a tablet says of itself.
@@ -185,5 +190,6 @@ pub(crate) fn read_state(tablet: &Arc<dyn Tablet>) -> Result<State, strata_engin
             agreed.insert(kind, Agreed::decode(value).ok_or_else(|| damaged("an agreed document does not decode"))?);
         }
     }
-    Ok(State { applied, descriptor, agreed })
+    let terms = TermHistory::decode(descriptor.shard, &tablet.get(TabletFamily::System, TERMS_KEY)?.unwrap_or_default());
+    Ok(State { applied, descriptor, agreed, terms })
 }
