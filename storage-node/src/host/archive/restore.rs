@@ -50,11 +50,16 @@ use strata_kv::AllCounts;
 use strata_node_api::{Answer, ObjectProblem, RefusalClass, RestoreOrder, RestoreReport, RestoreShard, RestoreState, ShardOrigin};
 use strata_raft_group::Start;
 
+/// How long a restore waits for orders once other nodes lead all its shards, in milliseconds. It outlasts a change of operators.
+const OVERTAKEN_MILLIS: u64 = 30_000;
+
 /// A restore on this node.
 pub(crate) struct Restore {
     order: RestoreOrder,
     attempt: u64,
     started_ms: u64,
+    /// When other nodes were first seen to lead all shards that it has yet to create.
+    overtaken_ms: Option<u64>,
     /// The first version of the archiver's state that reserves its shards; none once every loop has seen that.
     reserving_version: Option<u64>,
     state: RestoreState,
@@ -133,6 +138,7 @@ impl Archiver {
         self.restore = Some(Restore {
             attempt,
             started_ms: now_ms,
+            overtaken_ms: None,
             reserving_version: Some(self.state.version + 1),
             state: RestoreState::Planning,
             planner: Some(Planner::outlined(place, layout, target, options, order.outline.as_deref().and_then(Outline::from_text))),
@@ -166,8 +172,24 @@ impl Archiver {
         self.restore.as_mut().filter(|restore| restore.attempt == attempt)
     }
 
+    /// Whether the cluster has begun to run without this node, as after a restart amid the restore. The operator then creates no more replicas,
+    /// so they must come by snapshots. A load creates its own.
+    fn is_overtaken<T>(&mut self, cx: &ArchiveView<'_, T>) -> bool {
+        if self.state.restoring.is_empty() || self.restores_lost_shards() || self.loading(cx).is_some() {
+            return false;
+        }
+        let Some(restore) = &mut self.restore else { return false };
+        let now_ms = cx.env.now.monotonic_ms;
+        let is_led = |shard: ShardId| cx.node.routes.by_shard(shard).is_some_and(|route| route.leader.is_some());
+        if self.state.restoring.iter().all(|shard| is_led(*shard) || cx.node.is_dropped(*shard)) {
+            restore.overtaken_ms.get_or_insert(now_ms);
+        }
+        restore.overtaken_ms.is_some_and(|since_ms| now_ms >= since_ms + OVERTAKEN_MILLIS)
+    }
+
     /// Time for a restore under way.
     pub(super) fn run_restore<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let is_overtaken = self.is_overtaken(&cx.view());
         let Some(restore) = self.restore.as_ref().filter(|restore| restore.reserving_version.is_none()) else { return };
         let is_back = restore
             .lost_shards()
@@ -177,7 +199,7 @@ impl Archiver {
         let attempt = restore.attempt;
         match restore.state {
             // Nobody will order that replica, and this restore keeps snapshots and loads waiting.
-            _ if is_back || is_dropped => {
+            _ if is_back || is_dropped || is_overtaken => {
                 self.abandon_restore(cx);
                 cx.env.effects.push(Effect::Files(FilesWork::ClearFetched));
             }
@@ -446,3 +468,6 @@ pub(crate) fn cut_of(origin: &ShardOrigin) -> Cut {
 
 /// How far a tablet is that begins empty.
 const EMPTY: Applied = Applied { index: Start::ORIGIN, term: Start::ORIGIN, hlc: Hlc::ZERO, counts: AllCounts::NONE };
+
+#[cfg(test)]
+mod tests;
