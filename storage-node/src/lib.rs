@@ -12,6 +12,7 @@ pub mod descriptor;
 mod formats;
 pub mod host;
 pub mod limits;
+pub mod memory;
 pub mod pipeline;
 pub mod routes;
 pub mod segment_rows;

@@ -349,6 +349,7 @@ fn start_host(
     let settings = HostSettings {
         loops: sizes.loops,
         feed_bytes_max: limits::FEED_BYTES_MAX.min(sizes.memory_bytes as usize / 16) / sizes.loops,
+        memory: crate::memory::Account::new(sizes.memory_bytes as usize / 2),
         seed: seed(clock),
         tick_millis: config.raft.tick_millis,
         log_bytes,

@@ -1,5 +1,6 @@
 //! What a host is started with.
 
+use crate::memory::Account;
 use std::sync::Arc;
 use strata_engine::{
     identity::Identity,
@@ -13,6 +14,8 @@ use strata_engine::{
 pub struct HostSettings {
     /// The number of shard loops; at least 1.
     pub loops: usize,
+    /// The account of the node's memory.
+    pub memory: Account,
     /// Maximum size of the entries of one loop that wait in the archiver's mailbox, in bytes.
     pub feed_bytes_max: usize,
     /// Where its random numbers come from.

@@ -36,6 +36,7 @@ pub(super) fn settings() -> HostSettings {
     HostSettings {
         loops: 1,
         feed_bytes_max: usize::MAX,
+        memory: Default::default(),
         seed: 1,
         tick_millis: 50,
         log_bytes: 1 << 20,

@@ -90,6 +90,7 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
     let (tick, clock, fatal, data_dir) =
         (Duration::from_millis(settings.tick_millis), around.clock, around.fatal.clone(), around.data_dir.clone());
     let (log, tablets, store) = (stores.log.clone(), stores.tablets.clone(), stores.identity.store);
+    let memory = settings.memory.clone();
     let host = Host::new(settings, stores, clock.now())?;
     let inboxes = Arc::new(Inboxes::new(host.placement()));
     let (publish, routes) = watch::channel(Arc::new(RouteTable::default()));
@@ -103,6 +104,7 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
         clock,
         archived_log,
         integrity: Arc::default(),
+        memory,
     };
 
     let writer = LogWriter { log: log.clone(), inboxes, clock, fatal: fatal.clone() };

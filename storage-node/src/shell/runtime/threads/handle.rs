@@ -4,6 +4,7 @@ use super::{Inboxes, Token, inboxes::Input};
 use crate::{
     host::{Command, DiskRead, Event, Leased, Machine, MachineId, NotDone, Outcome, ReadLease, ReportPart},
     limits,
+    memory::Account,
     routes::RouteTable,
     shell::integrity::Findings,
     shell::runtime::{clock::SystemClock, inbox::Kind, readers::Readers},
@@ -36,6 +37,8 @@ pub struct HostHandle {
     pub archived_log: Option<Arc<ArchivedLog>>,
     /// What is known of damage on the disk.
     pub integrity: Arc<Findings>,
+    /// The account of the node's memory.
+    pub memory: Account,
 }
 
 impl HostHandle {
