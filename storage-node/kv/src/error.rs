@@ -35,8 +35,9 @@ impl ErrorReply {
     pub const ELEMENT_TOO_LONG: ErrorReply =
         ErrorReply::fixed("ERR element exceeds maximum allowed size (just under 12 MiB): store it as a string, and refer to its key");
     /// The effects of a command exceed [`crate::limits::EFFECT_BYTES_MAX`], or [`crate::limits::STAGED_BYTES_MAX`] where they can be staged.
-    pub const TOO_MUCH_AT_ONCE: ErrorReply =
-        ErrorReply::fixed("ERR command would write more than 12 MiB to existing values, or more than 128 MiB in all: split it");
+    pub const TOO_MUCH_AT_ONCE: ErrorReply = ErrorReply::fixed(
+        "ERR command would write more than 12 MiB of keys and of changes to existing values, or more than 128 MiB in all: split it",
+    );
     /// The reply would exceed [`crate::limits::REPLY_BYTES_MAX`].
     pub const REPLY_TOO_LARGE: ErrorReply =
         ErrorReply::fixed("ERR the reply exceeds the maximum allowed size (256 MiB): use the SCAN family, or GETRANGE");

@@ -9,7 +9,10 @@
 //! A *guard* says that a payload is to be reclaimed. If the last entry never comes, after a crash, a new leader or a restore to a moment in
 //! between, the ordinary expiry step removes the rows. So the write is whole or absent, and no command needs to know of staging.
 //!
-//! Only new values can be staged. Changes to values that exist are seen at once, and must fit the last entry.
+//! Only new values can be staged. Records, and changes to values that exist, are seen at once and must fit the last entry. Small values leave
+//! their records if that makes it fit.
+
+pub(crate) mod last_entry;
 
 use crate::{
     Effect, ErrorReply, Family,
@@ -32,7 +35,7 @@ pub enum Staging {
     Off,
     /// Not on this thread: a large write fails with [`ReadError::Long`](crate::ReadError::Long), and is evaluated again with [`Staging::Here`].
     Elsewhere,
-    /// It may, and [`split`] follows.
+    /// It may, and [`split`] follows. The view's overlay must be empty at first, and is of no use afterwards.
     Here {
         /// Maximum size of all its effects, in bytes.
         bytes_max: usize,
@@ -42,6 +45,15 @@ pub enum Staging {
 /// The payload that an effect writes to, if the command of this HLC has created it.
 pub(crate) fn new_payload(effect: &Effect, hlc: Hlc) -> Option<Prefix> {
     effect.payload().filter(|prefix| prefix.id() >= hlc)
+}
+
+fn guard_key(hlc: Hlc, prefix: Prefix) -> Bytes {
+    record::due_key(hlc.millis(), Due::Payload(prefix))
+}
+
+/// Marks a payload of so many rows for reclaiming.
+fn guard(hlc: Hlc, prefix: Prefix, rows: u64) -> Effect {
+    Effect::Put { family: Family::Due, key: guard_key(hlc, prefix), value: Bytes::copy_from_slice(&rows.to_be_bytes()) }
 }
 
 /// The entries that must be applied, in order, before what is left in `effects`; none if one entry does. `hlc` is that of the command, and
@@ -59,9 +71,8 @@ pub fn split(effects: &mut Vec<Effect>, hlc: Hlc, entry_bytes_max: usize) -> Res
         }
         flushes |= matches!(effect, Effect::DeleteRange { family: Family::Meta, .. });
     }
-    let guard = |prefix: Prefix| record::due_key(hlc.millis(), Due::Payload(prefix));
     // They come first: a payload that the command has also deleted is due under the same key.
-    let mut last: Vec<Effect> = rows.keys().map(|prefix| Effect::Delete { family: Family::Due, key: guard(*prefix) }).collect();
+    let mut last: Vec<Effect> = rows.keys().map(|prefix| Effect::Delete { family: Family::Due, key: guard_key(hlc, *prefix) }).collect();
     // A flush in the last entry would erase the rows that follow it in the command.
     let may_stage = !flushes && last_bytes + last.iter().map(Effect::size).sum::<usize>() <= entry_bytes_max;
     if bytes <= entry_bytes_max && (!may_stage || effects.len() <= limits::STAGED_EFFECTS_MAX) {
@@ -77,7 +88,7 @@ pub fn split(effects: &mut Vec<Effect>, hlc: Hlc, entry_bytes_max: usize) -> Res
             continue;
         };
         if let Some(rows) = rows.remove(&prefix).filter(|_| !planted(Mistake::StagedWithoutGuard)) {
-            parts.push(Effect::Put { family: Family::Due, key: guard(prefix), value: Bytes::copy_from_slice(&rows.to_be_bytes()) });
+            parts.push(guard(hlc, prefix, rows));
         }
         parts.push(effect);
     }

@@ -3,7 +3,7 @@
 use crate::{
     Counts, Effect, ErrorReply, Failure, Family, Layered, Overlay, Read, ReadError,
     acl::Rights,
-    change_stream::NoteKind,
+    change_stream::{NoteKind, Role},
     command::{Call, waitarchived::LogArchived},
     expiry::Budget,
     limits,
@@ -13,7 +13,7 @@ use crate::{
     random::Stream,
     record::{self, Body, Due, Head, Keyspace, Payload, Prefix, Record},
     slot,
-    staging::{self, Staging},
+    staging::{self, Staging, last_entry},
 };
 use bytes::Bytes;
 use std::{cell::Cell, ops::ControlFlow, sync::Arc};
@@ -80,7 +80,7 @@ pub struct View<'a> {
     keyspace: Keyspace,
     effects: Vec<Effect>,
     effect_bytes: usize,
-    /// How many of these bytes can be staged.
+    /// How many of these bytes need not be in the last entry, at best.
     staged_bytes: usize,
     /// How many ids were given out.
     ids: u64,
@@ -164,6 +164,11 @@ impl<'a> View<'a> {
     pub fn finish(mut self) -> Evaluation {
         self.settle_counts();
         self.overlay.commit();
+        if self.staged_bytes > 0 {
+            let (mut effects, hlc, facts) = (std::mem::take(&mut self.effects), self.hlc, self.facts);
+            last_entry::shrink(&mut effects, hlc, &facts, || self.new_id());
+            self.effects = effects;
+        }
         let hlc = Hlc::from_u64(self.hlc.as_u64() + self.ids.saturating_sub(1));
         let Self { effects, used, waits, told, lookups, .. } = self;
         Evaluation {
@@ -571,8 +576,8 @@ impl<'a> View<'a> {
             Staging::Off => self.effect_bytes > self.facts.effect_bytes_max,
             Staging::Elsewhere => self.effect_bytes > self.facts.effect_bytes_max || self.effects.len() >= limits::EFFECTS_AT_ONCE,
             Staging::Here { bytes_max } => {
-                self.staged_bytes += staging::new_payload(&effect, self.hlc).map_or(0, |_| size);
-                self.effect_bytes > bytes_max || size.max(self.effect_bytes - self.staged_bytes) > self.facts.effect_bytes_max
+                self.staged_bytes += self.spared_bytes(&effect)?;
+                self.effect_bytes > bytes_max || size.max(self.effect_bytes.saturating_sub(self.staged_bytes)) > self.facts.effect_bytes_max
             }
         };
         if is_too_much {
@@ -581,6 +586,21 @@ impl<'a> View<'a> {
         self.overlay.record(&effect);
         self.effects.push(effect);
         Ok(())
+    }
+
+    /// How many bytes staging can keep out of the last entry: of the next effect, and of a record of this command that it overwrites.
+    fn spared_bytes(&mut self, effect: &Effect) -> Result<usize, Failure> {
+        let Some((key, _)) = last_entry::written_record(effect) else {
+            return Ok(staging::new_payload(effect, self.hlc).map_or(0, |_| effect.size()));
+        };
+        let mut bytes = last_entry::movable_bytes(effect);
+        if self.role()? == Role::Off
+            && let Some(Some(value)) = self.overlay.proposed(Family::Meta, key)
+        {
+            let earlier = Effect::Put { family: Family::Meta, key: key.clone(), value: value.clone() };
+            bytes += earlier.size() - last_entry::movable_bytes(&earlier);
+        }
+        Ok(bytes)
     }
 
     fn layered(&self) -> Layered<'_> {

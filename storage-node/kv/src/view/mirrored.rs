@@ -147,6 +147,10 @@ impl View<'_> {
         let side = self.living_side(&record::staged_key(source))?.ok_or_else(|| diverged("the first part of the large value", key))?;
         let id = Hlc::from_u64(side.number);
         self.drop_due(side.expire_ms, Due::Payload(Prefix::new(&self.locate(key), id)))?;
-        self.remove_side(record::staged_key(source), side.expire_ms).map(|()| id)
+        // The source's entry had no room for this. A large command leaves it to expiry, so that it stays in one piece here.
+        if self.effect_bytes <= limits::MIRROR_BATCH_BYTES {
+            self.remove_side(record::staged_key(source), side.expire_ms)?;
+        }
+        Ok(id)
     }
 }

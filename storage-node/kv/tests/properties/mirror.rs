@@ -92,6 +92,27 @@ fn a_standby_equals_its_source_through_lost_batches_and_switchovers() {
 }
 
 #[test]
+fn many_small_values_have_an_event_each_and_reach_a_standby_at_once() {
+    let (mut source, mut standby) = (table(1, 1, Primary), table(2, 1, Standby));
+    source.entry_bytes_max = 900_000;
+    // The first 500 keys are written twice.
+    let line = (0..4_000).fold("MSET".to_owned(), |line, nth| line + &format!(" {{t}}{} {nth:0>1000}", nth % 3_500));
+    assert_eq!(source.ask(&line), Reply::OK);
+    let events = source.changes.iter().filter(|change| change.is_event());
+    assert_eq!(events.map(|change| &change.key[..]).collect::<std::collections::BTreeSet<_>>().len(), 3_500);
+    for batch in read(&mut source, &mut standby).0 {
+        assert_eq!(code(standby.send(batch.words())), "OK");
+        assert!([0, 3_500].contains(&standby.contents().len()));
+    }
+    for table in [&mut source, &mut standby] {
+        table.wait(2 * strata_kv::limits::MIRROR_STAGED_MILLIS);
+        assert_eq!(table.shards[0].1.check_structure(), Ok(()));
+        assert_eq!(table.ask("GET {t}7"), Reply::bulk(format!("{:0>1000}", 3_507)));
+    }
+    assert!(standby.contents() == source.contents());
+}
+
+#[test]
 fn a_standby_hides_an_expired_key_and_keeps_it_for_a_late_persist() {
     let (mut source, mut standby) = (table(1, 1, Primary), table(2, 1, Standby));
     source.ask(&format!("SET k {} PX 50", "x".repeat(2_000)));

@@ -45,6 +45,55 @@ fn a_staged_write_that_ends_after_any_entry_is_absent_and_its_space_comes_back()
     }
 }
 
+/// A script that runs some commands for each number up to `count`. In them, `K` is a key of that number and `V` has `bytes` bytes.
+fn for_each(count: usize, bytes: usize, commands: &[&str]) -> String {
+    let calls = commands.iter().map(|command| format!("redis.call({command})")).collect::<Vec<_>>().join("\t");
+    format!("EVAL for\ti=1,{count}\tdo\tlocal\tK,V=KEYS[1]..i,ARGV[1]\t{calls}\tend 1 {{t}} {}", "v".repeat(bytes))
+}
+
+#[test]
+fn many_small_values_of_any_type_are_written_whole_or_not_at_all() {
+    for (bytes, commands, read) in [
+        (1_000, &["'SET',K,V,'EX',1000"][..], "GET #"),
+        (1_000, &["'SET',K,V", "'DEL',K"], "GET #"),
+        (1_000, &["'SET',K,V", "'APPEND',K,V"], "GET #"),
+        (100, &["'HSET',K,'c',V", "'HSET',K,'a',V", "'HSET',K,'b',V"], "HGETALL #"),
+        (200, &["'RPUSH',K,V,i,V"], "LRANGE # 0 -1"),
+        (400, &["'SADD',K,V"], "SMEMBERS #"),
+        (200, &["'ZADD',K,i,V"], "ZRANGE # 0 -1 WITHSCORES"),
+        (400, &["'XADD',K,'1-1','f',V"], "XRANGE # - +"),
+    ] {
+        let (before, line) = (with_small_entries(), for_each(30, bytes, commands));
+        let mut shard = before.clone();
+        let (reply, entries) = shard.evaluate(|view| parse(&line).evaluate(view));
+        assert!(entries.len() > 1, "{commands:?}: {reply:?}");
+        for entry in &entries {
+            let mut ended = shard.clone();
+            ended.settle();
+            assert_eq!(ended.tablet.store, before.tablet.store, "{commands:?}");
+            assert!(entry.iter().map(strata_kv::Effect::size).sum::<usize>() <= 6_000);
+            shard.tablet.apply(entry);
+        }
+        shard.settle();
+        let mut unstaged = before;
+        unstaged.facts.effect_bytes_max = limits::EFFECT_BYTES_MAX;
+        assert_eq!(unstaged.ask(&line), reply);
+        for line in (1..=30).flat_map(|number| [read, "PEXPIRETIME #"].map(|line| line.replace('#', &format!("{{t}}{number}")))) {
+            assert_eq!(shard.ask(&line), unstaged.ask(&line), "{commands:?}: {line}");
+        }
+    }
+}
+
+#[test]
+fn only_as_many_values_leave_their_records_as_must() {
+    let (mut shard, value) = (Shard::new(), "v".repeat(1_000));
+    let line = (10_000..23_000).fold("MSET".to_owned(), |line, number| line + &format!(" {{t}}{number} {value}"));
+    assert_eq!(shard.ask(&line), Reply::OK);
+    // Each record takes 1,036 bytes, and a move saves 953.
+    assert_eq!(shard.rows(), (13_000 * 1_036 - limits::EFFECT_BYTES_MAX).div_ceil(953));
+    shard.check();
+}
+
 #[test]
 fn what_cannot_be_staged_is_refused_and_leaves_nothing() {
     let long = "v".repeat(4_000);
@@ -52,6 +101,7 @@ fn what_cannot_be_staged_is_refused_and_leaves_nothing() {
     let before = shard.tablet.store.clone();
     assert_eq!(shard.ask(&format!("RPUSH {{t}}l {long} {long}")), Reply::Error(ErrorReply::TOO_MUCH_AT_ONCE), "the list exists");
     assert_eq!(shard.ask(&format!("RPUSH {{t}}new {long}{long}")), Reply::Error(ErrorReply::TOO_MUCH_AT_ONCE), "one element is one entry");
+    assert_eq!(shard.ask(&for_each(100, 100, &["'SET',K,V"])), Reply::Error(ErrorReply::TOO_MUCH_AT_ONCE), "the keys alone are too many");
     let (flushed, _) =
         shard.evaluate(|view| [parse("FLUSHALL"), parse(&format!("SET k {long}{long}"))].map(|call| call.evaluate(view))[1].clone());
     assert!(matches!(&flushed, Reply::Error(error) if error.text().contains("flush first")), "{flushed:?}");
