@@ -225,16 +225,16 @@ fn large_values_come_along_and_go_back_and_what_does_not_fit_is_named() -> Resul
         source.repeat(130, &format!("RPUSH l #{}", "v".repeat(100_000))).await?;
         source.repeat(1_200, &"SADD s #*; ZADD z #.25 #*; HSET h # *; XADD x 1-# f *".replace('*', &"v".repeat(1_000))).await?;
         source.run("XGROUP CREATE x g 0; XREADGROUP GROUP g c COUNT 9 STREAMS x >; XDEL x 1-5; XTRIM x MINID 1-2; EXPIRE z 90000; ZADD z -inf low").await?;
-        source
-            .run("SETRANGE huge 9000000 x; SETRANGE grows 8000000 x; SWAPDB 2 3; SET a 1; RENAME a b; CONFIG SET repl-diskless-sync no")
-            .await?;
-        let found = ["missing command: SWAPDB", "set spec.slots: One", "RENAME (1 calls)", "over 8 MiB (1): \"huge\"", "data: 8 keys"];
+        source.run("SETRANGE grows 8000000 x; SWAPDB 2 3; SET a 1; RENAME a b; CONFIG SET repl-diskless-sync no").await?;
+        source.run(&format!("SADD huge {}", "m".repeat(1_100_000))).await?;
+        let found = ["missing command: SWAPDB", "set spec.slots: One", "RENAME (1 calls)", "over 1 MiB (1): \"huge\"", "data: 8 keys"];
         say(moving.run("report", 0, &found).await?);
 
         let mut sync = moving.until_ready("sync").await?;
         source.run(&format!("{LIBRARY}; SETRANGE grows 9000000 x; SELECT 1; SET gone 1; FLUSHDB; SET kept 1; SELECT 0; LPOP l")).await?;
         moving.run("cut-over --timeout-seconds 120", 1, &["2 keys were left out"]).await?;
-        sync.says("left out: string or element over 8 MiB").await?;
+        sync.says("left out: field or member over 1 MiB").await?;
+        sync.says("raise the feature level").await?;
         source.run("DEL huge; SET grows small").await?;
         moving.cut_over().await?;
         sync.ends(0, &[]).await?;
@@ -249,6 +249,32 @@ fn large_values_come_along_and_go_back_and_what_does_not_fit_is_named() -> Resul
         let found =
             ["missing on the target (1): \"b\"", "only on the target (1)", "expire time (1)", "value (2): \"h\", \"x\"", " 6 differences"];
         moving.run("compare --settle-seconds 0", 1, &found).await.map(drop)
+    })
+}
+
+#[test]
+fn strings_and_elements_as_long_as_a_node_takes_come_along_and_go_back() -> Result<(), Failure> {
+    const NAME: &str = "strings_and_elements_as_long_as_a_node_takes_come_along_and_go_back";
+    play_move(NAME, Options::one_node(1), async |scene, mut redis, moving, ports| {
+        scene.cluster.raise_level().await?;
+        let source = &mut redis.client;
+        // The text lies across the end of the first range that is read, and the string ends with a zero.
+        source.run("SETBIT active 70000000 1; SETRANGE active 8388606 across; SETBIT active 71000000 0; EXPIRE active 90000").await?;
+        // The two elements do not fit one log entry together.
+        source.run(&format!("RPUSH l {} {}", "a".repeat(900_000), "b".repeat(12_000_000))).await?;
+        let sync = moving.until_ready("sync").await?;
+        source.run("SETBIT active 7 1").await?;
+        moving.cut_over().await?;
+        sync.ends(0, &[" 0 keys left out"]).await?;
+        moving.run("compare --settle-seconds 0", 0, &[" 0 differences, 0 not compared"]).await?;
+
+        let mut back = Redis::start(&moving.folder, ports.take(), "").await?;
+        Move { from: moving.to, to: back.port, ..moving.clone() }.run("copy --plain-reads", 0, &["2 keys copied, 0 left out"]).await?;
+        for read in ["GET active", "PEXPIRETIME active", "LRANGE l 0 -1"] {
+            Failure::unless(source.run(read).await? == back.client.run(read).await?, || format!("{read} differs after the way back"))?;
+        }
+        Client::connect(moving.to).await?.run("SETBIT active 70000001 1").await?;
+        moving.run("compare --settle-seconds 0", 1, &["value (1): \"active\""]).await.map(drop)
     })
 }
 

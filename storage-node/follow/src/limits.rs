@@ -11,6 +11,9 @@ pub const BATCH_BYTES_MAX: u64 = 4 << 20;
 /// The most keys that are read in one pipeline. Their values are in memory together.
 pub const PAGE_KEYS: usize = 256;
 
+/// Maximum size of the strings that `copy` keeps of one such pipeline, in bytes. A sparse bitmap is far larger than its DUMP.
+pub const PAGE_STRING_BYTES_MAX: usize = strata_kv::limits::LONG_STRING_BYTES_MAX;
+
 /// Maximum number of elements that plain commands read in one pipeline. Collections with large elements get smaller pages.
 pub const PAGE_ELEMENTS: u64 = 1_024;
 
@@ -28,6 +31,9 @@ pub const TRUSTED_KEYS_MAX: usize = 4_000_000;
 
 /// A collection of more bytes is written in pieces of this size: one command is one log entry of the target.
 pub const PIECE_BYTES: usize = 1 << 20;
+
+/// Maximum length of a string that is read or written by one command, in bytes. Longer ones go in parts, which nodes with little memory take too.
+pub const WHOLE_STRING_BYTES_MAX: usize = strata_kv::limits::STRING_BYTES_MAX;
 
 /// What an element counts for beside its own bytes: the target writes up to two records with a key for it.
 pub const ELEMENT_BYTES: usize = 64;
@@ -83,7 +89,5 @@ pub const MIRROR_SILENCE_MAX: Duration = Duration::from_secs(30);
 /// The pause of a mirror that has nothing to do, or cannot go on.
 pub const MIRROR_REST: Duration = Duration::from_millis(500);
 
-const _: () = assert!(
-    3 * PIECE_BYTES + strata_kv::limits::STRING_BYTES_MAX < strata_kv::limits::EFFECT_BYTES_MAX,
-    "a piece that ends with the largest element fits into one command"
-);
+const _: () =
+    assert!(8 * PIECE_BYTES <= strata_kv::limits::EFFECT_BYTES_MAX, "a piece fits into one command, with all rows of its elements");

@@ -5,14 +5,14 @@
 //! └────────────── heads ───────────────┘ └────────────────────── Walk, a page at a time ──────────────────────┘
 //! ```
 //!
-//! A collection of any size comes in pieces. The pieces of a key are not one moment of it.
+//! A collection of any size comes in pieces. The pieces of a key are not one moment of it, nor are the ranges of a long string.
 
 mod streams;
 
 use crate::{
     Result,
     key::{Content, Key},
-    limits::{BATCH_BYTES_MAX, FIRST_PAGE_ELEMENTS, PAGE_ELEMENTS},
+    limits::{BATCH_BYTES_MAX, FIRST_PAGE_ELEMENTS, PAGE_ELEMENTS, WHOLE_STRING_BYTES_MAX},
     server::Server,
     wire::{Reply, Request},
 };
@@ -20,7 +20,7 @@ use bytes::Bytes;
 use std::collections::VecDeque;
 use strata_kv::{
     StreamId,
-    limits::STRING_BYTES_MAX,
+    limits::LONG_STRING_BYTES_MAX,
     rdb::{Field, Value},
 };
 
@@ -84,11 +84,11 @@ pub fn heads(server: &mut Server, keys: &[Key]) -> Result<Vec<Head>> {
         let expire_ms = server.expire_time_of(&replies[1..])?;
         Ok(match sized.map(|(kind, size)| (kind, size.number(), size)) {
             None => Head::Unsupported(format!("type {}", replies[0].text())),
-            Some((Kind::String | Kind::Bitmap, Some(size), _)) if size > STRING_BYTES_MAX as u64 => {
+            Some((Kind::String | Kind::Bitmap, Some(size), _)) if size > LONG_STRING_BYTES_MAX as u64 => {
                 Head::Unsupported(strata_rdb::TOO_LONG.to_owned())
             }
             Some((kind, Some(size), _)) => Head::Present { kind, size, expire_ms },
-            Some((Kind::String | Kind::Bitmap, None, _)) => Head::Present { kind: Kind::Bitmap, size: STRING_BYTES_MAX as u64, expire_ms },
+            Some((Kind::String | Kind::Bitmap, None, _)) => Head::Present { kind: Kind::Bitmap, size: BATCH_BYTES_MAX, expire_ms },
             Some((_, None, reply)) => Head::Unsupported(unreadable(reply.error().unwrap_or_default())),
         })
     };
@@ -179,6 +179,12 @@ impl<'a> Walk<'a> {
             return Ok(None);
         }
         for (place, reply) in places.into_iter().zip(server.ask_all(&requests)?) {
+            let reply = match self.heads[place.nth] {
+                Head::Present { kind: Kind::String, size, .. } if size > WHOLE_STRING_BYTES_MAX as u64 => {
+                    long_string(server, &self.keys[place.nth], size, reply)?
+                }
+                _ => reply,
+            };
             pieces.extend(self.advance(server, place, &reply)?);
         }
         add_field_times(server, self.keys, &mut pieces)?;
@@ -190,6 +196,7 @@ impl<'a> Walk<'a> {
         let from = |start: &'static str| place.cursor.clone().unwrap_or(start.into());
         let scan = |command| key.request(command).bytes(&from("0")).words("COUNT").text(count);
         match kind {
+            Kind::String if size > WHOLE_STRING_BYTES_MAX as u64 => range_request(key, 0),
             Kind::String if self.reads_ranges && size > 0 => key.request("GETRANGE").words("0 -1"),
             Kind::String | Kind::Bitmap => key.request("GET"),
             Kind::List => key.request("LRANGE").text(place.read).text(place.read + count - 1),
@@ -236,6 +243,24 @@ impl<'a> Walk<'a> {
         self.open.push_front(Place { nth, cursor, read, count: if length == 0 { place.count } else { count } });
         Ok(Some(Piece { nth, content, is_first, is_last: false }))
     }
+}
+
+fn range_request(key: &Key, offset: usize) -> Request {
+    key.request("GETRANGE").text(offset).text(offset + WHOLE_STRING_BYTES_MAX - 1)
+}
+
+/// Reads the rest of a string that had `size` bytes, given the reply for its first range. Returns what GET would, if replies had no limit.
+fn long_string(server: &mut Server, key: &Key, size: u64, mut reply: Reply) -> Result<Reply> {
+    let mut string: Vec<u8> = Vec::new();
+    while let Some(range) = reply.bytes() {
+        string.extend_from_slice(&range);
+        if range.len() < WHOLE_STRING_BYTES_MAX || string.len() > LONG_STRING_BYTES_MAX {
+            // A string that ends early was removed or replaced meanwhile.
+            return if string.len() as u64 >= size { Ok(Reply::Bytes(string.into())) } else { server.try_ask(key.request("GET")) };
+        }
+        reply = server.try_ask(range_request(key, string.len()))?;
+    }
+    Ok(reply)
 }
 
 /// The elements in a reply, and the cursor of the next page. Only the caller knows whether a list or a stream has ended.

@@ -19,8 +19,9 @@ use std::collections::BTreeMap;
 use strata_kv::{
     Layout,
     command::{self, Keys, Run, Spec, Split},
-    limits::{EFFECT_BYTES_MAX, KEY_BYTES_MAX},
+    limits::KEY_BYTES_MAX,
     redis_commands::{DIFFERENT, MISSING},
+    tiering::FRAME_BYTES_MAX,
 };
 
 const TYPES: &[&str] = &["string", "list", "set", "zset", "hash", "stream"];
@@ -128,7 +129,7 @@ impl Survey {
             self.without_idle_time += u64::from(idle.error().is_some());
             self.without_size += u64::from(memory.error().is_some());
             // Smaller and larger values stay on the volumes.
-            let can_move = (Layout::default().string_bytes_max as u64..EFFECT_BYTES_MAX as u64).contains(&bytes);
+            let can_move = (Layout::default().string_bytes_max as u64..FRAME_BYTES_MAX as u64).contains(&bytes);
             if can_move && idle.number().is_some_and(|seconds| seconds >= cold_seconds) {
                 self.cold_bytes += bytes;
             }
@@ -138,8 +139,7 @@ impl Survey {
             } else if !TYPES.contains(&&*kind) {
                 self.unsupported.add(&format!("type {kind}"), key);
             } else if bytes > INSPECTED_BYTES_MAX {
-                let tally = if kind == "string" { &mut self.unsupported } else { &mut self.uninspected };
-                tally.add(&format!("{kind} over {}", size(INSPECTED_BYTES_MAX)), key);
+                self.uninspected.add(&format!("{kind} over {}", size(INSPECTED_BYTES_MAX)), key);
             } else if bytes > KEY_BYTES_MAX as u64 || !key.is_addressable() {
                 candidates.push(key.clone());
             }

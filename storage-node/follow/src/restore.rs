@@ -2,7 +2,7 @@
 
 use crate::{
     key::{Content, Key},
-    limits::{ELEMENT_BYTES, PIECE_BYTES},
+    limits::{ELEMENT_BYTES, PIECE_BYTES, WHOLE_STRING_BYTES_MAX},
     wire::Request,
 };
 use bytes::Bytes;
@@ -16,6 +16,9 @@ pub fn requests(key: &Key, content: &Content, is_for_strata: bool) -> Vec<Reques
     let Content::Present(value, expire_ms) = content else {
         return key.is_addressable().then(|| key.request("DEL")).into_iter().collect();
     };
+    if matches!(value, Value::String(string) if string.len() > WHOLE_STRING_BYTES_MAX) {
+        return fill(key, value, *expire_ms, (true, true));
+    }
     let payload = rdb::dump(value);
     let is_large = elements(value) > 0 && payload.len() + weight(value) > PIECE_BYTES;
     // Redis and Valkey have different payloads for fields that expire, and the same commands.
@@ -29,6 +32,7 @@ pub fn requests(key: &Key, content: &Content, is_for_strata: bool) -> Vec<Reques
 /// Writes a value, or a part of a collection, by ordinary commands. A key's parts may be repeated only from its first one.
 pub fn fill(key: &Key, value: &Value, expire_ms: Option<u64>, (is_first, is_last): (bool, bool)) -> Vec<Request> {
     let filling = match value {
+        Value::String(string) if string.len() > WHOLE_STRING_BYTES_MAX => string_pieces(key, string),
         Value::String(string) => vec![key.request("SET").bytes(string)],
         Value::List(elements) => pieces(&key.request("RPUSH"), elements.iter().map(|element| [element.clone()])),
         Value::Set(members) => pieces(&key.request("SADD"), members.iter().map(|member| [member.clone()])),
@@ -64,15 +68,27 @@ fn weight(value: &Value) -> usize {
     elements(value) * ELEMENT_BYTES + entries.iter().flat_map(|(_, fields)| fields.iter().step_by(2)).map(Bytes::len).sum::<usize>()
 }
 
-/// As many copies of `head` as it takes to carry all elements.
+/// Writes a long string to an absent key. Its last byte sets its length, and zeros around each piece are left out, so a bitmap stays sparse.
+fn string_pieces(key: &Key, string: &Bytes) -> Vec<Request> {
+    let set = |from: usize, to: usize| key.request("SETRANGE").text(from).bytes(&string.slice(from..=to));
+    let end = string.len() - 1;
+    let pieces = string[..end].chunks(PIECE_BYTES).enumerate().filter_map(|(nth, piece)| {
+        let (first, last) = (piece.iter().position(|byte| *byte != 0)?, piece.iter().rposition(|byte| *byte != 0)?);
+        Some(set(nth * PIECE_BYTES + first, nth * PIECE_BYTES + last))
+    });
+    std::iter::once(set(end, end)).chain(pieces).collect()
+}
+
+/// As many copies of `head` as it takes to carry all elements. One that exceeds a piece goes alone, since it may fill a log entry.
 fn pieces<const WORDS: usize>(head: &Request, elements: impl Iterator<Item = [Bytes; WORDS]>) -> Vec<Request> {
     let (mut requests, mut bytes) = (Vec::<Request>::new(), PIECE_BYTES);
     for element in elements {
-        if bytes >= PIECE_BYTES {
+        let size = ELEMENT_BYTES + element.iter().map(Bytes::len).sum::<usize>();
+        if bytes + size > PIECE_BYTES {
             requests.push(head.clone());
             bytes = 0;
         }
-        bytes += ELEMENT_BYTES + element.iter().map(Bytes::len).sum::<usize>();
+        bytes += size;
         requests.last_mut().expect("the first element begins a request").arguments.extend(element);
     }
     requests

@@ -6,7 +6,7 @@ use crate::{
     connection::{Connection, explain},
     endpoint::Endpoint,
     key::{Content, Key},
-    limits::{PAGE_KEYS, RETRY},
+    limits::{PAGE_KEYS, PAGE_STRING_BYTES_MAX, RETRY},
     marker,
     rescan::Rescan,
     wire::{Reply, Request},
@@ -223,11 +223,22 @@ impl Server {
         Ok(())
     }
 
-    /// What these keys hold, by DUMP.
+    /// What these keys hold, by DUMP. Strings beyond [`PAGE_STRING_BYTES_MAX`] count as unsupported, and are left to plain reads.
     pub fn read(&mut self, keys: &[Key]) -> Result<Vec<Content>> {
         let requests: Vec<Request> = keys.iter().flat_map(|key| self.reads_of(key)).collect();
         let Some(each) = requests.len().checked_div(keys.len()) else { return Ok(Vec::new()) };
-        keys.iter().zip(self.ask_all(&requests)?.chunks(each)).map(|(key, replies)| self.content_of(key, replies)).collect()
+        let (replies, mut contents, mut bytes) = (self.ask_all(&requests)?, Vec::with_capacity(keys.len()), 0);
+        for (key, replies) in keys.iter().zip(replies.chunks(each)) {
+            let content = self.content_of(key, replies)?;
+            let length = if let Content::Present(strata_kv::rdb::Value::String(string), _) = &content { string.len() } else { 0 };
+            if bytes + length > PAGE_STRING_BYTES_MAX {
+                contents.push(Content::Unsupported("too many long strings at once".to_owned()));
+            } else {
+                bytes += length;
+                contents.push(content);
+            }
+        }
+        Ok(contents)
     }
 
     /// What these keys hold, each with the replication offset at which it was read.

@@ -110,7 +110,9 @@ impl Reply {
         const CODES: &[&str] = &["UNKNOWN", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "BUSY", "OOM", "MISCONF"];
         // A table that was dropped has lost what was copied before, which a retry would hide.
         let was_put_off = |error: &str| error.contains("the command was not executed") && !error.contains("the table was dropped");
-        self.code().is_some_and(|code| CODES.contains(&code))
+        // A node names its memory limit if a request or reply can never fit.
+        let never_fits = self.error().is_some_and(|error| error.starts_with("OOM") && error.contains("memory limit"));
+        self.code().is_some_and(|code| CODES.contains(&code) && !never_fits)
             || self.error().is_some_and(|error| error.ends_with("try again") || was_put_off(error))
     }
 }

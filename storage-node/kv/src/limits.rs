@@ -66,7 +66,7 @@ pub const KEY_BYTES_MAX: usize = 64 << 10;
 /// The longest field of a hash, or member of a set or sorted set, in bytes. It is part of its element's key, and job queues use whole jobs as members.
 pub const FIELD_BYTES_MAX: usize = 1 << 20;
 
-/// The longest string that one log entry takes, in bytes. It is the limit of strings below feature level 3, and of those in bulk loads.
+/// The longest string that one log entry takes, in bytes. It is the limit of strings below feature level 3.
 pub const STRING_BYTES_MAX: usize = 8 << 20;
 
 /// The longest string, in bytes, as in Redis. Beyond [`BULK_BYTES_MAX`] it is written in parts of up to 9 MiB, since a larger part rewrites it whole, and beyond [`REPLY_BYTES_MAX`] read in parts.
@@ -75,6 +75,9 @@ pub const LONG_STRING_BYTES_MAX: usize = 512 << 20;
 /// The most bytes of effects that one command may have in one log entry, which takes the event loop, the log and every peer as long as it is large.
 /// What it changes of values that exist must fit; otherwise it is refused and changes nothing.
 pub const EFFECT_BYTES_MAX: usize = 12 << 20;
+
+/// Maximum size of an element of a list, a field with its value, or an entry of a stream, in bytes. Its row must fit one log entry, so commands take a few bytes less.
+pub const ELEMENT_BYTES_MAX: usize = EFFECT_BYTES_MAX;
 
 /// The most bytes of effects of a staged command: a result of 128 MiB with the keys of its rows, and its last entry.
 pub const STAGED_BYTES_MAX: usize = 144 << 20;

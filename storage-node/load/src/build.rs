@@ -10,7 +10,7 @@ use crate::{
     folder,
     input::{Input, Inputs},
     rdb,
-    row::Value,
+    row::{Row, Value, shown},
     sample::Samples,
     sort::{Sorted, Sorter},
     table::TableOptions,
@@ -82,8 +82,9 @@ pub struct Arguments {
     #[arg(long, conflicts_with = "shards")]
     one_slot: bool,
     /// Write the formats of this feature level, which a cluster then needs for the load. From level 3 on, small hashes keep the order of their fields.
-    #[arg(long, value_name = "N", default_value_t = FeatureLevel::FIRST)]
-    feature_level: FeatureLevel,
+    /// By default 1, or 3 if a string exceeds 8 MiB.
+    #[arg(long, value_name = "N")]
+    feature_level: Option<FeatureLevel>,
     /// Folder for temporary files, with room for about twice the size of all rows. The build makes a folder of its own in it.
     #[arg(long)]
     work_dir: PathBuf,
@@ -144,6 +145,8 @@ struct Build<'a> {
 /// What was read.
 struct Rows {
     sorted: Sorted,
+    /// The feature level of the archive.
+    level: FeatureLevel,
     count: u64,
     digest: String,
     left_out: BTreeMap<String, u64>,
@@ -189,7 +192,7 @@ fn build(arguments: &Arguments, settings: &config::Archive) -> Result<String, Lo
             "the archive would have no keys, since the input has no rows: check the job that wrote it".to_owned(),
         ));
     }
-    let shards = build.write(&rows.sorted)?;
+    let shards = build.write(&rows)?;
     if shards.iter().all(|shard| shard.keys == 0) {
         let rows = rows.count;
         let expired = shards.iter().find_map(|shard| shard.samples.expired()).map_or(String::new(), |key| format!(", such as {key}"));
@@ -236,7 +239,11 @@ impl Build<'_> {
         tell(&format!("{path} holds a finished build: comparing its files with these"));
         let mut inputs = self.inputs()?;
         self.files.iter().try_for_each(|input| inputs.sum(input))?;
-        if document.settings.get(LOADED) == Some(&json!(hex(inputs.digest))) && document.feature_level() == self.arguments.feature_level {
+        let has_level = match self.arguments.feature_level {
+            Some(level) => document.feature_level() == level,
+            None => document.feature_level().is_first() || document.settings.contains_key(RAISED),
+        };
+        if document.settings.get(LOADED) == Some(&json!(hex(inputs.digest))) && has_level {
             return Ok(format!(
                 "{path} already holds an archive of the same files: nothing to do; `strata-node verify-bucket --deep` checks it\n"
             ));
@@ -253,8 +260,14 @@ impl Build<'_> {
         let folder = self.work.folder("rows")?;
         let mut sorter = Sorter::new(&folder, (self.arguments.memory_mib as usize) << 20, self.arguments.shards);
         let (mut inputs, mut count, mut told_ms, mut packed) = (self.inputs()?, 0_u64, 0, Vec::new());
+        let (mut level, mut above_level) = (self.arguments.feature_level.unwrap_or_default(), 0_u64);
         for input in &self.files {
             inputs.read(input, &mut |row| {
+                if !self.fits_level(&row)? {
+                    above_level += 1;
+                    return Ok(());
+                }
+                level = level.max(row.level());
                 packed.clear();
                 row.pack(&mut packed);
                 let meta_key = match row.value {
@@ -272,11 +285,22 @@ impl Build<'_> {
             })?;
         }
         tell(&format!("{count} rows read: writing {} shards", self.arguments.shards));
-        Ok(Rows { sorted: sorter.finish()?, count, digest: hex(inputs.digest), left_out: inputs.left_out, doubts: inputs.doubts })
+        inputs.left_out.insert(format!("not supported: string too long for feature level {level}"), above_level);
+        Ok(Rows { sorted: sorter.finish()?, level, count, digest: hex(inputs.digest), left_out: inputs.left_out, doubts: inputs.doubts })
+    }
+
+    /// Whether `--feature-level` allows a row. One that may not be left out either is an error.
+    fn fits_level(&self, row: &Row) -> Result<bool, LoadError> {
+        let fits = self.arguments.feature_level.is_none_or(|level| row.level() <= level);
+        if fits || self.arguments.skip_unsupported {
+            return Ok(fits);
+        }
+        let (key, level) = (shown(&row.key), row.level());
+        Err(LoadError::Refused(format!("the string {key} needs feature level {level}: raise --feature-level, or use --skip-unsupported")))
     }
 
     /// Writes and uploads all shards, several at once.
-    fn write(&self, rows: &Sorted) -> Result<Vec<Uploaded>, LoadError> {
+    fn write(&self, rows: &Rows) -> Result<Vec<Uploaded>, LoadError> {
         let store = RocksTabletStore::new(&self.work.folder("tablets")?, ROCKS)?;
         let workers = available_parallelism().map_or(1, |cores| cores.get()).min(WORKERS_MAX).min(self.arguments.shards.into());
         let memory_bytes = ((self.arguments.memory_mib as usize) << 20) / workers;
@@ -308,14 +332,14 @@ impl Build<'_> {
         Ok(uploaded)
     }
 
-    fn write_shard(&self, store: &RocksTabletStore, rows: &Sorted, ordinal: u16, memory_bytes: usize) -> Result<Uploaded, LoadError> {
+    fn write_shard(&self, store: &RocksTabletStore, rows: &Rows, ordinal: u16, memory_bytes: usize) -> Result<Uploaded, LoadError> {
         let shard = ShardId::derive(self.incarnation.0, TABLE.0, ordinal.into());
         let due_folder = self.work.folder(&format!("due-{ordinal}"))?;
         let due = Sorter::new(&due_folder, memory_bytes, 1);
         let slots = self.slots()[usize::from(ordinal)];
-        let level = self.arguments.feature_level;
+        let level = rows.level;
         let samples = Samples::new(self.arguments.show_keys.into(), self.now_ms);
-        let loaded = ShardRows { shard, slots, level, now_ms: self.now_ms, rows: rows.read(ordinal)?, due, samples }.write(store)?;
+        let loaded = ShardRows { shard, slots, level, now_ms: self.now_ms, rows: rows.sorted.read(ordinal)?, due, samples }.write(store)?;
         fs::remove_dir_all(&due_folder)?;
         let folder = self.work.folder("checkpoints")?.join(ordinal.to_string());
         let files = tablet::checkpoint(&loaded.tablet, &folder)?;
@@ -366,7 +390,10 @@ impl Build<'_> {
             settings: [(LOADED.to_owned(), json!(rows.digest))].into(),
             retention: None,
         };
-        document.raise_level(self.arguments.feature_level);
+        document.raise_level(rows.level);
+        if rows.level > self.arguments.feature_level.unwrap_or_default() {
+            document.settings.insert(RAISED.to_owned(), json!(true));
+        }
         document
     }
 
@@ -388,6 +415,9 @@ impl Build<'_> {
 
 /// The setting of the cluster's document that says which files it was built of.
 const LOADED: &str = "loadedFrom";
+
+/// The setting that says that the rows have raised the feature level, and no flag.
+const RAISED: &str = "levelRaisedByRows";
 
 fn hex(digest: Sha256) -> String {
     digest.finalize().iter().fold(String::new(), |text, byte| text + &format!("{byte:02x}"))

@@ -2,7 +2,8 @@
 
 use bytes::{Buf, BufMut, Bytes};
 use std::fmt;
-use strata_kv::limits::{FIELD_BYTES_MAX, KEY_BYTES_MAX, STRING_BYTES_MAX};
+use strata_base::FeatureLevel;
+use strata_kv::limits::{ELEMENT_BYTES_MAX, FIELD_BYTES_MAX, KEY_BYTES_MAX, LONG_STRING_BYTES_MAX, STRING_BYTES_MAX};
 pub(crate) use strata_rdb::shown;
 
 /// One key with its value.
@@ -78,12 +79,12 @@ impl Row {
         };
         at_most("the key", self.key.len(), KEY_BYTES_MAX)?;
         let (members, bytes) = match &self.value {
-            Value::String(value) => return at_most("the value", value.len(), STRING_BYTES_MAX),
+            Value::String(value) => return at_most("the value", value.len(), LONG_STRING_BYTES_MAX),
             Value::Dumped(bytes) | Value::Library(bytes) => (1, bytes.len()),
             Value::Hash(fields) => {
                 fields.iter().try_for_each(|(field, value)| {
                     at_most("a field", field.len(), FIELD_BYTES_MAX)
-                        .and_then(|()| at_most("the value of a field", value.len(), STRING_BYTES_MAX))
+                        .and_then(|()| at_most("the value of a field", value.len(), ELEMENT_BYTES_MAX - field.len()))
                 })?;
                 (fields.len(), fields.iter().map(|(field, value)| field.len() + value.len()).sum())
             }
@@ -96,6 +97,14 @@ impl Row {
             return Err(format!("{} has no members, and such a key does not exist in Redis: leave the row out", shown(&self.key)));
         }
         at_most("the value", bytes, ROW_BYTES_MAX)
+    }
+
+    /// The lowest feature level at which nodes hold it.
+    pub(crate) fn level(&self) -> FeatureLevel {
+        match &self.value {
+            Value::String(value) if value.len() > STRING_BYTES_MAX => FeatureLevel::LONG_STRINGS,
+            _ => FeatureLevel::FIRST,
+        }
     }
 
     /// All but the key, for a temporary file of this process.
@@ -206,19 +215,19 @@ mod tests {
 
     #[test]
     fn what_a_node_would_refuse_is_named() {
-        let long = |bytes: usize| Bytes::from(vec![b'x'; bytes]);
+        let long = |bytes: usize| Bytes::from(vec![0_u8; bytes]);
         let (text, longest) = (Value::String("v".into()), long(FIELD_BYTES_MAX + 1));
         for (row, named) in [
             (row(&long(KEY_BYTES_MAX + 1), text), "the key of"),
-            (row(b"k", Value::String(long(STRING_BYTES_MAX + 1))), "the value of \"k\""),
+            (row(b"k", Value::String(long(LONG_STRING_BYTES_MAX + 1))), "the value of \"k\""),
             (row(b"k", Value::Hash(vec![(longest.clone(), "v".into())])), "a field of \"k\""),
-            (row(b"k", Value::Hash(vec![("f".into(), long(STRING_BYTES_MAX + 1))])), "the value of a field of \"k\""),
+            (row(b"k", Value::Hash(vec![("f".into(), long(ELEMENT_BYTES_MAX))])), "the value of a field of \"k\""),
             (row(b"k", Value::SortedSet(vec![(longest, 1.0)])), "a member of \"k\""),
             (row(b"k", Value::Hash(Vec::new())), "\"k\" has no members"),
         ] {
             let error = row.check().expect_err("a node would refuse it");
             assert!(error.contains(named) && error.contains("leave the row out"), "{error}");
         }
-        assert_eq!(row(b"", Value::String(long(STRING_BYTES_MAX))).check(), Ok(()));
+        assert_eq!(row(b"", Value::String(long(LONG_STRING_BYTES_MAX))).check(), Ok(()));
     }
 }

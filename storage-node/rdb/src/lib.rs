@@ -26,11 +26,8 @@ mod support;
 use bytes::Bytes;
 use input::Input;
 use std::io::Read;
-use strata_kv::rdb::{self, CHECKSUM, Field, Source, Value, kind};
+use strata_kv::rdb::{self, CHECKSUM, Field, Source, VERSION_MAX, Value, kind};
 pub use support::{TOO_LONG, shown, supported};
-
-/// The newest version of Redis's format that is read: that of Redis 8.8. Its arrays are an unknown type.
-const VERSION_MAX: u16 = 14;
 
 /// The version of Valkey 9, which numbers versions and new types apart from Redis.
 const VALKEY_VERSION: u16 = 80;

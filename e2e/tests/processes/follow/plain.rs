@@ -31,7 +31,7 @@ fn a_server_without_dump_is_copied_page_by_page() -> Result<(), Failure> {
         write_large(&mut source.client).await?;
         source
             .client
-            .run(&format!("{NUMERALS}; RPUSH big:l unanswered; SETRANGE huge 9000000 x; SELECT 1; SET other 01; SELECT 0"))
+            .run(&format!("{NUMERALS}; RPUSH big:l unanswered; SADD huge {}; SELECT 1; SET other 01; SELECT 0", "m".repeat(1_100_000)))
             .await?;
 
         // The first connection breaks behind the last piece of the list.
@@ -44,7 +44,7 @@ fn a_server_without_dump_is_copied_page_by_page() -> Result<(), Failure> {
             [&client, &server].into_iter().try_for_each(|stream| stream.set_nodelay(true))?;
             tokio::io::copy_bidirectional(&mut client, &mut server).await
         });
-        let said = ["by plain commands", "a write failed (UNKNOWN", "over 8 MiB (1): \"huge\"", "814 keys copied, 1 left out"];
+        let said = ["by plain commands", "a write failed (UNKNOWN", "over 1 MiB (1): \"huge\"", "814 keys copied, 1 left out"];
         relayed.run("copy", 1, &said).await?;
         moving.run("compare --skip-unsupported --settle-seconds 0", 0, &[" 0 differences, 1 not compared"]).await?;
         source.client.run("DEL huge").await?;

@@ -1,7 +1,7 @@
 //! Long pipelines, members and strings, large removals and results, and what lies beyond the limits.
 
-use super::{MIB, Servers, on_both, payload, until_reply};
-use strata_e2e::failure::Failure;
+use super::{DEADLINE, MIB, Servers, on_both, payload, until_reply};
+use strata_e2e::{failure::Failure, harness::wait};
 
 #[test]
 fn long_pipelines_members_and_strings_are_served() -> Result<(), Failure> {
@@ -20,6 +20,23 @@ fn large_removals_and_results_are_served() -> Result<(), Failure> {
         large_sorted_sets(servers).await?;
         large_results(servers).await?;
         a_consumer_with_many_pending_entries(servers).await
+    })
+}
+
+#[test]
+fn a_transaction_of_many_small_values_is_served() -> Result<(), Failure> {
+    const KEYS: usize = 13_000;
+    on_both("a_transaction_of_many_small_values_is_served", async |servers: &Servers| {
+        let (mut client, value) = (servers.client().await?, |nth: usize| format!("{nth:0>1000}"));
+        let sets = (0..KEYS).map(|nth| format!("SET {{small}}{nth} {}", value(nth)));
+        let lines: Vec<String> = std::iter::once("MULTI".to_owned()).chain(sets).chain(["EXEC".to_owned()]).collect();
+        // On a loaded machine it may miss the deadline of a command.
+        let write = async || client.run(&lines).await.map(drop).map_err(|error| error.to_string());
+        wait::until(DEADLINE, "the transaction is accepted", write).await?;
+        for nth in (0..KEYS).step_by(100) {
+            until_reply(&mut client, &format!("GET {{small}}{nth}"), &value(nth)).await?;
+        }
+        until_reply(&mut client, "DBSIZE", &KEYS.to_string()).await
     })
 }
 

@@ -158,6 +158,23 @@ fn a_bulk_load_of_level_3_keeps_the_order_of_fields() -> Result<(), Failure> {
 }
 
 #[test]
+fn a_bulk_load_takes_the_level_that_a_long_string_needs() -> Result<(), Failure> {
+    play_archived("a_bulk_load_takes_the_level_that_a_long_string_needs", Options::one_node(1), async |scene, ground| {
+        // An RDB file without a checksum, with the string `s`.
+        let (parent, value) = (scene.cluster.folder(), "v".repeat(9_000_000));
+        let file = [&b"REDIS0011\x00\x01s\x80"[..], &9_000_000_u32.to_be_bytes(), value.as_bytes(), b"\xff", &[0; 8]].concat();
+        // The second build finds nothing to do.
+        for _ in 0..2 {
+            build_load(ground, parent, &file, "--shards 1").await?;
+        }
+        let mut copy = Site::new(parent, "copy")?;
+        copy.start(&bucket(ground, "--from loads/tonight")).await?;
+        copy.expect(&[("APPEND s w", "9000001"), ("GETRANGE s -3 -1", "vvw")]).await?;
+        Ok(())
+    })
+}
+
+#[test]
 fn a_bulk_load_is_checked_in_a_scratch_copy() -> Result<(), Failure> {
     play_archived("a_bulk_load_is_checked_in_a_scratch_copy", Options::one_node(1), async |scene, ground| {
         let (parent, flags) = (scene.cluster.folder(), bucket(ground, "--from loads/tonight"));

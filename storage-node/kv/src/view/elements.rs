@@ -127,7 +127,7 @@ impl View<'_> {
         let id = self.thaw_members(members)?.expect("its elements were moved out");
         let effect = Effect::Put { family: Family::Data, key: Prefix::new(&members.meta_key, id).key(key), value };
         // A bulk load has no log entries, and takes longer ones.
-        if effect.size() > self.facts.effect_bytes_max.max(crate::limits::EFFECT_BYTES_MAX) {
+        if effect.size() > self.facts.effect_bytes_max.max(crate::limits::ELEMENT_BYTES_MAX) {
             return Err(ErrorReply::ELEMENT_TOO_LONG.into());
         }
         self.write(effect)

@@ -54,16 +54,16 @@ fn for_each(count: usize, bytes: usize, commands: &[&str]) -> String {
 #[test]
 fn many_small_values_of_any_type_are_written_whole_or_not_at_all() {
     for (bytes, commands, read) in [
-        (1_000, &["'SET',K,V,'EX',1000"][..], "GET #"),
-        (1_000, &["'SET',K,V", "'DEL',K"], "GET #"),
-        (1_000, &["'SET',K,V", "'APPEND',K,V"], "GET #"),
-        (100, &["'HSET',K,'c',V", "'HSET',K,'a',V", "'HSET',K,'b',V"], "HGETALL #"),
-        (200, &["'RPUSH',K,V,i,V"], "LRANGE # 0 -1"),
-        (400, &["'SADD',K,V"], "SMEMBERS #"),
-        (200, &["'ZADD',K,i,V"], "ZRANGE # 0 -1 WITHSCORES"),
-        (400, &["'XADD',K,'1-1','f',V"], "XRANGE # - +"),
+        (1_000, vec!["'SET',K,V,'EX',1000"], "GET #"),
+        (1_000, vec!["'SET',K,V", "'DEL',K"], "GET #"),
+        (1_000, vec!["'SET',K,V", "'APPEND',K,V"], "GET #"),
+        (100, vec!["'HSET',K,'c',V", "'HSET',K,'a',V", "'HSET',K,'b',V"], "HGETALL #"),
+        (200, vec!["'RPUSH',K,V,i,V"], "LRANGE # 0 -1"),
+        (400, vec!["'SADD',K,V"], "SMEMBERS #"),
+        (200, vec!["'ZADD',K,i,V"], "ZRANGE # 0 -1 WITHSCORES"),
+        (400, vec!["'XADD',K,'1-1','f',V"], "XRANGE # - +"),
     ] {
-        let (before, line) = (with_small_entries(), for_each(30, bytes, commands));
+        let (before, line) = (with_small_entries(), for_each(30, bytes, &commands));
         let mut shard = before.clone();
         let (reply, entries) = shard.evaluate(|view| parse(&line).evaluate(view));
         assert!(entries.len() > 1, "{commands:?}: {reply:?}");

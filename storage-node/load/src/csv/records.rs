@@ -5,8 +5,8 @@ use crate::encoding::MARK;
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
 use std::{io::BufRead, ops::Range};
 
-/// Maximum size of a record, in bytes: it is in memory as a whole.
-const RECORD_BYTES_MAX: usize = 64 << 20;
+/// Maximum size of a record, in bytes: it is in memory as a whole, as a request is on a node.
+const RECORD_BYTES_MAX: usize = strata_kv::limits::REQUEST_BYTES_MAX;
 
 /// Maximum number of fields in a record.
 const FIELDS_MAX: usize = 1 << 16;

@@ -3,8 +3,8 @@
 use crate::{encoding::MARK, row::Place};
 use std::io::BufRead;
 
-/// Maximum size of an object, in bytes: it is in memory as a whole.
-const OBJECT_BYTES_MAX: usize = 256 << 20;
+/// Maximum size of an object, in bytes: it is in memory as a whole, as a request is on a node, and needs room for escapes.
+const OBJECT_BYTES_MAX: usize = 2 * strata_kv::limits::REQUEST_BYTES_MAX;
 
 /// The objects of a stream.
 pub(super) struct Objects<R> {
