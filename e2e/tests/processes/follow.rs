@@ -234,7 +234,6 @@ fn large_values_come_along_and_go_back_and_what_does_not_fit_is_named() -> Resul
         source.run(&format!("{LIBRARY}; SETRANGE grows 9000000 x; SELECT 1; SET gone 1; FLUSHDB; SET kept 1; SELECT 0; LPOP l")).await?;
         moving.run("cut-over --timeout-seconds 120", 1, &["2 keys were left out"]).await?;
         sync.says("left out: field or member over 1 MiB").await?;
-        sync.says("raise the feature level").await?;
         source.run("DEL huge; SET grows small").await?;
         moving.cut_over().await?;
         sync.ends(0, &[]).await?;

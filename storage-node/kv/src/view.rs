@@ -3,7 +3,7 @@
 use crate::{
     Counts, Effect, ErrorReply, Failure, Family, Layered, Overlay, Read, ReadError,
     acl::Rights,
-    change_stream::{NoteKind, Role},
+    change_stream::NoteKind,
     command::{Call, waitarchived::LogArchived},
     expiry::Budget,
     limits,
@@ -13,7 +13,7 @@ use crate::{
     random::Stream,
     record::{self, Body, Due, Head, Keyspace, Payload, Prefix, Record},
     slot,
-    staging::{self, Staging, last_entry},
+    staging::Staging,
 };
 use bytes::Bytes;
 use std::{cell::Cell, ops::ControlFlow, sync::Arc};
@@ -45,6 +45,7 @@ mod sizes;
 mod sorted_sets;
 mod spans;
 mod sparse;
+mod staged;
 mod stale;
 mod streams;
 mod strings;
@@ -164,11 +165,7 @@ impl<'a> View<'a> {
     pub fn finish(mut self) -> Evaluation {
         self.settle_counts();
         self.overlay.commit();
-        if self.staged_bytes > 0 {
-            let (mut effects, hlc, facts) = (std::mem::take(&mut self.effects), self.hlc, self.facts);
-            last_entry::shrink(&mut effects, hlc, &facts, || self.new_id());
-            self.effects = effects;
-        }
+        self.shrink_last_entry();
         let hlc = Hlc::from_u64(self.hlc.as_u64() + self.ids.saturating_sub(1));
         let Self { effects, used, waits, told, lookups, .. } = self;
         Evaluation {
@@ -586,21 +583,6 @@ impl<'a> View<'a> {
         self.overlay.record(&effect);
         self.effects.push(effect);
         Ok(())
-    }
-
-    /// How many bytes staging can keep out of the last entry: of the next effect, and of a record of this command that it overwrites.
-    fn spared_bytes(&mut self, effect: &Effect) -> Result<usize, Failure> {
-        let Some((key, _)) = last_entry::written_record(effect) else {
-            return Ok(staging::new_payload(effect, self.hlc).map_or(0, |_| effect.size()));
-        };
-        let mut bytes = last_entry::movable_bytes(effect);
-        if self.role()? == Role::Off
-            && let Some(Some(value)) = self.overlay.proposed(Family::Meta, key)
-        {
-            let earlier = Effect::Put { family: Family::Meta, key: key.clone(), value: value.clone() };
-            bytes += earlier.size() - last_entry::movable_bytes(&earlier);
-        }
-        Ok(bytes)
     }
 
     fn layered(&self) -> Layered<'_> {

@@ -1,0 +1,34 @@
+//! A command's part in [staging](crate::staging): it counts what its last entry must hold, and shrinks that entry at its end.
+
+use super::View;
+use crate::{
+    Effect, Failure, Family,
+    change_stream::Role,
+    staging::{self, last_entry},
+};
+
+impl View<'_> {
+    /// How many bytes staging can keep out of the last entry: of the next effect, and of a record of this command that it overwrites.
+    pub(super) fn spared_bytes(&mut self, effect: &Effect) -> Result<usize, Failure> {
+        let Some((key, _)) = last_entry::written_record(effect) else {
+            return Ok(staging::new_payload(effect, self.hlc).map_or(0, |_| effect.size()));
+        };
+        let mut bytes = last_entry::movable_bytes(effect);
+        if self.role()? == Role::Off
+            && let Some(Some(value)) = self.overlay.proposed(Family::Meta, key)
+        {
+            let earlier = Effect::Put { family: Family::Meta, key: key.clone(), value: value.clone() };
+            bytes += earlier.size() - last_entry::movable_bytes(&earlier);
+        }
+        Ok(bytes)
+    }
+
+    /// No read may follow, since the overlay does not learn of it.
+    pub(super) fn shrink_last_entry(&mut self) {
+        if self.staged_bytes > 0 {
+            let (mut effects, hlc, facts) = (std::mem::take(&mut self.effects), self.hlc, self.facts);
+            last_entry::shrink(&mut effects, hlc, &facts, || self.new_id());
+            self.effects = effects;
+        }
+    }
+}
