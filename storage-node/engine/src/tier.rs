@@ -23,6 +23,7 @@
 //! | [`retention`] | what of an archive nobody can restore any more, and its removal | machines |
 //! | [`verify`] | reads a bucket alone and says what it is worth | machine |
 //! | [`segment`] | values that nobody used for long as one object | pure |
+//! | [`shares`] | the memory of each kind of transfer | pure |
 //!
 //! A machine takes one event and the time, and returns effects. It never waits: a request to the store is an effect with a [`CallId`],
 //! and its answer comes back as an event with the same one. Requests of a machine may be answered in any order. Dropping a machine at any
@@ -55,6 +56,7 @@ pub mod restore;
 pub mod retention;
 mod search;
 pub mod segment;
+pub mod shares;
 pub mod survey;
 pub mod tail;
 pub mod verify;

@@ -35,6 +35,7 @@ pub use freeze::{Look, Packed, pack};
 pub(super) use restore::nothing_restored;
 
 use super::{TierSettings, archive_state::ArchiveState, shard::AgreedCatalog};
+use crate::memory::{Account, Purpose, Reservation};
 use backfill::Backfill;
 use freeze::Freezing;
 use log::recovery::Recovering;
@@ -43,6 +44,7 @@ use open::Open;
 use restore::Restore;
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::{ShardId, StoreId};
+use strata_engine::tier::shares::Shares;
 use strata_engine::tier::{
     archive::{ArchiveEvent, ArchiveMemory},
     layout::LifeId,
@@ -53,6 +55,9 @@ use strata_engine::tier::{
 pub(crate) struct Archiver {
     state: ArchiveState,
     settings: TierSettings,
+    shares: Shares,
+    /// The memory that its transfers hold.
+    reserved: Reservation,
     open: Option<Open>,
     restore: Option<Restore>,
     freezing: Freezing,
@@ -75,10 +80,12 @@ pub(crate) struct Archiver {
 }
 
 impl Archiver {
-    pub(super) fn new(settings: TierSettings, memory: ArchiveMemory) -> Archiver {
+    pub(super) fn new(settings: TierSettings, memory: ArchiveMemory, account: &Account) -> Archiver {
         Archiver {
             state: ArchiveState { memory, ..ArchiveState::default() },
             settings,
+            shares: Shares::of(account.capacity_bytes()),
+            reserved: account.reserve(Purpose::Transfers),
             open: None,
             restore: None,
             freezing: Freezing::default(),
@@ -100,6 +107,19 @@ impl Archiver {
         (self.state.version, self.state.sent_ms) = (self.state.version + 1, cx.env.now.monotonic_ms);
         (self.state.ends_version, self.state.gossip, self.state.news) = (self.ends_version(), self.gossip(cx), self.archive_news());
         Arc::new(self.state.clone())
+    }
+
+    /// Counts the transfers in the account, before the effects of this turn allocate. They keep within their shares, and wait for no client.
+    fn reserve_memory(&mut self) {
+        /// Most turns add a few small entries, and need not touch the account.
+        const STEP_BYTES: usize = 16 << 10;
+        let uploads = self.open.as_ref().map_or(0, |open| open.archive.memory_bytes() + open.checkpoints.memory_bytes());
+        let fetches =
+            self.restore.as_ref().map_or(0, Restore::memory_bytes) + self.backfill.memory_bytes() + self.recovering.memory_bytes();
+        let bytes = ((uploads + fetches + self.freezing.memory_bytes()) as usize).next_multiple_of(STEP_BYTES);
+        if bytes != self.reserved.bytes() {
+            self.reserved.resize(bytes);
+        }
     }
 
     /// A number that no earlier attempt had.

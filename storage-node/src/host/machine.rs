@@ -77,7 +77,8 @@ impl<T> Machine<T> {
             MachineId::Loop(number) => Core::Loop(Box::new(ShardLoop::new(number, env.settings.loops, node.life))),
             MachineId::Control => Core::Control(Box::new(Control::new(NodeState::clone(&node), history.clone()))),
             MachineId::Archiver => {
-                Core::Archiver(Box::new(Archiver::new(env.settings.tier.clone().expect("an archiver has a bucket"), history.archive)))
+                let settings = env.settings.tier.clone().expect("an archiver has a bucket");
+                Core::Archiver(Box::new(Archiver::new(settings, history.archive, &env.settings.memory)))
             }
         };
         let (loops, clock) = (Loops::new(env.settings.loops), FollowingClock::new(&node.clock));

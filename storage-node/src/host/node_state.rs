@@ -78,6 +78,8 @@ pub(crate) struct Common {
     pub(super) digests: AtomicUsize,
     /// Counts the snapshots of tablets that are kept for long commands.
     pub(super) moments: Arc<()>,
+    /// The size of the cold values that are being fetched for writes.
+    pub(super) thawing_bytes: Arc<AtomicU64>,
 }
 
 impl NodeState {
@@ -90,7 +92,7 @@ impl NodeState {
         routes.banned.clone_from(&identity.banned);
         routes.set_catalog(Arc::new(serde_json::from_value(identity.catalog.clone()).unwrap_or_default()));
         let record_cache = Arc::new(RecordCache::new(settings.record_cache_bytes, settings.seed));
-        let (written_bytes, digests, moments) = Default::default();
+        let (written_bytes, digests, moments, thawing_bytes) = Default::default();
         NodeState {
             version: 0,
             tick: 0,
@@ -114,7 +116,7 @@ impl NodeState {
             copy_bytes_per_second: None,
             disk: DiskReport { reserve_bytes: settings.disk_reserve_bytes, ..DiskReport::default() },
             written_at_look: 0,
-            common: Arc::new(Common { record_cache, written_bytes, digests, moments }),
+            common: Arc::new(Common { record_cache, written_bytes, digests, moments, thawing_bytes }),
         }
     }
 

@@ -34,6 +34,7 @@ mod anchors;
 mod fence;
 mod guard;
 mod lane;
+mod memory;
 mod registration;
 mod status;
 mod upload;
@@ -226,7 +227,7 @@ pub struct Position {
 pub enum ArchiveEffect {
     /// Ask the store.
     Call(Call),
-    /// Read committed entries from the log and answer with [`ArchiveEvent::LogRead`].
+    /// Read committed entries from the log and answer with [`ArchiveEvent::LogRead`], once there is [`Archive::buffer_room`].
     ReadLog {
         /// The shard.
         shard: ShardId,
@@ -291,6 +292,8 @@ pub struct Archive {
     is_halted: bool,
     lanes: BTreeMap<ShardId, Lane>,
     uploads: Uploads,
+    /// For the buffers of the lanes and the uploads together.
+    memory_bytes_max: u64,
     guard: Guard,
     anchors: Anchors,
     /// The latest HLC in the logs of this node.
@@ -315,6 +318,7 @@ impl Archive {
             is_halted: false,
             lanes: BTreeMap::new(),
             uploads: Uploads::default(),
+            memory_bytes_max: u64::MAX,
             guard: Guard::default(),
             anchors: Anchors::default(),
             log_hlc: Hlc::ZERO,
@@ -372,7 +376,7 @@ impl Archive {
             ArchiveEvent::Anchor { shard, object } => self.lanes.get_mut(&shard).into_iter().for_each(|lane| lane.anchor = Some(object)),
             ArchiveEvent::Follow { shard } => drop(self.lanes.remove(&shard)),
             ArchiveEvent::Committed { shard, entries } => {
-                let room = limits::ARCHIVE_BUFFER_BYTES_MAX.saturating_sub(self.buffered_bytes());
+                let room = self.buffer_room();
                 if let Some(lane) = self.lanes.get_mut(&shard) {
                     lane.commit(entries, room);
                 }
@@ -481,9 +485,8 @@ impl Archive {
 
     /// Reads from the log what did not fit into the buffer, one read for a lane at a time.
     fn refill(&mut self, effects: &mut Vec<ArchiveEffect>) {
-        let mut room = limits::ARCHIVE_BUFFER_BYTES_MAX.saturating_sub(self.buffered_bytes());
+        let (mut room, bytes_max) = (self.buffer_room(), self.object_bytes());
         for (shard, lane) in &mut self.lanes {
-            let bytes_max = limits::LOG_OBJECT_BYTES;
             if room < bytes_max {
                 return;
             }
@@ -531,13 +534,13 @@ impl Archive {
                 return;
             }
             let since_ms = *self.waiting_since_ms.get_or_insert(now_ms);
-            let is_enough = waiting >= limits::LOG_OBJECT_BYTES || self.lanes.values().any(|lane| may_upload(lane) && lane.holds_urgent());
+            let is_enough = waiting >= self.object_bytes() || self.lanes.values().any(|lane| may_upload(lane) && lane.holds_urgent());
             let due = is_enough || now_ms.saturating_sub(since_ms) >= self.settings.flush_interval_ms;
             // Entries get a seq only when they can be sent: what is bound to one can no longer be dropped.
-            if !due || !self.may_write() || self.uploads.len() >= limits::LOG_UPLOADS_MAX {
+            if !due || !self.may_write() || !self.has_room_for_upload() {
                 return;
             }
-            let mut room = limits::LOG_OBJECT_BYTES;
+            let mut room = self.object_bytes();
             let mut runs: Vec<Taken> = Vec::new();
             let (before, from): (Vec<_>, Vec<_>) = self.lanes.iter_mut().partition(|(shard, _)| **shard < self.turn);
             for (shard, lane) in from.into_iter().chain(before).filter(|(_, lane)| may_upload(lane)) {

@@ -38,6 +38,10 @@ impl<Ask> Calls<Ask> {
         self.open.retain(|_, ask| is_kept(ask));
     }
 
+    pub(crate) fn asks(&self) -> impl Iterator<Item = &Ask> {
+        self.open.values()
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.open.len()
     }

@@ -168,6 +168,8 @@ pub struct Checkpoint {
     work: VecDeque<Work>,
     reading: BTreeMap<(String, u64), (usize, u32)>,
     calls: Calls<Ask>,
+    /// Maximum number of reads and requests in flight.
+    parts_max: usize,
     backoff: Backoff,
     proposed: bool,
     ended: bool,
@@ -230,6 +232,7 @@ impl Checkpoint {
             work: VecDeque::new(),
             reading: BTreeMap::new(),
             calls: Calls::default(),
+            parts_max: CHECKPOINT_PARTS_MAX,
             backoff: Backoff::default(),
             proposed: false,
             ended: false,
@@ -237,6 +240,25 @@ impl Checkpoint {
             uploaded_bytes: 0,
             replaced: Vec::new(),
         }
+    }
+
+    /// The same checkpoint with as many parts in flight as fit into so many bytes, and at least one.
+    #[must_use]
+    pub fn within(mut self, memory_bytes: u64) -> Checkpoint {
+        let longest = self.files.iter().map(|file| file.length_from(0)).fold(1, u64::max);
+        self.parts_max = (memory_bytes / longest).clamp(1, CHECKPOINT_PARTS_MAX as u64) as usize;
+        self
+    }
+
+    /// The size of the parts that are being read or sent.
+    pub fn memory_bytes(&self) -> u64 {
+        let sent = self.calls.asks().filter_map(|ask| match *ask {
+            Ask::Part(file, number) => Some((file, number)),
+            Ask::Whole(file) => Some((file, 1)),
+            Ask::Begin(_) | Ask::Finish(_) | Ask::Document | Ask::ReadBack => None,
+        });
+        let length = |(file, number): (usize, u32)| self.files[file].length_from(u64::from(number - 1) * self.files[file].part_bytes);
+        sent.chain(self.reading.values().copied()).map(length).sum()
     }
 
     /// What keeps it from going on, while the store fails.
@@ -300,7 +322,7 @@ impl Checkpoint {
     }
 
     fn advance(&mut self, now_ms: u64, effects: &mut Vec<CheckpointEffect>) {
-        while self.calls.len() + self.reading.len() < CHECKPOINT_PARTS_MAX
+        while self.calls.len() + self.reading.len() < self.parts_max
             && self.backoff.is_due(now_ms)
             && let Some(work) = self.work.pop_front()
         {

@@ -15,6 +15,7 @@
 //!
 //! Not done here, and why: no files and no tablets: the host writes, links and applies.
 
+mod budget;
 mod file;
 mod log;
 mod partial;
@@ -24,11 +25,12 @@ use super::{
     calls::{Backoff, Calls},
     documents::{FileDocument, ParentReference},
     layout::{Name, ObjectId},
-    limits::{DAMAGED_READS_MAX, FETCH_BYTES_MAX, FETCH_TAIL_BYTES},
+    limits::{DAMAGED_READS_MAX, FETCH_BYTES_MAX},
     log_object::{self, End, RunSummary},
     restore::{Plan, ShardPlan},
 };
 use crate::objects::{ErrorClass, ObjectError, Range, Request, Response};
+use budget::DECODED_ENTRY_BYTES;
 use bytes::Bytes;
 use file::FileFetch;
 use log::{LogObject, ShardLog};
@@ -163,9 +165,16 @@ struct ShardFetch {
     deferred: Vec<FileDocument>,
     opened: bool,
     log: ShardLog,
-    /// The last index of the entries that are being applied, and the bytes of their runs.
-    applying: Option<(u64, u64)>,
+    applying: Option<Applying>,
     ready: bool,
+}
+
+/// The entries of a [`FetchEffect::Apply`] that is not done.
+#[derive(Debug)]
+struct Applying {
+    last_index: u64,
+    entries: u64,
+    run_bytes: u64,
 }
 
 /// The fetch of some shards of a plan.
@@ -178,6 +187,7 @@ pub struct Fetch {
     backoff: Backoff,
     /// Bytes asked for, being written, or waiting for their turn.
     held_bytes: u64,
+    held_bytes_max: u64,
     /// How often a part was read in vain, by key and offset, and a whole file.
     reads: BTreeMap<(String, Option<u64>), u32>,
     part_bytes: u64,
@@ -212,6 +222,7 @@ impl Fetch {
             calls: Calls::default(),
             backoff: Backoff::default(),
             held_bytes: 0,
+            held_bytes_max: FETCH_BYTES_MAX,
             reads: BTreeMap::new(),
             part_bytes,
             progress: Progress::default(),
@@ -298,53 +309,10 @@ impl Fetch {
         while self.backoff.is_due(now_ms)
             && let Some(ask) = self.take_next()
         {
-            self.held_bytes += self.length(&ask);
+            self.held_bytes += ask.memory_bytes();
             let (place, key, range) = self.request(&ask);
             let id = self.calls.begin(ask);
             effects.push(FetchEffect::Call(Call { id, place, request: Request::Get { key, range } }));
-        }
-    }
-
-    /// The next request that fits into the budget. Where nothing is under way, runs may wait for one that comes later in the queue: then
-    /// what a shard needs next goes first, whatever is held.
-    fn take_next(&mut self) -> Option<Ask> {
-        if self.queue.is_empty() {
-            return self.next_log_object();
-        }
-        let fits = self.queue.front().is_some_and(|ask| self.held_bytes + self.length(ask) <= FETCH_BYTES_MAX);
-        if fits {
-            return self.queue.pop_front();
-        }
-        let busy = self.calls.len() > 0
-            || self.shards.values().any(|shard| shard.applying.is_some() && shard.opened)
-            || self.files.values().any(FileFetch::is_writing);
-        if busy {
-            return None;
-        }
-        let is_next = |ask: &Ask| match ask {
-            Ask::Part { .. } | Ask::Tail { .. } => true,
-            Ask::Run { shard, slot, .. } => self.shards[shard].log.is_next_to_apply(*slot),
-        };
-        let place = self.queue.iter().position(is_next)?;
-        self.queue.remove(place)
-    }
-
-    fn next_log_object(&mut self) -> Option<Ask> {
-        let fits = self.held_bytes + FETCH_TAIL_BYTES <= FETCH_BYTES_MAX;
-        let at = log::next_object(self.shards.values().map(|shard| &shard.log)).filter(|_| fits)?;
-        let (mut object, mut slots) = (None, Vec::new());
-        for (id, shard) in self.shards.iter_mut().filter(|(_, shard)| shard.log.next_object() == Some(at)) {
-            let (same, slot) = shard.log.ask()?;
-            object = Some(same);
-            slots.push((*id, slot));
-        }
-        Some(Ask::Tail { object: object?, length: FETCH_TAIL_BYTES, slots })
-    }
-
-    fn length(&self, ask: &Ask) -> u64 {
-        match ask {
-            Ask::Part { length, .. } | Ask::Tail { length, .. } => *length,
-            Ask::Run { run, .. } => run.length,
         }
     }
 
@@ -364,7 +332,7 @@ impl Fetch {
 
     fn answered(&mut self, now_ms: u64, ask: Ask, answered: Answered, effects: &mut Vec<FetchEffect>) {
         let (_, key, range) = self.request(&ask);
-        let length = self.length(&ask);
+        self.held_bytes -= ask.memory_bytes();
         let result = match answered {
             Ok(Response::Bytes { bytes, size }) => self.got(&ask, &key, (bytes, size), effects),
             Ok(_) => Err(ObjectError::new(ErrorClass::Internal, format!("{key}: not an answer to a read"))),
@@ -377,7 +345,6 @@ impl Fetch {
             self.problem = None;
             return;
         };
-        self.held_bytes -= length;
         let hopeless = match error.class {
             ErrorClass::NotFound => true,
             ErrorClass::Damaged => {
@@ -412,15 +379,12 @@ impl Fetch {
                 }
                 if let Some(file) = self.files.get_mut(object) {
                     file.got(*offset, &bytes);
+                    self.held_bytes += length;
                     effects.push(FetchEffect::WriteFile { object: *object, offset: *offset, bytes });
                 }
                 Ok(())
             }
-            Ask::Tail { object, length, slots } => {
-                self.got_tail(object, slots, bytes, size).map_err(|error| ObjectError::damaged(key, error))?;
-                self.held_bytes -= length;
-                Ok(())
-            }
+            Ask::Tail { object, slots, .. } => self.got_tail(object, slots, bytes, size).map_err(|error| ObjectError::damaged(key, error)),
             Ask::Run { run, shard, slot, .. } => {
                 let entries = log_object::decode_run(run, bytes).map_err(|error| ObjectError::damaged(key, error))?;
                 self.fill(*shard, *slot, entries, run.length);
@@ -451,16 +415,16 @@ impl Fetch {
                 }
             }
         }
-        self.queue.extend(asks);
+        self.queue_runs(asks);
         for (shard, slot, entries, bytes) in filled {
-            self.held_bytes += bytes;
             self.fill(shard, slot, entries, bytes);
         }
         Ok(())
     }
 
     fn fill(&mut self, shard: ShardId, slot: u64, entries: Vec<Entry>, bytes: u64) {
-        self.shards.get_mut(&shard).expect("only its shards are asked for").log.fill(slot, entries, bytes);
+        let kept = self.shards.get_mut(&shard).expect("only its shards are asked for").log.fill(slot, entries, bytes);
+        self.held_bytes += bytes + kept * DECODED_ENTRY_BYTES;
     }
 
     fn written(&mut self, object: ObjectId, offset: u64, effects: &mut Vec<FetchEffect>) {
@@ -490,10 +454,10 @@ impl Fetch {
     }
 
     fn applied(&mut self, id: ShardId, index: u64) {
-        let applied = self.shards.get_mut(&id).and_then(|shard| shard.applying.take_if(|(last, _)| *last <= index));
-        let Some((_, bytes)) = applied else { return };
-        self.held_bytes -= bytes;
-        self.progress.done_bytes += bytes;
+        let applied = self.shards.get_mut(&id).and_then(|shard| shard.applying.take_if(|applying| applying.last_index <= index));
+        let Some(Applying { entries, run_bytes, .. }) = applied else { return };
+        self.held_bytes -= run_bytes + entries * DECODED_ENTRY_BYTES;
+        self.progress.done_bytes += run_bytes;
     }
 }
 
@@ -509,7 +473,7 @@ impl ShardFetch {
         }
         let (entries, bytes) = self.log.take_ready();
         if let Some(last) = entries.last() {
-            self.applying = Some((last.index, bytes));
+            self.applying = Some(Applying { last_index: last.index, entries: entries.len() as u64, run_bytes: bytes });
             effects.push(FetchEffect::Apply { shard: id, entries });
         } else if self.log.is_done() {
             self.ready = true;

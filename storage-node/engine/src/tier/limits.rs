@@ -67,6 +67,9 @@ pub const CHECKPOINT_PARTS_MAX: usize = 3;
 /// How many requests a survey has on their way at once.
 pub const SURVEY_CALLS_MAX: usize = 32;
 
+/// A survey begins no further read of a run while runs of this size together are in flight, in bytes.
+pub const SURVEY_BYTES_MAX: u64 = 8 << 20;
+
 /// Maximum number of passes of a verification over an archive that is trimmed meanwhile.
 pub const VERIFY_PASSES_MAX: usize = 3;
 

@@ -10,7 +10,7 @@ use super::{
     Answered, Call, CallId, Place,
     calls::{Backoff, Calls},
     documents::Document,
-    limits::{DAMAGED_READS_MAX, LARGE_READS_MAX, SURVEY_CALLS_MAX},
+    limits::{DAMAGED_READS_MAX, LARGE_READS_MAX, SURVEY_BYTES_MAX, SURVEY_CALLS_MAX},
 };
 use crate::objects::{ErrorClass, Listed, ObjectError, Request, Response};
 use std::{
@@ -74,6 +74,12 @@ impl Reader {
     /// A handle for objects of many megabytes, of which few are read at once.
     pub(crate) fn large(&self) -> Reader {
         Reader { shared: self.shared.clone(), permits: SURVEY_CALLS_MAX / LARGE_READS_MAX }
+    }
+
+    /// A handle for reads of a known size.
+    pub(crate) fn sized(&self, bytes: u64) -> Reader {
+        let permits = (bytes.clamp(1, SURVEY_BYTES_MAX) * SURVEY_CALLS_MAX as u64).div_ceil(SURVEY_BYTES_MAX);
+        Reader { shared: self.shared.clone(), permits: permits as usize }
     }
 
     /// The store's response; none where it has no such object.

@@ -67,12 +67,16 @@ struct Failure {
 }
 
 impl Backfill {
+    pub(super) fn memory_bytes(&self) -> u64 {
+        self.transfers.values().map(|transfer| transfer.fetch.memory_bytes()).sum()
+    }
+
     /// The file to begin now, and whether a read wants it. Wanted files have a budget of their own, and no other begins while one is on its way.
-    fn next<'a>(&self, attached: &[(ShardId, &'a Attachment)], now_ms: u64) -> Option<(ShardId, &'a FileDocument, bool)> {
+    fn next<'a>(&self, attached: &[(ShardId, &'a Attachment)], share_bytes: u64, now_ms: u64) -> Option<(ShardId, &'a FileDocument, bool)> {
         let under_way = |is_wanted| self.transfers.values().filter(move |transfer| transfer.is_wanted == is_wanted);
         let has_room = |is_wanted| {
             under_way(is_wanted).count() < limits::BACKFILL_FILES_MAX
-                && under_way(is_wanted).map(|transfer| transfer.file.size).sum::<u64>() < limits::BACKFILL_BYTES
+                && under_way(is_wanted).map(|transfer| transfer.file.size).sum::<u64>() < limits::BACKFILL_BYTES.min(share_bytes)
         };
         let is_due = |shard: ShardId, file: &FileDocument| {
             self.transfers.values().all(|transfer| (transfer.shard, transfer.file.object) != (shard, file.object))
@@ -136,14 +140,16 @@ impl Archiver {
         let may_owe_snapshot = cx.shards.statuses().any(|replica| replica.lacks_files && replica.is_leader && !replica.is_serving());
         let from_ms = self.backfill.background_from_ms.unwrap_or(now_ms + limits::BACKFILL_DELAY_MILLIS);
         self.backfill.background_from_ms = (cx.node.identity.is_published || may_owe_snapshot).then_some(from_ms);
+        let share_bytes = self.shares.backfill_bytes;
+        let part_bytes = self.settings.part_bytes.min(share_bytes / 2);
         while has_space
-            && let Some((shard, file, is_wanted)) = self.backfill.next(&attached, now_ms)
+            && let Some((shard, file, is_wanted)) = self.backfill.next(&attached, share_bytes, now_ms)
             && let Some(attachment) = attachment_of(shard)
         {
             // A node reads one store only, whose endpoint may have changed since the restore.
             let mut source = attachment.source().clone();
             source.place.store.clone_from(&self.settings.place.store);
-            let (attempt, fetch) = (self.next_attempt(), Fetch::of_file(&source, file, self.settings.part_bytes));
+            let (attempt, fetch) = (self.next_attempt(), Fetch::of_file(&source, file, part_bytes).within(share_bytes));
             self.backfill.transfers.insert(attempt, Transfer { shard, file: file.clone(), is_wanted, fetch, sound_ms: now_ms });
             self.backfill.last_shard = Some(shard);
         }

@@ -22,7 +22,7 @@ use crate::{
     limits,
 };
 use bytes::Bytes;
-use keeper::{Jobs, keeper_of, next_number};
+use keeper::{Job, Jobs, keeper_of, next_number};
 use log_growth::LogGrowth;
 use std::collections::BTreeMap;
 use strata_base::{
@@ -49,6 +49,12 @@ pub(crate) struct Checkpoints {
     written: BTreeMap<ShardId, Written>,
     growth: LogGrowth,
     jobs: Jobs,
+}
+
+impl Checkpoints {
+    pub(super) fn memory_bytes(&self) -> u64 {
+        self.jobs.values().map(Job::memory_bytes).sum()
+    }
 }
 
 /// What is known of a checkpoint that reads back. Its document names every file, so it is not read again for a report.

@@ -25,6 +25,7 @@ impl Archiver {
         self.continue_freezing(cx);
         self.answer_refused_calls(cx);
         self.read_log_for_archive(cx);
+        self.reserve_memory();
         self.update_memory(cx);
     }
 

@@ -118,13 +118,17 @@ impl Freezing {
         self.shards.get_mut(&shard)?.walk.as_mut()
     }
 
+    fn running(&self) -> impl Iterator<Item = &Walk> {
+        self.turns.iter().filter_map(|turn| self.shards.get(&turn.shard)?.walk.as_ref())
+    }
+
+    pub(super) fn memory_bytes(&self) -> u64 {
+        self.running().map(Walk::memory_bytes).sum()
+    }
+
     /// The ranged reads that all walks have under way.
     fn reads(&self) -> Reads {
-        self.turns
-            .iter()
-            .filter_map(|turn| self.shards.get(&turn.shard)?.walk.as_ref())
-            .map(Walk::reads)
-            .fold(Reads::default(), Reads::plus)
+        self.running().map(Walk::reads).fold(Reads::default(), Reads::plus)
     }
 
     /// Ends a turn. The walk waits for its next one from `resume_ms` on.
@@ -233,8 +237,8 @@ impl Archiver {
     fn begin_turn<T>(&mut self, cx: &mut ArchiveContext<'_, T>, policy: Policy) -> Option<Turn> {
         let now_ms = cx.env.now.monotonic_ms;
         let freezing = &mut self.freezing;
-        if freezing.turns.len() >= limits::FREEZE_TURNS_MAX || !freezing.pacer.has_budget() || !std::mem::take(&mut freezing.may_begin_turn)
-        {
+        let turns_max = Sizes::of(self.settings.part_bytes, self.shares.tiering_bytes).turns;
+        if freezing.turns.len() >= turns_max || !freezing.pacer.has_budget() || !std::mem::take(&mut freezing.may_begin_turn) {
             return None;
         }
         let waiting = freezing.shards.iter().filter(|(shard, _)| freezing.turns.iter().all(|turn| turn.shard != **shard));
@@ -280,7 +284,7 @@ impl Archiver {
             incarnation: open.first.incarnation,
             place: &self.settings.place,
             layout: &self.settings.layout,
-            sizes: Sizes::of(self.settings.part_bytes),
+            sizes: Sizes::of(self.settings.part_bytes, self.shares.tiering_bytes),
             horizon: &open.retaining.horizon,
             archived: replica.archived.hlc,
             now_ms: cx.env.now.monotonic_ms,

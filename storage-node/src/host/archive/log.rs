@@ -70,7 +70,8 @@ impl Archiver {
     pub(super) fn read_log_for_archive<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
         for _ in 0..limits::ARCHIVE_READS_PER_TURN {
             let Some(open) = self.open() else { return };
-            if open.wanted.is_empty() {
+            // Every led shard may have asked while there was room.
+            if open.wanted.is_empty() || open.archive.buffer_room() == 0 {
                 return;
             }
             let wanted = open.wanted.remove(0);

@@ -39,8 +39,8 @@ impl ObjectCalls {
         self.under_way.get(&id).map(|(machine, _)| *machine)
     }
 
-    fn has_shared_permit(&self) -> bool {
-        self.under_way.len() < limits::OBJECT_REQUESTS_MAX - limits::OBJECT_REQUESTS_RESERVED
+    fn has_shared_permit(&self, requests_max: usize) -> bool {
+        self.under_way.len() < requests_max.min(limits::OBJECT_REQUESTS_MAX - limits::OBJECT_REQUESTS_RESERVED)
     }
 }
 
@@ -85,7 +85,7 @@ impl Archiver {
     fn send_waiting_calls<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
         let may_write = self.may_write_objects();
         let is_waking = self.open.as_ref().is_some_and(|open| open.archive.is_waking(cx.env.now_ms));
-        while self.calls.has_shared_permit()
+        while self.calls.has_shared_permit(self.shares.requests)
             && let Some(next) = self.calls.waiting.iter().position(|(_, call)| !(is_waking && call.request.is_write()))
             && let Some((machine, call)) = self.calls.waiting.remove(next)
         {

@@ -105,7 +105,7 @@ impl Archiver {
                 self.open = Some(Open {
                     claim,
                     first,
-                    archive: Archive::new(settings).after(self.state.memory.last_object),
+                    archive: Archive::new(settings).within(self.shares.log_bytes).after(self.state.memory.last_object),
                     publication: Publication::default(),
                     checkpoints: Checkpoints::default(),
                     retaining: Retaining::default(),

@@ -81,6 +81,10 @@ pub(crate) struct Restore {
 }
 
 impl Restore {
+    pub(super) fn memory_bytes(&self) -> u64 {
+        self.fetch.as_ref().map_or(0, Fetch::memory_bytes)
+    }
+
     /// The shards that continue themselves, and have no replica here yet.
     fn lost_shards(&self) -> impl Iterator<Item = &RestoreShard> {
         self.wanted.values().filter(|wanted| wanted.origin.shard == wanted.shard && !self.created.contains(&wanted.shard))
@@ -286,7 +290,7 @@ impl Archiver {
 
     fn fail_restore(&mut self, attempt: u64, class: String, message: String) {
         if let Some(restore) = self.restoring(attempt) {
-            (restore.fetch, restore.tablets) = (None, BTreeMap::new());
+            (restore.fetch, restore.tablets, restore.held) = (None, BTreeMap::new(), BTreeMap::new());
             restore.state = RestoreState::Failed { class, message };
         }
     }
@@ -362,13 +366,14 @@ impl Archiver {
     }
 
     fn begin_fetch<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, finished: &BTreeSet<ObjectId>) {
+        let memory_bytes = if cx.shards.statuses().next().is_some() { self.shares.load_bytes } else { self.shares.restore_bytes };
         let settings = self.settings.clone();
         let (own, part_bytes) = ((&settings.place, settings.layout.path()), settings.part_bytes);
         let Some(restore) = self.restoring(attempt) else { return };
         let Some(plan) = restore.plan.take() else { return };
         restore.origins = plan.shards.iter().map(|shard| (shard.shard, Origins::of(shard, own))).collect();
         let wanted = restore.wanted.keys().copied().collect();
-        let fetch = restore.fetch.insert(Fetch::new(&plan, &wanted, finished, part_bytes));
+        let fetch = restore.fetch.insert(Fetch::new(&plan, &wanted, finished, part_bytes).within(memory_bytes));
         if restore.order.attach_first {
             fetch.defer_large_files();
         }

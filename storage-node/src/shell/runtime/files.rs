@@ -7,15 +7,18 @@
 //! <data_dir>/restore/<object>                 a fetched file, whole and synced
 //! ```
 
+mod replayer;
+
 use super::{rate_limit::Pace, threads::HostHandle};
 use crate::{
     descriptor::{APPLIED_KEY, Applied},
-    host::{Event, FIRST_GENERATION, FilesDone, FilesWork, count_foreign, digest, pack, replay, required_files, seal, supply_file},
+    host::{Event, FIRST_GENERATION, FilesDone, FilesWork, count_foreign, digest, pack, required_files, seal, supply_file},
     segment_rows,
     shell::peer::snapshot::is_plain_name,
 };
 use bytes::Bytes;
 use crossbeam_channel::Receiver;
+use replayer::Replayer;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs::{self, File, OpenOptions},
@@ -57,14 +60,15 @@ pub struct FilesWorker {
 impl FilesWorker {
     /// Works until the host is gone.
     pub fn run(self, work: &Receiver<FilesWork>) {
+        let mut replayer = Replayer::new(self.host.memory.clone());
         while let Ok(work) = work.recv() {
-            if let Some(done) = self.perform(work) {
+            if let Some(done) = self.perform(work, &mut replayer) {
                 self.host.give(Event::Files(Box::new(done)));
             }
         }
     }
 
-    fn perform(&self, work: FilesWork) -> Option<FilesDone> {
+    fn perform(&self, work: FilesWork, replayer: &mut Replayer) -> Option<FilesDone> {
         Some(match work {
             FilesWork::Checkpoint { shard, attempt, tablet, known } => {
                 let result = self.checkpoint(shard, attempt, &tablet, known);
@@ -93,13 +97,17 @@ impl FilesWorker {
                 FilesDone::FetchedFinished { object, result }
             }
             FilesWork::Build { shard, files, absent } => {
+                replayer.release(shard);
                 self.build(shard, &files, absent.as_deref()).unwrap_or_else(|error| FilesDone::Built { shard, result: Err(error) })
             }
             FilesWork::Supply { attempt, tablet, name, supply } => supply_file(attempt, tablet.as_ref(), &name, supply),
             FilesWork::Replay { shard, tablet, applied, entries } => {
-                FilesDone::Replayed { shard, result: replay(&tablet, *applied, entries) }
+                FilesDone::Replayed { shard, result: replayer.replay(shard, &tablet, *applied, entries) }
             }
-            FilesWork::Seal { shard, tablet } => FilesDone::Sealed { shard, result: seal(&tablet) },
+            FilesWork::Seal { shard, tablet } => {
+                replayer.release(shard);
+                FilesDone::Sealed { shard, result: seal(&tablet) }
+            }
             FilesWork::ClearFetched => {
                 let _ = fs::remove_dir_all(self.data_dir.join(RESTORE));
                 return None;

@@ -83,8 +83,8 @@ impl Fatal {
 
 /// Starts the threads of a host. They run for as long as the process.
 pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Result<HostHandle, EngineError> {
-    let segments =
-        around.cold_objects.clone().zip(settings.tier.as_ref()).map(|(objects, tier)| Segments::new(objects, tier.layout.clone()));
+    let bucket = around.cold_objects.clone().zip(settings.tier.as_ref());
+    let segments = bucket.map(|(objects, tier)| Segments::new(objects, tier.layout.clone(), settings.memory.clone()));
     let archive = around.cold_objects.clone().zip(settings.tier.as_ref()).filter(|_| settings.archive().is_some());
     let archived_log = archive.map(|(objects, tier)| Arc::new(ArchivedLog::new(objects, tier.layout.clone(), around.clock)));
     let (tick, clock, fatal, data_dir) =

@@ -1,10 +1,14 @@
 //! Values that clients read from the bucket: fetched beside everything else, and only whoever asked waits.
 
+mod admission;
+
 use super::object_stores::ObjectStores;
 use crate::{
     host::{opened, request_of},
     limits,
+    memory::Account,
 };
+use admission::{Admission, Admitted};
 use futures_util::{
     FutureExt, StreamExt,
     future::{BoxFuture, WeakShared},
@@ -47,6 +51,7 @@ pub struct Segments {
     place: Place,
     layout: Layout,
     reads: Arc<Mutex<Reads>>,
+    admission: Admission,
 }
 
 /// The requests under way, by key and offset. One ends when its last client has gone.
@@ -54,26 +59,35 @@ type Reads = BTreeMap<(String, u64), WeakShared<BoxFuture<'static, Answered>>>;
 
 impl Segments {
     /// Those of the archive at `layout`, in the stores' own bucket.
-    pub fn new(objects: ObjectStores, layout: Layout) -> Segments {
-        Segments { place: objects.place(), objects, layout, reads: Arc::default() }
+    pub fn new(objects: ObjectStores, layout: Layout, account: Account) -> Segments {
+        Segments { place: objects.place(), objects, layout, reads: Arc::default(), admission: Admission::new(account) }
     }
 
     /// Fetches values, several at once; `done` gets them on a thread that may wait, or what to tell the client.
     pub fn fetch(&self, wanted: Vec<Wanted>, span: Span, done: impl FnOnce(Result<Vec<Thawed>, ErrorReply>) + Send + 'static) {
         let segments = self.clone();
         self.objects.run(async move {
-            let found = segments.fetch_all(wanted).instrument(span).await;
+            let deadline = Duration::from_millis(limits::FROZEN_READ_MILLIS_MAX);
+            // The memory stays reserved until the reply is made.
+            let (found, _admitted) = match timeout(deadline, segments.fetch_all(wanted)).instrument(span).await {
+                Ok(Ok((found, admitted))) => (Ok(found), Some(admitted)),
+                Ok(Err(error)) => (Err(error), None),
+                Err(_) => (Err(UNAVAILABLE), None),
+            };
             let _ = tokio::task::spawn_blocking(move || done(found)).await;
         });
     }
 
-    async fn fetch_all(&self, wanted: Vec<Wanted>) -> Result<Vec<Thawed>, ErrorReply> {
-        if wanted.iter().map(|wanted| u64::from(wanted.stub.bytes)).sum::<u64>() > limits::FROZEN_READ_BYTES_MAX {
+    async fn fetch_all(&self, wanted: Vec<Wanted>) -> Result<(Vec<Thawed>, Admitted), ErrorReply> {
+        let bytes: u64 = wanted.iter().map(|wanted| u64::from(wanted.stub.bytes)).sum();
+        if bytes > limits::FROZEN_READ_BYTES_MAX {
             return Err(TOO_MUCH);
         }
+        let mut admitted = self.admission.admit(bytes as usize).await?;
         let fetches = stream::iter(wanted).map(|wanted| self.fetch_one(wanted)).buffer_unordered(limits::FROZEN_READS_AT_ONCE);
-        let found = timeout(Duration::from_millis(limits::FROZEN_READ_MILLIS_MAX), fetches.collect::<Vec<_>>()).await;
-        found.ok().and_then(|found| found.into_iter().collect()).ok_or(UNAVAILABLE)
+        let found = fetches.collect::<Vec<_>>().await.into_iter().collect::<Option<Vec<Thawed>>>().ok_or(UNAVAILABLE)?;
+        admitted.add_records(found.iter().map(|value| value.1.iter().count()).sum());
+        Ok((found, admitted))
     }
 
     /// Clients that want the same value share one request.

@@ -12,6 +12,9 @@ use http_body_util::Limited;
 /// The longest list or error, in bytes. A page of 1,000 keys of the greatest length takes less than half of it.
 const XML_BYTES_MAX: usize = 4 << 20;
 
+/// The most that is allocated for an announced length, in bytes. The longest run of a log object fits, since a buffer that grows is copied.
+const ALLOCATED_BYTES_MAX: u64 = 20 << 20;
+
 /// Bounds every answer but objects. The SDK collects those answers before it parses them.
 #[derive(Debug)]
 pub(super) struct BoundedXml;
@@ -44,7 +47,7 @@ pub(super) async fn read_body(mut body: ByteStream, expected: Option<u64>, bytes
     if expected.is_some_and(|expected| expected > bytes_max) {
         return Err(too_long());
     }
-    let mut bytes = BytesMut::with_capacity(expected.unwrap_or(0).min(crate::tier::limits::PART_BYTES) as usize);
+    let mut bytes = BytesMut::with_capacity(expected.unwrap_or(0).min(ALLOCATED_BYTES_MAX) as usize);
     while let Some(piece) = body.try_next().await.map_err(|error| broke_off(format!(": {error}")))? {
         if (bytes.len() + piece.len()) as u64 > bytes_max {
             return Err(too_long());

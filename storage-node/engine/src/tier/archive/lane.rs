@@ -286,6 +286,10 @@ impl Lane {
             self.bound = entry.index;
             entries.push(entry);
         }
+        // Otherwise each lane would keep the room of its longest backlog.
+        if self.buffer.len() < self.buffer.capacity() / 4 {
+            self.buffer.shrink_to_fit();
+        }
         if entries.is_empty() { None } else { Some(Taken { run: Run { shard, fork_epoch: self.fork_epoch, entries }, above }) }
     }
 

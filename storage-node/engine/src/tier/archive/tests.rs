@@ -388,6 +388,26 @@ fn what_does_not_fit_into_memory_is_read_from_the_log() {
     assert_eq!(bench.shard().archived.index, 50);
 }
 
+#[test]
+fn a_backlog_drains_within_little_memory() {
+    const MEMORY_BYTES: u64 = 1 << 20;
+    for (count, payload_bytes) in [(400, 20_000), (6, 2 << 20)] {
+        let mut bench = Bench::healthy();
+        bench.archive = bench.archive.within(MEMORY_BYTES);
+        bench.store.faulty().set_outage(Some(ErrorClass::Timeout));
+        let payload = "x".repeat(payload_bytes);
+        (1..=count).for_each(|index| bench.commit(SHARD, vec![entry(index, index, &payload)]));
+        bench.store.faulty().set_outage(None);
+        assert!(bench.archive.memory_bytes() >= MEMORY_BYTES / 4);
+        for _ in 0..2_400 {
+            let held = bench.archive.memory_bytes();
+            assert!(held <= MEMORY_BYTES * 5 / 4 + 2 * payload_bytes as u64, "{held} bytes with entries of {payload_bytes}");
+            bench.run(50);
+        }
+        assert_eq!((bench.shard().archived.index, bench.archive.memory_bytes()), (count, 0));
+    }
+}
+
 /// Whatever the store does: a seq never changes its bytes, what counts as archived is in the bucket, and in the end all of it is.
 #[test]
 fn a_store_that_fails_costs_time_and_nothing_else() {

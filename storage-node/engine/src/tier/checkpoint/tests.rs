@@ -107,6 +107,20 @@ fn written(run: &Run) -> CheckpointDocument {
 }
 
 #[test]
+fn only_the_parts_that_fit_into_its_memory_are_in_flight() {
+    let disk = disk(&[("1.sst", 1_000, 1), ("2.sst", 1_000, 2), ("3.sst", 1_000, 3), ("4.sst", 1_000, 4)]);
+    for (memory_bytes, parts) in [(10, 1), (2_500, 2), (u64::MAX, CHECKPOINT_PARTS_MAX)] {
+        let begin = || Checkpoint::new(request(&disk, 0, None)).within(memory_bytes);
+        let mut checkpoint = begin();
+        assert_eq!(checkpoint.step(0, CheckpointEvent::Tick).len(), parts);
+        let read = CheckpointEvent::FileRead { name: "1.sst".to_owned(), offset: 0, bytes: Ok(disk["1.sst"].clone()) };
+        assert!(matches!(checkpoint.step(0, read)[..], [CheckpointEffect::Call(_)]));
+        assert_eq!(checkpoint.memory_bytes(), parts as u64 * 1_000);
+        check_references(run(begin(), &disk, healthy(1), usize::MAX).store.bucket(), &[(0, &disk)]);
+    }
+}
+
+#[test]
 fn files_come_first_and_the_document_last() {
     let disk = disk(&[("CURRENT", 16, 1), ("000001.sst", 100, 2), ("000002.sst", (2 * PART_BYTES + 5) as usize, 3), ("empty.sst", 0, 0)]);
     let run = run(Checkpoint::new(request(&disk, 0, None)), &disk, healthy(1), usize::MAX);

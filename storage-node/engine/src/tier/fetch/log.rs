@@ -77,11 +77,14 @@ impl ShardLog {
         footer.runs.iter().find(is_needed).cloned()
     }
 
-    pub(super) fn fill(&mut self, slot: u64, mut entries: Vec<Entry>, bytes: u64) {
+    /// Returns how many of the entries it keeps.
+    pub(super) fn fill(&mut self, slot: u64, mut entries: Vec<Entry>, bytes: u64) -> u64 {
         let slot = &mut self.slots[(slot - self.first_slot) as usize];
         let step = &self.steps[slot.step];
         entries.retain(|entry| (step.from..=step.to).contains(&entry.index));
+        let kept = entries.len() as u64;
         slot.run = Some((entries, bytes));
+        kept
     }
 
     /// The entries that can be applied now, and the bytes of their runs. Many small runs make one write.

@@ -105,6 +105,7 @@ async fn read_heads(reader: &Reader, survey: &Survey, place: &RunPlace) -> Resul
     let run = survey.incarnations.get(&place.at).and_then(|found| found.single_run(place.object, place.run));
     let run = run.expect("a plan cuts and compares only runs that its window left single");
     let request = Request::Get { key: key.clone(), range: Range::From { offset: run.offset, length: run.length } };
+    let reader = reader.sized(run.length);
     let decode = move |response: Response| match log_object::decode_run(&run, response.into_bytes()) {
         Ok(entries) => Ok(entries.iter().map(Head::from).collect::<Vec<Head>>()),
         Err(error) => Err(error.to_string()),
@@ -116,5 +117,35 @@ async fn read_heads(reader: &Reader, survey: &Survey, place: &RunPlace) -> Resul
             Err(PlanError::Damaged { key, what })
         }
         Object::Absent => Err(PlanError::Missing { key }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        objects::SimulatedObjects,
+        tier::{
+            limits::SURVEY_BYTES_MAX,
+            testing::{World, entry, layout, place},
+        },
+    };
+
+    #[test]
+    fn the_runs_that_a_moment_cuts_are_read_a_few_at_a_time() {
+        let (world, payload) = (World::new(&[(1, None)]), "x".repeat(1 << 20));
+        world.put_cluster(1, None, &[1], &Vec::from_iter((0..16).map(|shard| (shard, None, Vec::new()))));
+        for shard in 0..16 {
+            world.put_log(1, 1, shard, &[(shard, 0, vec![entry(1, 1_000, &payload), entry(2, 9_000, "late")])]);
+        }
+        let mut planner = Planner::new(place(), layout(), Target::Time(5_000), Options::default());
+        let length = |call: &Call| if let Request::Get { range: Range::From { length, .. }, .. } = call.request { length } else { 0 };
+        let (mut calls, mut peak) = (planner.step(0, PlannerEvent::Tick), 0);
+        while let Some(Call { id, request, .. }) = calls.pop() {
+            calls.extend(planner.step(0, PlannerEvent::Answered { id, answered: world.bucket.answer(0, request).result }));
+            peak = calls.iter().map(length).sum::<u64>().max(peak);
+        }
+        assert!(matches!(planner.finished(), Some(Ok(_))), "{:?}", planner.finished());
+        assert!((1 << 20..=SURVEY_BYTES_MAX).contains(&peak), "{peak} bytes at once");
     }
 }

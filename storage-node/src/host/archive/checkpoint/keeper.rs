@@ -67,6 +67,10 @@ enum Stage {
 }
 
 impl Job {
+    pub(super) fn memory_bytes(&self) -> u64 {
+        if let Stage::Uploading { machine, .. } = &self.stage { machine.memory_bytes() } else { 0 }
+    }
+
     fn attempt(&self) -> Option<u64> {
         match self.stage {
             Stage::Linking { attempt, .. } | Stage::Uploading { attempt, .. } => Some(attempt),
@@ -176,13 +180,18 @@ impl Archiver {
         }
     }
 
+    /// Maximum number of attempts at once. Each needs the memory for one part.
+    fn attempts_max(&self) -> usize {
+        ((self.shares.checkpoint_bytes / self.settings.part_bytes) as usize).clamp(1, limits::CHECKPOINTS_MAX)
+    }
+
     fn begin_attempt<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) {
         let monotonic_ms = cx.env.now.monotonic_ms;
         let Some(replica) = cx.shards.status(shard) else { return };
         let Some(tablet) = replica.tablet().filter(|tablet| tablet.attachment().is_none()) else { return };
-        let attempt = self.next_attempt();
+        let (attempt, attempts_max) = (self.next_attempt(), self.attempts_max());
         let Some(jobs) = self.open.as_mut().map(|open| &mut open.checkpoints.jobs) else { return };
-        let has_room = jobs.values().filter_map(Job::attempt).count() < limits::CHECKPOINTS_MAX;
+        let has_room = jobs.values().filter_map(Job::attempt).count() < attempts_max;
         let is_due = |job: &&mut Job| has_room && matches!(job.stage, Stage::Waiting { until_ms } if until_ms <= monotonic_ms);
         let Some(job) = jobs.get_mut(&shard).filter(is_due) else { return };
         job.stage = Stage::Linking { attempt, since_ms: monotonic_ms };
@@ -213,6 +222,7 @@ impl Archiver {
         let applied = if planted(Mistake::CheckpointIndexLate) { replica.applied } else { applied };
         let (previous, progressed_ms) = (replica.checkpoint_document(), cx.env.now.monotonic_ms);
         let nonce = u128::from(cx.env.rng.u64(..)) << 64 | u128::from(cx.env.rng.u64(..));
+        let memory_bytes = self.shares.checkpoint_bytes / self.attempts_max() as u64;
         let Some(open) = &mut self.open else { return };
         let request = CheckpointRequest {
             place: self.settings.place.clone(),
@@ -233,7 +243,8 @@ impl Archiver {
             part_bytes: self.settings.part_bytes,
         };
         if let Some(job) = open.checkpoints.jobs.get_mut(&shard) {
-            job.stage = Stage::Uploading { attempt, machine: Box::new(Checkpoint::new(request)), furthest: (0, 0), progressed_ms };
+            let machine = Box::new(Checkpoint::new(request).within(memory_bytes));
+            job.stage = Stage::Uploading { attempt, machine, furthest: (0, 0), progressed_ms };
         }
         self.step_upload(cx, shard, attempt, CheckpointEvent::Tick);
     }

@@ -29,8 +29,8 @@ impl Reads {
     }
 
     /// A single read may have any size, or a large value could never be read.
-    fn is_within_limits(self) -> bool {
-        self.requests == 1 || (self.requests <= limits::GATHER_READS_MAX && self.bytes <= limits::GATHER_BYTES_MAX)
+    fn is_within(self, bytes_max: u64) -> bool {
+        self.requests == 1 || (self.requests <= limits::GATHER_READS_MAX && self.bytes <= bytes_max)
     }
 }
 
@@ -76,6 +76,8 @@ pub(super) struct Gather {
     waiting: VecDeque<Span>,
     asked: BTreeMap<CallId, Span>,
     calls: u64,
+    /// Maximum size of the reads of the whole node.
+    read_bytes_max: u64,
 }
 
 impl Gather {
@@ -93,11 +95,15 @@ impl Gather {
             }
             waiting.back_mut().expect("a span was extended or added").values.push(value);
         }
-        Gather { batch, waiting, asked: BTreeMap::new(), calls: 0 }
+        Gather { batch, waiting, asked: BTreeMap::new(), calls: 0, read_bytes_max: sizes.gather_bytes }
     }
 
     pub(super) fn is_done(&self) -> bool {
         self.waiting.is_empty() && self.asked.is_empty()
+    }
+
+    pub(super) fn memory_bytes(&self) -> u64 {
+        self.batch.bytes as u64 + self.reads().bytes
     }
 
     pub(super) fn reads(&self) -> Reads {
@@ -107,7 +113,7 @@ impl Gather {
     /// The next request, if it fits beside the reads of the whole node. While a failed one waits for its next try, the others wait behind it.
     pub(super) fn next_call(&mut self, of_node: Reads, (place, layout): (&Place, &Layout), now_ms: u64) -> Option<Call> {
         loop {
-            self.waiting.front().filter(|span| span.backoff.is_over(now_ms) && of_node.plus(span.read()).is_within_limits())?;
+            self.waiting.front().filter(|span| span.backoff.is_over(now_ms) && of_node.plus(span.read()).is_within(self.read_bytes_max))?;
             let span = self.waiting.pop_front()?;
             let Some(call) = request_of(&span.range, place, layout) else {
                 continue;

@@ -23,18 +23,27 @@ pub(super) struct Sizes {
     pub(super) step_values: usize,
     pub(super) read_bytes: u32,
     pub(super) gap_bytes: u32,
+    /// Maximum size of the reads of all walks together.
+    pub(super) gather_bytes: u64,
+    /// Maximum number of walks that run at once.
+    pub(super) turns: usize,
 }
 
 impl Sizes {
     /// The limits, scaled down as far as the parts of uploads are: in a simulation a few values then take many looks, turns and steps.
-    pub(super) fn of(part_bytes: u64) -> Sizes {
+    ///
+    /// Segments get half of the memory. The other half is for the looks and reads that fill them.
+    pub(super) fn of(part_bytes: u64, memory_bytes: u64) -> Sizes {
+        let half = (memory_bytes / 2) as usize;
         let scaled = |limit: usize| (limit / (PART_BYTES / part_bytes.max(1)).max(1) as usize).max(2);
         Sizes {
-            segment_bytes: scaled(limits::SEGMENT_BYTES),
+            segment_bytes: scaled(limits::SEGMENT_BYTES).min(half),
             look_keys: scaled(limits::FREEZE_KEYS_AT_ONCE),
             step_values: scaled(limits::FREEZE_STEP_VALUES_MAX),
-            read_bytes: scaled(limits::GATHER_READ_BYTES_MAX) as u32,
+            read_bytes: scaled(limits::GATHER_READ_BYTES_MAX).min(half) as u32,
             gap_bytes: scaled(limits::GATHER_GAP_BYTES_MAX) as u32,
+            gather_bytes: limits::GATHER_BYTES_MAX.min(half as u64),
+            turns: (half / limits::SEGMENT_BYTES).clamp(1, limits::FREEZE_TURNS_MAX),
         }
     }
 }

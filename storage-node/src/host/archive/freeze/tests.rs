@@ -137,6 +137,26 @@ fn a_clone_reads_across_short_gaps_in_bounded_memory() {
 }
 
 #[test]
+fn walks_keep_within_their_share_of_the_memory() {
+    let mut node = Node::new(3, Some(8_000));
+    node.host.archiver_mut().0.shares.tiering_bytes = 2 * MIB;
+    (1..=3).for_each(|shard| node.fill(shard, 60, 64 * KIB));
+    node.run_until("all are tiered", |node| (1..=3).all(|shard| has_frozen(node, shard, 60)));
+    assert!(node.requests.iter().all(|(request, _)| request.size() < MIB * 9 / 8));
+    assert!((MIB..MIB * 17 / 8).contains(&node.reserved_bytes_max), "{} bytes were reserved", node.reserved_bytes_max);
+}
+
+#[test]
+fn a_clone_reads_within_its_share_of_the_memory() {
+    let mut node = Node::new(1, None);
+    node.host.archiver_mut().0.shares.tiering_bytes = 2 * MIB;
+    node.fill(1, 60, 2 * KIB);
+    node.freeze_in_parent(1, 300 * KIB, |place| place as u32 % 12);
+    copy_from_parent(&mut node, 1, 60);
+    assert!(node.reads_at_once.1 <= MIB, "{} bytes were asked for at once", node.reads_at_once.1);
+}
+
+#[test]
 fn a_clone_does_not_read_long_gaps() {
     let mut node = Node::new(1, None);
     node.fill(1, 4, 2 * KIB);

@@ -87,6 +87,7 @@ enum Stage {
     /// A thread has the batch. The pacer was paid in advance.
     Looking {
         paid_bytes: u64,
+        batch_bytes: u64,
         incarnation: IncarnationId,
         shard: ShardId,
     },
@@ -168,6 +169,17 @@ impl Walk {
         if let Stage::Gathering(gather) = &self.stage { gather.reads() } else { Reads::default() }
     }
 
+    /// The size of the values that it holds or is reading.
+    pub(super) fn memory_bytes(&self) -> u64 {
+        match &self.stage {
+            Stage::Filling(batch) | Stage::Uploading { batch, .. } => batch.bytes as u64,
+            // A look copies what it has found into the batch.
+            Stage::Looking { paid_bytes, batch_bytes, .. } => batch_bytes + 2 * paid_bytes,
+            Stage::Gathering(gather) => gather.memory_bytes(),
+            Stage::Proposing { .. } | Stage::Removing(_) | Stage::Failed | Stage::Over => 0,
+        }
+    }
+
     pub(super) fn begin_turn(&mut self, now_ms: u64) {
         self.turn_until_ms = now_ms + limits::FREEZE_TURN_MILLIS;
     }
@@ -247,12 +259,12 @@ impl Walk {
             sparse: self.sparse.clone(),
         };
         context.pacer.spend(paid_bytes);
-        self.stage = Stage::Looking { paid_bytes, incarnation: context.incarnation, shard: context.shard };
+        self.stage = Stage::Looking { paid_bytes, batch_bytes: batch.bytes as u64, incarnation: context.incarnation, shard: context.shard };
         Action::Look(Box::new(Look { search, batch }))
     }
 
     pub(super) fn on_packed(&mut self, result: Result<Packed, String>, pacer: &mut Pacer) {
-        let Stage::Looking { paid_bytes, incarnation, shard } = self.stage else {
+        let Stage::Looking { paid_bytes, incarnation, shard, .. } = self.stage else {
             return;
         };
         let mut batch = match result {

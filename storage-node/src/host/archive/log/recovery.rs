@@ -45,6 +45,10 @@ impl Recovering {
         self.waiting.insert(shard);
     }
 
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.round.as_ref().and_then(|round| round.fetch.as_ref()).map_or(0, Fetch::memory_bytes)
+    }
+
     pub(crate) fn problem(&self) -> Option<&ObjectError> {
         let round = self.round.as_ref()?;
         round.fetch.as_ref().map_or(round.reader.problem(), Fetch::problem)
@@ -70,13 +74,13 @@ impl Round {
     }
 
     /// Goes on to the entries, once it is known where they lie.
-    fn begin_fetch<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+    fn begin_fetch<T>(&mut self, cx: &mut ArchiveContext<'_, T>, memory_bytes: u64) {
         let Some(mut tail) = self.reader.finished().cloned() else { return };
         if tail.cluster.is_none() && cx.node.identity.is_published {
             return self.fail(cx, &"the bucket does not hold the archive of this cluster: correct its KVObjectStore".to_owned());
         }
         tail.shards.values_mut().filter(|_| planted(Mistake::RecoveryWithoutTail)).for_each(|shard| shard.log.steps.clear());
-        self.fetch = Some(Fetch::of_log(tail.shards.values().map(|shard| &shard.log)));
+        self.fetch = Some(Fetch::of_log(tail.shards.values().map(|shard| &shard.log)).within(memory_bytes));
         self.shards.clone().into_keys().filter(|shard| !tail.shards.contains_key(shard)).for_each(|shard| self.answer(cx, shard, None));
     }
 }
@@ -118,7 +122,7 @@ impl Archiver {
             return self.step_tail_fetch(cx, answer.map_or(FetchEvent::Tick, |(id, answered)| FetchEvent::Answered { id, answered }));
         }
         let calls = round.reader.step(cx.env.now.monotonic_ms, answer);
-        round.begin_fetch(cx);
+        round.begin_fetch(cx, self.shares.load_bytes);
         calls.into_iter().for_each(|call| self.call(cx, Requester::Recovery(attempt), call));
     }
 

@@ -15,14 +15,19 @@ use crate::{
         shard::{ShardTurn, context::LoopContext, replica::Replica},
     },
     limits,
+    memory::{Account, Purpose, Reservation},
 };
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering::Relaxed},
+};
 use strata_base::{IncarnationId, ShardId};
 use strata_engine::{
     objects::{Range, Request, Response},
     tier::{
         Answered, Call, CallId, Place,
         layout::{Layout, Name, ObjectId},
+        shares::Shares,
     },
 };
 use strata_kv::{
@@ -35,9 +40,35 @@ use strata_kv::{
 #[derive(Debug)]
 pub(crate) enum Thawing {
     /// It was asked for.
-    Asked(Wanted),
+    Asked { wanted: Wanted, memory: ThawMemory },
     /// It is here, and the shard must agree.
-    Here(Maintenance),
+    Here { step: Maintenance, _memory: ThawMemory },
+}
+
+/// The memory of one value, out of the share that the thaws of all shards have together.
+#[derive(Debug)]
+pub(crate) struct ThawMemory {
+    node_bytes: Arc<AtomicU64>,
+    reserved: Reservation,
+}
+
+impl ThawMemory {
+    /// None while the share is used up. The last value may exceed it, so that small ones do not starve a large one.
+    fn take(account: &Account, node_bytes: &Arc<AtomicU64>, bytes: u32) -> Option<ThawMemory> {
+        if node_bytes.fetch_add(bytes.into(), Relaxed) >= Shares::of(account.capacity_bytes()).thaw_bytes {
+            node_bytes.fetch_sub(bytes.into(), Relaxed);
+            return None;
+        }
+        let mut reserved = account.reserve(Purpose::Transfers);
+        reserved.resize(bytes as usize);
+        Some(ThawMemory { node_bytes: node_bytes.clone(), reserved })
+    }
+}
+
+impl Drop for ThawMemory {
+    fn drop(&mut self) {
+        self.node_bytes.fetch_sub(self.reserved.bytes() as u64, Relaxed);
+    }
 }
 
 /// The request for what a stub names, of a node whose archive lies at `place` and `layout`. None where the name of the segment makes no sense.
@@ -63,10 +94,10 @@ impl<T> ShardTurn<'_, T> {
     /// The bucket answered. Where it has failed, whoever needs the value asks again.
     pub(crate) fn on_thawed(&mut self, shard: ShardId, stub: Stub, answered: &Answered) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        if let Some(Thawing::Asked(wanted)) = replica.writes.thaws.remove(&stub)
+        if let Some(Thawing::Asked { wanted, memory }) = replica.writes.thaws.remove(&stub)
             && let Some(frame) = opened(&wanted, answered)
         {
-            replica.writes.thaws.insert(stub, Thawing::Here(Maintenance::Thaw(Arc::new((wanted, frame)))));
+            replica.writes.thaws.insert(stub, Thawing::Here { step: Maintenance::Thaw(Arc::new((wanted, frame))), _memory: memory });
             replica.settle_thaws(&mut self.cx);
         }
         self.cx.touch(shard);
@@ -108,7 +139,8 @@ impl<T> Replica<T> {
         }
         let Some(call) = request_of(&wanted, &settings.place, &settings.layout) else { return };
         let stub = wanted.stub;
-        self.writes.thaws.insert(stub, Thawing::Asked(wanted));
+        let Some(memory) = ThawMemory::take(&cx.env.settings.memory, &cx.node.common.thawing_bytes, stub.bytes) else { return };
+        self.writes.thaws.insert(stub, Thawing::Asked { wanted, memory });
         cx.feed(Feed::FetchFrame { shard: self.shard, stub, call: Box::new(call) });
     }
 
@@ -118,12 +150,27 @@ impl<T> Replica<T> {
             .writes
             .thaws
             .iter()
-            .filter_map(|(stub, thawing)| if let Thawing::Here(step) = thawing { Some((*stub, step.clone())) } else { None });
+            .filter_map(|(stub, thawing)| if let Thawing::Here { step, .. } = thawing { Some((*stub, step.clone())) } else { None });
         for (stub, step) in here.collect::<Vec<_>>() {
             if self.writes.overlay.bytes() > limits::THAWED_BYTES_AT_ONCE || self.run_maintenance(cx, &step).is_none() {
                 return;
             }
             self.writes.thaws.remove(&stub);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn thaws_take_their_share_and_one_value_at_most() {
+        let (account, node_bytes) = (Account::new(64 << 20), Arc::new(AtomicU64::new(0)));
+        for (bytes, admitted) in [(1 << 20, 4), (8 << 20, 1), (3 << 20, 2)] {
+            let taken: Vec<ThawMemory> = (0..100).filter_map(|_| ThawMemory::take(&account, &node_bytes, bytes)).collect();
+            assert_eq!(taken.len(), admitted);
+            assert!(account.usage().bytes[Purpose::Transfers as usize] >= admitted * bytes as usize);
         }
     }
 }

@@ -57,6 +57,8 @@ pub(super) struct Node {
     /// The most ranged reads that were under way at once, and the most bytes that such reads asked for.
     pub(super) reads_at_once: (usize, u64),
     pub(super) entry_bytes_max: usize,
+    /// The most that the archiver has had in the account.
+    pub(super) reserved_bytes_max: u64,
     /// How often the keys of a shard were read from the first one on.
     starts: Arc<AtomicUsize>,
     bucket: MemoryObjects,
@@ -125,6 +127,7 @@ impl Node {
             requests: Vec::new(),
             reads_at_once: (0, 0),
             entry_bytes_max: 0,
+            reserved_bytes_max: 0,
             starts: Arc::default(),
             bucket: bucket_of(first, life),
             asked: Vec::new(),
@@ -284,6 +287,7 @@ impl Node {
                     _ => {}
                 }
             }
+            self.reserved_bytes_max = self.reserved_bytes_max.max(self.host.archiver().0.reserved.bytes() as u64);
         }
     }
 }

@@ -1,0 +1,137 @@
+//! Replays archived entries no faster than the disk flushes them.
+//!
+//! RocksDB stalls a tablet only when that tablet has several full memtables, whatever all tablets hold together. So replay goes in rounds. The
+//! tablets of one round are flushed during the next, and the third waits for that.
+
+use crate::{
+    descriptor::Applied,
+    host::replay,
+    memory::{Account, Purpose},
+};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Weak},
+    thread::{Builder, JoinHandle},
+};
+use strata_base::ShardId;
+use strata_engine::{
+    tablet::Tablet,
+    tier::{Entry, shares::Shares},
+};
+
+/// A write takes no further entry once it has this many bytes. Small effects take several times their size once they are decoded.
+const WRITE_BYTES: u64 = 512 << 10;
+
+pub(super) struct Replayer {
+    account: Account,
+    /// The tablets that were written in this round. Those of an abandoned restore must close.
+    written: BTreeMap<ShardId, Weak<dyn Tablet>>,
+    written_bytes: u64,
+    round_bytes: u64,
+    /// Flushes the tablets of the round before.
+    flusher: Option<JoinHandle<()>>,
+}
+
+impl Replayer {
+    pub(super) fn new(account: Account) -> Replayer {
+        let round_bytes = Shares::of(account.capacity_bytes()).unflushed_bytes / 2;
+        Replayer { account, written: BTreeMap::new(), written_bytes: 0, round_bytes, flusher: None }
+    }
+
+    /// Does [`replay`] in short writes. Waits for the disk.
+    pub(super) fn replay(
+        &mut self,
+        shard: ShardId,
+        tablet: &Arc<dyn Tablet>,
+        mut applied: Applied,
+        entries: Vec<Entry>,
+    ) -> Result<Applied, String> {
+        let (mut entries, mut reserved) = (entries.into_iter(), self.account.reserve(Purpose::Transfers));
+        while let Some((batch, bytes)) = next_batch(&mut entries) {
+            // For RocksDB's copy. The fetch counts the entries themselves.
+            reserved.resize(bytes as usize);
+            applied = replay(tablet, applied, batch)?;
+            self.written.insert(shard, Arc::downgrade(tablet));
+            self.written_bytes += bytes;
+            if self.written_bytes >= self.round_bytes {
+                self.end_round()?;
+            }
+            // Such an entry is too long to be in memory beside the next one.
+            if bytes >= self.round_bytes {
+                self.await_flushes();
+            }
+        }
+        Ok(applied)
+    }
+
+    /// Lets go of a shard's tablet, which is about to be sealed or replaced.
+    pub(super) fn release(&mut self, shard: ShardId) {
+        self.written.remove(&shard);
+        self.await_flushes();
+    }
+
+    fn end_round(&mut self) -> Result<(), String> {
+        self.await_flushes();
+        self.written_bytes = 0;
+        let written = std::mem::take(&mut self.written);
+        // A failure belongs to the restore of that tablet, which meets it at its next write or at its seal.
+        let flush = move || written.values().filter_map(Weak::upgrade).for_each(|tablet| drop(tablet.flush()));
+        let flusher = Builder::new().name("replay-flush".to_owned()).spawn(flush);
+        self.flusher = Some(flusher.map_err(|error| format!("cannot start a thread: {error}"))?);
+        Ok(())
+    }
+
+    fn await_flushes(&mut self) {
+        if let Some(flusher) = self.flusher.take() {
+            flusher.join().expect("a flush does not panic");
+        }
+    }
+}
+
+/// The entries of the next write, and their size.
+fn next_batch(entries: &mut impl Iterator<Item = Entry>) -> Option<(Vec<Entry>, u64)> {
+    let (mut batch, mut bytes) = (Vec::new(), 0);
+    while bytes < WRITE_BYTES
+        && let Some(entry) = entries.next()
+    {
+        bytes += entry.size();
+        batch.push(entry);
+    }
+    (!batch.is_empty()).then_some((batch, bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::Bytes;
+    use std::ops::RangeInclusive;
+    use strata_base::Hlc;
+    use strata_engine::{tablet::MemoryTablet, tier::limits::ENTRY_OVERHEAD_BYTES};
+
+    fn entries(indexes: RangeInclusive<u64>) -> Vec<Entry> {
+        indexes.map(|index| Entry { index, term: 1, hlc: Hlc::ZERO, payload: Bytes::new() }).collect()
+    }
+
+    #[test]
+    fn all_tablets_together_hold_two_rounds_at_most() {
+        for shards in [1_usize, 64] {
+            let mut replayer = Replayer { round_bytes: 5 * ENTRY_OVERHEAD_BYTES, ..Replayer::new(Account::default()) };
+            let tablets: Vec<Arc<MemoryTablet>> = (0..shards).map(|_| Arc::default()).collect();
+            for (index, shard) in (0..256_usize).map(|write| ((write / shards) as u64, write % shards)) {
+                let (tablet, before) = (tablets[shard].clone() as Arc<dyn Tablet>, Applied { index, ..Applied::default() });
+                replayer.replay(ShardId(shard as u64), &tablet, before, entries(index + 1..=index + 1)).expect("it follows");
+                assert!(tablets.iter().map(|tablet| tablet.unflushed()).sum::<usize>() <= 10);
+            }
+            replayer.release(ShardId(0));
+            assert!(tablets.iter().all(|tablet| Arc::strong_count(tablet) == 1), "it keeps no tablet open");
+        }
+    }
+
+    #[test]
+    fn many_tiny_entries_take_several_writes() {
+        let (tablet, last) = (Arc::new(MemoryTablet::default()), 3 * WRITE_BYTES / ENTRY_OVERHEAD_BYTES);
+        let shared: Arc<dyn Tablet> = tablet.clone();
+        let applied = Replayer::new(Account::default()).replay(ShardId(1), &shared, Applied::default(), entries(1..=last));
+        assert_eq!((applied.map(|applied| applied.index), tablet.unflushed()), (Ok(last), 3));
+    }
+}
