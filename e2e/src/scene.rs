@@ -121,7 +121,8 @@ fn perform_once(name: &'static str, seed: u64, playing: &impl AsyncFn(u64) -> Re
     result
 }
 
-fn number(variable: &str, otherwise: u64) -> Result<u64, Failure> {
+/// The number in a variable of the environment, if that is set.
+pub fn number(variable: &str, otherwise: u64) -> Result<u64, Failure> {
     match std::env::var(variable) {
         Ok(text) => text.parse().map_err(Failure::of(format!("take {text:?} in {variable} for a number"))),
         Err(_) => Ok(otherwise),

@@ -12,6 +12,7 @@
 
 pub mod client;
 pub mod counter;
+pub mod crowd;
 pub mod jobs;
 mod ledger;
 mod load;

@@ -26,7 +26,6 @@ mod expiry;
 mod figures;
 mod kvrocks;
 mod loaded;
-mod memory_group;
 pub(crate) mod server;
 mod summary;
 

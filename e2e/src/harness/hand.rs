@@ -92,6 +92,21 @@ impl ProcessCluster {
         self.view_of(&self.indexes().collect::<Vec<_>>()).await
     }
 
+    /// The number of elections so far, as the sum of each shard's highest term. An election raises a term even if nobody wins it.
+    pub async fn elections(&self) -> Result<u64, Failure> {
+        wait::until(4 * EFFECT_DEADLINE, "all nodes report their terms", async || {
+            let mut terms = BTreeMap::<ShardId, u64>::new();
+            for node in self.indexes() {
+                for replica in self.report(node).await?.shards {
+                    let term = terms.entry(replica.shard).or_insert(0);
+                    *term = replica.term.max(*term);
+                }
+            }
+            Ok(terms.values().sum::<u64>())
+        })
+        .await
+    }
+
     /// Gives an order until it is obeyed: a refusal that may pass is given another chance, and an order may be given twice.
     pub async fn obey(&self, node: usize, order: OrderKind) -> Result<(), Failure> {
         let what = format!("node {node} obeys {order:?}");

@@ -7,7 +7,7 @@ use crate::{
 use std::{ffi::OsString, path::Path, time::Duration};
 
 /// Maximum time until a node serves, which includes the replay of a log or a restore.
-const START_DEADLINE: Duration = Duration::from_secs(90);
+pub const START_DEADLINE: Duration = Duration::from_secs(90);
 
 /// A running standalone node. Dropping it kills the process and keeps its folder.
 pub struct StandaloneNode {
@@ -25,6 +25,11 @@ impl StandaloneNode {
 
     /// The same with another build of `strata-node`.
     pub async fn start_program(program: &Path, folder: &Path, flags: &str) -> Result<StandaloneNode, Failure> {
+        StandaloneNode::start_within(START_DEADLINE, program, folder, flags).await
+    }
+
+    /// The same with another deadline.
+    pub async fn start_within(deadline: Duration, program: &Path, folder: &Path, flags: &str) -> Result<StandaloneNode, Failure> {
         let mut ports = Ports::reserve(u64::from(std::process::id()))?;
         let (port, cluster_port) = (ports.take(), ports.take());
         let (data, log) = (folder.join("data"), folder.join("node.log"));
@@ -35,13 +40,18 @@ impl StandaloneNode {
         let environment = keys.map(|(name, value)| (name, OsString::from(value)));
         let mut ward = Ward::start_in_group(program, line.split_whitespace(), &log, None, environment)?;
         let said = || std::fs::read_to_string(&log).unwrap_or_default();
-        let ended = wait::until(START_DEADLINE, "the standalone node serves", async || match ward.ended() {
+        let ended = wait::until(deadline, "the standalone node serves", async || match ward.ended() {
             None if !said().contains("ready to accept connections") => Err(said()),
             ended => Ok(ended),
         })
         .await?;
         Failure::unless(ended.is_none(), || format!("the standalone node ended with {ended:?}: {}", said()))?;
         Ok(StandaloneNode { port, ward, _ports: ports })
+    }
+
+    /// Fails if the process has ended.
+    pub fn check_alive(&mut self) -> Result<(), Failure> {
+        self.ward.ended().map_or(Ok(()), |status| Err(Failure::broken(format!("the standalone node ended with {status}"))))
     }
 
     /// Its process.

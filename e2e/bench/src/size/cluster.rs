@@ -3,7 +3,6 @@
 use super::{
     Arguments, disk,
     figures::{self, Figures},
-    memory_group::{MemoryGroup, MemoryUse},
     summary,
 };
 use crate::{
@@ -11,35 +10,20 @@ use crate::{
     servers::product_settings,
     tell,
 };
-use std::{collections::BTreeMap, time::Duration};
-use strata_base::ShardId;
 use strata_crds::KVCluster;
 use strata_e2e::{
     failure::Failure,
     harness::{
+        limited_nodes::use_defaults,
+        memory_group::{MemoryGroup, MemoryUse},
         node_process::{ArchiveSettings, Settings, node_binary},
         object_store::ObjectStore,
         ports::Ports,
         process::{Options, ProcessCluster, test_folder},
-        wait,
     },
 };
 
 const EXAMPLE: &str = include_str!("../../../../crds/examples/cluster.yaml");
-
-/// Keys that the harness sets in a node's configuration. They are removed, so that the node uses its defaults.
-const DEFAULT_KEYS: [&str; 7] = [
-    "block_cache_bytes",
-    "write_buffer_bytes",
-    "log_bytes",
-    "disk_reserve_bytes",
-    "flush_interval_millis",
-    "local_log_bound_bytes",
-    "interval_seconds",
-];
-
-/// Maximum time until all nodes have reported their terms.
-const REPORT_DEADLINE: Duration = Duration::from_secs(120);
 
 /// A cluster whose nodes have their default settings, and each a memory limit.
 pub struct LimitedCluster {
@@ -58,9 +42,8 @@ impl LimitedCluster {
         let LimitedCluster { cluster, groups } = &mut limited;
         for (node, group) in groups.iter().enumerate() {
             cluster.kill(node);
-            let (config, launcher) = (cluster.config(node), cluster.config(node).with_file_name("launcher"));
-            let edited = std::fs::read_to_string(&config).and_then(|text| std::fs::write(&config, with_defaults(&text)));
-            edited.map_err(Failure::of(format!("edit {}", config.display())))?;
+            use_defaults(&cluster.config(node))?;
+            let launcher = cluster.config(node).with_file_name("launcher");
             group.write_launcher(&node_binary()?, &launcher)?;
             cluster.set_binary(node, &launcher);
         }
@@ -91,11 +74,6 @@ impl LimitedCluster {
     }
 }
 
-fn with_defaults(config: &str) -> String {
-    let is_kept = |line: &&str| line.split_once(" = ").is_none_or(|(key, _)| !DEFAULT_KEYS.contains(&key));
-    config.split_inclusive('\n').filter(is_kept).collect()
-}
-
 /// The example's nodes and shards, and the memory of a node in MiB: its limit, or else its request.
 fn example() -> (Options, u64) {
     let spec = serde_yaml_ng::from_str::<KVCluster>(EXAMPLE).expect("the example is a KVCluster").spec;
@@ -121,12 +99,12 @@ pub async fn measure(arguments: &Arguments) -> Result<(), Failure> {
         ..ArchiveSettings::below("bench/size")
     });
     let mut limited = LimitedCluster::start(options, memory_mib, archive).await?;
-    let before = terms(&limited.cluster).await?;
+    let before = limited.cluster.elections().await?;
     let mut figures = limited.load(arguments, "cluster", Access::Insert { rows: 0..rows, expiry: None }).await;
     if let Err(failure) = limited.cluster.check_alive() {
         return Err(failure.and(&limited.cluster.autopsy()));
     }
-    let elections = elections(&before, &terms(&limited.cluster).await?);
+    let elections = limited.cluster.elections().await? - before;
     if figures.inserted_below > 0 {
         figures.errors.append(figures::check_rows(limited.cluster.ports(0).plain, figures.inserted_below).await);
     }
@@ -140,26 +118,6 @@ pub async fn measure(arguments: &Arguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The highest term of each shard.
-async fn terms(cluster: &ProcessCluster) -> Result<BTreeMap<ShardId, u64>, Failure> {
-    wait::until(REPORT_DEADLINE, "all nodes report their terms", async || {
-        let mut terms = BTreeMap::new();
-        for node in cluster.indexes() {
-            for replica in cluster.report(node).await?.shards {
-                let term = terms.entry(replica.shard).or_insert(0);
-                *term = replica.term.max(*term);
-            }
-        }
-        Ok(terms)
-    })
-    .await
-}
-
-/// Every election raises a term, whether or not a leader comes of it.
-fn elections(before: &BTreeMap<ShardId, u64>, after: &BTreeMap<ShardId, u64>) -> u64 {
-    after.values().sum::<u64>() - before.values().sum::<u64>()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -169,13 +127,5 @@ mod tests {
         let (options, memory_mib) = example();
         assert_eq!((options.nodes, options.replication_factor), (3, 3));
         assert!(memory_mib >= 64, "{memory_mib} MiB");
-    }
-
-    #[test]
-    fn only_the_listed_keys_are_removed() {
-        assert_eq!(
-            with_defaults("[limits]\nconnections = 5\nlog_bytes = 7\nother_log_bytes = 8\n"),
-            "[limits]\nconnections = 5\nother_log_bytes = 8\n"
-        );
     }
 }

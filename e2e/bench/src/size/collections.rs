@@ -2,7 +2,6 @@
 
 use super::{
     Arguments, disk,
-    memory_group::MemoryUse,
     server::{Kind, Program, Server},
     summary,
 };
@@ -11,7 +10,10 @@ use crate::{
     tell,
 };
 use std::time::{Duration, Instant};
-use strata_e2e::{failure::Failure, harness::resp::Connection};
+use strata_e2e::{
+    failure::Failure,
+    harness::{memory_group::MemoryUse, resp::Connection},
+};
 
 /// Elements that one command adds.
 const BATCH: u64 = 1_000;

@@ -6,7 +6,6 @@ use super::{
     Arguments,
     cluster::LimitedCluster,
     disk::{self, DiskUse},
-    memory_group::field,
     summary,
 };
 use crate::{
@@ -22,6 +21,7 @@ use std::{
 use strata_e2e::{
     failure::Failure,
     harness::{
+        memory_group::field,
         process::{Options, ProcessCluster, test_folder},
         socket, wait,
     },

@@ -1,6 +1,5 @@
 //! Runs traffic with progress lines, and collects its figures.
 
-use super::memory_group::MemoryUse;
 use crate::{
     generator::{
         Errors, Tally,
@@ -17,7 +16,7 @@ use std::{
     pin::pin,
     time::{Duration, Instant},
 };
-use strata_e2e::harness::wait;
+use strata_e2e::harness::{memory_group::MemoryUse, wait};
 
 /// Pause between two SETs of the second client.
 const SECOND_CLIENT_PAUSE: Duration = Duration::from_millis(50);

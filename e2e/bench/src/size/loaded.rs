@@ -4,7 +4,6 @@ use super::{
     Arguments, Row,
     disk::{self, DiskUse},
     figures::{self, Figures},
-    memory_group::MemoryUse,
     server::{Kind, Program, Server},
     summary,
 };
@@ -20,7 +19,10 @@ use std::{
     path::PathBuf,
     time::Duration,
 };
-use strata_e2e::{failure::Failure, harness::wait};
+use strata_e2e::{
+    failure::Failure,
+    harness::{memory_group::MemoryUse, wait},
+};
 
 /// The file beside a server's data. It exists once a load has ended.
 const RESULTS: &str = "results.json";

@@ -1,9 +1,6 @@
 //! A standalone Strata or a Kvrocks, as a process under a memory limit.
 
-use super::{
-    disk, kvrocks,
-    memory_group::{MemoryGroup, MemoryUse},
-};
+use super::{disk, kvrocks};
 use crate::{generator::sliding::connect_patiently, tell};
 use clap::ValueEnum;
 use rustix::process::Signal;
@@ -15,7 +12,13 @@ use std::{
 };
 use strata_e2e::{
     failure::Failure,
-    harness::{child::Ward, node_process::node_binary, ports::Ports, wait},
+    harness::{
+        child::Ward,
+        memory_group::{MemoryGroup, MemoryUse},
+        node_process::node_binary,
+        ports::Ports,
+        wait,
+    },
 };
 
 /// Maximum time from a start until the server serves, and from SIGTERM until it has ended.

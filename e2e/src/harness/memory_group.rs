@@ -1,5 +1,6 @@
 //! A memory limit that includes the page cache, by a control group of version 1 or 2.
 
+use crate::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::{
     fmt, fs, io,
@@ -7,7 +8,6 @@ use std::{
     path::{Path, PathBuf},
     sync::atomic::{AtomicU32, Ordering::Relaxed},
 };
-use strata_e2e::failure::Failure;
 
 /// Where control groups are mounted.
 const GROUPS: &str = "/sys/fs/cgroup";
@@ -60,7 +60,7 @@ impl MemoryGroup {
             };
             let parent = own.ancestors().find(|group| passes_memory_on(group));
             let parent = parent.ok_or_else(|| io::Error::other("no group passes the memory controller on"))?;
-            let folder = parent.join(format!("strata-bench-{}-{}", std::process::id(), CREATED.fetch_add(1, Relaxed)));
+            let folder = parent.join(format!("strata-memory-{}-{}", std::process::id(), CREATED.fetch_add(1, Relaxed)));
             fs::create_dir(&folder)?;
             let group = MemoryGroup { folder, is_version_2 };
             group.limit(limit_mib << 20)?;
@@ -87,6 +87,17 @@ impl MemoryGroup {
         let text = format!("#!/bin/sh\necho $$ > {} && exec {} \"$@\"\n", quoted(&self.folder.join("cgroup.procs")), quoted(program));
         let written = fs::write(script, text).and_then(|()| fs::set_permissions(script, fs::Permissions::from_mode(0o755)));
         written.map_err(Failure::of(format!("write {}", script.display())))
+    }
+
+    /// The memory of sockets and other kernel objects that counts against the limit now, in bytes. Version 1 does not count the buffers of
+    /// sockets, and does not tell which objects are reclaimable.
+    pub fn kernel_bytes(&self) -> u64 {
+        let read = |file: &str| fs::read_to_string(self.folder.join(file)).unwrap_or_default();
+        if !self.is_version_2 {
+            return read("memory.kmem.usage_in_bytes").trim().parse().unwrap_or(0);
+        }
+        let stat = read("memory.stat");
+        ["sock", "kernel_stack", "pagetables", "slab_unreclaimable"].iter().filter_map(|name| field(&stat, name)).sum()
     }
 
     /// The memory used so far by the group and by its process.
@@ -128,7 +139,8 @@ pub fn field(text: &str, name: &str) -> Option<u64> {
     })
 }
 
-fn quoted(path: &Path) -> String {
+/// A path as one word of the shell.
+pub(super) fn quoted(path: &Path) -> String {
     format!("'{}'", path.display().to_string().replace('\'', r"'\''"))
 }
 
