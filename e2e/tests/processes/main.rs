@@ -30,6 +30,7 @@ mod listeners;
 mod load;
 mod locks;
 mod lost_stores;
+mod memory;
 mod mirror;
 mod payloads;
 mod quarantine;
