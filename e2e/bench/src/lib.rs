@@ -9,7 +9,7 @@
 //! | folder | rows |
 //! | --- | --- |
 //! | `rows/commands` | GET, SET and the other command families; scans, large collections, wear |
-//! | `rows/node` | shard loops, the write path, disk reads, blob files, tracing |
+//! | `rows/node` | shard loops, the write path, disk reads, blob files, tracing, memory under a crowd of clients |
 //! | `rows/replication` | follower reads, leader and snapshot transfers, splits, the change stream |
 //! | `rows/archive` | restores, bulk loads, cold values |
 //! | `rows/lab` | those that need Kubernetes |
@@ -45,7 +45,7 @@ pub mod size;
 pub use rows::{
     commands::{rivals::RivalsSettings, wear::WearSettings},
     lab::measure as measure_on_lab,
-    node::cold::read_tablets,
+    node::{cold::read_tablets, crowd::CrowdSettings},
     run,
     targets::help,
 };
@@ -103,6 +103,8 @@ pub struct Wish {
     pub wear: WearSettings,
     /// The servers and loads of the rows beside Kvrocks and Valkey.
     pub rivals: RivalsSettings,
+    /// The nodes and clients of the row `crowd`.
+    pub crowd: CrowdSettings,
     /// etcd's program.
     pub etcd: Option<PathBuf>,
 }

@@ -2,7 +2,7 @@
 
 use clap::{Parser, Subcommand};
 use std::{path::PathBuf, time::Duration};
-use strata_bench::{RivalsSettings, WearSettings, Wish, help, measure_on_lab, parse_seconds, read_tablets, run, size};
+use strata_bench::{CrowdSettings, RivalsSettings, WearSettings, Wish, help, measure_on_lab, parse_seconds, read_tablets, run, size};
 use strata_e2e::{failure::Failure, harness::kubernetes::lab::Lab, say::say};
 
 /// What we cost beside etcd and redis-server: ratios, measured in turn in one run on one disk.
@@ -84,6 +84,8 @@ struct Arguments {
     wear: WearSettings,
     #[command(flatten)]
     rivals: RivalsSettings,
+    #[command(flatten)]
+    crowd: CrowdSettings,
     /// Within the network of this lab, where this program starts itself.
     #[arg(long, hide = true)]
     lab: Option<String>,
@@ -129,6 +131,7 @@ impl Arguments {
             log_objects: self.log_objects,
             wear: self.wear.clone(),
             rivals: self.rivals.clone(),
+            crowd: self.crowd.clone(),
             etcd: self.etcd.clone(),
         }
     }

@@ -10,7 +10,7 @@ pub mod targets;
 use crate::{Ground, Wish, measure::sample, servers::found_product};
 use archive::{attach, load, load_growth, restore, tiering};
 use commands::{collections, families, keyrange, queue, rivals, strings, walks, wear};
-use node::{blobs, cold, loops, scrub, slowest_turn, traces, write_path};
+use node::{blobs, cold, crowd, loops, scrub, slowest_turn, traces, write_path};
 use replication::{changes, moves, outrun, replicas, splits};
 use strata_e2e::{
     failure::Failure,
@@ -86,6 +86,9 @@ pub async fn run(wish: Wish) -> Result<(), Failure> {
     tiering::rows(&mut ground).await?;
     write_path::rows(&ground).await?;
     changes::rows(&ground).await?;
+    if wish.names(crowd::NAME) {
+        crowd::rows(&wish.crowd).await?;
+    }
     of_large_shards(&ground).await?;
     of_disks_and_buckets(&mut ground).await?;
     Ok(())

@@ -2,6 +2,7 @@
 
 pub mod blobs;
 pub mod cold;
+pub mod crowd;
 pub mod loops;
 pub mod scrub;
 pub mod slowest_turn;

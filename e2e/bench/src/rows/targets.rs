@@ -4,7 +4,7 @@ use super::{
     archive::tiering,
     commands::{collections, families, keyrange, queue, rivals, wear},
     lab::{self, many_clusters, old_archive, plain_port, scale_out},
-    node::{scrub, traces, write_path},
+    node::{crowd, scrub, traces, write_path},
     replication::{changes, outrun, splits},
 };
 
@@ -29,6 +29,13 @@ pub(super) const ROWS: &[(&str, &[&str])] = &[
     ),
     ("loop_quorum_reads", &[]),
     ("slowest_turn", &["at most 20 ms"]),
+    (
+        crowd::NAME,
+        &[
+            "no kill, no election, no wrong reply, a peak under 90% of the memory limit",
+            "p99 of small GETs under 100 ms, the account within 20% of the allocator's figure",
+        ],
+    ),
     (families::NAME, &["at least 0.5x redis-server's commands per CPU second"]),
     (
         rivals::NAME,
@@ -92,7 +99,7 @@ pub fn help() -> String {
     format!(
         "Rows and their targets:\n{rows}\n\
          These run on the lab for up to an hour: {on_lab}.\n\
-         They and `rivals*` run only where they are named. The rows of `size` print their targets.\n\n\
+         They, `crowd` and `rivals*` run only where they are named. The rows of `size` print their targets.\n\n\
          Targets that `cargo test --workspace --test` measures:\n{tests}"
     )
 }
