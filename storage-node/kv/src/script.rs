@@ -25,6 +25,7 @@ use crate::{
 };
 use bytes::Bytes;
 use calls::Calls;
+use shortage::Admission;
 use std::sync::Arc;
 use strata_lua::{Ended, Entry, Script};
 
@@ -35,6 +36,7 @@ mod library_cache;
 pub mod payload;
 mod remembered;
 pub(crate) mod running;
+mod shortage;
 mod time;
 mod values;
 
@@ -43,6 +45,7 @@ pub use library::{Library, LibraryFunction};
 pub use library_cache::{CachedLibrary, Checked, FIND_LIBRARY, LibraryCache, LibraryCheck};
 pub use remembered::{RecentScripts, Scripts};
 pub use running::RunningScript;
+pub use shortage::Shortage;
 pub use strata_lua::{CpuClock, STACK_BYTES, sha1_hex};
 pub(crate) use time::ScriptTime;
 
@@ -53,6 +56,8 @@ struct Header {
     is_there: bool,
     /// Whether it promises not to write.
     only_reads: bool,
+    /// Whether it may run, and add data, on a full disk.
+    allows_oom: bool,
 }
 
 /// The flags that a script or a function may have.
@@ -71,7 +76,7 @@ fn split_header(script: &[u8]) -> Result<(Header, &[u8]), ErrorReply> {
     if engine != "#!lua" {
         return Err(ErrorReply::new(format!("ERR Unexpected engine in script shebang: {engine}")));
     }
-    let mut header = Header { is_there: true, only_reads: false };
+    let mut header = Header { is_there: true, ..Header::default() };
     for word in words {
         let flags = word.strip_prefix("flags=").ok_or_else(|| ErrorReply::new(format!("ERR Unknown lua shebang option: {word}")))?;
         for flag in flags.split(',').filter(|flag| !flag.is_empty()) {
@@ -79,6 +84,7 @@ fn split_header(script: &[u8]) -> Result<(Header, &[u8]), ErrorReply> {
                 return Err(ErrorReply::new(format!("ERR Unexpected flag in script shebang: {flag}")));
             }
             header.only_reads |= flag == "no-writes";
+            header.allows_oom |= flag == "allow-oom";
         }
     }
     Ok((header, &script[end..]))
@@ -139,7 +145,9 @@ pub(crate) fn evaluate(arguments: &[Bytes], view: &mut View<'_>, only_reads: boo
         return Err(MAY_WRITE.into());
     }
     let run = Run { code, entry: Entry::Script, keys, arguments: others, only_reads: only_reads || header.only_reads };
-    run.evaluate(view, || sha1_hex(&arguments[1]))
+    let is_exempt = header.only_reads || header.allows_oom;
+    let admission = if header.is_there { Admission::with_flags(view, is_exempt)? } else { Admission::without_flags(view) };
+    run.evaluate(view, admission, || sha1_hex(&arguments[1]))
 }
 
 /// A command that only reads calls something that did not promise so.
@@ -163,7 +171,7 @@ impl Run<'_> {
     }
 
     /// Runs it; `name` is what errors call it.
-    fn evaluate(&self, view: &mut View<'_>, name: impl FnOnce() -> String) -> Result<Reply, Failure> {
+    fn evaluate(&self, view: &mut View<'_>, admission: Admission, name: impl FnOnce() -> String) -> Result<Reply, Failure> {
         let budget = view.script_budget();
         if budget.is_brief && budget.clock.is_some_and(|clock| !view.script_time.may_begin(clock)) {
             return Err(ReadError::Long.into());
@@ -171,7 +179,7 @@ impl Run<'_> {
         let is_killed = view.node().filter(|_| !budget.is_brief).map(|(node, table)| node.begin_script(table, self.fcall()));
         let Run { code, entry, keys, arguments, .. } = *self;
         let script = Script { code, entry, keys, arguments, budget, seed: view.random() as u32, kill_switch: is_killed.as_ref() };
-        let mut calls = Calls::new(view, self.keys.first().map(|key| slot::slot_of(key)), self.only_reads);
+        let mut calls = Calls::new(view, self.keys.first().map(|key| slot::slot_of(key)), self.only_reads, admission);
         let run = strata_lua::run(&script, &mut |arguments, asked| calls.ask(arguments, asked));
         let failure = calls.finish();
         view.count_script_steps(run.steps);

@@ -250,6 +250,11 @@ impl<'a> View<'a> {
         self.waits = false;
     }
 
+    /// The number of effects that the command has so far.
+    pub(crate) fn effect_count(&self) -> usize {
+        self.effects.len()
+    }
+
     /// This moment of the command, for [`View::restore`].
     pub(crate) fn savepoint(&self) -> Savepoint {
         let Self { keyspace, effect_bytes, staged_bytes, keys, expires, .. } = *self;
@@ -300,6 +305,11 @@ impl<'a> View<'a> {
     /// The node that evaluates the command, and the shard's table; none where there is only a shard.
     pub(crate) fn node(&self) -> Option<(&'static dyn LocalNode, TableId)> {
         self.facts.node
+    }
+
+    /// Set while the node refuses commands that may add data.
+    pub(crate) fn shortage(&self) -> Option<&'static crate::script::Shortage> {
+        self.facts.shortage
     }
 
     /// The feature level in effect.

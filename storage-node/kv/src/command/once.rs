@@ -48,7 +48,7 @@ pub(crate) fn evaluate(call: &Call, client: &[u8], sequence: &[u8], view: &mut V
     if view.role()? == Role::Standby {
         return withlock::evaluate(call, view);
     }
-    let before = view.savepoint();
+    let (before, effects) = (view.savepoint(), view.effect_count());
     let reply = match withlock::evaluate(call, view) {
         // An error is kept too, or a delayed attempt could succeed after it. These two are not final: the client sends its script, and the
         // leader tries to stage the write.
@@ -58,6 +58,13 @@ pub(crate) fn evaluate(call: &Call, client: &[u8], sequence: &[u8], view: &mut V
         }
         result => result?,
     };
+    // A script that was refused for lack of space, and has written nothing, may be sent again.
+    if let (Some(shortage), Reply::Error(error)) = (view.shortage(), &reply)
+        && error.text().starts_with(shortage.error.text())
+        && view.effect_count() == effects
+    {
+        return Ok(reply);
+    }
     let expire_ms = (view.now_ms() + limits::ONCE_MILLIS).next_multiple_of(EXPIRY_STEP_MILLIS);
     view.put_side(SideKind::Once, key, &SideRecord { expire_ms, number, bytes: reply_codec::keep(&reply) })?;
     Ok(reply)

@@ -1,6 +1,6 @@
 //! What a script asks by `redis.call`: each call is evaluated as a part of a transaction is.
 
-use super::values;
+use super::{Admission, values};
 use crate::{
     ErrorReply, Failure, Reply, View,
     command::{self, Call, Run, Spec, select, time},
@@ -20,6 +20,7 @@ pub(super) struct Calls<'a, 'view> {
     /// The slot of the script's keys.
     slot: Option<u16>,
     only_reads: bool,
+    admission: Admission,
     /// Why the script cannot go on, where it is not its own mistake.
     failure: Option<Failure>,
 }
@@ -27,8 +28,8 @@ pub(super) struct Calls<'a, 'view> {
 const NOT_ALLOWED: ErrorReply = ErrorReply::fixed("ERR This Redis command is not allowed from script");
 
 impl<'a, 'view> Calls<'a, 'view> {
-    pub fn new(view: &'a mut View<'view>, slot: Option<u16>, only_reads: bool) -> Calls<'a, 'view> {
-        Calls { keyspace: view.keyspace(), view, slot, only_reads, failure: None }
+    pub fn new(view: &'a mut View<'view>, slot: Option<u16>, only_reads: bool, admission: Admission) -> Calls<'a, 'view> {
+        Calls { keyspace: view.keyspace(), view, slot, only_reads, admission, failure: None }
     }
 
     /// Ends the script, and says why it could not go on.
@@ -66,6 +67,7 @@ impl<'a, 'view> Calls<'a, 'view> {
         }
         let call = Call { keyspace: self.keyspace, ..Call::new(spec, arguments) };
         self.check_rights(&call)?;
+        self.admission.admit(spec)?;
         // As in a transaction, a blocking command answers at once. Redis 7.2 makes an exception of the option BLOCK, and refuses it.
         if matches!(spec.name, "xread" | "xreadgroup") && call.patience().is_some() {
             let name = String::from_utf8_lossy(&call.arguments[0]);

@@ -8,7 +8,7 @@
 //!
 //! Each call of a function with upvalues runs the library anew. So what its functions share outlives no call, other than in Redis, where it stays until the server restarts.
 
-use super::{Entry, Library, MAY_WRITE, Run};
+use super::{Admission, Entry, Library, MAY_WRITE, Run};
 use crate::{
     ErrorReply, Failure, Reply, View,
     command::{self, Call, Further, Keys, Spec, Split},
@@ -102,7 +102,15 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
     let begin = code.iter().position(|byte| *byte == b'\n').unwrap_or_default();
     let only_reads = arguments[0] == CALL_TO_READ.name;
     let run = Run { code: &code[begin..], entry: Entry::Function(name), keys, arguments: others, only_reads };
-    run.evaluate(view, || String::from_utf8_lossy(name).into_owned())
+    let is_exempt = only_reads || (view.shortage().is_some() && allows_oom(code, name, view)?);
+    let admission = Admission::with_flags(view, is_exempt)?;
+    run.evaluate(view, admission, || String::from_utf8_lossy(name).into_owned())
+}
+
+/// Whether a function has the flag `allow-oom`. A call carries no flags, so this runs the library's code.
+fn allows_oom(code: &Bytes, name: &[u8], view: &View<'_>) -> Result<bool, Failure> {
+    let library = Library::of_dumped_code(code, view.script_budget())?;
+    Ok(library.function(name).is_some_and(|function| function.flags.iter().any(|flag| flag == "allow-oom")))
 }
 
 /// What stays of FCALL where no library has the function.

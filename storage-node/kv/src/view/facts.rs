@@ -6,7 +6,7 @@ use crate::{
     limits,
     notifications::Notifications,
     pubsub::Publication,
-    script::RunningScript,
+    script::{RunningScript, Shortage},
     staging::Staging,
 };
 use bytes::Bytes;
@@ -41,6 +41,8 @@ pub struct Facts {
     pub layout: Layout,
     /// How far the shard's log is archived; none where the cluster has no archive.
     pub log_archived: Option<LogArchived>,
+    /// Set while the node refuses commands that may add data.
+    pub shortage: Option<&'static Shortage>,
     /// What clients want to hear of changes to keys.
     pub notifications: Notifications,
     /// How many instructions the scripts of the command may take here. Beyond that the command fails by [`ReadError::Long`], and is evaluated again where it may take longer:
@@ -88,6 +90,7 @@ impl Default for Facts {
             may_stream: false,
             layout: Layout::default(),
             log_archived: None,
+            shortage: None,
             notifications: Notifications::NONE,
             script_steps_max: u64::MAX,
             script_clock: None,

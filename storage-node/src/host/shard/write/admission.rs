@@ -3,7 +3,7 @@
 use crate::host::shard::context::LoopContext;
 use strata_base::planted::{Mistake, planted};
 use strata_engine::tier::archive::Fence;
-use strata_kv::{ErrorReply, command::Spec};
+use strata_kv::{ErrorReply, command::Spec, script::Shortage};
 
 impl<T> LoopContext<'_, T> {
     /// Whether this node may propose anything of its own accord: keys that expire, documents to agree on.
@@ -12,17 +12,22 @@ impl<T> LoopContext<'_, T> {
     }
 
     pub(super) fn refusals(&self) -> Refusals {
-        let full = self.node.is_disk_full().then_some(DISK_FULL);
         let of_writes = match self.archive.memory.fence {
             Some(Fence::TakenOver) if planted(Mistake::TakeoverIgnored) => None,
             Some(Fence::TakenOver) => Some(TAKEN_OVER),
             Some(Fence::Superseded) => Some(SUPERSEDED),
             None => self.node.is_reserve_spent().then_some(RESERVE_SPENT),
         };
-        Refusals {
-            of_writes,
-            of_growth: full.or_else(|| self.shared.is_archive_full(&self.env.settings, self.archive).then_some(ARCHIVE_FULL)),
-        }
+        let is_archive_full = self.shared.is_archive_full(&self.env.settings, self.archive);
+        let shortage = if !self.node.is_disk_full() {
+            is_archive_full.then_some(&ARCHIVE_AT_BOUND)
+        } else if is_archive_full || self.node.has_less_than(self.node.disk.reserve_bytes / 8 * 5) {
+            // Scripts must leave room for deletes, which end at half of the reserve.
+            Some(&FAR_BELOW_RESERVE)
+        } else {
+            Some(&BELOW_RESERVE)
+        };
+        Refusals { of_writes, shortage }
     }
 }
 
@@ -31,15 +36,21 @@ pub(crate) struct Refusals {
     /// All that write.
     of_writes: Option<ErrorReply>,
     /// Those that may grow the data.
-    of_growth: Option<ErrorReply>,
+    pub(super) shortage: Option<&'static Shortage>,
 }
 
 impl Refusals {
     pub(crate) fn of(&self, command: &Spec) -> Option<ErrorReply> {
         let of_writes = self.of_writes.clone().filter(|_| command.is_write());
-        of_writes.or_else(|| self.of_growth.clone().filter(|_| command.denies_oom()))
+        // A script is judged while it runs, by its flags and its calls.
+        let is_script = || matches!(command.name, "eval" | "evalsha" | "fcall" | "fcall|write");
+        of_writes.or_else(|| self.shortage.filter(|_| command.denies_oom() && !is_script()).map(|shortage| shortage.error.clone()))
     }
 }
+
+static BELOW_RESERVE: Shortage = Shortage { error: DISK_FULL, has_room_for_scripts: true };
+static FAR_BELOW_RESERVE: Shortage = Shortage { error: DISK_FULL, has_room_for_scripts: false };
+static ARCHIVE_AT_BOUND: Shortage = Shortage { error: ARCHIVE_FULL, has_room_for_scripts: false };
 
 const TAKEN_OVER: ErrorReply = ErrorReply::fixed(
     "MISCONF writes are disabled: another node or cluster has taken the archive's path over; use that one, or restore from the archive",
