@@ -110,7 +110,7 @@ pub const ROTATION_TICKS: u64 = 100;
 pub const ROTATION_TICKS_MAX: u64 = 1_200;
 
 /// How often a node whose tablet ran out of space checks whether a restart would help, in ticks.
-pub const REOPEN_TICKS: u64 = 600;
+pub const REOPEN_TICKS: u64 = 200;
 
 /// Maximum number of ticks for which commands are held after a finding, so that their error can name the damaged file.
 pub const DAMAGE_SEARCH_TICKS: u64 = 20;

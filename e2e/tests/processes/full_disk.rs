@@ -1,5 +1,7 @@
 //! A disk that clients fill: what grows data is refused by name, everything else goes on, and nothing is lost.
 
+mod way_out;
+
 use fastrand::Rng;
 use redis::Value;
 use std::{collections::BTreeSet, time::Duration};

@@ -31,7 +31,7 @@ pub(super) const SOURCE_STORE: &str = "/etc/strata/source-store";
 
 /// The file, with the cluster's UUID in front once that is known. The UUID is no part of what pods are restarted for: those that run were told
 /// by an order, and whoever starts later refuses a disk of another cluster at once. Nor are the bounds of the log that follow from the size of the
-/// volumes: they grow while nodes run, which keep the lower bounds until they start again.
+/// volumes: running nodes reread the bound of the unarchived log, and keep their log budget until they start again.
 pub(super) fn config_map(cluster: &KVCluster, stores: Stores<'_>) -> ConfigMap {
     let metadata = metadata(cluster, Names::of(cluster).configuration(&configuration(cluster, stores)));
     let known = cluster.status.as_ref().and_then(|status| status.cluster_id.as_ref());

@@ -32,7 +32,7 @@ pub use manifest::FileChecksums;
 pub use memory::{MemoryTablet, MemoryTabletStore};
 pub use read_set::{ReadSet, Recorder};
 #[cfg(feature = "disk")]
-pub use rocks::{LiveFile, LiveTablet, ReadFile, RocksSettings, RocksTabletStore, SortedWriter, TabletRemains};
+pub use rocks::{DiskSpace, LiveFile, LiveTablet, ReadFile, RocksSettings, RocksTabletStore, SortedWriter, TabletRemains};
 
 /// Whether a file of a tablet stays as it was written, for as long as it is there, and its name is not used again: a table file or a blob file. The others are
 /// short, and rewritten whenever the tablet opens.

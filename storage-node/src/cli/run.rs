@@ -62,6 +62,8 @@ use tokio::{
     task::JoinSet,
 };
 
+mod log_bound;
+
 /// Why a node could not start, or had to stop.
 pub type Failure = Box<dyn Error + Send + Sync>;
 
@@ -130,6 +132,7 @@ impl Listeners {
 
 async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
     let certificates = Arc::new(Certificates::load(config.tls.clone())?);
+    let log_bound = log_bound::LogBound::of(&config, config_file);
     let sizes = choose_sizes(&config)?;
     // If the port is taken, the disk may be, too, and that is the better message.
     let early = listen_on(config.listen.status).ok();
@@ -161,6 +164,9 @@ async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
         look_regularly(move || certificates.reload()).await;
         Ok(())
     });
+    if let Some(log_bound) = log_bound {
+        node.tasks.spawn(log_bound.follow(node.host.clone()).map(Ok));
+    }
 
     node.serve_clients(&config, listeners.plain, listeners.cluster, config_file)?;
     node.until_stopped().await
@@ -194,7 +200,7 @@ impl Node {
         // Before the log is opened, which needs some free space.
         clear_transfers(&config.data_dir, clock);
         let (stores, disk) = disk.open(&sizes)?;
-        crate::shell::runtime::compactor::start(&disk.tablets, config.data_dir.clone(), clock)?;
+        crate::shell::runtime::compactor::start(&disk.tablets, config.data_dir.clone(), config.limits.disk_reserve_bytes, clock)?;
         let (clients, local) = (Arc::new(Clients::new(peers.clone())), Local::leaked());
         let (host, fatal) = start_host(config, &sizes, (stores, is_scratch, clock), (&peers, &clients, local), disk.tablets.clone())?;
         peers.set_host(host.clone());
@@ -294,7 +300,7 @@ impl Node {
         tokio::select! {
             biased;
             () = signalled() => tracing::warn!("second shutdown signal received, exiting at once"),
-            failure = &mut failure => return Err(failure),
+            failure = &mut failure => return Err(format!("during the shutdown: {failure}").into()),
             () = leaver.leave() => disk.close().await,
         }
         Ok(())

@@ -11,11 +11,12 @@ mod arguments;
 mod damage;
 mod director;
 mod folder;
+mod reopen;
 
 pub use arguments::Arguments;
 
 use super::run::{self, Failure, Node};
-use crate::{config::Config, limits};
+use crate::{config::Config, limits, shell::integrity::restart::REOPEN};
 use director::Director;
 use folder::Opened;
 use std::{io, net::SocketAddr, path::Path};
@@ -86,7 +87,13 @@ async fn serve(arguments: &Arguments, config: Config) -> Result<(), Failure> {
         );
     }
     tracing::info!(data = %config.data_dir.display(), redis = %plain_at, redis_cluster = %cluster_at, "ready to accept connections");
-    node.until_stopped().await
+    match node.until_stopped().await {
+        Err(failure) if failure.to_string() == REOPEN => {
+            tracing::warn!("restarting to write to the tablets again, now that the disk has room");
+            Err(format!("{failure}, and it cannot restart itself: {}", reopen::restart(&config.data_dir)).into())
+        }
+        outcome => outcome,
+    }
 }
 
 /// Returns if the archive goes on while a node restores it to take it over. The old node may stop in time for the watch of its heartbeat to pass, and

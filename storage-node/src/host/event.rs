@@ -172,6 +172,11 @@ pub enum Event<T> {
     Banned,
     /// The process ends soon: flush what is in memory only, so that its successor has little to replay.
     FlushTablets,
+    /// The configuration allows more unarchived log than at the start.
+    LogBoundRaised {
+        /// The new bound.
+        bytes: u64,
+    },
     /// The disk's free space was looked at.
     Disk {
         /// The file system's size, in bytes.

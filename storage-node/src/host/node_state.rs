@@ -66,6 +66,8 @@ pub(crate) struct NodeState {
     pub(super) disk: DiskReport,
     /// [`Common::written_bytes`] when the disk was measured.
     pub(super) written_at_look: u64,
+    /// The bound of the unarchived log, if it was raised since the start; otherwise 0.
+    pub(super) raised_log_bound_bytes: u64,
     pub(super) common: Arc<Common>,
 }
 
@@ -116,6 +118,7 @@ impl NodeState {
             copy_bytes_per_second: None,
             disk: DiskReport { reserve_bytes: settings.disk_reserve_bytes, ..DiskReport::default() },
             written_at_look: 0,
+            raised_log_bound_bytes: 0,
             common: Arc::new(Common { record_cache, written_bytes, digests, moments, thawing_bytes }),
         }
     }
@@ -191,7 +194,7 @@ impl NodeState {
 
     /// How much unarchived log this node may keep, in bytes.
     pub(super) fn log_bound(&self, settings: &HostSettings) -> Option<u64> {
-        let declared = settings.archive()?.local_log_bound_bytes;
+        let declared = settings.archive()?.local_log_bound_bytes.max(self.raised_log_bound_bytes);
         let half = if self.disk.total_bytes > 0 { self.disk.total_bytes / 2 } else { u64::MAX };
         Some(declared.min(half))
     }

@@ -84,6 +84,7 @@ impl Placement {
             | Event::Leave
             | Event::Banned
             | Event::Disk { .. }
+            | Event::LogBoundRaised { .. }
             | Event::Purged { .. }
             | Event::LogVerified { .. }
             | Event::Synced { .. } => give(MachineId::Control, event),

@@ -39,6 +39,7 @@ mod first_format;
 mod inspect;
 mod open_tablets;
 mod options;
+mod reclaim;
 mod remains;
 mod scrub;
 mod sorted;
@@ -47,6 +48,7 @@ use damage::Damage;
 use open_tablets::OpenTablets;
 pub use options::RocksSettings;
 use options::{memtable_filter_ratio, open_files_max, options_of, shared_options, size_pools};
+pub use reclaim::DiskSpace;
 pub use remains::TabletRemains;
 pub use scrub::{LiveFile, LiveTablet, ReadFile};
 pub use sorted::SortedWriter;
@@ -284,8 +286,8 @@ struct RocksTablet {
     whole_filter_files: Mutex<Option<Vec<String>>>,
     /// The tombstones in the memtable of each family, when they were last counted.
     memtable_tombstones: Mutex<[u64; TabletFamily::CONTENT.len()]>,
-    /// None while it is not known.
-    collects_blob_garbage: Mutex<Option<bool>>,
+    blob_collection: Mutex<blob_garbage::Collection>,
+    space: reclaim::SpaceState,
     rewrites_deferred: RewritesDeferred,
     damage: Arc<Damage>,
 }
@@ -316,7 +318,8 @@ impl RocksTablet {
             memtable_tombstones: Mutex::default(),
             disowned: Mutex::default(),
             estimate: Mutex::default(),
-            collects_blob_garbage: Mutex::new(Some(false)),
+            blob_collection: Mutex::default(),
+            space: reclaim::SpaceState::new(),
             rewrites_deferred: RewritesDeferred::default(),
             damage: Arc::default(),
         }
@@ -499,6 +502,7 @@ impl Tablet for RocksTablet {
                 // Of a range that ends before it begins RocksDB would make an error, and take no write after it.
                 TabletChange::DeleteRange(family, from, to) if from < to => {
                     batch.delete_range_cf(self.family(*family), from, to);
+                    self.space.count_deleted_range();
                     let mut deleted = self.deleted.lock().unwrap_or_else(PoisonError::into_inner);
                     if deleted.len() < DELETED_RANGES_MAX {
                         // Copies, since these are slices of a whole log entry.
@@ -523,6 +527,7 @@ impl Tablet for RocksTablet {
         let families: Vec<_> = TabletFamily::ALL.iter().map(|family| self.family(*family)).collect();
         let deleted = std::mem::take(&mut *self.deleted.lock().unwrap_or_else(PoisonError::into_inner));
         self.db.flush_cfs_opt(&families, &options).map_err(EngineError::failed("cannot flush a tablet"))?;
+        self.credit_deleted_ranges(&deleted);
         let compact = |(family, from, to)| self.db.suggest_compact_range_cf(self.family(family), Some(from), Some(to));
         // A failed flush costs the tablet. The regular compaction of tombstones tries this again, and reports it.
         let _best_effort = self.switch_blob_garbage_collection();
@@ -582,9 +587,7 @@ impl Tablet for RocksTablet {
     }
 
     fn file_bytes(&self) -> u64 {
-        let of = |family, size: &CStr| self.db.property_int_value_cf(self.family(family), size).ok().flatten().unwrap_or_default();
-        let tables: u64 = TabletFamily::ALL.into_iter().map(|family| of(family, LIVE_SST_FILES_SIZE.as_c_str())).sum();
-        tables + of(TabletFamily::Data, LIVE_BLOB_FILES_SIZE)
+        self.sum_of(LIVE_SST_FILES_SIZE.as_c_str()) + self.number(TabletFamily::Data, LIVE_BLOB_FILES_SIZE)
     }
 }
 

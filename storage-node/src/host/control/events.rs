@@ -45,6 +45,7 @@ impl Control {
                 (disk.total_bytes, disk.free_bytes) = (total_bytes, free_bytes);
                 self.state.written_at_look = self.state.common.written_bytes.load(Ordering::Relaxed);
             }
+            Event::LogBoundRaised { bytes } => self.state.raised_log_bound_bytes = bytes,
             Event::LogVerified { damage, is_overdue } => self.on_log_verified(cx, damage, is_overdue),
             Event::Purged { late, disk_bytes } => {
                 disk.log_bytes = disk_bytes;

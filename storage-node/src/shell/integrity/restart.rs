@@ -13,10 +13,13 @@ const QUARANTINE: &str = "QUARANTINE";
 const DISCARD: &str = "DISCARD";
 const ACCEPT_LOSS: &str = "ACCEPT-LOSS";
 
+/// Why the process ends for [`Restart::Reopen`].
+pub const REOPEN: &str = "the node must be restarted to write to its tablets, now that the disk has room";
+
 /// Leaves the marker, durably. Returns why the process ends.
 pub fn request(data_dir: &Path, restart: &Restart) -> String {
     let (name, content, purpose) = match restart {
-        Restart::Reopen => return "the node must be restarted to write to its tablets, now that the disk has room".to_owned(),
+        Restart::Reopen => return REOPEN.to_owned(),
         Restart::Quarantine(reason) => (QUARANTINE, reason.as_str(), format!("to quarantine the store: {reason}")),
         Restart::Discard => (DISCARD, "", "to discard the quarantined store".to_owned()),
         Restart::AcceptLoss => (ACCEPT_LOSS, "", "to go on with what is left of the quarantined store".to_owned()),

@@ -1,4 +1,4 @@
-//! The thread that starts the compactions which RocksDB would not start by itself: of tombstones, and of files with whole Bloom filters.
+//! The thread that starts the compactions which RocksDB would not start by itself: on a full disk, of tombstones, and of files with whole Bloom filters.
 
 use super::{clock::SystemClock, resources::disk_bytes};
 use crate::limits;
@@ -8,22 +8,51 @@ use std::{
     thread::{Builder, park_timeout},
     time::Duration,
 };
-use strata_engine::tablet::RocksTabletStore;
+use strata_engine::tablet::{DiskSpace, RocksTabletStore};
+
+/// Minimum time between two flushes on a full disk, in milliseconds. Deletions free nothing until they are flushed.
+const FULL_DISK_FLUSH_MILLIS: u64 = 5_000;
 
 /// Starts the thread. It ends when the store is dropped, or with the process: an unfinished compaction leaves the tablet as it was.
-pub fn start(tablets: &Arc<RocksTabletStore>, data_dir: PathBuf, clock: SystemClock) -> std::io::Result<()> {
+pub fn start(tablets: &Arc<RocksTabletStore>, data_dir: PathBuf, reserve_bytes: u64, clock: SystemClock) -> std::io::Result<()> {
     let tablets = Arc::downgrade(tablets);
-    Builder::new().name("compactor".to_owned()).spawn(move || run(&tablets, &data_dir, clock)).map(drop)
+    Builder::new().name("compactor".to_owned()).spawn(move || run(&tablets, &data_dir, reserve_bytes, clock)).map(drop)
 }
 
-fn run(tablets: &Weak<RocksTabletStore>, data_dir: &Path, clock: SystemClock) {
+/// Frees space for about as long as a pause lasts, if the disk is short of it. Returns whether more may be left to free.
+fn reclaim(tablets: &RocksTabletStore, measure: &dyn Fn() -> DiskSpace, clock: SystemClock, flush_due_ms: &mut u64) -> bool {
+    let space = measure();
+    if (space.is_full() && clock.monotonic_ms() >= *flush_due_ms) || tablets.memtables_threaten_reserve(space) {
+        if let Err(error) = tablets.flush_within(measure) {
+            tracing::warn!(%error, "cannot flush on a full disk; grow the volume");
+        }
+        *flush_due_ms = clock.monotonic_ms() + FULL_DISK_FLUSH_MILLIS;
+    }
+    let end_ms = clock.monotonic_ms() + limits::FILE_REWRITE_PAUSE_MILLIS;
+    while clock.monotonic_ms() < end_ms {
+        let outcome = tablets.reclaim(measure).inspect_err(|error| tracing::warn!(%error, "cannot free disk space; grow the volume"));
+        if outcome != Ok(true) {
+            return false;
+        }
+    }
+    true
+}
+
+fn run(tablets: &Weak<RocksTabletStore>, data_dir: &Path, reserve_bytes: u64, clock: SystemClock) {
+    // A disk that cannot be measured counts as empty, as it does for the host.
+    let free_bytes = || disk_bytes(data_dir).filter(|(total, _)| *total > 0).map_or(u64::MAX, |(_, free)| free);
+    let measure = || DiskSpace { free_bytes: free_bytes(), reserve_bytes };
+    let (mut flush_due_ms, mut is_reclaiming) = (0, false);
     let mut tombstones_due_ms = clock.monotonic_ms() + limits::TOMBSTONE_LOOK_MILLIS;
     loop {
-        park_timeout(Duration::from_millis(limits::FILE_REWRITE_PAUSE_MILLIS));
+        if !is_reclaiming {
+            park_timeout(Duration::from_millis(limits::FILE_REWRITE_PAUSE_MILLIS));
+        }
         let Some(tablets) = tablets.upgrade() else { return };
         if let Err(error) = tablets.record_damage() {
             tracing::warn!(%error, "a restart may forget that a tablet is damaged");
         }
+        is_reclaiming = reclaim(&tablets, &measure, clock, &mut flush_due_ms);
         let has_room = disk_bytes(data_dir).is_some_and(|(total, free)| free >= total / 100 * limits::FILE_REWRITE_PERCENT_FREE);
         match if has_room { tablets.rewrite_whole_filter_file() } else { Ok(0) } {
             Ok(0) => {}

@@ -3,7 +3,10 @@
 //! When it is on, every compaction rewrites the values that it meets in the oldest quarter of the files, even if all of them are live. The next
 //! checkpoint then uploads them again. RocksDB counts garbage, and removes files that hold nothing else, whether it is on or not.
 
-use super::{LIVE_BLOB_FILES_SIZE, RocksTablet};
+use super::{
+    LIVE_BLOB_FILES_SIZE, RocksTablet,
+    options::{BLOB_AGE_CUTOFF, BLOB_FORCE_THRESHOLD},
+};
 use crate::{EngineError, tablet::TabletFamily};
 use rocksdb::{BottommostLevelCompaction, CompactOptions};
 use std::{ffi::CStr, sync::PoisonError};
@@ -19,10 +22,29 @@ const BYTES_PER_GARBAGE_BYTE_DEFERRED: u64 = 3;
 /// RocksDB's `BlobGarbageCollectionPolicy::kForce`, for which the crate has no name.
 const FORCED_COLLECTION: i32 = 0;
 
+/// Which blob files compactions empty.
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Mode {
+    #[default]
+    Off,
+    /// The oldest quarter, and RocksDB starts compactions for that.
+    Automatic,
+    /// This share of them, oldest first, and RocksDB starts no compaction for that.
+    Manual(f64),
+    /// RocksDB may take options and still fail, when it cannot write its OPTIONS file.
+    Unknown,
+}
+
+/// The state of a tablet's garbage collection.
+#[derive(Default)]
+pub(super) struct Collection {
+    mode: Mode,
+    manual_cutoff: Option<f64>,
+}
+
 impl RocksTablet {
-    fn has_blob_garbage(&self, bytes_per_garbage_byte: u64) -> bool {
-        let bytes =
-            |property: &CStr| self.db.property_int_value_cf(self.family(TabletFamily::Data), property).ok().flatten().unwrap_or_default();
+    pub(super) fn has_blob_garbage(&self, bytes_per_garbage_byte: u64) -> bool {
+        let bytes = |property: &CStr| self.number(TabletFamily::Data, property);
         bytes(LIVE_BLOB_GARBAGE_SIZE) * bytes_per_garbage_byte > bytes(LIVE_BLOB_FILES_SIZE)
     }
 
@@ -37,18 +59,32 @@ impl RocksTablet {
         }
     }
 
-    pub(super) fn switch_blob_garbage_collection(&self) -> Result<(), EngineError> {
-        let data = self.family(TabletFamily::Data);
+    /// Sets the share of the blob files that compactions empty, while the disk is too short of space to leave that to RocksDB.
+    pub(super) fn set_manual_blob_cutoff(&self, cutoff: Option<f64>) -> Result<(), EngineError> {
+        let before = std::mem::replace(&mut self.blob_collection.lock().unwrap_or_else(PoisonError::into_inner).manual_cutoff, cutoff);
+        if before == cutoff { Ok(()) } else { self.switch_blob_garbage_collection() }
+    }
 
-        let mut is_on = self.collects_blob_garbage.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_deferred = self.rewrites_deferred.has_clones();
-        let is_wanted = self.has_blob_garbage(if is_deferred { BYTES_PER_GARBAGE_BYTE_DEFERRED } else { BYTES_PER_GARBAGE_BYTE });
-        if *is_on != Some(is_wanted) {
-            // RocksDB may take the option and still fail, when it cannot write its OPTIONS file.
-            *is_on = None;
-            let options = [("enable_blob_garbage_collection", if is_wanted { "true" } else { "false" })];
-            self.db.set_options_cf(data, &options).map_err(EngineError::failed("cannot switch the garbage collection of a tablet"))?;
-            *is_on = Some(is_wanted);
+    pub(super) fn switch_blob_garbage_collection(&self) -> Result<(), EngineError> {
+        let mut collection = self.blob_collection.lock().unwrap_or_else(PoisonError::into_inner);
+        let ratio = if self.rewrites_deferred.has_clones() { BYTES_PER_GARBAGE_BYTE_DEFERRED } else { BYTES_PER_GARBAGE_BYTE };
+        let wanted = match collection.manual_cutoff {
+            Some(cutoff) if cutoff > 0.0 => Mode::Manual(cutoff),
+            None if self.has_blob_garbage(ratio) => Mode::Automatic,
+            _ => Mode::Off,
+        };
+        if collection.mode != wanted {
+            collection.mode = Mode::Unknown;
+            let shares = if let Mode::Manual(cutoff) = wanted { [cutoff, 1.0] } else { [BLOB_AGE_CUTOFF, BLOB_FORCE_THRESHOLD] };
+            let [cutoff, threshold] = shares.map(|share| share.to_string());
+            let options = [
+                ("enable_blob_garbage_collection", if wanted == Mode::Off { "false" } else { "true" }),
+                ("blob_garbage_collection_age_cutoff", cutoff.as_str()),
+                ("blob_garbage_collection_force_threshold", threshold.as_str()),
+            ];
+            let set = self.db.set_options_cf(self.family(TabletFamily::Data), &options);
+            set.map_err(EngineError::failed("cannot switch the garbage collection of a tablet"))?;
+            collection.mode = wanted;
         }
         Ok(())
     }

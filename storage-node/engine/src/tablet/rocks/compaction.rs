@@ -29,6 +29,9 @@ const FLUSHED_TOMBSTONES_MIN: u64 = 10_000;
 /// A whole filter up to this size costs little more to read than a partition, so its file is left alone.
 const WHOLE_FILTER_BYTES_MAX: u64 = 32 << 10;
 
+/// Maximum size of a table file, as in RocksDB's own compactions. A nearly full disk has no room to rewrite a much larger one.
+pub(super) const TABLE_BYTES_MAX: u64 = 64 << 20;
+
 impl RocksTabletStore {
     /// Moves tombstones one level down in every open tablet that has many. Called regularly, this frees the space of deleted keys. Waits for the disk.
     pub fn compact_tombstones(&self) -> Result<(), EngineError> {
@@ -54,7 +57,7 @@ impl RocksTabletStore {
 }
 
 impl RocksTablet {
-    fn live_files(&self) -> Result<Vec<LiveFile>, EngineError> {
+    pub(super) fn live_files(&self) -> Result<Vec<LiveFile>, EngineError> {
         self.db.live_files().map_err(EngineError::failed("cannot list the files of a tablet"))
     }
 
@@ -75,7 +78,9 @@ impl RocksTablet {
         let live = self.live_files()?;
         for family in TabletFamily::CONTENT {
             let files: Vec<&LiveFile> = live.iter().filter(|file| file.column_family_name == family.name()).collect();
-            if files.iter().all(|file| file.level == 0) {
+            if self.space.is_cramped() && has_many_tombstones(&files) {
+                // The disk may have no room for a whole level, so `reclaim` moves these in steps.
+            } else if files.iter().all(|file| file.level == 0) {
                 // RocksDB takes no suggestion for the last level that has files. These few are small, and one range tombstone may cover them all.
                 if files.iter().any(|file| file.num_deletions > 0) {
                     self.compact_files(family, &files, BOTTOM_LEVEL)?;
@@ -120,9 +125,22 @@ impl RocksTablet {
     }
 
     /// Compacts files into a level, on this thread. Returns false if another compaction has taken one of them.
-    fn compact_files(&self, family: TabletFamily, files: &[&LiveFile], level: i32) -> Result<bool, EngineError> {
+    pub(super) fn compact_files(&self, family: TabletFamily, files: &[&LiveFile], level: i32) -> Result<bool, EngineError> {
+        self.compact_into_pieces(family, files, level, TABLE_BYTES_MAX)
+    }
+
+    /// The same with new files of about `bytes` each.
+    pub(super) fn compact_into_pieces(
+        &self,
+        family: TabletFamily,
+        files: &[&LiveFile],
+        level: i32,
+        bytes: u64,
+    ) -> Result<bool, EngineError> {
+        let mut options = CompactionOptions::default();
+        options.set_output_file_size_limit(bytes);
         let names = files.iter().map(|file| file.name.as_str());
-        match self.db.compact_files_cf(self.family(family), &CompactionOptions::default(), names, level) {
+        match self.db.compact_files_cf(self.family(family), &options, names, level) {
             Ok(_) => Ok(true),
             // The second is the answer for a file that is gone.
             Err(error) if matches!(error.kind(), ErrorKind::Aborted | ErrorKind::InvalidArgument) => Ok(false),

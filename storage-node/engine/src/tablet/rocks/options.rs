@@ -9,6 +9,11 @@ use rocksdb::{
 /// The last of RocksDB's seven levels. With dynamic level sizes it is the first to be filled.
 pub(super) const BOTTOM_LEVEL: i32 = 6;
 
+/// The share of the blob files, oldest first, that compactions empty.
+pub(super) const BLOB_AGE_CUTOFF: f64 = 0.25;
+/// The share of garbage in those files from which RocksDB starts a compaction.
+pub(super) const BLOB_FORCE_THRESHOLD: f64 = 0.5;
+
 /// Threads that flush memtables, for all tablets of the process: writes stall where flushes wait, so a second one is never behind a long one.
 pub(super) const FLUSH_THREADS: i32 = 2;
 
@@ -73,8 +78,8 @@ fn set_blob_options(options: &mut Options, cache: &Cache) {
     options.set_blob_compression_type(DBCompressionType::Lz4);
     // Each tablet switches it on while it has garbage.
     options.set_enable_blob_gc(false);
-    options.set_blob_gc_age_cutoff(0.25);
-    options.set_blob_gc_force_threshold(0.5);
+    options.set_blob_gc_age_cutoff(BLOB_AGE_CUTOFF);
+    options.set_blob_gc_force_threshold(BLOB_FORCE_THRESHOLD);
     // A read in memory finds a blob in its cache only: what is flushed goes there, or a value that was just written would be read from the disk.
     options.set_blob_cache(cache);
     options.set_prepopulate_blob_cache(PrepopulateBlobCache::FlushOnly);

@@ -140,16 +140,19 @@ pub(in crate::host::shard) fn may_campaign<T>(replica: &Replica<T>, tick: u64) -
     !replica.repair.is_under_way() && (replica.damage.write_failure.is_none() || is_its_turn)
 }
 
-/// By the tick: a tablet that ran out of space is sound, and the next process can write to it. A standalone node may have no supervisor.
+/// By the tick: a tablet that ran out of space is sound, and the next process can write to it.
 pub(in crate::host::shard) fn reopen_if_room<T>(replica: &Replica<T>, cx: &mut LoopContext<'_, T>) {
     if cx.env.tick.is_multiple_of(limits::REOPEN_TICKS)
-        && replica.failure().is_some_and(|reason| reason.contains("No space left"))
+        && ran_out_of_space(replica)
         && !cx.node.has_less_than(cx.node.disk.reserve_bytes.max(limits::HELD_BYTES_MAX as u64))
         && !replica.repair.is_under_way()
-        && !is_standalone(cx)
     {
         cx.env.effects.push(Effect::Restart(Restart::Reopen));
     }
+}
+
+fn ran_out_of_space<T>(replica: &Replica<T>) -> bool {
+    replica.failure().is_some_and(|reason| reason.contains("No space left"))
 }
 
 /// Follows the mark of the tablet, which other threads set and clear, too.
@@ -280,6 +283,9 @@ fn is_standalone<T>(cx: &LoopContext<'_, T>) -> bool {
 }
 
 fn remedy<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>) -> String {
+    if ran_out_of_space(replica) {
+        return "grow the volume or free disk space: the node resumes once its reserve is free".to_owned();
+    }
     let is_standalone = is_standalone(cx);
     let first = if replica.failure().is_some() {
         "check the disk and restart the node"

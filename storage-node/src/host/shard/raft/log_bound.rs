@@ -156,6 +156,17 @@ mod tests {
     }
 
     #[test]
+    fn a_bound_that_grows_with_the_volume_ends_the_refusals() {
+        let (mut host, _) = host(WhenFull::RefuseWrites, 20 * GIB);
+        host.state_mut().disk.total_bytes = 160 * GIB;
+        for (raised_bytes, is_full) in [(0, true), (40 * GIB, false)] {
+            host.state_mut().raised_log_bound_bytes = raised_bytes;
+            host.shards().measure_log();
+            assert_eq!(host.is_archive_full(), is_full);
+        }
+    }
+
+    #[test]
     fn many_small_entries_reach_the_bound_of_a_short_log() {
         for (entries_max, is_full) in [(91, false), (90, true)] {
             let (mut host, _) = host(WhenFull::RefuseWrites, 0);

@@ -56,8 +56,9 @@ impl Runner {
             }
             port.slowest_turn.note(begun, clock.micros());
         };
-        port.inbox.close();
+        // The first reason counts, and a closed inbox makes others fail.
         self.performer.around.fatal.raise(reason);
+        port.inbox.close();
     }
 
     fn turn(&mut self, port: &Port, is_tick: bool) -> Result<(), String> {
