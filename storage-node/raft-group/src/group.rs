@@ -3,6 +3,7 @@
 mod activity;
 mod contradiction;
 mod members;
+mod memory;
 mod recovery;
 mod repair;
 
@@ -14,10 +15,12 @@ use crate::{
     configuration::Configuration,
     limits,
     log::{EntryKind, LogEntry, LogRead, LogReadError},
+    peek::is_local,
     wire,
 };
 use activity::Activity;
 use bytes::Bytes;
+use memory::Memory;
 use protobuf::Message as _;
 use raft::{
     RawNode, StateRole,
@@ -295,6 +298,7 @@ pub struct RaftGroup<L: LogRead> {
     /// Where the log ended when a change of members was last applied.
     changed_below: u64,
     activity: Activity,
+    memory: Memory,
 }
 
 impl<L: LogRead> RaftGroup<L> {
@@ -347,6 +351,7 @@ impl<L: LogRead> RaftGroup<L> {
             is_pledged: false,
             changed_below: 0,
             activity: Activity::default(),
+            memory: Memory::default(),
         };
         group.redraw_timeout();
         Ok(group)
@@ -418,8 +423,7 @@ impl<L: LogRead> RaftGroup<L> {
         }
         self.check_leader(&message)?;
         self.activity.note(&message);
-        // A stranger's answer is an error of theirs, not of ours.
-        let _ = self.node.step(message);
+        self.step_within_window(message);
         self.redraw_timeout();
         Ok(())
     }
@@ -456,8 +460,10 @@ impl<L: LogRead> RaftGroup<L> {
     /// Proposes an entry.
     pub fn propose(&mut self, data: Bytes) -> Result<Place, Refusal> {
         self.must_lead()?;
+        let queued = self.node.raft.msgs.len();
         // raft-rs 0.7 takes a vector, and turns it into shared bytes again without a copy.
         self.node.propose(Vec::new(), data.into()).map_err(|_| Refusal::Dropped)?;
+        self.fill_windows(queued);
         Ok(self.last_place())
     }
 
@@ -549,8 +555,8 @@ impl<L: LogRead> RaftGroup<L> {
         let term = raft::Storage::term(self.node.store(), index).expect("an entry is applied before it is cut from the log");
         let persisted = self.persisted;
         let store = self.node.mut_store();
-        store.applied = (index, term);
-        store.trim_cache(persisted);
+        store.note_applied(index, term);
+        store.trim_cache(persisted, self.memory.cache_bytes());
         self.node.advance_apply_to(index);
         self.redraw_timeout();
     }
@@ -654,18 +660,6 @@ impl<L: LogRead> RaftGroup<L> {
         }
         self.node.raft.set_randomized_election_timeout(self.drawn);
     }
-}
-
-fn is_local(kind: MessageType) -> bool {
-    matches!(
-        kind,
-        MessageType::MsgHup
-            | MessageType::MsgBeat
-            | MessageType::MsgUnreachable
-            | MessageType::MsgSnapStatus
-            | MessageType::MsgCheckQuorum
-            | MessageType::MsgPropose
-    )
 }
 
 /// Whether a message belongs to an election that no leader asked for.

@@ -46,6 +46,19 @@ pub fn meaning_of_change(bytes: &Bytes) -> Option<String> {
     wire::parse::<ConfChangeV2>(bytes).ok().map(|change| format!("{change:?}"))
 }
 
+/// Whether a member only gives such messages to itself.
+pub(crate) fn is_local(kind: MessageType) -> bool {
+    matches!(
+        kind,
+        MessageType::MsgHup
+            | MessageType::MsgBeat
+            | MessageType::MsgUnreachable
+            | MessageType::MsgSnapStatus
+            | MessageType::MsgCheckQuorum
+            | MessageType::MsgPropose
+    )
+}
+
 fn kind(bytes: &Bytes) -> Option<MessageType> {
     wire::parse(bytes).ok().map(|message: Message| message.get_msg_type())
 }
