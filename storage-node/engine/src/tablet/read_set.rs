@@ -78,6 +78,12 @@ impl Known {
 }
 
 impl ReadSet {
+    /// About the memory of its records. It visits them all.
+    pub fn bytes(&self) -> usize {
+        let records = self.families.iter().flat_map(|known| &known.records);
+        records.map(|(key, value)| 3 * size_of::<Bytes>() + key.len() + value.as_ref().map_or(0, Bytes::len)).sum()
+    }
+
     /// Adds another read set. If the two saw different states of the tablet, apply every write since the older state afterwards.
     pub fn merge(&mut self, other: ReadSet) {
         for (known, other) in self.families.iter_mut().zip(other.families) {

@@ -37,6 +37,7 @@ mod disowned;
 mod estimate;
 mod first_format;
 mod inspect;
+mod memory;
 mod open_tablets;
 mod options;
 mod reclaim;
@@ -45,6 +46,7 @@ mod scrub;
 mod sorted;
 
 use damage::Damage;
+use memory::SharedMemory;
 use open_tablets::OpenTablets;
 pub use options::RocksSettings;
 use options::{memtable_filter_ratio, open_files_max, options_of, shared_options, size_pools};
@@ -77,6 +79,7 @@ pub struct RocksTabletStore {
     folder: PathBuf,
     settings: RocksSettings,
     options: Options,
+    memory: SharedMemory,
     open_tablets: OpenTablets,
     refused: BTreeMap<(ShardId, u64), EngineError>,
 }
@@ -89,12 +92,14 @@ impl RocksTabletStore {
 
     /// Likewise, with payloads from another length in blob files: what these save is measured so.
     pub fn with_blobs_from(bytes: u64, folder: &Path, settings: RocksSettings) -> Result<RocksTabletStore, EngineError> {
-        let mut options = shared_options(settings);
+        let memory = SharedMemory::new(settings);
+        let mut options = shared_options(settings, &memory);
         options.set_min_blob_size(bytes);
         Ok(RocksTabletStore {
             folder: folder.to_owned(),
             settings,
             options,
+            memory,
             open_tablets: OpenTablets::new(open_files_max(settings)),
             refused: BTreeMap::new(),
         })
@@ -140,11 +145,12 @@ impl RocksTabletStore {
         let families = TabletFamily::ALL.map(|family| ColumnFamilyDescriptor::new(family.name(), options_of(family, &options)));
         let db = DB::open_cf_descriptors(&options, path, families).map_err(first_format::or_failed(path, "cannot open a tablet"))?;
         attachment.iter().try_for_each(|attachment| attached::want_newest_keys(attachment, &db))?;
-        size_pools()?;
+        size_pools(self.memory.compactions_max)?;
         let mut write_options = WriteOptions::default();
         write_options.disable_wal(true);
         let mut tablet = RocksTablet::new(db, write_options, path, is_temporary, attachment);
         tablet.damage = damage;
+        tablet.memtables = Some(self.memory.memtables.clone());
         let tablet = Arc::new(tablet);
         self.open_tablets.add(&tablet, files);
         Ok(tablet)
@@ -269,6 +275,8 @@ fn sync_folder(path: &Path) -> Result<(), EngineError> {
 struct RocksTablet {
     db: DB,
     write_options: WriteOptions,
+    /// None if it is open only for reading.
+    memtables: Option<rocksdb::WriteBufferManager>,
     /// How single records are read; made once, since a read in memory takes little longer than the making.
     anywhere: ReadOptions,
     in_memory: ReadOptions,
@@ -308,6 +316,7 @@ impl RocksTablet {
         RocksTablet {
             db,
             write_options,
+            memtables: None,
             anywhere,
             in_memory,
             deleted,
@@ -519,6 +528,7 @@ impl Tablet for RocksTablet {
         [IS_WRITE_STOPPED, ACTUAL_DELAYED_WRITE_RATE]
             .into_iter()
             .any(|state| !matches!(self.db.property_int_value(state), Ok(None | Some(0))))
+            || self.awaits_flush()
     }
 
     fn flush(&self) -> Result<(), EngineError> {

@@ -80,6 +80,12 @@ impl RecordCache {
         RecordCache { partitions: (0..count).map(|_| Partition(RwLock::new(rows()))).collect(), seed, spaces: AtomicU64::new(0) }
     }
 
+    /// About the memory that it takes now.
+    pub fn bytes(&self) -> u64 {
+        let weight = |partition: &Partition| partition.0.read().unwrap_or_else(PoisonError::into_inner).weight();
+        self.partitions.iter().map(weight).sum::<u64>() * 100 / ROWS_PERCENT
+    }
+
     /// A space that has no rows, and never had any.
     pub(super) fn new_space(&self) -> u64 {
         self.spaces.fetch_add(1, Relaxed)

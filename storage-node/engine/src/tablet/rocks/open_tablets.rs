@@ -6,7 +6,10 @@
 use super::RocksTablet;
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
 };
 
 /// RocksDB raises a lower `max_open_files` to this.
@@ -16,6 +19,7 @@ const FILES_PER_TABLET_MIN: u64 = 20;
 pub(super) struct OpenTablets {
     files_max: u64,
     tablets: Mutex<Vec<OpenTablet>>,
+    count: AtomicUsize,
 }
 
 struct OpenTablet {
@@ -27,7 +31,7 @@ struct OpenTablet {
 
 impl OpenTablets {
     pub(super) fn new(files_max: u64) -> OpenTablets {
-        OpenTablets { files_max, tablets: Mutex::default() }
+        OpenTablets { files_max, tablets: Mutex::default(), count: AtomicUsize::new(0) }
     }
 
     /// Into how many shares a budget is divided once one more tablet is open.
@@ -59,6 +63,11 @@ impl OpenTablets {
         self.lock().retain(|open| !open.path.starts_with(folder));
     }
 
+    /// The number of tablets when they were last listed. It takes no lock, which may be held across writes to the disk.
+    pub(super) fn count(&self) -> usize {
+        self.count.load(Relaxed)
+    }
+
     pub(super) fn list(&self) -> Vec<Weak<RocksTablet>> {
         self.lock().iter().map(|open| open.tablet.clone()).collect()
     }
@@ -66,6 +75,7 @@ impl OpenTablets {
     fn lock(&self) -> MutexGuard<'_, Vec<OpenTablet>> {
         let mut tablets = self.tablets.lock().unwrap_or_else(PoisonError::into_inner);
         tablets.retain(|open| open.tablet.strong_count() > 0);
+        self.count.store(tablets.len(), Relaxed);
         tablets
     }
 }

@@ -1,8 +1,9 @@
 //! How RocksDB is configured: what all tablets of a node share, and what each family adds.
 
+use super::memory::SharedMemory;
 use crate::{EngineError, tablet::TabletFamily};
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, Env, LogLevel, Options, PrepopulateBlobCache, WriteBufferManager,
+    BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, Env, LogLevel, Options, PrepopulateBlobCache,
     file_checksum::FileChecksumGenFactory,
 };
 
@@ -38,10 +39,10 @@ pub struct RocksSettings {
 
 /// Sizes the process's pools of threads. To be called after each opening of a tablet, which raises them to what that one needs by itself, and never lowers
 /// them: without this all tablets together would have one thread for compactions and one for flushes.
-pub(super) fn size_pools() -> Result<(), EngineError> {
+pub(super) fn size_pools(compactions_max: i32) -> Result<(), EngineError> {
     // It is the one of the process, whoever asks.
     let mut process = Env::new().map_err(EngineError::failed("cannot size the pools of threads"))?;
-    process.set_low_priority_background_threads(compaction_threads());
+    process.set_low_priority_background_threads(compaction_threads().min(compactions_max));
     process.set_high_priority_background_threads(FLUSH_THREADS);
     Ok(())
 }
@@ -152,18 +153,20 @@ fn limit_write_rate(options: &mut Options) {
     options.set_ratelimiter(BYTES_PER_SECOND_AND_THREAD * i64::from(compaction_threads()), REFILL_MICROS, FAIRNESS);
 }
 
-pub(super) fn shared_options(settings: RocksSettings) -> Options {
+pub(super) fn shared_options(settings: RocksSettings, memory: &SharedMemory) -> Options {
     const MIB: usize = 1 << 20;
-    let cache = Cache::new_lru_cache(usize::try_from(settings.block_cache_bytes).unwrap_or(usize::MAX));
-    let buffers = WriteBufferManager::new_write_buffer_manager(usize::try_from(settings.write_buffer_bytes).unwrap_or(usize::MAX), false);
+    // Each family of each tablet has an arena block, and each file of a compaction a buffer. Both shrink with a small budget.
+    let block_bytes = (settings.write_buffer_bytes / 512).clamp(32 << 10, 256 << 10).next_power_of_two();
     let mut options = Options::default();
-    options.set_block_based_table_factory(&table_options(&cache));
-    options.set_write_buffer_manager(&buffers);
+    options.set_block_based_table_factory(&table_options(&memory.cache));
+    options.set_write_buffer_manager(&memory.memtables);
     options.set_write_buffer_size(memtable_bytes(settings) as usize);
     options.set_memtable_whole_key_filtering(true);
     // Writers are slowed down when one fewer wait for their flush, and that is when the host stops writing: it should not happen for one slow flush.
     options.set_max_write_buffer_number(6);
-    options.set_arena_block_size(256 << 10);
+    options.set_arena_block_size(block_bytes as usize);
+    options.set_compaction_readahead_size(8 * block_bytes as usize);
+    options.set_writable_file_max_buffer_size(4 * block_bytes);
     options.set_atomic_flush(true);
     options.set_max_background_jobs(2);
     limit_write_rate(&mut options);
@@ -181,7 +184,7 @@ pub(super) fn shared_options(settings: RocksSettings) -> Options {
     options.set_table_cache_num_shard_bits(if open_files_max(settings) < 16_384 { 2 } else { 6 });
     // By these a tablet is verified: blocks of table files have checksums of their own, but blob files are only as good as what is read of them.
     options.set_file_checksum_gen_factory(&FileChecksumGenFactory::crc32c());
-    set_blob_options(&mut options, &cache);
+    set_blob_options(&mut options, &memory.cache);
     options.create_if_missing(false);
     options.set_use_direct_reads(settings.direct_io);
     options.set_use_direct_io_for_flush_and_compaction(settings.direct_io);
