@@ -189,7 +189,7 @@ pub struct KVClusterSpec {
     /// Volume of each storage node.
     pub storage: Storage,
     /// CPU and memory of each storage node. A node sizes its caches according to its memory limit, or to its memory request if there is no
-    /// limit. If neither is set, the node assumes that it may use a quarter of the machine's memory. Without any request or limit, the pods of
+    /// limit. If its pod has neither, the node may use a quarter of the machine's memory. Without any request or limit, the pods of
     /// a new cluster request 100m CPU and 512Mi of memory. A change restarts the nodes one by one.
     #[serde(default)]
     pub resources: Resources,

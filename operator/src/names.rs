@@ -44,6 +44,9 @@ pub const CONTAINER_NODE: &str = "strata-node";
 pub const VOLUME_CONFIGURATION: &str = "configuration";
 /// What a node requests whose spec has no `resources`. A pod that requests nothing is the first that a machine short of memory evicts.
 pub const DEFAULT_REQUESTS: [(&str, &str); 2] = [("cpu", "100m"), ("memory", "512Mi")];
+
+/// The variable that tells a node without a memory limit its request, in bytes.
+pub const VARIABLE_MEMORY_REQUEST: &str = "STRATA_LIMITS_MEMORY_REQUEST_BYTES";
 /// Whom server-side apply knows as the owner of the fields.
 pub const FIELD_MANAGER: &str = "strata-operator";
 

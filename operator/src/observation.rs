@@ -116,6 +116,8 @@ pub struct SetFact {
     pub is_going: bool,
     /// Whether its template gives the node neither requests nor limits.
     pub lacks_resources: bool,
+    /// The image of its node, if that lacks [`crate::names::VARIABLE_MEMORY_REQUEST`] although it has a request and no limit.
+    pub image_without_request: Option<String>,
 }
 
 /// A volume claim.
@@ -165,6 +167,8 @@ pub struct PodFact {
     pub lacks_volume: bool,
     /// Whether its node requests anything else than [`crate::names::DEFAULT_REQUESTS`].
     pub lacks_default_requests: bool,
+    /// The image of its node, if that lacks [`crate::names::VARIABLE_MEMORY_REQUEST`].
+    pub image_without_request: Option<String>,
     /// Why it will never get its volume.
     pub stranded: Option<Stranded>,
     /// The report of a quarantined store. [`crate::decide`] moves it here, so that all other rules take the node for silent.

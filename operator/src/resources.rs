@@ -33,6 +33,8 @@ pub struct Kept {
     pub nodes: BTreeMap<String, i32>,
     /// Whether nodes run without requests and limits. Giving them the default requests would restart them, unasked.
     pub lacks_resources: bool,
+    /// The images of nodes that are not told their memory request. That would restart them too, so it waits for another image.
+    pub images_without_request: Vec<String>,
 }
 
 /// The KVObjectStores that nodes use, where they are declared and known.

@@ -2864,7 +2864,7 @@ spec:
                 default:
                   limits: {}
                   requests: {}
-                description: CPU and memory of each storage node. A node sizes its caches according to its memory limit, or to its memory request if there is no limit. If neither is set, the node assumes that it may use a quarter of the machine's memory. Without any request or limit, the pods of a new cluster request 100m CPU and 512Mi of memory. A change restarts the nodes one by one.
+                description: CPU and memory of each storage node. A node sizes its caches according to its memory limit, or to its memory request if there is no limit. If its pod has neither, the node may use a quarter of the machine's memory. Without any request or limit, the pods of a new cluster request 100m CPU and 512Mi of memory. A change restarts the nodes one by one.
                 properties:
                   limits:
                     default: {}

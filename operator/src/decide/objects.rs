@@ -46,7 +46,9 @@ pub(super) fn wanted(seen: &Observation) -> (Vec<DynamicObject>, Kept) {
     // StatefulSets are gone for a moment when their volumes have grown.
     let by_pods = seen.sets.is_empty() && seen.pods.values().any(|pod| pod.lacks_default_requests);
     let lacks_resources = by_pods || seen.sets.values().any(|set| set.lacks_resources);
-    let kept = Kept { claim_sizes: volumes::kept_sizes(seen), nodes: places::sizes(seen), lacks_resources };
+    let of_pods = seen.pods.values().filter(|_| seen.sets.is_empty()).map(|pod| &pod.image_without_request);
+    let images_without_request = seen.sets.values().map(|set| &set.image_without_request).chain(of_pods).flatten().cloned().collect();
+    let kept = Kept { claim_sizes: volumes::kept_sizes(seen), nodes: places::sizes(seen), lacks_resources, images_without_request };
     // Nodes keep the settings of the bucket that worked, until new ones do.
     let store = |name: &String| seen.stores.get(name).and_then(|store| store.verified.as_ref().or(store.spec.as_ref()));
     let archive = seen.cluster.spec.archive.as_ref().and_then(|archive| store(&archive.object_store_ref.name));

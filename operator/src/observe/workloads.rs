@@ -13,12 +13,14 @@ use strata_crds::Size;
 
 pub(super) fn set_fact(set: &StatefulSet) -> SetFact {
     let templates = set.spec.iter().flat_map(|spec| spec.volume_claim_templates.iter().flatten());
+    let pod = set.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
     SetFact {
         claim_size: templates.filter_map(requested).next(),
         nodes: set.spec.as_ref().and_then(|spec| spec.replicas),
         is_unobserved: !is_observed(set),
         is_going: set.metadata.deletion_timestamp.is_some(),
-        lacks_resources: set.spec.as_ref().and_then(|spec| spec.template.spec.as_ref()).is_some_and(lacks_resources),
+        lacks_resources: pod.is_some_and(lacks_resources),
+        image_without_request: pod.filter(|pod| only_requests_memory(pod)).and_then(image_without_request),
     }
 }
 
@@ -26,6 +28,17 @@ pub(super) fn set_fact(set: &StatefulSet) -> SetFact {
 fn lacks_resources(pod: &PodSpec) -> bool {
     let node = pod.containers.iter().find(|container| container.name == names::CONTAINER_NODE);
     node.is_some_and(|node| node.resources.as_ref().is_none_or(|resources| resources.requests.is_none() && resources.limits.is_none()))
+}
+
+fn only_requests_memory(pod: &PodSpec) -> bool {
+    let node = pod.containers.iter().find(|container| container.name == names::CONTAINER_NODE);
+    let Some(resources) = node.and_then(|node| node.resources.as_ref()) else { return false };
+    [&resources.requests, &resources.limits].map(|amounts| amounts.iter().any(|amounts| amounts.contains_key("memory"))) == [true, false]
+}
+
+fn image_without_request(pod: &PodSpec) -> Option<String> {
+    let node = pod.containers.iter().find(|container| container.name == names::CONTAINER_NODE)?;
+    node.image.clone().filter(|_| node.env.iter().flatten().all(|variable| variable.name != names::VARIABLE_MEMORY_REQUEST))
 }
 
 /// A LimitRange gives requests to a pod whose template has none, so only the amounts tell.
@@ -85,6 +98,7 @@ pub(super) fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeCl
         protection: pod.annotations().get(names::ANNOTATION_PROTECTION).iter().flat_map(|all| all.split(',')).map(str::to_owned).collect(),
         lacks_volume: lacks_volume(pod, claims),
         lacks_default_requests: !pod.spec.as_ref().is_some_and(has_default_requests),
+        image_without_request: pod.spec.as_ref().and_then(image_without_request),
         is_ready,
         held_back: held_back(pod),
         ..PodFact::default()

@@ -8,7 +8,7 @@ use super::{
 use crate::access;
 use crate::names::{
     ANNOTATION_PROTECTION, CONTAINER_NODE, DEFAULT_REQUESTS, LABEL_ZONE, Names, PORT_API, PORT_CLUSTER, PORT_PEER, PORT_PLAIN, PORT_STATUS,
-    TOPOLOGY_ZONE, VOLUME_CONFIGURATION, zones,
+    TOPOLOGY_ZONE, VARIABLE_MEMORY_REQUEST, VOLUME_CONFIGURATION, zones,
 };
 use crate::observation::Defaults;
 use k8s_openapi::{
@@ -157,13 +157,16 @@ fn container(given: Given<'_>, zone: &str) -> Container {
     let variable = |name: &str, value: String| EnvVar { name: name.to_owned(), value: Some(value), ..EnvVar::default() };
     // Not in the configuration file: a node of an older version refuses keys that it does not know, and ignores such variables.
     let loops = cluster.spec.limits.loops.map(|loops| variable("STRATA_LIMITS_LOOPS", loops.to_string()));
+    let resources = resources(cluster).or_else(|| (!given.kept.lacks_resources).then(default_requests));
+    let request = resources.as_ref().and_then(|resources| told_request(given, resources));
+    let request = request.map(|bytes| variable(VARIABLE_MEMORY_REQUEST, bytes.to_string()));
     Container {
         name: CONTAINER_NODE.to_owned(),
         image: Some(image(cluster, defaults)),
         image_pull_policy: Some(format!("{:?}", cluster.spec.pod_template.image_pull_policy)),
         command: Some(vec!["/usr/local/bin/strata-node".to_owned()]),
         args: Some(vec!["--config".to_owned(), format!("{CONFIGURATION}/{FILE}")]),
-        env: Some(std::iter::once(variable("STRATA_ZONE", zone.to_owned())).chain(loops).collect()),
+        env: Some(std::iter::once(variable("STRATA_ZONE", zone.to_owned())).chain(loops).chain(request).collect()),
         ports: Some(vec![
             port("plain", PORT_PLAIN),
             port("cluster", PORT_CLUSTER),
@@ -176,7 +179,7 @@ fn container(given: Given<'_>, zone: &str) -> Container {
         startup_probe: Some(probe("/healthz", 1, 300)),
         liveness_probe: Some(probe("/healthz", 5, 6)),
         readiness_probe: Some(probe("/readyz", 2, 2)),
-        resources: resources(cluster).or_else(|| (!given.kept.lacks_resources).then(default_requests)),
+        resources,
         security_context: Some(container_security()),
         volume_mounts: Some(mounts),
         ..Container::default()
@@ -207,6 +210,12 @@ fn resources(cluster: &KVCluster) -> Option<ResourceRequirements> {
     };
     let (requests, limits) = (amounts(&cluster.spec.resources.requests), amounts(&cluster.spec.resources.limits));
     (requests.is_some() || limits.is_some()).then_some(ResourceRequirements { requests, limits, claims: None })
+}
+
+/// The memory request that a node is told, in bytes. It can see a limit by itself.
+fn told_request(Given { cluster, defaults, kept, .. }: Given<'_>, resources: &ResourceRequirements) -> Option<u64> {
+    let is_told = cluster.spec.resources.limits.memory.is_none() && !kept.images_without_request.contains(&image(cluster, defaults));
+    Size(resources.requests.as_ref()?.get("memory")?.0.clone()).quantity_bytes().filter(|bytes| is_told && *bytes > 0)
 }
 
 fn default_requests() -> ResourceRequirements {

@@ -556,6 +556,8 @@ spec:
         env:
         - name: STRATA_ZONE
           value: default
+        - name: STRATA_LIMITS_MEMORY_REQUEST_BYTES
+          value: '536870912'
         image: registry.example/strata:0.1.0
         imagePullPolicy: IfNotPresent
         livenessProbe:

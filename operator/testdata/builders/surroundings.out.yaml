@@ -363,6 +363,8 @@ spec:
         env:
         - name: STRATA_ZONE
           value: a
+        - name: STRATA_LIMITS_MEMORY_REQUEST_BYTES
+          value: '536870912'
         - name: NO_PROXY
           value: .svc
         image: registry.example/strata:0.1.0

@@ -274,6 +274,8 @@ spec:
         env:
         - name: STRATA_ZONE
           value: a
+        - name: STRATA_LIMITS_MEMORY_REQUEST_BYTES
+          value: '536870912'
         image: registry.example/strata:0.1.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
@@ -446,6 +448,8 @@ spec:
         env:
         - name: STRATA_ZONE
           value: b
+        - name: STRATA_LIMITS_MEMORY_REQUEST_BYTES
+          value: '536870912'
         image: registry.example/strata:0.1.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
@@ -618,6 +622,8 @@ spec:
         env:
         - name: STRATA_ZONE
           value: c
+        - name: STRATA_LIMITS_MEMORY_REQUEST_BYTES
+          value: '536870912'
         image: registry.example/strata:0.1.0
         imagePullPolicy: IfNotPresent
         livenessProbe:

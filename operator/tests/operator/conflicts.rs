@@ -102,3 +102,23 @@ fn new_pods_get_default_requests_and_those_that_run_without_are_not_restarted_fo
     old.pods.values_mut().for_each(|pod| pod.lacks_default_requests = true);
     assert!(requests(&old).is_null(), "the StatefulSets are created anew after volumes have grown");
 }
+
+#[test]
+fn pods_without_a_limit_are_told_their_request_when_they_are_new_or_get_another_image() {
+    let node = |seen: &Observation| {
+        let is_set = |act: Act| if let Act::Apply(object) = act { object.data["spec"].get("template").cloned() } else { None };
+        decide(seen).acts.into_iter().find_map(is_set).expect("a StatefulSet is applied")["spec"]["containers"][0].clone()
+    };
+    let is_told = |seen: &Observation| node(seen)["env"].to_string().contains("536870912");
+    assert!(is_told(&seen_after("")));
+    let mut old = serving();
+    old.applied.clear();
+    let image = node(&old)["image"].as_str().map(str::to_owned);
+    old.sets.values_mut().for_each(|set| set.image_without_request = Some("strata:older".to_owned()));
+    assert!(is_told(&old));
+    old.sets.values_mut().for_each(|set| set.image_without_request.clone_from(&image));
+    assert!(!is_told(&old));
+    old.sets.clear();
+    old.pods.values_mut().for_each(|pod| pod.image_without_request.clone_from(&image));
+    assert!(!is_told(&old), "the StatefulSets are created anew after volumes have grown");
+}
