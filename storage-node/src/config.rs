@@ -157,8 +157,10 @@ pub struct Limits {
     /// after twice this time. 0 turns the probes off. Default: 300.
     pub client_keepalive_seconds: u32,
     /// Memory that the node may use, page cache included, in bytes; at least 128 MiB. The sizes below follow from it unless they are set. Default: the
-    /// cgroup's memory limit, else a quarter of the machine's memory.
+    /// cgroup's memory limit, else `memory_request_bytes`, else a quarter of the machine's memory.
     pub memory_bytes: Option<u64>,
+    /// Memory request of the node's pod, in bytes. The operator sets it for pods without a memory limit. Default: none.
+    pub memory_request_bytes: Option<u64>,
     /// Number of shard loops, from 1 to 64: the threads that evaluate and apply writes. Default: half of the CPUs, but at most one for each 256 MiB of
     /// memory.
     pub loops: Option<usize>,
@@ -228,6 +230,7 @@ impl Default for Limits {
             client_idle_seconds: 0,
             client_keepalive_seconds: KEEPALIVE_SECONDS,
             memory_bytes: None,
+            memory_request_bytes: None,
             loops: None,
             block_cache_bytes: None,
             write_buffer_bytes: None,
@@ -359,6 +362,7 @@ const OVERRIDES: &[(&str, &str)] = &[
     ("LIMITS_CLIENT_IDLE_SECONDS", "limits.client_idle_seconds"),
     ("LIMITS_CLIENT_KEEPALIVE_SECONDS", "limits.client_keepalive_seconds"),
     ("LIMITS_MEMORY_BYTES", "limits.memory_bytes"),
+    ("LIMITS_MEMORY_REQUEST_BYTES", "limits.memory_request_bytes"),
     ("LIMITS_LOOPS", "limits.loops"),
     ("LIMITS_BLOCK_CACHE_BYTES", "limits.block_cache_bytes"),
     ("LIMITS_WRITE_BUFFER_BYTES", "limits.write_buffer_bytes"),

@@ -89,6 +89,11 @@ impl<T> Host<T> {
         self.control().node().placement.clone()
     }
 
+    /// The record cache of all tablets.
+    pub fn record_cache(&self) -> Arc<strata_engine::tablet::RecordCache> {
+        self.control().node().common.record_cache.clone()
+    }
+
     /// One of the machines that [`Placement::machines`] names.
     pub fn machine(&mut self, id: MachineId) -> &mut Machine<T> {
         self.machines.get_mut(&id).expect("the placement names only machines of this host")

@@ -416,7 +416,7 @@ pub const REPLY_BUFFER_BYTES_MAX: usize = 256 << 20;
 /// How long a request of a file of a snapshot, or its sender, may take for one piece, in milliseconds.
 pub const SNAPSHOT_PIECE_MILLIS_MAX: u64 = 30_000;
 
-/// The size of a piece of a snapshot, in bytes.
+/// Maximum size of a piece of a snapshot, in bytes.
 pub const SNAPSHOT_PIECE_BYTES: usize = 1 << 20;
 
 /// How much of a received file may wait to be synced, in bytes: the log's own syncs wait behind it.

@@ -1,15 +1,48 @@
 //! `strata-node`: one storage node.
 
 use clap::{Parser, Subcommand};
-use std::{io::Write, path::PathBuf, process::ExitCode};
+use std::{ffi::CStr, io::Write, path::PathBuf, process::ExitCode, ptr::null_mut};
 use strata_node::{
     cli::{remove_archive, standalone, verify_bucket, verify_replicas},
     config::Config,
+    shell::governor,
 };
+use tikv_jemalloc_sys::mallctl;
 
 /// For RocksDB, too: blocks of the cache come and go on many threads, and with the system's allocator a node kept four times the memory it was given.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
+/// jemalloc's options, which `MALLOC_CONF` overrides. A node has over a hundred threads, so each caches few large objects, and they share one arena
+/// for each CPU. A huge page would stay resident for the sake of one object.
+#[expect(unsafe_code, reason = "jemalloc reads this symbol, a pointer to a C string, before `main`")]
+#[unsafe(export_name = "malloc_conf")]
+#[used]
+static ALLOCATOR_OPTIONS: &u8 = &c"narenas_ratio:1,tcache_nslots_small_min:4,tcache_nslots_large:2,thp:never".to_bytes_with_nul()[0];
+
+/// jemalloc's `mallctl` interface.
+struct Mallctl;
+
+#[expect(unsafe_code, reason = "no safe binding can purge arenas")]
+impl governor::Allocator for Mallctl {
+    fn allocated_and_resident(&self) -> (u64, u64) {
+        let mut epoch = 1_u64;
+        // SAFETY: the new value is valid for its stated size. Writing it refreshes the statistics.
+        unsafe { mallctl(c"epoch".as_ptr(), null_mut(), null_mut(), (&raw mut epoch).cast(), size_of::<u64>()) };
+        let read = |name: &CStr| {
+            let (mut bytes, mut size) = (0_usize, size_of::<usize>());
+            // SAFETY: jemalloc writes at most `size` bytes.
+            unsafe { mallctl(name.as_ptr(), (&raw mut bytes).cast(), &raw mut size, null_mut(), 0) };
+            bytes as u64
+        };
+        (read(c"stats.allocated"), read(c"stats.resident"))
+    }
+
+    fn purge(&self) {
+        // SAFETY: this command takes and returns no value. Arena 4096 stands for all arenas.
+        unsafe { mallctl(c"arena.4096.purge".as_ptr(), null_mut(), null_mut(), null_mut(), 0) };
+    }
+}
 
 const _: () =
     assert!(!strata_base::planted::CAN_PLANT, "a node that serves cannot make mistakes on purpose: build it without the feature `planted`");
@@ -49,6 +82,7 @@ enum Command {
 
 #[expect(clippy::disallowed_methods, reason = "the one place that reads the environment, for the configuration")]
 fn main() -> ExitCode {
+    governor::ALLOCATOR.get_or_init(|| &Mallctl);
     let arguments = Arguments::parse();
     match &arguments.command {
         Some(Command::Standalone(standalone)) => end(standalone::run(standalone)),

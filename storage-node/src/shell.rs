@@ -4,6 +4,7 @@ pub mod admin;
 pub mod client;
 #[cfg(feature = "disk")]
 pub mod disk;
+pub mod governor;
 pub mod integrity;
 pub mod peer;
 pub mod runtime;

@@ -1,13 +1,18 @@
 //! From the configuration and the machine to the sizes that a node runs with, or to the reason why it cannot start.
 //!
 //! ```text
-//! --memory or limits.memory_bytes, else the cgroup's limit, else a quarter of the machine
+//! --memory or limits.memory_bytes, else the cgroup's limit, else the pod's request, else a quarter of the machine
 //!     ─► block cache, memtables, log budget          (strata_node_api::sizing), unless the configuration states them
+//!     ─► the account: what those can spare           (plan.rs)
 //! the CPUs
 //!     ─► shard loops: half
 //! the limit on open files
 //!     ─► clients: up to half ─► peers and log: a quarter, up to 4,096 ─► tablets: the rest
 //! ```
+
+mod plan;
+
+pub use plan::{BASE_BYTES, Plan};
 
 use crate::config::{Config, STANDALONE};
 use crate::limits::{LOOPS_MAX, MEMORY_BYTES_PER_LOOP};
@@ -26,6 +31,9 @@ const RESERVED_FILES_MAX: u64 = 4_096;
 
 /// The memory that is assumed where the system does not tell, in bytes.
 const UNKNOWN_MEMORY_BYTES: u64 = 512 * MIB;
+
+/// The least memory for each shard loop that the configuration states, in bytes. Each may always have one round under way.
+const STATED_LOOP_BYTES_MIN: u64 = 16 * MIB;
 
 /// The resources of this process, as far as the system tells.
 #[derive(Clone, Copy, Debug)]
@@ -70,6 +78,8 @@ pub struct Sizes {
     pub system_memory_bytes: Option<u64>,
     /// Block cache, memtables and log.
     pub budgets: Budgets,
+    /// The account, and what the block cache lends it.
+    pub plan: Plan,
     /// Maximum number of client connections.
     pub connections: u64,
     /// Maximum number of table and blob files that all tablets together keep open.
@@ -87,7 +97,8 @@ impl Sizes {
             Some(bytes) => Some((check_stated_memory(config, setting, bytes, machine)?, setting)),
             None => machine.limit_bytes().and(machine.ceiling()),
         };
-        let (memory_bytes, memory_source) = given.unwrap_or_else(|| match machine.memory_bytes {
+        let requested = limits.memory_request_bytes.map(|bytes| (bytes.max(MEMORY_BYTES_MIN), "the pod's memory request"));
+        let (memory_bytes, memory_source) = given.or(requested).unwrap_or_else(|| match machine.memory_bytes {
             // Other programs may need the rest, and the page cache uses whatever they leave.
             Some(bytes) => ((bytes / 4).max(MEMORY_BYTES_MIN), "a quarter of the machine's memory"),
             None => (UNKNOWN_MEMORY_BYTES, "a guess"),
@@ -99,15 +110,20 @@ impl Sizes {
             write_buffer_bytes: limits.write_buffer_bytes.unwrap_or(chosen.write_buffer_bytes),
             log_bytes: limits.log_bytes.unwrap_or(chosen.log_bytes),
         };
+        let mut stated_loops = limits.loops;
         if let Some(available) = given.or(machine.ceiling()) {
-            match check_fit(budgets, available) {
-                Ok(warning) => warnings.extend(warning),
-                // Older releases started with any sizes, and an upgrade must not take a node away from its data.
-                Err(misfit) if machine.has_data => {
-                    warnings.push(format!("{misfit}; until then the node uses smaller sizes"));
-                    budgets = Budgets { log_bytes: budgets.log_bytes, ..Budgets::of_memory(available.0) };
-                }
-                Err(misfit) => return Err(misfit),
+            // Older releases started with any sizes, and an upgrade must not take a node away from its data.
+            let mut overrule = |misfit: String, must_start: bool| {
+                warnings.push(format!("{misfit}; until then the node uses smaller sizes"));
+                if must_start { Ok(()) } else { Err(misfit) }
+            };
+            if let Err(misfit) = check_fit(budgets, available) {
+                overrule(misfit, machine.has_data || is_modest(budgets))?;
+                budgets = Budgets { log_bytes: budgets.log_bytes, ..Budgets::of_memory(available.0) };
+            }
+            if let Err(misfit) = check_loops(stated_loops, available) {
+                overrule(misfit, machine.has_data)?;
+                stated_loops = None;
             }
         }
         // A share of the machine is no reason to warn: the operator may have sized the node by a request, which the node cannot see.
@@ -118,13 +134,17 @@ impl Sizes {
         let (connections, tablet_files) = divide_files(wanted, machine.open_files, &mut warnings)?;
         let system_memory_bytes = machine.ceiling().map(|(bytes, _)| bytes);
         // Connections, the log and compactions need the other half of the CPUs.
-        let loops = limits.loops.unwrap_or((machine.cpus / 2).min((memory_bytes / MEMORY_BYTES_PER_LOOP) as usize).clamp(1, LOOPS_MAX));
-        Ok(Sizes { loops, memory_bytes, memory_source, system_memory_bytes, budgets, connections, tablet_files, warnings })
+        let loops = stated_loops.unwrap_or((machine.cpus / 2).min((memory_bytes / MEMORY_BYTES_PER_LOOP) as usize).clamp(1, LOOPS_MAX));
+        // Without a limit, large stated sizes say that there is more memory: they usually take half.
+        let implied_bytes = budgets.block_cache_bytes.saturating_add(budgets.write_buffer_bytes).saturating_mul(2);
+        let assumed_bytes = memory_bytes.max(implied_bytes.min(system_memory_bytes.unwrap_or(u64::MAX)));
+        let plan = Plan::new(given.map_or(assumed_bytes, |(bytes, _)| bytes), budgets);
+        Ok(Sizes { loops, memory_bytes, memory_source, system_memory_bytes, budgets, plan, connections, tablet_files, warnings })
     }
 
     /// The record cache's part of the block cache's budget, in bytes. RocksDB gets the rest, so a stated size bounds both together.
     pub fn record_cache_bytes(&self) -> u64 {
-        self.budgets.block_cache_bytes / 4
+        plan::record_cache_bytes(self.budgets)
     }
 
     /// Writes the sizes and the warnings to the log.
@@ -135,6 +155,7 @@ impl Sizes {
             block_cache = %shown(self.budgets.block_cache_bytes),
             write_buffer = %shown(self.budgets.write_buffer_bytes),
             log = %shown(self.budgets.log_bytes),
+            account = %shown(self.plan.account_bytes),
             loops = self.loops,
             connections = self.connections,
             tablet_files = self.tablet_files,
@@ -179,13 +200,12 @@ fn check_stated_memory(config: &Config, setting: &str, bytes: u64, machine: &Mac
 }
 
 /// Refuses a block cache and memtables that would get the process killed once they fill.
-///
-/// Sizes up to the earlier defaults only get a warning: nobody chose them, and a node that ran with them must start after an upgrade.
-fn check_fit(budgets: Budgets, (available, source): (u64, &str)) -> Result<Option<String>, String> {
-    if budgets.memory_bytes_needed() <= available {
-        return Ok(None);
+fn check_fit(budgets: Budgets, (available, source): (u64, &str)) -> Result<(), String> {
+    let needed_bytes = plan::memory_bytes_needed(budgets);
+    if needed_bytes <= available {
+        return Ok(());
     }
-    let (needed, fitting) = (shown(budgets.memory_bytes_needed().saturating_add(MIB - 1)), Budgets::of_memory(available));
+    let (needed, fitting) = (shown(needed_bytes.saturating_add(MIB - 1)), Budgets::of_memory(available));
     let lower = match available < MEMORY_BYTES_MIN {
         true => String::new(),
         false => format!(
@@ -194,16 +214,25 @@ fn check_fit(budgets: Budgets, (available, source): (u64, &str)) -> Result<Optio
             fitting.block_cache_bytes, fitting.write_buffer_bytes
         ),
     };
-    let message = format!(
+    Err(format!(
         "a block cache of {} and memtables of {} need at least {needed} of memory, but {source} is {}: raise it to {}{lower}",
         shown(budgets.block_cache_bytes),
         shown(budgets.write_buffer_bytes),
         shown(available),
-        shown(budgets.memory_bytes_needed().max(MEMORY_BYTES_MIN).saturating_add(MIB - 1)),
-    );
-    let is_modest =
-        budgets.block_cache_bytes <= Budgets::FIXED.block_cache_bytes && budgets.write_buffer_bytes <= Budgets::FIXED.write_buffer_bytes;
-    if is_modest { Ok(Some(message)) } else { Err(message) }
+        shown(needed_bytes.max(MEMORY_BYTES_MIN).saturating_add(MIB - 1)),
+    ))
+}
+
+/// Whether the sizes are at most the earlier defaults. Nobody chose those, so they keep no node from starting.
+fn is_modest(budgets: Budgets) -> bool {
+    budgets.block_cache_bytes <= Budgets::FIXED.block_cache_bytes && budgets.write_buffer_bytes <= Budgets::FIXED.write_buffer_bytes
+}
+
+fn check_loops(stated: Option<usize>, (available, source): (u64, &str)) -> Result<(), String> {
+    let fitting = (available / STATED_LOOP_BYTES_MIN).max(1);
+    let Some(loops) = stated.filter(|loops| *loops as u64 > fitting) else { return Ok(()) };
+    let (available, needed) = (shown(available), shown(loops as u64 * STATED_LOOP_BYTES_MIN));
+    Err(format!("limits.loops is {loops}, but {source} is {available}: raise it to {needed}, or set limits.loops to {fitting} or less"))
 }
 
 /// One warning for each stated size that wastes most of its share of the memory.

@@ -65,7 +65,17 @@ impl ChangeLog {
         let Some(key) = record::user_key(meta_key).filter(|_| record::database(meta_key) < Some(DATABASES)) else { return };
         self.bytes += size(key);
         self.keys.push_back(Bytes::copy_from_slice(key));
-        while self.bytes > limits::CHANGE_LOG_BYTES_MAX
+        self.trim(limits::CHANGE_LOG_BYTES_MAX);
+    }
+
+    /// Its size in memory.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Forgets the oldest keys beyond a size.
+    pub fn trim(&mut self, bytes_max: usize) {
+        while self.bytes > bytes_max
             && let Some(oldest) = self.keys.pop_front()
         {
             (self.bytes, self.first) = (self.bytes - size(&oldest), self.first + 1);

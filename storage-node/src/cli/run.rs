@@ -4,6 +4,7 @@ use crate::{
     config::{Archive, Config, OnStoreDown},
     host::{HostSettings, Stores, TierSettings},
     limits,
+    memory::Account,
     shell::{
         admin::{
             api::{self, Api},
@@ -20,8 +21,10 @@ use crate::{
             tracking,
         },
         disk::{Disk, OpenDisk},
+        governor::Governor,
         integrity::scrub::Scrub,
         peer::{
+            buffers::{Backlog, window_bytes},
             client::Peers,
             server::PeerServer,
             snapshot::{INCOMING, OUTGOING, clear_incoming},
@@ -146,18 +149,24 @@ async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
 
     let (host, tablets) = (node.host.clone(), node.disk.tablets.clone());
     let open = move |path: &Path| tablets.open_received(path).map_err(|error| error.to_string());
-    let peer_server =
-        PeerServer { host: host.clone(), clients: node.clients.clone(), incoming: config.data_dir.join(INCOMING), open: Arc::new(open) };
+    let (backlog, window) = (Backlog::new(&host.memory), window_bytes(&host.memory));
+    let peer_server = PeerServer {
+        host: host.clone(),
+        clients: node.clients.clone(),
+        incoming: config.data_dir.join(INCOMING),
+        open: Arc::new(open),
+        backlog,
+    };
     let service = PeerService::new(peer_server).max_decoding_message_size(crate::limits::PEER_MESSAGE_BYTES_MAX);
     let incoming = TlsListener::new(listeners.peer, certificates.clone(), |certificates| certificates.peer_server.clone())?;
-    let transport = tonic::transport::Server::builder().initial_stream_window_size(8 << 20).initial_connection_window_size(16 << 20);
+    let transport = tonic::transport::Server::builder().initial_stream_window_size(window).initial_connection_window_size(2 * window);
     node.tasks.spawn(async move { Ok(transport.clone().add_service(service).serve_with_incoming(incoming).await?) });
 
     let incoming = TlsListener::new(listeners.api, certificates.clone(), |certificates| certificates.api_server.clone())?;
     let api =
         axum::serve(incoming, api::router(Api { host: host.clone(), certificates: certificates.clone(), access: node.access.clone() }));
     node.tasks.spawn(async move { Ok(api.await?) });
-    let pages = probes::router(Status { host, counters: node.counters.clone() });
+    let pages = probes::router(Status { host, counters: node.counters.clone(), governor: node.governor.clone() });
     let pages = pages.merge(api::public_router(node.host.clone()));
     node.tasks.spawn(async move { Ok(axum::serve(listeners.status, pages).await?) });
     node.tasks.spawn(async move {
@@ -178,6 +187,7 @@ pub(crate) struct Node {
     /// The table of users that are bound to none; empty for the default table.
     pub default_table: bytes::Bytes,
     sizes: Sizes,
+    governor: Arc<Governor>,
     disk: OpenDisk,
     peers: Peers,
     access: Arc<ClientAccess>,
@@ -196,18 +206,23 @@ impl Node {
     pub fn start(config: &Config, sizes: Sizes, disk: Disk, certificates: Option<Arc<Certificates>>) -> Result<Node, Failure> {
         let (is_scratch, clock) = (disk.is_scratch, disk.clock);
         let access = Arc::new(ClientAccess::load(config)?);
-        let peers = Peers::new(disk.identity.store, certificates, tokio::runtime::Handle::current(), sizes.loops);
         // Before the log is opened, which needs some free space.
         clear_transfers(&config.data_dir, clock);
         let (stores, disk) = disk.open(&sizes)?;
         crate::shell::runtime::compactor::start(&disk.tablets, config.data_dir.clone(), config.limits.disk_reserve_bytes, clock)?;
+        let (governor, memory) = Governor::new(sizes.plan, disk.tablets.clone());
+        let watcher = governor.clone();
+        // Before the host, which replays the log. The thread ends with the process.
+        std::thread::Builder::new().name("governor".to_owned()).spawn(move || watcher.watch())?;
+        let peers = Peers::new(stores.identity.store, certificates, tokio::runtime::Handle::current(), sizes.loops, memory.clone());
         let (clients, local) = (Arc::new(Clients::new(peers.clone())), Local::leaked());
-        let (host, fatal) = start_host(config, &sizes, (stores, is_scratch, clock), (&peers, &clients, local), disk.tablets.clone())?;
+        let (host, fatal) =
+            start_host(config, (&sizes, memory), (stores, is_scratch, clock), (&peers, &clients, local), disk.tablets.clone())?;
         peers.set_host(host.clone());
         let (closing, _) = watch::channel(false);
         let (counters, default_table) = Default::default();
         let tasks = JoinSet::from_iter([disk.keep_mark()]);
-        Ok(Node { host, default_table, sizes, disk, peers, access, counters, clients, local, closing, tasks, fatal })
+        Ok(Node { host, default_table, sizes, governor, disk, peers, access, counters, clients, local, closing, tasks, fatal })
     }
 
     /// Waits until the host must end, and says why.
@@ -240,6 +255,7 @@ impl Node {
             access: self.access.clone(),
             ports: (plain.local_addr()?.port(), cluster.local_addr()?.port()),
             sizes: self.sizes.clone(),
+            governor: self.governor.clone(),
             plain_staleness_millis: config.raft.plain_reads_followers.then(|| staleness_millis(config)).filter(|millis| *millis > 0),
             client_write_millis: config.limits.client_write_millis,
             config_file: config_file.display().to_string(),
@@ -345,7 +361,7 @@ fn clear_transfers(data_dir: &Path, clock: SystemClock) {
 
 fn start_host(
     config: &Config,
-    sizes: &Sizes,
+    (sizes, memory): (&Sizes, Account),
     (disk, is_scratch, clock): (Stores, bool, SystemClock),
     (peers, clients, local): (&Peers, &Arc<Clients>, &'static Local),
     tablets: Arc<RocksTabletStore>,
@@ -354,8 +370,8 @@ fn start_host(
     let (fatal, ended) = Fatal::channel();
     let settings = HostSettings {
         loops: sizes.loops,
-        feed_bytes_max: limits::FEED_BYTES_MAX.min(sizes.memory_bytes as usize / 16) / sizes.loops,
-        memory: crate::memory::Account::new(sizes.memory_bytes as usize / 2),
+        feed_bytes_max: limits::FEED_BYTES_MAX.min(memory.capacity_bytes() / 16) / sizes.loops,
+        memory,
         seed: seed(clock),
         tick_millis: config.raft.tick_millis,
         log_bytes,

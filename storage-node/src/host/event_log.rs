@@ -321,9 +321,8 @@ impl<T> Env<T> {
 pub(crate) fn outrun(shard: ShardId, peer: PeerId, sufficient: Option<u64>) -> String {
     let rate = sufficient.map(|bytes| format!(" to at least {}Mi", (bytes >> 20) + 1)).unwrap_or_default();
     format!(
-        "the copy of shard {shard} for replica {peer} is slower than writes to the shard: the log that is kept for it reached a quarter of the free disk, or {} \
-         entries, and a further copy sends the new files; if this repeats, raise spec.balance.rate{rate}, or write less until it is there",
-        limits::COPY_LOG_ENTRIES_MAX
+        "the copy of shard {shard} for replica {peer} is slower than writes to the shard: the log that is kept for it reached a quarter of the free disk, or its \
+         share of the memory, and a further copy sends the new files; if this repeats, raise spec.balance.rate{rate}, or write less until it is there"
     )
 }
 

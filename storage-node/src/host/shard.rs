@@ -55,6 +55,7 @@ pub use write::{
 use super::{Event, Wants, archive_state::ArchiveState, env::Env, node_state::NodeState};
 use context::{LoopContext, Shared};
 use lifecycle::Creation;
+use raft::memory;
 use replica::Replica;
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::{PeerId, ShardId};
@@ -99,13 +100,14 @@ impl<T> ShardLoop<T> {
 impl<T> ShardTurn<'_, T> {
     /// Takes events, and lets the touched replicas work until nothing follows any more.
     pub(super) fn run(&mut self, events: impl Iterator<Item = Event<T>>) {
+        memory::begin_turn(&mut self.cx);
         events.for_each(|event| self.on_event(event));
         loop {
             while self.run_touched() {}
             self.send_read_indexes();
             self.release_held_reads();
             if self.cx.shared.touched.is_empty() {
-                return;
+                return memory::end_turn(&mut self.cx);
             }
         }
     }
@@ -128,13 +130,14 @@ impl<T> ShardTurn<'_, T> {
     fn run_touched(&mut self) -> bool {
         self.cx.shared.touched.sort_unstable();
         self.cx.shared.touched.dedup();
-        let touched = std::mem::take(&mut self.cx.shared.touched);
-        for shard in &touched {
+        let (waiting, touched) = (memory::take_waiting(&mut self.cx), std::mem::take(&mut self.cx.shared.touched));
+        for shard in waiting.iter().chain(&touched) {
             if let Some(replica) = self.replicas.get_mut(shard) {
                 replica.run(&mut self.cx);
+                memory::measure(replica, &mut self.cx);
             }
         }
         self.cx.write_log();
-        !touched.is_empty()
+        !(waiting.is_empty() && touched.is_empty())
     }
 }

@@ -100,12 +100,12 @@ impl Disk {
             .map_err(|error| format!("the data folder {folder} was not changed: {error}"))?;
         identity.membership.as_ref().and_then(|membership| config.refuse_disk_of(&membership.cluster)).map_or(Ok(()), Err)?;
         let settings = RocksSettings {
-            block_cache_bytes: sizes.budgets.block_cache_bytes - sizes.record_cache_bytes(),
+            block_cache_bytes: sizes.plan.block_cache_bytes_max,
             write_buffer_bytes: sizes.budgets.write_buffer_bytes,
             open_files: sizes.tablet_files,
             direct_io: config.limits.direct_io,
         };
-        let tablets = RocksTabletStore::new(&data_dir.join(TABLETS_FOLDER), settings)?;
+        let tablets = RocksTabletStore::new(&data_dir.join(TABLETS_FOLDER), settings)?.within_memory(sizes.plan.limit_bytes);
         let mut survey = Survey::take(&data_dir, &identity, &tablets)?;
         // An older build changes STORE without its copy, and leaves the mark behind too.
         survey.identity_damage = found.map_or_else(Some, |(_, damage)| damage.filter(|_| !survey.log.is_marked && !survey.log.is_new));

@@ -1,5 +1,6 @@
 //! Other nodes: Raft messages, forwarded commands and snapshots, over gRPC.
 
+pub mod buffers;
 pub mod client;
 pub(super) mod connector;
 pub mod forward;

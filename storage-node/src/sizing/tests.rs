@@ -38,6 +38,9 @@ fn the_memory_is_the_setting_or_the_limit_or_a_quarter_of_the_machine() {
         (standalone("1GiB", machine(2 * GIB)), GIB),
         (choose("", machine(2 * GIB)), 2 * GIB),
         (choose("", machine(UNLIMITED)), 4 * GIB),
+        (choose("memory_request_bytes = 536870912", machine(UNLIMITED)), 512 * MIB),
+        (choose("memory_request_bytes = 1", machine(UNLIMITED)), 128 * MIB),
+        (choose("memory_request_bytes = 536870912", machine(2 * GIB)), 2 * GIB),
         (choose("", Machine { memory_bytes: None, ..machine(UNLIMITED) }), 512 * MIB),
     ] {
         let sizes = sizes.expect("it starts");
@@ -79,6 +82,30 @@ fn a_cache_that_does_not_fit_is_refused_with_values_that_do() {
     assert!(choose(large, machine(4_224 * MIB)).is_ok());
     assert!(choose("block_cache_bytes = 750780416\nwrite_buffer_bytes = 256901120\n", machine(2 * GIB)).is_ok());
     assert!(choose("block_cache_bytes = 8589934592\n", machine(UNLIMITED)).is_ok(), "a stated size may exceed a quarter of the machine");
+}
+
+#[test]
+fn caches_and_the_account_together_leave_a_fifth_of_any_memory() {
+    for (limits, memory) in [("", 128 * MIB), ("", 256 * MIB), ("", 8 * GIB), (FIXED, 128 * MIB), (FIXED, 256 * MIB)] {
+        let sizes = choose(limits, machine(memory)).expect("it starts");
+        let (plan, fixed) = (sizes.plan, BASE_BYTES + sizes.record_cache_bytes() + sizes.budgets.write_buffer_bytes);
+        assert!(plan.account_bytes > memory / 4, "{plan:?}");
+        assert!(limits == FIXED || plan.block_cache_bytes(plan.account_bytes / 3, 0) == plan.block_cache_bytes_max, "{plan:?}");
+        for used in (0..=10).map(|tenths| plan.account_bytes * tenths / 10) {
+            assert!(fixed + used + plan.block_cache_bytes(used, 0) <= memory * 4 / 5, "{used} of {plan:?}");
+        }
+    }
+}
+
+#[test]
+fn memtables_and_loops_that_leave_no_account_are_refused_unless_the_node_has_data() {
+    let memtables = "block_cache_bytes = 8388608\nwrite_buffer_bytes = 419430400";
+    for (limits, remedy, enough) in [(memtables, "raise it to 705MiB", 705 * MIB), ("loops = 64", "set limits.loops to 32 or less", GIB)] {
+        let refusal = choose(limits, machine(512 * MIB)).expect_err("it does not fit");
+        assert!(refusal.contains(remedy) && choose(limits, machine(enough)).is_ok(), "{refusal}");
+        let sizes = choose(limits, Machine { has_data: true, ..machine(512 * MIB) }).expect("it starts");
+        assert_eq!((sizes.budgets, sizes.loops), (Budgets::of_memory(512 * MIB), 1));
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::{
     lifecycle::{shutdown::Shutdown, split_child::Children},
-    raft::{append::Appends, group_commit::GroupCommit},
+    raft::{append::Appends, group_commit::GroupCommit, memory::LoopMemory},
     read::{barrier::BarrierRound, follower::FollowerReads, read_index::ReadIndexes},
     status::Usage,
 };
@@ -36,6 +36,7 @@ pub(super) struct Shared<T> {
     pub(super) touched: Vec<ShardId>,
     pub(super) appends: Appends<T>,
     pub(super) group_commit: GroupCommit,
+    pub(super) memory: LoopMemory,
     pub(super) read_indexes: ReadIndexes,
     pub(super) barrier_round: BarrierRound,
     pub(super) follower_reads: FollowerReads,
@@ -62,6 +63,7 @@ impl<T> Shared<T> {
             touched: Vec::new(),
             appends: Appends::new(),
             group_commit: GroupCommit::new(loops),
+            memory: LoopMemory::default(),
             read_indexes: ReadIndexes::default(),
             barrier_round: BarrierRound::default(),
             follower_reads: FollowerReads::of_life(life),

@@ -9,6 +9,7 @@ pub(super) mod leadership;
 pub(super) mod log_bound;
 pub(super) mod log_truncation;
 pub(super) mod membership;
+pub(super) mod memory;
 pub(super) mod messages;
 pub(super) mod ready;
 pub(super) mod snapshot;
@@ -43,6 +44,8 @@ pub(super) struct RaftState {
     /// For how many ticks there have been some.
     held_ticks: u64,
     held_bytes: usize,
+    /// What its loop has counted for it.
+    footprint: memory::Footprint,
     flushed: u64,
     is_flushing: bool,
     /// When the last flush began.

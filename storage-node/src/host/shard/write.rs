@@ -193,6 +193,22 @@ impl<T> WriteState<T> {
         self.overlay.bytes()
     }
 
+    /// Bounds the retry marks and the changed keys by this size each.
+    pub(super) fn set_memory_share(&mut self, bytes: usize) {
+        self.marks.set_memory_share(bytes);
+        self.changes.trim(bytes);
+    }
+
+    /// The memory that changes with each round.
+    pub(super) fn working_bytes(&self) -> usize {
+        self.overlay.bytes() + self.prefetches.bytes()
+    }
+
+    /// The memory that stays for many rounds.
+    pub(super) fn lasting_bytes(&self) -> usize {
+        self.marks.bytes() + self.changes.bytes() + self.staged.as_ref().map_or(0, |staged| staged.bytes())
+    }
+
     pub(super) fn proposed_hlc(&self) -> Hlc {
         self.proposed_hlc
     }

@@ -1,11 +1,13 @@
 //! The metrics of a storage node.
 
+use crate::memory::Purpose;
 use crate::shell::integrity::Findings;
 use crate::shell::{
     client::{
         latencies::Histograms,
         node_view::{ClientCounters, cpu_micros, memory_bytes},
     },
+    governor::{Governor, MemoryReport},
     runtime::threads::HostHandle,
 };
 use std::sync::{Arc, atomic::Ordering::Relaxed};
@@ -23,6 +25,7 @@ pub struct Scrape {
     slowest_turn_micros: u64,
     counters: Arc<ClientCounters>,
     latencies: Histograms,
+    memory: MemoryReport,
     findings: Arc<Findings>,
     /// Milliseconds since the Unix epoch.
     now_ms: u64,
@@ -30,7 +33,7 @@ pub struct Scrape {
 
 impl Scrape {
     /// None where the event loop does not answer in time.
-    pub async fn take(host: &HostHandle, counters: Arc<ClientCounters>) -> Option<Scrape> {
+    pub async fn take(host: &HostHandle, counters: Arc<ClientCounters>, governor: &Governor) -> Option<Scrape> {
         let parts =
             host.look_at_all(|machine| (machine.report(), machine.unready(), machine.is_archive_full(), machine.checkpoint_age())).await?;
         let is_ready = parts.iter().all(|(_, unready, ..)| unready.is_none());
@@ -53,6 +56,7 @@ impl Scrape {
             now_ms: host.clock.now().wall_ms,
             counters,
             latencies,
+            memory: governor.report(host),
         })
     }
 
@@ -96,6 +100,30 @@ pub const METRICS: &[Metric<Scrape>] = &[
     }),
     Metric::gauge("strata_resident_memory_bytes", &[], "Resident memory of the process.", |_, out| {
         out.set(memory_bytes().0);
+    }),
+    Metric::gauge("strata_memory_limit_bytes", &[], "Memory that the node stays within.", |node, out| {
+        out.set(node.memory.plan.limit_bytes);
+    }),
+    Metric::gauge("strata_memory_allocated_bytes", &[], "Allocated memory, as the allocator counts it.", |node, out| {
+        out.set(node.memory.allocated_bytes);
+    }),
+    Metric::gauge("strata_memory_accounted_bytes", &[], "The account, caches, memtables and a fixed base.", |node, out| {
+        out.set(node.memory.accounted_bytes);
+    }),
+    Metric::gauge("strata_memory_account_capacity_bytes", &[], "Memory that clients and work may take together.", |node, out| {
+        out.set(node.memory.plan.account_bytes);
+    }),
+    Metric::gauge("strata_memory_account_bytes", &["purpose"], "Memory that clients and work take now.", |node, out| {
+        Purpose::ALL.iter().zip(node.memory.usage.bytes).for_each(|(purpose, bytes)| out.add(&[&purpose.name()], bytes as u64));
+    }),
+    Metric::gauge("strata_memory_account_waiting", &[], "Commands and other work that wait for memory now.", |node, out| {
+        out.set(node.memory.usage.waiting as u64);
+    }),
+    Metric::counter("strata_memory_account_waits_total", &[], "Times that work had to wait for memory.", |node, out| {
+        out.set(node.memory.usage.waits);
+    }),
+    Metric::gauge("strata_block_cache_capacity_bytes", &[], "Capacity of the block cache, less what it has lent.", |node, out| {
+        out.set(node.memory.block_cache_bytes);
     }),
     Metric::gauge(
         "strata_slowest_turn_microseconds",

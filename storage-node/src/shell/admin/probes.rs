@@ -3,7 +3,7 @@
 use super::metrics::{METRICS, Scrape};
 use crate::{
     host::{Machine, MachineId},
-    shell::{client::node_view::ClientCounters, runtime::threads::HostHandle},
+    shell::{client::node_view::ClientCounters, governor::Governor, runtime::threads::HostHandle},
 };
 use axum::{
     Router,
@@ -23,6 +23,8 @@ pub struct Status {
     pub host: HostHandle,
     /// What clients did.
     pub counters: Arc<ClientCounters>,
+    /// Knows what the memory holds.
+    pub governor: Arc<Governor>,
 }
 
 /// The routes of the status port.
@@ -67,7 +69,7 @@ fn ok(status: &Status) -> Response {
 }
 
 async fn metrics(State(status): State<Status>) -> Response {
-    match Scrape::take(&status.host, status.counters).await {
+    match Scrape::take(&status.host, status.counters, &status.governor).await {
         Some(scrape) => ([(header::CONTENT_TYPE, CONTENT_TYPE)], render(METRICS, &scrape)).into_response(),
         None => (StatusCode::SERVICE_UNAVAILABLE, "the node does not respond\n").into_response(),
     }

@@ -106,6 +106,8 @@ pub struct NodeView {
     pub ports: (u16, u16),
     /// The sizes that the node runs with.
     pub sizes: crate::sizing::Sizes,
+    /// Knows what its memory holds.
+    pub governor: Arc<crate::shell::governor::Governor>,
     /// How old what plain clients read may be, in milliseconds; none where only leaders answer them.
     pub plain_staleness_millis: Option<u64>,
     /// How long a client may take to receive replies that are under way, in milliseconds.
@@ -190,7 +192,7 @@ impl Node for NodeInTable<'_> {
             blocked_clients: self.counters.blocked.load(Relaxed),
             max_clients: self.sizes.connections,
             total_system_memory_bytes: self.sizes.system_memory_bytes,
-            budgets: self.sizes.info(),
+            budgets: [self.sizes.info(), self.governor.report(&self.host).info()].concat(),
             integrity: self.host.integrity.info(),
             used_memory_bytes: resident,
             used_memory_rss_bytes: resident,

@@ -4,6 +4,7 @@
 //! loop and each client keeps to one of them, which preserves their order.
 
 use super::{
+    buffers::{Backlog, window_bytes},
     connector::PeerConnector,
     forward::{self, Batch},
     wire,
@@ -11,6 +12,7 @@ use super::{
 use crate::{
     host::{Event, KeeperAnswer, MachineId, NotDone, PeerMessage},
     limits,
+    memory::Account,
     routes::RouteTable,
     shell::{
         proto::{Envelope, ScriptChange, peer_client::PeerClient},
@@ -23,7 +25,7 @@ use bytes::Bytes;
 use std::{
     collections::{BTreeMap, VecDeque},
     future::{Future, poll_fn},
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     task::{Context, Poll, ready},
     time::Duration,
 };
@@ -48,6 +50,7 @@ struct Inner {
     runtime: Handle,
     /// The number of connections to each node for messages, and of those for forwarded commands.
     streams: usize,
+    memory: Account,
     links: ArcSwap<BTreeMap<StoreId, Link>>,
     tasks: Mutex<JoinSet<()>>,
     host: OnceLock<HostHandle>,
@@ -56,6 +59,7 @@ struct Inner {
 #[derive(Clone)]
 struct Link {
     address: String,
+    backlog: Backlog,
     messages: Vec<mpsc::Sender<Vec<PeerMessage>>>,
     /// What clients publish, on a connection of its own: Raft's messages do not wait behind it.
     publications: mpsc::Sender<Vec<PeerMessage>>,
@@ -67,10 +71,10 @@ struct Link {
 
 impl Peers {
     /// No other node is known yet. Without certificates none will be reached.
-    pub fn new(own: StoreId, certificates: Option<Arc<Certificates>>, runtime: Handle, loops: usize) -> Peers {
+    pub fn new(own: StoreId, certificates: Option<Arc<Certificates>>, runtime: Handle, loops: usize, memory: Account) -> Peers {
         let streams = loops.div_ceil(limits::LOOPS_PER_PEER_STREAM).min(limits::PEER_STREAMS_MAX);
         let (links, tasks, host) = (ArcSwap::default(), Mutex::default(), OnceLock::new());
-        Peers { inner: Arc::new(Inner { own, certificates, runtime, streams, links, tasks, host }) }
+        Peers { inner: Arc::new(Inner { own, certificates, runtime, streams, memory, links, tasks, host }) }
     }
 
     /// Where news of lost connections go.
@@ -94,10 +98,11 @@ impl Peers {
     }
 
     /// Sends messages, or loses them.
-    pub fn send(&self, from: MachineId, to: StoreId, messages: Vec<PeerMessage>) {
+    pub fn send(&self, from: MachineId, to: StoreId, mut messages: Vec<PeerMessage>) {
         let stream = if let MachineId::Loop(number) = from { number % self.inner.streams } else { 0 };
         if let Some(link) = self.links().get(&to) {
             // A full queue loses messages, as a network does.
+            messages.retain_mut(|message| link.backlog.admit(message));
             let _ = link.messages[stream].try_send(messages);
         }
     }
@@ -111,7 +116,7 @@ impl Peers {
         for link in self.links().values() {
             // Large ones are bounded by what many of them would take.
             let waiting = limits::PUBLICATIONS_MAX - link.publications.capacity();
-            if publication.message.len().saturating_mul(waiting) > limits::MESSAGE_BYTES_MAX {
+            if publication.message.len().saturating_mul(waiting) > limits::MESSAGE_BYTES_MAX.min(self.inner.memory.capacity_bytes() / 8) {
                 continue;
             }
             let _ = link.publications.try_send(vec![message.clone()]);
@@ -139,6 +144,11 @@ impl Peers {
     /// The connection for snapshots.
     pub(in crate::shell) fn snapshots(&self, to: StoreId) -> Option<PeerClient<Channel>> {
         self.links().get(&to).map(|link| link.snapshots.clone())
+    }
+
+    /// The account of the node's memory.
+    pub(super) fn memory(&self) -> &Account {
+        &self.inner.memory
     }
 
     /// Runs a task for as long as the process lives.
@@ -171,7 +181,8 @@ impl Peers {
             messages.push(message_sender);
             batches.push(batch_sender);
         }
-        Some(Link { address: address.to_owned(), messages, publications, batches, scripts, snapshots: client()? })
+        let backlog = Backlog::new(self.memory());
+        Some(Link { address: address.to_owned(), backlog, messages, publications, batches, scripts, snapshots: client()? })
     }
 
     fn connect(&self, address: &str, certificates: Arc<Certificates>) -> Result<PeerClient<Channel>, tonic::transport::Error> {
@@ -179,8 +190,8 @@ impl Peers {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))?
             .http2_keep_alive_interval(Duration::from_secs(5))
             .keep_alive_timeout(Duration::from_secs(5))
-            .initial_stream_window_size(8 << 20)
-            .initial_connection_window_size(16 << 20);
+            .initial_stream_window_size(window_bytes(self.memory()))
+            .initial_connection_window_size(2 * window_bytes(self.memory()));
         let connector = PeerConnector { certificates };
         let _in_runtime = self.inner.runtime.enter();
         Ok(PeerClient::new(endpoint.connect_with_connector_lazy(connector)).max_decoding_message_size(limits::PEER_MESSAGE_BYTES_MAX))
@@ -192,9 +203,16 @@ struct Outgoing {
     arriving: mpsc::Receiver<Vec<PeerMessage>>,
     /// Out of the queue, and for the next envelopes.
     taken: VecDeque<PeerMessage>,
+    window_bytes: usize,
+    /// Both ends of a stream keep a buffer as large as its largest envelope, so a huge one is its last.
+    is_stream_spent: bool,
 }
 
 impl Outgoing {
+    fn new(arriving: mpsc::Receiver<Vec<PeerMessage>>, window_bytes: usize) -> Outgoing {
+        Outgoing { arriving, taken: VecDeque::new(), window_bytes, is_stream_spent: false }
+    }
+
     /// What goes into the next envelope: everything that is there, up to a size.
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<PeerMessage>>> {
         if self.taken.is_empty() {
@@ -202,7 +220,7 @@ impl Outgoing {
             self.taken.extend(messages);
         }
         let (mut envelope, mut bytes) = (Vec::new(), 0);
-        while bytes < limits::ENVELOPE_BYTES_MAX {
+        while bytes < limits::ENVELOPE_BYTES_MAX.min(self.window_bytes / 2) {
             if let Some(message) = self.taken.pop_front() {
                 bytes += match &message {
                     PeerMessage::Raft { bytes, .. } | PeerMessage::CheckpointAnswer { answer: KeeperAnswer::Offer(bytes), .. } => {
@@ -218,27 +236,31 @@ impl Outgoing {
                 break;
             }
         }
+        self.is_stream_spent = bytes > 2 * self.window_bytes.max(limits::ENTRY_BYTES_MAX);
         Poll::Ready(Some(envelope))
     }
 }
 
-fn poll_messages(outgoing: &Mutex<Outgoing>, context: &mut Context<'_>) -> Poll<Option<Vec<PeerMessage>>> {
-    outgoing.lock().unwrap_or_else(PoisonError::into_inner).poll_next(context)
+fn lock(outgoing: &Mutex<Outgoing>) -> MutexGuard<'_, Outgoing> {
+    outgoing.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Delivers messages over one stream, and begins another when it ends. The connection itself takes them from the queue, whatever has gathered at
 /// once: no task between costs another switch.
 async fn deliver(peers: Peers, to: StoreId, mut client: PeerClient<Channel>, arriving: mpsc::Receiver<Vec<PeerMessage>>) {
-    let outgoing = Arc::new(Mutex::new(Outgoing { arriving, taken: VecDeque::new() }));
+    let outgoing = Arc::new(Mutex::new(Outgoing::new(arriving, window_bytes(peers.memory()) as usize)));
     loop {
+        lock(&outgoing).is_stream_spent = false;
         let (from, queue) = (peers.inner.own.0, outgoing.clone());
         let envelopes = futures_util::stream::poll_fn(move |context| {
-            let messages = ready!(poll_messages(&queue, context));
+            let mut queue = lock(&queue);
+            let messages = if queue.is_stream_spent { None } else { ready!(queue.poll_next(context)) };
             Poll::Ready(messages.map(|messages| Envelope { from, to: to.0, messages: messages.into_iter().map(wire::to_wire).collect() }))
         });
         match client.deliver(envelopes).await {
             // The queue has ended, and with it the link.
-            Ok(_) if outgoing.lock().unwrap_or_else(PoisonError::into_inner).arriving.is_closed() => return,
+            Ok(_) if lock(&outgoing).arriving.is_closed() => return,
+            Ok(_) if lock(&outgoing).is_stream_spent => continue,
             Ok(_) => {}
             Err(status) if status.message() == super::server::BANNED => drop(peers.inner.host.get().map(|host| host.offer(Event::Banned))),
             Err(status) => tracing::debug!(%to, %status, "the stream of messages ended"),
@@ -248,7 +270,7 @@ async fn deliver(peers: Peers, to: StoreId, mut client: PeerClient<Channel>, arr
             host.offer(Event::Unreachable(to));
         }
         let retry_at = deadline::after(RETRY);
-        while let Ok(messages) = timeout_at(retry_at, poll_fn(|context| poll_messages(&outgoing, context))).await {
+        while let Ok(messages) = timeout_at(retry_at, poll_fn(|context| lock(&outgoing).poll_next(context))).await {
             if messages.is_none() {
                 return;
             }
@@ -270,7 +292,7 @@ mod tests {
         sender.try_send(vec![message(0, 1), message(1, half), message(2, half), message(3, 1)]).expect("there is room");
         sender.try_send(vec![message(4, 4 * half), message(5, 1)]).expect("there is room");
         drop(sender);
-        let mut outgoing = Outgoing { arriving, taken: VecDeque::new() };
+        let mut outgoing = Outgoing::new(arriving, 8 << 20);
         let mut context = Context::from_waker(std::task::Waker::noop());
         let mut next = || match outgoing.poll_next(&mut context) {
             Poll::Ready(Some(messages)) => {

@@ -1,6 +1,7 @@
 //! What other nodes may ask of this one.
 
 use super::{
+    buffers::Backlog,
     forward,
     snapshot::{self, OpenReceived},
     wire,
@@ -36,6 +37,8 @@ pub struct PeerServer {
     pub incoming: PathBuf,
     /// How they are opened.
     pub open: OpenReceived,
+    /// The appends in the inboxes of all loops.
+    pub backlog: Backlog,
 }
 
 #[tonic::async_trait]
@@ -57,6 +60,7 @@ impl Peer for PeerServer {
                     message => messages.push(message),
                 }
             }
+            messages.retain_mut(|message| self.backlog.admit(message));
             if !messages.is_empty() {
                 // A host that is busy loses messages, as a network does.
                 self.host.offer(Event::Messages { from: StoreId(envelope.from), messages });

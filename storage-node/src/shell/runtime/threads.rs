@@ -103,6 +103,7 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
         store,
         clock,
         archived_log,
+        record_cache: host.record_cache(),
         integrity: Arc::default(),
         memory,
     };

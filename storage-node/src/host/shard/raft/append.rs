@@ -1,7 +1,7 @@
 //! Appends to the Raft log: all replicas add to one batch, and some effects wait until it is durable.
 
 use crate::host::{AppendId, Effect, shard::context::LoopContext};
-use std::sync::atomic::Ordering;
+use std::{collections::VecDeque, sync::atomic::Ordering};
 use strata_base::ShardId;
 use strata_engine::log::{LogBatch, ReplicaBatch};
 
@@ -13,13 +13,16 @@ pub(crate) struct Appends<T> {
     sent: u64,
     /// The last one that is durable: `durable <= sent`.
     durable: u64,
+    /// The size of the entries of each append that is sent and not durable, and their sum.
+    unwritten: VecDeque<usize>,
+    unwritten_bytes: usize,
     /// Effects that wait until an append is durable.
     after_write: Vec<(u64, Effect<T>)>,
 }
 
 impl<T> Appends<T> {
     pub(crate) fn new() -> Appends<T> {
-        Appends { batch: LogBatch::default(), sent: 0, durable: 0, after_write: Vec::new() }
+        Appends { batch: LogBatch::default(), sent: 0, durable: 0, unwritten: VecDeque::new(), unwritten_bytes: 0, after_write: Vec::new() }
     }
 
     pub(crate) fn sent(&self) -> u64 {
@@ -28,6 +31,10 @@ impl<T> Appends<T> {
 
     pub(crate) fn durable(&self) -> u64 {
         self.durable
+    }
+
+    pub(super) fn unwritten_bytes(&self) -> usize {
+        self.unwritten_bytes
     }
 
     /// Whether the next append ends by cutting the log of this shard, as the install of a snapshot does.
@@ -56,7 +63,9 @@ impl<T> LoopContext<'_, T> {
         self.shared.appends.sent += 1;
         self.shared.group_commit.write(self.shared.appends.sent);
         let batch = std::mem::take(&mut self.shared.appends.batch);
-        let bytes = batch.replicas.iter().flat_map(|replica| &replica.entries).map(|entry| entry.data.len() as u64).sum();
+        let bytes: u64 = batch.replicas.iter().flat_map(|replica| &replica.entries).map(|entry| entry.data.len() as u64).sum();
+        self.shared.appends.unwritten.push_back(bytes as usize);
+        self.shared.appends.unwritten_bytes += bytes as usize;
         self.node.common.written_bytes.fetch_add(bytes, Ordering::Relaxed);
         self.env
             .effects
@@ -79,8 +88,10 @@ impl<T> LoopContext<'_, T> {
 
     /// The appends up to this one are durable.
     pub(crate) fn note_durable(&mut self, number: u64) {
-        let Appends { durable, after_write, .. } = &mut self.shared.appends;
+        let Appends { sent, durable, unwritten, unwritten_bytes, after_write, .. } = &mut self.shared.appends;
         *durable = number.max(*durable);
+        let written = unwritten.len().saturating_sub(sent.saturating_sub(*durable) as usize);
+        *unwritten_bytes -= unwritten.drain(..written).sum::<usize>();
         self.shared.group_commit.written(*durable);
         self.env.effects.extend(after_write.extract_if(.., |(write, _)| *write <= *durable).map(|(_, effect)| effect));
     }

@@ -1,6 +1,6 @@
 //! Applying committed entries: bytes into the tablet, in one batch with the applied index; then the replies.
 
-use super::{membership::ChangeContext, terms::TERMS_KEY};
+use super::{membership::ChangeContext, terms::TERMS_KEY}, memory};
 use crate::{
     agreement::{Agreed, Agreement, Comparison, LogEntry},
     bridge::apply_effect,
@@ -50,6 +50,10 @@ impl<T> Replica<T> {
             if !self.apply_now(cx, committed) {
                 break;
             }
+        }
+        // Full memtables stall a busy tablet again and again. That is no reason for another leader.
+        if self.raft.held.is_empty() {
+            self.raft.held_ticks = 0;
         }
     }
 
@@ -153,8 +157,9 @@ impl<T> Replica<T> {
     }
 
     /// Whether so much waits for the tablet's disk that no more is taken.
-    pub(crate) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self, cx: &LoopContext<'_, T>) -> bool {
         self.raft.held_bytes > limits::HELD_BYTES_MAX
+            || (memory::holds_too_much(self, cx) && (!self.raft.held.is_empty() || self.is_stalled()))
     }
 }
 

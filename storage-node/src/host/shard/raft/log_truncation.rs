@@ -1,5 +1,6 @@
 //! Keeps the Raft log short: flushes tablets, and cuts the log behind what is flushed and what nobody else needs.
 
+use super::memory;
 use crate::{
     host::{
         Effect,
@@ -34,7 +35,8 @@ impl<T> ShardTurn<'_, T> {
             let frees_log = is_over_budget
                 && replica.raft.flushed < bound
                 && self.cx.env.tick - replica.raft.flush_tick >= limits::OVER_BUDGET_FLUSH_TICKS;
-            if replica.raft.unflushed_bytes > share || is_late || frees_log {
+            let frees_index = replica.applied.index.saturating_sub(replica.raft.flushed) > memory::unflushed_entries_max(&self.cx);
+            if replica.raft.unflushed_bytes > share || frees_index || is_late || frees_log {
                 replica.begin_flush(&mut self.cx);
             }
             replica.cut_log(&mut self.cx, bound);
@@ -44,7 +46,7 @@ impl<T> ShardTurn<'_, T> {
 
     /// Maximum number of entries that one replica with absent or damaged files keeps.
     fn kept_entries_max(&self) -> u64 {
-        (limits::COPY_LOG_ENTRIES_MAX / self.usage().plus(self.cx.shared.others).incomplete.max(1)) as u64
+        (memory::copy_entries_max(&self.cx.env.settings) / self.usage().plus(self.cx.shared.others).incomplete.max(1)) as u64
     }
 
     pub(crate) fn on_flushed(&mut self, shard: ShardId, generation: u64, applied: Result<u64, String>) {

@@ -1,5 +1,6 @@
 //! Raft's messages from other nodes, and what they say about members that were added or removed.
 
+use super::memory;
 use crate::{
     host::{
         Effect, PeerMessage, Restart,
@@ -58,11 +59,12 @@ impl<T> ShardTurn<'_, T> {
         if is_unwritable && peek::is_transfer(bytes) {
             return;
         }
-        if (replica.is_full() || (is_unwritable && self.cx.node.is_reserve_spent())) && peek::is_append(bytes) {
+        let is_full = replica.is_full(&self.cx) || memory::is_log_behind(&self.cx, bytes.len());
+        if (is_full || (is_unwritable && self.cx.node.is_reserve_spent())) && peek::is_append(bytes) {
             // Its leader sees by the next heartbeat what is missing, and sends it again.
             return;
         }
-        match replica.group.receive(bytes) {
+        match replica.group.receive_within(bytes, &mut self.cx.shared.memory.readable_bytes) {
             Ok(()) => {}
             // This shard has kept its leader, and so can replace the replica. Others need the store, which a quarantine would take again.
             Err(Contradiction::Forgotten(index)) if self.cx.node.has_accepted_loss && !planted(Mistake::AcceptedLossQuarantined) => {

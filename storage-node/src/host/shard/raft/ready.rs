@@ -27,11 +27,13 @@ pub(super) struct InFlight {
 impl<T> Replica<T> {
     /// Takes everything that the group has to say.
     pub(crate) fn take_readies(&mut self, cx: &mut LoopContext<'_, T>) {
-        // A repair replays minutes of log. One ready at a time leaves the loop to other replicas, and a stalled tablet leaves the rest on the disk.
-        let mut readies_left = if self.repair.is_replaying() { usize::from(!self.is_full()) } else { usize::MAX };
+        // A repair replays minutes of log. One ready at a time leaves the loop to other replicas.
+        let mut readies_left = if self.repair.is_replaying() { 1 } else { usize::MAX };
         while readies_left > 0 && self.raft.installing.is_none() && self.group.has_ready() && self.stopped.is_none() {
-            readies_left -= 1;
-            let mut ready = self.group.ready();
+            // A stalled tablet leaves committed entries in the log, while messages and appends go on.
+            let is_full = self.is_full(cx);
+            readies_left = if is_full { 0 } else { readies_left - 1 };
+            let mut ready = if is_full { self.group.ready_without_committed() } else { self.group.ready() };
             self.watch_log(cx);
             if self.stopped.is_some() {
                 return;

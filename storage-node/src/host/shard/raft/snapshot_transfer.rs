@@ -157,7 +157,7 @@ impl<T> ShardTurn<'_, T> {
                 self.usage().plus(self.cx.shared.others);
             let longest =
                 self.replicas.values_mut().max_by_key(|replica| (replica.raft.copies.log_bytes(), replica.raft.copies.log_entries()));
-            let is_long = kept > room || entries > limits::COPY_LOG_ENTRIES_MAX;
+            let is_long = kept > room || entries > super::memory::copy_entries_max(&self.cx.env.settings);
             // The longest may be that of another loop, which then gives it up.
             let is_longest = |copies: &SnapshotTransfers| copies.log_entries() > 0 && copies.log_bytes() == longest_copy_log_bytes;
             let Some(replica) = longest.filter(|replica| is_long && is_longest(&replica.raft.copies)) else { return kept };

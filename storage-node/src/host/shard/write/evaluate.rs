@@ -12,6 +12,7 @@ use crate::{
         shard::{
             context::LoopContext,
             lifecycle::damage,
+            raft::memory::{self, RoundBounds},
             read::{barrier::Reading, budget::ReadBudget},
             replica::Replica,
         },
@@ -110,8 +111,9 @@ impl<T> Replica<T> {
         if !self.may_evaluate(cx) {
             return;
         }
+        let Some(bounds) = memory::admit_round(self, cx, self.writes.queue.front().map_or(0, size)) else { return };
         let round = self.writes.overlay.begin_round();
-        let Some(result) = self.evaluate_round(cx) else { return };
+        let Some(result) = self.evaluate_round(cx, bounds) else { return };
         self.end_round(cx, round, result);
         if self.writes.queue.is_empty() {
             self.writes.prefetches.release(Purpose::Commands);
@@ -166,13 +168,13 @@ impl<T> Replica<T> {
         self.propose_round(cx, round, result);
     }
 
-    fn evaluate_round(&mut self, cx: &mut LoopContext<'_, T>) -> Option<RoundResult<T>> {
+    fn evaluate_round(&mut self, cx: &mut LoopContext<'_, T>, bounds: RoundBounds) -> Option<RoundResult<T>> {
         let tablet = self.tablet.clone()?;
         let now_ms = cx.env.now_ms;
         let refusals = cx.refusals();
         let mut result = RoundResult::new();
-        while result.bytes < limits::ENTRY_BYTES_MAX
-            && let Some(mut queued) = self.writes.queue.pop_front()
+        while result.bytes < bounds.entry_bytes
+            && let Some(mut queued) = self.writes.queue.pop_front_if(|next| size(next) <= bounds.command_bytes)
         {
             (cx.env.on_stage)(&mut queued.command.token, "evaluate");
             self.writes.queue_bytes -= size(&queued);

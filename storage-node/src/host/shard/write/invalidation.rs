@@ -41,6 +41,14 @@ impl<T> Changes<T> {
         !self.questions.is_empty()
     }
 
+    pub(super) fn bytes(&self) -> usize {
+        self.log.as_ref().map_or(0, ChangeLog::bytes)
+    }
+
+    pub(super) fn trim(&mut self, bytes_max: usize) {
+        self.log.iter_mut().for_each(|log| log.trim(bytes_max));
+    }
+
     /// Follows a batch that is written to the tablet.
     pub(crate) fn apply(&mut self, changes: &[TabletChange]) {
         let Some(log) = &mut self.log else { return };

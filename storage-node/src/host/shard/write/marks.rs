@@ -21,6 +21,9 @@ use strata_kv::{Reply, RequestId, reply_codec};
 /// The size of a mark without its reply: number(2) length(4).
 const HEAD_BYTES: usize = 6;
 
+/// The size of a connection in a generation, without its marks.
+const CONNECTION_BYTES: usize = 128;
+
 /// What is to be done with a command that has a tag.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Verdict {
@@ -37,6 +40,8 @@ pub(crate) struct Marks {
     young: Generation,
     old: Generation,
     floor_ms: u64,
+    /// The share of the memory for one generation; none before the first tick.
+    share_bytes: Option<usize>,
     /// When the young generation began, in monotonic milliseconds.
     rotated_ms: u64,
     /// On the leader: the last write of each connection that is evaluated and not applied, with its HLC.
@@ -112,14 +117,26 @@ impl Marks {
         self.proposed.retain(|_, (_, hlc)| *hlc > until);
     }
 
+    pub(super) fn set_memory_share(&mut self, bytes: usize) {
+        self.share_bytes = Some(bytes);
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        [&self.young, &self.old].iter().map(|generation| generation.bytes + generation.connections.len() * CONNECTION_BYTES).sum()
+    }
+
     /// Takes a mark from an applied entry.
     pub(crate) fn apply(&mut self, id: RequestId, reply: &[u8]) {
-        if self.young.connections.len() >= limits::MARKED_CONNECTIONS_MAX {
+        let bytes_max = self.share_bytes.unwrap_or(usize::MAX).min(limits::MARK_BYTES_MAX);
+        if self.young.connections.len() >= limits::MARKED_CONNECTIONS_MAX.min(bytes_max / CONNECTION_BYTES) {
             self.rotate();
         }
         let Generation { connections, bytes } = &mut self.young;
         let known = connections.entry(id.connection).or_insert_with(|| {
-            self.old.connections.remove(&id.connection).inspect(|known| *bytes += known.marks.len()).unwrap_or_default()
+            let known = self.old.connections.remove(&id.connection).unwrap_or_default();
+            self.old.bytes -= known.marks.len();
+            *bytes += known.marks.len();
+            known
         });
         *bytes -= known.marks.len();
         if id.batch > known.last.0 {
@@ -129,9 +146,9 @@ impl Marks {
         }
         (known.last, known.sent_ms) = (known.last.max((id.batch, id.number)), known.sent_ms.max(id.sent_ms));
         let taken = *bytes + known.marks.len();
-        let has_room = known.marks.len() < limits::CONNECTION_MARK_BYTES_MAX && taken + reply.len() <= limits::MARK_BYTES_MAX / 2;
+        let has_room = known.marks.len() < limits::CONNECTION_MARK_BYTES_MAX && taken + reply.len() <= bytes_max / 2;
         let reply = if has_room || reply.len() <= limits::MARK_BYTES_SHORT { reply } else { &[] };
-        if known.marks.is_empty() || taken + HEAD_BYTES + reply.len() <= limits::MARK_BYTES_MAX {
+        if known.marks.is_empty() || taken + HEAD_BYTES + reply.len() <= bytes_max {
             known.marks.put_u16(id.number);
             known.marks.put_u32(reply.len() as u32);
             known.marks.put_slice(reply);
@@ -192,6 +209,15 @@ mod tests {
         let sent_at = |ahead_ms| judge(&marks, RequestId { sent_ms: NOW_MS + ahead_ms, ..id(1, 7, 0) });
         assert_eq!([0, 1, limits::MARK_CLOCK_ERROR_MILLIS + 1].map(sent_at), [UNTRACKED, Verdict::Evaluate, UNTRACKED]);
         assert_eq!(judge(&Marks::after(Hlc::from_millis(NOW_MS - limits::MARK_CLOCK_ERROR_MILLIS)), id(1, 7, 0)), UNTRACKED);
+    }
+
+    #[test]
+    fn a_small_share_forgets_marks_and_executes_none_twice() {
+        let (mut marks, reply) = (Marks::default(), reply_codec::keep(&Reply::bulk(vec![0; 1_000])));
+        marks.set_memory_share(100_000);
+        (0..10_000).for_each(|connection| marks.apply(id(connection, 1, 0), &reply));
+        assert!(marks.bytes() < 400_000, "{} bytes", marks.bytes());
+        assert!((0..10_000).all(|connection| judge(&marks, id(connection, 1, 0)) != Verdict::Evaluate));
     }
 
     #[test]

@@ -16,6 +16,7 @@ use crate::{
             ShardTurn,
             context::LoopContext,
             lifecycle::damage,
+            raft::memory::explain_refusal,
             read::disk::{DiskRead, Grant, KeptMoment, Length},
             replica::Replica,
         },
@@ -120,6 +121,7 @@ impl<T> ShardTurn<'_, T> {
         match found {
             _ if !replica.is_serving() => self.cx.env.refuse(queued.command.token, NotDone::NotLeader(None)),
             Ok(Found { reply, evaluation, parts }) if parts.is_empty() => {
+                let reply = explain_refusal(&self.cx.env.settings, reply);
                 replica.propose_evaluated(&mut self.cx, (hlc, queued, reply), evaluation)
             }
             Ok(Found { reply, evaluation, parts }) => {

@@ -21,7 +21,7 @@ use crate::{
     bridge::ViewReader,
     host::{
         Effect,
-        shard::{ShardTurn, context::LoopContext, replica::Replica},
+        shard::{ShardTurn, context::LoopContext, raft::memory, replica::Replica},
     },
     limits,
 };
@@ -60,17 +60,20 @@ struct Prefetch {
     /// When it is dropped, in monotonic milliseconds.
     until_ms: u64,
     read_set: ReadSet,
+    /// The size of what the jobs have returned.
+    read_bytes: usize,
     /// Writes applied since it began, while jobs are left.
     journal: Vec<TabletChange>,
     /// Bytes applied since it began or, once all jobs have returned, since then. Journal and read set keep these bytes alive.
     applied_bytes: usize,
+    applied_bytes_max: usize,
     /// A step that nobody retries, to be run when the jobs have returned.
     step: Option<Maintenance>,
 }
 
 impl Prefetch {
     fn is_journal_full(&self) -> bool {
-        self.jobs_left > 0 && self.applied_bytes > limits::PREFETCH_JOURNAL_BYTES_MAX
+        self.jobs_left > 0 && self.applied_bytes > self.applied_bytes_max
     }
 }
 
@@ -78,6 +81,11 @@ impl Prefetches {
     /// Whether readers are still at work for this purpose.
     pub(super) fn is_running(&self, purpose: Purpose) -> bool {
         self.0.get(&purpose).is_some_and(|prefetch| prefetch.jobs_left > 0)
+    }
+
+    /// The size of the read sets and the journals.
+    pub(super) fn bytes(&self) -> usize {
+        self.0.values().map(|prefetch| prefetch.read_bytes + if prefetch.jobs_left > 0 { prefetch.applied_bytes } else { 0 }).sum()
     }
 
     /// Whether a journal has reached its bound. The queue then waits for that prefetch, up to [`limits::PREFETCH_HOLD_MILLIS_MAX`].
@@ -105,7 +113,7 @@ impl Prefetches {
             if !planted(Mistake::ReadSetNotUpdated) {
                 changes.iter().for_each(|change| prefetch.read_set.apply(change));
             }
-            prefetch.applied_bytes <= limits::PREFETCH_JOURNAL_BYTES_MAX
+            prefetch.applied_bytes <= prefetch.applied_bytes_max
         });
     }
 
@@ -125,6 +133,7 @@ impl Prefetches {
     /// Takes the result of a job. Returns the prefetch if that job was its last.
     fn receive(&mut self, Prefetched { address, read_set }: Prefetched) -> Option<&mut Prefetch> {
         let prefetch = self.0.get_mut(&address.purpose).filter(|prefetch| Arc::as_ptr(&prefetch.identity) == address.prefetch.as_ptr())?;
+        prefetch.read_bytes += read_set.bytes();
         prefetch.read_set.merge(read_set);
         prefetch.jobs_left -= 1;
         if prefetch.jobs_left > 0 {
@@ -168,7 +177,11 @@ impl<T> LoopContext<'_, T> {
             keys.chunks(keys.len().div_ceil(limits::PREFETCH_JOBS_MAX)).map(|keys| Reads::Keys(keys.to_vec())).collect()
         } else {
             // Only a command that has proved to need it gets more than the shard's share of memory.
-            let head_bytes = if is_first_attempt { self.prefetch_bytes() } else { limits::PREFETCH_BYTES_MAX };
+            let head_bytes = if is_first_attempt {
+                self.prefetch_bytes()
+            } else {
+                limits::PREFETCH_BYTES_MAX.min(memory::node_share(&self.env.settings)).max(self.prefetch_bytes())
+            };
             let (count, until_ms) =
                 (replica.writes.queue.len().min(limits::PREFETCH_COMMANDS_MAX), self.env.now.monotonic_ms + limits::PREFETCH_JOB_MILLIS);
             let mut calls = replica.writes.queue.iter().take(count).map(|queued| (queued.command.call.clone(), queued.random));
@@ -185,7 +198,8 @@ impl<T> LoopContext<'_, T> {
 
     /// The bytes that one prefetch may copy.
     fn prefetch_bytes(&self) -> usize {
-        (limits::PREFETCH_NODE_BYTES / self.replica_count.max(1)).clamp(limits::PREFETCH_BYTES_MIN, limits::PREFETCH_BYTES_MAX)
+        let node_bytes = limits::PREFETCH_NODE_BYTES.min(2 * memory::node_share(&self.env.settings));
+        (node_bytes / self.replica_count.max(1)).clamp(limits::PREFETCH_BYTES_MIN, limits::PREFETCH_BYTES_MAX)
     }
 
     /// Prefetches for an upkeep step that lacks a record.
@@ -209,7 +223,18 @@ impl<T> LoopContext<'_, T> {
         let address = Address { shard: replica.shard, purpose, prefetch: Arc::downgrade(&identity) };
         let patience_ms = if purpose == Purpose::Commands { limits::COMMAND_DEADLINE_MILLIS } else { limits::PREFETCH_STEP_MILLIS_MAX };
         let (read_set, journal, until_ms) = (ReadSet::default(), Vec::new(), now_ms + patience_ms);
-        let prefetch = Prefetch { identity, jobs_left: jobs.len(), until_ms, read_set, journal, applied_bytes: 0, step };
+        let applied_bytes_max = memory::replica_share(self).clamp(2 * limits::ENTRY_BYTES_MAX, limits::PREFETCH_JOURNAL_BYTES_MAX);
+        let prefetch = Prefetch {
+            identity,
+            jobs_left: jobs.len(),
+            until_ms,
+            read_set,
+            read_bytes: 0,
+            journal,
+            applied_bytes: 0,
+            applied_bytes_max,
+            step,
+        };
         replica.writes.prefetches.0.insert(purpose, prefetch);
 
         let lookahead_ms = if purpose == Purpose::Expiry { limits::EXPIRY_LOOKAHEAD_MILLIS } else { 0 };

@@ -3,11 +3,11 @@
 //! The shard's queue waits meanwhile, as for any write that is evaluated [aside](super::offload), and reads go on. Until the last entry is proposed the
 //! write has certainly no effect. If it is given up, by its deadline or with the leadership, the expiry step reclaims its rows.
 
-use super::queue::Queued;
+use super::queue::{Queued, size};
 use crate::{
     host::{
         NotDone,
-        shard::{context::LoopContext, replica::Replica},
+        shard::{context::LoopContext, raft::memory, replica::Replica},
     },
     limits,
 };
@@ -25,6 +25,14 @@ pub(crate) struct Staged<T> {
     pub(crate) evaluation: Evaluation,
 }
 
+impl<T> Staged<T> {
+    /// About the size of its parts, which are alike, beyond what they share with the request.
+    pub(super) fn bytes(&self) -> usize {
+        let part_bytes: usize = self.parts.front().into_iter().flatten().map(|effect| size_of::<Effect>() + effect.size()).sum();
+        (self.parts.len() * part_bytes).saturating_sub(size(&self.queued))
+    }
+}
+
 impl<T> Replica<T> {
     /// Proposes what may be proposed of a staged write.
     pub(crate) fn stage(&mut self, cx: &mut LoopContext<'_, T>) {
@@ -32,9 +40,10 @@ impl<T> Replica<T> {
         let is_wanted =
             |leader: &Replica<T>| leader.writes.offloaded.is_some() && !leader.raft.is_transferring() && !leader.writes.must_drain;
         let is_in_time = cx.env.now.monotonic_ms < staged.queued.deadline_ms && cx.may_propose();
+        let in_flight_max = (memory::room_bytes(cx) / limits::ENTRY_BYTES_MAX).clamp(1, limits::STAGED_ENTRIES_IN_FLIGHT);
         while is_in_time
             && is_wanted(self)
-            && self.writes.pending.len() < limits::STAGED_ENTRIES_IN_FLIGHT
+            && self.writes.pending.len() < in_flight_max
             && let Some(effects) = staged.parts.pop_front()
         {
             // Every entry has an HLC of its own, behind the ids of the command: no successor gives these out again.

@@ -4,6 +4,7 @@ use super::{kept::Kept, room::Room, unique_folder};
 use crate::{
     host::Event,
     limits,
+    memory::Purpose,
     shell::{
         proto::{FilePiece, FilesFound, SnapshotFile, SnapshotHead, SnapshotPiece, snapshot_piece::Kind},
         runtime::{resources::disk_bytes, threads::HostHandle},
@@ -51,8 +52,11 @@ pub async fn receive(host: &HostHandle, incoming: &Path, open: &OpenReceived, mu
     check(host, &head)?;
     let (folder, kept, begun) = (unique_folder(incoming, ShardId(head.shard)), Kept::of(incoming, &head), head.clone());
     let mut writer = blocking(move || Receiving::begin(folder, kept, &begun)).await?;
+    let mut reservation = host.memory.reserve(Purpose::Transfers);
     while let Some(kind) = next_piece(&mut pieces).await? {
         let Kind::Piece(piece) = kind else { return Err(Status::invalid_argument("a snapshot has one head")) };
+        // The next piece arrives meanwhile.
+        reservation.resize(2 * piece.data.len());
         writer = blocking(move || writer.take(&piece).map(|()| writer)).await?;
     }
     let open = Arc::clone(open);

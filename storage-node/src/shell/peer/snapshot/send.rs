@@ -3,6 +3,7 @@
 use super::unique_folder;
 use crate::{
     limits,
+    memory::Purpose,
     shell::{
         peer::client::Peers,
         proto::{FilePiece, SnapshotFile, SnapshotHead, SnapshotPiece, snapshot_piece::Kind},
@@ -27,6 +28,9 @@ use tonic::{Code, Status};
 
 /// The one reason for a transfer to end early that is not this node's disk.
 const CLOSED: &str = "the receiver closed the connection";
+
+/// Pieces that wait for the connection. Three more are being read, offered and encoded.
+const QUEUED_PIECES: usize = 4;
 
 /// What is sent to whom.
 #[derive(Clone, Debug)]
@@ -106,10 +110,15 @@ pub async fn send(
     let total_bytes: u64 = first.files.iter().map(|file| file.bytes).sum();
     let found_bytes: u64 = first.found.iter().filter_map(|number| first.files.get(*number as usize)).map(|file| file.bytes).sum();
     tracing::info!(shard = %head.shard, to = %head.to, "sending {} of the {total_bytes} bytes of a snapshot", total_bytes.saturating_sub(found_bytes));
-    let (pieces, stream) = mpsc::channel(8);
-    let reader = tokio::task::spawn_blocking(move || Pieces { checkpoint, pieces, pace }.read(first, tell));
+    // A node that comes back may need a snapshot of every shard at once.
+    let piece_bytes = (peers.memory().capacity_bytes() / 1_024).clamp(32 << 10, limits::SNAPSHOT_PIECE_BYTES);
+    let mut reservation = peers.memory().reserve(Purpose::Transfers);
+    reservation.resize((QUEUED_PIECES + 3) * piece_bytes);
+    let (pieces, stream) = mpsc::channel(QUEUED_PIECES);
+    let reader = tokio::task::spawn_blocking(move || Pieces { checkpoint, pieces, piece_bytes, pace }.read(first, tell));
     let taken = client.send_snapshot(ReceiverStream::new(stream)).await;
     let read = reader.await.map_err(|error| SnapshotError::Read(error.to_string()))?;
+    drop(reservation);
     match taken {
         // Either disk may be why the receiver cannot read what it got.
         Err(status) if status.code() == Code::DataLoss || read.as_ref().is_err_and(|reason| reason != CLOSED) => {
@@ -147,6 +156,7 @@ fn make_checkpoint(folder: PathBuf, tablet: &Arc<dyn Tablet>) -> Result<Checkpoi
 struct Pieces {
     checkpoint: Checkpoint,
     pieces: mpsc::Sender<SnapshotPiece>,
+    piece_bytes: usize,
     pace: Arc<Pace>,
 }
 
@@ -162,7 +172,7 @@ impl Pieces {
         let files = &self.checkpoint.files;
         let (total, mut done) = (files.iter().map(|file| file.bytes).sum(), 0);
         self.give(Kind::Head(head))?;
-        let (mut buffer, mut told) = (vec![0; limits::SNAPSHOT_PIECE_BYTES], 0);
+        let (mut buffer, mut told) = (vec![0; self.piece_bytes], 0);
         for (number, file) in files.iter().enumerate() {
             if found.contains(&number) {
                 done += file.bytes;

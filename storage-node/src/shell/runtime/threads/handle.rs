@@ -35,6 +35,8 @@ pub struct HostHandle {
     pub clock: SystemClock,
     /// The cluster's log in the bucket, if it has one.
     pub archived_log: Option<Arc<ArchivedLog>>,
+    /// For its size.
+    pub record_cache: Arc<strata_engine::tablet::RecordCache>,
     /// What is known of damage on the disk.
     pub integrity: Arc<Findings>,
     /// The account of the node's memory.

@@ -1,0 +1,194 @@
+//! The memory of a loop's replicas: their shares of the node's account, and what they take of it.
+//!
+//! Replication never waits for the account. It overdraws, so that clients wait, and keeps to shares of the capacity:
+//!
+//! | what | share | beyond it |
+//! | --- | --- | --- |
+//! | proposed entries, which have about five copies on their way | 1/32 | shards take turns to evaluate; small commands pass |
+//! | entries that wait for the log, and those that wait for tablets | 1/8 each | followers drop appends, which leaders send again |
+//! | entries read for lagging members in one turn | 1/32 | they wait for a heartbeat |
+//! | cached entries, windows, journals of prefetches, retry marks, changed keys | 1/32 each, divided among the replicas | the oldest go, or the newest wait |
+//! | the log's index | 1/16 | tablets are flushed, so that the log is cut |
+
+use crate::{
+    host::{
+        HostSettings,
+        shard::{context::LoopContext, replica::Replica},
+    },
+    limits,
+    memory::{Purpose, Reservation},
+};
+use strata_base::ShardId;
+use strata_kv::{ErrorReply, Reply};
+
+/// The least share of one replica, in bytes: room for the longest reply in a retry mark.
+const REPLICA_BYTES_MIN: usize = 160 << 10;
+
+/// Maximum size of a command, a round or an append that passes while large ones wait, in bytes.
+const SMALL_BYTES: usize = 4 << 10;
+
+/// The average size of an entry in the log's index, in bytes: 48, in a queue that doubles.
+const INDEX_BYTES_PER_ENTRY: usize = 64;
+
+/// The reservation changes in steps of this size, in bytes, so that small writes seldom touch the account.
+const STEP_BYTES: usize = 64 << 10;
+
+/// Bytes of one replica, or of all replicas of a loop.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Footprint {
+    proposed: usize,
+    held: usize,
+    total: usize,
+}
+
+/// What a loop knows of its memory.
+#[derive(Default)]
+pub(crate) struct LoopMemory {
+    replicas: Footprint,
+    /// What changes slowly, as of the last tick.
+    lasting_bytes: usize,
+    /// Shards that wait for room to evaluate, in the order of their turns.
+    waiting: Vec<ShardId>,
+    /// Bytes that this turn may still read from the log for lagging members.
+    pub(super) readable_bytes: usize,
+    reservation: Option<Reservation>,
+}
+
+/// The bounds of one round of evaluation, in bytes.
+#[derive(Clone, Copy)]
+pub(crate) struct RoundBounds {
+    pub(crate) entry_bytes: usize,
+    pub(crate) command_bytes: usize,
+}
+
+/// A thirty-second of the account.
+pub(crate) fn node_share(settings: &HostSettings) -> usize {
+    settings.memory.capacity_bytes() / 32
+}
+
+fn loop_share(settings: &HostSettings) -> usize {
+    (node_share(settings) / settings.loops).max(1)
+}
+
+pub(in crate::host::shard) fn replica_share<T>(cx: &LoopContext<'_, T>) -> usize {
+    (node_share(&cx.env.settings) / cx.replica_count.max(1)).max(REPLICA_BYTES_MIN)
+}
+
+/// Maximum number of entries that one replica applies before it is flushed.
+pub(super) fn unflushed_entries_max<T>(cx: &LoopContext<'_, T>) -> u64 {
+    limits::LOG_ENTRIES_KEPT.max((2 * node_share(&cx.env.settings) / INDEX_BYTES_PER_ENTRY / cx.replica_count.max(1)) as u64)
+}
+
+/// Maximum number of entries that the node keeps for snapshots and repairs.
+pub(super) fn copy_entries_max(settings: &HostSettings) -> usize {
+    limits::COPY_LOG_ENTRIES_MAX.min(8 * node_share(settings) / INDEX_BYTES_PER_ENTRY)
+}
+
+/// Maximum size of the effects of a staged write, which are all in memory at once. From 512 MiB on, the memory does not lower it.
+pub(crate) fn staged_bytes_max(settings: &HostSettings) -> usize {
+    settings.staged_bytes_max.min(18 * node_share(settings))
+}
+
+/// Names the memory limit in the refusal of a large write, if that has lowered the bound.
+pub(crate) fn explain_refusal(settings: &HostSettings, reply: Reply) -> Reply {
+    const TOO_LARGE: ErrorReply = ErrorReply::fixed(
+        "OOM command would write more than about a quarter of the memory limit, or more than 12 MiB to existing values: split it",
+    );
+    let is_lowered = staged_bytes_max(settings) < settings.staged_bytes_max;
+    if is_lowered && reply == Reply::Error(ErrorReply::TOO_MUCH_AT_ONCE) { Reply::Error(TOO_LARGE) } else { reply }
+}
+
+/// The overlay lacks overwritten and staged rows, and the entries lack the overlay's cost for each row.
+fn proposed_bytes<T>(replica: &Replica<T>) -> usize {
+    // The entries of a failed tablet may stay for ever, and must not hold up other shards.
+    let counts = replica.is_serving() && replica.failure().is_none();
+    if counts { replica.group.unapplied_bytes().max(replica.writes.pending_bytes()) } else { 0 }
+}
+
+/// What the loop's proposed entries leave of their share.
+pub(in crate::host::shard) fn room_bytes<T>(cx: &LoopContext<'_, T>) -> usize {
+    loop_share(&cx.env.settings).saturating_sub(cx.shared.memory.replicas.proposed)
+}
+
+/// The bounds of a round that begins with a command of this size. With none, the replica is run again once there is room.
+pub(in crate::host::shard) fn admit_round<T>(replica: &Replica<T>, cx: &mut LoopContext<'_, T>, first_bytes: usize) -> Option<RoundBounds> {
+    let (own, share) = (proposed_bytes(replica), loop_share(&cx.env.settings));
+    // A shard with a slow tablet or slow followers leaves half to the others.
+    if own > share / 2 {
+        return None;
+    }
+    if room_bytes(cx) > 0 && cx.shared.memory.waiting.is_empty() {
+        return Some(RoundBounds { entry_bytes: limits::ENTRY_BYTES_MAX, command_bytes: usize::MAX });
+    }
+    let memory = &mut cx.shared.memory;
+    if !memory.waiting.contains(&replica.shard) {
+        memory.waiting.push(replica.shard);
+    }
+    // Small commands may have large effects, so they have a bound too.
+    let passes = own == 0 && first_bytes <= SMALL_BYTES && memory.replicas.proposed <= 4 * share;
+    passes.then_some(RoundBounds { entry_bytes: SMALL_BYTES, command_bytes: SMALL_BYTES })
+}
+
+/// The shards that have waited, if a round can begin. They run before all others.
+pub(in crate::host::shard) fn take_waiting<T>(cx: &mut LoopContext<'_, T>) -> Vec<ShardId> {
+    let is_due = !cx.shared.memory.waiting.is_empty() && room_bytes(cx) > 0 && cx.shared.group_commit.may_begin();
+    if is_due { std::mem::take(&mut cx.shared.memory.waiting) } else { Vec::new() }
+}
+
+/// Whether the entries that wait for tablets exceed their share.
+pub(super) fn holds_too_much<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>) -> bool {
+    let others = cx.shared.memory.replicas.held.saturating_sub(replica.raft.footprint.held);
+    others + replica.raft.held_bytes > 4 * loop_share(&cx.env.settings)
+}
+
+/// Whether so much waits for the log that an append of this size is dropped.
+pub(super) fn is_log_behind<T>(cx: &LoopContext<'_, T>, append_bytes: usize) -> bool {
+    append_bytes > SMALL_BYTES && cx.shared.appends.unwritten_bytes() > 4 * loop_share(&cx.env.settings)
+}
+
+/// Counts a replica anew, after it has run.
+pub(in crate::host::shard) fn measure<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>) {
+    let held = replica.raft.held_bytes;
+    // Held entries share their bytes with the cache, unless they are replayed from the log.
+    let total = replica.group.cached_bytes().max(held) + replica.writes.working_bytes();
+    let now = Footprint { proposed: proposed_bytes(replica), held, total };
+    let (before, sum) = (std::mem::replace(&mut replica.raft.footprint, now), &mut cx.shared.memory.replicas);
+    sum.proposed = sum.proposed.saturating_sub(before.proposed) + now.proposed;
+    sum.held = sum.held.saturating_sub(before.held) + now.held;
+    sum.total = sum.total.saturating_sub(before.total) + now.total;
+    if now.proposed < before.proposed && before.proposed > loop_share(&cx.env.settings) / 2 {
+        cx.touch(replica.shard);
+    }
+}
+
+/// By the tick: gives each replica its share, and counts from zero, since replicas come and go.
+pub(in crate::host::shard) fn tick<'a, T: 'a>(replicas: impl Iterator<Item = &'a mut Replica<T>>, cx: &mut LoopContext<'_, T>) {
+    let share = replica_share(cx);
+    (cx.shared.memory.replicas, cx.shared.memory.lasting_bytes) = (Footprint::default(), 0);
+    for replica in replicas {
+        replica.group.set_memory_share(share);
+        replica.writes.set_memory_share(share);
+        let entries = replica.group.last_index().saturating_sub(replica.group.truncated().0) as usize;
+        cx.shared.memory.lasting_bytes += entries * INDEX_BYTES_PER_ENTRY + replica.writes.lasting_bytes();
+        replica.raft.footprint = Footprint::default();
+        measure(replica, cx);
+    }
+}
+
+pub(in crate::host::shard) fn begin_turn<T>(cx: &mut LoopContext<'_, T>) {
+    cx.shared.memory.readable_bytes = loop_share(&cx.env.settings);
+}
+
+/// Tells the account what the loop takes now.
+pub(in crate::host::shard) fn end_turn<T>(cx: &mut LoopContext<'_, T>) {
+    // The log makes its own copy of what it writes.
+    let bytes = cx.shared.memory.replicas.total + cx.shared.memory.lasting_bytes + cx.shared.appends.unwritten_bytes();
+    let account = &cx.env.settings.memory;
+    let reservation = cx.shared.memory.reservation.get_or_insert_with(|| account.reserve(Purpose::Replication));
+    if reservation.bytes().abs_diff(bytes) >= STEP_BYTES {
+        reservation.resize(bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests;
