@@ -89,6 +89,15 @@ groups:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} has not completed a scrub for twice its interval."
           runbook_url: docs/src/runbooks/StrataScrubOverdue.md
 
+      - alert: StrataMemoryShort
+        expr: |
+          max by (namespace, cluster, pod) (rate(strata_memory_account_waits_total{job="strata-nodes"}[3m])) > 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Commands on {{ $labels.namespace }}/{{ $labels.pod }} keep waiting for memory."
+          runbook_url: docs/src/runbooks/StrataMemoryShort.md
+
       - alert: StrataQuorumOnOneMachine
         expr: |
           max by (namespace, name) (strata_condition{job="strata-operator", type="ReplicasSpread", status="False"})

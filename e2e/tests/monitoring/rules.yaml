@@ -446,6 +446,16 @@ tests:
       - {eval_time: 21m, expr: *firing, exp_samples: [{labels: '{alertname="StrataScrubOverdue"}', value: 1}]}
       - {eval_time: 24m, expr: *firing, exp_samples: []}
 
+  - name: commands wait for memory for longer than a burst
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_memory_account_waits_total{job="strata-nodes",namespace="n",cluster="c",pod="c-0"}', values: 0+600x19 11400x8}
+    promql_expr_test:
+      - {eval_time: 14m, expr: *firing, exp_samples: []}
+      - {eval_time: 18m, expr: *firing, exp_samples: [{labels: '{alertname="StrataMemoryShort"}', value: 1}]}
+      - {eval_time: 24m, expr: *firing, exp_samples: []}
+
   - name: one machine holds a quorum
     interval: 1m
     input_series:
