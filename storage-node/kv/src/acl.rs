@@ -16,6 +16,7 @@ pub(crate) mod categories;
 mod change_stream;
 mod file;
 mod newer;
+mod parsed;
 mod rights;
 mod selector;
 
@@ -23,6 +24,7 @@ use crate::{ErrorReply, command::Call, error::shown, limits};
 use bytes::Bytes;
 pub use categories::CATEGORIES;
 pub use file::UserFile;
+pub use parsed::ParsedUsers;
 pub use rights::Rights;
 use selector::Selector;
 use sha2::{Digest, Sha256};
@@ -209,7 +211,7 @@ impl User {
     }
 
     fn permits_the_same(&self, other: &User) -> bool {
-        (self.is_on, &self.table) == (other.is_on, &other.table) && self.rules().eq(other.rules())
+        std::ptr::eq(self, other) || ((self.is_on, &self.table) == (other.is_on, &other.table) && self.rules().eq(other.rules()))
     }
 
     /// Whether this is not `before` with changes, but another user of that name with other permissions: nobody gets these without its password.
@@ -361,32 +363,21 @@ impl Users {
         self.get(name).zip(others.get(name)).is_some_and(|(one, other)| one.permits_the_same(other))
     }
 
-    /// These users without one; whether there was one.
-    pub fn without(&self, name: &[u8]) -> (Users, bool) {
+    /// These users without some, and how many of those existed.
+    pub fn without(&self, names: &[Bytes]) -> (Users, usize) {
         let mut users = self.clone();
-        let existed = users.0.remove(name).is_some();
-        (users, existed)
+        let deleted = names.iter().filter_map(|name| users.0.remove(name)).count();
+        (users, deleted)
     }
 
     /// One line for each user, as ACL LIST shows them.
     pub fn lines(&self) -> impl Iterator<Item = Bytes> {
-        self.0.iter().map(|(name, user)| Bytes::from([b"user ", &name[..], b" ", &user.describe()].concat()))
+        self.0.iter().map(|(name, user)| parsed::line_of(name, user))
     }
 
     /// The users of such lines. What this version does not know in them allows nothing, and stays.
     pub fn parse(text: &[u8]) -> Result<Users, ErrorReply> {
-        const MALFORMED: ErrorReply = ErrorReply::fixed("ERR the users of the cluster are malformed");
-        let mut users = BTreeMap::new();
-        for line in text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
-            let mut words = line.split(|byte| *byte == b' ').map(Bytes::copy_from_slice);
-            let (Some(b"user"), Some(name)) = (words.next().as_deref(), words.next()) else { return Err(MALFORMED) };
-            let mut user = User::new();
-            for rule in joined(&words.collect::<Vec<_>>())? {
-                user.apply(&rule, Names::Any).map_err(|_| MALFORMED)?;
-            }
-            users.insert(name, Arc::new(user));
-        }
-        if users.contains_key(DEFAULT_USER) { Ok(Users(users)) } else { Err(MALFORMED) }
+        ParsedUsers::default().parse(&Bytes::copy_from_slice(text))
     }
 }
 

@@ -236,11 +236,7 @@ fn delete_users(arguments: &[Bytes], session: &mut Session, node: &dyn Node) -> 
         return Err(ErrorReply::fixed("ERR The 'default' user cannot be removed").into());
     }
     let before = node.users();
-    let (mut users, mut deleted) = ((*before).clone(), 0);
-    for name in names {
-        let (rest, existed) = users.without(name);
-        (users, deleted) = (rest, deleted + i64::from(existed));
-    }
+    let (users, deleted) = before.without(names);
     if deleted > 0 {
         node.change_users(&before, users)?;
     }
@@ -248,7 +244,7 @@ fn delete_users(arguments: &[Bytes], session: &mut Session, node: &dyn Node) -> 
         node.close_client(other.id);
     }
     session.is_closing |= names.contains(&session.user);
-    Ok(Reply::Integer(deleted))
+    Ok(Reply::Integer(deleted as i64))
 }
 
 fn set_user(arguments: &[Bytes], _: &mut Session, node: &dyn Node) -> Result<Reply, Failure> {

@@ -17,7 +17,7 @@ use std::{
 };
 use strata_kv::{
     ErrorReply, Reply,
-    acl::{DEFAULT_USER, Declaration, UserFile, Users},
+    acl::{DEFAULT_USER, Declaration, ParsedUsers, UserFile, Users},
     notifications::Notifications,
     session::{Port, Session},
     shared::{self, NOTIFICATIONS, USERS},
@@ -28,6 +28,7 @@ use tokio::time::interval;
 #[derive(Default)]
 struct Known {
     users: Bytes,
+    parsed: ParsedUsers,
     /// Whether they came from the cluster or from a sound file.
     has_users: bool,
     /// How often something was changed here: what was asked before is old.
@@ -35,6 +36,8 @@ struct Known {
     notifications: Bytes,
     /// The rules of the users of tables, by name.
     of_tables: BTreeMap<String, String>,
+    /// Each of them whose rules are valid, with a set that has it.
+    table_users: Vec<(Bytes, Users)>,
     /// Those of `auth.users_file`, which hide all others of their names.
     listed: Option<Arc<UserFile>>,
     /// With these, and the password of the configuration.
@@ -65,10 +68,6 @@ pub struct Shared {
 fn nobody() -> Users {
     let rules = [Bytes::from_static(b"off"), Bytes::from_static(b"resetpass")];
     Users::default().with(&Bytes::from_static(DEFAULT_USER), &rules).unwrap_or_default()
-}
-
-fn text_of(users: &Users) -> Bytes {
-    users.lines().collect::<Vec<_>>().join(&b'\n').into()
 }
 
 impl Shared {
@@ -117,7 +116,7 @@ impl Shared {
             }
             to = to.with_user_of(&agreed, name);
         }
-        let to = text_of(&to);
+        let to = known.parsed.text_of(&to);
         known.changes += 1;
         self.changes.lock().unwrap_or_else(PoisonError::into_inner).push(Change { name: USERS, from: known.users.clone(), to: to.clone() });
         known.users = to;
@@ -144,8 +143,8 @@ impl Shared {
 
 impl Known {
     /// The users that commands have made.
-    fn agreed(&self) -> Result<Users, ErrorReply> {
-        if self.users.is_empty() { Ok(Users::default()) } else { Users::parse(&self.users) }
+    fn agreed(&mut self) -> Result<Users, ErrorReply> {
+        if self.users.is_empty() { Ok(Users::default()) } else { self.parsed.parse(&self.users) }
     }
 
     /// The users that no command may change, and what declares each.
@@ -164,18 +163,26 @@ impl Known {
         }
     }
 
+    fn take_table_users(&mut self, of_tables: &BTreeMap<String, String>) {
+        self.of_tables.clone_from(of_tables);
+        self.table_users.clear();
+        for (name, rules) in of_tables {
+            let rules: Vec<Bytes> = ["reset"].into_iter().chain(rules.split(' ')).map(|rule| rule.to_owned().into()).collect();
+            match Users::default().with(&name.clone().into(), &rules) {
+                Ok(compiled) => self.table_users.push((name.clone().into(), compiled)),
+                Err(error) => tracing::error!(user = name, %error, "cannot apply the rules of a declared user"),
+            }
+        }
+    }
+
     fn make(&mut self) {
         let Ok(mut users) =
             self.agreed().inspect_err(|error| tracing::error!(%error, "the users of the cluster cannot be read: those before them stay"))
         else {
             return;
         };
-        for (name, rules) in &self.of_tables {
-            let rules: Vec<Bytes> = ["reset"].into_iter().chain(rules.split(' ')).map(|rule| rule.to_owned().into()).collect();
-            match users.with(&name.clone().into(), &rules) {
-                Ok(more) => users = more,
-                Err(error) => tracing::error!(user = name, %error, "cannot apply the rules of a declared user"),
-            }
+        for (name, compiled) in &self.table_users {
+            users = users.with_user_of(compiled, name.clone());
         }
         let users = match (&self.listed, self.password.as_deref()) {
             (Some(file), password) => users.with_file(file, password),
@@ -282,9 +289,40 @@ pub async fn follow(node: Arc<NodeView>, router: Router) {
         while routes.changed().await.is_ok() {
             let routes = router.routes();
             if node.shared.known().of_tables != routes.catalog().users {
-                declare(&node, |known| known.of_tables.clone_from(&routes.catalog().users));
+                declare(&node, |known| known.take_table_users(&routes.catalog().users));
             }
         }
     };
     futures_util::future::join(agreed, declared).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Stores users as a command does, and counts those that were compiled for it.
+    fn compiled_for(known: &mut Known, to: &Users) -> usize {
+        let before = known.made.load_full();
+        known.users = known.parsed.text_of(to);
+        known.make();
+        let now = known.made.load_full();
+        assert_eq!(*now, *to);
+        assert_eq!(known.users, to.lines().collect::<Vec<_>>().join(&b'\n'), "older builds read this text");
+        now.names().filter(|name| now.get(name).map(std::ptr::from_ref) != before.get(name).map(std::ptr::from_ref)).count()
+    }
+
+    #[test]
+    fn a_change_compiles_only_the_users_that_it_changes() {
+        let with = |users: &Users, number: u32, rule: &'static str| {
+            users.with(&format!("u{number}").into(), &[rule.into()]).expect("it is a rule")
+        };
+        let mut known = Known::default();
+        let made = known.made.clone();
+        let many = (0..500).fold(Users::default(), |users, number| with(&users, number, "+get"));
+        assert_eq!(compiled_for(&mut known, &many), 501);
+        assert_eq!(compiled_for(&mut known, &with(&made.load_full(), 500, "+@read")), 1);
+        assert_eq!(compiled_for(&mut known, &with(&made.load_full(), 7, "-get")), 1);
+        assert_eq!(compiled_for(&mut known, &made.load_full().without(&["u8".into(), "u9".into()]).0), 0);
+        assert_eq!(compiled_for(&mut known, &many), 3, "a text from another node");
+    }
 }
