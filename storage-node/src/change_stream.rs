@@ -98,6 +98,8 @@ pub struct Cursor {
     ready: VecDeque<Change>,
     /// The log that the changes of the last round keep in memory.
     bytes: usize,
+    /// How much log it asks for in one round.
+    round_bytes: usize,
     lanes: Vec<Lane>,
     /// The changes of these slots are left out up to these HLCs.
     heads: Vec<(SlotRange, Hlc)>,
@@ -131,6 +133,7 @@ impl Cursor {
             merged: after,
             ready: VecDeque::new(),
             bytes: 0,
+            round_bytes: limits::ROUND_BYTES,
             lanes: Vec::new(),
             heads: Vec::new(),
             reached: None,
@@ -141,6 +144,12 @@ impl Cursor {
     pub fn behind(slots: SlotRange, heads: Vec<(SlotRange, Hlc)>) -> Cursor {
         let after = end_of(heads.iter().map(|(_, head)| *head).min().unwrap_or_default());
         Cursor { heads, ..Cursor::new(slots, Audience::Consumer, after) }
+    }
+
+    /// The same cursor with rounds of another size.
+    #[must_use]
+    pub fn with_round_bytes(self, round_bytes: usize) -> Cursor {
+        Cursor { round_bytes, ..self }
     }
 
     /// Whether it would hand out the same as a new one with these arguments.
@@ -181,9 +190,20 @@ impl Cursor {
         self.lanes.len()
     }
 
-    /// About how much memory it holds, in bytes.
+    /// About how much memory the changes of its last round took, in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// About how much memory its changes hold now, in bytes. One change may keep the log of a whole round.
+    pub fn held_bytes(&self) -> usize {
+        let waiting: usize = self.lanes.iter().map(|lane| lane.bytes).sum();
+        if waiting == 0 && self.ready.is_empty() { 0 } else { waiting.max(self.bytes) }
+    }
+
+    /// Drops the changes that wait for other shards. The next round reads them again.
+    pub fn forget_read_ahead(&mut self) {
+        self.lanes.clear();
     }
 
     /// Notes an HLC that a shard of the table has applied, perhaps outside the cursor's slots.
@@ -215,7 +235,7 @@ impl Cursor {
     }
 
     fn lane_bytes(&self) -> u64 {
-        (limits::ROUND_BYTES / self.lanes.len().max(1)) as u64
+        (self.round_bytes / self.lanes.len().max(1)) as u64
     }
 
     /// Takes a leader's answer. If only the bucket has the next entries, [`Cursor::on_history`] may follow.
@@ -265,6 +285,7 @@ impl Cursor {
             changes.extend(lane.changes.drain(..lane.changes.partition_point(|change| change.id <= merged)));
             // A lane that is nearly empty is asked again, so that shards are read together and not in turn.
             lane.bytes = (lane.bytes * lane.changes.len()).div_ceil(before);
+            lane.changes.shrink_to(2 * lane.changes.len());
         }
         changes.sort_by_cached_key(|change| change.id);
         // Both halves of a split find the flushes and resets of their parent.
@@ -283,6 +304,9 @@ impl Cursor {
         {
             (self.position, bytes) = (next.id, bytes + next.size());
             taken.push(next);
+        }
+        if self.ready.is_empty() {
+            self.ready.shrink_to_fit();
         }
         taken
     }
@@ -378,6 +402,24 @@ mod tests {
             assert_eq!(Question::decode(&asks[0].call.arguments[1]).expect("it decodes").reached, expected);
             let log = Log::Entries { last: 2, applied, payloads: Vec::new() };
             cursor.on_answer(asks[1].shard, Answer { stream: 1, recoveries: 0, log }).expect("it decodes");
+        }
+    }
+
+    #[test]
+    fn a_cursor_reads_again_what_it_has_forgotten() {
+        let routes = two_routes();
+        let mut cursor = Cursor::new(SlotRange::ALL, Audience::Consumer, StreamId::ZERO);
+        for (applied_ms, expected, holds_log) in [([300, 150], 100, true), ([300, 300], 200, false)] {
+            for (ask, applied_ms) in cursor.asks(&Vec::from_iter(&routes), Hlc::ZERO).into_iter().zip(applied_ms) {
+                let payloads = [100, 200].into_iter().filter(|_| ask.shard == ShardId(0)).map(|at| flush(ask.slots, at)).collect();
+                let log = Log::Entries { last: 2, applied: Some(Hlc::from_millis(applied_ms)), payloads };
+                cursor.on_answer(ask.shard, Answer { stream: 1, recoveries: 0, log }).expect("it decodes");
+            }
+            cursor.merge();
+            assert_eq!(Vec::from_iter(cursor.take(9, StreamId::MAX).iter().map(|change| change.id.millis())), [expected]);
+            assert_eq!(cursor.held_bytes() > 0, holds_log);
+            cursor.forget_read_ahead();
+            assert_eq!(cursor.held_bytes(), 0);
         }
     }
 

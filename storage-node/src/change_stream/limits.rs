@@ -1,7 +1,19 @@
-//! The bounds of the change stream's readers.
+//! The bounds of the change stream's readers. A node with little memory has lower ones: see `shell/client/router/cursors/memory.rs`.
 
 /// How much log a cursor reads in one round, in bytes. Its shards share this, and each gets at least one entry or archived run.
 pub const ROUND_BYTES: usize = 2 << 20;
+
+/// The same on the smallest nodes.
+pub const ROUND_BYTES_MIN: usize = 256 << 10;
+
+/// The memory that is planned for one round, in bytes: its entries, and the changes made of them.
+pub const TURN_BYTES: usize = 2 * ROUND_BYTES;
+
+/// How long a round waits for the node's memory account, in milliseconds. Then it overdraws, so that other clients cannot stop the stream.
+pub const MEMORY_WAIT_MILLIS: u64 = 1_000;
+
+/// After this many rounds without progress, a reader drops what it has read ahead if memory is short. A clock tick takes a few rounds.
+pub const STUCK_ROUNDS_MAX: u32 = 25;
 
 /// A shard that is this far ahead of the slowest one is not asked, in milliseconds.
 pub const READ_AHEAD_MILLIS: u64 = 1_000;
@@ -51,11 +63,14 @@ pub const OVERTIME_MILLIS: u64 = 2_000;
 /// Maximum number of cursors that a node keeps between calls. The oldest goes, and its consumer's next call searches its position again.
 pub const KEPT_CURSORS_MAX: usize = 256;
 
-/// Likewise their size, in bytes.
+/// Likewise their size together with that of the cursors in use, in bytes.
 pub const KEPT_BYTES_MAX: usize = 128 << 20;
 
 /// Likewise how long they are kept, in milliseconds.
 pub const KEPT_MILLIS_MAX: u64 = 60_000;
+
+/// This many cursors of mirrors are kept in any case, since a search in the bucket ends with its cursor.
+pub const KEPT_MIRRORS_MIN: usize = 4;
 
 /// What the footers of a cursor in the bucket count for, in bytes.
 pub const HISTORY_BYTES: usize = 4 << 20;

@@ -101,8 +101,9 @@ impl Router {
     /// A router for the default table, over a host and its peers.
     pub fn new(host: HostHandle, peers: Peers) -> Router {
         let random = fastrand::Rng::with_seed(host.store.0 ^ host.clock.now().wall_ms).u32(..);
+        let cursors = Arc::new(cursors::Cursors::new(&host.memory));
         let rounds = Arc::new(Mutex::new(coverage::Rounds::new(random)));
-        Router { host, peers, table: Binding::DEFAULT, client_id: 0, batches: None, cursors: Arc::default(), rounds }
+        Router { host, peers, table: Binding::DEFAULT, client_id: 0, batches: None, cursors, rounds }
     }
 
     /// The router of one client connection.

@@ -2,7 +2,7 @@
 
 use super::object_stores::ObjectStores;
 use crate::{
-    change_stream::{Audience, limits},
+    change_stream::limits,
     shell::runtime::{clock::SystemClock, deadline},
 };
 use futures_util::{StreamExt, stream::FuturesUnordered};
@@ -23,15 +23,13 @@ pub struct ArchivedLog {
     objects: ObjectStores,
     layout: Layout,
     clock: SystemClock,
-    readers: Semaphore,
     requests: Semaphore,
 }
 
 impl ArchivedLog {
     /// That of the archive at `layout`, in the stores' own bucket.
     pub fn new(objects: ObjectStores, layout: Layout, clock: SystemClock) -> ArchivedLog {
-        let (readers, requests) = (Semaphore::new(limits::HISTORY_READERS_MAX), Semaphore::new(limits::HISTORY_REQUESTS_MAX));
-        ArchivedLog { objects, layout, clock, readers, requests }
+        ArchivedLog { objects, layout, clock, requests: Semaphore::new(limits::HISTORY_REQUESTS_MAX) }
     }
 
     /// A reader that has read nothing yet.
@@ -40,10 +38,7 @@ impl ArchivedLog {
     }
 
     /// Runs a reader until its round is finished. After an error it is of no further use.
-    pub async fn finish(&self, history: &mut History, audience: Audience) -> Result<Vec<Found>, ErrorReply> {
-        const CROWDED: ErrorReply = ErrorReply::fixed("ERR too many consumers of this node read changes from the object store; try again");
-        let turn = tokio::time::timeout(Duration::from_millis(limits::STALL_MILLIS_MAX), self.readers.acquire());
-        let _reader = if audience == Audience::Consumer { Some(turn.await.map_err(|_| CROWDED)?) } else { None };
+    pub async fn finish(&self, history: &mut History) -> Result<Vec<Found>, ErrorReply> {
         let (mut under_way, mut answer, mut heard_ms) = (FuturesUnordered::new(), None, self.clock.monotonic_ms());
         loop {
             let (now_ms, is_answered) = (self.clock.monotonic_ms(), answer.is_some());

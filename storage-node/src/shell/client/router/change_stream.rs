@@ -8,6 +8,7 @@ use crate::{
     change_stream::{Audience, Cursor, Stop, limits},
     shell::runtime::deadline,
 };
+use bytes::Bytes;
 use std::time::Duration;
 use strata_base::{Hlc, SlotRange};
 use strata_kv::{
@@ -66,7 +67,6 @@ impl Router {
 
     /// Reads up to an id, or to all that was acknowledged when the call came.
     async fn gather_events(&self, reader: &mut Reader, request: &Request, end: StreamId, events: &mut Vec<Reply>) -> Result<(), Failed> {
-        const TOO_LARGE: ErrorReply = ErrorReply::fixed("ERR these changes take more than 64 MiB: ask for fewer with COUNT");
         const CROWDED: ErrorReply =
             ErrorReply::fixed("ERR this node gathers too many large ranges of changes: ask for fewer with COUNT, or try again");
         let (mut head, mut bytes, mut permit) = (None, 0, None);
@@ -77,11 +77,13 @@ impl Router {
             if has_enough || reader.cursor.passed() >= head.unwrap_or(end) {
                 return Ok(());
             }
+            events.iter_mut().rev().take(taken.len()).for_each(detach);
+            reader.gathered_bytes = bytes;
             if bytes > limits::PAGE_BYTES && permit.is_none() {
                 permit = Some(self.cursors.large_ranges.try_acquire().map_err(|_| Failed::Stalled(CROWDED))?);
             }
             match head {
-                _ if bytes > limits::RANGE_BYTES_MAX => return Err(Failed::Refused(Reply::Error(TOO_LARGE))),
+                _ if bytes > self.cursors.range_bytes_max => return Err(too_large(self.cursors.range_bytes_max)),
                 _ if !taken.is_empty() => {}
                 None => head = Some(self.head(request.slots).await?.min(end)),
                 Some(head) => self.advance(reader, hlc_of(head)).await?,
@@ -182,4 +184,20 @@ impl Router {
             }
         }
     }
+}
+
+/// Copies the strings of an event, so that it keeps no log entry in memory while further rounds are read.
+fn detach(event: &mut Reply) {
+    match event {
+        Reply::Bulk(bytes) => *bytes = Bytes::copy_from_slice(bytes),
+        Reply::Array(parts) => parts.iter_mut().for_each(detach),
+        _ => {}
+    }
+}
+
+fn too_large(bytes_max: usize) -> Failed {
+    let (code, cause) =
+        if bytes_max < limits::RANGE_BYTES_MAX { ("OOM", ", the most under this node's memory limit") } else { ("ERR", "") };
+    let text = format!("{code} these changes take more than {} MiB{cause}: ask for fewer with COUNT", bytes_max >> 20);
+    Failed::Refused(Reply::Error(ErrorReply::new(text)))
 }

@@ -1,24 +1,35 @@
 //! Runs the rounds of a [cursor](Cursor), and keeps cursors between calls. A consumer may come back on another connection, or never.
 
+mod memory;
+
 use super::{Router, Target, command_deadline};
 use crate::{
     change_stream::{Answer, Archived, Ask, Audience, Cursor, Stop, limits},
+    memory::Account,
     shell::runtime::deadline,
 };
 use futures_util::future::join_all;
+use memory::{Holding, Queue, ReaderMemory};
 use std::{
     collections::VecDeque,
-    sync::{Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 use strata_base::{Hlc, SlotRange, TableId};
 use strata_engine::tier::history::{Found, History};
 use strata_kv::{ErrorReply, Reply, StreamId, change_stream::OFF, session::Port};
-use tokio::{sync::Semaphore, task::JoinSet, time::Instant};
+use tokio::{
+    sync::Semaphore,
+    task::JoinSet,
+    time::{Instant, timeout},
+};
 
 /// A cursor, and what its rounds need.
 pub(super) struct Reader {
     pub(super) cursor: Cursor,
+    /// The size of the reply that its call has gathered so far.
+    pub(super) gathered_bytes: usize,
+    holding: Holding,
     table: Option<TableId>,
     history: Option<History>,
     /// The round in the bucket, while there is one. It goes on between the calls of a mirror, which waits for no reply that long.
@@ -26,6 +37,8 @@ pub(super) struct Reader {
     next_round: Instant,
     /// When it last moved on, or its call began.
     moved: Instant,
+    /// The number of rounds since it last moved on.
+    stuck_rounds: u32,
 }
 
 /// What the bucket was asked, and has answered.
@@ -56,12 +69,24 @@ impl From<Failed> for Reply {
 
 impl Reader {
     fn bytes(&self) -> usize {
-        self.cursor.bytes() + if self.history.is_some() || !self.search.is_empty() { limits::HISTORY_BYTES } else { 0 }
+        let history = if self.history.is_some() || !self.search.is_empty() { limits::HISTORY_BYTES } else { 0 };
+        self.cursor.held_bytes() + self.gathered_bytes + history
+    }
+
+    fn is_mirror(&self) -> bool {
+        self.cursor.audience() != Audience::Consumer
+    }
+
+    /// Waits in a queue of consumers, or in that of mirrors.
+    async fn await_turn(&mut self, queue: Queue) -> Result<(), Failed> {
+        const CROWDED: ErrorReply = ErrorReply::fixed("ERR too many consumers of this node read changes at once; try again");
+        let queue = if self.is_mirror() { Queue::Mirrors } else { queue };
+        timeout(Duration::from_millis(limits::STALL_MILLIS_MAX), self.holding.await_turn(queue)).await.map_err(|_| Failed::Stalled(CROWDED))
     }
 
     /// Returns whether a shard's next entries are not found yet, or not archived yet.
     async fn await_bucket(&mut self) -> Result<bool, Failed> {
-        let is_mirror = self.cursor.audience() != Audience::Consumer;
+        let is_mirror = self.is_mirror();
         let ended = tokio::select! {
             biased;
             ended = self.search.join_next() => ended,
@@ -85,19 +110,48 @@ impl Reader {
 pub(super) struct Cursors {
     /// The cursors that no call uses, oldest first.
     kept: Mutex<VecDeque<Reader>>,
+    memory: Arc<ReaderMemory>,
+    /// Maximum size of a reply to XRANGE.
+    pub(super) range_bytes_max: usize,
     pub(super) large_ranges: Semaphore,
     /// When the next consumer without events may ask again. The lock is their queue.
     next_poll: tokio::sync::Mutex<Instant>,
 }
 
-impl Default for Cursors {
-    fn default() -> Cursors {
-        let next_poll = deadline::after(Duration::ZERO).into();
-        Cursors { kept: Mutex::default(), large_ranges: Semaphore::new(limits::LARGE_RANGES_MAX), next_poll }
-    }
-}
-
 impl Cursors {
+    pub(super) fn new(account: &Account) -> Cursors {
+        let range_bytes_max = (account.capacity_bytes() / 8).clamp(limits::PAGE_BYTES, limits::RANGE_BYTES_MAX);
+        let large_ranges = (account.capacity_bytes() / 4 / limits::RANGE_BYTES_MAX).clamp(1, limits::LARGE_RANGES_MAX);
+        Cursors {
+            kept: Mutex::default(),
+            memory: ReaderMemory::new(account.clone()),
+            range_bytes_max,
+            large_ranges: Semaphore::new(large_ranges),
+            next_poll: deadline::after(Duration::ZERO).into(),
+        }
+    }
+
+    /// Drops kept cursors, oldest first, while they are too many or memory is short.
+    fn evict(&self, kept: &mut VecDeque<Reader>) {
+        while kept.len() >= limits::KEPT_CURSORS_MAX || self.memory.is_short() {
+            let is_full = kept.len() >= limits::KEPT_CURSORS_MAX;
+            let has_spare_mirrors = kept.iter().filter(|reader| reader.is_mirror()).count() > limits::KEPT_MIRRORS_MIN;
+            let may_go = |reader: &Reader| (has_spare_mirrors || !reader.is_mirror()) && (is_full || reader.bytes() > 0);
+            let Some(oldest) = kept.iter().position(may_go) else { return };
+            kept.remove(oldest);
+        }
+    }
+
+    /// Counts what a reader holds, and ends its turn if there is room for that.
+    fn settle(&self, reader: &mut Reader) {
+        let bytes = reader.bytes();
+        reader.holding.resize(bytes);
+        if bytes > 0 && self.memory.is_short() {
+            self.evict(&mut self.kept.lock().unwrap_or_else(PoisonError::into_inner));
+        }
+        reader.holding.offer_turn();
+    }
+
     /// Returns when it is the turn of a consumer that has found nothing, or its time is over.
     pub(super) async fn await_poll(&self, shards: usize, until: Option<Instant>) {
         let cost = Duration::from_secs(shards as u64) / limits::IDLE_QUESTIONS_PER_SECOND_MAX;
@@ -127,19 +181,33 @@ impl Router {
 
     pub(super) fn reader_of(&self, cursor: Cursor) -> Reader {
         let (table, now) = (self.table(&self.routes()).map(|table| table.id), deadline::after(Duration::ZERO));
-        Reader { cursor, table, history: None, search: JoinSet::new(), next_round: now, moved: now }
+        let (cursor, holding) = (cursor.with_round_bytes(self.cursors.memory.round_bytes), Holding::new(&self.cursors.memory));
+        Reader {
+            cursor,
+            gathered_bytes: 0,
+            holding,
+            table,
+            history: None,
+            search: JoinSet::new(),
+            next_round: now,
+            moved: now,
+            stuck_rounds: 0,
+        }
     }
 
-    pub(super) fn keep_reader(&self, reader: Reader) {
+    pub(super) fn keep_reader(&self, mut reader: Reader) {
+        reader.gathered_bytes = 0;
+        let bytes = reader.bytes();
+        reader.holding.resize(bytes);
+        reader.holding.end_turn();
         let mut kept = self.cursors.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.retain(|reader| !reader.has_rested(limits::KEPT_MILLIS_MAX));
-        let mut bytes = reader.bytes() + kept.iter().map(Reader::bytes).sum::<usize>();
-        while (kept.len() >= limits::KEPT_CURSORS_MAX || bytes > limits::KEPT_BYTES_MAX)
-            && let Some(oldest) = kept.pop_front()
-        {
-            bytes -= oldest.bytes();
-        }
+        self.cursors.evict(&mut kept);
         kept.push_back(reader);
+    }
+
+    /// Drops the cursors whose readers have not come back.
+    pub fn expire_cursors(&self) {
+        self.cursors.kept.lock().unwrap_or_else(PoisonError::into_inner).retain(|reader| !reader.has_rested(limits::KEPT_MILLIS_MAX));
     }
 
     /// Whether the router's table has a change stream.
@@ -154,6 +222,21 @@ impl Router {
 
     /// One round. The caller waits for the watermark to reach `goal`, unless that is zero.
     pub(super) async fn advance(&self, reader: &mut Reader, goal: Hlc) -> Result<(), Failed> {
+        let before = reader.cursor.watermark();
+        let result = self.run_round(reader, goal).await;
+        let is_stuck = reader.cursor.watermark() <= before && reader.search.is_empty();
+        reader.stuck_rounds = if is_stuck { reader.stuck_rounds.saturating_add(1) } else { 0 };
+        // A reader that waits for a shard or for the archive must not keep a turn from the others.
+        let has_failed = is_stuck && result.is_err();
+        if (has_failed || reader.stuck_rounds >= limits::STUCK_ROUNDS_MAX) && reader.bytes() > 0 && self.cursors.memory.is_short() {
+            reader.cursor.forget_read_ahead();
+            (reader.history, reader.stuck_rounds) = (None, 0);
+        }
+        self.cursors.settle(reader);
+        result
+    }
+
+    async fn run_round(&self, reader: &mut Reader, goal: Hlc) -> Result<(), Failed> {
         const STALLED: ErrorReply =
             ErrorReply::fixed("ERR the change stream waits for a shard whose clock, disk or archive is behind; try again");
         deadline::wait_until(reader.next_round).await;
@@ -164,7 +247,15 @@ impl Router {
         // This pause holds if the round fails.
         reader.next_round = begun + Duration::from_millis(limits::ARCHIVE_POLL_MILLIS);
         if reader.search.is_empty() {
+            self.await_leaders(reader.cursor.slots()).await?;
+            reader.await_turn(Queue::Leaders).await?;
+            let round = reader.holding.reserve_round().await;
             let archived = self.ask_leaders(&mut reader.cursor, goal).await?;
+            drop(round);
+            if !archived.is_empty() {
+                self.cursors.settle(reader);
+                reader.await_turn(Queue::Bucket).await?;
+            }
             self.ask_bucket(reader, archived);
         }
         let is_pending = reader.await_bucket().await?;
@@ -180,6 +271,14 @@ impl Router {
         };
         reader.next_round = begun + Duration::from_millis(pause);
         if goal > before && reader.has_rested(limits::STALL_MILLIS_MAX) { Err(Failed::Stalled(STALLED)) } else { Ok(()) }
+    }
+
+    /// Waits out elections before a reader takes a turn, so that they hold up no reader of other shards.
+    async fn await_leaders(&self, slots: SlotRange) -> Result<(), Failed> {
+        let led = self.await_table(Port::Plain, command_deadline(), |table| {
+            table.covering(slots)?.iter().all(|route| route.leader.is_some()).then_some(())
+        });
+        led.await.map_err(|reply| self.failure_of(reply))
     }
 
     async fn ask_leaders(&self, cursor: &mut Cursor, goal: Hlc) -> Result<Vec<Archived>, Failed> {
@@ -211,12 +310,12 @@ impl Router {
             return drop(reader.history.take_if(|_| reader.cursor.is_caught_up()));
         };
         let (log, history) = (self.host.archived_log.clone(), reader.history.take());
-        let (position, audience) = (reader.cursor.watermark(), reader.cursor.audience());
+        let position = reader.cursor.watermark();
         reader.search.spawn(async move {
             let Some(log) = log else { return Ok(Searched { history, found: vec![Found::Lost(Hlc::MAX); asked.len()], asked }) };
             let mut history = history.unwrap_or_else(|| log.open(incarnation));
             history.ask(position, asked.iter().map(|wanted| wanted.query).collect());
-            let found = log.finish(&mut history, audience).await?;
+            let found = log.finish(&mut history).await?;
             Ok(Searched { history: Some(history), asked, found })
         });
     }
