@@ -4,7 +4,7 @@
 //! order of their hashes, which are divided into buckets. A try draws a bucket and an index in it, and is repeated if no member is there.
 
 use crate::{
-    ErrorReply, Failure, Members, Reply, View, limits,
+    ErrorReply, Failure, Members, Reply, View,
     random::Stream,
     record::Kind,
     view::{FieldVisitor, score_bytes},
@@ -34,7 +34,7 @@ pub(crate) fn draw(members: &Members, count: i64, view: &View<'_>) -> Result<Vec
     if members.is_empty() || wanted == 0 {
         return Ok(Vec::new());
     }
-    if wanted > (limits::REPLY_BYTES_MAX / size_of::<(Reply, Reply)>()) as u64 {
+    if wanted > (view.reply_bytes_max() / size_of::<(Reply, Reply)>()) as u64 {
         return Err(ErrorReply::REPLY_TOO_LARGE.into());
     }
     let mut draws = Draws { members, view, stream: Stream::new(view.random()), drawn: Vec::new(), bytes: 0 };
@@ -62,7 +62,7 @@ impl Draws<'_, '_> {
     }
 
     fn is_full(&self) -> bool {
-        self.bytes > limits::REPLY_BYTES_MAX
+        self.bytes > self.view.reply_bytes_max()
     }
 
     /// Whether the tries were enough.

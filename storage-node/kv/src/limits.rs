@@ -133,6 +133,9 @@ pub const SCAN_RECORDS_MAX: usize = 10_000;
 /// SCAN passes so many keys of one hash tag before it ends a page within the tag. Its cursor then is a ticket, which only one node knows.
 pub const SCAN_TAG_KEYS_MIN: usize = 128;
 
+/// Maximum length of a client's name in SLOWLOG, and of its description in ACL LOG. The rest is cut off.
+pub const LOGGED_CLIENT_BYTES_MAX: usize = 2_048;
+
 /// Maximum size of the keys that a node keeps for the tickets of SCAN, in bytes: some ten thousand walks.
 pub const SCAN_TICKET_BYTES_MAX: usize = 4 << 20;
 

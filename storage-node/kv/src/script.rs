@@ -33,6 +33,7 @@ mod calls;
 pub(crate) mod functions;
 pub(crate) mod library;
 mod library_cache;
+mod memory;
 pub mod payload;
 mod remembered;
 pub(crate) mod running;
@@ -43,11 +44,15 @@ mod values;
 pub use functions::{CALL_TO_READ, CALL_TO_WRITE, libraries_call, needs_libraries, with_libraries, with_library};
 pub use library::{Library, LibraryFunction};
 pub use library_cache::{CachedLibrary, Checked, FIND_LIBRARY, LibraryCache, LibraryCheck};
+pub use memory::{Allowance, Need};
+pub(crate) use memory::{MemoryUse, ScriptBudget};
 pub use remembered::{RecentScripts, Scripts};
 pub use running::RunningScript;
 pub use shortage::Shortage;
 pub use strata_lua::{CpuClock, STACK_BYTES, sha1_hex};
 pub(crate) use time::ScriptTime;
+
+pub use strata_lua::{Memory, Meter, release_state};
 
 /// What a script says of itself in its first line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -91,9 +96,9 @@ fn split_header(script: &[u8]) -> Result<(Header, &[u8]), ErrorReply> {
 }
 
 /// Refuses a script that does not compile.
-pub(crate) fn check(script: &[u8]) -> Result<(), ErrorReply> {
+pub(crate) fn check(script: &[u8], allowed: Memory) -> Result<(), ErrorReply> {
     let (_, code) = split_header(script)?;
-    strata_lua::check(code).map_err(|ended| describe(ended, ""))
+    strata_lua::check(code, allowed).map_err(|ended| describe(ended, "", allowed))
 }
 
 /// The call that a shard gets in place of one that a client made: a script in place of its hash. A hash that nobody knows stays, and the shard says so. What the client
@@ -125,7 +130,7 @@ fn with_text(mut call: Call, script: Bytes) -> Call {
 /// Remembers a script that is well formed.
 fn remember(script: Bytes, node: &dyn Node) {
     let hash = sha1_hex(&script);
-    if node.script(&hash).is_none() && check(&script).is_ok() {
+    if node.script(&hash).is_none() && check(&script, node.compile_memory()).is_ok() {
         node.remember_script(&hash, script);
     }
 }
@@ -139,6 +144,10 @@ pub(crate) fn split_keys(arguments: &[Bytes]) -> Result<(&[Bytes], &[Bytes]), Er
 
 /// Evaluates EVAL, or EVAL_RO where it `only_reads`.
 pub(crate) fn evaluate(arguments: &[Bytes], view: &mut View<'_>, only_reads: bool) -> Result<Reply, Failure> {
+    memory::with_enough(view, |view| evaluate_once(arguments, view, only_reads))
+}
+
+fn evaluate_once(arguments: &[Bytes], view: &mut View<'_>, only_reads: bool) -> Result<Reply, Failure> {
     let (keys, others) = split_keys(&arguments[2..])?;
     let (header, code) = split_header(&arguments[1])?;
     if only_reads && header.is_there && !header.only_reads {
@@ -176,24 +185,29 @@ impl Run<'_> {
         if budget.is_brief && budget.clock.is_some_and(|clock| !view.script_time.may_begin(clock)) {
             return Err(ReadError::Long.into());
         }
+        let (budget, allowance) = budget.with_memory(view.script_memory.needs_large)?;
+        view.script_memory.bytes_max = Some(budget.memory.bytes_max);
         let is_killed = view.node().filter(|_| !budget.is_brief).map(|(node, table)| node.begin_script(table, self.fcall()));
         let Run { code, entry, keys, arguments, .. } = *self;
         let script = Script { code, entry, keys, arguments, budget, seed: view.random() as u32, kill_switch: is_killed.as_ref() };
         let mut calls = Calls::new(view, self.keys.first().map(|key| slot::slot_of(key)), self.only_reads, admission);
         let run = strata_lua::run(&script, &mut |arguments, asked| calls.ask(arguments, asked));
         let failure = calls.finish();
-        view.count_script_steps(run.steps);
+        view.script_steps += run.steps;
+        view.script_memory.bytes_max = None;
         match (run.result, failure) {
+            (_, Some(Failure::Reply(error))) if error == memory::NEEDS_MORE => Err(allowance.exhausted(budget.is_brief)),
             (_, Some(failure)) => Err(failure),
             (Ok(value), None) => Ok(values::to_reply(value)),
-            (Err(Ended::Steps | Ended::Memory), None) if budget.is_brief => Err(ReadError::Long.into()),
-            (Err(ended), None) => Err(describe(ended, &name()).into()),
+            (Err(Ended::Memory), None) => Err(allowance.exhausted(budget.is_brief)),
+            (Err(Ended::Steps), None) if budget.is_brief => Err(ReadError::Long.into()),
+            (Err(ended), None) => Err(describe(ended, &name(), budget.memory).into()),
         }
     }
 }
 
 /// What the client reads of a script that has no reply.
-fn describe(ended: Ended, name: &str) -> ErrorReply {
+fn describe(ended: Ended, name: &str, allowed: Memory) -> ErrorReply {
     match ended {
         Ended::Malformed(why) => ErrorReply::new(format!("ERR Error compiling script (new function): {why}")),
         Ended::Raised { text, place: Some((source, line)) } => ErrorReply::new(format!("{text} script: {name}, on {source}:{line}.")),
@@ -203,7 +217,7 @@ fn describe(ended: Ended, name: &str) -> ErrorReply {
             "ERR script was stopped after {} instructions or 3 s of CPU time: split its work",
             limits::SCRIPT_STEPS_MAX
         )),
-        Ended::Memory => ErrorReply::fixed("ERR script was stopped: it needs more than 64 MiB of memory"),
+        Ended::Memory => memory::too_large(allowed),
         Ended::Killed => {
             ErrorReply::new(format!("ERR Script killed by user with SCRIPT KILL or FUNCTION KILL; it changed nothing. script: {name}"))
         }

@@ -11,7 +11,7 @@ use crate::{
     limits,
     pubsub::{self, Kind, Listeners, Publication},
     record::Keyspace,
-    script::{RunningScript, running},
+    script::{Memory, RunningScript, running},
     settings::Settings,
     statistics::{Refusal, Statistics},
     tracking::{Mode, Tracking},
@@ -226,7 +226,7 @@ impl Session {
             context: if self.transaction.is_some() { "multi" } else { "toplevel" },
             object: remembered(object),
             user: remembered(user),
-            client: self.describe(now_ms),
+            client: self.describe(now_ms).chars().take(limits::LOGGED_CLIENT_BYTES_MAX).collect(),
             created_ms: now_ms,
             updated_ms: now_ms,
         });
@@ -438,6 +438,11 @@ pub trait Node {
     /// Remembers a script by its hash, which is in lower case: until [`Node::forget_scripts`], or until others need the room.
     /// [`Scripts`](crate::script::Scripts) does all three.
     fn remember_script(&self, hash: &str, script: Bytes);
+
+    /// The memory in which a connection compiles a script to check it.
+    fn compile_memory(&self) -> Memory {
+        Memory::AMPLE
+    }
 
     /// The script of a hash, if the node remembers it.
     fn script(&self, hash: &str) -> Option<Bytes>;

@@ -235,6 +235,11 @@ impl Statistics {
         (log.latest(count), log.len())
     }
 
+    /// Bounds the memory of the slow log, whatever `slowlog-max-len` says. Returns its size now.
+    pub fn limit_slow_log(&self, bytes_max: usize) -> usize {
+        lock(&self.slow_log).limit(bytes_max)
+    }
+
     /// Forgets the slow commands.
     pub(crate) fn forget_slow_commands(&self) {
         lock(&self.slow_log).clear();

@@ -87,6 +87,7 @@ pub struct Trackers {
     /// Each key with a connection that has read it. Those of a connection that has left go when the key changes, or when room is needed.
     reads: BTreeSet<(Bytes, u64)>,
     bytes: usize,
+    bytes_max: Option<usize>,
 }
 
 impl Trackers {
@@ -98,6 +99,12 @@ impl Trackers {
         }
     }
 
+    /// Lowers the maximum size, from the next read on. Returns the size now.
+    pub fn limit(&mut self, bytes_max: usize) -> usize {
+        self.bytes_max = Some(bytes_max);
+        self.bytes
+    }
+
     /// How many connections track keys.
     pub fn clients(&self) -> usize {
         self.clients.len()
@@ -107,7 +114,7 @@ impl Trackers {
     pub fn remember<'a>(&mut self, client: u64, keys: impl Iterator<Item = &'a Bytes>) -> Vec<Invalidation> {
         let mut dropped: BTreeMap<u64, Vec<Bytes>> = BTreeMap::new();
         for key in keys {
-            while self.bytes + size(key) > limits::TRACKED_BYTES_MAX
+            while self.bytes + size(key) > self.bytes_max.unwrap_or(usize::MAX).min(limits::TRACKED_BYTES_MAX)
                 && let Some((other, reader)) = self.reads.pop_first()
             {
                 self.bytes -= size(&other);
@@ -218,5 +225,8 @@ mod tests {
             .sum();
         assert_eq!(dropped + trackers.reads.len(), count);
         assert!(trackers.bytes <= limits::TRACKED_BYTES_MAX && dropped > 0);
+        trackers.limit(100_000);
+        trackers.remember(1, [long(count)].iter());
+        assert_eq!(trackers.reads.len(), 1);
     }
 }

@@ -92,7 +92,8 @@ pub struct View<'a> {
     needs_tick: Cell<bool>,
     waits: bool,
     /// The instructions that its scripts have taken.
-    script_steps: u64,
+    pub(crate) script_steps: u64,
+    pub(crate) script_memory: crate::script::MemoryUse,
     pub(crate) script_time: crate::script::ScriptTime,
     used: Vec<Bytes>,
     /// Keys that the call under evaluation wrote, where somebody wants to hear of it.
@@ -150,6 +151,7 @@ impl<'a> View<'a> {
             needs_tick: Cell::new(false),
             waits: false,
             script_steps: 0,
+            script_memory: Default::default(),
             script_time: Default::default(),
             used: Vec::new(),
             written: Vec::new(),
@@ -338,15 +340,27 @@ impl<'a> View<'a> {
     }
 
     /// What a script may take here. Where the budget is a brief one, it may take more elsewhere.
-    pub(crate) fn script_budget(&self) -> strata_lua::Budget {
+    pub(crate) fn script_budget(&self) -> crate::script::ScriptBudget {
         let max = self.facts.script_steps_max.min(limits::SCRIPT_STEPS_MAX);
         let steps = max.saturating_sub(self.script_steps);
-        strata_lua::Budget { steps, clock: self.facts.script_clock, is_brief: max < limits::SCRIPT_STEPS_MAX }
+        let Facts { script_clock: clock, is_prefetch, node, .. } = self.facts;
+        crate::script::ScriptBudget {
+            steps,
+            clock,
+            is_brief: max < limits::SCRIPT_STEPS_MAX,
+            is_prefetch,
+            node: node.map(|(node, _)| node),
+        }
     }
 
-    /// A script took so many.
-    pub(crate) fn count_script_steps(&mut self, steps: u64) {
-        self.script_steps += steps;
+    /// About how much memory its effects take, with their places in the overlay.
+    pub(crate) fn effect_memory_bytes(&self) -> usize {
+        self.effect_bytes + 2 * size_of_val(self.effects.as_slice())
+    }
+
+    /// Maximum size of the reply that a call gathers. It is lower in a script that has little memory.
+    pub(crate) fn reply_bytes_max(&self) -> usize {
+        self.script_memory.bytes_max.unwrap_or(usize::MAX).min(limits::REPLY_BYTES_MAX)
     }
 
     /// How far the shard's log is archived; none where the cluster has no archive.

@@ -172,7 +172,7 @@ fn repeat(lua: &Lua, values: &MultiValue) -> Result<Option<Value>> {
     let (Some(text), Some(times)) = (values.front().and_then(to_text), int(values, 1)) else { return Ok(None) };
     let times = times.max(0) as usize;
     let bytes = text.len().saturating_mul(times);
-    check_room(bytes)?;
+    check_room(lua, bytes)?;
     cost::charge(lua, cost::copied(text.len() + bytes))?;
     lua.create_string(text.repeat(times)).map(|text| Some(Value::String(text)))
 }

@@ -35,12 +35,12 @@ impl Bridge {
     }
 
     /// Asks the caller what a script asks; the inner error is what Redis refuses before it looks for a command.
-    fn ask(&self, values: MultiValue, asked: Asked, shared: &Shared) -> Result<std::result::Result<Value, &'static str>> {
+    fn ask(&self, lua: &Lua, values: MultiValue, asked: Asked, shared: &Shared) -> Result<std::result::Result<Value, &'static str>> {
         if values.is_empty() {
             return Ok(Err("ERR Please specify at least one argument for this redis lib call"));
         }
         let bytes = values.iter().filter_map(LuaValue::as_string).map(|text| text.as_bytes().len()).sum();
-        errors::check_room(bytes)?;
+        errors::check_room(lua, bytes)?;
         errors::go_on_if(shared.charge(VALUE_STEPS * values.len() as u64 + cost::copied(bytes)))?;
         let Some(arguments) = values.iter().map(argument).collect() else {
             return Ok(Err("ERR Lua redis lib command arguments must be strings or integers"));
@@ -80,7 +80,7 @@ pub(crate) fn functions(lua: &Lua, bridge: &Rc<Bridge>, shared: &Rc<Shared>) -> 
         let function = lua.create_function(move |lua, values: MultiValue| {
             let is_resp3 = shared.is_resp3.get();
             let asked = if kind == Kind::Permission { Asked::Permission } else { Asked::Reply { is_resp3 } };
-            match bridge.ask(values, asked, &shared)? {
+            match bridge.ask(lua, values, asked, &shared)? {
                 Err(text) if kind == Kind::ProtectedCall => lua.create_table_from([("err", text)]).map(LuaValue::Table),
                 Err(text) => Err(reply(text)),
                 Ok(Value::Error(text)) if kind != Kind::ProtectedCall => Err(reply(String::from_utf8_lossy(&text))),

@@ -88,7 +88,7 @@ impl Reader<'_> {
     fn take(&mut self, bytes: usize) -> Result<()> {
         const VALUE_BYTES: usize = 48;
         self.bytes += VALUE_BYTES + bytes;
-        check_room(self.bytes)?;
+        check_room(self.lua, self.bytes)?;
         cost::charge(self.lua, VALUE_STEPS + cost::copied(bytes))
     }
 

@@ -1,8 +1,8 @@
 //! Why a script ended without a value, and how errors travel through Lua.
 
-use crate::{MEMORY_BYTES_MAX, convert::to_lua, cost, shared::Shared};
+use crate::{convert::to_lua, cost, shared::Shared};
 use mlua::{Error, Lua, Value, debug::Debug};
-use std::{fmt, sync::Arc};
+use std::{fmt, rc::Rc, sync::Arc};
 
 /// Why there is no value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -145,8 +145,18 @@ pub(crate) fn describe(lua: &Lua, value: &Value, shared: &Shared) {
 }
 
 /// Refuses what takes more memory beside Lua's state than the state itself may take, in bytes: copies of one long text may be many.
-pub(crate) fn check_room(bytes: usize) -> mlua::Result<()> {
-    if bytes > MEMORY_BYTES_MAX { Err(Error::MemoryError(NO_MEMORY.to_owned())) } else { Ok(()) }
+pub(crate) fn check_room(lua: &Lua, bytes: usize) -> mlua::Result<()> {
+    /// Every run has room for this.
+    const SMALL_BYTES: usize = 64 << 10;
+    if bytes > SMALL_BYTES
+        && let Some(shared) = lua.app_data_ref::<Rc<Shared>>()
+    {
+        if bytes > shared.bytes_max.get() {
+            return Err(Error::MemoryError(NO_MEMORY.to_owned()));
+        }
+        shared.report_size(lua.used_memory() + bytes);
+    }
+    Ok(())
 }
 
 /// After a call that failed: whether the script may go on. Without memory no handler was asked.

@@ -157,7 +157,7 @@ impl Writer<'_> {
     }
 
     fn value(&mut self, value: &Value, depth: i64) -> Result<()> {
-        check_room(self.out.len())?;
+        check_room(self.lua, self.out.len())?;
         cost::charge(self.lua, VALUE_STEPS)?;
         match value {
             Value::String(text) => self.text(&text.as_bytes())?,
@@ -195,6 +195,7 @@ impl Writer<'_> {
                 0x08 => b'b',
                 0x0c => b'f',
                 0..0x20 | 0x7f => {
+                    check_room(self.lua, self.out.len())?;
                     let digit = |half: u8| b"0123456789abcdef"[usize::from(half)];
                     self.out.extend([b'\\', b'u', b'0', b'0', digit(byte >> 4), digit(byte & 0x0f)]);
                     continue;

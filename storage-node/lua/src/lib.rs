@@ -51,6 +51,7 @@ mod shared;
 
 use bytes::Bytes;
 pub use errors::Ended;
+pub use sandbox::release_state;
 use sha1::Digest;
 pub use shared::STEPS_BETWEEN;
 use std::sync::{Arc, atomic::AtomicBool};
@@ -124,12 +125,38 @@ pub struct Budget {
     pub clock: Option<CpuClock>,
     /// Whether others wait for this thread. The run then gets about a megabyte, so that no single instruction takes long.
     pub is_brief: bool,
+    /// The memory that it may take.
+    pub memory: Memory,
+}
+
+/// The memory of a run, and of the state that its thread keeps afterwards.
+#[derive(Clone, Copy, Debug)]
+pub struct Memory {
+    /// Maximum size of the state, and of each buffer beside it, in bytes. [`MEMORY_BYTES_MAX`] holds in any case.
+    pub bytes_max: usize,
+    /// The thread drops its state after the run unless it is smaller than this, in bytes.
+    pub kept_bytes_max: usize,
+    /// Whether it gets a stack that is freed afterwards. That takes some microseconds, but a thread never frees the pages of its own.
+    pub has_own_stack: bool,
+    /// Is told the size of the state.
+    pub meter: Option<&'static dyn Meter>,
+}
+
+impl Memory {
+    /// For a process with ample memory.
+    pub const AMPLE: Memory = Memory { bytes_max: usize::MAX, kept_bytes_max: 4 << 20, has_own_stack: false, meter: None };
+}
+
+/// Adds up the sizes of Lua states.
+pub trait Meter: std::fmt::Debug + Sync {
+    /// A state has changed its size. It begins and ends at zero, and small changes are left out.
+    fn resize(&self, from_bytes: usize, to_bytes: usize);
 }
 
 impl Budget {
     /// So many instructions, however long they take.
     pub const fn of_steps(steps: u64) -> Budget {
-        Budget { steps, clock: None, is_brief: false }
+        Budget { steps, clock: None, is_brief: false, memory: Memory::AMPLE }
     }
 }
 
@@ -183,22 +210,22 @@ pub struct Function {
 
 /// Runs a script.
 pub fn run(script: &Script<'_>, call: &mut Caller<'_>) -> Run {
-    sandbox::with_state(|state| state.run(script, call))
+    sandbox::with_state(script.budget.memory, |state| state.run(script, call))
 }
 
 /// Finds an error in a script without running it.
-pub fn check(code: &[u8]) -> Result<(), Ended> {
-    sandbox::with_state(|state| state.check(code))
+pub fn check(code: &[u8], memory: Memory) -> Result<(), Ended> {
+    sandbox::with_state(memory, |state| state.check(code, memory))
 }
 
 /// Runs the code of a new library, and tells what it registered. As in Redis, code outside its functions sees only a few fields of `redis`.
 pub fn functions(code: &[u8], budget: Budget) -> Result<Vec<Function>, Ended> {
-    sandbox::with_state(|state| state.functions(code, budget, true))
+    sandbox::with_state(budget.memory, |state| state.functions(code, budget, true))
 }
 
 /// Likewise for a library from a dump. It sees all globals, since a dump may come from a build that showed them to new libraries, too.
 pub fn restored_functions(code: &[u8], budget: Budget) -> Result<Vec<Function>, Ended> {
-    sandbox::with_state(|state| state.functions(code, budget, false))
+    sandbox::with_state(budget.memory, |state| state.functions(code, budget, false))
 }
 
 /// What to say where [`is_name`] does not hold.

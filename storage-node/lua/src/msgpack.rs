@@ -46,7 +46,7 @@ fn pack(lua: &Lua, values: MultiValue) -> Result<mlua::LuaString> {
 }
 
 fn write(lua: &Lua, value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<()> {
-    check_room(out.len())?;
+    check_room(lua, out.len())?;
     cost::charge(lua, VALUE_STEPS)?;
     match value {
         Value::Integer(number) => write_integer(*number, out),

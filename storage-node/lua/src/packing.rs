@@ -152,7 +152,7 @@ fn pack(lua: &Lua, mut values: MultiValue) -> Result<mlua::LuaString> {
     let (mut out, mut next) = (Vec::new(), 1);
     while let Some(part) = format.next()? {
         out.resize(out.len() + format.padding(part, out.len()), 0);
-        check_room(out.len())?;
+        check_room(lua, out.len())?;
         let (index, written) = (next, out.len());
         next += usize::from(part != Part::Unused);
         match part {

@@ -4,7 +4,7 @@ use crate::{
     Function, MALFORMED_NAME,
     arguments::{Arguments, to_text},
     cost,
-    errors::{mistake, plain, reply},
+    errors::{check_room, mistake, plain, reply},
     is_name, sha1_hex,
     shared::Shared,
 };
@@ -106,7 +106,10 @@ fn choose_replication(lua: &Lua, values: MultiValue) -> Result<()> {
 
 /// What to say of a global that there is not.
 pub(crate) fn refuse_read(lua: &Lua, (_, name): (Value, Value)) -> Result<()> {
-    let name = to_text(&name).unwrap_or_default();
+    /// An error lies outside of the memory that Lua counts, until it is collected.
+    const NAME_BYTES_MAX: usize = 256;
+    let mut name = to_text(&name).unwrap_or_default();
+    name.truncate(NAME_BYTES_MAX);
     Err(mistake(lua, format_args!("Script attempted to access nonexistent global variable '{}'", String::from_utf8_lossy(&name))))
 }
 
@@ -130,8 +133,12 @@ pub(crate) fn register_function(lua: &Lua, registered: Rc<RefCell<Option<Registe
             return Err(reply("ERR Function already exists in the library"));
         }
         registered.push((function, callback));
-        Ok(())
+        check_room(lua, registered.iter().map(|(function, _)| size(function)).sum())
     })
+}
+
+fn size(function: &Function) -> usize {
+    function.name.len() + function.description.as_ref().map_or(0, Bytes::len) + 2 * size_of_val(function.flags.as_slice())
 }
 
 /// The globals of a library while it is loaded: the part of `redis` that registers functions and logs.

@@ -1,7 +1,7 @@
 //! The Lua state of a thread, and how a script is run in it.
 
 use crate::{
-    Budget, Caller, Ended, Entry, Function, MEMORY_BYTES_MAX, Run, STACK_BYTES, Script, Value,
+    Budget, Caller, Ended, Entry, Function, MEMORY_BYTES_MAX, Memory, Run, STACK_BYTES, Script, Value,
     arguments::to_number,
     bits, builtins,
     calls::{self, Bridge},
@@ -23,8 +23,8 @@ use std::{
     rc::Rc,
 };
 
-/// A state that has more than this after a run goes, in bytes: the next script begins with a small one.
-const KEPT_BYTES_MAX: usize = 4 << 20;
+/// The memory of a state that Lua does not count, in bytes: the bindings, and the rounding of the allocator.
+const STATE_OVERHEAD_BYTES: usize = 32 << 10;
 /// What a brief run may allocate, in bytes, beside the garbage that Lua lets grow as large as the state.
 const BRIEF_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of functions that a state keeps. Each takes one of the 8,000 references that mlua has, and the arguments of a call need them too.
@@ -43,17 +43,24 @@ std::thread_local!(static STATE: Cell<Option<Box<State>>> = const { Cell::new(No
 const STACK_BYTES_LEFT: usize = 4 << 20;
 
 /// Runs something with the state of this thread. Making one takes longer than most scripts do.
-pub(crate) fn with_state<T>(run: impl FnOnce(&mut State) -> T) -> T {
-    stacker::maybe_grow(STACK_BYTES_LEFT, STACK_BYTES, || with_state_here(run))
+pub(crate) fn with_state<T>(memory: Memory, run: impl FnOnce(&mut State) -> T) -> T {
+    let run = || with_state_here(memory, run);
+    if memory.has_own_stack { stacker::grow(STACK_BYTES, run) } else { stacker::maybe_grow(STACK_BYTES_LEFT, STACK_BYTES, run) }
 }
 
-fn with_state_here<T>(run: impl FnOnce(&mut State) -> T) -> T {
+fn with_state_here<T>(memory: Memory, run: impl FnOnce(&mut State) -> T) -> T {
     let mut state = STATE.take().unwrap_or_else(|| Box::new(State::new().expect("an empty state has room for its libraries")));
     let result = run(&mut state);
-    if state.is_clean() {
+    if state.bytes() < memory.kept_bytes_max && state.is_clean() {
+        state.shared.report_size(state.lua.used_memory());
         STATE.set(Some(state));
     }
     result
+}
+
+/// Frees the state of this thread. Its next script gets a new one.
+pub fn release_state() {
+    STATE.set(None);
 }
 
 pub(crate) struct State {
@@ -88,6 +95,12 @@ pub(crate) struct State {
 
 /// Compiled code by its text.
 type Chunks = BTreeMap<Vec<u8>, LuaFunction>;
+
+impl Drop for State {
+    fn drop(&mut self) {
+        self.shared.report_end();
+    }
+}
 
 impl State {
     fn new() -> Result<State> {
@@ -150,9 +163,20 @@ impl State {
         })
     }
 
+    fn bytes(&self) -> usize {
+        self.lua.used_memory() + self.shared.outside_bytes.get()
+    }
+
+    /// Counts the texts by which compiled code is found.
+    fn count_texts(&self) {
+        let texts = self.scripts.keys().chain(self.libraries.keys()).chain(self.stateless.keys()).map(Vec::len);
+        let names = self.stateless.values().flatten().map(|(function, _)| function.name.len());
+        self.shared.outside_bytes.set(STATE_OVERHEAD_BYTES + texts.chain(names).sum::<usize>());
+    }
+
     /// Whether the next script finds it as the last one did.
     fn is_clean(&self) -> bool {
-        self.lua.used_memory() < KEPT_BYTES_MAX && self.fronts.iter().all(Table::is_empty)
+        self.fronts.iter().all(Table::is_empty)
     }
 
     /// Lifts the memory limit for work that allocates little and runs no script. Under a limit, the bindings make a protected call for each
@@ -167,6 +191,8 @@ impl State {
     fn begin(&self, budget: Budget, seed: u32) {
         self.shared.begin(budget, seed);
         let bytes_max = if budget.is_brief { 2 * self.lua.used_memory() + BRIEF_BYTES_MAX } else { MEMORY_BYTES_MAX };
+        let bytes_max = bytes_max.min(budget.memory.bytes_max);
+        self.shared.bytes_max.set(bytes_max);
         self.lua.set_memory_limit(bytes_max).expect("the state allocates through us");
     }
 
@@ -178,8 +204,11 @@ impl State {
         Run { steps: self.shared.steps.get(), result }
     }
 
-    pub fn check(&mut self, code: &[u8]) -> std::result::Result<(), Ended> {
-        self.begin(Budget::of_steps(u64::MAX), 0);
+    pub fn check(&mut self, code: &[u8], memory: Memory) -> std::result::Result<(), Ended> {
+        if code.len() > memory.bytes_max {
+            return Err(Ended::Memory);
+        }
+        self.begin(Budget { memory, ..Budget::of_steps(u64::MAX) }, 0);
         self.compile(code, false).map(drop)
     }
 
@@ -208,6 +237,7 @@ impl State {
         if code.len() <= CHUNK_BYTES_MAX {
             chunks.insert(code.to_vec(), chunk.clone());
         }
+        self.count_texts();
         Ok(chunk)
     }
 
@@ -266,6 +296,7 @@ impl State {
             }
             registered.iter_mut().for_each(|(function, _)| (function.description, function.flags) = (None, Vec::new()));
             self.stateless.insert(code.to_vec(), registered);
+            self.count_texts();
         }
         Ok(callback)
     }

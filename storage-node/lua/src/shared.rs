@@ -1,6 +1,6 @@
 //! What a run keeps beside Lua's own state.
 
-use crate::{Budget, CpuClock, errors::Ended, json};
+use crate::{Budget, CpuClock, Meter, errors::Ended, json};
 use std::{
     cell::{Cell, RefCell},
     sync::{
@@ -28,6 +28,9 @@ const NANOS_PER_STEP: u64 = 10;
 /// And beside that, for the commands that it calls.
 const TIME_FOR_CALLS: Duration = Duration::from_millis(10);
 
+/// The meter hears of a state once its size has changed by this many bytes. The garbage of small scripts stays below it.
+const REPORT_STEP_BYTES: usize = 128 << 10;
+
 /// What functions of the host share with whoever runs the script.
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
@@ -37,6 +40,12 @@ pub(crate) struct Shared {
     /// The number of steps at which the clock is read next.
     next_reading: Cell<u64>,
     large_state_bytes: Cell<usize>,
+    /// Maximum size of the state in this run.
+    pub bytes_max: Cell<usize>,
+    /// The memory of the state outside of Lua's heap.
+    pub outside_bytes: Cell<usize>,
+    /// The meter of the first run that had one, and the size that it was told last.
+    meter: Cell<Option<(&'static dyn Meter, usize)>>,
     stopped: RefCell<Option<Ended>>,
     pub kill_switch: RefCell<Option<Arc<AtomicBool>>>,
     /// Whether the script chose RESP3.
@@ -50,6 +59,7 @@ impl Shared {
     pub fn begin(&self, budget: Budget, seed: u32) {
         *self.stopped.borrow_mut() = None;
         self.steps.set(0);
+        self.meter.set(self.meter.get().or(budget.memory.meter.map(|meter| (meter, 0))));
         self.steps_max.set(budget.steps);
         let time = TIME_FOR_CALLS + Duration::from_nanos(budget.steps.saturating_mul(NANOS_PER_STEP));
         self.deadline.set(budget.clock.map(|clock| (clock, clock() + time)));
@@ -62,10 +72,29 @@ impl Shared {
 
     /// Another [`STEPS_BETWEEN`] instructions were taken in a state of this size; whether the script may go on.
     pub fn step(&self, state_bytes: usize) -> bool {
+        self.report_size(state_bytes);
         if state_bytes > self.large_state_bytes.get() {
             self.next_reading.set(0);
         }
         self.charge(u64::from(STEPS_BETWEEN))
+    }
+
+    /// Tells the meter the size of the heap, with any buffer beside it.
+    pub fn report_size(&self, heap_bytes: usize) {
+        let bytes = heap_bytes + self.outside_bytes.get();
+        if let Some((meter, reported)) = self.meter.get()
+            && (reported == 0 || reported.abs_diff(bytes) >= REPORT_STEP_BYTES)
+        {
+            meter.resize(reported, bytes);
+            self.meter.set(Some((meter, bytes)));
+        }
+    }
+
+    /// Tells the meter that the state is freed.
+    pub fn report_end(&self) {
+        if let Some((meter, reported)) = self.meter.take() {
+            meter.resize(reported, 0);
+        }
     }
 
     /// Whether the run was killed or its time is up, if the clock is due to be read.

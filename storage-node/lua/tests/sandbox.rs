@@ -4,7 +4,7 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
-use strata_lua::{Abandon, Budget, Ended, Entry, Function, Run, Script, Value, functions, run};
+use strata_lua::{Abandon, Budget, Ended, Entry, Function, Memory, Meter, Run, Script, Value, functions, run};
 
 const STEPS_MAX: u64 = 10_000_000;
 
@@ -116,13 +116,13 @@ fn a_script_of_few_and_slow_instructions_is_ended_by_the_clock() {
 fn the_first_instructions_of_a_brief_run_count_for_its_time() {
     static SECONDS: AtomicU64 = AtomicU64::new(0);
     let racing = || Duration::from_secs(SECONDS.fetch_add(1, Ordering::Relaxed));
-    let budget = Budget { steps: STEPS_MAX, clock: Some(racing), is_brief: true };
+    let budget = Budget { steps: STEPS_MAX, clock: Some(racing), is_brief: true, memory: Memory::AMPLE };
     assert_eq!(result_within(budget, "local s = '0123456789' for i = 1, 15 do s = s .. s end for i = 1, 60 do end"), Err(Ended::Steps));
 }
 
 #[test]
 fn arguments_count_against_the_memory_of_a_run() {
-    let budget = Budget { steps: STEPS_MAX, clock: None, is_brief: true };
+    let budget = Budget { steps: STEPS_MAX, clock: None, is_brief: true, memory: Memory::AMPLE };
     for arguments in [vec![vec![0; 10 << 20].into()], vec!["".into(); 1 << 20]] {
         let script = Script { code: b"", entry: Entry::Script, keys: &[], arguments: &arguments, budget, seed: 0, kill_switch: None };
         assert_eq!(run(&script, &mut |_, _| Err(Abandon)).result, Err(Ended::Memory));
@@ -131,7 +131,7 @@ fn arguments_count_against_the_memory_of_a_run() {
 
 #[test]
 fn a_library_that_fails_reaches_no_caller_and_leaves_redis_as_it_was() {
-    let budget = Budget { steps: STEPS_MAX, clock: None, is_brief: true };
+    let budget = Budget { steps: STEPS_MAX, clock: None, is_brief: true, memory: Memory::AMPLE };
     for code in [
         "redis.call('ping')",
         "redis.pcall('ping')",
@@ -183,6 +183,42 @@ fn a_brief_run_gets_little_memory() {
     let (budget, code) = (Budget::of_steps(STEPS_MAX), "return #('x'):rep(1e7)");
     assert_eq!(result_within(Budget { is_brief: true, ..budget }, code), Err(Ended::Memory));
     assert_eq!(result_within(budget, code), Ok(Value::Integer(10_000_000)));
+}
+
+#[test]
+fn a_lower_limit_holds_for_the_heap_and_for_buffers_beside_it() {
+    let ample = Budget::of_steps(STEPS_MAX);
+    let budget = Budget { memory: Memory { bytes_max: 2 << 20, has_own_stack: true, ..Memory::AMPLE }, ..ample };
+    for work in ["s:rep(30)", "table.concat(t)", "cjson.encode(t)", "cmsgpack.pack(t)", "return t"] {
+        let code = format!("local s, t = ('x'):rep(1e5), {{}} for i = 1, 30 do t[i] = s end {work}");
+        strata_lua::release_state();
+        assert_eq!(result_within(budget, &code), Err(Ended::Memory), "{work}");
+        assert!(result_within(ample, &code).is_ok(), "{work}");
+    }
+    strata_lua::release_state();
+    let library = "local s = ('x'):rep(1e5)
+        for i = 1, 30 do redis.register_function { function_name = 'f' .. i, callback = function() end, description = s } end";
+    assert_eq!(functions(library.as_bytes(), budget), Err(Ended::Memory));
+}
+
+#[test]
+fn a_kept_state_is_metered_and_bounded_with_the_texts_of_its_scripts() {
+    #[derive(Debug)]
+    struct Sum(AtomicU64);
+    impl Meter for Sum {
+        fn resize(&self, from_bytes: usize, to_bytes: usize) {
+            assert_eq!(self.0.swap(to_bytes as u64, Ordering::Relaxed), from_bytes as u64);
+        }
+    }
+    static SUM: Sum = Sum(AtomicU64::new(0));
+    let memory = Memory { kept_bytes_max: 1 << 20, meter: Some(&SUM), ..Memory::AMPLE };
+    let sizes = (0..50).map(|number| {
+        assert_eq!(strata_lua::check(format!("return {number}{}", " ".repeat(60_000)).as_bytes(), memory), Ok(()));
+        SUM.0.load(Ordering::Relaxed)
+    });
+    assert!(sizes.max().is_some_and(|bytes| (1 << 19..1 << 20).contains(&bytes)));
+    strata_lua::release_state();
+    assert_eq!(SUM.0.load(Ordering::Relaxed), 0);
 }
 
 #[test]
@@ -381,7 +417,10 @@ fn the_clock_is_read_often_where_single_instructions_may_be_slow() {
     };
     let readings = |bytes: usize| {
         let code = format!("local s = ('x'):rep({bytes}) for i = 1, 10000 do end");
-        assert_eq!(result_within(Budget { steps: STEPS_MAX, clock: Some(clock), is_brief: true }, &code), Ok(Value::Nil));
+        assert_eq!(
+            result_within(Budget { steps: STEPS_MAX, clock: Some(clock), is_brief: true, memory: Memory::AMPLE }, &code),
+            Ok(Value::Nil)
+        );
         READINGS.swap(0, Ordering::Relaxed)
     };
     assert!(readings(1) < 15);
@@ -395,7 +434,10 @@ fn a_job_of_a_queue_fits_into_a_brief_run() {
         for i = 1, 200 do table.insert(ids, string.format('%d', tonumber('1000') - i)) end
         table.sort(ids)
         return #cmsgpack.unpack(cmsgpack.pack(job)).data + #table.concat({ unpack(ids) })";
-    assert_eq!(result_within(Budget { steps: 100_000, clock: None, is_brief: true }, code), Ok(Value::Integer(100_600)));
+    assert_eq!(
+        result_within(Budget { steps: 100_000, clock: None, is_brief: true, memory: Memory::AMPLE }, code),
+        Ok(Value::Integer(100_600))
+    );
 }
 
 #[test]

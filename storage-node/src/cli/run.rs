@@ -14,7 +14,7 @@ use crate::{
             access::ClientAccess,
             cluster_settings::{self, Shared},
             listener,
-            local_node::Local,
+            local_node::{Local, caches},
             node_view::{ClientCounters, NodeView},
             registry::Clients,
             router::Router,
@@ -275,6 +275,7 @@ impl Node {
         self.tasks.spawn(listener::close_idle(node.clone()).map(Ok));
         let router = Router::new(self.host.clone(), self.peers.clone());
         self.tasks.spawn(router.clone().watch_leaders(self.clients.notices.subscribe()).map(Ok));
+        self.tasks.spawn(caches::account(node.clone(), router.clone()).map(Ok));
         let (shared, asking) = (node.clone(), router.clone());
         self.tasks.spawn(async move {
             cluster_settings::follow(shared, asking).await;

@@ -2,7 +2,7 @@
 
 use super::{Keys, Run, Spec, Split, hgetall::gather};
 use crate::{
-    ErrorReply, Failure, Members, Reply, Side, Span, View, limits,
+    ErrorReply, Failure, Members, Reply, Side, Span, View,
     rdb::{
         self, Field, Value,
         streams::{Consumer, Delivery, Group, Stream},
@@ -38,22 +38,23 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
 struct Gathered<T> {
     items: Vec<T>,
     bytes: usize,
+    bytes_max: usize,
 }
 
 impl<T> Gathered<T> {
-    fn new() -> Gathered<T> {
-        Gathered { items: Vec::new(), bytes: 0 }
+    fn new(view: &View<'_>) -> Gathered<T> {
+        Gathered { items: Vec::new(), bytes: 0, bytes_max: view.reply_bytes_max() }
     }
 
     /// Adds an item with so many bytes; goes on while there is room for more.
     fn push(&mut self, item: T, bytes: usize) -> ControlFlow<()> {
         self.bytes += bytes + size_of::<T>();
         self.items.push(item);
-        if self.bytes > limits::REPLY_BYTES_MAX { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if self.bytes > self.bytes_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
     fn finish(self) -> Result<Vec<T>, ErrorReply> {
-        if self.bytes > limits::REPLY_BYTES_MAX { Err(ErrorReply::REPLY_TOO_LARGE) } else { Ok(self.items) }
+        if self.bytes > self.bytes_max { Err(ErrorReply::REPLY_TOO_LARGE) } else { Ok(self.items) }
     }
 }
 
@@ -63,13 +64,13 @@ fn value_of(key: &[u8], record: &Record, view: &mut View<'_>) -> Result<Option<V
     };
     Ok(Some(match members.kind() {
         Kind::List => {
-            let mut elements = Gathered::new();
+            let mut elements = Gathered::new(view);
             view.scan_items(&members, Side::Left, 0, &mut |_, element| elements.push(Bytes::copy_from_slice(element), element.len()))?;
             Value::List(elements.finish()?)
         }
         Kind::Set => Value::Set(gather(&members, view, |member| Bytes::copy_from_slice(member.name))?),
         Kind::SortedSet => {
-            let mut scored = Gathered::new();
+            let mut scored = Gathered::new(view);
             view.scan_span(&members, &Span::all(), false, &mut |member, score| {
                 scored.push((Bytes::copy_from_slice(member), score), member.len())
             })?;
@@ -89,7 +90,7 @@ fn value_of(key: &[u8], record: &Record, view: &mut View<'_>) -> Result<Option<V
 }
 
 fn stream_of(members: &Members, view: &View<'_>) -> Result<Stream, Failure> {
-    let mut entries = Gathered::new();
+    let mut entries = Gathered::new(view);
     view.scan_entries(members, (StreamId::ZERO, StreamId::MAX), false, &mut |id, fields| {
         let bytes = fields.iter().map(|field| size_of::<Bytes>() + field.len()).sum();
         entries.push((id, fields.iter().map(|field| Bytes::copy_from_slice(field)).collect()), bytes)
@@ -100,7 +101,7 @@ fn stream_of(members: &Members, view: &View<'_>) -> Result<Stream, Failure> {
     for group in view.groups(members)? {
         let consumers = view.consumers(members, &group)?;
         let places: BTreeMap<u32, usize> = consumers.iter().enumerate().map(|(place, (number, _))| (*number, place)).collect();
-        let mut pending = Gathered::new();
+        let mut pending = Gathered::new(view);
         view.scan_pending(members, &group, None, (StreamId::ZERO, StreamId::MAX), &mut |id, entry| {
             let consumer = places.get(&entry.consumer).copied().unwrap_or_default();
             pending.push((id, Delivery { consumer, delivered_ms: entry.delivered_ms, deliveries: entry.deliveries }), 0)

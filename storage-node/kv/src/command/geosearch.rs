@@ -228,7 +228,7 @@ impl Query {
             return Ok(Vec::new());
         };
         let count = self.count.unwrap_or(u64::MAX);
-        let (mut found, mut room, mut refused) = (Vec::new(), Room::REPLY, None);
+        let (mut found, mut room, mut refused) = (Vec::new(), Room::to_reply(view), None);
         let is_enough = |found: &Vec<Found>| self.takes_any && found.len() as u64 >= count;
         let mut cells: Vec<_> = shape.cells(middle).into_iter().enumerate().collect();
         // Cells whose scores follow each other share a scan. With ANY, the order of the scans decides which members are found.

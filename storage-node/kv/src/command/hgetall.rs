@@ -32,7 +32,7 @@ pub(super) fn bulk(bytes: &[u8]) -> Reply {
 
 /// What `show` makes of every field of a hash, or of every member of a set, in Redis's order where that has one.
 pub(super) fn gather<T>(members: &Members, view: &View<'_>, show: impl Fn(Field<'_>) -> T) -> Result<Vec<T>, Failure> {
-    gather_up_to(members, limits::REPLY_BYTES_MAX, view, show)?.ok_or(ErrorReply::REPLY_TOO_LARGE.into())
+    gather_up_to(members, view.reply_bytes_max(), view, show)?.ok_or(ErrorReply::REPLY_TOO_LARGE.into())
 }
 
 /// The same; none if they have more bytes than this. A small hash has the order in which its fields came, and a small set of integers theirs.

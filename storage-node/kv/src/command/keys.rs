@@ -1,7 +1,7 @@
 //! `KEYS pattern`: every key that matches a pattern, of every shard. Walks all of them: SCAN is for programs, this is for people.
 
 use super::{Keys, Merge, Run, Spec};
-use crate::{ErrorReply, Failure, Reply, View, glob, limits, record};
+use crate::{ErrorReply, Failure, Reply, View, glob, record};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
@@ -19,14 +19,14 @@ pub static SPEC: Spec = Spec {
 };
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
-    let (mut keys, mut bytes) = (Vec::new(), 0);
+    let (mut keys, mut bytes, bytes_max) = (Vec::new(), 0, view.reply_bytes_max());
     view.scan_keys(&[], &mut |encoded, head| {
         let key = record::user_key(encoded).unwrap_or_default();
         if head.is_some() && glob::matches(&arguments[1], key) {
             bytes += key.len() + size_of::<Reply>();
             keys.push(Reply::Bulk(Bytes::copy_from_slice(key)));
         }
-        if bytes > limits::REPLY_BYTES_MAX { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if bytes > bytes_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
-    if bytes > limits::REPLY_BYTES_MAX { Err(ErrorReply::REPLY_TOO_LARGE.into()) } else { Ok(Reply::Array(keys)) }
+    if bytes > bytes_max { Err(ErrorReply::REPLY_TOO_LARGE.into()) } else { Ok(Reply::Array(keys)) }
 }

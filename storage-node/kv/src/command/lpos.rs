@@ -3,7 +3,7 @@
 //! A RANK of 2 begins with the second match; a negative one looks from the end. MAXLEN is how many elements are compared.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Reply, Side, View, limits, number};
+use crate::{ErrorReply, Failure, Reply, Side, View, number};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
@@ -41,10 +41,10 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
             found.push(Reply::Integer(if side == Side::Left { passed } else { list.len() as i64 - 1 - passed }));
         }
         passed += 1;
-        let is_full = found.len() as u64 == wanted && wanted > 0 || found.len() > limits::REPLY_BYTES_MAX / size_of::<Reply>();
+        let is_full = found.len() as u64 == wanted && wanted > 0 || found.len() > view.reply_bytes_max() / size_of::<Reply>();
         if is_full || passed as u64 == options.compared { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
-    if found.len() > limits::REPLY_BYTES_MAX / size_of::<Reply>() {
+    if found.len() > view.reply_bytes_max() / size_of::<Reply>() {
         return Err(ErrorReply::REPLY_TOO_LARGE.into());
     }
     Ok(if options.count.is_some() { Reply::Array(found) } else { found.pop().unwrap_or(Reply::Null) })

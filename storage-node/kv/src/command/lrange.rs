@@ -1,7 +1,7 @@
 //! `LRANGE key start stop`: the elements of a list from one index to another, both included, negative ones from the end.
 
 use super::{Keys, Run, Spec, Split, hgetall::bulk};
-use crate::{ErrorReply, Failure, Members, Reply, Side, View, limits, number};
+use crate::{ErrorReply, Failure, Members, Reply, Side, View, number};
 use bytes::Bytes;
 use std::ops::{ControlFlow, Range};
 
@@ -51,9 +51,9 @@ pub(super) fn gather(list: &Members, side: Side, skipped: u64, count: u64, view:
         view.scan_items(list, side, skipped, &mut |_, element| {
             bytes += element.len() + size_of::<Reply>();
             found.push(bulk(element));
-            let is_last = found.len() as u64 == count || bytes > limits::REPLY_BYTES_MAX;
+            let is_last = found.len() as u64 == count || bytes > view.reply_bytes_max();
             if is_last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
     }
-    if bytes > limits::REPLY_BYTES_MAX { Err(ErrorReply::REPLY_TOO_LARGE.into()) } else { Ok(found) }
+    if bytes > view.reply_bytes_max() { Err(ErrorReply::REPLY_TOO_LARGE.into()) } else { Ok(found) }
 }

@@ -1,7 +1,7 @@
 //! `MGET key [key …]`: the strings of keys, in their order; no value for a key that is absent or holds another type.
 
 use super::{Keys, Merge, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Reply, View, limits};
+use crate::{ErrorReply, Failure, Reply, View};
 use bytes::Bytes;
 
 /// The row of MGET.
@@ -18,7 +18,7 @@ pub static SPEC: Spec = Spec {
 };
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
-    let mut values = Values::default();
+    let mut values = Values::new(view);
     for key in &arguments[1..] {
         let record = view.load(key)?;
         values.push(record.map_or(Ok(None), |record| view.read_string(key, &record))?)?;
@@ -27,17 +27,21 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
 }
 
 /// The values of a reply, within its limit. A short request can name one large value many times.
-#[derive(Default)]
 pub(super) struct Values {
     values: Vec<Reply>,
     bytes: usize,
+    bytes_max: usize,
 }
 
 impl Values {
+    pub(super) fn new(view: &View<'_>) -> Values {
+        Values { values: Vec::new(), bytes: 0, bytes_max: view.reply_bytes_max() }
+    }
+
     pub(super) fn push(&mut self, value: Option<Bytes>) -> Result<(), ErrorReply> {
         self.bytes += value.as_ref().map_or(0, Bytes::len);
         self.values.push(Reply::bulk_or_null(value));
-        if self.bytes > limits::REPLY_BYTES_MAX { Err(ErrorReply::REPLY_TOO_LARGE) } else { Ok(()) }
+        if self.bytes > self.bytes_max { Err(ErrorReply::REPLY_TOO_LARGE) } else { Ok(()) }
     }
 
     pub(super) fn reply(self) -> Reply {

@@ -141,7 +141,7 @@ fn flush(arguments: &[Bytes], _: &mut Session, node: &dyn Node) -> Result<Reply,
 
 fn load(arguments: &[Bytes], _: &mut Session, node: &dyn Node) -> Result<Reply, Failure> {
     let code = &arguments[2];
-    script::check(code)?;
+    script::check(code, node.compile_memory())?;
     let hash = sha1_hex(code);
     node.remember_script(&hash, code.clone());
     Ok(Reply::bulk(hash))

@@ -35,7 +35,7 @@ pub(super) fn load_sets(keys: &[Bytes], view: &mut View<'_>) -> Result<Vec<Membe
 /// Replies with what `combine` makes of the sets of some keys.
 pub(super) fn combine_to_reply(keys: &[Bytes], combine: Combine, view: &mut View<'_>) -> Result<Reply, Failure> {
     let sets = load_sets(keys, view)?;
-    let room = Room { bytes: limits::REPLY_BYTES_MAX, refusal: ErrorReply::REPLY_TOO_LARGE };
+    let room = Room { bytes: view.reply_bytes_max(), refusal: ErrorReply::REPLY_TOO_LARGE };
     let members = combine(&sets, room, view)?;
     // Redis keeps few integers in their order.
     let is_small = members.len() as u64 <= limits::SMALL_HASH_FIELDS_MAX;

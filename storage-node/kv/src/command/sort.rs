@@ -208,7 +208,7 @@ fn sort(key: &[u8], options: &Options<'_>, view: &mut View<'_>) -> Result<Vec<Re
     let (mut values, mut bytes) = (Vec::new(), 0);
     let shown: &[Pattern<'_>] = if options.shown.is_empty() { &[Pattern::Element] } else { &options.shown };
     view.scan_values(&members, &mut |value| {
-        if values.len() >= needed || bytes > limits::REPLY_BYTES_MAX {
+        if values.len() >= needed || bytes > view.reply_bytes_max() {
             return ControlFlow::Break(());
         }
         bytes += (value.len() + size_of::<Reply>()) * shown.len();
@@ -216,7 +216,7 @@ fn sort(key: &[u8], options: &Options<'_>, view: &mut View<'_>) -> Result<Vec<Re
         ControlFlow::Continue(())
     })?;
     let mut values = match order {
-        _ if bytes > limits::REPLY_BYTES_MAX => return Err(ErrorReply::REPLY_TOO_LARGE.into()),
+        _ if bytes > view.reply_bytes_max() => return Err(ErrorReply::REPLY_TOO_LARGE.into()),
         Order::Own if is_small_set => {
             let ranks = values.iter().map(|value| number::parse_integer(value)).collect();
             super::hgetall::in_order(values, ranks)
@@ -238,7 +238,7 @@ fn sort(key: &[u8], options: &Options<'_>, view: &mut View<'_>) -> Result<Vec<Re
             bytes += reply.size();
             replies.push(reply);
         }
-        if bytes > 2 * limits::REPLY_BYTES_MAX {
+        if bytes > 2 * view.reply_bytes_max() {
             return Err(ErrorReply::REPLY_TOO_LARGE.into());
         }
     }

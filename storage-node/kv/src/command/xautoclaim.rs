@@ -8,7 +8,7 @@ use super::{
     xrange::{parse_start, show_id},
     xreadgroup::deliveries_max,
 };
-use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, limits, number, record::Pending, view::Group};
+use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, number, record::Pending, view::Group};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
@@ -53,7 +53,7 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         claim(&mut stream, &mut group, id, (Some(old), new), view)?;
         let shown = show_claimed(&stream, id, shows_ids_only, view)?;
         bytes += shown.size();
-        if bytes > limits::REPLY_BYTES_MAX {
+        if bytes > view.reply_bytes_max() {
             return Err(ErrorReply::REPLY_TOO_LARGE.into());
         }
         claimed.push(shown);

@@ -4,7 +4,7 @@
 //! XREVRANGE takes the end first, and gives the entries in reverse order.
 
 use super::{Keys, Run, Spec, Split, hgetall::bulk};
-use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, limits, number};
+use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, number};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
@@ -109,9 +109,9 @@ pub(super) fn gather(
             let entry = show(id, fields);
             bytes += entry.size();
             found.push((id, entry));
-            let is_last = found.len() as u64 == count || bytes > limits::REPLY_BYTES_MAX;
+            let is_last = found.len() as u64 == count || bytes > view.reply_bytes_max();
             if is_last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
     }
-    if bytes > limits::REPLY_BYTES_MAX { Err(ErrorReply::REPLY_TOO_LARGE.into()) } else { Ok(found) }
+    if bytes > view.reply_bytes_max() { Err(ErrorReply::REPLY_TOO_LARGE.into()) } else { Ok(found) }
 }

@@ -9,7 +9,7 @@ use super::{
     waiting::Timeout,
     xrange::{gather, parse_count, parse_id},
 };
-use crate::{ErrorReply, Failure, Reply, StreamId, View, limits, number};
+use crate::{ErrorReply, Failure, Reply, StreamId, View, number};
 use bytes::Bytes;
 use std::ops::Range;
 
@@ -150,7 +150,7 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
 
 /// The entries of streams that follow an id each; streams without such entries are left out.
 fn read(wanted: &[(&Bytes, StreamId)], count: u64, view: &mut View<'_>) -> Result<Reply, Failure> {
-    let mut found = Streams::default();
+    let mut found = Streams::new(view);
     for (key, after) in wanted {
         let (Some(stream), Some(from)) = (view.load_stream(key)?, after.next()) else { continue };
         let entries = gather(&stream, (from, StreamId::MAX), false, count, view)?;
@@ -162,17 +162,21 @@ fn read(wanted: &[(&Bytes, StreamId)], count: u64, view: &mut View<'_>) -> Resul
 }
 
 /// The streams of a reply, within its limit. A short request can name one large stream many times.
-#[derive(Default)]
 pub(super) struct Streams {
     streams: Vec<(Reply, Reply)>,
     bytes: usize,
+    bytes_max: usize,
 }
 
 impl Streams {
+    pub(super) fn new(view: &View<'_>) -> Streams {
+        Streams { streams: Vec::new(), bytes: 0, bytes_max: view.reply_bytes_max() }
+    }
+
     pub(super) fn push(&mut self, key: &Bytes, entries: Vec<Reply>) -> Result<(), ErrorReply> {
         self.bytes += key.len() + entries.iter().map(Reply::size).sum::<usize>();
         self.streams.push((Reply::Bulk(key.clone()), Reply::Array(entries)));
-        if self.bytes > limits::REPLY_BYTES_MAX { Err(ErrorReply::REPLY_TOO_LARGE) } else { Ok(()) }
+        if self.bytes > self.bytes_max { Err(ErrorReply::REPLY_TOO_LARGE) } else { Ok(()) }
     }
 
     pub(super) fn reply_or_wait(self, view: &mut View<'_>) -> Reply {

@@ -53,7 +53,7 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         };
         wanted.push((key, after));
     }
-    let (mut found, mut left) = (Streams::default(), deliveries_max(view));
+    let (mut found, mut left) = (Streams::new(view), deliveries_max(view));
     for (key, after) in wanted {
         // An empty history would tell the consumer that it has no pending entries.
         let count = options.count.min(left.max(u64::from(after.is_some())));
@@ -145,7 +145,7 @@ fn deliver_again(
             continue;
         };
         bytes += entry.size();
-        if bytes > limits::REPLY_BYTES_MAX {
+        if bytes > view.reply_bytes_max() {
             return Err(ErrorReply::REPLY_TOO_LARGE.into());
         }
         shown.push(entry);

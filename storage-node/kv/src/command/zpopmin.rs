@@ -49,7 +49,7 @@ pub(super) fn pop(key: &[u8], mut set: Members, count: u64, is_highest: bool, vi
     if wanted == 0 {
         return Ok(Scored::new());
     }
-    let mut popped = Bounds::Places(0, wanted as i64 - 1).find(&set, is_highest, (0, u64::MAX), Room::REPLY, view)?;
+    let mut popped = Bounds::Places(0, wanted as i64 - 1).find(&set, is_highest, (0, u64::MAX), Room::to_reply(view), view)?;
     let mut bytes = 0;
     let removable = popped.iter().take_while(|(member, _)| {
         bytes += 2 * (member.len() + REMOVAL_BYTES);

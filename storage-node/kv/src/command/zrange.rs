@@ -4,7 +4,7 @@
 //! them, or `-` and `+` for all. REV begins with the highest, and names the higher end first. ZRANGEBYSCORE and its like are parts of the same.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Members, NameCut, Reply, Span, View, limits, number, view::MemberVisitor};
+use crate::{ErrorReply, Failure, Members, NameCut, Reply, Span, View, number, view::MemberVisitor};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
@@ -166,7 +166,9 @@ pub(super) struct Room {
 
 impl Room {
     /// For members that are shown.
-    pub(super) const REPLY: Room = Room { bytes: limits::REPLY_BYTES_MAX, refusal: ErrorReply::REPLY_TOO_LARGE };
+    pub(super) fn to_reply(view: &View<'_>) -> Room {
+        Room { bytes: view.reply_bytes_max(), refusal: ErrorReply::REPLY_TOO_LARGE }
+    }
 
     /// For members that are written.
     pub(super) fn to_write(view: &View<'_>) -> Room {
@@ -268,7 +270,7 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
 pub(super) fn answer(arguments: &[Bytes], form: Form, view: &mut View<'_>) -> Result<Reply, Failure> {
     let query = Query::parse(form, &arguments[2..])?;
     let set = view.load_sorted_set(&arguments[1])?;
-    Ok(show(query.find(&set, Room::REPLY, view)?, query.with_scores))
+    Ok(show(query.find(&set, Room::to_reply(view), view)?, query.with_scores))
 }
 
 pub(super) fn show(members: Scored, with_scores: bool) -> Reply {

@@ -155,7 +155,7 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
 pub(super) fn combine_to_reply(arguments: &[Bytes], takes_weights: bool, combine: Combine, view: &mut View<'_>) -> Result<Reply, Failure> {
     let takes = Takes { weights: takes_weights, with_scores: true, limit: false };
     let inputs = Inputs::parse(&arguments[1..], takes, &name_of(arguments), view)?;
-    let mut found = combine(&inputs, Room::REPLY, view)?;
+    let mut found = combine(&inputs, Room::to_reply(view), view)?;
     found.sort_unstable_by(|(one, of_one), (other, of_other)| of_one.total_cmp(of_other).then_with(|| one.cmp(other)));
     Ok(show(found, inputs.with_scores))
 }

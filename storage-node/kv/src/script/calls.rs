@@ -4,8 +4,10 @@ use super::{Admission, values};
 use crate::{
     ErrorReply, Failure, Reply, View,
     command::{self, Call, Run, Spec, select, time},
+    limits,
     pubsub::publication_of,
     record::Keyspace,
+    script::memory,
     session::Port,
     transaction,
 };
@@ -47,6 +49,10 @@ impl<'a, 'view> Calls<'a, 'view> {
             });
         };
         match self.reply_to(arguments) {
+            Ok(reply) if self.lacks_memory(&reply) => {
+                self.failure = Some(memory::NEEDS_MORE.into());
+                Err(Abandon)
+            }
             Ok(reply) => Ok(values::of_reply(reply, is_resp3)),
             // All of it together is too much, as in a transaction.
             Err(Failure::Reply(error)) if error != ErrorReply::TOO_MUCH_AT_ONCE => Ok(values::of_reply(Reply::Error(error), is_resp3)),
@@ -55,6 +61,12 @@ impl<'a, 'view> Calls<'a, 'view> {
                 Err(Abandon)
             }
         }
+    }
+
+    /// Whether a call has exceeded the script's allowance. The script must not see that, since it may get a larger one.
+    fn lacks_memory(&self, reply: &Reply) -> bool {
+        let is_refused = matches!(reply, Reply::Error(error) if *error == ErrorReply::REPLY_TOO_LARGE);
+        (is_refused && self.view.reply_bytes_max() < limits::REPLY_BYTES_MAX) || memory::is_exceeded(self.view)
     }
 
     fn reply_to(&mut self, arguments: Vec<Bytes>) -> Result<Reply, Failure> {
@@ -88,6 +100,8 @@ impl<'a, 'view> Calls<'a, 'view> {
             return Ok(Reply::OK);
         }
         if let Some(publication) = publication_of(call) {
+            self.view.script_memory.published_bytes +=
+                2 * size_of_val(&publication) + publication.channel.len() + publication.message.len();
             self.view.publish(publication);
             // Nobody knows here who listens.
             return Ok(Reply::Integer(0));

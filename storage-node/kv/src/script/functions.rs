@@ -92,6 +92,10 @@ fn with_code(call: Call, code: Bytes, name: Bytes, only_reads: bool) -> Call {
 }
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
+    super::memory::with_enough(view, |view| evaluate_once(arguments, view))
+}
+
+fn evaluate_once(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     const NO_NUMBER: ErrorReply = ErrorReply::fixed("ERR Bad number of keys provided");
     let (code, name) = (&arguments[1], &arguments[2]);
     if code.is_empty() {

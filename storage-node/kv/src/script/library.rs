@@ -6,9 +6,10 @@
 //!              where code, names, descriptions and flags are length(4) bytes
 //! ```
 
+use super::{ScriptBudget, memory};
 use crate::{ErrorReply, Failure, ReadError, limits, resp::split_words};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use strata_lua::{Budget, Ended, MALFORMED_NAME, is_name};
+use strata_lua::{Budget, Ended, MALFORMED_NAME, MEMORY_BYTES_MAX, is_name};
 
 /// What FUNCTION LOAD keeps.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,25 +29,26 @@ const VERSION: u8 = 1;
 
 impl Library {
     /// Reads the first line of some code, and runs the rest to see what it registers; `is_taken` says which names of libraries there are already.
-    pub(crate) fn of_code(code: &Bytes, budget: Budget, is_taken: impl Fn(&[u8]) -> bool) -> Result<Library, Failure> {
+    pub(crate) fn of_code(code: &Bytes, budget: ScriptBudget, is_taken: impl Fn(&[u8]) -> bool) -> Result<Library, Failure> {
         Library::registered_by(strata_lua::functions, code, budget, is_taken)
     }
 
     /// The same for code from a dump.
-    pub(crate) fn of_dumped_code(code: &Bytes, budget: Budget) -> Result<Library, Failure> {
+    pub(crate) fn of_dumped_code(code: &Bytes, budget: ScriptBudget) -> Result<Library, Failure> {
         Library::registered_by(strata_lua::restored_functions, code, budget, |_| false)
     }
 
     fn registered_by(
         run: fn(&[u8], Budget) -> Result<Vec<LibraryFunction>, Ended>,
         code: &Bytes,
-        budget: Budget,
+        budget: ScriptBudget,
         is_taken: impl Fn(&[u8]) -> bool,
     ) -> Result<Library, Failure> {
         let (name, body) = split_name(code)?;
         if is_taken(&name) {
             return Err(ErrorReply::new(format!("ERR Library '{}' already exists", String::from_utf8_lossy(&name))).into());
         }
+        let (budget, _allowance) = budget.with_memory(true)?;
         let registered = run(body, Budget { steps: budget.steps.min(limits::LIBRARY_STEPS_MAX), ..budget });
         if budget.is_brief && matches!(registered, Err(Ended::Steps | Ended::Memory)) {
             return Err(ReadError::Long.into());
@@ -55,6 +57,7 @@ impl Library {
             Ended::Malformed(why) => ErrorReply::new(format!("ERR Error compiling function: {why}")),
             Ended::Raised { text, .. } => ErrorReply::new(format!("ERR Error registering functions: {text}")),
             Ended::Steps => ErrorReply::fixed("ERR Error registering functions: ERR FUNCTION LOAD timeout"),
+            Ended::Memory if budget.memory.bytes_max < MEMORY_BYTES_MAX => memory::too_large(budget.memory),
             _ => ErrorReply::fixed("ERR Error registering functions: the library takes too much memory"),
         })?;
         if functions.is_empty() {

@@ -74,6 +74,7 @@ pub struct LibraryCache {
     tables: BTreeMap<Vec<u8>, BTreeMap<Vec<u8>, Arc<CachedLibrary>>>,
     /// Includes the versions that were replaced since the cache was last emptied.
     bytes: usize,
+    bytes_max: Option<usize>,
 }
 
 impl LibraryCache {
@@ -83,13 +84,19 @@ impl LibraryCache {
         LibraryCheck { function: function.clone(), cached: cached.cloned() }
     }
 
+    /// Lowers the maximum size, from the next library on. Returns the size now.
+    pub fn limit(&mut self, bytes_max: usize) -> usize {
+        self.bytes_max = Some(bytes_max);
+        self.bytes
+    }
+
     /// Caches a library that a check has fetched.
     pub fn insert(&mut self, table: &[u8], fetched: &Arc<CachedLibrary>) {
         let Library { name, functions, .. } = &fetched.library;
         let bytes =
             name.len() + fetched.record_bytes + functions.iter().map(|function| FUNCTION_BYTES + function.name.len()).sum::<usize>();
-        if self.bytes + bytes > limits::CACHED_LIBRARY_BYTES_MAX {
-            *self = LibraryCache::default();
+        if self.bytes + bytes > self.bytes_max.unwrap_or(usize::MAX).min(limits::CACHED_LIBRARY_BYTES_MAX) {
+            (self.tables, self.bytes) = (BTreeMap::new(), 0);
         }
         self.bytes += bytes;
         let entries = functions.iter().map(|function| (function.name.to_ascii_lowercase(), fetched.clone()));

@@ -1,6 +1,6 @@
 //! The scripts that a node remembers, and a connection's shortcut to those that it uses.
 
-use super::{check, sha1_hex, with_text};
+use super::{Memory, check, sha1_hex, with_text};
 use crate::{command::Call, limits};
 use bytes::Bytes;
 use std::{
@@ -16,6 +16,9 @@ use std::{
 };
 use xxhash_rust::xxh3::xxh3_64;
 
+/// The memory of a remembered script beside its text, in bytes.
+const ENTRY_BYTES: usize = 288;
+
 #[derive(Debug)]
 struct Script {
     hash: String,
@@ -28,21 +31,48 @@ struct Script {
 
 /// Scripts by their hashes. Where there is no room, those that were not used lately go (second-chance eviction). A client sees that as after a
 /// restart of Redis: it sends the script again. Dropping this invalidates all [`RecentScripts`].
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Scripts {
     by_hash: BTreeMap<String, Arc<Script>>,
     /// The next candidate for eviction is in front.
     queue: VecDeque<Arc<Script>>,
     bytes: usize,
+    /// Maximum size of all scripts. A larger one is remembered alone.
+    pub bytes_max: usize,
+    /// The memory in which a new script is compiled to check it.
+    pub compile_memory: Memory,
+}
+
+impl Default for Scripts {
+    fn default() -> Scripts {
+        Scripts {
+            by_hash: BTreeMap::new(),
+            queue: VecDeque::new(),
+            bytes: 0,
+            bytes_max: limits::SCRIPTS_BYTES_MAX,
+            compile_memory: Memory::AMPLE,
+        }
+    }
 }
 
 impl Scripts {
+    /// Forgets all scripts.
+    pub fn clear(&mut self) {
+        std::mem::take(&mut self.queue).iter().for_each(|script| script.is_forgotten.store(true, SeqCst));
+        (self.by_hash, self.bytes) = (BTreeMap::new(), 0);
+    }
+
+    /// About how much memory they take.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Remembers a script.
     pub fn remember(&mut self, hash: &str, script: Bytes) {
         if self.entry(hash).is_some() || script.len() > limits::SCRIPTS_BYTES_MAX {
             return;
         }
-        self.bytes += script.len();
+        self.bytes += ENTRY_BYTES + script.len();
         self.evict();
         // What came with a request may be a small part of a large buffer.
         let text = Bytes::copy_from_slice(&script);
@@ -68,7 +98,7 @@ impl Scripts {
     fn evict(&mut self) {
         // Connections mark scripts meanwhile, so only a count ends the second chances.
         let mut chances = self.queue.len();
-        while self.bytes > limits::SCRIPTS_BYTES_MAX
+        while self.bytes > self.bytes_max
             && let Some(oldest) = self.queue.pop_front()
         {
             if chances > 0 && oldest.is_used.swap(false, Relaxed) {
@@ -77,7 +107,7 @@ impl Scripts {
             } else {
                 oldest.is_forgotten.store(true, SeqCst);
                 self.by_hash.remove(&oldest.hash);
-                self.bytes -= oldest.text.len();
+                self.bytes -= ENTRY_BYTES + oldest.text.len();
             }
         }
     }
@@ -85,7 +115,7 @@ impl Scripts {
 
 impl Drop for Scripts {
     fn drop(&mut self) {
-        self.queue.iter().for_each(|script| script.is_forgotten.store(true, SeqCst));
+        self.clear();
     }
 }
 
@@ -104,8 +134,11 @@ impl RecentScripts {
                 let text = &call.arguments[if call.spec.name == "script|load" { 2 } else { 1 }];
                 let remember = || {
                     let hash = sha1_hex(text);
-                    let known = lock().entry(&hash);
-                    if known.is_none() && check(text).is_ok() {
+                    let (known, memory) = {
+                        let scripts = lock();
+                        (scripts.entry(&hash), scripts.compile_memory)
+                    };
+                    if known.is_none() && check(text, memory).is_ok() {
                         lock().remember(&hash, text.clone());
                     }
                     // A script that is sent only once takes no entry from the others.
@@ -169,11 +202,21 @@ mod tests {
     #[test]
     fn the_scripts_that_were_not_used_for_longest_go() {
         let mut scripts = Scripts::default();
-        let large = Bytes::from(vec![b' '; limits::SCRIPTS_BYTES_MAX / 3]);
+        let large = Bytes::from(vec![b' '; limits::SCRIPTS_BYTES_MAX / 3 - ENTRY_BYTES]);
         ["a", "b", "c"].iter().for_each(|hash| scripts.remember(hash, large.clone()));
         assert!(scripts.find("a").is_some());
         scripts.remember("d", large);
         assert_eq!(["a", "b", "c", "d"].map(|hash| scripts.find(hash).is_some()), [true, false, true, true]);
+    }
+
+    #[test]
+    fn tiny_scripts_count_with_their_entries() {
+        let mut scripts = Scripts::default();
+        scripts.remember(HASH, TEXT.into());
+        scripts.bytes_max = 30_000;
+        scripts.clear();
+        (0..1_000).for_each(|number| scripts.remember(&number.to_string(), TEXT.into()));
+        assert_eq!(scripts.count(), 101);
     }
 
     #[test]
@@ -195,7 +238,7 @@ mod tests {
     fn a_use_without_the_lock_keeps_a_script_from_eviction() {
         let (mut recent, node) = Default::default();
         send(&mut recent, &node, "EVAL", TEXT);
-        let large = Bytes::from(vec![b' '; limits::SCRIPTS_BYTES_MAX / 3]);
+        let large = Bytes::from(vec![b' '; limits::SCRIPTS_BYTES_MAX / 3 - ENTRY_BYTES]);
         for number in 0..8 {
             assert_eq!(send(&mut recent, &node, "EVALSHA", HASH), ("eval", usize::from(number == 0)));
             node.borrow_mut().remember(&number.to_string(), large.clone());

@@ -1,7 +1,7 @@
 //! The commands that took longest to answer, for SLOWLOG.
 
 use super::Finished;
-use crate::{command::Spec, session::Session};
+use crate::{command::Spec, limits, session::Session};
 use bytes::Bytes;
 use std::collections::VecDeque;
 
@@ -22,18 +22,27 @@ pub struct SlowCommand {
     pub name: Bytes,
 }
 
+impl SlowCommand {
+    fn size(&self) -> usize {
+        let arguments: usize = self.arguments.iter().map(|argument| size_of::<Bytes>() + argument.len()).sum();
+        2 * size_of::<SlowCommand>() + arguments + self.name.len()
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct SlowLog {
     /// The last one first.
     entries: VecDeque<SlowCommand>,
     entries_max: usize,
     next_id: u64,
+    bytes: usize,
+    bytes_max: Option<usize>,
 }
 
 impl SlowLog {
     pub fn keep(&mut self, entries_max: u64) {
         self.entries_max = usize::try_from(entries_max).unwrap_or(usize::MAX);
-        self.entries.truncate(self.entries_max);
+        self.trim();
     }
 
     pub fn push(&mut self, finished: &Finished<'_>, micros: i64) {
@@ -44,10 +53,25 @@ impl SlowLog {
             micros,
             arguments: shown(finished.spec, finished.arguments),
             address: address.clone(),
-            name: name.clone(),
+            name: Bytes::copy_from_slice(&name[..name.len().min(limits::LOGGED_CLIENT_BYTES_MAX)]),
         });
+        self.bytes += self.entries.front().map_or(0, SlowCommand::size);
         self.next_id += 1;
-        self.entries.truncate(self.entries_max);
+        self.trim();
+    }
+
+    /// Lowers the maximum size, from the next entry on. Returns the size now.
+    pub fn limit(&mut self, bytes_max: usize) -> usize {
+        self.bytes_max = Some(bytes_max);
+        self.bytes
+    }
+
+    fn trim(&mut self) {
+        while (self.entries.len() > self.entries_max || self.bytes_max.is_some_and(|bytes_max| self.bytes > bytes_max))
+            && let Some(oldest) = self.entries.pop_back()
+        {
+            self.bytes -= oldest.size();
+        }
     }
 
     pub fn latest(&self, count: usize) -> Vec<SlowCommand> {
@@ -59,7 +83,7 @@ impl SlowLog {
     }
 
     pub fn clear(&mut self) {
-        self.entries.clear();
+        (self.entries, self.bytes) = (VecDeque::new(), 0);
     }
 }
 

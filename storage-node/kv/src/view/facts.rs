@@ -50,6 +50,8 @@ pub struct Facts {
     pub script_steps_max: u64,
     /// Ends scripts whose instructions are few and slow; none in simulations, where a run must repeat.
     pub script_clock: Option<CpuClock>,
+    /// Whether the command runs only to find out which records it reads.
+    pub is_prefetch: bool,
     /// Who reads a value that lies apart and was last used before this time is to say so ([`Evaluation::used`]), in milliseconds since the Unix epoch; 0: nobody is.
     pub unused_before_ms: u64,
 }
@@ -94,6 +96,7 @@ impl Default for Facts {
             notifications: Notifications::NONE,
             script_steps_max: u64::MAX,
             script_clock: None,
+            is_prefetch: false,
             unused_before_ms: 0,
         }
     }
@@ -137,6 +140,9 @@ pub trait LocalNode: std::fmt::Debug + Sync {
 
     /// Lists a long script for as long as its kill switch is held, which this returns. `fcall` is as in [`RunningScript`].
     fn begin_script(&self, table: TableId, fcall: Option<Arc<[Bytes]>>) -> Arc<AtomicBool>;
+
+    /// Memory for a script; none if its turn has not come in time. A brief run never waits.
+    fn script_allowance(&'static self, need: crate::script::Need) -> Option<crate::script::Allowance>;
 
     /// The long scripts of a table that run now.
     fn running_scripts(&self, table: TableId) -> Vec<RunningScript>;

@@ -28,7 +28,7 @@ impl View<'_> {
 
     /// A part of the string that a key's record holds; the range lies within its length.
     pub fn read_range(&self, key: &[u8], record: &Record, range: Range<usize>) -> Result<Bytes, Failure> {
-        if range.len() > limits::REPLY_BYTES_MAX {
+        if range.len() > self.reply_bytes_max() {
             return Err(ErrorReply::REPLY_TOO_LARGE.into());
         }
         match &record.body {

@@ -1,18 +1,27 @@
 //! The node as evaluation sees it: it answers INFO and PUBSUB for scripts, lists those that run for long, and counts lookups and expired keys.
 
+pub mod caches;
+mod script_memory;
+
 use super::{node_view::NodeView, running_scripts::RunningScripts};
 use crate::shell::runtime::per_cpu::Counter;
 use bytes::Bytes;
+use script_memory::ScriptMemory;
 use std::sync::{Arc, OnceLock, PoisonError, Weak, atomic::AtomicBool};
 use strata_base::TableId;
 use strata_kv::{
-    ErrorReply, LocalNode, Lookups, Reply, command::Call, script::RunningScript, session::Session, settings::STREAM_BLOCK_ENTRIES,
+    ErrorReply, LocalNode, Lookups, Reply,
+    command::Call,
+    script::{Allowance, Need, RunningScript},
+    session::Session,
+    settings::STREAM_BLOCK_ENTRIES,
 };
 
 /// There is one in a process. The host starts before clients are served, so their side is attached later.
 #[derive(Debug, Default)]
 pub struct Local {
     view: OnceLock<Weak<NodeView>>,
+    script_memory: OnceLock<ScriptMemory>,
     /// The scripts that run for long.
     pub scripts: RunningScripts,
     /// Reads that found their key.
@@ -30,8 +39,11 @@ impl Local {
     }
 
     /// Clients are served from now on.
-    pub fn attach(&self, view: &Arc<NodeView>) {
+    pub fn attach(&'static self, view: &Arc<NodeView>) {
         self.view.get_or_init(|| Arc::downgrade(view));
+        let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get());
+        let memory = self.script_memory.get_or_init(|| ScriptMemory::new(&view.host.memory, cores));
+        view.clients.scripts().compile_memory = memory.per_core();
     }
 
     fn view(&self) -> Option<Arc<NodeView>> {
@@ -56,6 +68,10 @@ impl LocalNode for Local {
 
     fn begin_script(&self, table: TableId, fcall: Option<Arc<[Bytes]>>) -> Arc<AtomicBool> {
         self.scripts.begin(table, fcall, self.monotonic_ms())
+    }
+
+    fn script_allowance(&'static self, need: Need) -> Option<Allowance> {
+        self.script_memory.get()?.allow(need)
     }
 
     fn running_scripts(&self, table: TableId) -> Vec<RunningScript> {

@@ -19,7 +19,7 @@ use strata_kv::{
     acl::Users,
     command::scan::Tickets,
     pubsub::{Listeners, Publication},
-    script::{LibraryCache, RunningScript, Scripts},
+    script::{LibraryCache, Memory, RunningScript},
     session::{ClusterNode, ClusterView, LedRange, Node, NodeFacts, Session, node_id},
     settings::Settings,
     shared::CHANGED,
@@ -314,7 +314,11 @@ impl Node for NodeInTable<'_> {
     }
 
     fn forget_scripts(&self) {
-        *self.clients.scripts() = Scripts::default();
+        self.clients.scripts().clear();
+    }
+
+    fn compile_memory(&self) -> Memory {
+        self.clients.scripts().compile_memory
     }
 
     fn with_listeners(&self, see: &mut dyn FnMut(&mut Listeners)) {

@@ -6,7 +6,7 @@
 //! ```
 
 use super::{registry::Clients, router::Router};
-use crate::{limits, shell::runtime::deadline};
+use crate::{limits, memory::Account, shell::runtime::deadline};
 use bytes::Bytes;
 use futures_util::{StreamExt, future::join_all, stream::FuturesUnordered};
 use std::{
@@ -64,6 +64,12 @@ impl TrackedTables {
     /// How many connections track keys.
     pub fn clients(&self) -> u64 {
         self.tables().values().map(|table| table.trackers().clients() as u64).sum()
+    }
+
+    /// Divides a sixteenth of the account among the tables. Returns the size of their tracked keys now.
+    pub fn limit(&self, account: &Account) -> usize {
+        let tables = self.tables();
+        tables.values().map(|table| table.trackers().limit(account.capacity_bytes() / 16 / tables.len())).sum()
     }
 
     /// Forgets a table that only this map and its follower hold; whether it is forgotten.

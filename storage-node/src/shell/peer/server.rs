@@ -19,7 +19,7 @@ use crate::{
 };
 use std::{path::PathBuf, sync::Arc};
 use strata_base::StoreId;
-use strata_kv::script::{Scripts, sha1_hex};
+use strata_kv::script::sha1_hex;
 use tokio::{sync::mpsc, task::JoinSet};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
@@ -81,7 +81,7 @@ impl Peer for PeerServer {
     async fn change_scripts(&self, request: Request<ScriptChange>) -> Result<Response<Delivered>, Status> {
         match request.into_inner().load.map(|script| (sha1_hex(&script), script)) {
             Some((hash, script)) => self.clients.scripts().remember(&hash, script),
-            None => *self.clients.scripts() = Scripts::default(),
+            None => self.clients.scripts().clear(),
         }
         Ok(Response::new(Delivered {}))
     }

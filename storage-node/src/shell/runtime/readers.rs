@@ -21,6 +21,7 @@ use crossbeam_channel::{Receiver, Sender};
 use std::{
     sync::{Arc, Mutex},
     thread::Builder,
+    time::Duration,
 };
 use strata_kv::{ErrorReply, Reply};
 
@@ -98,10 +99,19 @@ fn threads<W: Send + 'static>(name: &str, threads: usize, work: impl Fn(W) + Clo
     given
 }
 
+/// A thread that has polled for this long frees its Lua state.
+const IDLE: Duration = Duration::from_millis(250);
+
 /// The next piece of work; none once nobody can give any.
 fn next<W>(queue: &Receiver<W>, polling: &Mutex<()>) -> Option<W> {
     queue.try_recv().ok().or_else(|| {
-        let _alone = polling.lock();
+        let alone = polling.lock();
+        if let Ok(work) = queue.recv_timeout(IDLE) {
+            return Some(work);
+        }
+        // It sleeps without the lock, so that each of the others finds out that it is idle, too.
+        drop(alone);
+        strata_kv::script::release_state();
         queue.recv().ok()
     })
 }

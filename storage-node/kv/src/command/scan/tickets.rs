@@ -13,6 +13,7 @@ pub struct Tickets {
     by_age: BTreeMap<u64, u64>,
     issued: u64,
     bytes: usize,
+    bytes_max: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -60,11 +61,17 @@ impl Tickets {
         Reply::Array(parts)
     }
 
+    /// Lowers the maximum size, from the next ticket on. Returns the size now.
+    pub fn limit(&mut self, bytes_max: usize) -> usize {
+        self.bytes_max = Some(bytes_max);
+        self.bytes
+    }
+
     fn keep(&mut self, cursor: u64, ticket: Ticket) {
         (self.issued, self.bytes) = (self.issued + 1, self.bytes + ticket.size());
         self.by_age.insert(ticket.number, cursor);
         self.by_cursor.insert(cursor, ticket);
-        while self.bytes > limits::SCAN_TICKET_BYTES_MAX
+        while self.bytes > self.bytes_max.unwrap_or(usize::MAX).min(limits::SCAN_TICKET_BYTES_MAX)
             && let Some((_, oldest)) = self.by_age.pop_first()
         {
             self.forget(oldest);

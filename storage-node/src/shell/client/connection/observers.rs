@@ -36,6 +36,7 @@ impl Connection {
             Some(tracker) => tracker.table.clone(),
             None => self.node.clients.tracked.join(&table_name).await,
         };
+        self.node.clients.tracked.limit(&self.node.host.memory);
         table.trackers().set(id, Some(tracking.clone()));
         match &mut self.tracker {
             Some(tracker) => tracker.tracking = tracking,

@@ -121,7 +121,7 @@ impl PrefetchJob {
             // One record more than the event loop allows, which then sees for itself that the command is long.
             let records_max = 1 + if call.spec.is_write() { limits::WRITE_RECORDS_AT_ONCE } else { limits::RECORDS_AT_ONCE };
             let budget = ReadBudget::new(reader, records_max);
-            let mut view = View::with_facts(&budget, &mut overlay, hlc, Facts { random: *random, ..self.facts });
+            let mut view = View::with_facts(&budget, &mut overlay, hlc, Facts { random: *random, is_prefetch: true, ..self.facts });
             drop(call.try_evaluate(&mut view));
             hlc = view.finish().hlc.next(0);
         }
