@@ -1,6 +1,6 @@
 //! Applying committed entries: bytes into the tablet, in one batch with the applied index; then the replies.
 
-use super::{membership::ChangeContext, terms::TERMS_KEY}, memory};
+use super::{membership::ChangeContext, memory, terms::TERMS_KEY};
 use crate::{
     agreement::{Agreed, Agreement, Comparison, LogEntry},
     bridge::apply_effect,
