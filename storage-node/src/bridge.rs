@@ -1,5 +1,7 @@
 //! Where the leaves meet: each speaks its own types, and this shell converts them.
 
+pub mod segment_rows;
+
 use bytes::Bytes;
 use std::sync::Arc;
 use strata_base::{

@@ -15,6 +15,5 @@ pub mod limits;
 pub mod memory;
 pub mod pipeline;
 pub mod routes;
-pub mod segment_rows;
 pub mod shell;
 pub mod sizing;

@@ -5,7 +5,8 @@
 
 use super::bucket_arguments::{BucketArguments, NoBucket};
 use crate::{
-    config, segment_rows,
+    bridge::segment_rows,
+    config,
     shell::{
         runtime::clock::SystemClock,
         s3::{inspect::BucketReader, object_stores::ObjectStores},

@@ -66,6 +66,6 @@ fn segment_rows_of_version_1_mean_what_they_meant() {
     strata_golden::check_fixture("testdata/format/v1/segment_rows.txt", |encoding| {
         let file = unhex(encoding);
         let frames = strata_engine::tier::segment::frames(&file).expect("an old file decodes");
-        format!("{:?}", frames.into_iter().map(crate::segment_rows::DECODER.of_frame).collect::<Vec<_>>())
+        format!("{:?}", frames.into_iter().map(crate::bridge::segment_rows::DECODER.of_frame).collect::<Vec<_>>())
     });
 }

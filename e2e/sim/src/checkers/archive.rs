@@ -20,7 +20,7 @@ use strata_engine::{
         segment,
     },
 };
-use strata_node::{descriptor::ReplicaRecord, segment_rows};
+use strata_node::{bridge::segment_rows, descriptor::ReplicaRecord};
 use strata_node_api::ShardReport;
 
 /// Follows the references from checkpoint documents to their files.

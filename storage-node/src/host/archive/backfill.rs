@@ -18,11 +18,12 @@ use super::{
 };
 use crate::{
     bridge::TabletReader,
+    bridge::segment_rows,
     host::{
         Effect, FilesWork,
         shard::{ReplicaStatus, evaluate_read},
     },
-    limits, segment_rows,
+    limits,
 };
 use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
 use strata_base::{Hlc, ShardId};

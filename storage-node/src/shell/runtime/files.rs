@@ -11,9 +11,9 @@ mod replayer;
 
 use super::{rate_limit::Pace, threads::HostHandle};
 use crate::{
+    bridge::segment_rows,
     descriptor::{APPLIED_KEY, Applied},
     host::{Event, FIRST_GENERATION, FilesDone, FilesWork, count_foreign, digest, pack, required_files, seal, supply_file},
-    segment_rows,
     shell::peer::snapshot::is_plain_name,
 };
 use bytes::Bytes;

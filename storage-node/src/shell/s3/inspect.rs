@@ -1,7 +1,7 @@
 //! Runs the machines that only read a bucket: each question they ask goes to the store, each answer back to them.
 
 use super::object_stores::ObjectStores;
-use crate::{segment_rows, shell::runtime::clock::SystemClock};
+use crate::{bridge::segment_rows, shell::runtime::clock::SystemClock};
 use std::time::Duration;
 use strata_engine::{
     objects::ObjectError,
