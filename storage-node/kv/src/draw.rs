@@ -37,6 +37,7 @@ pub(crate) fn draw(members: &Members, count: i64, view: &View<'_>) -> Result<Vec
     if wanted > (view.reply_bytes_max() / size_of::<(Reply, Reply)>()) as u64 {
         return Err(ErrorReply::REPLY_TOO_LARGE.into());
     }
+    view.reserve(wanted as usize * size_of::<(Reply, Reply)>())?;
     let mut draws = Draws { members, view, stream: Stream::new(view.random()), drawn: Vec::new(), bytes: 0 };
     let is_few = wanted.saturating_mul(MEMBERS_PER_DRAW) < members.len();
     if !is_few || !draws.one_by_one(wanted, repeats)? {
@@ -62,7 +63,7 @@ impl Draws<'_, '_> {
     }
 
     fn is_full(&self) -> bool {
-        self.bytes > self.view.reply_bytes_max()
+        !self.view.may_keep(self.bytes)
     }
 
     /// Whether the tries were enough.

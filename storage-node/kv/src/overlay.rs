@@ -23,6 +23,11 @@ pub trait Read {
     fn frame(&self, _: Stub) -> Option<Arc<Frame>> {
         None
     }
+
+    /// Whether the command may hold so many bytes in all. After a refusal, whoever evaluates it discards its result.
+    fn may_keep(&self, _bytes: usize) -> bool {
+        true
+    }
 }
 
 /// Sees one key and value of a scan, and says whether to go on.

@@ -61,7 +61,7 @@ pub const DIFFERENT: &[(&str, &str)] = &[
     ("bgsave", "everything is on disk already; for a backup, create a KVBackup"),
     ("client|kill", "connections of the node that is asked"),
     ("client|list", "connections of the node that is asked; sizes of buffers are 0"),
-    ("client|no-evict", "connections are never evicted"),
+    ("client|no-evict", "a stalled connection is evicted last, but is not exempt"),
     ("client|no-touch", "reads never change a key"),
     ("client|pause", "refused: the other nodes would go on"),
     (

@@ -3,8 +3,11 @@
 //! A request is an array of bulk strings, or a line of words (an inline request). Everything else is a protocol error, after which the
 //! connection closes, as in Redis. (RESP specification, redis.io/docs/reference/protocol-spec.)
 
+mod pieces;
+
 use crate::{ErrorReply, error::shown, limits, number::Digits};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+pub use pieces::{Piece, Pieces};
 
 /// The protocol version of a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -221,6 +224,9 @@ const _: () = assert!(
     "errors say so"
 );
 
+/// What an argument takes in memory beside its bytes: its handle, and a copy of that.
+pub const ARGUMENT_BYTES: usize = 2 * size_of::<Bytes>();
+
 /// Reads requests from a growing buffer. Keeps what it has understood of an unfinished request, so that every byte is looked at once.
 #[derive(Debug, Default)]
 pub struct RequestReader {
@@ -238,6 +244,32 @@ impl RequestReader {
     /// Holds a connection that has not authenticated to small requests, or lets it go; what it may call is small.
     pub fn restrict(&mut self, is_restricted: bool) {
         self.is_restricted = is_restricted;
+    }
+
+    /// The memory of the complete arguments of an unfinished request, in bytes.
+    pub fn held_bytes(&self) -> usize {
+        if self.exceeded.is_some() { 0 } else { self.bytes - self.bulk.unwrap_or(0) + self.arguments.len() * ARGUMENT_BYTES }
+    }
+
+    /// How long the input must be for the next argument; 0 if that is not known, or if it is skipped.
+    pub fn awaited_bytes(&self) -> usize {
+        self.bulk.filter(|_| self.exceeded.is_none()).map_or(0, |length| length + 2)
+    }
+
+    /// Drops the unfinished request, which ends as [`ProtocolError::TooLarge`] with this limit.
+    pub fn skip(&mut self, limit: &'static str) {
+        if self.missing > 0 {
+            self.exceeded.get_or_insert(limit);
+            self.arguments = Vec::new();
+        }
+    }
+
+    /// Copies the beginning of an unfinished request if it is short, so that it does not keep the buffer of earlier requests alive.
+    pub fn detach(&mut self) {
+        const COPIED_BYTES_MAX: usize = 4 << 10;
+        if self.held_bytes() <= COPIED_BYTES_MAX {
+            self.arguments.iter_mut().for_each(|argument| *argument = Bytes::copy_from_slice(argument));
+        }
     }
 
     /// The next whole request in `input`, which it removes from there; `None` where more bytes are needed.

@@ -61,6 +61,17 @@ pub enum Replies {
     Skip(u8),
 }
 
+/// The memory that a connection holds, for CLIENT LIST.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ClientMemory {
+    /// Requests that are not answered yet.
+    pub input_bytes: usize,
+    /// Replies and messages that are not sent yet.
+    pub output_bytes: usize,
+    /// Both, and the connection itself.
+    pub total_bytes: usize,
+}
+
 /// What a connection remembers between requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Session {
@@ -86,7 +97,7 @@ pub struct Session {
     pub library_version: Bytes,
     /// Whether READONLY was given: followers may answer reads on the cluster port. On the plain port a setting says so.
     pub is_read_only: bool,
-    /// Whether CLIENT NO-EVICT was given; connections are never evicted for memory.
+    /// Whether CLIENT NO-EVICT was given: among stalled clients, it is closed last.
     pub is_spared_from_eviction: bool,
     /// Whether CLIENT NO-TOUCH was given; there is no idle time to touch.
     pub is_without_touch: bool,
@@ -118,6 +129,8 @@ pub struct Session {
     pub is_monitor: bool,
     /// The database that SELECT chose; how keys are spread is set by the host.
     pub keyspace: Keyspace,
+    /// Set by the host before the session is shown.
+    pub memory: ClientMemory,
 }
 
 impl Session {
@@ -330,11 +343,12 @@ impl Session {
         }
         let seconds_since = |then_ms: u64| now_ms.saturating_sub(then_ms) / 1_000;
         let subscribed = |kind: Kind| self.subscriptions.iter().filter(|(of, _)| *of == kind).count();
+        let ClientMemory { input_bytes, output_bytes, total_bytes } = self.memory;
         let mut line = String::new();
         write!(
             line,
-            "id={} addr={} laddr={} fd=0 name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} multi={} qbuf=0 qbuf-free=0 argv-mem=0 \
-             multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd={} user={} redir={} resp={} lib-name={} lib-ver={}",
+            "id={} addr={} laddr={} fd=0 name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} multi={} qbuf={input_bytes} qbuf-free=0 argv-mem=0 \
+             multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem={output_bytes} tot-mem={total_bytes} events=r cmd={} user={} redir={} resp={} lib-name={} lib-ver={}",
             self.id,
             self.address,
             self.local_address,
@@ -533,6 +547,8 @@ pub struct NodeFacts {
     pub net_output_bytes: Option<u64>,
     /// Keys that this node removed since their time was over, as leader of their shard.
     pub expired_keys: Option<u64>,
+    /// Clients that were closed for the memory that they held.
+    pub evicted_clients: Option<u64>,
     /// Reads that found their key.
     pub keyspace_hits: Option<u64>,
     /// Reads that found no key.

@@ -310,6 +310,7 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
             Err(error) => Reply::Error(error),
         };
         bytes += reply.size();
+        view.reserve(bytes)?;
         if bytes > limits::REPLY_BYTES_MAX {
             return Err(ErrorReply::REPLY_TOO_LARGE.into());
         }

@@ -190,6 +190,22 @@ impl<'a> View<'a> {
         }
     }
 
+    /// Whether the command may gather so many bytes in all, by [`View::reply_bytes_max`] and by the node's memory.
+    pub(crate) fn may_keep(&self, bytes: usize) -> bool {
+        self.keep_check()(bytes)
+    }
+
+    /// [`View::may_keep`] for a visitor that cannot borrow the view.
+    pub(crate) fn keep_check(&self) -> impl Fn(usize) -> bool + use<'a> {
+        let (tablet, bytes_max) = (self.tablet, self.reply_bytes_max());
+        move |bytes| bytes <= bytes_max && tablet.may_keep(bytes)
+    }
+
+    /// Asks only the node's memory, for what has another limit.
+    pub(crate) fn reserve(&self, bytes: usize) -> Result<(), ErrorReply> {
+        if self.tablet.may_keep(bytes) { Ok(()) } else { Err(ErrorReply::REPLY_TOO_LARGE) }
+    }
+
     /// Where the keys of the command lie.
     pub fn keyspace(&self) -> Keyspace {
         self.keyspace

@@ -133,7 +133,7 @@ pub static NO_EVICT: Spec = Spec {
     run: Run::Connection(|arguments, session, _| set_flag(arguments, &mut session.is_spared_from_eviction)),
     group: "connection",
     since: "7.0.0",
-    summary: "Accepted without effect: connections are never evicted.",
+    summary: "Makes the connection the last to be evicted.",
     subcommands: &[],
 };
 
@@ -247,7 +247,7 @@ const HELP_LINES: &[&str] = &[
     "LIST [TYPE (NORMAL|MASTER|REPLICA|PUBSUB)] [ID <id> [<id> ...]]",
     "    Return information about the connections of this node.",
     "NO-EVICT (ON|OFF)",
-    "    Accepted: connections are never evicted.",
+    "    Makes the connection the last to be evicted.",
     "NO-TOUCH (ON|OFF)",
     "    Accepted: reads never change a key.",
     "REPLY (ON|OFF|SKIP)",

@@ -38,23 +38,22 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
 struct Gathered<T> {
     items: Vec<T>,
     bytes: usize,
-    bytes_max: usize,
 }
 
 impl<T> Gathered<T> {
-    fn new(view: &View<'_>) -> Gathered<T> {
-        Gathered { items: Vec::new(), bytes: 0, bytes_max: view.reply_bytes_max() }
+    fn new() -> Gathered<T> {
+        Gathered { items: Vec::new(), bytes: 0 }
     }
 
     /// Adds an item with so many bytes; goes on while there is room for more.
-    fn push(&mut self, item: T, bytes: usize) -> ControlFlow<()> {
+    fn push(&mut self, item: T, bytes: usize, view: &View<'_>) -> ControlFlow<()> {
         self.bytes += bytes + size_of::<T>();
         self.items.push(item);
-        if self.bytes > self.bytes_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if view.may_keep(self.bytes) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     }
 
-    fn finish(self) -> Result<Vec<T>, ErrorReply> {
-        if self.bytes > self.bytes_max { Err(ErrorReply::REPLY_TOO_LARGE) } else { Ok(self.items) }
+    fn finish(self, view: &View<'_>) -> Result<Vec<T>, ErrorReply> {
+        if view.may_keep(self.bytes) { Ok(self.items) } else { Err(ErrorReply::REPLY_TOO_LARGE) }
     }
 }
 
@@ -64,17 +63,19 @@ fn value_of(key: &[u8], record: &Record, view: &mut View<'_>) -> Result<Option<V
     };
     Ok(Some(match members.kind() {
         Kind::List => {
-            let mut elements = Gathered::new(view);
-            view.scan_items(&members, Side::Left, 0, &mut |_, element| elements.push(Bytes::copy_from_slice(element), element.len()))?;
-            Value::List(elements.finish()?)
+            let mut elements = Gathered::new();
+            view.scan_items(&members, Side::Left, 0, &mut |_, element| {
+                elements.push(Bytes::copy_from_slice(element), element.len(), view)
+            })?;
+            Value::List(elements.finish(view)?)
         }
         Kind::Set => Value::Set(gather(&members, view, |member| Bytes::copy_from_slice(member.name))?),
         Kind::SortedSet => {
-            let mut scored = Gathered::new(view);
+            let mut scored = Gathered::new();
             view.scan_span(&members, &Span::all(), false, &mut |member, score| {
-                scored.push((Bytes::copy_from_slice(member), score), member.len())
+                scored.push((Bytes::copy_from_slice(member), score), member.len(), view)
             })?;
-            Value::SortedSet(scored.finish()?)
+            Value::SortedSet(scored.finish(view)?)
         }
         Kind::Hash => {
             let copy = Bytes::copy_from_slice;
@@ -90,21 +91,21 @@ fn value_of(key: &[u8], record: &Record, view: &mut View<'_>) -> Result<Option<V
 }
 
 fn stream_of(members: &Members, view: &View<'_>) -> Result<Stream, Failure> {
-    let mut entries = Gathered::new(view);
+    let mut entries = Gathered::new();
     view.scan_entries(members, (StreamId::ZERO, StreamId::MAX), false, &mut |id, fields| {
         let bytes = fields.iter().map(|field| size_of::<Bytes>() + field.len()).sum();
-        entries.push((id, fields.iter().map(|field| Bytes::copy_from_slice(field)).collect()), bytes)
+        entries.push((id, fields.iter().map(|field| Bytes::copy_from_slice(field)).collect()), bytes, view)
     })?;
     let state = members.stream();
     let (last, max_deleted, added) = (state.last, state.max_deleted, state.added);
-    let mut stream = Stream { entries: entries.finish()?, last, max_deleted, added, groups: Vec::new() };
+    let mut stream = Stream { entries: entries.finish(view)?, last, max_deleted, added, groups: Vec::new() };
     for group in view.groups(members)? {
         let consumers = view.consumers(members, &group)?;
         let places: BTreeMap<u32, usize> = consumers.iter().enumerate().map(|(place, (number, _))| (*number, place)).collect();
-        let mut pending = Gathered::new(view);
+        let mut pending = Gathered::new();
         view.scan_pending(members, &group, None, (StreamId::ZERO, StreamId::MAX), &mut |id, entry| {
             let consumer = places.get(&entry.consumer).copied().unwrap_or_default();
-            pending.push((id, Delivery { consumer, delivered_ms: entry.delivered_ms, deliveries: entry.deliveries }), 0)
+            pending.push((id, Delivery { consumer, delivered_ms: entry.delivered_ms, deliveries: entry.deliveries }), 0, view)
         })?;
         stream.groups.push(Group {
             name: group.name.clone(),
@@ -114,7 +115,7 @@ fn stream_of(members: &Members, view: &View<'_>) -> Result<Stream, Failure> {
                 .into_iter()
                 .map(|(_, state)| Consumer { name: state.name, seen_ms: state.seen_ms, active_ms: state.active_ms })
                 .collect(),
-            pending: pending.finish()?.into_iter().collect(),
+            pending: pending.finish(view)?.into_iter().collect(),
         });
     }
     Ok(stream)

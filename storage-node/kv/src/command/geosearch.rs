@@ -241,7 +241,7 @@ impl Query {
                 let place = Place::of_score(score);
                 if let Some(metres) = shape.metres_inside(middle, place) {
                     let cell = cells.iter().find(|(_, scores)| score < scores.end).map_or(0, |(cell, _)| *cell);
-                    match room.take(member) {
+                    match room.take(member, view) {
                         Ok(member) => found.push(Found { member, score, place, metres, cell }),
                         Err(refusal) => refused = Some(refusal),
                     }

@@ -42,11 +42,13 @@ pub(super) fn gather_up_to<T>(
     view: &View<'_>,
     show: impl Fn(Field<'_>) -> T,
 ) -> Result<Option<Vec<T>>, Failure> {
+    // If memory is short, a large collection stops before its scan.
+    view.reserve((members.len() as usize).saturating_mul(size_of::<T>()).min(bytes_max))?;
     let (mut shown, mut bytes) = (Vec::new(), 0);
     let mut ranks = (members.len() <= limits::SMALL_HASH_FIELDS_MAX).then(Vec::new);
     view.scan_hashes(members, 0..=u64::MAX, &mut |field| {
         bytes += field.name.len() + field.value.len() + size_of::<T>();
-        if bytes > bytes_max {
+        if bytes > bytes_max || view.reserve(bytes).is_err() {
             return ControlFlow::Break(());
         }
         let rank = || if members.kind() == Kind::Hash { Some(field.number.into()) } else { number::parse_integer(field.name) };

@@ -21,11 +21,11 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
     let key = &arguments[1];
     let mut hash = view.load_hash(key)?;
     let fields = parse_fields(&arguments[2..], NO_COUNT)?;
-    let (mut values, mut is_changed) = (Values::new(view), false);
+    let (mut values, mut is_changed) = (Values::default(), false);
     for field in fields {
         let value = view.field(&hash, field)?;
         is_changed |= value.is_some() && view.remove_field(&mut hash, field)?;
-        values.push(value)?;
+        values.push(value, view)?;
     }
     if is_changed {
         view.put_members(key, &hash)?;

@@ -30,10 +30,10 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
     let (key, now_ms) = (&arguments[1], view.now_ms());
     let mut hash = view.load_hash(key)?;
     let options = Options::parse(&arguments[2..], now_ms, SPEC.name)?;
-    let (mut values, mut event) = (Values::new(view), None);
+    let (mut values, mut event) = (Values::default(), None);
     for field in options.fields {
         let Some((value, old_ms)) = view.lasting_field(&hash, field)? else {
-            values.push(None)?;
+            values.push(None, view)?;
             continue;
         };
         match options.lifetime {
@@ -51,7 +51,7 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
             }
             _ => {}
         }
-        values.push(Some(value))?;
+        values.push(Some(value), view)?;
     }
     if let Some(event) = event {
         view.put_members(key, &hash)?;

@@ -19,9 +19,9 @@ pub static SPEC: Spec = Spec {
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     let hash = view.load_hash(&arguments[1])?;
-    let mut values = Values::new(view);
+    let mut values = Values::default();
     for field in &arguments[2..] {
-        values.push(view.field(&hash, field)?)?;
+        values.push(view.field(&hash, field)?, view)?;
     }
     Ok(values.reply())
 }

@@ -69,7 +69,9 @@ pub(super) fn scan_page(
     let (mut page, mut next, mut visited, mut bytes, mut last) = (Vec::new(), 0, 0, 0, None);
     view.scan_fields(hash, begin << 1, &mut |field_hash, field, value| {
         let place = field_hash >> 1;
-        if last != Some(place) && (visited >= count || bytes > limits::PAGE_BYTES_MAX) {
+        if last != Some(place)
+            && (visited >= count || bytes > limits::PAGE_BYTES_MAX || view.reserve(bytes + page.len() * size_of::<Reply>()).is_err())
+        {
             next = place;
             return ControlFlow::Break(());
         }

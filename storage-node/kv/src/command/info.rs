@@ -217,6 +217,7 @@ fn stats(subject: &Subject<'_>, text: &mut String) {
     );
     known_lines(text, &[("total_net_input_bytes", facts.net_input_bytes), ("total_net_output_bytes", facts.net_output_bytes)]);
     lines(text, &[("rejected_connections", &facts.rejected_connections), ("evicted_keys", &0)]);
+    known_lines(text, &[("evicted_clients", facts.evicted_clients)]);
     known_lines(
         text,
         &[("expired_keys", facts.expired_keys), ("keyspace_hits", facts.keyspace_hits), ("keyspace_misses", facts.keyspace_misses)],

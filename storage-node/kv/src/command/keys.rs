@@ -19,14 +19,14 @@ pub static SPEC: Spec = Spec {
 };
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
-    let (mut keys, mut bytes, bytes_max) = (Vec::new(), 0, view.reply_bytes_max());
+    let (mut keys, mut bytes, may_keep) = (Vec::new(), 0, view.keep_check());
     view.scan_keys(&[], &mut |encoded, head| {
         let key = record::user_key(encoded).unwrap_or_default();
         if head.is_some() && glob::matches(&arguments[1], key) {
             bytes += key.len() + size_of::<Reply>();
             keys.push(Reply::Bulk(Bytes::copy_from_slice(key)));
         }
-        if bytes > bytes_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if may_keep(bytes) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
-    if bytes > bytes_max { Err(ErrorReply::REPLY_TOO_LARGE.into()) } else { Ok(Reply::Array(keys)) }
+    if may_keep(bytes) { Ok(Reply::Array(keys)) } else { Err(ErrorReply::REPLY_TOO_LARGE.into()) }
 }

@@ -39,7 +39,7 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
     };
     let (first, second) = (text(&arguments[1])?, text(&arguments[2])?);
     let options = parse_options(&arguments[3..])?;
-    let table = Table::fill(&first, &second)?;
+    let table = Table::fill(&first, &second, view)?;
     let length = Reply::Integer(i64::from(table.at(first.len(), second.len())));
     if options.length {
         return Ok(length);
@@ -95,12 +95,13 @@ struct Table {
 }
 
 impl Table {
-    fn fill(first: &[u8], second: &[u8]) -> Result<Table, ErrorReply> {
+    fn fill(first: &[u8], second: &[u8], view: &View<'_>) -> Result<Table, ErrorReply> {
         let width = second.len() + 1;
         let cells = (first.len() + 1) * width;
         if cells * size_of::<u32>() > limits::LCS_BYTES_MAX {
             return Err(TOO_LARGE);
         }
+        view.reserve(cells * size_of::<u32>())?;
         let mut table = Table { lengths: vec![0; cells], width };
         for (row, left) in first.iter().enumerate() {
             for (column, right) in second.iter().enumerate() {

@@ -41,10 +41,10 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
             found.push(Reply::Integer(if side == Side::Left { passed } else { list.len() as i64 - 1 - passed }));
         }
         passed += 1;
-        let is_full = found.len() as u64 == wanted && wanted > 0 || found.len() > view.reply_bytes_max() / size_of::<Reply>();
+        let is_full = found.len() as u64 == wanted && wanted > 0 || !view.may_keep(found.len() * size_of::<Reply>());
         if is_full || passed as u64 == options.compared { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
-    if found.len() > view.reply_bytes_max() / size_of::<Reply>() {
+    if !view.may_keep(found.len() * size_of::<Reply>()) {
         return Err(ErrorReply::REPLY_TOO_LARGE.into());
     }
     Ok(if options.count.is_some() { Reply::Array(found) } else { found.pop().unwrap_or(Reply::Null) })

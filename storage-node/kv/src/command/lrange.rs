@@ -51,9 +51,9 @@ pub(super) fn gather(list: &Members, side: Side, skipped: u64, count: u64, view:
         view.scan_items(list, side, skipped, &mut |_, element| {
             bytes += element.len() + size_of::<Reply>();
             found.push(bulk(element));
-            let is_last = found.len() as u64 == count || bytes > view.reply_bytes_max();
+            let is_last = found.len() as u64 == count || !view.may_keep(bytes);
             if is_last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
     }
-    if bytes > view.reply_bytes_max() { Err(ErrorReply::REPLY_TOO_LARGE.into()) } else { Ok(found) }
+    if view.may_keep(bytes) { Ok(found) } else { Err(ErrorReply::REPLY_TOO_LARGE.into()) }
 }

@@ -18,30 +18,26 @@ pub static SPEC: Spec = Spec {
 };
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
-    let mut values = Values::new(view);
+    let mut values = Values::default();
     for key in &arguments[1..] {
         let record = view.load(key)?;
-        values.push(record.map_or(Ok(None), |record| view.read_string(key, &record))?)?;
+        values.push(record.map_or(Ok(None), |record| view.read_string(key, &record))?, view)?;
     }
     Ok(values.reply())
 }
 
 /// The values of a reply, within its limit. A short request can name one large value many times.
+#[derive(Default)]
 pub(super) struct Values {
     values: Vec<Reply>,
     bytes: usize,
-    bytes_max: usize,
 }
 
 impl Values {
-    pub(super) fn new(view: &View<'_>) -> Values {
-        Values { values: Vec::new(), bytes: 0, bytes_max: view.reply_bytes_max() }
-    }
-
-    pub(super) fn push(&mut self, value: Option<Bytes>) -> Result<(), ErrorReply> {
+    pub(super) fn push(&mut self, value: Option<Bytes>, view: &View<'_>) -> Result<(), ErrorReply> {
         self.bytes += value.as_ref().map_or(0, Bytes::len);
         self.values.push(Reply::bulk_or_null(value));
-        if self.bytes > self.bytes_max { Err(ErrorReply::REPLY_TOO_LARGE) } else { Ok(()) }
+        if view.may_keep(self.bytes) { Ok(()) } else { Err(ErrorReply::REPLY_TOO_LARGE) }
     }
 
     pub(super) fn reply(self) -> Reply {

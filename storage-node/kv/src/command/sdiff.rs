@@ -31,7 +31,7 @@ pub(super) fn subtract(sets: &[Members], mut room: Room, view: &View<'_>) -> Res
                 return Ok(ControlFlow::Continue(()));
             }
         }
-        found.push(room.take(member)?);
+        found.push(room.take(member, view)?);
         Ok(ControlFlow::Continue(()))
     })?;
     Ok(found)

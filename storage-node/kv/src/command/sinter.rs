@@ -35,7 +35,7 @@ pub(super) fn load_sets(keys: &[Bytes], view: &mut View<'_>) -> Result<Vec<Membe
 /// Replies with what `combine` makes of the sets of some keys.
 pub(super) fn combine_to_reply(keys: &[Bytes], combine: Combine, view: &mut View<'_>) -> Result<Reply, Failure> {
     let sets = load_sets(keys, view)?;
-    let room = Room { bytes: view.reply_bytes_max(), refusal: ErrorReply::REPLY_TOO_LARGE };
+    let room = Room { taken: 0, bytes: view.reply_bytes_max(), refusal: ErrorReply::REPLY_TOO_LARGE };
     let members = combine(&sets, room, view)?;
     // Redis keeps few integers in their order.
     let is_small = members.len() as u64 <= limits::SMALL_HASH_FIELDS_MAX;
@@ -43,17 +43,21 @@ pub(super) fn combine_to_reply(keys: &[Bytes], combine: Combine, view: &mut View
     Ok(Reply::Set(in_order(members, ranks).into_iter().map(Reply::Bulk).collect()))
 }
 
-/// How many bytes of members may still be gathered, and what is said when they are more.
+/// How many bytes of members may be gathered, and what is said when they are more.
 pub(super) struct Room {
+    pub(super) taken: usize,
     pub(super) bytes: usize,
     pub(super) refusal: ErrorReply,
 }
 
 impl Room {
     /// A member to keep, which a scan only lends.
-    pub(super) fn take(&mut self, member: &[u8]) -> Result<Bytes, ErrorReply> {
-        let left = self.bytes.checked_sub(member.len() + size_of::<Reply>());
-        self.bytes = left.ok_or_else(|| self.refusal.clone())?;
+    pub(super) fn take(&mut self, member: &[u8], view: &View<'_>) -> Result<Bytes, ErrorReply> {
+        self.taken += member.len() + size_of::<Reply>();
+        if self.taken > self.bytes {
+            return Err(self.refusal.clone());
+        }
+        view.reserve(self.taken)?;
         Ok(Bytes::copy_from_slice(member))
     }
 }
@@ -62,7 +66,7 @@ impl Room {
 pub(super) fn intersect(sets: &[Members], mut room: Room, view: &View<'_>) -> Result<Vec<Bytes>, Failure> {
     let mut found = Vec::new();
     scan_intersection(sets, view, &mut |member| {
-        found.push(room.take(member)?);
+        found.push(room.take(member, view)?);
         Ok(ControlFlow::Continue(()))
     })?;
     Ok(found)

@@ -28,7 +28,7 @@ pub(super) fn store(arguments: &[Bytes], combine: Combine, view: &mut View<'_>) 
     let (destination, sources) = (&arguments[1], &arguments[2..]);
     let sets = load_sets(sources, view)?;
     // What cannot be written need not be gathered.
-    let room = Room { bytes: view.result_bytes_max(), refusal: ErrorReply::TOO_MUCH_AT_ONCE };
+    let room = Room { taken: 0, bytes: view.result_bytes_max(), refusal: ErrorReply::TOO_MUCH_AT_ONCE };
     let members = combine(&sets, room, view)?;
     view.put_set(destination, &members, None)?;
     Ok(Reply::Integer(members.len() as i64))

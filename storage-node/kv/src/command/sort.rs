@@ -208,7 +208,7 @@ fn sort(key: &[u8], options: &Options<'_>, view: &mut View<'_>) -> Result<Vec<Re
     let (mut values, mut bytes) = (Vec::new(), 0);
     let shown: &[Pattern<'_>] = if options.shown.is_empty() { &[Pattern::Element] } else { &options.shown };
     view.scan_values(&members, &mut |value| {
-        if values.len() >= needed || bytes > view.reply_bytes_max() {
+        if values.len() >= needed || !view.may_keep(bytes) {
             return ControlFlow::Break(());
         }
         bytes += (value.len() + size_of::<Reply>()) * shown.len();
@@ -216,7 +216,7 @@ fn sort(key: &[u8], options: &Options<'_>, view: &mut View<'_>) -> Result<Vec<Re
         ControlFlow::Continue(())
     })?;
     let mut values = match order {
-        _ if bytes > view.reply_bytes_max() => return Err(ErrorReply::REPLY_TOO_LARGE.into()),
+        _ if !view.may_keep(bytes) => return Err(ErrorReply::REPLY_TOO_LARGE.into()),
         Order::Own if is_small_set => {
             let ranks = values.iter().map(|value| number::parse_integer(value)).collect();
             super::hgetall::in_order(values, ranks)
@@ -224,7 +224,13 @@ fn sort(key: &[u8], options: &Options<'_>, view: &mut View<'_>) -> Result<Vec<Re
         Order::Own => values,
         Order::Themselves => in_order(values.into_iter().map(|value| (Some(value.clone()), value)).collect(), is_by_bytes)?,
         Order::By(pattern) => {
-            let weighed = values.into_iter().map(|value| Ok((pattern.look_up(&value, view)?, value)));
+            let mut held = bytes;
+            let weighed = values.into_iter().map(|value| {
+                let weight = pattern.look_up(&value, view)?;
+                held += weight.as_ref().map_or(0, Bytes::len);
+                view.reserve(held)?;
+                Ok((weight, value))
+            });
             in_order(weighed.collect::<Result<_, Failure>>()?, is_by_bytes)?
         }
     };
@@ -238,6 +244,7 @@ fn sort(key: &[u8], options: &Options<'_>, view: &mut View<'_>) -> Result<Vec<Re
             bytes += reply.size();
             replies.push(reply);
         }
+        view.reserve(bytes)?;
         if bytes > 2 * view.reply_bytes_max() {
             return Err(ErrorReply::REPLY_TOO_LARGE.into());
         }

@@ -27,7 +27,7 @@ pub(super) fn unite(sets: &[Members], mut room: Room, view: &View<'_>) -> Result
     for set in sets {
         view.scan_set(set, &mut |member| {
             if !found.contains(member) {
-                found.insert(room.take(member)?);
+                found.insert(room.take(member, view)?);
             }
             Ok(ControlFlow::Continue(()))
         })?;

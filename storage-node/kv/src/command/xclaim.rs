@@ -62,7 +62,7 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         claim(&mut stream, &mut group, id, (old, new), view)?;
         let shown = show_claimed(&stream, id, options.shows_ids_only, view)?;
         bytes += shown.size();
-        if bytes > view.reply_bytes_max() {
+        if !view.may_keep(bytes) {
             return Err(ErrorReply::REPLY_TOO_LARGE.into());
         }
         claimed.push(shown);

@@ -231,8 +231,8 @@ fn list_pending(
         let row = Reply::Array([show_id(id)].into_iter().chain(name).chain(times).collect());
         bytes += row.size();
         shown.push(row);
-        let is_last = shown.len() as u64 == count || bytes > view.reply_bytes_max();
+        let is_last = shown.len() as u64 == count || !view.may_keep(bytes);
         if is_last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
-    if bytes > view.reply_bytes_max() { Err(ErrorReply::REPLY_TOO_LARGE.into()) } else { Ok(Reply::Array(shown)) }
+    if view.may_keep(bytes) { Ok(Reply::Array(shown)) } else { Err(ErrorReply::REPLY_TOO_LARGE.into()) }
 }

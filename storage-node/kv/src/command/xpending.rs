@@ -93,10 +93,10 @@ fn list(stream: &Members, group: &Group, range: &Range<'_>, view: &View<'_>) -> 
         if idle_ms >= range.min_idle_ms {
             found.push((id, idle_ms, pending));
         }
-        let is_last = found.len() as u64 == range.count || found.len() * size_of::<Reply>() > limits::REPLY_BYTES_MAX / 8;
+        let is_last = found.len() as u64 == range.count || !view.may_keep(found.len() * 8 * size_of::<Reply>());
         if is_last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
-    if found.len() * size_of::<Reply>() > limits::REPLY_BYTES_MAX / 8 {
+    if !view.may_keep(found.len() * 8 * size_of::<Reply>()) {
         return Err(ErrorReply::REPLY_TOO_LARGE.into());
     }
     let mut names = BTreeMap::new();

@@ -109,9 +109,9 @@ pub(super) fn gather(
             let entry = show(id, fields);
             bytes += entry.size();
             found.push((id, entry));
-            let is_last = found.len() as u64 == count || bytes > view.reply_bytes_max();
+            let is_last = found.len() as u64 == count || !view.may_keep(bytes);
             if is_last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
     }
-    if bytes > view.reply_bytes_max() { Err(ErrorReply::REPLY_TOO_LARGE.into()) } else { Ok(found) }
+    if view.may_keep(bytes) { Ok(found) } else { Err(ErrorReply::REPLY_TOO_LARGE.into()) }
 }

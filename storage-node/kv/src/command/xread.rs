@@ -150,33 +150,29 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
 
 /// The entries of streams that follow an id each; streams without such entries are left out.
 fn read(wanted: &[(&Bytes, StreamId)], count: u64, view: &mut View<'_>) -> Result<Reply, Failure> {
-    let mut found = Streams::new(view);
+    let mut found = Streams::default();
     for (key, after) in wanted {
         let (Some(stream), Some(from)) = (view.load_stream(key)?, after.next()) else { continue };
         let entries = gather(&stream, (from, StreamId::MAX), false, count, view)?;
         if !entries.is_empty() {
-            found.push(key, entries.into_iter().map(|(_, entry)| entry).collect())?;
+            found.push(key, entries.into_iter().map(|(_, entry)| entry).collect(), view)?;
         }
     }
     Ok(found.reply_or_wait(view))
 }
 
 /// The streams of a reply, within its limit. A short request can name one large stream many times.
+#[derive(Default)]
 pub(super) struct Streams {
     streams: Vec<(Reply, Reply)>,
     bytes: usize,
-    bytes_max: usize,
 }
 
 impl Streams {
-    pub(super) fn new(view: &View<'_>) -> Streams {
-        Streams { streams: Vec::new(), bytes: 0, bytes_max: view.reply_bytes_max() }
-    }
-
-    pub(super) fn push(&mut self, key: &Bytes, entries: Vec<Reply>) -> Result<(), ErrorReply> {
+    pub(super) fn push(&mut self, key: &Bytes, entries: Vec<Reply>, view: &View<'_>) -> Result<(), ErrorReply> {
         self.bytes += key.len() + entries.iter().map(Reply::size).sum::<usize>();
         self.streams.push((Reply::Bulk(key.clone()), Reply::Array(entries)));
-        if self.bytes > self.bytes_max { Err(ErrorReply::REPLY_TOO_LARGE) } else { Ok(()) }
+        if view.may_keep(self.bytes) { Ok(()) } else { Err(ErrorReply::REPLY_TOO_LARGE) }
     }
 
     pub(super) fn reply_or_wait(self, view: &mut View<'_>) -> Reply {

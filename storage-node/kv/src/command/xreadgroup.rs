@@ -53,13 +53,13 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         };
         wanted.push((key, after));
     }
-    let (mut found, mut left) = (Streams::new(view), deliveries_max(view));
+    let (mut found, mut left) = (Streams::default(), deliveries_max(view));
     for (key, after) in wanted {
         // An empty history would tell the consumer that it has no pending entries.
         let count = options.count.min(left.max(u64::from(after.is_some())));
         if let Some(entries) = read(key, (group, consumer), after, (count, options.is_acknowledged), view)? {
             left = left.saturating_sub(entries.len() as u64);
-            found.push(key, entries)?;
+            found.push(key, entries, view)?;
         }
     }
     Ok(found.reply_or_wait(view))
@@ -145,7 +145,7 @@ fn deliver_again(
             continue;
         };
         bytes += entry.size();
-        if bytes > view.reply_bytes_max() {
+        if !view.may_keep(bytes) {
             return Err(ErrorReply::REPLY_TOO_LARGE.into());
         }
         shown.push(entry);

@@ -31,7 +31,7 @@ pub(super) fn subtract(inputs: &Inputs, mut room: Room, view: &View<'_>) -> Resu
                 return Ok(ControlFlow::Continue(()));
             }
         }
-        found.push((room.take(member)?, score));
+        found.push((room.take(member, view)?, score));
         Ok(ControlFlow::Continue(()))
     })?;
     Ok(found)

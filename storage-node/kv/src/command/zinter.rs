@@ -27,7 +27,7 @@ pub static SPEC: Spec = Spec {
 pub(super) fn intersect(inputs: &Inputs, mut room: Room, view: &View<'_>) -> Result<Scored, Failure> {
     let mut found = Scored::new();
     scan_intersection(inputs, view, &mut |member, score| {
-        found.push((room.take(member)?, score));
+        found.push((room.take(member, view)?, score));
         Ok(ControlFlow::Continue(()))
     })?;
     Ok(found)

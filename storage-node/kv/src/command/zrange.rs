@@ -85,15 +85,16 @@ impl Bounds {
                 let (first, count) = places(*start, *stop, set.len());
                 // From the nearer end.
                 let behind = set.len().saturating_sub(first + count);
-                let mut found =
-                    room.gather((0, count), |visit| view.scan_from_place(set, first.min(behind), is_reversed != (behind < first), visit))?;
+                let mut found = room.gather((0, count), view, |visit| {
+                    view.scan_from_place(set, first.min(behind), is_reversed != (behind < first), visit)
+                })?;
                 if behind < first {
                     found.reverse();
                 }
                 return Ok(found);
             }
         };
-        room.gather(limit, |visit| view.scan_span(set, &span, is_reversed, visit))
+        room.gather(limit, view, |visit| view.scan_span(set, &span, is_reversed, visit))
     }
 }
 
@@ -158,8 +159,9 @@ fn parse_name(text: &Bytes, is_high: bool) -> Result<NameCut, ErrorReply> {
 /// Members, each with its score.
 pub(super) type Scored = Vec<(Bytes, f64)>;
 
-/// How many bytes of members may still be gathered, and what is said when they are more.
+/// How many bytes of members may be gathered, and what is said when they are more.
 pub(super) struct Room {
+    taken: usize,
     bytes: usize,
     refusal: ErrorReply,
 }
@@ -167,18 +169,21 @@ pub(super) struct Room {
 impl Room {
     /// For members that are shown.
     pub(super) fn to_reply(view: &View<'_>) -> Room {
-        Room { bytes: view.reply_bytes_max(), refusal: ErrorReply::REPLY_TOO_LARGE }
+        Room { taken: 0, bytes: view.reply_bytes_max(), refusal: ErrorReply::REPLY_TOO_LARGE }
     }
 
     /// For members that are written.
     pub(super) fn to_write(view: &View<'_>) -> Room {
-        Room { bytes: view.result_bytes_max(), refusal: ErrorReply::TOO_MUCH_AT_ONCE }
+        Room { taken: 0, bytes: view.result_bytes_max(), refusal: ErrorReply::TOO_MUCH_AT_ONCE }
     }
 
     /// A member to keep, which a scan only lends.
-    pub(super) fn take(&mut self, member: &[u8]) -> Result<Bytes, ErrorReply> {
-        let left = self.bytes.checked_sub(member.len() + size_of::<(Reply, Reply)>());
-        self.bytes = left.ok_or_else(|| self.refusal.clone())?;
+    pub(super) fn take(&mut self, member: &[u8], view: &View<'_>) -> Result<Bytes, ErrorReply> {
+        self.taken += member.len() + size_of::<(Reply, Reply)>();
+        if self.taken > self.bytes {
+            return Err(self.refusal.clone());
+        }
+        view.reserve(self.taken)?;
         Ok(Bytes::copy_from_slice(member))
     }
 
@@ -186,6 +191,7 @@ impl Room {
     fn gather(
         &mut self,
         (mut skipped, taken): (u64, u64),
+        view: &View<'_>,
         scan: impl FnOnce(&mut MemberVisitor<'_>) -> Result<(), Failure>,
     ) -> Result<Scored, Failure> {
         let (mut found, mut refused) = (Scored::new(), None);
@@ -197,7 +203,7 @@ impl Room {
                 skipped -= 1;
                 return ControlFlow::Continue(());
             }
-            match self.take(member) {
+            match self.take(member, view) {
                 Ok(member) => found.push((member, score)),
                 Err(refusal) => refused = Some(refusal),
             }

@@ -183,7 +183,7 @@ pub(super) fn unite(inputs: &Inputs, mut room: Room, view: &View<'_>) -> Result<
             let score = weigh(score, *weight);
             match found.get_mut(member) {
                 Some(old) => *old = inputs.aggregate(*old, score),
-                None => drop(found.insert(room.take(member)?, score)),
+                None => drop(found.insert(room.take(member, view)?, score)),
             }
             Ok(ControlFlow::Continue(()))
         })?;

@@ -44,6 +44,7 @@ impl View<'_> {
             }
             Body::Chunks(_) | Body::Collection(_) => {}
         }
+        self.reserve(range.len())?;
         // What nobody wrote stays zero.
         let mut out = vec![0; range.len()];
         self.scan_string(key, record, range.clone(), &mut |offset, bytes| {
