@@ -178,9 +178,6 @@ pub const CHANGES_ANSWER_MILLIS_MAX: u64 = 2_000;
 /// Maximum size of the requests that a connection keeps while its client does not take replies, in bytes.
 pub const READ_AHEAD_BYTES_MAX: usize = 256 << 20;
 
-/// The same for all connections of a node together.
-pub const READ_AHEAD_NODE_BYTES_MAX: usize = 2 * READ_AHEAD_BYTES_MAX;
-
 /// How long a client that has sent that much may take no reply before its connection is closed, in milliseconds.
 pub const READ_AHEAD_FULL_MILLIS: u64 = 5_000;
 
@@ -410,7 +407,7 @@ pub const PIPELINE_BYTES_MAX: usize = 2 << 20;
 pub const PIPELINE_FUNCTIONS_MAX: usize = 32;
 
 /// What the replies to commands that one connection has begun together may take until they are sent, in bytes: as much as the largest one. The
-/// commands beyond it are begun one by one as their client takes replies; a client that pipelined writes among them is closed.
+/// commands beyond it are begun one by one as their client takes replies. The account usually allows less.
 pub const REPLY_BUFFER_BYTES_MAX: usize = 256 << 20;
 
 /// How long a request of a file of a snapshot, or its sender, may take for one piece, in milliseconds.

@@ -44,11 +44,6 @@ impl PipelineOrder {
             reads.for_each(|command| command.is_beside_queue = false);
         }
     }
-
-    /// Whether there are writes among what is unanswered.
-    pub fn has_writes(&self) -> bool {
-        !self.queued.is_empty()
-    }
 }
 
 /// When a connection wrote last. It always reads its own writes, though followers may answer it, whose data may be some seconds old.
@@ -131,10 +126,10 @@ mod tests {
     #[test]
     fn nothing_is_answered_at_once_that_would_pass_what_is_unanswered() {
         let mut order = PipelineOrder::default();
-        assert!(order.may_answer_at_once(SHARD) && !order.has_writes());
+        assert!(order.may_answer_at_once(SHARD));
         order.begin::<()>(SHARD, false, std::iter::empty());
-        assert!(!order.may_answer_at_once(SHARD) && order.may_answer_at_once(OTHER) && !order.has_writes());
+        assert!(!order.may_answer_at_once(SHARD) && order.may_answer_at_once(OTHER));
         order.begin::<()>(OTHER, true, std::iter::empty());
-        assert!(order.has_writes());
+        assert!(!order.may_answer_at_once(OTHER));
     }
 }

@@ -110,9 +110,9 @@ fn a_long_pipeline_of_calls_into_a_large_library_is_done_in_order() -> Result<()
 }
 
 #[test]
-fn no_function_runs_behind_commands_that_had_no_room_for_their_replies() -> Result<(), Failure> {
-    let library = "#!lua name=l\nredis.register_function('f', function(keys) return redis.call('set', keys[1], 1) end)";
-    play("no_function_runs_behind_commands_that_had_no_room_for_their_replies", Options::one_node(1), async |scene| {
+fn commands_that_had_no_room_for_their_replies_are_repeated_in_order() -> Result<(), Failure> {
+    let library = "#!lua name=l\nredis.register_function('f', function(keys) return redis.call('incr', keys[1]) end)";
+    play("commands_that_had_no_room_for_their_replies_are_repeated_in_order", Options::one_node(1), async |scene| {
         scene.cluster.bootstrap().await?;
         let mut client = Socket::connect(scene.cluster.ports(0).plain).await?;
         ask(&mut client, &["SET", "large", &"x".repeat(1 << 20)], "+OK ").await?;
@@ -121,9 +121,13 @@ fn no_function_runs_behind_commands_that_had_no_room_for_their_replies() -> Resu
         for _ in 0..300 {
             pipeline.get("large");
         }
-        client.say(&pipeline.set("dropped", 1).cmd("FCALL").arg(&["f", "1", "called"]).get_packed_pipeline()).await?;
-        client.hear_out().await?;
-        ask(&mut Socket::connect(scene.cluster.ports(0).plain).await?, &["EXISTS", "dropped", "called"], ":0 ").await
+        client.say(&pipeline.set("large", 1).cmd("FCALL").arg(&["f", "1", "large"]).get_packed_pipeline()).await?;
+        client.hear(b"$1\r\nl\r\n").await?;
+        for nth in 0..300 {
+            let bytes = client.hear_bulk().await?.len();
+            Failure::unless(bytes == 1 << 20, || format!("a later write has passed GET {nth}, which has {bytes} bytes"))?;
+        }
+        client.hear(b"+OK\r\n:2\r\n").await
     })
 }
 

@@ -273,6 +273,7 @@ impl Node {
             Ok(())
         });
         self.tasks.spawn(listener::close_idle(node.clone()).map(Ok));
+        self.tasks.spawn(listener::evict_stalled(node.clone()).map(Ok));
         let router = Router::new(self.host.clone(), self.peers.clone());
         self.tasks.spawn(router.clone().watch_leaders(self.clients.notices.subscribe()).map(Ok));
         self.tasks.spawn(caches::account(node.clone(), router.clone()).map(Ok));

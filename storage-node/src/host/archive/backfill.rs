@@ -21,6 +21,7 @@ use crate::{
     bridge::segment_rows,
     host::{
         Effect, FilesWork,
+        command::{Meter, Metering, ReplyRoom},
         shard::{ReplicaStatus, evaluate_read},
     },
     limits,
@@ -217,6 +218,7 @@ pub fn required_files(tablet: &Arc<dyn Tablet>) -> Vec<String> {
     // Only what these reads want matters here. Whoever needs the records meets any other failure again.
     let _ = tablet.scan(TabletFamily::System, &[], &[0xff], &mut |_, _| ControlFlow::Continue(()));
     let _ = segment_rows::file_of(tablet.as_ref());
-    let _ = evaluate_read(&TabletReader(tablet.clone()), &shared::read_call(), (Hlc::ZERO, Facts::default()), None);
+    let (reader, room) = (TabletReader(tablet.clone()), ReplyRoom::default());
+    let _ = evaluate_read(Meter::new(&reader, &room, Metering::Read), &shared::read_call(), (Hlc::ZERO, Facts::default()), None);
     attachment.wanted()
 }

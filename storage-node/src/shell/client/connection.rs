@@ -4,6 +4,8 @@ mod all_keys;
 mod blocked;
 mod change_stream;
 mod hop;
+mod input;
+mod lasting;
 mod observers;
 mod own;
 mod record;
@@ -13,28 +15,36 @@ mod table;
 mod unknown_users;
 
 use super::{
+    messages::Delivery,
     node_view::NodeView,
     registry::Seat,
     router::{Batch, Begun, Router},
 };
 use crate::{
-    host::Leased,
+    host::{Leased, ReplyRoom},
     limits,
     pipeline::OwnWrites,
     routes::{RouteTable, coverage::Client},
-    shell::runtime::{deadline, threads::Routes},
+    shell::runtime::deadline,
 };
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
+use input::{Input, MEMORY_LIMIT};
+pub use lasting::SessionMemory;
 use observers::Tracker;
 use record::Timer;
 pub use socket::Socket;
-use socket::{BUFFER_BYTES, READ_BYTES};
-use std::{io, ops::ControlFlow, sync::Arc, time::Duration};
+use socket::{PIECE_BYTES, TURN_BYTES};
+use std::{
+    io,
+    ops::ControlFlow,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 use strata_kv::{
     ErrorReply, Reply,
     command::{self, Call, Keys, Run},
     pubsub,
-    resp::{ProtocolError, RequestReader},
+    resp::ProtocolError,
     script,
     session::{Port, QUEUED, Session},
 };
@@ -64,8 +74,8 @@ struct Pipeline {
 }
 
 impl Pipeline {
-    fn new(routes: Routes) -> Pipeline {
-        Pipeline { waiting: Vec::new(), batch: Batch::new(routes), libraries: Default::default() }
+    fn new(router: &Router) -> Pipeline {
+        Pipeline { waiting: Vec::new(), batch: Batch::new(router), libraries: Default::default() }
     }
 
     fn has_room(&self) -> bool {
@@ -75,9 +85,9 @@ impl Pipeline {
     }
 
     /// Returns what is to be answered, and begins anew.
-    fn end(&mut self, routes: Routes) -> (Vec<Waiting>, Batch) {
+    fn end(&mut self, router: &Router) -> (Vec<Waiting>, Batch) {
         self.libraries = Default::default();
-        (std::mem::take(&mut self.waiting), self.batch.end(routes))
+        (std::mem::take(&mut self.waiting), self.batch.end(router))
     }
 }
 
@@ -111,71 +121,89 @@ pub struct Connection {
     pub rng: fastrand::Rng,
     /// Whether its session was made before the node knew the users.
     pub awaits_users: bool,
+    /// The memory of its session.
+    pub memory: SessionMemory,
+    /// The mean [cost](ReplyRoom::cost) of the replies of its last batch. The next ones are likely to be similar.
+    pub reply_cost: usize,
 }
 
 impl Connection {
     /// Serves it.
-    pub async fn run(mut self) -> io::Result<()> {
+    pub async fn run(&mut self) -> io::Result<()> {
         let result = self.serve().await;
         pubsub::leave(&mut self.session, &self.node.in_table(self.router.table_name()));
         result
     }
 
     async fn serve(&mut self) -> io::Result<()> {
-        let (mut reader, mut input, mut output) = (RequestReader::default(), BytesMut::new(), BytesMut::new());
+        let (mut input, mut output) = (Input::new(self.seat.gauge.clone()), BytesMut::new());
         while !self.session.is_closing {
-            // From its front again, once everything in it was answered: less memory to keep in the processor's caches.
-            let is_reclaimed = input.is_empty() && input.try_reclaim(READ_BYTES);
-            if !is_reclaimed && input.capacity() - input.len() < READ_BYTES / 4 {
-                input.reserve(READ_BYTES);
-            }
+            input.reserve().await?;
             let is_between_requests = input.is_empty();
             self.seat.show(&self.session);
             let Seat { closing, messages, idle, .. } = &mut self.seat;
             idle.begin(&self.session);
-            let read = tokio::select! {
-                read = self.socket.read(&mut input) => read?,
-                _ = closing, if is_between_requests => 0,
+            let is_open = tokio::select! {
+                is_open = input.read(&mut self.socket) => is_open?,
+                _ = closing, if is_between_requests => false,
                 message = messages.next() => {
                     self.tell(message, &mut output).await?;
                     continue;
                 }
             };
-            if read == 0 {
+            if !is_open {
                 break;
             }
             self.seat.idle.end();
             self.session.active_ms = self.node.now_ms();
-            let is_large = input.len() > BUFFER_BYTES;
             loop {
-                let is_drained = self.serve_batch(&mut reader, &mut input, &mut output).await?;
-                self.socket.is_trusted = self.session.is_authenticated;
+                let is_drained = self.serve_batch(&mut input, &mut output).await?;
+                self.settle(&mut input);
                 self.socket.send(&mut output).await?;
                 if is_drained || self.session.is_closing {
                     break;
                 }
             }
-            if is_large && input.is_empty() {
-                input = BytesMut::new();
-            }
         }
+        drop(input);
         self.socket.shut_down().await
     }
 
+    /// Frees the memory of a batch that is answered.
+    fn settle(&mut self, input: &mut Input) {
+        if self.session.transaction.is_none() {
+            input.end_transaction();
+        }
+        input.settle();
+        self.seat.gauge.session_bytes.store(self.memory.settle(&self.session), Relaxed);
+    }
+
     /// Sends a message that the client listens for, and those behind it.
-    async fn tell(&mut self, message: Option<Reply>, output: &mut BytesMut) -> io::Result<()> {
-        let mut next = message;
+    async fn tell(&mut self, message: Option<Delivery>, output: &mut BytesMut) -> io::Result<()> {
+        let (mut next, mut bytes) = (message, 0);
         self.session.is_closing |= next.is_none();
         while let Some(message) = next {
-            message.encode(self.session.protocol, output);
-            next = if output.len() < BUFFER_BYTES { self.seat.messages.next_now() } else { None };
+            self.socket.put(message.reply(), self.session.protocol, output).await?;
+            bytes += message.reply().1;
+            next = if bytes < TURN_BYTES { self.seat.messages.next_now() } else { None };
         }
         self.socket.send(output).await
     }
 
+    /// Whether a batch takes another command. One that ends early costs a round, but one whose replies do not fit is repeated command by command.
+    fn has_room(&self, pipeline: &Pipeline, input: &mut Input) -> bool {
+        /// So many commands need no reservation.
+        const COMMANDS_MIN: usize = 8;
+        let (commands, bytes_max) = (pipeline.waiting.len(), self.node.host.memory.batch_bytes_max());
+        pipeline.has_room()
+            && pipeline.batch.room.bytes() <= bytes_max / 8
+            && commands * self.reply_cost <= bytes_max / 2
+            && (commands < COMMANDS_MIN || input.has_room())
+    }
+
     /// Serves the whole requests in `input`, up to a bound; whether all of them were.
-    async fn serve_batch(&mut self, reader: &mut RequestReader, input: &mut BytesMut, output: &mut BytesMut) -> io::Result<bool> {
-        let mut pipeline = Pipeline::new(self.router.routes());
+    async fn serve_batch(&mut self, input: &mut Input, output: &mut BytesMut) -> io::Result<bool> {
+        let mut pipeline = Pipeline::new(&self.router);
         if let Some(table) = self.router.table(&pipeline.batch.routes) {
             self.session.keyspace.is_one_slot = table.is_one_slot();
         }
@@ -183,24 +211,16 @@ impl Connection {
         let patience = if self.session.port == Port::Cluster { limits::FOLLOWER_READ_MILLIS_MAX } else { 0 };
         let follower_deadline = deadline::after(Duration::from_millis(patience));
         let (mut is_drained, mut admission) = (false, Ok(()));
-        while pipeline.has_room() && !self.session.is_closing {
-            reader.restrict(!self.session.is_authenticated);
-            let arguments = match reader.next(input) {
+        while self.has_room(&pipeline, input) && !self.session.is_closing {
+            let arguments = match input.next(self.session.is_authenticated) {
                 Ok(Some(arguments)) => arguments,
                 Ok(None) => {
                     is_drained = true;
                     break;
                 }
-                Err(error @ ProtocolError::TooLarge(_)) => {
-                    pipeline.waiting.push(Waiting::Known(error.reply()));
-                    self.session.refuse();
-                    continue;
-                }
                 Err(error) => {
-                    pipeline.waiting.push(Waiting::Known(error.reply()));
-                    self.session.is_closing = true;
-                    input.advance(input.len());
-                    break;
+                    pipeline.waiting.push(Waiting::Known(self.refuse_request(&error)));
+                    continue;
                 }
             };
             if arguments.is_empty() {
@@ -223,14 +243,18 @@ impl Connection {
             if self.session.is_closing {
                 break;
             }
-            let call = match call.map_err(Reply::Error).and_then(|call| self.take(call, &pipeline.batch.routes)) {
+            let call = match call.map_err(Reply::Error).and_then(|call| self.take(call, input, &pipeline.batch.routes)) {
                 Ok(call) => call,
                 Err(reply) => {
                     pipeline.waiting.push(Waiting::Known(reply));
                     continue;
                 }
             };
-            if self.serve_call(call, &mut pipeline, output, follower_deadline).await?.is_break() {
+            let flow = match input.has_reservation() && (call.patience().is_some() || matches!(call.spec.run, Run::UntilArchived(_))) {
+                true => Box::pin(self.serve_blocking(call, (&mut *input, &mut pipeline), output, follower_deadline)).await?,
+                false => self.serve_call(call, &mut pipeline, output, follower_deadline).await?,
+            };
+            if flow.is_break() {
                 break;
             }
         }
@@ -239,6 +263,34 @@ impl Connection {
         self.invalidate_written(output);
         self.writes.answered(|| self.node.clock.monotonic_ms());
         Ok(is_drained)
+    }
+
+    /// The reply to a request that could not be read.
+    fn refuse_request(&mut self, error: &ProtocolError) -> Reply {
+        self.session.refuse();
+        self.session.is_closing |= matches!(error, ProtocolError::Malformed(_));
+        if *error == ProtocolError::TooLarge(MEMORY_LIMIT) {
+            Reply::Error(self.node.host.memory.too_large("request"))
+        } else {
+            error.reply()
+        }
+    }
+
+    /// Serves a call that may wait for ever, without holding the memory of the requests before it.
+    async fn serve_blocking(
+        &mut self,
+        mut call: Call,
+        (input, pipeline): (&mut Input, &mut Pipeline),
+        output: &mut BytesMut,
+        follower_deadline: Instant,
+    ) -> io::Result<ControlFlow<()>> {
+        self.answer(pipeline, output).await?;
+        lasting::detach(&mut call);
+        let Some(_aside) = input.set_aside() else {
+            pipeline.waiting.push(Waiting::Known(Reply::Error(lasting::SESSIONS_FULL)));
+            return Ok(ControlFlow::Continue(()));
+        };
+        self.serve_call(call, pipeline, output, follower_deadline).await
     }
 
     /// Serves a call: answers it, or has it begun. Breaks where nothing more is served.
@@ -251,8 +303,7 @@ impl Connection {
     ) -> io::Result<ControlFlow<()>> {
         let mut call = self.resolve_script(call, pipeline);
         if script::needs_libraries(&call) {
-            match self.resolve_function(call, pipeline, output).await? {
-                _ if self.session.is_closing => return Ok(ControlFlow::Break(())),
+            match Box::pin(self.resolve_function(call, pipeline, output)).await? {
                 Ok(resolved) => call = resolved,
                 Err(refusal) => {
                     pipeline.waiting.push(Waiting::Known(refusal));
@@ -278,9 +329,7 @@ impl Connection {
         };
         // Several shards, or one that nobody leads: their order with what is under way is kept by waiting for that first.
         self.answer(pipeline, output).await?;
-        if self.session.is_closing {
-            return Ok(ControlFlow::Break(()));
-        }
+        self.socket.send_if_large(output).await?;
         let routed = Box::pin(self.route(call.clone(), follower_deadline, output).instrument(timer.span.clone()));
         let Some(reply) = routed.await? else { return Ok(ControlFlow::Break(())) };
         // How long a client wanted to wait for its keys says nothing of the node.
@@ -304,7 +353,7 @@ impl Connection {
             self.router.target(batch, self.session.port, &call).filter(|_| !self.has_tickets_for(&call) && !change_stream::may_read(&call));
         let Some(target) = target else { return Some((call, timer)) };
         let leased = match !call.spec.is_write() && batch.may_answer_at_once(target.shard) {
-            true => self.router.read_at_once(&call, target, self.reads_followers(&call), &mut self.rng),
+            true => self.router.read_at_once(&batch.room, &call, target, self.reads_followers(&call), &mut self.rng),
             false => Leased::Host,
         };
         let grant = match leased {
@@ -315,6 +364,8 @@ impl Connection {
                 return None;
             }
             Leased::Disk(grant) => Some(grant),
+            // The long way waits for memory.
+            Leased::Host if batch.room.is_spent() => return Some((call, timer)),
             Leased::Host => None,
         };
         match self.router.begin(batch, (port, target), call, grant, &timer.span) {
@@ -348,7 +399,11 @@ impl Connection {
     }
 
     /// The call, or the reply where it waits for EXEC. A cluster client hears at once that it asks the wrong node, so that it can send the whole to the right one.
-    fn take(&mut self, call: Call, routes: &RouteTable) -> Result<Call, Reply> {
+    fn take(&mut self, mut call: Call, input: &mut Input, routes: &RouteTable) -> Result<Call, Reply> {
+        if let Err(error) = self.admit_memory(&mut call, input) {
+            self.session.refuse();
+            return Err(Reply::Error(error));
+        }
         if self.session.transaction.is_some()
             && self.session.port == Port::Cluster
             && let Some(error) = self.router.misplaced(routes, &call)
@@ -357,7 +412,7 @@ impl Connection {
             return Err(Reply::Error(error));
         }
         self.node.clients.show_to_monitors(self.router.table_name(), &call, &self.session, || self.node.now_ms() * 1_000);
-        self.session.take(call).map_err(Reply::Error)?.ok_or(QUEUED)
+        self.session.take(call).map_err(Reply::Error)?.ok_or(QUEUED).inspect_err(|_| input.note_queued())
     }
 
     /// The long way of a call, while nothing else of the connection is under way. None if the connection ends before there is a reply.
@@ -425,47 +480,61 @@ impl Connection {
     }
 
     /// Answers everything that was read, in its order; nothing is in a queue then. Replies that are many or large are sent while the rest is
-    /// waited for. If the session is closing afterwards, replies were dropped: the client would take any later one for the first of these.
+    /// waited for.
     async fn answer(&mut self, pipeline: &mut Pipeline, output: &mut BytesMut) -> io::Result<()> {
-        let (waiting, mut batch) = pipeline.end(self.router.routes());
+        let (waiting, mut batch) = pipeline.end(&self.router);
+        self.router.expect_replies(&batch, self.reply_cost);
         self.router.submit(&mut batch);
+        let (count, mut cost, mut freed) = (waiting.len(), 0_usize, 0_usize);
         let (mut waiting, mut switched) = (waiting.into_iter(), None);
         while let Some(next) = waiting.next() {
             let reply = match next {
-                Waiting::Known(reply) => Some(reply),
-                Waiting::Read(_, reply) if switched.is_none() => Some(reply),
-                Waiting::Read(call, _) => Some(self.repeat_in_successor(&call, &mut switched).await),
+                Waiting::Known(reply) => reply,
+                Waiting::Read(_, reply) if switched.is_none() => reply,
+                Waiting::Read(call, _) => Box::pin(self.repeat_in_successor(&call, &mut switched)).await,
                 Waiting::Begun(mut begun, timer) => {
-                    let mut reply = match self
+                    let refusal = self
                         .router
                         .refusal(self.session.port, &mut batch, &mut begun, waiting.as_slice().iter().filter_map(Waiting::begun))
-                        .await
-                    {
-                        Some(reply) if switched.is_none() && self.router.table(&self.router.routes()).is_some() => Some(reply),
+                        .await;
+                    if batch.lacks_memory(&begun) {
+                        batch.room.note_sent(cost - freed);
+                        freed = cost;
+                        self.socket.send_if_large(output).await?;
+                    }
+                    let mut reply = match refusal {
+                        Some(reply) if switched.is_none() && self.router.table(&self.router.routes()).is_some() => reply,
                         _ => self.router.finish(self.port_for(&begun.call), &mut batch, &begun, &timer.span).await,
                     };
-                    if reply.as_ref().is_some_and(|reply| switched.is_some() || self.router.is_replaced(reply)) {
-                        reply = Some(self.repeat_in_successor(&begun.call, &mut switched).await);
+                    if switched.is_some() || self.router.is_replaced(&reply) {
+                        reply = Box::pin(self.repeat_in_successor(&begun.call, &mut switched)).await;
                     }
-                    reply.inspect(|reply| self.record(&begun.call, timer, Some(begun.shard()), reply))
+                    self.record(&begun.call, timer, Some(begun.shard()), &reply);
+                    reply
                 }
             };
-            let Some(reply) = reply else {
-                self.session.is_closing = true;
-                break;
-            };
-            self.put(&reply, output);
-            if output.len() > BUFFER_BYTES {
-                self.socket.send(output).await?;
+            cost += self.put(&reply, output).await?;
+            if cost - freed >= PIECE_BYTES {
+                batch.room.note_sent(cost - freed);
+                freed = cost;
             }
         }
+        self.reply_cost = cost.checked_div(count).unwrap_or(self.reply_cost);
+        self.router.release_replies();
         Ok(())
     }
 
-    fn put(&mut self, reply: &Reply, output: &mut BytesMut) {
+    /// Gives a reply to the socket, and returns its [cost](ReplyRoom::cost).
+    async fn put(&mut self, reply: &Reply, output: &mut BytesMut) -> io::Result<usize> {
+        let size = reply.size();
         self.node.count(reply);
-        if self.session.takes_reply() || reply.is_push() {
-            reply.encode(self.session.protocol, output);
+        self.socket.is_trusted = self.session.is_authenticated;
+        if size >= PIECE_BYTES {
+            self.seat.gauge.replies.cover(ReplyRoom::cost(size));
         }
+        if self.session.takes_reply() || reply.is_push() {
+            self.socket.put((reply, size), self.session.protocol, output).await?;
+        }
+        Ok(ReplyRoom::cost(size))
     }
 }

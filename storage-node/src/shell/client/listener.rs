@@ -1,19 +1,21 @@
 //! The two client ports.
 
 use super::{
-    connection::{Connection, Socket},
+    connection::{Connection, SessionMemory, Socket},
     node_view::NodeView,
     registry::Seat,
     router::Router,
     stream,
 };
-use crate::{pipeline::OwnWrites, routes::coverage::Client};
+use crate::{memory::limits::STALL_TICK_MILLIS, pipeline::OwnWrites, routes::coverage::Client};
+use futures_util::FutureExt;
 use socket2::{SockRef, TcpKeepalive};
 use std::{
     collections::BTreeSet,
     future::pending,
     io,
     net::SocketAddr,
+    path::Path,
     sync::{Arc, PoisonError, atomic::Ordering::Relaxed},
     time::Duration,
 };
@@ -30,6 +32,15 @@ use tokio::{
 /// What a client hears when there are too many; Redis's words.
 const TOO_MANY: &[u8] = b"-ERR max number of clients reached\r\n";
 
+/// The same if they fill the account.
+const TOO_MANY_FOR_MEMORY: &[u8] = b"-ERR max number of clients reached for the node's memory limit: give it more memory\r\n";
+
+/// About what a connection takes beside its task, in bytes: its entries in the registry, its channels and its idle buffers.
+const CONNECTION_BYTES: usize = 4 << 10;
+
+/// Maximum number of unsent bytes in the kernel's buffer of a socket, where that counts towards the memory limit.
+const UNSENT_BYTES_MAX: u32 = 64 << 10;
+
 /// How long a port rests after a client could not be accepted.
 const REST: Duration = Duration::from_millis(100);
 
@@ -37,6 +48,8 @@ const REST: Duration = Duration::from_millis(100);
 pub async fn serve(listener: TcpListener, port: Port, router: Router, node: Arc<NodeView>, mut closing: watch::Receiver<bool>) {
     let mut connections = JoinSet::new();
     let mut open = BTreeSet::new();
+    // Version 2 of control groups charges socket buffers to the process, and a client that does not read fills megabytes of them.
+    let pays_for_sockets = Path::new("/sys/fs/cgroup/cgroup.controllers").exists();
     loop {
         while let Some(ended) = connections.try_join_next() {
             open.remove(&ended.unwrap_or_default());
@@ -48,10 +61,11 @@ pub async fn serve(listener: TcpListener, port: Port, router: Router, node: Arc<
         };
         let Some((stream, address)) = accepted else { continue };
         let (address, counters) = (listen::canonical(address), node.counters.clone());
-        if counters.connected.fetch_add(1, Relaxed) >= node.sizes.connections {
+        let is_too_many = counters.connected.fetch_add(1, Relaxed) >= node.sizes.connections;
+        if is_too_many || !node.host.memory.admits_connection() {
             counters.connected.fetch_sub(1, Relaxed);
             counters.refused.fetch_add(1, Relaxed);
-            refuse(stream);
+            refuse(stream, if is_too_many { TOO_MANY } else { TOO_MANY_FOR_MEMORY });
             continue;
         }
         let id = counters.accepted.fetch_add(1, Relaxed) + 1;
@@ -60,20 +74,26 @@ pub async fn serve(listener: TcpListener, port: Port, router: Router, node: Arc<
         if let Err(error) = keep_alive(&stream, node.settings.lock().unwrap_or_else(PoisonError::into_inner).keepalive_seconds) {
             tracing::debug!(%address, %error, "cannot turn on TCP keepalive");
         }
+        if pays_for_sockets && let Err(error) = SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX) {
+            tracing::debug!(%address, %error, "cannot limit the socket's buffer");
+        }
         let awaits_users = !node.shared.knows_users();
         let mut session = Session::new(id, port, &node.in_table(router.table_name()));
         session.address = address.to_string();
         session.local_address = stream.local_addr().map(|address| listen::canonical(address).to_string()).unwrap_or_default();
         open.insert(id);
-        let seat = node.clients.enter(&session);
-        let connection = serve_one(stream, session, seat, router.for_client(id), node.clone(), awaits_users);
-        connections.spawn(async move {
-            if let Err(error) = connection.await {
+        let seat = node.clients.enter(&session, &node.host.memory);
+        let gauge = seat.gauge.clone();
+        let connection = serve_one(stream, session, seat, router.for_client(id, gauge.replies.clone()), node.clone(), awaits_users);
+        gauge.add_fixed(size_of_val(&connection) + CONNECTION_BYTES);
+        // An async block would hold the future twice.
+        connections.spawn(connection.map(move |result| {
+            if let Err(error) = result {
                 tracing::debug!(%address, %error, "a client connection ended");
             }
             counters.connected.fetch_sub(1, Relaxed);
             id
-        });
+        }));
     }
     drop(listener);
     for id in open {
@@ -107,6 +127,16 @@ pub async fn close_idle(node: Arc<NodeView>) {
     }
 }
 
+/// Closes stalled clients while memory is short, for as long as the process lives.
+pub async fn evict_stalled(node: Arc<NodeView>) {
+    let mut ticks = interval(Duration::from_millis(STALL_TICK_MILLIS));
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        node.clients.evictor.tick(&node.host.memory);
+    }
+}
+
 /// Serves a connection from its handshake to its end.
 async fn serve_one(
     socket: TcpStream,
@@ -118,15 +148,16 @@ async fn serve_one(
 ) -> io::Result<()> {
     let opened = tokio::select! {
         biased;
-        opened = stream::open(socket, &node) => opened,
+        opened = stream::open(socket, &node, &seat.gauge) => opened,
         _ = &mut seat.closing => return Ok(()),
     };
     let Some(stream) = opened.inspect_err(|error| note_failed_handshake(&node, &session.address, error))? else { return Ok(()) };
-    let socket = Socket::new(stream, node.counters.clone(), Duration::from_millis(node.client_write_millis));
+    let socket = Socket::new(stream, node.counters.clone(), seat.gauge.clone(), Duration::from_millis(node.client_write_millis));
     let rng = fastrand::Rng::with_seed(node.host.store.0 ^ session.id.rotate_left(40) ^ node.clock.micros());
     let (client, writes) = (Client::new(&session.address, node.clock.micros()), OwnWrites::default());
     let (tracker, scripts) = Default::default();
-    Connection { socket, session, router, node, seat, client, writes, tracker, scripts, rng, awaits_users }.run().await
+    let (memory, reply_cost) = (SessionMemory::new(&node.host.memory), 0);
+    Connection { socket, session, router, node, seat, client, writes, tracker, scripts, rng, awaits_users, memory, reply_cost }.run().await
 }
 
 /// Counts every failure and logs few: a misconfigured client tries thousands of times a second.
@@ -155,8 +186,8 @@ async fn accept(listener: &TcpListener) -> Option<(TcpStream, SocketAddr)> {
     }
 }
 
-fn refuse(stream: TcpStream) {
+fn refuse(stream: TcpStream, error: &[u8]) {
     // What fits the socket's buffer is sent without waiting; a client that cannot take it sees the close.
     let mut stream = stream;
-    let _ = futures_util::FutureExt::now_or_never(stream.write_all(TOO_MANY));
+    let _ = stream.write_all(error).now_or_never();
 }

@@ -10,7 +10,7 @@ use std::{
     path::PathBuf,
     sync::{
         Arc, Mutex, PoisonError, RwLock,
-        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
+        atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
 use strata_base::FeatureLevel;
@@ -55,8 +55,6 @@ pub struct ClientCounters {
     pub input_bytes: Counter,
     /// Bytes that were sent to them so far.
     pub output_bytes: Counter,
-    /// Bytes of requests that are kept now, since their clients take no replies.
-    pub read_ahead_bytes: AtomicUsize,
     /// How long commands took.
     pub latencies: Latencies,
 }
@@ -215,6 +213,7 @@ impl Node for NodeInTable<'_> {
             net_input_bytes: Some(self.counters.input_bytes.sum()),
             net_output_bytes: Some(self.counters.output_bytes.sum()),
             expired_keys: Some(self.local.expired.sum()),
+            evicted_clients: Some(self.clients.evictor.evicted.load(Relaxed)),
             keyspace_hits: Some(self.local.hits.sum()),
             keyspace_misses: Some(self.local.misses.sum()),
         }
@@ -342,6 +341,7 @@ impl Node for NodeInTable<'_> {
         let Local { hits, misses, expired, .. } = self.local;
         [hits, misses, expired].into_iter().for_each(Counter::reset);
         self.counters.reset();
+        self.clients.evictor.evicted.store(0, Relaxed);
     }
 
     fn replicas_holding_writes(&self) -> u64 {

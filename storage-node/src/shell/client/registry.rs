@@ -5,14 +5,22 @@
 //!                              └─► the other nodes ─► Clients::hear
 //! ```
 
-use super::tracking::{TrackedTable, TrackedTables};
-use crate::{limits, routes::coverage::limits::NOTICES_MAX, shell::peer::client::Peers};
+use super::{
+    eviction::{Evictor, Gauge},
+    messages::{Mailbox, Message, Messages},
+    tracking::{TrackedTable, TrackedTables},
+};
+use crate::{
+    memory::{Account, Pool, limits::MESSAGES_DIVISOR},
+    routes::coverage::limits::NOTICES_MAX,
+    shell::peer::client::Peers,
+};
 use bytes::Bytes;
 use std::{
     collections::BTreeMap,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU32, Ordering::Relaxed},
     },
 };
 use strata_kv::{
@@ -30,9 +38,7 @@ pub(super) const NOTICE_TABLE: &[u8] = b"\0maps";
 
 /// How a connection is reached by others.
 struct Door {
-    messages: mpsc::Sender<Reply>,
-    /// Of messages that its client has not taken yet.
-    bytes: Arc<AtomicUsize>,
+    mailbox: Mailbox,
     /// Ends its waiting for keys, where it waits: with an error, or as if its time were over.
     unblocking: mpsc::Sender<bool>,
     /// Whether it waits for its keys.
@@ -83,6 +89,8 @@ pub struct Clients {
     monitors: Mutex<BTreeMap<u64, Bytes>>,
     /// Whether there is one: every command asks.
     has_monitors: AtomicBool,
+    /// Closes connections for the memory that they hold.
+    pub evictor: Evictor,
 }
 
 impl Clients {
@@ -97,25 +105,19 @@ impl Clients {
             tracked: TrackedTables::default(),
             monitors: Mutex::default(),
             has_monitors: AtomicBool::new(false),
+            evictor: Evictor::default(),
         }
     }
 
     /// A client came.
-    pub fn enter(self: &Arc<Clients>, session: &Session) -> Seat {
-        let (messages, arriving) = mpsc::channel(limits::MESSAGES_MAX);
+    pub fn enter(self: &Arc<Clients>, session: &Session, account: &Account) -> Seat {
+        let (id, gauge) = (session.id, self.evictor.watch(session.id, account));
+        let (mailbox, messages) = Mailbox::new(gauge.clone());
         let (goes_on, closing) = oneshot::channel();
-        let (id, bytes) = (session.id, Arc::<AtomicUsize>::default());
         let (unblocking, unblocked) = mpsc::channel(1);
         let (is_waiting, idle) = (Arc::<AtomicBool>::default(), Idle::default());
-        let door = Door {
-            messages,
-            bytes: bytes.clone(),
-            unblocking,
-            is_waiting: is_waiting.clone(),
-            idle: idle.clone(),
-            _goes_on: goes_on,
-            session: session.clone(),
-        };
+        let door =
+            Door { mailbox, unblocking, is_waiting: is_waiting.clone(), idle: idle.clone(), _goes_on: goes_on, session: session.clone() };
         self.doors().insert(id, door);
         Seat {
             id,
@@ -124,7 +126,8 @@ impl Clients {
             unblocked,
             is_waiting,
             idle,
-            messages: Messages { arriving, bytes },
+            messages,
+            gauge,
             shown_ms: session.active_ms,
             shows_transaction: false,
             is_monitor: false,
@@ -143,7 +146,7 @@ impl Clients {
 
     /// What each connection remembered when it last waited for its client.
     pub fn sessions(&self) -> Vec<Session> {
-        self.doors().values().map(|door| door.session.clone()).collect()
+        self.doors().values().map(|door| Session { memory: door.mailbox.gauge().memory(), ..door.session.clone() }).collect()
     }
 
     /// Ends the connections whose sessions are as a question says.
@@ -187,13 +190,11 @@ impl Clients {
         }
         // Until all have it nobody ends to listen: what comes behind the reply to that would be taken for another reply.
         let listeners = self.listeners();
-        let heard = listeners.get(table).map(|listeners| listeners.hear(publication)).unwrap_or_default();
+        let heard = listeners.get(table).map(|listeners| listeners.hear(&detached(publication))).unwrap_or_default();
         let count = heard.len() as u64;
-        if count > 0 {
-            let mut doors = self.doors();
-            for (id, message) in heard {
-                deliver(&mut doors, id, message);
-            }
+        for alike in heard.chunk_by(|(_, one), (_, next)| head_of(one) == head_of(next)) {
+            let receivers: Vec<u64> = alike.iter().map(|(id, _)| *id).collect();
+            self.deliver(&mut self.doors(), &receivers, alike[0].1.clone());
         }
         count
     }
@@ -207,7 +208,7 @@ impl Clients {
                 (Some(door), _) => (*receiver, invalidation.message(&door.session)),
                 (None, door) => (*client, door.and_then(|door| invalidation.broken_redirect(&door.session))),
             };
-            message.into_iter().for_each(|message| deliver(&mut doors, to, message));
+            message.into_iter().for_each(|message| self.deliver(&mut doors, &[to], message));
         }
     }
 
@@ -215,7 +216,28 @@ impl Clients {
     pub fn show_to_monitors(&self, table: &Bytes, call: &Call, session: &Session, now_micros: impl FnOnce() -> u64) {
         let Some(line) = self.has_monitors.load(Relaxed).then(|| monitor::line(call, session, now_micros())).flatten() else { return };
         let monitors = self.monitors.lock().unwrap_or_else(PoisonError::into_inner);
-        monitors.iter().filter(|(_, of)| *of == table).for_each(|(id, _)| deliver(&mut self.doors(), *id, line.clone()));
+        let receivers: Vec<u64> = monitors.iter().filter(|(_, of)| *of == table).map(|(id, _)| *id).collect();
+        self.deliver(&mut self.doors(), &receivers, line);
+    }
+
+    /// Gives connections a message. The sender may be unable to wait, so those that are too far behind are closed.
+    fn deliver(&self, doors: &mut BTreeMap<u64, Door>, receivers: &[u64], reply: Reply) {
+        let Some(account) = receivers.iter().find_map(|id| doors.get(id)).map(|door| door.mailbox.gauge().account().clone()) else {
+            return;
+        };
+        if account.bytes_in(Pool::Messages) > account.capacity_bytes() / MESSAGES_DIVISOR {
+            // Receivers share messages, so closing only the very last one might free nothing.
+            let bytes_max = self.evictor.longest_backlog() / 2;
+            let behind = doors.extract_if(.., |_, door| door.mailbox.gauge().message_bytes.load(Relaxed) > bytes_max);
+            behind.for_each(|(_, door)| self.evictor.evict(door.mailbox.gauge()));
+        }
+        let message = Message::new(reply, receivers.len(), &account);
+        for id in receivers {
+            if let Some(door) = doors.get(id).filter(|door| !door.mailbox.offer(&message)) {
+                self.evictor.evict(door.mailbox.gauge());
+                doors.remove(id);
+            }
+        }
     }
 
     fn doors(&self) -> MutexGuard<'_, BTreeMap<u64, Door>> {
@@ -223,35 +245,14 @@ impl Clients {
     }
 }
 
-/// Gives a connection a message. A client that takes nothing must not fill the node, so its connection ends where there is no room.
-fn deliver(doors: &mut BTreeMap<u64, Door>, id: u64, message: Reply) {
-    let size = message.size();
-    let has_room = |door: &Door| door.bytes.fetch_add(size, Relaxed) + size <= limits::MESSAGE_BYTES_MAX;
-    if !doors.get(&id).is_some_and(|door| has_room(door) && door.messages.try_send(message).is_ok()) {
-        doors.remove(&id);
-    }
+/// The kind of a publication's message, and its channel or pattern. The rest is the same for all who hear it.
+fn head_of(message: &Reply) -> Option<&[Reply]> {
+    if let Reply::Push(items) = message { items.get(..2) } else { None }
 }
 
-/// What a connection hears.
-pub struct Messages {
-    arriving: mpsc::Receiver<Reply>,
-    bytes: Arc<AtomicUsize>,
-}
-
-impl Messages {
-    /// The next message; none once the connection shall end.
-    pub async fn next(&mut self) -> Option<Reply> {
-        let message = self.arriving.recv().await?;
-        self.bytes.fetch_sub(message.size(), Relaxed);
-        Some(message)
-    }
-
-    /// A message that is there already.
-    pub fn next_now(&mut self) -> Option<Reply> {
-        let message = self.arriving.try_recv().ok()?;
-        self.bytes.fetch_sub(message.size(), Relaxed);
-        Some(message)
-    }
+/// A copy of a publication. A slice would keep a whole request, or a whole envelope of another node, alive.
+fn detached(Publication { is_sharded, channel, message }: &Publication) -> Publication {
+    Publication { is_sharded: *is_sharded, channel: Bytes::copy_from_slice(channel), message: Bytes::copy_from_slice(message) }
 }
 
 /// A connection's own end; others cannot reach it once this is dropped.
@@ -268,6 +269,8 @@ pub struct Seat {
     pub idle: Idle,
     /// What it hears.
     pub messages: Messages,
+    /// What it holds.
+    pub gauge: Arc<Gauge>,
     shown_ms: u64,
     shows_transaction: bool,
     is_monitor: bool,
@@ -303,6 +306,7 @@ impl Seat {
     /// Others see this from now on.
     pub fn show_now(&mut self, session: &Session) {
         (self.shown_ms, self.shows_transaction) = (session.active_ms, session.transaction.is_some());
+        self.gauge.is_spared.store(session.is_spared_from_eviction, Relaxed);
         if let Some(door) = self.clients.doors().get_mut(&self.id) {
             door.session.clone_from(session);
         }
@@ -313,5 +317,6 @@ impl Drop for Seat {
     fn drop(&mut self) {
         self.monitor(None);
         self.clients.close(self.id);
+        self.clients.evictor.forget(self.id);
     }
 }

@@ -6,6 +6,7 @@
 use crate::{
     host::{Command, Grant, Leased, NotDone, Outcome, ReadLease, ReplyRoom},
     limits,
+    memory::ReplyBudget,
     pipeline::retry::Attempts,
     routes::{Route, RouteTable, TableRoutes},
     shell::{
@@ -44,11 +45,14 @@ mod change_stream;
 mod coverage;
 mod cursors;
 mod fan_out;
+mod memory;
 mod replies;
 mod table;
 mod waiting;
 
 pub use batch::{Batch, Begun};
+use memory::ReplyMemory;
+pub use replies::NO_MEMORY;
 use table::{Binding, REPLACED};
 pub(in crate::shell) use waiting::Abandoned;
 pub use waiting::WaitingCall;
@@ -66,6 +70,8 @@ pub struct Router {
     client_id: u64,
     /// The number of batches that its connection has begun. None for the node's own router, whose tasks send side by side.
     batches: Option<Arc<AtomicU64>>,
+    /// None for the node's own router.
+    memory: Option<Arc<ReplyMemory>>,
     /// Shared by all routers of the node.
     cursors: Arc<cursors::Cursors>,
     rounds: Arc<Mutex<coverage::Rounds>>,
@@ -103,13 +109,13 @@ impl Router {
         let random = fastrand::Rng::with_seed(host.store.0 ^ host.clock.now().wall_ms).u32(..);
         let cursors = Arc::new(cursors::Cursors::new(&host.memory));
         let rounds = Arc::new(Mutex::new(coverage::Rounds::new(random)));
-        Router { host, peers, table: Binding::DEFAULT, client_id: 0, batches: None, cursors, rounds }
+        Router { host, peers, table: Binding::DEFAULT, client_id: 0, batches: None, memory: None, cursors, rounds }
     }
 
     /// The router of one client connection.
     #[must_use]
-    pub fn for_client(&self, client_id: u64) -> Router {
-        Router { client_id, batches: Some(Arc::default()), ..self.clone() }
+    pub fn for_client(&self, client_id: u64, replies: Arc<ReplyBudget>) -> Router {
+        Router { client_id, batches: Some(Arc::default()), memory: Some(Arc::new(ReplyMemory::new(replies))), ..self.clone() }
     }
 
     /// Has the other nodes repeat a SCRIPT LOAD or SCRIPT FLUSH that succeeded here. Other calls are ignored.
@@ -158,15 +164,33 @@ impl Router {
     /// replica, or it cannot prove that its data is recent enough. It is waited for that only until `deadline`.
     pub async fn read_follower(&self, call: &Call, deadline: Instant) -> Option<Reply> {
         let (Run::Keyed { .. }, false, None) = (call.spec.run, call.spec.is_write(), call.patience()) else { return None };
+        let mut memory = self.memory_wait();
+        loop {
+            let room = self.room();
+            if let Some(reply) = self.read_follower_into(&room, call, deadline).await {
+                room.keep();
+                return Some(reply);
+            }
+            let NotDone::Memory { needed_bytes } = room.shortage()? else { return None };
+            if let Err(error) = Box::pin(memory.as_mut()?.wait(needed_bytes)).await {
+                return Some(Reply::Error(error));
+            }
+        }
+    }
+
+    async fn read_follower_into(&self, room: &ReplyRoom, call: &Call, deadline: Instant) -> Option<Reply> {
         let mut routes = self.host.routes.clone();
         loop {
             routes.mark_unchanged();
             let target = self.target_of(call)?;
             let lease = self.any_lease(target.shard)?;
-            match self.host.read_by_lease(&lease, call, Some(target.slots)) {
-                Leased::Reply(reply) => return Some(reply),
-                Leased::Disk(grant) => return self.read_granted(call, target, grant).await,
-                Leased::Host if lease.lasts(self.host.clock.monotonic_ms()) => return None,
+            match lease.read_into(room, call, Some(target.slots), || self.host.clock.monotonic_ms()) {
+                Leased::Reply(reply) => {
+                    room.take(&reply);
+                    return Some(reply);
+                }
+                Leased::Disk(grant) => return self.read_granted(room.clone(), call, target, grant).await,
+                Leased::Host if room.is_spent() || lease.lasts(self.host.clock.monotonic_ms()) => return None,
                 Leased::Host => {}
             }
             if deadline::has_come(deadline) {
@@ -178,9 +202,9 @@ impl Router {
     }
 
     /// Reads from the disk what memory lacks.
-    async fn read_granted(&self, call: &Call, target: Target, grant: Box<Grant>) -> Option<Reply> {
+    async fn read_granted(&self, room: ReplyRoom, call: &Call, target: Target, grant: Box<Grant>) -> Option<Reply> {
         let (token, mut outcome) = Token::channel(&spans::current());
-        let (shard, slots, room) = (target.shard, Some(target.slots), ReplyRoom::default());
+        let (shard, slots) = (target.shard, Some(target.slots));
         let command =
             Command { shard, slots, call: call.clone().into(), is_beside_queue: true, grant: Some(grant), room, token, tag: None };
         self.host.submit(vec![command]);
@@ -253,7 +277,7 @@ impl Router {
 
     /// Tries until the command is done, refused, of unknown fate, or overdue. None if its shard has split.
     async fn retry_shard(&self, port: Port, (call, attempts): (&Call, &mut Attempts), target: Target, deadline: Instant) -> Option<Reply> {
-        let mut routes = self.host.routes.clone();
+        let (mut routes, mut memory, mut deadline) = (self.host.routes.clone(), self.memory_wait(), deadline);
         loop {
             let leader = {
                 routes.mark_unchanged();
@@ -276,6 +300,14 @@ impl Router {
                     ControlFlow::Break(outcome) => return Some(to_reply(port, outcome)),
                 }
             }
+            if let (NotDone::Memory { needed_bytes }, Some(memory)) = (why, &mut memory) {
+                if let Err(error) = Box::pin(memory.wait(needed_bytes)).await {
+                    return Some(if attempts.is_uncertain() { to_reply(port, attempts.give_up(why)) } else { Reply::Error(error) });
+                }
+                // That wait has a deadline of its own.
+                deadline = command_deadline();
+                continue;
+            }
             if deadline::has_come(deadline) {
                 return Some(to_reply(port, attempts.give_up(why)));
             }
@@ -287,21 +319,32 @@ impl Router {
         let (token, mut outcome) = Token::channel(&spans::current());
         let tag = attempts.begin(leader != self.host.store);
         // This connection waits for each command in turn here, so nothing of its own can be ahead in that shard's queue.
-        let (shard, is_beside_queue, room) =
-            (target.shard, !call.spec.is_write() && call.patience().is_none() && tag.is_none(), ReplyRoom::default());
+        let (shard, is_beside_queue) = (target.shard, !call.spec.is_write() && call.patience().is_none() && tag.is_none());
+        // A reader of the change stream asks many times for one reply, and has its own reservation.
+        let room = if strata_kv::change_stream::is_for_host(call) { ReplyRoom::default() } else { self.room() };
         // What waits is not to be given to a client that went away.
         let _abandoned = call.patience().map(|_| Abandoned(room.clone()));
-        let command =
-            Command { shard, slots: Some(target.slots), call: call.clone().into(), tag, is_beside_queue, grant: None, room, token };
+        let command = Command {
+            shard,
+            slots: Some(target.slots),
+            call: call.clone().into(),
+            tag,
+            is_beside_queue,
+            grant: None,
+            room: room.clone(),
+            token,
+        };
         if leader == self.host.store {
             self.host.submit(self.host.read_now(command).into_iter().collect());
         } else {
             self.peers.forward(self.client_id, leader, vec![command]);
         }
         let sent = Sent { shard, to: leader, is_repeatable: attempts.is_repeatable(), deadline: command_deadline() };
-        self.await_answer(sent, &mut outcome)
-            .await
-            .map_or_else(|| unanswered(call), |answer| answer.unwrap_or(Outcome::Unknown("the node is stopping")))
+        let answer = self.await_answer(sent, &mut outcome).await;
+        if matches!(answer, Some(Ok(Outcome::Reply(_)))) {
+            room.keep();
+        }
+        answer.map_or_else(|| unanswered(call), |answer| answer.unwrap_or(Outcome::Unknown("the node is stopping")))
     }
 
     /// Waits for the answer to an attempt. None once it is overdue, or can be repeated at a new leader. Whoever has a command answers by its

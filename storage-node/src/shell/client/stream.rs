@@ -1,6 +1,6 @@
 //! A client's socket, with or without TLS. Both share a port, and are told apart by their first byte.
 
-use super::node_view::NodeView;
+use super::{eviction::Gauge, node_view::NodeView};
 use crate::shell::tls::listener::HANDSHAKE;
 use std::{
     io::{self, ErrorKind},
@@ -16,6 +16,9 @@ use tokio_rustls::TlsAcceptor;
 /// The first byte of a TLS handshake (RFC 8446, section 5.1). No request of the Redis protocol begins with it.
 const HANDSHAKE_RECORD: u8 = 22;
 
+/// About what the keys and buffers of a TLS session take, in bytes.
+const TLS_BYTES: usize = 10 << 10;
+
 const TLS_REQUIRED: &[u8] = b"-ERR this port requires TLS: connect with rediss:// or --tls\r\n";
 
 /// What a connection reads and writes.
@@ -27,7 +30,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Duplex for T {}
 pub type ClientStream = Box<dyn Duplex>;
 
 /// Does the handshake, if there is to be one. None for a caller that leaves without a word, as health checks do.
-pub async fn open(mut socket: TcpStream, node: &NodeView) -> io::Result<Option<ClientStream>> {
+pub async fn open(mut socket: TcpStream, node: &NodeView, gauge: &Gauge) -> io::Result<Option<ClientStream>> {
     let (access, mut first) = (&node.access, [0]);
     // Where plaintext is allowed, a pool may open a connection long before its first command.
     let peeked = if access.requires_tls { timeout(HANDSHAKE, socket.peek(&mut first)).await? } else { socket.peek(&mut first).await };
@@ -35,7 +38,11 @@ pub async fn open(mut socket: TcpStream, node: &NodeView) -> io::Result<Option<C
         return Ok(None);
     }
     match (first[0], access.tls()) {
-        (HANDSHAKE_RECORD, Some(tls)) => Ok(Some(Box::new(timeout(HANDSHAKE, TlsAcceptor::from(tls).accept(socket)).await??))),
+        (HANDSHAKE_RECORD, Some(tls)) => {
+            gauge.add_fixed(TLS_BYTES);
+            let accept = Box::pin(TlsAcceptor::from(tls).accept(socket));
+            Ok(Some(Box::new(timeout(HANDSHAKE, accept).await??)))
+        }
         (HANDSHAKE_RECORD, None) => Err(io::Error::new(ErrorKind::InvalidData, "the client uses TLS, which is not configured")),
         _ if access.requires_tls => {
             // A socket that is closed with unread bytes is reset, and the client would not see why.

@@ -64,6 +64,8 @@ struct Link {
     /// What clients publish, on a connection of its own: Raft's messages do not wait behind it.
     publications: mpsc::Sender<Vec<PeerMessage>>,
     batches: Vec<mpsc::Sender<Batch>>,
+    /// For batches with large requests or replies, so that small commands do not wait behind them.
+    bulk_batches: Vec<mpsc::Sender<Batch>>,
     /// Shares the first connection of forwarded commands.
     scripts: PeerClient<Channel>,
     snapshots: PeerClient<Channel>,
@@ -135,7 +137,10 @@ impl Peers {
     /// Sends the commands of a client to the node that leads their shards. The outcomes come by their tokens.
     pub fn forward(&self, client_id: u64, to: StoreId, batch: Batch) {
         let refused = match self.links().get(&to) {
-            Some(link) => link.batches[client_id as usize % self.inner.streams].try_send(batch).err().map(|error| error.into_inner()),
+            Some(link) => {
+                let streams = if forward::is_bulk(&batch) { &link.bulk_batches } else { &link.batches };
+                streams[client_id as usize % self.inner.streams].try_send(batch).err().map(|error| error.into_inner())
+            }
             None => Some(batch),
         };
         forward::refuse(refused.unwrap_or_default(), NotDone::NotLeader(None));
@@ -181,8 +186,14 @@ impl Peers {
             messages.push(message_sender);
             batches.push(batch_sender);
         }
+        let mut bulk_batches = Vec::new();
+        for _ in 0..self.inner.streams {
+            let (sender, forwarded) = mpsc::channel(limits::EVENTS_MAX);
+            self.run(forward::run(store, client()?, forwarded));
+            bulk_batches.push(sender);
+        }
         let backlog = Backlog::new(self.memory());
-        Some(Link { address: address.to_owned(), backlog, messages, publications, batches, scripts, snapshots: client()? })
+        Some(Link { address: address.to_owned(), backlog, messages, publications, batches, bulk_batches, scripts, snapshots: client()? })
     }
 
     fn connect(&self, address: &str, certificates: Arc<Certificates>) -> Result<PeerClient<Channel>, tonic::transport::Error> {

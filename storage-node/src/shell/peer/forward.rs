@@ -3,14 +3,21 @@
 //! What a client sends at once travels at once, and reaches the leader in its order. There is one hop.
 //! Where the connection is lost, writes under way have an unknown outcome and reads had no effect. The router [retries](crate::pipeline::retry) both.
 //! The leader hears when the client of a command such as BLPOP goes away, and takes nothing for it from then on.
+//!
+//! A batch names its *allowance*: the memory that its node has for the replies. The leader refuses what exceeds that or its own memory, and never
+//! waits for either. The client's node waits, and asks again.
 
 use super::{connector::CONNECT, wire};
 use crate::{
     host::{Command, NotDone, Outcome, ReplyRoom},
     limits,
+    memory::{
+        Pool, ReplyBudget, Reservation,
+        limits::{COMMAND_BYTES, CREDIT_DIVISOR},
+    },
     shell::{
         client::{completions::CompletionQueue, router::Abandoned},
-        proto::{ForwardBatch, ForwardReplies, ForwardRequest, peer_client::PeerClient},
+        proto::{ForwardBatch, ForwardReplies, ForwardReply, ForwardRequest, peer_client::PeerClient},
         runtime::{
             deadline,
             threads::{HostHandle, Token},
@@ -26,6 +33,7 @@ use strata_kv::{
     acl::Rights,
     command::{Call, Run},
     record::DATABASES,
+    resp::ARGUMENT_BYTES,
     transaction,
 };
 use strata_telemetry::spans;
@@ -41,6 +49,21 @@ use tracing::Span;
 /// Commands that one client sent at once, for shards that one other node leads.
 pub(in crate::shell) type Batch = Vec<Command<Token>>;
 
+/// Requests or replies of this many bytes are bulk. A leader also ends a message of replies at this size.
+const BULK_BYTES: usize = 256 << 10;
+
+/// Maximum number of messages with replies that wait for their connection.
+pub(super) const UNSENT_MESSAGES_MAX: usize = 4;
+
+/// A batch gets this part of the credit that its stream has left.
+const BATCH_CREDIT_DIVISOR: usize = 16;
+
+/// Whether a batch has large requests, or expects large replies.
+pub(super) fn is_bulk(batch: &[Command<Token>]) -> bool {
+    let expected = batch.first().and_then(|first| first.room.budget()).map_or(0, ReplyBudget::promised_bytes);
+    expected + batch.iter().flat_map(|command| &command.call.arguments).map(Bytes::len).sum::<usize>() >= BULK_BYTES
+}
+
 /// Answers a whole batch without effect.
 pub(in crate::shell) fn refuse(batch: Batch, why: NotDone) {
     for command in batch {
@@ -52,7 +75,11 @@ pub(in crate::shell) fn refuse(batch: Batch, why: NotDone) {
 struct Waiting {
     token: Token,
     is_write: bool,
+    /// Whether no write of its batch follows it on its shard, so that it can be repeated.
+    is_beside_queue: bool,
     room: ReplyRoom,
+    /// Its part of [`ForwardLink::credit_bytes`].
+    credit_bytes: usize,
     deadline: Instant,
 }
 
@@ -60,12 +87,15 @@ impl Waiting {
     /// Gives the outcome to whoever waits. A read whose reply finds no room was not done, as on this node.
     fn end(self, outcome: Outcome) {
         let outcome = match outcome {
-            Outcome::Reply(_) if self.room.is_spent() && !self.is_write => Outcome::NotDone(NotDone::Busy),
+            Outcome::Reply(reply) if self.is_beside_queue => {
+                self.room.try_take(&reply).map_or_else(Outcome::NotDone, |()| Outcome::Reply(reply))
+            }
+            Outcome::Reply(reply) => {
+                self.room.take(&reply);
+                Outcome::Reply(reply)
+            }
             outcome => outcome,
         };
-        if let Outcome::Reply(reply) = &outcome {
-            self.room.take(reply);
-        }
         let _ = self.token.send(outcome);
     }
 }
@@ -83,7 +113,8 @@ pub(in crate::shell) async fn run(to: StoreId, mut client: PeerClient<Channel>, 
             }
             continue;
         };
-        let mut link = ForwardLink { to, sender, waiting: BTreeMap::new(), next: 0, watchers: JoinSet::new() };
+        let mut link =
+            ForwardLink { to, sender, waiting: BTreeMap::new(), next: 0, watchers: JoinSet::new(), credit_bytes: 0, largest_bytes: 0 };
         link.begin(first);
         link.carry(replies.into_inner(), &mut batches).await;
         link.end().await;
@@ -97,26 +128,42 @@ struct ForwardLink {
     next: u64,
     /// One for each command that waits for its keys; ends with its id if its client went away.
     watchers: JoinSet<Option<u64>>,
+    /// The allowances under way that no reservation covers. They spare most replies a second round trip.
+    credit_bytes: usize,
+    /// The size of the largest request or reply so far.
+    largest_bytes: usize,
 }
 
 impl ForwardLink {
+    /// The allowance of a batch, and the credit in it for each command. None for the node's own commands.
+    fn allowance(&self, batch: &[Command<Token>]) -> Option<(u64, usize)> {
+        let budget = batch.first()?.room.budget()?;
+        let account = budget.account();
+        let left = (account.capacity_bytes() / CREDIT_DIVISOR).saturating_sub(self.credit_bytes);
+        // Blocked commands would keep all credit for themselves.
+        let credit = if account.is_short() || batch[0].call.patience().is_some() { 0 } else { left / BATCH_CREDIT_DIVISOR };
+        Some(((budget.promised_bytes().max(account.unreserved_bytes()) + credit) as u64, credit / batch.len()))
+    }
+
     /// Sends a batch, in several messages where it is too long for one.
     fn begin(&mut self, batch: Batch) {
         let (mut requests, mut under_way, mut bytes) = (Vec::new(), Vec::new(), 0);
         let deadline = deadline::after(Duration::from_millis(limits::COMMAND_DEADLINE_MILLIS) + deadline::GRACE);
+        let (allowance, credit_bytes) = self.allowance(&batch).map_or((None, 0), |(allowance, credit)| (Some(allowance), credit));
         for command in batch {
             let size = command.call.wrappers.iter().chain(&command.call.arguments).map(Bytes::len).sum::<usize>();
             if bytes + size > limits::ENVELOPE_BYTES_MAX && !requests.is_empty() {
-                self.send(std::mem::take(&mut requests), std::mem::take(&mut under_way));
+                self.send(std::mem::take(&mut requests), std::mem::take(&mut under_way), allowance);
                 bytes = 0;
             }
             bytes += size;
+            self.largest_bytes = self.largest_bytes.max(size);
             self.next += 1;
             let Command { shard, slots, call, tag, is_beside_queue, room, mut token, .. } = command;
             token.enter("forward");
             let trace = token.stage().and_then(spans::context_of).map(Bytes::from);
             let token = if call.patience().is_some() { self.watch(self.next, token) } else { token };
-            under_way.push((self.next, Waiting { token, is_write: call.spec.is_write(), room, deadline }));
+            under_way.push((self.next, Waiting { token, is_write: call.spec.is_write(), is_beside_queue, room, credit_bytes, deadline }));
             requests.push(ForwardRequest {
                 id: self.next,
                 to: self.to.0,
@@ -131,7 +178,7 @@ impl ForwardLink {
                 trace,
             });
         }
-        self.send(requests, under_way);
+        self.send(requests, under_way, allowance);
     }
 
     /// A token that passes the outcome on to `client`, while a task watches that the client still waits.
@@ -149,9 +196,12 @@ impl ForwardLink {
         token
     }
 
-    fn send(&mut self, requests: Vec<ForwardRequest>, under_way: Vec<(u64, Waiting)>) {
-        match self.sender.try_send(ForwardBatch { requests, abandoned: Vec::new() }) {
-            Ok(()) => self.waiting.extend(under_way),
+    fn send(&mut self, requests: Vec<ForwardRequest>, under_way: Vec<(u64, Waiting)>, reply_allowance: Option<u64>) {
+        match self.sender.try_send(ForwardBatch { requests, abandoned: Vec::new(), reply_allowance }) {
+            Ok(()) => {
+                self.credit_bytes += under_way.iter().map(|(_, waiting)| waiting.credit_bytes).sum::<usize>();
+                self.waiting.extend(under_way);
+            }
             Err(_) => under_way.into_iter().for_each(|(_, waiting)| waiting.end(Outcome::NotDone(NotDone::Busy))),
         }
     }
@@ -166,6 +216,8 @@ impl ForwardLink {
                     let Ok(Some(ForwardReplies { replies })) = message else { return };
                     for reply in replies {
                         if let Some(waiting) = self.waiting.remove(&reply.id) {
+                            self.credit_bytes -= waiting.credit_bytes;
+                            self.largest_bytes = self.largest_bytes.max(wire::reply_size(&reply));
                             waiting.end(wire::outcome_from_wire(reply));
                         }
                     }
@@ -173,7 +225,7 @@ impl ForwardLink {
                 Some(watched) = self.watchers.join_next() => {
                     if let Ok(Some(id)) = watched {
                         // Where the stream is full, the command waits until its turn is over.
-                        let _ = self.sender.try_send(ForwardBatch { requests: Vec::new(), abandoned: vec![id] });
+                        let _ = self.sender.try_send(ForwardBatch { abandoned: vec![id], ..ForwardBatch::default() });
                     }
                 }
                 batch = batches.recv() => {
@@ -181,6 +233,10 @@ impl ForwardLink {
                     self.begin(batch);
                 }
                 now = sweep.tick() => {
+                    // Both ends keep buffers as large as the largest message until the stream ends.
+                    if self.waiting.is_empty() && self.largest_bytes > limits::ENVELOPE_BYTES_MAX {
+                        return;
+                    }
                     // A leader that stands still answers nothing: a new connection finds out.
                     if self.waiting.values().any(|waiting| waiting.deadline < now) {
                         return;
@@ -209,35 +265,55 @@ pub(in crate::shell) async fn serve(
     mut batches: Streaming<ForwardBatch>,
     sender: mpsc::Sender<Result<ForwardReplies, Status>>,
 ) {
-    let mut served =
-        Served { host, completions: Arc::default(), readers: JoinSet::new(), waiting: BTreeMap::new(), rights: BTreeMap::new() };
+    let mut served = Served {
+        host,
+        completions: Arc::default(),
+        readers: JoinSet::new(),
+        waiting: BTreeMap::new(),
+        rights: BTreeMap::new(),
+        held: BTreeMap::new(),
+    };
     loop {
         let completed = tokio::select! {
             biased;
             completed = served.completions.take() => completed,
             batch = batches.message() => {
-                let Ok(Some(ForwardBatch { requests, abandoned })) = batch else { return };
+                let Ok(Some(ForwardBatch { requests, abandoned, reply_allowance })) = batch else { return };
                 abandoned.iter().for_each(|id| drop(served.waiting.remove(id)));
-                served.submit(requests);
+                served.submit(requests, reply_allowance.map(|bytes| bytes as usize));
                 continue;
             }
         };
-        let (mut replies, mut bytes) = (Vec::with_capacity(completed.len()), 0);
+        let (mut replies, mut held, mut bytes) = (Vec::with_capacity(completed.len()), Vec::new(), 0);
         for (id, outcome) in completed {
             served.waiting.remove(&id);
             let reply = wire::outcome_to_wire(id, &outcome);
+            drop(outcome);
             let size = wire::reply_size(&reply);
-            if bytes + size > limits::ENVELOPE_BYTES_MAX && !replies.is_empty() {
-                let Ok(()) = sender.send(Ok(ForwardReplies { replies: std::mem::take(&mut replies) })).await else { return };
+            if bytes + size > BULK_BYTES && !replies.is_empty() {
+                let Some(()) = send_replies(&sender, std::mem::take(&mut replies), bytes).await else { return };
+                held.clear();
                 bytes = 0;
             }
             bytes += size;
             replies.push(reply);
+            held.push(served.held.remove(&id));
         }
-        if sender.send(Ok(ForwardReplies { replies })).await.is_err() {
-            return;
-        }
+        let Some(()) = send_replies(&sender, replies, bytes).await else { return };
     }
+}
+
+/// Sends replies of so many bytes, and waits until the connection has taken large ones. None if the other node is gone or takes nothing: it must not
+/// keep the memory that others need.
+async fn send_replies(sender: &mpsc::Sender<Result<ForwardReplies, Status>>, replies: Vec<ForwardReply>, bytes: usize) -> Option<()> {
+    let sent = async {
+        sender.send(Ok(ForwardReplies { replies })).await.ok()?;
+        if bytes > BULK_BYTES {
+            drop(sender.reserve_many(UNSENT_MESSAGES_MAX).await.ok()?);
+        }
+        Some(())
+    };
+    timeout(Duration::from_millis(limits::COMMAND_DEADLINE_MILLIS) + deadline::GRACE, sent).await.ok()?
 }
 
 /// The call that another node forwards: one for a shard. What a connection answers by itself is never forwarded, and no shard could evaluate it.
@@ -260,6 +336,8 @@ struct Served {
     waiting: BTreeMap<u64, Abandoned>,
     /// By their text: to parse rules takes longer than most scripts.
     rights: BTreeMap<Bytes, Arc<Rights>>,
+    /// For each unanswered command, the memory for the requests and the replies of its batch.
+    held: BTreeMap<u64, Arc<(Reservation, ReplyRoom)>>,
 }
 
 impl Served {
@@ -277,9 +355,15 @@ impl Served {
 
     /// Gives a batch to the host, in its order. Many reads beside the queue take long: a task of their own
     /// answers them, so that other clients' commands are not behind them.
-    fn submit(&mut self, requests: Vec<ForwardRequest>) {
-        let (mut commands, mut reads, room) = (Vec::new(), Vec::new(), ReplyRoom::default());
+    fn submit(&mut self, requests: Vec<ForwardRequest>, allowance: Option<usize>) {
+        let account = &self.host.memory;
+        let bytes: usize = requests.iter().flat_map(|request| &request.arguments).map(|argument| argument.len() + ARGUMENT_BYTES).sum();
+        let (bytes, mut memory) = (bytes + requests.len() * COMMAND_BYTES, account.reserve_in(Pool::ForwardedRequests));
+        let is_refused = bytes > account.unreserved_bytes() && !memory.try_reach(bytes);
+        let room = ReplyRoom::new(Arc::new(ReplyBudget::new(account, Pool::ForwardedReplies)), allowance);
+        let (mut commands, mut reads, held) = (Vec::new(), Vec::new(), Arc::new((memory, room.clone())));
         for request in requests {
+            self.held.insert(request.id, held.clone());
             let begin = || tracing::debug_span!(parent: None, "serve", shard = %ShardId(request.shard));
             let span = spans::continue_from(request.trace.as_deref().unwrap_or_default(), begin);
             let token = Token::in_batch(self.completions.expect(request.id), &span);
@@ -289,6 +373,7 @@ impl Served {
             });
             let refusal = match call {
                 _ if request.to != self.host.store.0 => Outcome::NotDone(NotDone::NotLeader(None)),
+                _ if is_refused => Outcome::NotDone(NotDone::Memory { needed_bytes: 0 }),
                 Err(error) => Outcome::Reply(Reply::Error(error)),
                 Ok(call) => {
                     // Such a command is the only one of its batch, and so of its room.

@@ -8,7 +8,6 @@ use super::{
 };
 use crate::{
     host::{Event, PeerMessage},
-    limits,
     shell::{
         client::registry::Clients,
         proto::{
@@ -72,7 +71,7 @@ impl Peer for PeerServer {
     type ForwardStream = Replies;
 
     async fn forward(&self, request: Request<Streaming<ForwardBatch>>) -> Result<Response<Replies>, Status> {
-        let (sender, replies) = mpsc::channel(limits::PIPELINE_MAX);
+        let (sender, replies) = mpsc::channel(forward::UNSENT_MESSAGES_MAX);
         let mut task = JoinSet::new();
         task.spawn(forward::serve(self.host.clone(), request.into_inner(), sender));
         Ok(Response::new(Replies { replies: ReceiverStream::new(replies), _task: task }))

@@ -273,7 +273,7 @@ const REPLY_BYTES_MAX: usize = limits::PEER_MESSAGE_BYTES_MAX - 64;
 
 /// A reply, for the wire; an error in its place where it is too long, since that would end the stream for everybody.
 fn encode_reply(reply: &Reply, bytes_max: usize) -> Bytes {
-    let mut out = BytesMut::new();
+    let mut out = BytesMut::with_capacity(reply.size());
     reply_codec::encode(reply, &mut out);
     if out.len() > bytes_max {
         out.clear();
@@ -288,9 +288,10 @@ pub fn outcome_to_wire(id: u64, outcome: &Outcome) -> proto::ForwardReply {
     let outcome = match outcome {
         Outcome::Reply(reply) => proto::forward_reply::Outcome::Reply(encode_reply(reply, REPLY_BYTES_MAX)),
         Outcome::NotDone(why) => {
+            let needed_bytes = if let NotDone::Memory { needed_bytes } = why { Some(*needed_bytes as u64) } else { None };
             let (why, leader) = match why {
                 NotDone::NotLeader(leader) => (Why::NotLeader, leader.map_or(0, |store| store.0)),
-                NotDone::Busy => (Why::Busy, 0),
+                NotDone::Busy | NotDone::Memory { .. } => (Why::Busy, 0),
                 NotDone::Deadline => (Why::Deadline, 0),
                 NotDone::Stopped => (Why::Stopped, 0),
                 NotDone::Frozen => (Why::Frozen, 0),
@@ -299,7 +300,7 @@ pub fn outcome_to_wire(id: u64, outcome: &Outcome) -> proto::ForwardReply {
                 NotDone::Untracked => (Why::Untracked, 0),
                 NotDone::OneZone => (Why::OneZone, 0),
             };
-            proto::forward_reply::Outcome::NotDone(proto::NotDone { why: why.into(), leader })
+            proto::forward_reply::Outcome::NotDone(proto::NotDone { why: why.into(), leader, needed_bytes })
         }
         Outcome::Unknown(reason) => proto::forward_reply::Outcome::Unknown((*reason).to_owned()),
     };
@@ -322,7 +323,7 @@ pub fn outcome_from_wire(reply: proto::ForwardReply) -> Outcome {
         },
         Some(proto::forward_reply::Outcome::NotDone(not_done)) => Outcome::NotDone(match not_done.why() {
             Why::NotLeader => NotDone::NotLeader((not_done.leader != 0).then_some(StoreId(not_done.leader))),
-            Why::Busy => NotDone::Busy,
+            Why::Busy => not_done.needed_bytes.map_or(NotDone::Busy, |bytes| NotDone::Memory { needed_bytes: bytes as usize }),
             Why::Deadline => NotDone::Deadline,
             Why::Stopped => NotDone::Stopped,
             Why::Frozen => NotDone::Frozen,
@@ -367,6 +368,14 @@ mod tests {
         let decoded = |bytes_max| reply_codec::decode(encode_reply(&Reply::bulk("12345"), bytes_max));
         assert_eq!(decoded(10), Some(Reply::bulk("12345")));
         assert_eq!(decoded(9), Some(Reply::Error(ErrorReply::REPLY_TOO_LARGE)));
+    }
+
+    #[test]
+    fn a_lack_of_memory_is_a_busy_shard_to_older_builds() {
+        let outcome = Outcome::NotDone(NotDone::Memory { needed_bytes: 0 });
+        let sent = outcome_to_wire(1, &outcome);
+        assert!(matches!(&sent.outcome, Some(proto::forward_reply::Outcome::NotDone(told)) if told.why() == proto::not_done::Why::Busy));
+        assert_eq!(outcome_from_wire(sent), outcome);
     }
 
     #[test]

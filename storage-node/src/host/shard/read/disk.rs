@@ -10,6 +10,7 @@ use crate::{
     bridge::{ViewReader, read_atomically},
     host::{
         Command, Effect, NotDone, Outcome,
+        command::{Meter, Metering},
         shard::{
             context::LoopContext,
             lifecycle::damage,
@@ -180,16 +181,18 @@ impl<T> DiskRead<T> {
         if moment.is_some() && command.call.spec.is_write() && (command.room.is_spent() || deadline_ms <= clock()) {
             return DiskReadDone::Returned(unevaluated(command, hlc, deadline_ms));
         }
-        if command.room.is_spent() {
-            return DiskReadDone::Refused { token: command.token, why: NotDone::Busy };
+        // A read with a moment has had its turn in the queue, before the command that has spent the room.
+        if let Some(why) = command.room.shortage().filter(|_| moment.is_none()) {
+            return DiskReadDone::Refused { token: command.token, why };
         }
         if deadline_ms <= clock() {
             return DiskReadDone::Refused { token: command.token, why: NotDone::Deadline };
         }
+        let (room, metering) = (command.room.clone(), if moment.is_some() { Metering::LastChance } else { Metering::Read });
         let moment = match moment {
             Some(kept) if command.call.spec.is_write() => {
                 let found = read_moment(kept, command.call.clone(), move |reader, call| {
-                    offload::evaluate(&InTime { reader, clock, deadline_ms, left: Cell::new(0) }, call, (hlc, facts))
+                    offload::evaluate(&InTime { reader, clock, deadline_ms, left: Cell::new(0) }, &room, call, (hlc, facts))
                 });
                 let evaluated = Evaluated { shard: command.shard, hlc, deadline_ms, command, found };
                 return DiskReadDone::Returned(DiskReadReturn::Evaluated(Box::new(evaluated)));
@@ -200,7 +203,8 @@ impl<T> DiskRead<T> {
         let in_time = move |reader: &dyn Read, call: &Call| {
             let reader = InTime { reader, clock: &clock, deadline_ms, left: Cell::new(0) };
             let budget = ReadBudget::new(&reader, if length == Length::Unknown { limits::READER_RECORDS_MAX } else { usize::MAX });
-            let found = evaluate_read(&WithFrames { tablet: &budget, frames: &fetched }, call, (hlc, facts), by.as_ref());
+            let with_frames = WithFrames { tablet: &budget, frames: &fetched };
+            let found = evaluate_read(Meter::new(&with_frames, &room, metering), call, (hlc, facts), by.as_ref());
             found.map_err(|error| if budget.lacked_records() { ReadError::Long } else { error })
         };
         let found = match moment {
@@ -217,7 +221,7 @@ impl<T> DiskRead<T> {
                 let grant = Grant { tablet, generation, hlc, facts, moment: None, length: Length::Long, uses, was_split };
                 DiskReadDone::Long(Box::new(DiskRead { grant, deadline_ms, command, frames }))
             }
-            Err(ReadError::Cold | ReadError::Long) => DiskReadDone::Refused { token: command.token, why: NotDone::Deadline },
+            Err(ReadError::Cold | ReadError::Long) => DiskReadDone::Refused { token: command.token, why: command.room.why_stopped() },
             Err(ReadError::Absent) => DiskReadDone::Refused { token: command.token, why: NotDone::Loading },
             // What has seen its one moment cannot see it again: it comes anew.
             Err(ReadError::Frozen(_)) if is_kept => DiskReadDone::Refused { token: command.token, why: NotDone::Frozen },
@@ -347,15 +351,15 @@ fn read_moment<R: Send + 'static>(
 
 /// Evaluates a command that only reads; none where its key is expired by the clock, and not yet in the log.
 pub(crate) fn evaluate_read(
-    reader: &dyn Read,
+    meter: Meter<'_>,
     call: &Call,
     (hlc, facts): (Hlc, Facts),
     uses: Option<&Arc<Uses>>,
 ) -> Result<Option<Reply>, ReadError> {
     let mut empty = Overlay::default();
     let facts = Facts { unused_before_ms: Uses::unused_before_ms(uses, hlc), ..facts };
-    let mut view = View::with_facts(reader, &mut empty, hlc, facts);
-    let reply = match call.try_evaluate(&mut view) {
+    let mut view = View::with_facts(&meter, &mut empty, hlc, facts);
+    let reply = match meter.evaluate(call, &mut view) {
         Ok(reply) => reply,
         Err(Failure::Reply(error)) => Reply::Error(error),
         Err(Failure::Read(error)) => return Err(error),
@@ -388,8 +392,8 @@ impl<T> Replica<T> {
         now_ms: u64,
         queued: Queued<T>,
     ) {
-        if queued.command.room.is_spent() {
-            return cx.env.refuse(queued.command.token, NotDone::Busy);
+        if let Some(why) = queued.command.room.shortage() {
+            return cx.env.refuse(queued.command.token, why);
         }
         let hlc = self.applied.hlc.max(Hlc::from_millis(now_ms));
         let is_unknown =
@@ -402,7 +406,9 @@ impl<T> Replica<T> {
         let facts =
             Facts { log_archived, script_steps_max: limits::SCRIPT_STEPS_AT_ONCE, script_clock: cx.env.settings.script_clock, ..facts };
         let budget = ReadBudget::new(in_memory, cx.env.settings.records_at_once);
-        match evaluate_read(&budget, &queued.command.call, (hlc, facts), self.uses.as_ref()) {
+        let meter = Meter::new(&budget, &queued.command.room, Metering::Read);
+        let found = evaluate_read(meter, &queued.command.call, (hlc, facts), self.uses.as_ref());
+        match found {
             Ok(Some(reply)) => {
                 queued.command.room.take(&reply);
                 cx.env.done(queued.command.token, Outcome::Reply(reply));
@@ -410,6 +416,9 @@ impl<T> Replica<T> {
             Ok(None) => {
                 // In the queue its expiry becomes part of the log before anybody hears of it.
                 self.writes.push(queued);
+            }
+            Err(ReadError::Cold) if queued.command.room.is_spent() => {
+                cx.env.refuse(queued.command.token, queued.command.room.why_stopped())
             }
             Err(error @ (ReadError::Cold | ReadError::Long | ReadError::Frozen(_) | ReadError::Absent)) => {
                 let (tablet, length) = (tablet.clone(), Length::after(&error, budget.lacked_records()));

@@ -24,7 +24,7 @@ use crate::{
     bridge::read_atomically,
     descriptor::Applied,
     host::{
-        command::is_routed_to,
+        command::{Meter, Metering, ReplyRoom, is_routed_to},
         mail::message::RouteChange,
         shard::{ShardTurn, context::LoopContext, replica::Replica, write::access_times::Uses},
     },
@@ -98,11 +98,23 @@ pub enum Leased {
 impl ReadLease {
     /// Evaluates a command that only reads the shard, if the lease lasts and memory suffices. `clock` shows the host's monotonic time, in milliseconds.
     pub fn read(&self, call: &Call, slots: Option<SlotRange>, clock: impl Fn() -> u64) -> Leased {
-        self.read_seeded(call, slots, || self.draws.fetch_add(1, Ordering::Relaxed), clock)
+        self.read_into(&ReplyRoom::default(), call, slots, clock)
+    }
+
+    /// Likewise with the memory of a room. If that does not suffice, the room is spent and the result is [`Leased::Host`].
+    pub fn read_into(&self, room: &ReplyRoom, call: &Call, slots: Option<SlotRange>, clock: impl Fn() -> u64) -> Leased {
+        self.read_seeded(room, call, slots, || self.draws.fetch_add(1, Ordering::Relaxed), clock)
     }
 
     /// Likewise for a caller with random numbers of its own, which then writes nothing that other readers of the shard write.
-    pub fn read_seeded(&self, call: &Call, slots: Option<SlotRange>, seed: impl FnOnce() -> u64, clock: impl Fn() -> u64) -> Leased {
+    pub fn read_seeded(
+        &self,
+        room: &ReplyRoom,
+        call: &Call,
+        slots: Option<SlotRange>,
+        seed: impl FnOnce() -> u64,
+        clock: impl Fn() -> u64,
+    ) -> Leased {
         if !is_routed_to(slots, self.facts.slots) {
             return Leased::Host;
         }
@@ -128,10 +140,10 @@ impl ReadLease {
         let (script_steps_max, script_clock) = (limits::SCRIPT_STEPS_AT_ONCE, self.script_clock);
         let level = FeatureLevel(self.level.load(Ordering::Relaxed));
         let facts = Facts { applied, counts, random, level, script_steps_max, script_clock, ..self.facts };
-        let (found, lacked_records) = self.read_memory(call, hlc, facts);
+        let (found, lacked_records) = self.read_memory(room, call, hlc, facts);
         let reply = match found {
             Ok(Some(reply)) if !watches::needs_tickets(call, &reply) => reply,
-            _ if matches!(call.spec.run, Run::Watch(_)) => return Leased::Host,
+            _ if room.is_spent() || matches!(call.spec.run, Run::Watch(_)) => return Leased::Host,
             Err(error @ (ReadError::Cold | ReadError::Long | ReadError::Frozen(_))) => {
                 let length = Length::after(&error, lacked_records);
                 let facts = Facts { script_steps_max: u64::MAX, ..facts };
@@ -169,7 +181,7 @@ impl ReadLease {
         watch.keyspace = call.keyspace;
         let applied = self.applied();
         let hlc = applied.max(Hlc::from_millis(now_ms.wrapping_add(self.ahead_ms.load(Ordering::Relaxed))));
-        let (found, _) = self.read_memory(&watch, hlc, Facts { applied, node: None, ..self.facts });
+        let (found, _) = self.read_memory(&ReplyRoom::default(), &watch, hlc, Facts { applied, node: None, ..self.facts });
         let is_unchanged = |written: &Reply| match written {
             // The key is absent, and may have been deleted since.
             Reply::Integer(0) => *reply == Reply::Null,
@@ -185,10 +197,11 @@ impl ReadLease {
     }
 
     /// Evaluates over one moment of what memory holds. Also whether it visits too many records.
-    fn read_memory(&self, call: &Call, hlc: Hlc, facts: Facts) -> (Result<Option<Reply>, ReadError>, bool) {
+    fn read_memory(&self, room: &ReplyRoom, call: &Call, hlc: Hlc, facts: Facts) -> (Result<Option<Reply>, ReadError>, bool) {
         read_atomically(&*self.tablet, Reach::Memory, |reader| {
             let budget = ReadBudget::new(reader, self.records_at_once);
-            (evaluate_read(&budget, call, (hlc, facts), self.uses.as_ref()), budget.lacked_records())
+            let found = evaluate_read(Meter::new(&budget, room, Metering::Read), call, (hlc, facts), self.uses.as_ref());
+            (found, budget.lacked_records())
         })
     }
 

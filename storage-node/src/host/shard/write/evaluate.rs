@@ -9,6 +9,7 @@ use super::{
 use crate::{
     host::{
         NotDone, Outcome,
+        command::{Meter, Metering},
         shard::{
             context::LoopContext,
             lifecycle::damage,
@@ -287,8 +288,9 @@ impl<T> Replica<T> {
         };
         let reader = self.writes.prefetches.reader(Purpose::Commands, tablet);
         let budget = ReadBudget::new(&reader, records_max);
-        let mut view = View::with_facts(&budget, &mut self.writes.overlay, hlc, facts);
-        let reply = match call.try_evaluate(&mut view) {
+        let meter = Meter::new(&budget, &queued.command.room, if call.spec.is_write() { Metering::Write } else { Metering::Read });
+        let mut view = View::with_facts(&meter, &mut self.writes.overlay, hlc, facts);
+        let reply = match meter.evaluate(call, &mut view) {
             Ok(reply) => reply,
             Err(Failure::Reply(error))
                 if error == ErrorReply::WRONG_TYPE && queued.waiting_place.is_some() && call.outwaits_wrong_type(&mut view) =>
@@ -357,6 +359,16 @@ impl<T> Replica<T> {
 
     /// A command needs more than memory holds, or than the host may look at; whether the round goes on without it.
     fn postpone(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, (hlc, facts): (Hlc, Facts), is_long: bool) -> ControlFlow<()> {
+        let (room, is_read) = (&queued.command.room, !queued.command.call.spec.is_write());
+        if is_long && is_read {
+            room.admit_long_read();
+        }
+        if let Some(why) = room.shortage() {
+            // A pop comes back with memory for its element. If the next waiters were woken, each would reserve as much in vain.
+            self.pass_on(queued.woken().filter(|_| is_read));
+            cx.env.refuse(queued.command.token, why);
+            return ControlFlow::Continue(());
+        }
         if is_long && !cx.may_keep_moment() {
             // As many long reads as there may be are under way: this one is tried again until its deadline.
             cx.env.refuse(queued.command.token, NotDone::Busy);

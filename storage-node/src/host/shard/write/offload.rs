@@ -12,6 +12,7 @@ use super::{blocking::WaitingPlace, evaluate::RoundResult, queue::Queued, stagin
 use crate::{
     host::{
         Command, Effect, NotDone,
+        command::{Meter, Metering, ReplyRoom},
         shard::{
             ShardTurn,
             context::LoopContext,
@@ -88,10 +89,11 @@ pub(crate) struct Found {
 }
 
 /// Evaluates a write over one moment.
-pub(crate) fn evaluate(reader: &dyn Read, call: &Call, (hlc, facts): (Hlc, Facts)) -> Result<Found, ReadError> {
+pub(crate) fn evaluate(reader: &dyn Read, room: &ReplyRoom, call: &Call, (hlc, facts): (Hlc, Facts)) -> Result<Found, ReadError> {
     let mut empty = Overlay::default();
-    let mut view = View::with_facts(reader, &mut empty, hlc, facts);
-    let reply = match call.try_evaluate(&mut view) {
+    let meter = Meter::new(reader, room, Metering::Write);
+    let mut view = View::with_facts(&meter, &mut empty, hlc, facts);
+    let reply = match meter.evaluate(call, &mut view) {
         Ok(reply) => reply,
         Err(Failure::Reply(error)) => Reply::Error(error),
         Err(Failure::Read(error)) => return Err(error),
@@ -129,7 +131,7 @@ impl<T> ShardTurn<'_, T> {
                     (Some(offloaded), Some(Box::new(Staged { queued, parts, reply, evaluation })));
             }
             Err(error @ (ReadError::Frozen(_) | ReadError::Absent)) => replica.refuse_until_fetched(&mut self.cx, queued, error),
-            Err(ReadError::Cold | ReadError::Long) => self.cx.env.refuse(queued.command.token, NotDone::Deadline),
+            Err(ReadError::Cold | ReadError::Long) => self.cx.env.refuse(queued.command.token, queued.command.room.why_stopped()),
             Err(error) => damage::on_failed_read(replica, &mut self.cx, queued.command, &error.to_string()),
         }
         self.cx.touch(shard);

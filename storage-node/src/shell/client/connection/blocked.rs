@@ -1,11 +1,7 @@
 //! A connection whose command blocks. It notices when its client leaves, and still passes on messages such as invalidations.
 
 use super::{Connection, Socket};
-use crate::shell::client::{
-    node_view::NodeView,
-    registry::{Messages, Seat},
-    router::WaitingCall,
-};
+use crate::shell::client::{messages::Messages, node_view::NodeView, registry::Seat, router::WaitingCall};
 use bytes::{Bytes, BytesMut};
 use std::{
     pin::pin,
@@ -86,7 +82,7 @@ pub(super) async fn attend<T>(
             result = &mut awaited => return Some(result),
             () = socket.until_gone() => return None,
             Some(message) = messages.next() => {
-                message.encode(protocol, &mut output);
+                socket.put(message.reply(), protocol, &mut output).await.ok()?;
                 socket.send(&mut output).await.ok()?;
             }
         }

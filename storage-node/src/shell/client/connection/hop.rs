@@ -15,7 +15,7 @@ impl Connection {
         let reply = self.route_in_table(Port::Plain, first).await;
         let reads: Vec<Call> = hop.follow(reply)?.into_iter().map(|read| self.admit_read(read)).collect::<Result<_, _>>()?;
 
-        let mut pipeline = Pipeline::new(self.router.routes());
+        let mut pipeline = Pipeline::new(&self.router);
         for read in reads {
             let timer = self.time(&read);
             if let Some((read, _)) = self.serve_in_batch(Port::Plain, read, timer, &mut pipeline) {
@@ -35,19 +35,19 @@ impl Connection {
 
     /// Gives the HOP the replies to what was begun, in order.
     async fn gather(&mut self, pipeline: &mut Pipeline, hop: &mut Hop) -> Result<(), ErrorReply> {
-        let (waiting, mut batch) = pipeline.end(self.router.routes());
+        let (waiting, mut batch) = pipeline.end(&self.router);
         self.router.submit(&mut batch);
         for next in waiting {
             hop.add(match next {
                 Waiting::Known(reply) | Waiting::Read(_, reply) => reply,
                 Waiting::Begun(begun, timer) => {
-                    let reply =
-                        self.router.finish(Port::Plain, &mut batch, &begun, &timer.span).await.ok_or(ErrorReply::REPLY_TOO_LARGE)?;
+                    let reply = self.router.finish(Port::Plain, &mut batch, &begun, &timer.span).await;
                     self.record(&begun.call, timer, Some(begun.shard()), &reply);
                     reply
                 }
             })?;
         }
+        batch.room.keep();
         Ok(())
     }
 }

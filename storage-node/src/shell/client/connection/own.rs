@@ -38,26 +38,33 @@ impl Connection {
         }
         // Any other may change how replies look: those before it go out first.
         self.answer(pipeline, output).await?;
-        if self.session.is_closing {
-            return Ok(ControlFlow::Break(()));
-        }
+        self.socket.send_if_large(output).await?;
         timer.begun_micros = self.node.clock.micros();
-        let reply = self.answer_call(call, execution).instrument(timer.span.clone()).await;
+        self.session.memory = self.seat.gauge.memory();
+        // Boxed, so that the task of an idle connection is small.
+        let reply = Box::pin(self.answer_call(call, execution).instrument(timer.span.clone())).await;
         self.record(call, timer, None, &reply);
         self.seat.show_now(&self.session);
         self.follow_choices().await;
         if call.spec.name.ends_with("unsubscribe") || call.spec.name == "reset" {
             // They came before.
             while let Some(message) = self.seat.messages.next_now() {
-                message.encode(self.session.protocol, output);
+                self.socket.put(message.reply(), self.session.protocol, output).await?;
             }
         }
-        self.put(&reply, output);
+        self.put(&reply, output).await?;
+        self.router.release_replies();
         Ok(ControlFlow::Continue(()))
     }
 
     /// Answers what is for the connection. What that changes of the cluster is there before the client hears of it.
     async fn answer_call(&mut self, call: &Call, execution: Option<Begun>) -> Reply {
+        let publishes = |name: &str| matches!(name, "publish" | "spublish");
+        if (publishes(call.spec.name) || matches!(&execution, Some(Ok(execution)) if execution.has(publishes)))
+            && let Err(error) = self.await_subscribers(call).await
+        {
+            return Reply::Error(error);
+        }
         let node = self.node.clone();
         let changes = |name: &str| ["acl|setuser", "acl|deluser", "config|set"].contains(&name);
         let may_change = changes(call.spec.name) || matches!(&execution, Some(Ok(execution)) if execution.has(changes));

@@ -1,7 +1,7 @@
 //! Gives EVALSHA its script and FCALL its library, before they go to the shard of their keys.
 
 use super::{Connection, Pipeline};
-use crate::host::Leased;
+use crate::host::{Leased, ReplyRoom};
 use bytes::BytesMut;
 use std::{
     io,
@@ -71,7 +71,7 @@ impl Connection {
     /// Asks the leader of slot 0, never a follower. A lease answers without a break in the pipeline.
     async fn ask_about_library(&mut self, check: Call, pipeline: &mut Pipeline, output: &mut BytesMut) -> io::Result<Reply> {
         if let Some(target) = self.router.target(&pipeline.batch, Port::Plain, &check).filter(|_| !pipeline.libraries.is_changing)
-            && let Leased::Reply(reply) = self.router.read_at_once(&check, target, false, &mut self.rng)
+            && let Leased::Reply(reply) = self.router.read_at_once(&ReplyRoom::default(), &check, target, false, &mut self.rng)
         {
             return Ok(reply);
         }

@@ -5,8 +5,13 @@
 
 use crate::{
     limits,
+    memory::{Pool, Reservation, limits::WAIT_MILLIS_MAX},
     shell::{
-        client::{node_view::ClientCounters, stream::ClientStream},
+        client::{
+            eviction::{Awaited, Gauge},
+            node_view::ClientCounters,
+            stream::ClientStream,
+        },
         runtime::deadline,
     },
 };
@@ -14,92 +19,135 @@ use bytes::{Buf, BytesMut};
 use std::{
     collections::VecDeque,
     future::poll_fn,
-    io,
+    io::{self, IoSlice},
+    mem::MaybeUninit,
     pin::{Pin, pin},
     sync::{Arc, atomic::Ordering::Relaxed},
     task::{Context, Poll},
     time::Duration,
 };
+use strata_kv::{
+    Protocol, Reply,
+    resp::{Piece, Pieces},
+};
 use tokio::{
-    io::{AsyncReadExt, AsyncWrite, AsyncWriteExt},
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf},
     time::{timeout, timeout_at},
 };
 
-/// Bytes read from a socket at once.
+/// Maximum number of bytes that are read at once.
 pub(super) const READ_BYTES: usize = 64 << 10;
 
-/// Replies are sent once there are this many bytes of them, and buffers that grew beyond it are not kept for the next request.
-pub(super) const BUFFER_BYTES: usize = 1 << 20;
+/// A larger reply is sent in pieces of about this many bytes.
+pub(super) const PIECE_BYTES: usize = 64 << 10;
+
+/// A connection lets others run after it has sent this many bytes.
+pub(super) const TURN_BYTES: usize = 256 << 10;
+
+/// Maximum number of bytes that are read ahead behind a blocking command.
+const BLOCKED_AHEAD_BYTES_MAX: usize = 1 << 20;
+
+/// The output buffer, a long string, and its line end.
+type Unsent<'a> = [&'a [u8]; 3];
+
+fn length(unsent: &Unsent<'_>) -> usize {
+    unsent.iter().map(|part| part.len()).sum()
+}
 
 /// A client's socket.
 pub struct Socket {
     stream: ClientStream,
     counters: Arc<ClientCounters>,
+    gauge: Arc<Gauge>,
     /// How long the client may take no byte while replies wait.
     patience: Duration,
     /// Nothing is read ahead for a client that has not authenticated.
     pub(super) is_trusted: bool,
     /// What was read ahead, in order.
     ahead: VecDeque<BytesMut>,
-    ahead_bytes: usize,
+    /// Covers all pieces of `ahead` but one.
+    ahead_memory: Reservation,
     /// Whether the client has closed its side. It may still take replies.
     has_ended: bool,
+    /// Bytes sent since the task last yielded.
+    turn_bytes: usize,
 }
 
 impl Socket {
     /// A socket whose client has so much time to take replies.
-    pub fn new(stream: ClientStream, counters: Arc<ClientCounters>, patience: Duration) -> Socket {
-        Socket { stream, counters, patience, is_trusted: false, ahead: VecDeque::new(), ahead_bytes: 0, has_ended: false }
+    pub fn new(stream: ClientStream, counters: Arc<ClientCounters>, gauge: Arc<Gauge>, patience: Duration) -> Socket {
+        let (ahead, ahead_memory) = (VecDeque::new(), gauge.account().reserve_in(Pool::ReadAhead));
+        Socket { stream, counters, gauge, patience, is_trusted: false, ahead, ahead_memory, has_ended: false, turn_bytes: 0 }
     }
 
-    /// Adds the next bytes to `input`, and returns their number; 0 at the end. Nothing is lost if it is cancelled.
-    pub(super) async fn read(&mut self, input: &mut BytesMut) -> io::Result<usize> {
-        if let Some(piece) = self.ahead.pop_front() {
-            input.extend_from_slice(&piece);
-            self.ahead_bytes -= piece.len();
-            self.counters.read_ahead_bytes.fetch_sub(piece.len(), Relaxed);
-            return Ok(piece.len());
+    /// Gives the next bytes to `take`, and returns their number; 0 at the end. They pass through the stack, so waiting needs no buffer.
+    pub(super) fn poll_read(&mut self, context: &mut Context<'_>, bytes_max: usize, take: impl FnOnce(&[u8])) -> Poll<io::Result<usize>> {
+        if let Some(piece) = self.ahead.front_mut() {
+            let read = piece.len().min(bytes_max);
+            take(&piece[..read]);
+            piece.advance(read);
+            if piece.is_empty() {
+                self.ahead.pop_front();
+                self.settle_ahead();
+            }
+            return Poll::Ready(Ok(read));
         }
-        let read = if self.has_ended { 0 } else { self.stream.read_buf(input).await? };
-        self.counters.input_bytes.add(read as u64);
-        Ok(read)
+        let mut scratch = [const { MaybeUninit::<u8>::uninit() }; READ_BYTES];
+        let mut buffer = ReadBuf::uninit(&mut scratch[..bytes_max.min(READ_BYTES)]);
+        if !self.has_ended && Pin::new(&mut self.stream).poll_read(context, &mut buffer)?.is_pending() {
+            return self.gauge.poll_stalled(Awaited::Client, context);
+        }
+        take(buffer.filled());
+        self.note_read(buffer.filled().len());
+        Poll::Ready(Ok(buffer.filled().len()))
     }
 
     /// Ends when the client has closed its connection. What it sends meanwhile is kept for later.
     pub(super) async fn until_gone(&mut self) {
         while !self.has_ended {
-            let read = poll_fn(|context| if self.ahead_bytes < BUFFER_BYTES { self.poll_read_ahead(context) } else { Poll::Pending });
+            let read = poll_fn(|context| {
+                let needed = self.needed_ahead();
+                let has_room = needed < BLOCKED_AHEAD_BYTES_MAX && self.ahead_memory.try_spare(needed);
+                if has_room { self.poll_read_ahead(context) } else { Poll::Pending }
+            });
             if read.await.is_err() {
                 return;
             }
         }
     }
 
-    /// Sends all of `output`.
-    pub(super) async fn send(&mut self, output: &mut BytesMut) -> io::Result<()> {
-        let (is_large, mut is_sent) = (output.len() > 2 * BUFFER_BYTES, output.is_empty());
-        self.counters.output_bytes.add(output.len() as u64);
-        let mut taken_at = None;
-        while !is_sent {
-            let (unsent, since) = (output.len(), taken_at.get_or_insert_with(|| deadline::after(Duration::ZERO)));
-            let is_full = self.ahead_bytes >= limits::READ_AHEAD_BYTES_MAX;
-            let patience = if is_full { self.patience.min(Duration::from_millis(limits::READ_AHEAD_FULL_MILLIS)) } else { self.patience };
-            let Ok(progress) = timeout_at(*since + patience, poll_fn(|context| self.poll_progress(context, output))).await else {
-                if self.is_trusted && !self.may_read_ahead() {
-                    tracing::warn!(
-                        unanswered_bytes = self.ahead_bytes,
-                        "closed a connection that sends more than the node keeps before it reads a reply: use shorter pipelines"
-                    );
-                }
-                return Err(io::Error::new(io::ErrorKind::TimedOut, "the client does not take its replies"));
-            };
-            is_sent = progress?;
-            taken_at.take_if(|_| output.len() < unsent);
+    /// Adds a reply of this [size](Reply::size) to `output`, which is sent whenever it is full.
+    pub(super) async fn put(&mut self, (reply, size): (&Reply, usize), protocol: Protocol, output: &mut BytesMut) -> io::Result<()> {
+        if size < PIECE_BYTES {
+            output.reserve(size);
+            reply.encode(protocol, output);
+            let is_full = output.len() >= self.gauge.account().unreserved_bytes() * 4;
+            return if is_full { self.write(output, &[]).await } else { Ok(()) };
         }
-        if is_large {
+        let mut pieces = Pieces::new(reply, protocol);
+        loop {
+            match pieces.fill(output, PIECE_BYTES) {
+                Piece::Full => self.write(output, &[]).await?,
+                Piece::Bulk(bulk) => self.write(output, bulk).await?,
+                Piece::End => return Ok(()),
+            }
+        }
+    }
+
+    /// Sends all of `output`, and frees it unless it is tiny.
+    pub(super) async fn send(&mut self, output: &mut BytesMut) -> io::Result<()> {
+        if !output.is_empty() {
+            self.write(output, &[]).await?;
+        }
+        if output.capacity() > self.gauge.account().idle_buffer_bytes() {
             *output = BytesMut::new();
         }
         Ok(())
+    }
+
+    /// Sends `output` if it is too large to be held while the connection waits for memory.
+    pub(super) async fn send_if_large(&mut self, output: &mut BytesMut) -> io::Result<()> {
+        if output.capacity() > self.gauge.account().unreserved_bytes() { self.send(output).await } else { Ok(()) }
     }
 
     /// Lets the client see its last reply, and ends the connection.
@@ -107,45 +155,161 @@ impl Socket {
         timeout(self.patience, self.stream.shutdown()).await?
     }
 
-    /// Writes some bytes, or else reads some. Whether all is sent.
-    fn poll_progress(&mut self, context: &mut Context<'_>, output: &mut BytesMut) -> Poll<io::Result<bool>> {
-        let mut has_written = false;
-        while !output.is_empty()
-            && let Poll::Ready(written) = Pin::new(&mut self.stream).poll_write(context, output)?
-        {
-            if written == 0 {
-                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
-            }
-            output.advance(written);
-            has_written = true;
+    /// Sends and clears `output`, and behind it the rest of a long string, unless `bulk` is empty.
+    async fn write(&mut self, output: &mut BytesMut, bulk: &[u8]) -> io::Result<()> {
+        let line_end: &[u8] = if bulk.is_empty() { b"" } else { b"\r\n" };
+        let mut unsent = [&output[..], bulk, line_end];
+        self.counters.output_bytes.add(length(&unsent) as u64);
+        self.turn_bytes += length(&unsent);
+        let is_sent = poll_fn(|context| Poll::Ready(self.write_now(context, &mut unsent))).await?;
+        if is_sent && self.turn_bytes < TURN_BYTES {
+            output.clear();
+            return Ok(());
         }
-        let is_sent = output.is_empty() && Pin::new(&mut self.stream).poll_flush(context)?.is_ready();
-        if is_sent || has_written {
-            return Poll::Ready(Ok(is_sent));
+        let _buffer = self.gauge.account().reserve_in(Pool::Replies).with_bytes(output.capacity());
+        if is_sent {
+            tokio::task::yield_now().await;
+        } else {
+            self.gauge.buffer_bytes.store(output.capacity(), Relaxed);
+            Box::pin(self.write_slowly(unsent)).await?;
+            self.gauge.buffer_bytes.store(0, Relaxed);
+            self.settle_ahead();
         }
-        if self.has_ended || !self.may_read_ahead() { Poll::Pending } else { self.poll_read_ahead(context).map_ok(|()| false) }
+        self.turn_bytes = 0;
+        output.clear();
+        Ok(())
     }
 
-    fn may_read_ahead(&self) -> bool {
-        self.is_trusted
-            && self.ahead_bytes < limits::READ_AHEAD_BYTES_MAX
-            && self.counters.read_ahead_bytes.load(Relaxed) < limits::READ_AHEAD_NODE_BYTES_MAX
+    /// Writes what the socket takes. Returns whether all is sent.
+    fn write_now(&mut self, context: &mut Context<'_>, unsent: &mut Unsent<'_>) -> io::Result<bool> {
+        while length(unsent) > 0 {
+            let stream = Pin::new(&mut self.stream);
+            let polled = match *unsent {
+                [only, [], []] => stream.poll_write(context, only),
+                parts => stream.poll_write_vectored(context, &parts.map(IoSlice::new)),
+            };
+            let Poll::Ready(mut written) = polled? else { return Ok(false) };
+            if written == 0 {
+                return Err(io::ErrorKind::WriteZero.into());
+            }
+            self.gauge.note_moved(written);
+            for part in unsent.iter_mut() {
+                let taken = written.min(part.len());
+                part.advance(taken);
+                written -= taken;
+            }
+        }
+        self.gauge.note_moved(0);
+        Ok(Pin::new(&mut self.stream).poll_flush(context)?.is_ready())
+    }
+
+    /// Waits for the client to take the rest, and reads ahead meanwhile.
+    async fn write_slowly(&mut self, mut unsent: Unsent<'_>) -> io::Result<()> {
+        let (mut since, memory_deadline) = (deadline::after(Duration::ZERO), deadline::after(Duration::from_millis(WAIT_MILLIS_MAX)));
+        loop {
+            let (before, mut lacked_memory) = (length(&unsent), false);
+            let is_full = self.needed_ahead() >= limits::READ_AHEAD_BYTES_MAX.min(self.gauge.account().command_bytes_max());
+            let patience = if is_full { self.patience.min(Duration::from_millis(limits::READ_AHEAD_FULL_MILLIS)) } else { self.patience };
+            let progress = poll_fn(|context| -> Poll<io::Result<bool>> {
+                let is_sent = self.write_now(context, &mut unsent)?;
+                if is_sent || length(&unsent) < before {
+                    return Poll::Ready(Ok(is_sent));
+                }
+                if self.is_trusted && !self.has_ended && !is_full {
+                    let needed = self.needed_ahead();
+                    if needed > self.ahead_memory.bytes() && self.ahead_memory.poll_reach(needed, context).is_pending() {
+                        lacked_memory = true;
+                        return self.gauge.poll_stalled(Awaited::ReadAhead, context);
+                    }
+                    if self.poll_read_ahead(context)?.is_ready() {
+                        return Poll::Ready(Ok(false));
+                    }
+                }
+                self.gauge.poll_stalled(Awaited::Client, context)
+            });
+            let progress = timeout_at(since + patience, progress).await.ok().transpose()?;
+            if progress == Some(true) {
+                return Ok(());
+            }
+            // The time in which the node had no room for its pipeline is not the client's.
+            if length(&unsent) < before || (lacked_memory && !deadline::has_come(memory_deadline)) {
+                since = deadline::after(Duration::ZERO);
+            } else if progress.is_none() {
+                if is_full {
+                    tracing::warn!(
+                        unanswered_bytes = self.ahead_memory.bytes(),
+                        "closed a connection that sends more than the node keeps before it reads a reply: use shorter pipelines"
+                    );
+                }
+                return Err(io::Error::new(io::ErrorKind::TimedOut, "the client does not take its replies"));
+            }
+        }
+    }
+
+    /// What must be reserved before more is read ahead. The first piece is free, so a client that sends nothing never queues.
+    fn needed_ahead(&self) -> usize {
+        let has_room = self.ahead.back().is_some_and(|last| last.len() < last.capacity());
+        (self.ahead.len() - usize::from(has_room)) * READ_BYTES
     }
 
     fn poll_read_ahead(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let mut piece = self.ahead.pop_back_if(|last| last.len() < last.capacity()).unwrap_or_else(|| BytesMut::with_capacity(READ_BYTES));
+        let size = if self.ahead.is_empty() { self.gauge.account().unreserved_bytes() } else { READ_BYTES };
+        let mut piece = self.ahead.pop_back_if(|last| last.len() < last.capacity()).unwrap_or_else(|| BytesMut::with_capacity(size));
         let polled = pin!(self.stream.read_buf(&mut piece)).poll(context);
         self.ahead.extend((!piece.is_empty()).then_some(piece));
-        polled.map_ok(|read| {
-            (self.ahead_bytes, self.has_ended) = (self.ahead_bytes + read, read == 0);
-            self.counters.read_ahead_bytes.fetch_add(read, Relaxed);
-            self.counters.input_bytes.add(read as u64);
-        })
+        self.gauge.read_ahead_bytes.store(self.ahead_memory.bytes(), Relaxed);
+        polled.map_ok(|read| self.note_read(read))
+    }
+
+    /// Frees the memory of pieces that are gone.
+    fn settle_ahead(&mut self) {
+        self.ahead_memory.shrink_to(self.ahead.len() * READ_BYTES);
+        self.gauge.read_ahead_bytes.store(self.ahead_memory.bytes(), Relaxed);
+        if self.ahead.is_empty() {
+            self.ahead = VecDeque::new();
+            self.ahead_memory.give_up_ticket();
+        }
+    }
+
+    fn note_read(&mut self, bytes: usize) {
+        self.has_ended = bytes == 0;
+        self.counters.input_bytes.add(bytes as u64);
+        self.gauge.note_moved(bytes);
     }
 }
 
-impl Drop for Socket {
-    fn drop(&mut self) {
-        self.counters.read_ahead_bytes.fetch_sub(self.ahead_bytes, Relaxed);
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::memory::Account;
+
+    #[tokio::test]
+    async fn a_client_that_writes_before_it_reads_gets_a_large_reply_and_nothing_stays() -> io::Result<()> {
+        let (account, (near, mut far)) = (Account::new(128 << 20), tokio::io::duplex(10_000));
+        let mut socket = Socket::new(Box::new(near), Arc::default(), Arc::new(Gauge::new(&account)), Duration::from_secs(60));
+        socket.is_trusted = true;
+        let reply = Reply::Array(vec![Reply::bulk(vec![7; 1 << 20]), Reply::Array(vec![Reply::bulk("item"); 20_000])]);
+        let (mut expected, mut output) = (BytesMut::new(), BytesMut::new());
+        reply.encode(Protocol::Resp2, &mut expected);
+        let (pipeline, mut heard) = (Vec::from_iter((0..500_000_u32).map(|nth| (nth % 251) as u8)), vec![0; expected.len()]);
+        let client = async {
+            far.write_all(&pipeline).await?;
+            far.read_exact(&mut heard).await
+        };
+        let node = async {
+            socket.put((&reply, reply.size()), Protocol::Resp2, &mut output).await?;
+            assert!(output.capacity() <= 3 * PIECE_BYTES);
+            socket.send(&mut output).await
+        };
+        futures_util::future::try_join(client, node).await?;
+        assert!(heard == expected.to_vec() && account.used_bytes() > 450_000);
+
+        let mut read = Vec::new();
+        while read.len() < pipeline.len() {
+            poll_fn(|context| socket.poll_read(context, 5_000, |bytes| read.extend_from_slice(bytes))).await?;
+        }
+        assert!(read == pipeline);
+        assert_eq!((account.used_bytes(), output.capacity()), (0, 0));
+        Ok(())
     }
 }

@@ -33,7 +33,7 @@ impl Connection {
             self.follow_choices().await;
         }
         let followed = self.router.follow_table().await;
-        *pipeline = Pipeline::new(self.router.routes());
+        *pipeline = Pipeline::new(&self.router);
         if followed != Ok(self.session.keyspace.is_one_slot) {
             self.session.refuse();
         }

@@ -1,6 +1,6 @@
 //! The short ways, for calls of one shard: a read by a lease, and a batch of commands that go to their leaders together.
 
-use super::{Router, Sent, Target, command_deadline, to_reply, unanswered};
+use super::{Router, Sent, Target, command_deadline, replies::is_overdue, to_reply, unanswered};
 use crate::{
     host::{Command, Grant, Leased, NotDone, Outcome, ReplyRoom},
     limits,
@@ -42,6 +42,8 @@ pub struct Batch {
     id: Option<RequestId>,
     /// Whether the last command that went the long way was done in time. Those behind it then have time for their turn.
     is_moving: bool,
+    /// Whether one of its commands was refused for want of memory.
+    has_lacked_memory: bool,
     /// The shard and the number of the first command for it that was not waited for any longer.
     given_up: Vec<(ShardId, usize)>,
     /// The shards on which a read was repeated. The replies to later reads are older than its reply, so those are repeated too.
@@ -69,8 +71,8 @@ impl Begun {
 
 impl Batch {
     /// An empty batch.
-    pub fn new(routes: Routes) -> Batch {
-        let (room, order) = Default::default();
+    pub fn new(router: &Router) -> Batch {
+        let (routes, room, order) = (router.routes(), router.room(), PipelineOrder::default());
         Batch {
             routes,
             room,
@@ -81,6 +83,7 @@ impl Batch {
             outcomes: Vec::new(),
             id: None,
             is_moving: false,
+            has_lacked_memory: false,
             given_up: Vec::new(),
             reread: Vec::new(),
             readers: None,
@@ -88,8 +91,8 @@ impl Batch {
     }
 
     /// Ends this batch, which is returned, and begins the next.
-    pub fn end(&mut self, routes: Routes) -> Batch {
-        let mut ended = std::mem::replace(self, Batch::new(routes));
+    pub fn end(&mut self, router: &Router) -> Batch {
+        let mut ended = std::mem::replace(self, Batch::new(router));
         if !ended.outgoing.is_empty() {
             // A thread can borrow only a few routes without counting references, and connections that wait would take them all.
             for routes in [&mut self.routes, &mut ended.routes] {
@@ -102,6 +105,11 @@ impl Batch {
     /// Whether a read of a shard may be answered at once: it passes no command of the batch, and there is room for its reply.
     pub fn may_answer_at_once(&self, shard: ShardId) -> bool {
         !self.room.is_spent() && self.order.may_answer_at_once(shard)
+    }
+
+    /// Whether a command is known to be refused for want of memory.
+    pub fn lacks_memory(&self, begun: &Begun) -> bool {
+        matches!(self.outcomes[begun.number], Some(Outcome::NotDone(NotDone::Memory { .. })))
     }
 
     /// Keeps a write from passing the reads before it. One that a follower has granted here goes where the write goes.
@@ -127,14 +135,21 @@ impl Router {
     }
 
     /// The shortest way: a read that this node may answer without asking anybody. `reads_followers` says whether a follower may answer, too.
-    pub fn read_at_once(&self, call: &Call, Target { shard, slots, .. }: Target, reads_followers: bool, rng: &mut fastrand::Rng) -> Leased {
+    pub fn read_at_once(
+        &self,
+        room: &ReplyRoom,
+        call: &Call,
+        Target { shard, slots, .. }: Target,
+        reads_followers: bool,
+        rng: &mut fastrand::Rng,
+    ) -> Leased {
         // A walk over all keys is not to miss one that its node has not heard of yet.
         let reads_followers = reads_followers && matches!(call.spec.run, Run::Keyed { .. });
         // The batch's routes may be old, and a follower's lease does not end with its table.
         let routes = self.routes();
         match routes.lease(shard).or_else(|| routes.follower_lease(shard).filter(|_| reads_followers)) {
             Some(lease) if self.table(&routes).is_some() => {
-                lease.read_seeded(call, Some(slots), || rng.u64(..), || self.host.clock.monotonic_ms())
+                lease.read_seeded(room, call, Some(slots), || rng.u64(..), || self.host.clock.monotonic_ms())
             }
             _ => Leased::Host,
         }
@@ -153,8 +168,8 @@ impl Router {
         let leader = batch.routes.by_shard(shard).and_then(|route| route.leader).filter(|leader| *leader == own || port == Port::Plain);
         let (Some(leader), Run::Keyed { .. }) = (leader, call.spec.run) else { return Err(call) };
         let argument_bytes = batch.argument_bytes + call.arguments.iter().map(|argument| argument.len()).sum::<usize>();
-        if !is_write && argument_bytes > limits::PIPELINE_BYTES_MAX {
-            // It might be forwarded in a message of its own, and a leader orders only the reads of one message.
+        if argument_bytes > limits::PIPELINE_BYTES_MAX && (!is_write || (leader != own && !batch.outgoing.is_empty())) {
+            // It might be forwarded in a message of its own. Only within one does a leader order reads, and refuse all behind a refused command.
             return Err(call);
         }
         let is_first_write = is_write && batch.order.is_beside_queue(shard, false);
@@ -175,6 +190,14 @@ impl Router {
         batch.outcomes.push(None);
         let sent = Sent { shard, to: leader, is_repeatable: attempts.is_repeatable(), deadline: command_deadline() };
         Ok(Begun { call, number, target, sent, attempts })
+    }
+
+    /// Reserves for the replies that other nodes will send, which may cost so much each. Otherwise large ones would be asked for twice.
+    pub fn expect_replies(&self, batch: &Batch, cost: usize) {
+        if let (Some(budget), 1..) = (batch.room.budget(), cost) {
+            let bytes = cost * batch.outgoing.iter().filter(|(to, _)| *to != self.host.store).count();
+            budget.expect(bytes + bytes / 4);
+        }
     }
 
     /// Gives what was begun to the leaders, to each in the order of calls.
@@ -217,8 +240,9 @@ impl Router {
         }
         if batch.reread.contains(&begun.shard())
             && !begun.call.spec.is_write()
-            && matches!(batch.outcomes[begun.number], Some(Outcome::Reply(_)))
+            && let Some(Outcome::Reply(reply)) = &batch.outcomes[begun.number]
         {
+            batch.room.give_back(reply);
             batch.outcomes[begun.number] = Some(Outcome::NotDone(NotDone::Busy));
         }
         batch.outcomes[begun.number].get_or_insert_with(|| {
@@ -231,9 +255,6 @@ impl Router {
     /// shard, either of them a write. `None` otherwise; waits until that is known.
     pub async fn refusal(&self, port: Port, batch: &mut Batch, begun: &mut Begun, behind: impl Iterator<Item = &Begun>) -> Option<Reply> {
         let &mut Outcome::NotDone(why) = self.outcome(batch, begun).await else { return None };
-        if batch.room.is_spent() {
-            return None;
-        }
         let (shard, is_write) = (begun.shard(), begun.call.spec.is_write());
         for later in behind.filter(|later| later.shard() == shard && (is_write || later.call.spec.is_write())) {
             match self.outcome(batch, later).await {
@@ -245,34 +266,34 @@ impl Router {
         None
     }
 
-    /// Ends what was begun; what may be repeated goes the long way. `None` where it had no room for its reply and the batch has writes: it would be
-    /// done after its successors.
-    pub async fn finish(&self, port: Port, batch: &mut Batch, begun: &Begun, span: &Span) -> Option<Reply> {
+    /// Ends what was begun; what may be repeated goes the long way.
+    pub async fn finish(&self, port: Port, batch: &mut Batch, begun: &Begun, span: &Span) -> Reply {
         let mut attempts = begun.attempts;
         let why = match attempts.end(std::mem::replace(self.outcome(batch, begun).await, Outcome::Reply(Reply::Null))) {
             ControlFlow::Continue(why) => why,
-            ControlFlow::Break(outcome) => return Some(to_reply(port, outcome)),
+            ControlFlow::Break(outcome) => return to_reply(port, outcome),
         };
-        let deadline = match batch.room.is_spent() {
-            false if batch.is_moving => begun.sent.deadline.max(deadline::after(deadline::GRACE)),
+        if matches!(why, NotDone::Memory { .. }) && !std::mem::replace(&mut batch.has_lacked_memory, true) {
+            batch.room.free_deposit();
+            batch.is_moving = true;
+        }
+        let deadline = match batch.is_moving {
+            // It has waited for memory, or for its client to take the replies before it, which is no delay of its shard.
+            true if batch.has_lacked_memory => command_deadline(),
+            true => begun.sent.deadline.max(deadline::after(deadline::GRACE)),
             // Those behind it wait for their turns: none may take as long again.
             // What was refused behind one that needs the bucket has not been tried yet.
-            false if why != NotDone::Frozen && deadline::has_come(begun.sent.deadline) => {
-                return Some(to_reply(port, attempts.give_up(why)));
-            }
+            false if why != NotDone::Frozen && deadline::has_come(begun.sent.deadline) => return to_reply(port, attempts.give_up(why)),
             false => begun.sent.deadline,
-            true if batch.order.has_writes() => return None,
-            // It has waited for its client to take the replies before it, which is nobody else's delay.
-            true => command_deadline(),
         };
         // Boxed, so that the future of every other command is small.
         let reply =
             Box::pin(self.retry_slot(port, (&begun.call, &mut attempts), begun.target.slot, deadline).instrument(span.clone())).await;
-        batch.is_moving = !deadline::has_come(deadline);
+        batch.is_moving = !deadline::has_come(deadline) || (batch.has_lacked_memory && !is_overdue(&reply));
         let has_read = !begun.call.spec.is_write() && (batch.is_moving || !matches!(reply, Reply::Error(_)));
         if has_read && !batch.reread.contains(&begun.shard()) {
             batch.reread.push(begun.shard());
         }
-        Some(reply)
+        reply
     }
 }

@@ -7,6 +7,10 @@ use crate::{
 };
 use strata_kv::{ErrorReply, Reply, command::Call, session::Port};
 
+/// The reply to a command that has waited for memory in vain.
+pub const NO_MEMORY: ErrorReply =
+    ErrorReply::fixed("OOM other clients use all that the node's memory limit allows; the command was not executed, try again");
+
 pub(super) fn unanswered(call: &Call) -> Outcome {
     if call.spec.is_write() { Outcome::Unknown("the node did not answer in time") } else { Outcome::NotDone(NotDone::Deadline) }
 }
@@ -21,6 +25,13 @@ pub(super) fn to_reply(port: Port, outcome: Outcome) -> Reply {
 
 pub(super) fn unknown(reason: &str) -> Reply {
     Reply::Error(ErrorReply::new(format!("UNKNOWN the command may have been applied: {reason}")))
+}
+
+/// Whether a reply says that no shard has answered the command.
+pub(super) fn is_overdue(reply: &Reply) -> bool {
+    let Reply::Error(error) = reply else { return false };
+    *error == cold_values::UNAVAILABLE
+        || ["UNKNOWN ", "CLUSTERDOWN ", "the command was not executed"].into_iter().any(|words| error.text().contains(words))
 }
 
 /// One reply from those of several shards. A write counts as not executed only if no shard can have executed its part.
@@ -58,6 +69,7 @@ fn overdue(port: Port, why: NotDone) -> Reply {
         (_, NotDone::OneZone) => Reply::Error(ErrorReply::fixed(
             "NOREPLICAS no replica in a second zone is up to date; the command was not executed, try again or lower durability.zones",
         )),
+        (_, NotDone::Memory { .. }) => Reply::Error(NO_MEMORY),
         (_, NotDone::Frozen) => Reply::Error(cold_values::UNAVAILABLE),
         (_, NotDone::Loading) => Reply::Error(ErrorReply::fixed(
             "LOADING the restore has not fetched this data yet; the command was not executed, try again or see the conditions of the KVCluster",

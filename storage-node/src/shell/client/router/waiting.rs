@@ -50,6 +50,8 @@ impl Router {
             }
             waiting.is_pinned = true;
         }
+        // The next turn may find nothing either, so it holds no memory for a reply.
+        self.release_replies();
         let left = waiting.until.map_or(TURN, |until| until.saturating_duration_since(deadline::after(Duration::ZERO)).min(TURN));
         let reply = self.route_keyed(port, waiting.call.with_patience(left), command_deadline()).await;
         (reply != Reply::NullArray || waiting.until.is_some_and(deadline::has_come)).then_some(reply)

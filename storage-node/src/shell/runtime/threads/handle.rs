@@ -2,7 +2,7 @@
 
 use super::{Inboxes, Token, inboxes::Input};
 use crate::{
-    host::{Command, DiskRead, Event, Leased, Machine, MachineId, NotDone, Outcome, ReadLease, ReportPart},
+    host::{Command, DiskRead, Event, Leased, Machine, MachineId, NotDone, Outcome, ReportPart},
     limits,
     memory::Account,
     routes::RouteTable,
@@ -12,8 +12,7 @@ use crate::{
 };
 use arc_swap::{ArcSwap, Guard};
 use std::{sync::Arc, time::Duration};
-use strata_base::{SlotRange, StoreId};
-use strata_kv::command::Call;
+use strata_base::StoreId;
 use strata_node_api::{Answer, Order, Report};
 use tokio::sync::{oneshot, watch};
 
@@ -90,7 +89,7 @@ impl HostHandle {
     /// it as soon as a quorum has confirmed the leader.
     pub fn read_now(&self, command: Command<Token>) -> Option<Command<Token>> {
         let lease = self.current_routes().lease(command.shard).filter(|_| command.is_beside_queue && !command.room.is_spent()).cloned();
-        match lease.map(|lease| self.read_by_lease(&lease, &command.call, command.slots)) {
+        match lease.map(|lease| lease.read_into(&command.room, &command.call, command.slots, || self.clock.monotonic_ms())) {
             Some(Leased::Reply(reply)) => {
                 command.room.take(&reply);
                 // A client that went away takes no reply.
@@ -98,13 +97,12 @@ impl HostHandle {
                 None
             }
             Some(Leased::Disk(grant)) => Some(Command { grant: Some(grant), ..command }),
-            Some(Leased::Host) | None => Some(command),
+            Some(Leased::Host) | None => {
+                let Some(why) = command.room.shortage() else { return Some(command) };
+                let _ = command.token.send(Outcome::NotDone(why));
+                None
+            }
         }
-    }
-
-    /// Reads at once where this node may.
-    pub fn read_by_lease(&self, lease: &ReadLease, call: &Call, slots: Option<SlotRange>) -> Leased {
-        lease.read(call, slots, || self.clock.monotonic_ms())
     }
 
     /// What the node says of itself; `None` where a machine does not answer in time.
