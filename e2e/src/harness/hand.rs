@@ -219,8 +219,10 @@ impl ProcessCluster {
             let counts: Vec<usize> = self.indexes().map(|node| view.led_by(node).len()).collect();
             let [giver, taker] = [self.indexes().max_by_key(|node| counts[*node]), self.indexes().min_by_key(|node| counts[*node])];
             let (giver, taker) = giver.zip(taker).expect("a cluster has a node");
-            if counts.iter().sum::<usize>() == self.shards().len() && counts[giver] <= counts[taker] + 1 {
-                return Ok(());
+            let led: usize = counts.iter().sum();
+            // Shards without a leader may be on their way to the taker. One transfer too many would move a leader after this has returned.
+            if counts[giver] <= counts[taker] + 1 + self.shards().len().saturating_sub(led) {
+                return if led == self.shards().len() { Ok(()) } else { Err(format!("they lead only {counts:?}")) };
             }
             for shard in self.shards() {
                 let Some((leader, replica)) = view.leader(shard) else { continue };
