@@ -213,6 +213,8 @@ fn all_keys_are_covered_across_moves_and_splits_on_four_nodes() -> Result<(), Fa
         primaries
             .scan(async || if let Some(parent) = parent.take() { cluster.begin_split(parent).await.map(drop) } else { Ok(()) })
             .await?;
+        // Until the halves are trimmed, DBSIZE counts some keys twice.
+        cluster.finish_splits().await?;
 
         let mut primaries = Primaries::steady(cluster, 0).await?;
         primaries.0.remove(0).run(&["DBSIZE"]).await?;
