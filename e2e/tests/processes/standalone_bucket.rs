@@ -16,7 +16,7 @@ use std::{
 };
 use strata_e2e::{
     failure::Failure,
-    harness::{child::Ward, node_process::node_binary, object_store::BUCKET, ports::Ports, s3_proxy::Traffic, wait},
+    harness::{child::Ward, node_process::node_binary, object_store::BUCKET, ports::Ports, resp::Connection, s3_proxy::Traffic, wait},
     scene::Ground,
     workload::client::{Door, Endpoints, RedisClient},
 };
@@ -128,7 +128,7 @@ impl Site {
 
     /// Expects these replies, or errors that contain them.
     async fn expect(&self, conversation: &[(&str, &str)]) -> Result<(), Failure> {
-        expect(&mut self.client(), conversation).await
+        Connection::open(self.ports[0]).await?.expect_each(conversation).await
     }
 }
 
