@@ -400,6 +400,13 @@ impl ProcessCluster {
         emptied.map_err(Failure::of(format!("empty {}", disk.display())))
     }
 
+    /// Copies the disk of a running node as it is at one moment.
+    pub async fn copy_disk(&self, index: usize, to: &Path) -> Result<(), Failure> {
+        self.stop(index)?;
+        folder::copy_frozen(self.nodes[index].id().expect("it took a signal"), &self.disk(index), to).await?;
+        self.cont(index)
+    }
+
     /// Replaces the disk of a node that does not run by a copy of another.
     pub fn replace_disk(&mut self, index: usize, other: &Path) -> Result<(), Failure> {
         let disk = self.idle_disk(index);

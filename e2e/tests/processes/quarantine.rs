@@ -5,7 +5,6 @@ use strata_base::{FeatureLevel, PeerId, StoreId};
 use strata_e2e::{
     failure::Failure,
     harness::{
-        folder::copy,
         process::{Options, ProcessCluster},
         resp::Connection,
         wait,
@@ -31,7 +30,7 @@ fn a_rolled_back_store_that_has_met_the_leader_elects_nobody_and_is_replaced() -
     play("a_rolled_back_store_that_has_met_the_leader_elects_nobody_and_is_replaced", Options::three_nodes(2), async |scene| {
         let load = begin(scene).await?;
         scene.cluster.kill(LAGGING);
-        let snapshot = take_snapshot(&scene.cluster)?;
+        let snapshot = take_snapshot(&scene.cluster).await?;
         load.until_acknowledged(300).await?;
         scene.cluster.kill(ROLLED_BACK);
         scene.cluster.replace_disk(ROLLED_BACK, &snapshot)?;
@@ -56,7 +55,7 @@ fn a_rolled_back_store_that_has_met_the_leader_elects_nobody_and_is_replaced() -
 fn a_restarted_follower_finds_a_rollback_and_the_loss_can_be_accepted() -> Result<(), Failure> {
     play("a_restarted_follower_finds_a_rollback_and_the_loss_can_be_accepted", Options::three_nodes(2), async |scene| {
         let load = begin(scene).await?;
-        let snapshot = take_snapshot(&scene.cluster)?;
+        let snapshot = take_snapshot(&scene.cluster).await?;
         load.until_acknowledged(100).await?;
         until_it_has_run(&scene.cluster, LAGGING, REMEMBERED_MILLIS).await?;
         scene.cluster.kill(LAGGING);
@@ -83,7 +82,7 @@ fn a_rollback_that_loses_only_a_ban_is_found() -> Result<(), Failure> {
         let cluster = &mut scene.cluster;
         cluster.join_all().await?;
         cluster.until_heard().await?;
-        let snapshot = take_snapshot(cluster)?;
+        let snapshot = take_snapshot(cluster).await?;
         cluster.obey(ROLLED_BACK, OrderKind::Ban { stores: [StoreId(7)].into() }).await?;
         wait::until(DEADLINE, "the log is synced", async || match cluster.report(ROLLED_BACK).await?.disk.fsyncs {
             0 => Err("it never was".to_owned()),
@@ -138,7 +137,7 @@ async fn diverge(cluster: &mut ProcessCluster) -> Result<(), Failure> {
     cluster.until_converged().await?;
     cluster.kill(LAGGING);
     cluster.until_led(&[LEADER, ROLLED_BACK]).await?;
-    let (snapshot, shard) = (take_snapshot(cluster)?, cluster.shards()[0]);
+    let (snapshot, shard) = (take_snapshot(cluster).await?, cluster.shards()[0]);
     let mut client = Connection::open(cluster.ports(LEADER).plain).await?;
     // More entries than the elections of the others will make.
     for key in 1..=20 {
@@ -178,11 +177,10 @@ async fn begin(scene: &mut Scene) -> Result<Load, Failure> {
     Ok(load)
 }
 
-fn take_snapshot(cluster: &ProcessCluster) -> Result<PathBuf, Failure> {
+async fn take_snapshot(cluster: &ProcessCluster) -> Result<PathBuf, Failure> {
     let snapshot = cluster.folder().join("snapshot");
-    cluster.stop(ROLLED_BACK)?;
-    copy(&cluster.disk(ROLLED_BACK), &snapshot)?;
-    cluster.cont(ROLLED_BACK).map(|()| snapshot)
+    cluster.copy_disk(ROLLED_BACK, &snapshot).await?;
+    Ok(snapshot)
 }
 
 /// Restarts the rolled-back node beside the lagging one, and returns why it is quarantined.

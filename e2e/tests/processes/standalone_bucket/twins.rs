@@ -6,7 +6,11 @@ use std::path::Path;
 use strata_base::IncarnationId;
 use strata_e2e::{
     failure::Failure,
-    harness::{folder::copy, process::Options, s3_proxy::Mode},
+    harness::{
+        folder::{copy, copy_frozen},
+        process::Options,
+        s3_proxy::Mode,
+    },
     scene::{Ground, play_archived},
 };
 use strata_engine::tier::documents::{Document, Owner};
@@ -19,7 +23,7 @@ async fn twins(parent: &Path, flags: &str) -> Result<[Site; 2], Failure> {
     node.start(flags).await?;
     node.expect(&[("INCR count", "1"), ARCHIVED]).await?;
     node.signal(Signal::STOP)?;
-    copy(&node.data, &twin.data)?;
+    copy_frozen(node.ward.as_ref().expect("it runs").id(), &node.data, &twin.data).await?;
     node.signal(Signal::CONT)?;
     Ok([node, twin])
 }
