@@ -92,7 +92,9 @@ async fn damage_table_files(world: &World, cluster: &Cluster, nodes: usize) -> R
     let mut damaged = BTreeMap::new();
     for pod in cluster.pod_names().await?.iter().take(nodes) {
         let size = |file: &PathBuf| file.metadata().map_or(0, |found| found.len());
-        let found = files(&Node::of(world, pod).await?.folder, "blob").into_iter().filter(|file| size(file) >= BLOB_FILE_BYTES_MIN);
+        // The files of snapshot transfers lie elsewhere, and no scrub reads them.
+        let tablets = Node::of(world, pod).await?.folder.join("tablets");
+        let found = files(&tablets, "blob").into_iter().filter(|file| size(file) >= BLOB_FILE_BYTES_MIN);
         let found = found.filter_map(|file| Some((shard_of(&file)?, file))).find(|(shard, _)| !damaged.contains_key(shard));
         let (shard, file) = found.ok_or_else(|| Failure::broken(format!("{pod} has no blob file")))?;
         let bytes = flip(&file, size(&file) / 2).and_then(|()| fs::read(&file)).map_err(Failure::of("damage a table file"))?;
