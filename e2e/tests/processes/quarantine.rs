@@ -32,6 +32,8 @@ fn a_rolled_back_store_that_has_met_the_leader_elects_nobody_and_is_replaced() -
         scene.cluster.kill(LAGGING);
         let snapshot = take_snapshot(&scene.cluster).await?;
         load.until_acknowledged(300).await?;
+        // These writes may fit between two rounds of gossip, and a leader without a quorum soon forgets what its followers had.
+        until_it_has_run(&scene.cluster, ROLLED_BACK, 1_000).await?;
         scene.cluster.kill(ROLLED_BACK);
         scene.cluster.replace_disk(ROLLED_BACK, &snapshot)?;
         scene.cluster.launch(ROLLED_BACK)?;
