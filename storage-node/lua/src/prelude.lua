@@ -1,6 +1,6 @@
 -- Makes the globals of scripts out of Lua's own, and of what the host gives. Runs once for each state.
 --
--- What catches an error (pcall, xpcall, coroutine.resume) first asks the host, which raises it again where the script is to end.
+-- What catches an error (pcall, xpcall, loadstring, a coroutine) first asks the host, which raises it again where the script is to end.
 local host, shown, libraries = ...
 local caught, caught_text, check = host.caught, host.caught_text, host.check
 local create_loaded, concat, byte, kind = loadstring, table.concat, string.byte, type
@@ -43,7 +43,7 @@ end
 function shown.loadstring(text, name)
   if kind(text) == 'string' and byte(text) == 27 then return nil, 'attempt to load a binary chunk' end
   host.charge_code(text)
-  return create_loaded(text, name)
+  return after_handler(create_loaded(text, name))
 end
 
 function shown.load(read, name)
@@ -165,13 +165,25 @@ end
 local coroutines = {}
 for name, of in pairs(coroutine) do coroutines[name] = of end
 -- Each coroutine counts its instructions anew, and a short one ends before they are looked at. So it pays for them in advance.
-for _, name in ipairs { 'create', 'wrap' } do
-  local begin = coroutine[name]
-  coroutines[name] = function(...)
-    host.step()
-    return begin(...)
-  end
+local create = coroutine.create
+function coroutines.create(...)
+  host.step()
+  return create(...)
 end
+
+-- Lua's own `wrap` puts a line before the error of the allocator, which then looks like one of the script.
+local function after_wrapped(ok, ...)
+  if ok then return ... end
+  check((...))
+  -- Level 2 is the tail call.
+  raise((...), 3)
+end
+
+function coroutines.wrap(...)
+  local thread = coroutines.create(...)
+  return function(...) return after_wrapped(resume(thread, ...)) end
+end
+
 function coroutines.resume(...)
   return after(resume(...))
 end

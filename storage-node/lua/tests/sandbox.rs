@@ -202,6 +202,23 @@ fn a_lower_limit_holds_for_the_heap_and_for_buffers_beside_it() {
 }
 
 #[test]
+fn a_script_cannot_catch_the_end_of_its_allowance() {
+    let budget = Budget { memory: Memory { bytes_max: 2 << 20, ..Memory::AMPLE }, ..Budget::of_steps(u64::MAX) };
+    for work in [
+        "pcall(grow)",
+        "xpcall(grow, type)",
+        "coroutine.resume(coroutine.create(grow))",
+        "coroutine.wrap(grow)()",
+        "pcall(function() coroutine.wrap(grow)() end)",
+        "loadstring(s)",
+    ] {
+        let code = format!("local s = ('x'):rep(1.2e6) local function grow() return s .. s end {work} return 1");
+        strata_lua::release_state();
+        assert_eq!(result_within(budget, &code), Err(Ended::Memory), "{work}");
+    }
+}
+
+#[test]
 fn a_kept_state_is_metered_and_bounded_with_the_texts_of_its_scripts() {
     #[derive(Debug)]
     struct Sum(AtomicU64);
