@@ -273,7 +273,11 @@ fn strings_and_elements_as_long_as_a_node_takes_come_along_and_go_back() -> Resu
             Failure::unless(source.run(read).await? == back.client.run(read).await?, || format!("{read} differs after the way back"))?;
         }
         Client::connect(moving.to).await?.run("SETBIT active 70000001 1").await?;
-        moving.run("compare --settle-seconds 0", 1, &["value (1): \"active\""]).await.map(drop)
+        moving.run("compare --skip-unsupported --settle-seconds 0", 1, &["value (1): \"active\""]).await?;
+        // A target below feature level 3 would have refused the string.
+        Client::connect(moving.to).await?.run("DEL active").await?;
+        moving.run("compare --settle-seconds 0", 1, &["missing on the target (1)"]).await?;
+        moving.run("compare --skip-unsupported --settle-seconds 0", 0, &[" 0 differences, 1 not compared"]).await.map(drop)
     })
 }
 

@@ -12,6 +12,7 @@ use crate::{
     key::Key,
     limits::{NAMED_KEYS_MAX, PAGE_KEYS, PROGRESS, RETRY},
     output::{Tally, log, say},
+    plain::{self, Head, Kind},
     server::Server,
     source::Source,
     target::Target,
@@ -19,9 +20,12 @@ use crate::{
 use clap::Args;
 use digest::Digest;
 use std::{collections::BTreeMap, time::Duration};
+use strata_kv::limits::STRING_BYTES_MAX;
 
 /// How far expire times may differ where a server has no PEXPIRETIME, in milliseconds.
 const INEXACT_MILLIS: u64 = 1_000;
+
+const MISSING: &str = "missing on the target";
 
 /// What to compare.
 #[derive(Args)]
@@ -62,6 +66,9 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     while !suspects.is_empty() && timer.elapsed() < Duration::from_secs(arguments.settle_seconds) {
         pause(RETRY);
         look_again(&mut source, &mut target, &mut suspects)?;
+    }
+    if arguments.skip_unsupported && target.is_strata() {
+        excuse_long_strings(&mut source, &mut suspects)?;
     }
     let (mut different, mut open) = (Tally::default(), Tally::default());
     for (key, suspect) in &suspects {
@@ -133,6 +140,21 @@ fn look_again(source: &mut Source, target: &mut Server, suspects: &mut BTreeMap<
     Ok(())
 }
 
+/// Takes long strings that the target lacks for unsupported. Only a write could tell whether its feature level allows them.
+fn excuse_long_strings(source: &mut Source, suspects: &mut BTreeMap<Key, Suspect>) -> Result<()> {
+    let missing: Vec<Key> = suspects.iter().filter(|(_, suspect)| suspect.difference == MISSING).map(|(key, _)| key.clone()).collect();
+    for keys in missing.chunks(PAGE_KEYS) {
+        for (key, head) in keys.iter().zip(source.by_owner(keys, plain::heads)?) {
+            if matches!(head, Some(Head::Present { kind: Kind::String | Kind::Bitmap, size, .. }) if size > STRING_BYTES_MAX as u64)
+                && let Some(suspect) = suspects.get_mut(key)
+            {
+                suspect.source = Some(Digest::Unsupported("missing string over 8 MiB, which needs feature level 3".to_owned()));
+            }
+        }
+    }
+    Ok(())
+}
+
 /// The keys of a primary that the target does not hold alike.
 pub(crate) fn differing(primary: &mut Server, target: &mut Server, keys: &[Key]) -> Result<Vec<Key>> {
     let is_exact = primary.has_expire_time && target.has_expire_time;
@@ -150,7 +172,7 @@ fn difference<'a>(source: &'a Digest, target: &'a Digest, is_exact: bool) -> Opt
     match (source, target) {
         (Digest::Unsupported(reason), _) | (_, Digest::Unsupported(reason)) => Some(reason),
         _ if source == target => None,
-        (_, Digest::Absent) => Some("missing on the target"),
+        (_, Digest::Absent) => Some(MISSING),
         (Digest::Absent, _) => Some("only on the target"),
         (Digest::Present(one, _), Digest::Present(other, _)) if one != other => Some("value"),
         (Digest::Present(_, Some(one)), Digest::Present(_, Some(other))) if !is_exact && one.abs_diff(*other) <= INEXACT_MILLIS => None,

@@ -14,6 +14,9 @@ pub const PAGE_KEYS: usize = 256;
 /// Maximum size of the strings that `copy` keeps of one such pipeline, in bytes. A sparse bitmap is far larger than its DUMP.
 pub const PAGE_STRING_BYTES_MAX: usize = strata_kv::limits::LONG_STRING_BYTES_MAX;
 
+/// Maximum size of the strings that `sync` copies again in one pipeline, in bytes. A longer one goes alone.
+pub const RECOPIED_BYTES_MAX: u64 = 32 << 20;
+
 /// Maximum number of elements that plain commands read in one pipeline. Collections with large elements get smaller pages.
 pub const PAGE_ELEMENTS: u64 = 1_024;
 

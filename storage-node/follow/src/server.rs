@@ -6,7 +6,7 @@ use crate::{
     connection::{Connection, explain},
     endpoint::Endpoint,
     key::{Content, Key},
-    limits::{PAGE_KEYS, PAGE_STRING_BYTES_MAX, RETRY},
+    limits::{PAGE_KEYS, PAGE_STRING_BYTES_MAX, RECOPIED_BYTES_MAX, RETRY},
     marker,
     rescan::Rescan,
     wire::{Reply, Request},
@@ -241,6 +241,18 @@ impl Server {
         Ok(contents)
     }
 
+    /// Cuts keys into pages whose strings may be in memory together.
+    pub fn pages<'k>(&mut self, keys: &'k [Key]) -> Vec<&'k [Key]> {
+        let mut pages = Vec::new();
+        for keys in keys.chunks(PAGE_KEYS) {
+            let requests: Vec<Request> = keys.iter().map(|key| key.request("STRLEN")).collect();
+            // The user need not have the right to STRLEN. The read that follows reports any other failure.
+            let lengths = if keys.len() > 1 { self.send(&requests).unwrap_or_default() } else { Vec::new() };
+            pages.extend(cut_by_length(keys, &lengths));
+        }
+        pages
+    }
+
     /// What these keys hold, each with the replication offset at which it was read.
     pub fn read_at_offsets(&mut self, keys: &[Key]) -> Result<Vec<(Content, u64)>> {
         let transaction = |key: &Key| {
@@ -298,6 +310,20 @@ impl Server {
     }
 }
 
+/// A key without a length, such as a collection, counts as empty.
+fn cut_by_length<'k, K>(keys: &'k [K], lengths: &[Reply]) -> Vec<&'k [K]> {
+    let (mut pages, mut first, mut bytes) = (Vec::new(), 0, 0_u64);
+    for (nth, length) in lengths.iter().map(|length| length.number().unwrap_or(0)).enumerate() {
+        bytes = bytes.saturating_add(length);
+        if bytes > RECOPIED_BYTES_MAX && nth > first {
+            pages.push(&keys[first..nth]);
+            (first, bytes) = (nth, length);
+        }
+    }
+    pages.push(&keys[first..]);
+    pages
+}
+
 fn info_of(reply: &Reply) -> Info {
     reply.text().lines().filter_map(|line| line.split_once(':')).map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
@@ -305,4 +331,18 @@ fn info_of(reply: &Reply) -> Info {
 fn millis_of(time: &Reply) -> Option<u64> {
     let [seconds, micros] = time.items() else { return None };
     seconds.number()?.checked_mul(1_000)?.checked_add(micros.number()? / 1_000)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_strings_are_copied_again_a_few_at_a_time() {
+        let sizes = |lengths: &[Reply]| Vec::from_iter(cut_by_length(&[0_u8; 6], lengths).iter().map(|page| page.len()));
+        let mut lengths = [500, 16, 0, 16, 1, 500].map(|mebibytes: i64| Reply::Integer(mebibytes << 20));
+        lengths[2] = Reply::Error("WRONGTYPE".to_owned());
+        assert_eq!(sizes(&lengths), [1, 3, 1, 1]);
+        assert_eq!(sizes(&[]), [6]);
+    }
 }

@@ -82,7 +82,7 @@ pub struct Arguments {
     #[arg(long, conflicts_with = "shards")]
     one_slot: bool,
     /// Write the formats of this feature level, which a cluster then needs for the load. From level 3 on, small hashes keep the order of their fields.
-    /// By default 1, or 3 if a string exceeds 8 MiB.
+    /// By default 1, or 3 if a string exceeds 8 MiB and --skip-unsupported is not given.
     #[arg(long, value_name = "N")]
     feature_level: Option<FeatureLevel>,
     /// Folder for temporary files, with room for about twice the size of all rows. The build makes a folder of its own in it.
@@ -239,7 +239,7 @@ impl Build<'_> {
         tell(&format!("{path} holds a finished build: comparing its files with these"));
         let mut inputs = self.inputs()?;
         self.files.iter().try_for_each(|input| inputs.sum(input))?;
-        let has_level = match self.arguments.feature_level {
+        let has_level = match self.fixed_level() {
             Some(level) => document.feature_level() == level,
             None => document.feature_level().is_first() || document.settings.contains_key(RAISED),
         };
@@ -285,13 +285,18 @@ impl Build<'_> {
             })?;
         }
         tell(&format!("{count} rows read: writing {} shards", self.arguments.shards));
-        inputs.left_out.insert(format!("not supported: string too long for feature level {level}"), above_level);
+        inputs.left_out.insert(format!("not supported: string too long for --feature-level {level}"), above_level);
         Ok(Rows { sorted: sorter.finish()?, level, count, digest: hex(inputs.digest), left_out: inputs.left_out, doubts: inputs.doubts })
     }
 
-    /// Whether `--feature-level` allows a row. One that may not be left out either is an error.
+    /// The level that no row may raise. A job with `--skip-unsupported` may feed a cluster that refuses a higher one.
+    fn fixed_level(&self) -> Option<FeatureLevel> {
+        self.arguments.feature_level.or(self.arguments.skip_unsupported.then_some(FeatureLevel::FIRST))
+    }
+
+    /// Whether that level allows a row. One that may not be left out either is an error.
     fn fits_level(&self, row: &Row) -> Result<bool, LoadError> {
-        let fits = self.arguments.feature_level.is_none_or(|level| row.level() <= level);
+        let fits = self.fixed_level().is_none_or(|level| row.level() <= level);
         if fits || self.arguments.skip_unsupported {
             return Ok(fits);
         }

@@ -157,12 +157,26 @@ fn a_bulk_load_of_level_3_keeps_the_order_of_fields() -> Result<(), Failure> {
     })
 }
 
+/// An RDB file without a checksum, with the short string `k` and the long string `s`.
+fn file_with_long_string() -> Vec<u8> {
+    let value = "v".repeat(9_000_000);
+    [&b"REDIS0011\x00\x01k\x01v\x00\x01s\x80"[..], &9_000_000_u32.to_be_bytes(), value.as_bytes(), b"\xff", &[0; 8]].concat()
+}
+
+#[test]
+fn a_bulk_load_that_may_skip_a_long_string_keeps_its_level() -> Result<(), Failure> {
+    play_archived("a_bulk_load_that_may_skip_a_long_string_keeps_its_level", Options::one_node(1), async |scene, ground| {
+        let (parent, file) = (scene.cluster.folder(), file_with_long_string());
+        build_load(ground, parent, &file, "--shards 1 --skip-unsupported").await?;
+        // This is refused if the path holds an archive of another level.
+        build_load(ground, parent, &file, "--shards 1 --skip-unsupported --feature-level 1").await
+    })
+}
+
 #[test]
 fn a_bulk_load_takes_the_level_that_a_long_string_needs() -> Result<(), Failure> {
     play_archived("a_bulk_load_takes_the_level_that_a_long_string_needs", Options::one_node(1), async |scene, ground| {
-        // An RDB file without a checksum, with the string `s`.
-        let (parent, value) = (scene.cluster.folder(), "v".repeat(9_000_000));
-        let file = [&b"REDIS0011\x00\x01s\x80"[..], &9_000_000_u32.to_be_bytes(), value.as_bytes(), b"\xff", &[0; 8]].concat();
+        let (parent, file) = (scene.cluster.folder(), file_with_long_string());
         // The second build finds nothing to do.
         for _ in 0..2 {
             build_load(ground, parent, &file, "--shards 1").await?;

@@ -231,7 +231,8 @@ impl<'a> Follower<'a> {
     }
 
     fn copy_stale(&mut self, is_doubted: bool) -> Result<()> {
-        for keys in self.replay.take_stale(self.offset).chunks(PAGE_KEYS) {
+        let stale = self.replay.take_stale(self.offset);
+        for keys in self.primary.pages(&stale) {
             let (contents, offsets): (Vec<Content>, Vec<u64>) = self.primary.read_at_offsets(keys)?.into_iter().unzip();
             self.put(keys.iter().cloned().zip(contents).collect(), &offsets)?;
             self.target.doubted.extend(keys.iter().filter(|_| is_doubted).cloned());
