@@ -100,6 +100,8 @@ pub struct Cursor {
     bytes: usize,
     /// How much log it asks for in one round.
     round_bytes: usize,
+    /// Large entries are deferred while its lanes would hold more than this.
+    waiting_bytes_max: usize,
     lanes: Vec<Lane>,
     /// The changes of these slots are left out up to these HLCs.
     heads: Vec<(SlotRange, Hlc)>,
@@ -121,6 +123,8 @@ struct Lane {
     is_caught_up: bool,
     changes: VecDeque<Change>,
     bytes: usize,
+    /// The size of its next entries, if they were read and found no room. Their first change is right behind `after`.
+    deferred_bytes: Option<usize>,
 }
 
 impl Cursor {
@@ -134,6 +138,7 @@ impl Cursor {
             ready: VecDeque::new(),
             bytes: 0,
             round_bytes: limits::ROUND_BYTES,
+            waiting_bytes_max: usize::MAX,
             lanes: Vec::new(),
             heads: Vec::new(),
             reached: None,
@@ -146,10 +151,10 @@ impl Cursor {
         Cursor { heads, ..Cursor::new(slots, Audience::Consumer, after) }
     }
 
-    /// The same cursor with rounds of another size.
+    /// The same cursor with rounds of another size, and a bound on the large entries that wait for other shards.
     #[must_use]
-    pub fn with_round_bytes(self, round_bytes: usize) -> Cursor {
-        Cursor { round_bytes, ..self }
+    pub fn with_limits(self, round_bytes: usize, waiting_bytes_max: usize) -> Cursor {
+        Cursor { round_bytes, waiting_bytes_max, ..self }
     }
 
     /// Whether it would hand out the same as a new one with these arguments.
@@ -197,8 +202,12 @@ impl Cursor {
 
     /// About how much memory its changes hold now, in bytes. One change may keep the log of a whole round.
     pub fn held_bytes(&self) -> usize {
-        let waiting: usize = self.lanes.iter().map(|lane| lane.bytes).sum();
+        let waiting = self.waiting_bytes();
         if waiting == 0 && self.ready.is_empty() { 0 } else { waiting.max(self.bytes) }
+    }
+
+    fn waiting_bytes(&self) -> usize {
+        self.lanes.iter().map(|lane| lane.bytes).sum()
     }
 
     /// Drops the changes that wait for other shards. The next round reads them again.
@@ -220,13 +229,29 @@ impl Cursor {
         let (wanted, reached) = (goal.max(waiting.unwrap_or_default()), self.reached.max(waiting));
         // The clocks of idle shards lag, and the next event can be on any other.
         let ahead_ms = if self.is_caught_up() { u64::MAX } else { self.watermark().millis() + limits::READ_AHEAD_MILLIS };
-        let bytes = self.lane_bytes();
-        let is_due = |lane: &&Lane| (lane.bytes as u64) < bytes && lane.after.millis() <= ahead_ms;
+        let (bytes, admitted) = (self.lane_bytes(), self.admitted());
+        let has_room = |lane: &Lane| (lane.bytes as u64) < bytes && (lane.deferred_bytes.is_none() || lane.after <= admitted);
+        let is_due = |lane: &&Lane| has_room(lane) && lane.after.millis() <= ahead_ms;
         let ask = |lane: &Lane| {
             let question = Question { after: lane.after, place: lane.place, wanted, reached, bytes };
             Ask { shard: lane.shard, slots: lane.slots, call: read_log_call(lane.slots.first(), question.encode()) }
         };
         self.lanes.iter().filter(is_due).map(ask).collect()
+    }
+
+    /// Deferred lanes up to this HLC are asked again: those that hold up the watermark, and the earliest others that fit.
+    fn admitted(&self) -> Hlc {
+        let mut deferred: Vec<(Hlc, usize)> = self.lanes.iter().filter_map(|lane| Some((lane.after, lane.deferred_bytes?))).collect();
+        deferred.sort_unstable();
+        let (mut admitted, mut held) = (self.watermark(), self.waiting_bytes());
+        for (after, bytes) in deferred {
+            // One always fits. Without a change that waits, idle shards are not asked for a clock tick.
+            if held > 0 && held + bytes > self.waiting_bytes_max {
+                break;
+            }
+            (admitted, held) = (after, held + bytes);
+        }
+        admitted
     }
 
     fn start_of(&self, slots: SlotRange) -> Hlc {
@@ -240,7 +265,7 @@ impl Cursor {
 
     /// Takes a leader's answer. If only the bucket has the next entries, [`Cursor::on_history`] may follow.
     pub fn on_answer(&mut self, shard: ShardId, answer: Answer) -> Result<Option<Archived>, Stop> {
-        let bytes = self.lane_bytes();
+        let (bytes, held) = (self.lane_bytes(), self.waiting_bytes());
         let Some(lane) = self.lanes.iter_mut().find(|lane| lane.shard == shard) else { return Ok(None) };
         if matches!(self.audience, Audience::Mirror { source, .. } if source != answer.stream) {
             return Err(Stop::Unfollowable("was restored or loaded"));
@@ -248,6 +273,7 @@ impl Cursor {
         // A recovery may have given the same indexes to other entries.
         lane.place.take_if(|(_, recoveries)| *recoveries != answer.recoveries);
         (lane.recoveries, lane.is_caught_up) = (answer.recoveries, false);
+        let may_defer = lane.deferred_bytes.take().is_none() && held > 0;
         match answer.log {
             // Only a mirror names the stream, and so knows that nothing came before.
             Log::Begins { since, is_empty: true } if self.audience != Audience::Consumer => (lane.after, lane.place) = (since, None),
@@ -257,9 +283,15 @@ impl Cursor {
                 return Ok(Some(Archived { incarnation, query, earliest }));
             }
             Log::Entries { last, applied, payloads } => {
+                // A leader gives at least one entry, whatever was asked for.
+                let size: usize = payloads.iter().map(Bytes::len).sum();
+                let before = (lane.changes.len(), lane.bytes, lane.place);
                 lane.read(last, payloads, (self.slots, self.audience, self.merged))?;
                 (lane.after, lane.is_caught_up) = (lane.after.max(applied.unwrap_or_default()), applied.is_some());
                 self.reached = self.reached.max(applied);
+                if may_defer && size as u64 > bytes && held + size > self.waiting_bytes_max {
+                    lane.defer(before);
+                }
             }
         }
         Ok(None)
@@ -279,7 +311,7 @@ impl Cursor {
     /// Ends a round: the changes up to the watermark become ready.
     pub fn merge(&mut self) {
         let (merged, mut changes) = (self.merged.max(end_of(self.watermark())), Vec::new());
-        self.bytes = self.lanes.iter().map(|lane| lane.bytes).sum();
+        self.bytes = self.waiting_bytes();
         for lane in &mut self.lanes {
             let before = lane.changes.len().max(1);
             changes.extend(lane.changes.drain(..lane.changes.partition_point(|change| change.id <= merged)));
@@ -323,7 +355,17 @@ impl Lane {
             is_caught_up: false,
             changes: VecDeque::new(),
             bytes: 0,
+            deferred_bytes: None,
         }
+    }
+
+    /// Takes back the last read, but remembers that nothing comes before its first change. So other shards can go on up to there.
+    fn defer(&mut self, (changes, bytes, place): (usize, usize, Option<(u64, u64)>)) {
+        let Some(first) = self.changes.get(changes) else { return };
+        (self.after, self.deferred_bytes) = (hlc_before(first.id), Some(self.bytes - bytes));
+        (self.bytes, self.place, self.is_caught_up) = (bytes, place, false);
+        self.changes.truncate(changes);
+        self.changes.shrink_to_fit();
     }
 
     /// Reads the entries up to an index. Those from before a split hold the keys of both halves.
@@ -369,75 +411,4 @@ impl Audience {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use strata_base::{Epoch, TableId};
-    use strata_kv::{Effect, change_stream::Note, entry::Entry};
-
-    fn flush(slots: SlotRange, millis: u64) -> Bytes {
-        let (hlc, kind) = (Hlc::from_millis(millis), NoteKind::Flush { database: None, slots });
-        let effects = vec![Effect::Command { hlc }, Effect::Note(Note { kind, operation: "flushall".into(), origin: 0 })];
-        Entry { origin: 0, hlc, effects }.encode()
-    }
-
-    fn two_routes() -> Vec<Route> {
-        let route = |(shard, slots)| Route {
-            shard: ShardId(shard),
-            table: TableId::DEFAULT,
-            slots,
-            epoch: Epoch(1),
-            term: 1,
-            leader: None,
-            stores: Vec::new(),
-        };
-        (0..).zip(SlotRange::split_evenly(2)).map(route).collect()
-    }
-
-    #[test]
-    fn leaders_are_told_what_other_shards_have_applied_and_no_time_of_a_client() {
-        let (routes, future, applied) = (two_routes(), Hlc::from_millis(9_000), Some(Hlc::from_millis(500)));
-        let mut cursor = Cursor::new(SlotRange::ALL, Audience::Consumer, end_of(future));
-        for expected in [None, applied] {
-            let asks = cursor.asks(&Vec::from_iter(&routes), future);
-            assert_eq!(Question::decode(&asks[0].call.arguments[1]).expect("it decodes").reached, expected);
-            let log = Log::Entries { last: 2, applied, payloads: Vec::new() };
-            cursor.on_answer(asks[1].shard, Answer { stream: 1, recoveries: 0, log }).expect("it decodes");
-        }
-    }
-
-    #[test]
-    fn a_cursor_reads_again_what_it_has_forgotten() {
-        let routes = two_routes();
-        let mut cursor = Cursor::new(SlotRange::ALL, Audience::Consumer, StreamId::ZERO);
-        for (applied_ms, expected, holds_log) in [([300, 150], 100, true), ([300, 300], 200, false)] {
-            for (ask, applied_ms) in cursor.asks(&Vec::from_iter(&routes), Hlc::ZERO).into_iter().zip(applied_ms) {
-                let payloads = [100, 200].into_iter().filter(|_| ask.shard == ShardId(0)).map(|at| flush(ask.slots, at)).collect();
-                let log = Log::Entries { last: 2, applied: Some(Hlc::from_millis(applied_ms)), payloads };
-                cursor.on_answer(ask.shard, Answer { stream: 1, recoveries: 0, log }).expect("it decodes");
-            }
-            cursor.merge();
-            assert_eq!(Vec::from_iter(cursor.take(9, StreamId::MAX).iter().map(|change| change.id.millis())), [expected]);
-            assert_eq!(cursor.held_bytes() > 0, holds_log);
-            cursor.forget_read_ahead();
-            assert_eq!(cursor.held_bytes(), 0);
-        }
-    }
-
-    #[test]
-    fn a_cursor_from_now_on_has_the_writes_of_a_slower_clock_and_no_earlier_ones() {
-        let routes = two_routes();
-        let heads = routes.iter().map(|route| route.slots).zip([100, 400].map(Hlc::from_millis));
-        let mut cursor = Cursor::behind(SlotRange::ALL, heads.collect());
-        for (ask, written) in cursor.asks(&Vec::from_iter(&routes), Hlc::ZERO).into_iter().zip([[100, 110], [400, 410]]) {
-            let log =
-                Log::Entries { last: 2, applied: Some(Hlc::from_millis(500)), payloads: written.map(|at| flush(ask.slots, at)).into() };
-            cursor.on_answer(ask.shard, Answer { stream: 1, recoveries: 0, log }).expect("it decodes");
-        }
-        cursor.merge();
-        let taken = [(); 2].map(|()| {
-            let id = cursor.take(1, StreamId::MAX)[0].id;
-            (id.millis(), cursor.continues(SlotRange::ALL, Audience::Consumer, id))
-        });
-        assert_eq!(taken, [(110, false), (410, true)], "another consumer at 110 must get the change at 400");
-    }
-}
+mod tests;

@@ -9,8 +9,11 @@ pub const ROUND_BYTES_MIN: usize = 256 << 10;
 /// The memory that is planned for one round, in bytes: its entries, and the changes made of them.
 pub const TURN_BYTES: usize = 2 * ROUND_BYTES;
 
-/// How long a round waits for the node's memory account, in milliseconds. Then it overdraws, so that other clients cannot stop the stream.
-pub const MEMORY_WAIT_MILLIS: u64 = 1_000;
+/// The memory that is planned for the answer of one leader, in bytes. It sets how many a round asks at once.
+pub const ANSWER_BYTES: usize = 1 << 20;
+
+/// A reader may hold this many bytes without a turn, as it does the buffers of its connection: a few events that wait for a clock tick.
+pub const SMALL_READER_BYTES: usize = 16 << 10;
 
 /// After this many rounds without progress, a reader drops what it has read ahead if memory is short. A clock tick takes a few rounds.
 pub const STUCK_ROUNDS_MAX: u32 = 25;

@@ -8,7 +8,7 @@ use crate::{
     memory::Account,
     shell::runtime::deadline,
 };
-use futures_util::future::join_all;
+use futures_util::{StreamExt, stream};
 use memory::{Holding, Queue, ReaderMemory};
 use std::{
     collections::VecDeque,
@@ -181,7 +181,8 @@ impl Router {
 
     pub(super) fn reader_of(&self, cursor: Cursor) -> Reader {
         let (table, now) = (self.table(&self.routes()).map(|table| table.id), deadline::after(Duration::ZERO));
-        let (cursor, holding) = (cursor.with_round_bytes(self.cursors.memory.round_bytes), Holding::new(&self.cursors.memory));
+        let memory = &self.cursors.memory;
+        let (cursor, holding) = (cursor.with_limits(memory.round_bytes, memory.waiting_bytes_max), Holding::new(memory));
         Reader {
             cursor,
             gathered_bytes: 0,
@@ -247,15 +248,7 @@ impl Router {
         // This pause holds if the round fails.
         reader.next_round = begun + Duration::from_millis(limits::ARCHIVE_POLL_MILLIS);
         if reader.search.is_empty() {
-            self.await_leaders(reader.cursor.slots()).await?;
-            reader.await_turn(Queue::Leaders).await?;
-            let round = reader.holding.reserve_round().await;
-            let archived = self.ask_leaders(&mut reader.cursor, goal).await?;
-            drop(round);
-            if !archived.is_empty() {
-                self.cursors.settle(reader);
-                reader.await_turn(Queue::Bucket).await?;
-            }
+            let archived = self.ask_in_turn(reader, goal).await?;
             self.ask_bucket(reader, archived);
         }
         let is_pending = reader.await_bucket().await?;
@@ -271,6 +264,27 @@ impl Router {
         };
         reader.next_round = begun + Duration::from_millis(pause);
         if goal > before && reader.has_rested(limits::STALL_MILLIS_MAX) { Err(Failed::Stalled(STALLED)) } else { Ok(()) }
+    }
+
+    /// Asks the leaders. If they refer to the bucket, the reader has its turn there afterwards.
+    async fn ask_in_turn(&self, reader: &mut Reader, goal: Hlc) -> Result<Vec<Archived>, Failed> {
+        self.await_leaders(reader.cursor.slots()).await?;
+        reader.await_turn(Queue::Leaders).await?;
+        let round = reader.holding.reserve_round();
+        let archived = self.ask_leaders(&mut reader.cursor, goal).await?;
+        drop(round);
+        if archived.is_empty() || reader.is_mirror() || reader.holding.try_turn(Queue::Bucket) {
+            return Ok(archived);
+        }
+        self.cursors.settle(reader);
+        // It waits without a turn, so it keeps only what fits the budget.
+        let forgets = self.cursors.memory.is_short() && reader.cursor.held_bytes() > limits::SMALL_READER_BYTES;
+        if forgets {
+            reader.cursor.forget_read_ahead();
+            self.cursors.settle(reader);
+        }
+        reader.await_turn(Queue::Bucket).await?;
+        if forgets { self.ask_leaders(&mut reader.cursor, goal).await } else { Ok(archived) }
     }
 
     /// Waits out elections before a reader takes a turn, so that they hold up no reader of other shards.
@@ -289,11 +303,18 @@ impl Router {
             // A shard that has split has no reply. The next round asks its halves.
             self.route_one(Port::Plain, &call, Target { shard, slots, slot: slots.first() }, deadline).await.map(|reply| (shard, reply))
         };
-        let asks = cursor.asks(&Vec::from_iter(&routes), goal);
+        let asks: Vec<_> = cursor.asks(&Vec::from_iter(&routes), goal).into_iter().map(ask).collect();
+        // Any answer may be a large entry, so the cursor takes or defers each as it comes.
+        let mut answers = stream::iter(asks).buffered(self.cursors.memory.asks_max);
         let (mut archived, mut stop, mut failed) = (Vec::new(), None, None);
-        for (shard, reply) in join_all(asks.into_iter().map(ask)).await.into_iter().flatten() {
+        while let Some(answered) = answers.next().await {
+            let Some((shard, reply)) = answered else { continue };
             if matches!(reply, Reply::Error(_)) {
                 failed = Some(self.failure_of(reply));
+                // Each further question to a silent node would take a deadline of its own.
+                if deadline::has_come(deadline) {
+                    break;
+                }
                 continue;
             }
             let answer = Answer::from_reply(reply).ok_or_else(|| Stop::Unreadable("a leader's answer does not decode".to_owned()));

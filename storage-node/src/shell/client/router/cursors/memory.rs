@@ -7,17 +7,11 @@ use crate::{
     change_stream::limits,
     memory::{Account, Purpose, Reservation},
 };
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering::Relaxed},
-    },
-    time::Duration,
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering::Relaxed},
 };
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
-    time::timeout,
-};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Each queue has its own turns, so that a slow bucket holds up no live consumer, and no consumer a mirror.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +29,10 @@ pub(super) struct ReaderMemory {
     held_bytes: AtomicUsize,
     held_bytes_max: usize,
     pub(super) round_bytes: usize,
+    /// How many bytes of large entries one reader keeps while they wait for other shards.
+    pub(super) waiting_bytes_max: usize,
+    /// Maximum number of leaders that a round asks at once.
+    pub(super) asks_max: usize,
 }
 
 impl ReaderMemory {
@@ -48,6 +46,8 @@ impl ReaderMemory {
             held_bytes: AtomicUsize::new(0),
             held_bytes_max: half.min(limits::KEPT_BYTES_MAX),
             round_bytes: (half / 16).clamp(limits::ROUND_BYTES_MIN, limits::ROUND_BYTES),
+            waiting_bytes_max: (half / 8).max(limits::ROUND_BYTES),
+            asks_max: (half / limits::ANSWER_BYTES).max(2),
         })
     }
 
@@ -69,19 +69,30 @@ impl Holding {
         Holding { memory: memory.clone(), reservation: memory.account.reserve(Purpose::ChangeStream), turn: None }
     }
 
-    /// Waits for a turn. One for the bucket also serves for leaders, so readers never wait for each other in a circle.
-    pub(super) async fn await_turn(&mut self, queue: Queue) {
+    /// Takes a turn if one is free. One for the bucket also serves for leaders.
+    pub(super) fn try_turn(&mut self, queue: Queue) -> bool {
         if self.turn.as_ref().is_some_and(|(held, _)| *held == queue || *held == Queue::Bucket) {
+            return true;
+        }
+        let Ok(turn) = self.memory.turns[queue as usize].clone().try_acquire_owned() else { return false };
+        self.turn = Some((queue, turn));
+        true
+    }
+
+    /// Waits for a turn, and holds no other meanwhile.
+    pub(super) async fn await_turn(&mut self, queue: Queue) {
+        if self.try_turn(queue) {
             return;
         }
+        self.end_turn();
         let turns = self.memory.turns[queue as usize].clone();
         self.turn = turns.acquire_owned().await.ok().map(|turn| (queue, turn));
     }
 
-    /// Reserves the expected size of a round. That slows readers down while the node is short of memory.
-    pub(super) async fn reserve_round(&self) -> Reservation {
+    /// Counts the expected size of a round. The turns bound that, and to wait here would hold up all readers behind this one.
+    pub(super) fn reserve_round(&self) -> Reservation {
         let mut round = self.memory.account.reserve(Purpose::ChangeStream);
-        let _may_overdraw = timeout(Duration::from_millis(limits::MEMORY_WAIT_MILLIS), round.grow(self.memory.round_bytes)).await;
+        round.resize(self.memory.round_bytes);
         round
     }
 
@@ -96,7 +107,7 @@ impl Holding {
 
     /// Gives the turn back, unless its bytes do not fit into the budget.
     pub(super) fn offer_turn(&mut self) {
-        if self.reservation.bytes() == 0 || !self.memory.is_short() {
+        if self.reservation.bytes() <= limits::SMALL_READER_BYTES || !self.memory.is_short() {
             self.end_turn();
         }
     }
@@ -124,6 +135,15 @@ mod tests {
         reader.resize(bytes);
         reader.offer_turn();
         Some(reader)
+    }
+
+    #[test]
+    fn readers_of_the_bucket_hold_up_no_live_consumer() {
+        let memory = ReaderMemory::new(Account::new(60 << 20));
+        let _searching = read(&memory, Queue::Bucket, limits::HISTORY_BYTES).expect("it is the first");
+        let mut next = [(); 2].map(|()| read(&memory, Queue::Leaders, 1 << 20).expect("there are two turns"));
+        assert!(next.iter_mut().all(|reader| reader.await_turn(Queue::Bucket).now_or_never().is_none()));
+        assert_eq!(Vec::from_iter((0..100).filter_map(|_| read(&memory, Queue::Leaders, 500))).len(), 100);
     }
 
     #[test]
