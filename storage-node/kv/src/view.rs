@@ -305,21 +305,6 @@ impl<'a> View<'a> {
         self.facts.effect_bytes_max
     }
 
-    /// The most bytes of effects that it may have in all.
-    pub fn result_bytes_max(&self) -> usize {
-        if let Staging::Here { bytes_max } = self.facts.staging { bytes_max } else { self.facts.effect_bytes_max }
-    }
-
-    /// Refuses a new value that is too large, before it is gathered.
-    pub fn check_result_size(&self, bytes: usize) -> Result<(), ErrorReply> {
-        if bytes > self.result_bytes_max() { Err(ErrorReply::TOO_MUCH_AT_ONCE) } else { Ok(()) }
-    }
-
-    /// Whether a command that is too large here may be staged on another thread.
-    pub(crate) fn may_stage_elsewhere(&self) -> bool {
-        self.facts.staging == Staging::Elsewhere
-    }
-
     /// The node that evaluates the command, and the shard's table; none where there is only a shard.
     pub(crate) fn node(&self) -> Option<(&'static dyn LocalNode, TableId)> {
         self.facts.node

@@ -2,12 +2,27 @@
 
 use super::View;
 use crate::{
-    Effect, Failure, Family,
+    Effect, ErrorReply, Failure, Family,
     change_stream::Role,
-    staging::{self, last_entry},
+    staging::{self, Staging, last_entry},
 };
 
 impl View<'_> {
+    /// The most bytes of effects that the command may have in all.
+    pub fn result_bytes_max(&self) -> usize {
+        if let Staging::Here { bytes_max } = self.facts.staging { bytes_max } else { self.facts.effect_bytes_max }
+    }
+
+    /// Refuses a new value that is too large, before it is gathered.
+    pub fn check_result_size(&self, bytes: usize) -> Result<(), ErrorReply> {
+        if bytes > self.result_bytes_max() { Err(ErrorReply::TOO_MUCH_AT_ONCE) } else { Ok(()) }
+    }
+
+    /// Whether a command that is too large here may be staged on another thread.
+    pub(crate) fn may_stage_elsewhere(&self) -> bool {
+        self.facts.staging == Staging::Elsewhere
+    }
+
     /// How many bytes staging can keep out of the last entry: of the next effect, and of a record of this command that it overwrites.
     pub(super) fn spared_bytes(&mut self, effect: &Effect) -> Result<usize, Failure> {
         let Some((key, _)) = last_entry::written_record(effect) else {
