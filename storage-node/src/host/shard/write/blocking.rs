@@ -4,10 +4,12 @@
 //! there is still nothing for it, it keeps its place. So what is pushed goes to whoever waits longest, in the entry of the push, and a leader that steps down has given away nothing
 //! that is not in the log.
 //!
-//! A write wakes the first of those that wait for a key, and no other: many may wait for one list. What that one takes is a write, which wakes the next; where it takes nothing, or only
-//! reads, it passes the word on.
+//! A write wakes the first command in each of its key's [`lines`]. A command that leaves its line wakes the next one, and one that finds nothing wakes
+//! nobody. So the cost of a write depends on how many commands it serves, and not on how many wait.
 //!
 //! LOCK waits for the record of its lock in the same way. The end of a lease writes nothing, so an *alarm* wakes the first waiter then, before any newcomer is evaluated.
+
+pub(super) mod lines;
 
 use super::queue::{Queued, size};
 use crate::{
@@ -18,12 +20,13 @@ use crate::{
     limits,
 };
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet};
-use strata_base::planted::{Mistake, planted};
-use strata_kv::{
-    Effect, Family, Reply,
-    record::{self, Keyspace, SideKind},
+use lines::{Position, Want};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound,
 };
+use strata_base::planted::{Mistake, planted};
+use strata_kv::{Effect, Family, Reply, command::Call, record::Keyspace};
 
 /// The order in which clients began to wait: by what their nodes say, so that a command that is asked again keeps its place; then by arrival here.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,7 +37,7 @@ pub(crate) struct WaitingPlace {
 
 struct WaitingCommand<T> {
     queued: Queued<T>,
-    meta_keys: Vec<Bytes>,
+    positions: Vec<Position>,
     until_ms: u64,
 }
 
@@ -42,59 +45,53 @@ struct WaitingCommand<T> {
 pub(crate) struct Waiting<T> {
     arrivals: u64,
     commands: BTreeMap<WaitingPlace, WaitingCommand<T>>,
-    by_key: BTreeMap<Bytes, BTreeSet<WaitingPlace>>,
+    lines: BTreeSet<Position>,
     /// The last millisecond of each lease that ends while somebody may wait for it, with the key of its lock.
     alarms: BTreeSet<(u64, Bytes)>,
 }
 
 impl<T> Default for Waiting<T> {
     fn default() -> Waiting<T> {
-        Waiting { arrivals: 0, commands: BTreeMap::new(), by_key: BTreeMap::new(), alarms: BTreeSet::new() }
+        Waiting { arrivals: 0, commands: BTreeMap::new(), lines: BTreeSet::new(), alarms: BTreeSet::new() }
     }
 }
 
 impl<T> Waiting<T> {
-    fn put(&mut self, mut queued: Queued<T>, meta_keys: Vec<Bytes>, until_ms: u64) {
+    /// The place of a command that begins to wait, or goes on waiting.
+    fn place_of(&mut self, queued: &Queued<T>) -> WaitingPlace {
         self.arrivals += 1;
-        let new_place = WaitingPlace { since_ms: queued.command.call.waits_since_ms, arrival: self.arrivals };
-        let place = *queued.waiting_place.get_or_insert(new_place);
+        queued.waiting_place.unwrap_or(WaitingPlace { since_ms: queued.command.call.waits_since_ms, arrival: self.arrivals })
+    }
 
-        for key in &meta_keys {
-            self.by_key.entry(key.clone()).or_default().insert(place);
-        }
-        self.commands.insert(place, WaitingCommand { queued, meta_keys, until_ms });
+    fn put(&mut self, place: WaitingPlace, command: WaitingCommand<T>) {
+        self.lines.extend(command.positions.iter().cloned());
+        self.commands.insert(place, command);
     }
 
     fn take(&mut self, place: WaitingPlace) -> Option<Queued<T>> {
-        let WaitingCommand { queued, meta_keys, .. } = self.commands.remove(&place)?;
-        for key in meta_keys {
-            if let Some(places) = self.by_key.get_mut(&key) {
-                places.remove(&place);
-                if places.is_empty() {
-                    self.by_key.remove(&key);
-                }
-            }
+        let WaitingCommand { queued, positions, .. } = self.commands.remove(&place)?;
+        for position in &positions {
+            self.lines.remove(position);
         }
         Some(queued)
     }
 
-    /// The first of those that wait for a key, from a place on.
-    fn wake(&mut self, key: &Bytes, from: WaitingPlace) -> Option<Queued<T>> {
-        let place = *self.by_key.get(key)?.range(from..).next()?;
-        let queued = self.take(place)?;
-        Some(Queued { woken_by: Some(key.clone()), ..queued })
+    /// The next position that is taken, in any line.
+    fn behind(&self, position: &Position) -> Option<&Position> {
+        self.lines.range::<Position, _>((Bound::Excluded(position), Bound::Unbounded)).next()
     }
 
-    /// Those whose time is over.
+    /// Takes the commands whose time is over, or that their clients have withdrawn.
     fn overdue(&mut self, now_ms: u64) -> Vec<Queued<T>> {
-        let places: Vec<WaitingPlace> =
-            self.commands.iter().filter(|(_, command)| command.until_ms <= now_ms).map(|(place, _)| *place).collect();
+        let is_over =
+            |waiting: &WaitingCommand<T>| waiting.until_ms <= now_ms || waiting.queued.command.room.refusal() == Some(NotDone::Frozen);
+        let places: Vec<WaitingPlace> = self.commands.iter().filter(|(_, command)| is_over(command)).map(|(place, _)| *place).collect();
         places.into_iter().filter_map(|place| self.take(place)).collect()
     }
 
     /// All of them.
     pub(super) fn take_all(&mut self) -> Vec<Queued<T>> {
-        self.by_key.clear();
+        self.lines.clear();
         std::mem::take(&mut self.commands).into_values().map(|command| command.queued).collect()
     }
 }
@@ -114,31 +111,44 @@ impl<T> Replica<T> {
         });
         let call = &queued.command.call;
         let keyspace = Keyspace { database: call.keyspace.database, ..Keyspace::of(self.slots()) };
-        let mut keys: Vec<Bytes> = call.key_positions().map(|position| keyspace.meta_key(&call.arguments[position])).collect();
-        if let (Some(end_ms), [key]) = (locked_until_ms, &mut keys[..]) {
-            *key = record::lock_key(key);
-            // Before a later end, every waiter has been asked again.
-            if end_ms <= self.writes.hlc.next(cx.env.now_ms).millis() + 2 * limits::WAITING_MILLIS_MAX
-                && !planted(Mistake::LeaseEndUnnoticed)
-            {
-                self.writes.waiting.alarms.insert((end_ms, key.clone()));
-            }
+        let place = self.writes.waiting.place_of(&queued);
+        let positions = Position::all_of(call, keyspace, place);
+        // Before a later end, every waiter has been asked again.
+        if let (Some(end_ms), [lock]) = (locked_until_ms, &positions[..])
+            && end_ms <= self.writes.hlc.next(cx.env.now_ms).millis() + 2 * limits::WAITING_MILLIS_MAX
+            && !planted(Mistake::LeaseEndUnnoticed)
+        {
+            self.writes.waiting.alarms.insert((end_ms, lock.key.clone()));
         }
-        self.writes.waiting.put(Queued { waiting_until_ms: Some(until_ms), woken_by: None, misses: 0, ..queued }, keys, until_ms);
+        let queued = Queued { waiting_place: Some(place), waiting_until_ms: Some(until_ms), woken_by: None, misses: 0, ..queued };
+        self.writes.waiting.put(place, WaitingCommand { queued, positions, until_ms });
     }
 
-    /// Puts the first ones that wait for what these effects write in front of the queue.
-    pub(super) fn wake(&mut self, effects: &[Effect]) {
-        if self.writes.waiting.by_key.is_empty() {
+    /// Wakes the commands that the effects of a call may serve. `woken` is the position that the call has left, if it has waited.
+    pub(super) fn wake(&mut self, call: &Call, effects: &[Effect], mut woken: Option<Position>) {
+        if self.writes.waiting.lines.is_empty() {
             return;
         }
+        // These write the record of a stream and add no entry. Each group would wake all the others.
+        if matches!(call.spec.name, "xreadgroup" | "xack" | "xclaim" | "xautoclaim" | "xdel" | "xtrim") {
+            return self.pass_on(woken);
+        }
+        // As in Redis, a consumer gets an error when its stream is deleted, and other commands go on waiting.
+        let is_group = |want: &Want| matches!(want, Want::GroupEntry(_));
         for effect in effects {
             match effect {
-                Effect::Put { family: Family::Meta, key, .. } => self.wake_next(key, WaitingPlace::default()),
-                Effect::Delete { family: Family::Meta, key } if SideKind::of(key).is_some() => self.wake_next(key, WaitingPlace::default()),
+                Effect::Put { family: Family::Meta, key, .. } => {
+                    woken.take_if(|position| position.key == *key);
+                    self.wake_lines(key, |other| other == key, |_| true);
+                }
+                Effect::Delete { family: Family::Meta, key } => {
+                    self.wake_lines(key, |other| other == key, |want| is_group(want) || *want == Want::Lock);
+                }
+                Effect::DeleteRange { family: Family::Meta, from, to } => self.wake_lines(from, |key| key < to, is_group),
                 _ => {}
             }
         }
+        self.pass_on(woken);
     }
 
     /// Wakes the first waiter of each lock whose lease has ended.
@@ -146,25 +156,36 @@ impl<T> Replica<T> {
         while self.writes.waiting.alarms.first().is_some_and(|(end_ms, _)| *end_ms < self.writes.hlc.next(now_ms).millis())
             && let Some((_, key)) = self.writes.waiting.alarms.pop_first()
         {
-            self.wake_next(&key, WaitingPlace::default());
+            self.wake_lines(&key, |other| *other == key, |_| true);
         }
     }
 
-    /// A command that was woken took nothing: it is the turn of the next one.
-    pub(super) fn pass_on(&mut self, woken: Option<(Bytes, WaitingPlace)>) {
-        if let Some((key, place)) = woken {
-            self.wake_next(&key, WaitingPlace { arrival: place.arrival + 1, ..place });
+    /// Wakes the command that is next in line behind a woken one.
+    pub(super) fn pass_on(&mut self, woken: Option<Position>) {
+        if let Some(woken) = woken
+            && let Some(next) = self.writes.waiting.behind(&woken).filter(|next| next.key == woken.key && next.want == woken.want).cloned()
+        {
+            self.wake_at(next);
         }
     }
 
-    fn wake_next(&mut self, key: &Bytes, from: WaitingPlace) {
-        if let Some(queued) = self.writes.waiting.wake(key, from) {
-            self.writes.queue_bytes += size(&queued);
-            // In front of the queue are those that were woken, in the order in which they began to wait.
-            let is_before = |other: &Queued<T>| other.woken_by.is_some() && other.waiting_place < queued.waiting_place;
-            let place = self.writes.queue.iter().take_while(|other| is_before(other)).count();
-            self.writes.queue.insert(place, queued);
+    /// Wakes the first command of each affected line, in a range of keys that begins with `from`.
+    fn wake_lines(&mut self, from: &Bytes, is_in_range: impl Fn(&Bytes) -> bool, is_affected: impl Fn(&Want) -> bool) {
+        let mut passed = Position::before(from);
+        while let Some(first) = self.writes.waiting.behind(&passed).filter(|first| is_in_range(&first.key)).cloned() {
+            passed = first.end_of_line();
+            if is_affected(&first.want) {
+                self.wake_at(first);
+            }
         }
+    }
+
+    fn wake_at(&mut self, position: Position) {
+        let Some(queued) = self.writes.waiting.take(position.place) else { return };
+        self.writes.queue_bytes += size(&queued);
+        // In front of the queue are those that were woken, in the order in which they began to wait.
+        let index = self.writes.queue.partition_point(|other| other.woken_by.is_some() && other.waiting_place < queued.waiting_place);
+        self.writes.queue.insert(index, Queued { woken_by: Some(Box::new(position)), ..queued });
     }
 
     /// Answers those whose time is over: there was nothing.
@@ -177,33 +198,4 @@ impl<T> Replica<T> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::host::{Command, ReplyRoom};
-    use strata_base::ShardId;
-    use strata_kv::{
-        command::{Call, parse},
-        record::meta_key,
-    };
-
-    #[test]
-    fn a_command_that_is_asked_again_keeps_its_place() {
-        let mut waiting = Waiting::default();
-        for (token, waits_since_ms) in [("second", 2_000), ("third", 2_000), ("first, asked again", 1_000)] {
-            let call = Call { waits_since_ms, ..parse(["BLPOP", "jobs", "2"].map(Bytes::from).to_vec()).expect("well formed") };
-            let command = Command {
-                shard: ShardId(1),
-                call: call.into(),
-                is_beside_queue: false,
-                grant: None,
-                room: ReplyRoom::default(),
-                token,
-                slots: None,
-                tag: None,
-            };
-            waiting.put(Queued::new(command, 0, 0), vec![meta_key(b"jobs")], 0);
-        }
-        let woken = std::iter::from_fn(|| waiting.wake(&meta_key(b"jobs"), WaitingPlace::default()));
-        assert_eq!(woken.map(|queued| queued.command.token).collect::<Vec<_>>(), ["first, asked again", "second", "third"]);
-    }
-}
+mod tests;

@@ -296,7 +296,7 @@ impl<T> Replica<T> {
                 if error == ErrorReply::WRONG_TYPE && queued.waiting_place.is_some() && call.outwaits_wrong_type(&mut view) =>
             {
                 view.wait();
-                Reply::NullArray
+                Reply::Error(error)
             }
             Err(Failure::Reply(error)) => Reply::Error(error),
             Err(Failure::Read(ReadError::Cold)) if budget.lacked_records() => return Err(ReadError::Long),
@@ -317,7 +317,7 @@ impl<T> Replica<T> {
         cx.count_lookups(&evaluation);
         self.writes.tickets.note(&evaluation.effects);
         self.writes.tickets.hand_out(&queued.command.call, self.slots(), &mut reply, || cx.env.rng.u64(..));
-        let woken = queued.woken();
+        let mut woken = queued.woken();
         // A retry leaves a mark whatever it finds, or its delayed original could take effect after the reply. So it does not wait, either.
         let tag = queued.command.tag.filter(|_| queued.command.call.spec.is_write());
         let is_retry = tag.is_some_and(|tag| tag.is_retry) && !planted(Mistake::IdleRetryUnmarked);
@@ -329,12 +329,12 @@ impl<T> Replica<T> {
             }
             (cx.env.on_stage)(&mut queued.command.token, "blocked");
             self.let_wait(cx, queued, evaluation.locked_until_ms);
-            // A lock that is held is held for the next waiter, too.
-            return self.pass_on(woken.filter(|_| evaluation.locked_until_ms.is_none()));
+            // There is nothing for the rest of its line either, unless a wrong type stopped it: that may be of another of its keys.
+            return self.pass_on(woken.filter(|_| matches!(reply, Reply::Error(_))));
         }
         queued.command.room.take(&reply);
         if is_idle {
-            self.pass_on(woken);
+            self.pass_on(woken.take());
         }
         if is_idle && !evaluation.told.is_empty() {
             cx.tell_subscribers(self.shard, std::mem::take(&mut evaluation.told));
@@ -353,7 +353,7 @@ impl<T> Replica<T> {
         }
         self.writes.hlc = evaluation.hlc.max(hlc);
         result.told.extend(evaluation.told);
-        self.wake(&evaluation.effects);
+        self.wake(&queued.command.call, &evaluation.effects, woken);
         result.add(hlc, evaluation.effects, queued, reply);
     }
 

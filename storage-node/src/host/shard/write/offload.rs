@@ -8,7 +8,12 @@
 //! Nothing else of the shard is evaluated meanwhile, and no promise is made about its clock. So what comes back is what the host itself would have found. If the leader has
 //! changed since, or the time is over, it is dropped: it had no effect.
 
-use super::{blocking::WaitingPlace, evaluate::RoundResult, queue::Queued, staging::Staged};
+use super::{
+    blocking::{WaitingPlace, lines::Position},
+    evaluate::RoundResult,
+    queue::Queued,
+    staging::Staged,
+};
 use crate::{
     host::{
         Command, Effect, NotDone,
@@ -24,7 +29,6 @@ use crate::{
     },
     limits,
 };
-use bytes::Bytes;
 use std::collections::VecDeque;
 use strata_base::{Hlc, ShardId};
 use strata_engine::tablet::Access;
@@ -40,7 +44,7 @@ pub(crate) struct Offloaded {
     /// The fields of [`Queued`] by which a blocked command keeps its place.
     waiting_place: Option<WaitingPlace>,
     waiting_until_ms: Option<u64>,
-    woken_by: Option<Bytes>,
+    woken_by: Option<Box<Position>>,
 }
 
 /// Keeps long writes that follow each other from holding a shard for ever.

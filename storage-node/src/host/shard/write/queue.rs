@@ -1,6 +1,9 @@
 //! The life of a leader's commands around their evaluation: they wait in the queue, and then for the fate of their entry.
 
-use super::{blocking::WaitingPlace, durability};
+use super::{
+    blocking::{WaitingPlace, lines::Position},
+    durability,
+};
 use crate::{
     descriptor::Applied,
     host::{
@@ -21,8 +24,8 @@ pub(crate) struct Queued<T> {
     pub(super) waiting_place: Option<WaitingPlace>,
     /// Until when it waits, in monotonic milliseconds.
     pub(super) waiting_until_ms: Option<u64>,
-    /// The key that it was woken for, since it was written.
-    pub(super) woken_by: Option<Bytes>,
+    /// Its position in the line from which it was woken.
+    pub(super) woken_by: Option<Box<Position>>,
     /// Its random number, drawn once so that a prefetch reads the same records as the evaluation.
     pub(crate) random: u64,
     /// How often it has lacked a record since it was last evaluated.
@@ -34,9 +37,8 @@ impl<T> Queued<T> {
         Queued { command, deadline_ms, waiting_place: None, waiting_until_ms: None, woken_by: None, random, misses: 0 }
     }
 
-    /// The key that it was woken for, and its place among those that wait.
-    pub(super) fn woken(&self) -> Option<(Bytes, WaitingPlace)> {
-        Some((self.woken_by.clone()?, self.waiting_place?))
+    pub(super) fn woken(&self) -> Option<Position> {
+        self.woken_by.as_deref().cloned()
     }
 }
 
