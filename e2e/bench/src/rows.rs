@@ -9,7 +9,7 @@ pub mod targets;
 
 use crate::{Ground, Wish, measure::sample, servers::found_product};
 use archive::{attach, load, load_growth, restore, tiering};
-use commands::{collections, families, keyrange, queue, rivals, strings, walks, wear};
+use commands::{collections, consumers, families, keyrange, queue, rivals, strings, walks, wear};
 use node::{blobs, cold, crowd, loops, scrub, slowest_turn, traces, write_path};
 use replication::{changes, moves, outrun, replicas, splits};
 use strata_e2e::{
@@ -117,6 +117,9 @@ async fn of_data_types(ground: &mut Ground) -> Result<(), Failure> {
     }
     if ground.wish.has(queue::NAME) {
         queue::queue(ground).await?;
+    }
+    if ground.wish.has(consumers::NAME) {
+        consumers::cost(ground).await?;
     }
     if ground.wish.has(keyrange::NAME) {
         keyrange::pages(ground).await?;

@@ -1,6 +1,7 @@
 //! Rows about the cost of commands, mostly beside another server.
 
 pub mod collections;
+pub mod consumers;
 pub mod families;
 pub mod keyrange;
 pub mod queue;

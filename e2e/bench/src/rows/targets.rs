@@ -2,7 +2,7 @@
 
 use super::{
     archive::tiering,
-    commands::{collections, families, keyrange, queue, rivals, wear},
+    commands::{collections, consumers, families, keyrange, queue, rivals, wear},
     lab::{self, many_clusters, old_archive, plain_port, scale_out},
     node::{crowd, scrub, traces, write_path},
     replication::{changes, outrun, splits},
@@ -48,6 +48,7 @@ pub(super) const ROWS: &[(&str, &[&str])] = &[
     (rivals::latency::NAME, &[]),
     (rivals::skewed::NAME, &["at least 1.3x Kvrocks's commands per CPU second"]),
     (collections::NAME, &[]),
+    (consumers::NAME, &["an XADD beside 1,000 consumers takes at most 1.5x the CPU time of one beside 10"]),
     (queue::NAME, &["no job lost or duplicated"]),
     (
         wear::NAME,
