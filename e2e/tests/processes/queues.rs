@@ -58,6 +58,42 @@ fn a_client_that_goes_away_takes_nothing_with_it() -> Result<(), Failure> {
     })
 }
 
+/// A blocking command, a write that would serve it, and a command that counts 1 if it has not.
+const BLOCKING: [[&str; 3]; 3] = [
+    ["BRPOP jobs 0", "LPUSH jobs a", "DEL jobs"],
+    ["BLMOVE jobs {jobs}done LEFT LEFT 0", "LPUSH jobs a", "DEL jobs"],
+    ["BZPOPMIN jobs 0", "ZADD jobs 1 a", "DEL jobs"],
+];
+
+#[test]
+fn a_client_that_is_killed_or_unblocked_takes_nothing() -> Result<(), Failure> {
+    play("a_client_that_is_killed_or_unblocked_takes_nothing", Options::three_nodes(1), async |scene| {
+        scene.cluster.bootstrap().await?;
+        for node in scene.cluster.indexes() {
+            let port = scene.cluster.ports(node).plain;
+            let mut admin = Socket::connect(port).await?;
+            for ([blocking, write, count], end) in BLOCKING.into_iter().flat_map(|case| [(case, "KILL ID"), (case, "UNBLOCK")]) {
+                let mut worker = Socket::connect(port).await?;
+                worker.say(format!("CLIENT ID\r\n{blocking}\r\nINCR behind\r\n").as_bytes()).await?;
+                let id = worker.hear_line().await?.replace(':', "");
+                until_blocked(scene, node, 1).await?;
+                admin.say(format!("CLIENT {end} {id}\r\n{write}\r\n{count}\r\n").as_bytes()).await?;
+                admin.hear(b":1\r\n:1\r\n:1\r\n").await?;
+                if end == "UNBLOCK" {
+                    worker.hear(b"*-1\r\n:1\r\n").await?;
+                    ask(&mut admin, &["DEL", "behind"], ":1 ").await?;
+                } else {
+                    Failure::unless(worker.hear_out().await?.is_empty(), || {
+                        format!("{blocking} was answered after its client was killed")
+                    })?;
+                    ask(&mut admin, &["DEL", "behind"], ":0 ").await?;
+                }
+            }
+        }
+        Ok(())
+    })
+}
+
 #[test]
 fn a_move_to_what_is_no_list_fails_and_leaves_the_element_to_the_next() -> Result<(), Failure> {
     play("a_move_to_what_is_no_list_fails_and_leaves_the_element_to_the_next", Options::one_node(1), async |scene| {

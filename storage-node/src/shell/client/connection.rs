@@ -13,6 +13,7 @@ mod scripts;
 mod socket;
 mod table;
 mod unknown_users;
+pub(super) mod withdrawals;
 
 use super::{
     messages::Delivery,

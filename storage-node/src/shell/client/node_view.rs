@@ -1,7 +1,8 @@
 //! What a node tells its connections.
 
 use super::{
-    access::ClientAccess, blocked_keys::BlockedKeys, cluster_settings::Shared, latencies::Latencies, local_node::Local, registry::Clients,
+    access::ClientAccess, blocked_keys::BlockedKeys, cluster_settings::Shared, connection::withdrawals::Withdrawals, latencies::Latencies,
+    local_node::Local, registry::Clients,
 };
 use crate::shell::runtime::{clock::SystemClock, per_cpu::Counter, resources::disk_bytes, threads::HostHandle};
 use bytes::Bytes;
@@ -35,6 +36,8 @@ pub struct ClientCounters {
     pub blocked: AtomicU64,
     /// The keys that they wait for.
     pub blocked_keys: BlockedKeys,
+    /// Their commands, until leaders have let go of them.
+    pub withdrawals: Withdrawals,
     /// Connections accepted so far.
     pub accepted: AtomicU64,
     /// Connections refused because there were too many.
@@ -293,7 +296,7 @@ impl Node for NodeInTable<'_> {
     }
 
     fn unblock_client(&self, id: u64, with_error: bool) -> bool {
-        self.clients.unblock(id, with_error)
+        self.counters.withdrawals.interrupt(id, || self.clients.unblock(id, with_error))
     }
 
     fn remember_script(&self, hash: &str, script: Bytes) {
@@ -333,7 +336,7 @@ impl Node for NodeInTable<'_> {
     }
 
     fn close_client(&self, id: u64) -> bool {
-        self.clients.close(id)
+        self.counters.withdrawals.interrupt(id, || self.clients.close(id))
     }
 
     /// Those that are also metrics go on counting.

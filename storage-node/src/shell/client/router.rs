@@ -55,7 +55,6 @@ use memory::ReplyMemory;
 pub use replies::NO_MEMORY;
 use table::{Binding, REPLACED};
 pub(in crate::shell) use waiting::Abandoned;
-pub use waiting::WaitingCall;
 
 /// How long a command is held before the next try, unless the routes change first.
 const HOLD: Duration = Duration::from_millis(20);
@@ -75,6 +74,8 @@ pub struct Router {
     /// Shared by all routers of the node.
     cursors: Arc<cursors::Cursors>,
     rounds: Arc<Mutex<coverage::Rounds>>,
+    /// In the router of one blocking call: whether its client has withdrawn it.
+    withdrawn: Option<watch::Receiver<bool>>,
 }
 
 /// Where a part of a call goes.
@@ -109,7 +110,17 @@ impl Router {
         let random = fastrand::Rng::with_seed(host.store.0 ^ host.clock.now().wall_ms).u32(..);
         let cursors = Arc::new(cursors::Cursors::new(&host.memory));
         let rounds = Arc::new(Mutex::new(coverage::Rounds::new(random)));
-        Router { host, peers, table: Binding::DEFAULT, client_id: 0, batches: None, memory: None, cursors, rounds }
+        Router {
+            host,
+            peers,
+            table: Binding::DEFAULT,
+            client_id: 0,
+            batches: None,
+            memory: None,
+            cursors,
+            rounds,
+            withdrawn: None,
+        }
     }
 
     /// The router of one client connection.
@@ -279,6 +290,10 @@ impl Router {
     async fn retry_shard(&self, port: Port, (call, attempts): (&Call, &mut Attempts), target: Target, deadline: Instant) -> Option<Reply> {
         let (mut routes, mut memory, mut deadline) = (self.host.routes.clone(), self.memory_wait(), deadline);
         loop {
+            // After an unknown outcome, only a retry can tell what was taken.
+            if self.is_withdrawn() && !attempts.is_uncertain() {
+                return Some(Reply::NullArray);
+            }
             let leader = {
                 routes.mark_unchanged();
                 let routes = self.routes();
@@ -316,14 +331,14 @@ impl Router {
     }
 
     async fn try_once(&self, (call, attempts): (&Call, &mut Attempts), target: &Target, leader: StoreId) -> Outcome {
-        let (token, mut outcome) = Token::channel(&spans::current());
+        let (mut token, outcome) = Token::channel(&spans::current());
         let tag = attempts.begin(leader != self.host.store);
         // This connection waits for each command in turn here, so nothing of its own can be ahead in that shard's queue.
         let (shard, is_beside_queue) = (target.shard, !call.spec.is_write() && call.patience().is_none() && tag.is_none());
         // A reader of the change stream asks many times for one reply, and has its own reservation.
         let room = if strata_kv::change_stream::is_for_host(call) { ReplyRoom::default() } else { self.room() };
         // What waits is not to be given to a client that went away.
-        let _abandoned = call.patience().map(|_| Abandoned(room.clone()));
+        let interest = call.patience().map(|_| (Abandoned(room.clone()), token.withdrawable()));
         let command = Command {
             shard,
             slots: Some(target.slots),
@@ -340,7 +355,7 @@ impl Router {
             self.peers.forward(self.client_id, leader, vec![command]);
         }
         let sent = Sent { shard, to: leader, is_repeatable: attempts.is_repeatable(), deadline: command_deadline() };
-        let answer = self.await_answer(sent, &mut outcome).await;
+        let answer = self.await_answer(sent, self.keep_interest(interest, attempts.is_uncertain(), outcome)).await;
         if matches!(answer, Some(Ok(Outcome::Reply(_)))) {
             room.keep();
         }

@@ -44,7 +44,6 @@ use tokio::{
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming, transport::Channel};
-use tracing::Span;
 
 /// Commands that one client sent at once, for shards that one other node leads.
 pub(in crate::shell) type Batch = Vec<Command<Token>>;
@@ -117,7 +116,7 @@ pub(in crate::shell) async fn run(to: StoreId, mut client: PeerClient<Channel>, 
             ForwardLink { to, sender, waiting: BTreeMap::new(), next: 0, watchers: JoinSet::new(), credit_bytes: 0, largest_bytes: 0 };
         link.begin(first);
         link.carry(replies.into_inner(), &mut batches).await;
-        link.end().await;
+        link.end();
     }
 }
 
@@ -126,8 +125,8 @@ struct ForwardLink {
     sender: mpsc::Sender<ForwardBatch>,
     waiting: BTreeMap<u64, Waiting>,
     next: u64,
-    /// One for each command that waits for its keys; ends with its id if its client went away.
-    watchers: JoinSet<Option<u64>>,
+    /// One for each command that waits for its keys; ends with its id when its client stops waiting.
+    watchers: JoinSet<u64>,
     /// The allowances under way that no reservation covers. They spare most replies a second round trip.
     credit_bytes: usize,
     /// The size of the largest request or reply so far.
@@ -162,7 +161,7 @@ impl ForwardLink {
             let Command { shard, slots, call, tag, is_beside_queue, room, mut token, .. } = command;
             token.enter("forward");
             let trace = token.stage().and_then(spans::context_of).map(Bytes::from);
-            let token = if call.patience().is_some() { self.watch(self.next, token) } else { token };
+            self.watch(self.next, &mut token);
             under_way.push((self.next, Waiting { token, is_write: call.spec.is_write(), is_beside_queue, room, credit_bytes, deadline }));
             requests.push(ForwardRequest {
                 id: self.next,
@@ -181,19 +180,14 @@ impl ForwardLink {
         self.send(requests, under_way, allowance);
     }
 
-    /// A token that passes the outcome on to `client`, while a task watches that the client still waits.
-    fn watch(&mut self, id: u64, mut client: Token) -> Token {
-        let (token, outcome) = Token::channel(&Span::none());
-        self.watchers.spawn(async move {
-            let outcome = tokio::select! {
-                biased;
-                outcome = outcome => outcome.ok()?,
-                () = client.closed() => return Some(id),
-            };
-            let _ = client.send(outcome);
-            None
-        });
-        token
+    /// Has a task watch for the withdrawal of a blocking command.
+    fn watch(&mut self, id: u64, token: &mut Token) {
+        if let Some(mut withdrawal) = token.take_withdrawal() {
+            self.watchers.spawn(async move {
+                withdrawal.closed().await;
+                id
+            });
+        }
     }
 
     fn send(&mut self, requests: Vec<ForwardRequest>, under_way: Vec<(u64, Waiting)>, reply_allowance: Option<u64>) {
@@ -223,7 +217,7 @@ impl ForwardLink {
                     }
                 }
                 Some(watched) = self.watchers.join_next() => {
-                    if let Ok(Some(id)) = watched {
+                    if let Some(id) = watched.ok().filter(|id| self.waiting.contains_key(id)) {
                         // Where the stream is full, the command waits until its turn is over.
                         let _ = self.sender.try_send(ForwardBatch { abandoned: vec![id], ..ForwardBatch::default() });
                     }
@@ -246,7 +240,7 @@ impl ForwardLink {
         }
     }
 
-    async fn end(self) {
+    fn end(self) {
         for waiting in self.waiting.into_values() {
             let is_write = waiting.is_write;
             waiting.end(if is_write {
@@ -255,7 +249,6 @@ impl ForwardLink {
                 Outcome::NotDone(NotDone::NotLeader(None))
             });
         }
-        self.watchers.join_all().await;
     }
 }
 

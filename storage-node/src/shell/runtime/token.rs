@@ -15,7 +15,8 @@ pub struct Token {
 
 #[derive(Debug)]
 enum Client {
-    Alone(oneshot::Sender<Outcome>),
+    /// The second sender is that of [`Token::withdrawable`].
+    Alone(oneshot::Sender<Outcome>, Option<oneshot::Sender<()>>),
     InBatch(Completion),
 }
 
@@ -29,10 +30,10 @@ impl Token {
     /// A token whose stages are children of `span`, and where its outcome arrives.
     pub fn channel(span: &Span) -> (Token, oneshot::Receiver<Outcome>) {
         let (client, outcome) = oneshot::channel();
-        (Token::new(Client::Alone(client), span), outcome)
+        (Token::new(Client::Alone(client, None), span), outcome)
     }
 
-    /// Likewise for one of many commands whose outcomes arrive in one queue. It does not notice when its client goes away.
+    /// Likewise for one of many commands whose outcomes arrive in one queue.
     pub(in crate::shell) fn in_batch(completion: Completion, span: &Span) -> Token {
         Token::new(Client::InBatch(completion), span)
     }
@@ -63,17 +64,23 @@ impl Token {
     pub fn send(self, outcome: Outcome) -> Result<(), Outcome> {
         drop(self.trace);
         match self.client {
-            Client::Alone(client) => client.send(outcome)?,
+            Client::Alone(client, _) => client.send(outcome)?,
             Client::InBatch(mut completion) => completion.complete(outcome),
         }
         Ok(())
     }
 
-    /// Ends when the client has gone away.
-    pub async fn closed(&mut self) {
-        match &mut self.client {
-            Client::Alone(client) => client.closed().await,
-            Client::InBatch(_) => std::future::pending().await,
+    /// Returns the client's interest in a blocking command. Dropping it withdraws the command from another node; the outcome still arrives.
+    pub(in crate::shell) fn withdrawable(&mut self) -> oneshot::Receiver<()> {
+        let (sender, interest) = oneshot::channel();
+        if let Client::Alone(_, withdrawal) = &mut self.client {
+            *withdrawal = Some(sender);
         }
+        interest
+    }
+
+    /// Takes the channel that closes when the client drops that interest.
+    pub(in crate::shell) fn take_withdrawal(&mut self) -> Option<oneshot::Sender<()>> {
+        if let Client::Alone(_, withdrawal) = &mut self.client { withdrawal.take() } else { None }
     }
 }

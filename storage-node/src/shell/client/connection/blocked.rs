@@ -1,14 +1,14 @@
 //! A connection whose command blocks. It notices when its client leaves, and still passes on messages such as invalidations.
 
 use super::{Connection, Socket};
-use crate::shell::client::{messages::Messages, node_view::NodeView, registry::Seat, router::WaitingCall};
+use crate::shell::client::{messages::Messages, node_view::NodeView, registry::Seat};
 use bytes::{Bytes, BytesMut};
 use std::{
     pin::pin,
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 use strata_kv::{ErrorReply, Protocol, Reply, command::Call};
-use tokio::sync::oneshot::error::TryRecvError;
+use tokio::sync::watch;
 
 /// Counts a client that waits, and its keys.
 pub(super) struct Blocked {
@@ -35,35 +35,50 @@ impl Drop for Blocked {
 impl Connection {
     /// The reply to a call that may take as long as the client likes; none if the connection ends before there is one. All earlier replies are sent.
     pub(super) async fn wait(&mut self, call: Call) -> Option<Reply> {
-        let (_counted, now_ms) = (Blocked::new(&self.node, self.router.table_name(), &call), self.node.now_ms());
-        let Connection { socket, router, session, seat: Seat { closing, unblocked, is_waiting, messages, .. }, .. } = self;
-        // What was meant for an earlier wait is not for this one.
-        while unblocked.try_recv().is_ok() {}
-        is_waiting.store(true, Relaxed);
-        let reply = if call.patience().is_none() {
+        let reply = if call.patience().is_some() {
+            self.wait_for_keys(call).await
+        } else {
+            let _counted = Blocked::new(&self.node, self.router.table_name(), &call);
+            let Connection { socket, router, session, seat: Seat { closing, messages, .. }, .. } = self;
             tokio::select! {
                 biased;
                 reply = attend(socket, messages, session.protocol, router.route(session.port, call)) => reply,
                 _ = closing => None,
             }
-        } else {
-            let mut waiting = WaitingCall::new(call, now_ms);
-            loop {
-                match attend(socket, messages, session.protocol, router.ask_in_turn(session.port, &mut waiting)).await {
-                    None => break None,
-                    // A node that stops ends a turn first: what was taken in it reaches the client.
-                    Some(None) if !matches!(closing.try_recv(), Err(TryRecvError::Empty)) => break None,
-                    Some(None) => match unblocked.try_recv() {
-                        Ok(true) => break Some(Reply::Error(ErrorReply::UNBLOCKED)),
-                        Ok(false) => break Some(Reply::NullArray),
-                        Err(_) => {}
-                    },
-                    Some(reply) => break reply,
-                }
+        };
+        self.session.is_closing |= reply.is_none();
+        reply
+    }
+
+    /// A connection that is closed or unblocked withdraws its call. What a leader took for it before then still reaches the client.
+    async fn wait_for_keys(&mut self, call: Call) -> Option<Reply> {
+        let Connection { socket, router, session, node, seat: Seat { closing, unblocked, is_waiting, messages, .. }, .. } = self;
+        // What was meant for an earlier wait is not for this one.
+        while unblocked.try_recv().is_ok() {}
+        let protocol = session.protocol;
+        let served = async {
+            let _registration = node.counters.withdrawals.register(session.id);
+            is_waiting.store(true, Relaxed);
+            let _counted = Blocked::new(node, router.table_name(), &call);
+            let (withdraw, withdrawn) = watch::channel(false);
+            let mut routed = pin!(router.route_blocking(session.port, call, node.now_ms(), withdrawn));
+            let instead = tokio::select! {
+                biased;
+                _ = closing => None,
+                Some(is_error) = unblocked.recv() => Some(if is_error { Reply::Error(ErrorReply::UNBLOCKED) } else { Reply::NullArray }),
+                reply = &mut routed => return Some(reply),
+            };
+            session.is_closing |= instead.is_none();
+            withdraw.send_replace(true);
+            match routed.await {
+                // After some errors the caller would wait again.
+                Reply::Error(_) if session.is_closing => None,
+                reply if reply == Reply::NullArray || router.is_replaced(&reply) => instead,
+                reply => Some(reply),
             }
         };
+        let reply = attend(socket, messages, protocol, Box::pin(served)).await.flatten();
         is_waiting.store(false, Relaxed);
-        session.is_closing |= reply.is_none();
         reply
     }
 }
@@ -82,8 +97,16 @@ pub(super) async fn attend<T>(
             result = &mut awaited => return Some(result),
             () = socket.until_gone() => return None,
             Some(message) = messages.next() => {
-                socket.put(message.reply(), protocol, &mut output).await.ok()?;
-                socket.send(&mut output).await.ok()?;
+                // A client that does not read must not keep its call from being withdrawn.
+                let mut sending = pin!(async {
+                    socket.put(message.reply(), protocol, &mut output).await?;
+                    socket.send(&mut output).await
+                });
+                tokio::select! {
+                    biased;
+                    sent = &mut sending => sent.ok()?,
+                    result = &mut awaited => return sending.await.is_ok().then_some(result),
+                }
             }
         }
     }

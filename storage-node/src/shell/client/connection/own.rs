@@ -43,6 +43,9 @@ impl Connection {
         self.session.memory = self.seat.gauge.memory();
         // Boxed, so that the task of an idle connection is small.
         let reply = Box::pin(self.answer_call(call, execution).instrument(timer.span.clone())).await;
+        if ["client|kill", "client|unblock", "acl|deluser", "exec"].contains(&call.spec.name) {
+            self.node.counters.withdrawals.settle().await;
+        }
         self.record(call, timer, None, &reply);
         self.seat.show_now(&self.session);
         self.follow_choices().await;

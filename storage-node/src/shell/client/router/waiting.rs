@@ -1,14 +1,18 @@
 //! Calls that wait until there is something for them: asked in turns until the client's own time is over.
 
 use super::{Router, command_deadline};
-use crate::{host::ReplyRoom, limits, shell::runtime::deadline};
+use crate::{
+    host::{Outcome, ReplyRoom},
+    limits,
+    shell::runtime::deadline,
+};
 use std::time::Duration;
 use strata_kv::{
     Reply,
     command::{Call, xread},
     session::Port,
 };
-use tokio::time::Instant;
+use tokio::sync::{oneshot, watch};
 
 /// A command whose client may go away while it waits: it is refused without effect from then on.
 pub(in crate::shell) struct Abandoned(pub(in crate::shell) ReplyRoom);
@@ -19,41 +23,51 @@ impl Drop for Abandoned {
     }
 }
 
-/// A call that waits.
-pub struct WaitingCall {
-    call: Call,
-    /// None for ever.
-    until: Option<Instant>,
-    is_pinned: bool,
-}
-
-impl WaitingCall {
-    /// Begins to wait, for as long as the call says. `now_ms` is the wall clock.
-    pub fn new(call: Call, now_ms: u64) -> WaitingCall {
-        let until = call.patience().filter(|patience| !patience.is_zero()).map(deadline::after);
-        WaitingCall { call: Call { waits_since_ms: now_ms, ..call }, until, is_pinned: false }
-    }
-}
-
 impl Router {
-    /// Asks once more, which takes [`limits::WAITING_MILLIS_MAX`] at most. None if there is nothing yet. Something may have been taken for the client as soon as this has begun.
-    pub async fn ask_in_turn(&self, port: Port, waiting: &mut WaitingCall) -> Option<Reply> {
+    /// Routes a blocking call. `now_ms` is the wall clock. Once `withdrawn` is set, it returns as soon as no leader has the call any more: with what
+    /// was already taken for it, or as if its time were over.
+    pub async fn route_blocking(&self, port: Port, call: Call, now_ms: u64, withdrawn: watch::Receiver<bool>) -> Reply {
         const TURN: Duration = Duration::from_millis(limits::WAITING_MILLIS_MAX);
-        if !waiting.is_pinned {
-            // XREAD's `$` is the last entry when the client asked, not when this node asks again.
-            for (position, info) in xread::unpinned(&waiting.call) {
-                let told = self.route_keyed(Port::Plain, info, command_deadline()).await;
-                match xread::last_id(told) {
-                    Ok(id) => waiting.call.arguments[position] = id,
-                    Err(reply) => return Some(reply),
-                }
+        let until = call.patience().filter(|patience| !patience.is_zero()).map(deadline::after);
+        let mut call = Call { waits_since_ms: now_ms, ..call };
+        // XREAD's `$` is the last entry when the client asked, not when this node asks again.
+        for (position, info) in xread::unpinned(&call) {
+            match xread::last_id(self.route_keyed(Port::Plain, info, command_deadline()).await) {
+                Ok(id) => call.arguments[position] = id,
+                Err(reply) => return reply,
             }
-            waiting.is_pinned = true;
         }
-        // The next turn may find nothing either, so it holds no memory for a reply.
-        self.release_replies();
-        let left = waiting.until.map_or(TURN, |until| until.saturating_duration_since(deadline::after(Duration::ZERO)).min(TURN));
-        let reply = self.route_keyed(port, waiting.call.with_patience(left), command_deadline()).await;
-        (reply != Reply::NullArray || waiting.until.is_some_and(deadline::has_come)).then_some(reply)
+        let router = Router { withdrawn: Some(withdrawn), ..self.clone() };
+        loop {
+            // The next turn may find nothing either, so it holds no memory for a reply.
+            self.release_replies();
+            let left = until.map_or(TURN, |until| until.saturating_duration_since(deadline::after(Duration::ZERO)).min(TURN));
+            let reply = router.route_keyed(port, call.with_patience(left), command_deadline()).await;
+            if reply != Reply::NullArray || until.is_some_and(deadline::has_come) || router.is_withdrawn() {
+                return reply;
+            }
+        }
+    }
+
+    pub(super) fn is_withdrawn(&self) -> bool {
+        self.withdrawn.as_ref().is_some_and(|withdrawn| *withdrawn.borrow())
+    }
+
+    /// Awaits the outcome of an attempt, and drops `interest` early if the call is withdrawn. A retry never blocks, so it is left to finish.
+    pub(super) async fn keep_interest(
+        &self,
+        interest: Option<(Abandoned, oneshot::Receiver<()>)>,
+        is_retry: bool,
+        mut outcome: oneshot::Receiver<Outcome>,
+    ) -> Result<Outcome, oneshot::error::RecvError> {
+        if let Some(mut withdrawn) = self.withdrawn.clone().filter(|_| !is_retry) {
+            let withdrawal = async { withdrawn.wait_for(|is_set| *is_set).await.is_ok() };
+            tokio::select! {
+                biased;
+                outcome = &mut outcome => return outcome,
+                _ = withdrawal => drop(interest),
+            }
+        }
+        outcome.await
     }
 }
