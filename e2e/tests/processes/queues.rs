@@ -95,6 +95,24 @@ fn a_client_that_is_killed_or_unblocked_takes_nothing() -> Result<(), Failure> {
 }
 
 #[test]
+fn a_killed_client_that_does_not_read_executes_nothing_more() -> Result<(), Failure> {
+    play("a_killed_client_that_does_not_read_executes_nothing_more", Options::one_node(1), async |scene| {
+        scene.cluster.bootstrap().await?;
+        let port = scene.cluster.ports(0).plain;
+        let (mut worker, mut admin) = (Socket::connect(port).await?, Socket::connect(port).await?);
+        ask(&mut admin, &["SETRANGE", "large", "999999", "x"], ":1000000 ").await?;
+        ask(&mut admin, &["RPUSH", "jobs", "a"], ":1 ").await?;
+        // CLIENT ID ends a batch, and no socket's buffers hold all these replies.
+        worker.say(format!("{}LPOP jobs\r\n", "CLIENT ID\r\nGET large\r\n".repeat(100)).as_bytes()).await?;
+        let id = worker.hear_line().await?.replace(':', "");
+        admin.say(format!("CLIENT KILL ID {id}\r\n").as_bytes()).await?;
+        admin.hear_line().await?;
+        worker.hear_out().await?;
+        ask(&mut admin, &["LLEN", "jobs"], ":1 ").await
+    })
+}
+
+#[test]
 fn a_move_to_what_is_no_list_fails_and_leaves_the_element_to_the_next() -> Result<(), Failure> {
     play("a_move_to_what_is_no_list_fails_and_leaves_the_element_to_the_next", Options::one_node(1), async |scene| {
         scene.cluster.bootstrap().await?;

@@ -145,7 +145,7 @@ impl Connection {
             let Seat { closing, messages, idle, .. } = &mut self.seat;
             idle.begin(&self.session);
             let is_open = tokio::select! {
-                is_open = input.read(&mut self.socket) => is_open?,
+                is_open = input.read(&mut self.socket) => !self.seat.gauge.is_evicted() && is_open?,
                 _ = closing, if is_between_requests => false,
                 message = messages.next() => {
                     self.tell(message, &mut output).await?;
@@ -213,6 +213,10 @@ impl Connection {
         let follower_deadline = deadline::after(Duration::from_millis(patience));
         let (mut is_drained, mut admission) = (false, Ok(()));
         while self.has_room(&pipeline, input) && !self.session.is_closing {
+            if self.seat.gauge.is_evicted() {
+                self.session.is_closing = true;
+                break;
+            }
             let arguments = match input.next(self.session.is_authenticated) {
                 Ok(Some(arguments)) => arguments,
                 Ok(None) => {

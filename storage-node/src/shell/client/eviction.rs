@@ -90,6 +90,17 @@ impl Gauge {
         if self.is_evicted.load(SeqCst) { Poll::Ready(Err(io::Error::other("the client was evicted"))) } else { Poll::Pending }
     }
 
+    /// Ends the connection before its next command, or as soon as its socket has to wait. Returns whether this is the first call.
+    pub(super) fn evict(&self) -> bool {
+        let is_first = !self.is_evicted.swap(true, SeqCst);
+        self.waker.wake();
+        is_first
+    }
+
+    pub(super) fn is_evicted(&self) -> bool {
+        self.is_evicted.load(Relaxed)
+    }
+
     /// For CLIENT LIST.
     pub(super) fn memory(&self) -> ClientMemory {
         let (input_bytes, output_bytes) = (self.input_bytes(), self.reply_bytes() + self.message_bytes.load(Relaxed));
@@ -176,9 +187,8 @@ impl Evictor {
 
     /// Ends a connection as soon as its socket has to wait.
     pub(super) fn evict(&self, gauge: &Gauge) {
-        if !gauge.is_evicted.swap(true, SeqCst) {
+        if gauge.evict() {
             self.evicted.fetch_add(1, Relaxed);
-            gauge.waker.wake();
         }
     }
 

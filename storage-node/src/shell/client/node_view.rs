@@ -336,7 +336,7 @@ impl Node for NodeInTable<'_> {
     }
 
     fn close_client(&self, id: u64) -> bool {
-        self.counters.withdrawals.interrupt(id, || self.clients.close(id))
+        self.counters.withdrawals.interrupt(id, || self.clients.kill(id))
     }
 
     /// Those that are also metrics go on counting.

@@ -139,6 +139,13 @@ impl Clients {
         self.doors().remove(&id).is_some()
     }
 
+    /// Likewise, but it begins no further command, and does not wait for its client to read.
+    pub fn kill(&self, id: u64) -> bool {
+        let Some(door) = self.doors().remove(&id) else { return false };
+        door.mailbox.gauge().evict();
+        true
+    }
+
     /// Ends the waiting of a connection for its keys; whether it waited.
     pub fn unblock(&self, id: u64, with_error: bool) -> bool {
         self.doors().get(&id).is_some_and(|door| door.is_waiting.load(Relaxed) && door.unblocking.try_send(with_error).is_ok())
@@ -149,9 +156,11 @@ impl Clients {
         self.doors().values().map(|door| Session { memory: door.mailbox.gauge().memory(), ..door.session.clone() }).collect()
     }
 
-    /// Ends the connections whose sessions are as a question says.
+    /// Kills the connections whose sessions are as a question says.
     pub fn close_where(&self, is_to_end: impl Fn(&Session) -> bool) {
-        self.doors().retain(|_, door| !is_to_end(&door.session));
+        for (_, door) in self.doors().extract_if(.., |_, door| is_to_end(&door.session)) {
+            door.mailbox.gauge().evict();
+        }
     }
 
     /// Is called once a second. Ends the connections that have been idle for `timeout_seconds`, unless that is 0.
