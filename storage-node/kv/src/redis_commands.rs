@@ -68,7 +68,7 @@ pub const DIFFERENT: &[(&str, &str)] = &[
         "client|tracking",
         "invalidations follow a write by a moment; NOLOOP is accepted, but own writes are reported; a new leader invalidates everything",
     ),
-    ("client|unblock", "connections of the node that is asked; the wait ends shortly after the reply"),
+    ("client|unblock", "connections of the node that is asked"),
     ("cluster|nodes", "every node is the master of what it leads"),
     ("config|get", "the parameters that clients and tools ask for"),
     ("config|rewrite", "refused: edit the KVCluster"),

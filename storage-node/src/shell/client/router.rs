@@ -110,17 +110,7 @@ impl Router {
         let random = fastrand::Rng::with_seed(host.store.0 ^ host.clock.now().wall_ms).u32(..);
         let cursors = Arc::new(cursors::Cursors::new(&host.memory));
         let rounds = Arc::new(Mutex::new(coverage::Rounds::new(random)));
-        Router {
-            host,
-            peers,
-            table: Binding::DEFAULT,
-            client_id: 0,
-            batches: None,
-            memory: None,
-            cursors,
-            rounds,
-            withdrawn: None,
-        }
+        Router { host, peers, table: Binding::DEFAULT, client_id: 0, batches: None, memory: None, cursors, rounds, withdrawn: None }
     }
 
     /// The router of one client connection.
