@@ -178,7 +178,7 @@ async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
     }
 
     node.serve_clients(&config, listeners.plain, listeners.cluster, config_file)?;
-    node.until_stopped().await
+    node.until_stopped(|| {}).await
 }
 
 /// What a node of a cluster and a standalone one have in common: a host over a disk, and clients.
@@ -298,10 +298,12 @@ impl Node {
     }
 
     /// Waits until the process is told to shut down, and until it has left the cluster; or until it must end. A second signal ends it at once.
-    pub async fn until_stopped(self) -> Result<(), Failure> {
+    /// `announce` runs once signals lead to a clean stop.
+    pub async fn until_stopped(self, announce: impl FnOnce()) -> Result<(), Failure> {
         let Node { host, counters, closing, tasks, fatal, disk, .. } = self;
         let leaver = Leaver { host, counters, closing };
         let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+        announce();
         let mut signalled = async || {
             tokio::select! {
                 biased;

@@ -86,8 +86,9 @@ async fn serve(arguments: &Arguments, config: Config) -> Result<(), Failure> {
             "transactions, scripts, blocking commands and commands that combine keys in different hash slots fail with CROSSSLOT: use hash tags"
         );
     }
-    tracing::info!(data = %config.data_dir.display(), redis = %plain_at, redis_cluster = %cluster_at, "ready to accept connections");
-    match node.until_stopped().await {
+    let announce =
+        || tracing::info!(data = %config.data_dir.display(), redis = %plain_at, redis_cluster = %cluster_at, "ready to accept connections");
+    match node.until_stopped(announce).await {
         Err(failure) if failure.to_string() == REOPEN => {
             tracing::warn!("restarting to write to the tablets again, now that the disk has room");
             Err(format!("{failure}, and it cannot restart itself: {}", reopen::restart(&config.data_dir)).into())
