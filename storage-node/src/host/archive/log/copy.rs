@@ -41,6 +41,7 @@ impl Archiver {
 
     pub(crate) fn copy_problem(&self) -> Option<String> {
         let reason = self.copy_check.as_ref()?.1.problem()?;
-        Some(format!("WAITARCHIVED returns 0, since the bucket cannot be restored: {reason}; copy the archive there again"))
+        let remedy = "copy the archive there again; if log objects are lost for good, write to every shard and complete a backup";
+        Some(format!("WAITARCHIVED returns 0, since the bucket cannot be restored: {reason}; {remedy}"))
     }
 }
