@@ -43,6 +43,7 @@ pub const FORMATS: &[Format] = &[
     format("agreed documents of a tablet", Disk, &["storage-node/testdata/format/v1/binary.txt"], "agreed_documents"),
     format("the applied state of a tablet", Disk, &["storage-node/testdata/format/v1/binary.txt"], "applied_states"),
     format("the descriptor of a tablet", Disk, &["storage-node/testdata/format/v1/json.txt"], "descriptors"),
+    format("the term history of a tablet", Disk, &["storage-node/testdata/format/v1/term_histories.txt"], "term_histories"),
     format("replica records of the log", Disk, &["storage-node/testdata/format/v1/json.txt"], "replica_records"),
     format("hard states of the log", Disk, &["storage-node/raft-group/testdata/format/v1/hard_states.txt"], "hard_states"),
     format("entries as the log stores them", Disk, &["storage-node/engine/testdata/format/v1/stored_entries.txt"], "stored_entries"),

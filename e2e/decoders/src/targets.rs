@@ -45,6 +45,7 @@ pub static TARGETS: &[Target] = &[
     disk::AGREED_DOCUMENTS,
     disk::DESCRIPTORS,
     disk::REPLICA_RECORDS,
+    disk::TERM_HISTORIES,
     disk::SYNC_HISTORIES,
     disk::IDENTITIES,
     disk::FOUNDINGS,

@@ -20,6 +20,7 @@ use strata_node::{
     agreement::Agreed,
     config::Config,
     descriptor::{Applied, Descriptor, ReplicaRecord},
+    host::TermHistory,
 };
 use strata_node_api::{Member, MemberRole};
 
@@ -45,6 +46,14 @@ pub(super) const DESCRIPTORS: Target = Target {
     sources: &["storage-node/src/descriptor.rs", "storage-node/base/src/range.rs", "storage-node/base/src/id.rs"],
     play: |bytes| steady(bytes, |bytes| Descriptor::decode(&bytes).ok(), Descriptor::encode),
     samples: descriptor_samples,
+};
+
+pub(super) const TERM_HISTORIES: Target = Target {
+    name: "term_histories",
+    from: "a tablet's files",
+    sources: &["storage-node/src/host/shard/raft/terms.rs"],
+    play: |bytes| steady(bytes, |bytes| Some(TermHistory::decode(ShardId(7), &bytes)), |history| history.encode(ShardId(7))),
+    samples: || vec![("one_election", [7_u64, 40, 6, 41, 9].map(u64::to_be_bytes).concat())],
 };
 
 pub(super) const SYNC_HISTORIES: Target = Target {

@@ -13,7 +13,7 @@ use strata_engine::tier::{Cut, layout::LifeId};
 use strata_kv::{Reply, pubsub::Publication};
 use strata_node::{
     clock::{ClusterClock, Moment},
-    host::{HeardSighting, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage},
+    host::{HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage},
     routes::{Route, RouteTable, coverage::Notice},
     shell::{
         peer::{forward, wire},
@@ -150,6 +150,10 @@ fn envelope_samples() -> Vec<(&'static str, Vec<u8>)> {
     let kinds = [
         ("raft", PeerMessage::Raft { shard, from: PeerId(1), to: peer, bytes: "a message of the group".into() }),
         ("gone", PeerMessage::Gone { shard, peer, epoch: Epoch(4) }),
+        (
+            "history_check",
+            PeerMessage::History(HistoryCheck { shard, peer, recovery: Epoch(4), index: 40, term: 9, is_diverged: Some(true) }),
+        ),
         ("gossip", gossip(None)),
         ("gossip_sighting", gossip(Some(sighting))),
         (

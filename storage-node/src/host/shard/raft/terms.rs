@@ -14,7 +14,7 @@ const PLACES_MAX: usize = 512;
 
 /// The applied entries on both sides of each change of term, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct TermHistory(Vec<Place>);
+pub struct TermHistory(Vec<Place>);
 
 impl TermHistory {
     /// The history after `entries`, each an index and a term, were applied behind `last`.
@@ -38,13 +38,13 @@ impl TermHistory {
     }
 
     /// `shard(8)`, and for each entry `index(8) term(8)`. Another format needs another key.
-    pub(super) fn encode(&self, shard: ShardId) -> Bytes {
+    pub fn encode(&self, shard: ShardId) -> Bytes {
         let words = self.0.iter().flat_map(|place| [place.index, place.term]);
         [shard.0].into_iter().chain(words).flat_map(u64::to_be_bytes).collect()
     }
 
     /// Empty for the record of another shard, which a split, a load or a restore has copied.
-    pub(super) fn decode(shard: ShardId, bytes: &[u8]) -> TermHistory {
+    pub fn decode(shard: ShardId, bytes: &[u8]) -> TermHistory {
         let own = bytes.strip_prefix(shard.0.to_be_bytes().as_slice()).unwrap_or_default();
         let (pairs, _) = own.as_chunks::<8>().0.as_chunks::<2>();
         TermHistory(
@@ -68,6 +68,13 @@ mod tests {
                 assert_eq!(history.excludes(Place { index: 11, term: 9 }, Place { index, term }), term != own, "{index} of term {term}");
             }
         }
+    }
+
+    #[test]
+    fn records_of_version_1_mean_what_they_meant() {
+        strata_golden::check_fixture("testdata/format/v1/term_histories.txt", |encoding| {
+            format!("{:?}", TermHistory::decode(ShardId(7), &strata_golden::unhex(encoding)))
+        });
     }
 
     #[test]
