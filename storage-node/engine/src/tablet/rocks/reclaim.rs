@@ -36,7 +36,7 @@ const FULL_COST_RATIO: u64 = 100;
 /// The same above the reserve, where writes may make garbage without end.
 const SHORT_COST_RATIO: u64 = 5;
 
-/// Maximum size of one step: a few seconds of work.
+/// Maximum size of one merge of table files: a few seconds of work.
 const STEP_BYTES_MAX: u64 = 512 << 20;
 
 /// RocksDB's default for `max_compaction_bytes`, and the value for a disk that has no room for two such compactions.
@@ -69,10 +69,14 @@ impl DiskSpace {
         if self.is_full() { FULL_COST_RATIO } else { SHORT_COST_RATIO }
     }
 
-    /// The size of a step. If possible it leaves five eighths of the reserve, which deletes and scripts need. RocksDB preallocates the last quarter.
-    fn step_bytes(self) -> u64 {
+    /// The room for a step. If possible it leaves five eighths of the reserve, which deletes and scripts need. RocksDB preallocates the last quarter.
+    fn room_bytes(self) -> u64 {
         let unneeded = self.free_bytes.saturating_sub(self.reserve_bytes / 8 * 5);
-        (unneeded / 4 * 3).max(self.free_bytes / 8).min(STEP_BYTES_MAX)
+        (unneeded / 4 * 3).max(self.free_bytes / 8)
+    }
+
+    fn step_bytes(self) -> u64 {
+        self.room_bytes().min(STEP_BYTES_MAX)
     }
 
     /// Whether there is room for a step that cannot be made smaller.
@@ -137,15 +141,14 @@ impl RocksTablet {
         let is_short = space.spare_bytes() < space.reserve_bytes.max(self.file_bytes()) / 2;
         self.set_manual_blob_cutoff(is_short.then_some(0.0))?;
         self.set_cramped(is_short && space.spare_bytes() < 2 * COMPACTION_BYTES)?;
-        // While a long read keeps replaced files, further steps would only take space.
-        if !is_short || self.replaced_bytes() > space.step_bytes() / 2 {
+        if !is_short || self.is_pinned(space) {
             return Ok(false);
         }
         let mut has_worked = false;
         for family in TabletFamily::CONTENT {
             has_worked |= self.reclaim_tables(family, measure())?;
         }
-        Ok(self.reclaim_blobs(measure())? || has_worked)
+        Ok(self.reclaim_blobs(measure)? || has_worked)
     }
 
     fn set_cramped(&self, is_cramped: bool) -> Result<(), EngineError> {
@@ -184,10 +187,10 @@ impl RocksTablet {
         written.map(|family| self.number(family, CUR_SIZE_ACTIVE_MEM_TABLE.as_c_str())).sum()
     }
 
-    /// The size of the files that only readers of older versions keep.
-    fn replaced_bytes(&self) -> u64 {
+    /// Whether a long read keeps many replaced files, so that further rewrites would only take space.
+    fn is_pinned(&self, space: DiskSpace) -> bool {
         let blobs = self.number(TabletFamily::Data, c"rocksdb.total-blob-file-size");
-        (self.sum_of(TOTAL_SST_FILES_SIZE.as_c_str()) + blobs).saturating_sub(self.file_bytes())
+        (self.sum_of(TOTAL_SST_FILES_SIZE.as_c_str()) + blobs).saturating_sub(self.file_bytes()) > space.room_bytes() / 2
     }
 
     /// Whether a checkpoint or a copy has a hard link to the file, so that a rewrite would free nothing yet.

@@ -37,9 +37,24 @@ impl Filled {
             rng.fill(&mut value);
             TabletChange::Put(family, key(number), value.into())
         }));
-        let files = filled.tablet.live_files().expect("it lists them");
-        assert_eq!(filled.tablet.compact_into_pieces(family, &Vec::from_iter(&files), 6, 512 << 10), Ok(true));
+        filled.compact();
         filled
+    }
+
+    /// Many table files of small values, with a blob of 2 kB in a hundred places. The first `deleted` blobs are garbage.
+    fn with_scattered_blobs(deleted: usize) -> Filled {
+        let filled = Filled::new((TabletFamily::Data, 200));
+        let (keys, mut value) = ((0..100).map(|nth| key(nth * filled.keys / 100)), vec![0; 2_000]);
+        fastrand::Rng::with_seed(2).fill(&mut value);
+        filled.write(keys.clone().map(|key| TabletChange::Put(filled.family, key, value.clone().into())));
+        filled.write(keys.take(deleted).map(|key| TabletChange::Delete(filled.family, key)));
+        filled.compact();
+        filled
+    }
+
+    fn compact(&self) {
+        let files = self.tablet.live_files().expect("it lists them");
+        assert_eq!(self.tablet.compact_into_pieces(self.family, &Vec::from_iter(&files), 6, 512 << 10), Ok(true));
     }
 
     fn write(&self, changes: impl Iterator<Item = TabletChange>) {
@@ -116,4 +131,22 @@ fn files_are_rewritten_only_once_no_checkpoint_links_them() {
         std::fs::remove_dir_all(checkpoint).expect("it is removed");
         filled.check_reclaims();
     }
+}
+
+#[test]
+fn large_table_files_are_not_rewritten_for_a_little_blob_garbage() {
+    let filled = Filled::with_scattered_blobs(5);
+    let before = filled.files();
+    assert_eq!(filled.store.reclaim(&|| FULL), Ok(false));
+    assert!(filled.files().keys().all(|path| before.contains_key(path)));
+}
+
+#[test]
+fn a_step_stops_when_the_disk_fills_up_and_goes_on_later() {
+    let filled = Filled::with_scattered_blobs(60);
+    let before = filled.files();
+    let has_written = || filled.files().keys().any(|path| !before.contains_key(path));
+    assert_eq!(filled.store.reclaim(&|| if has_written() { DiskSpace { free_bytes: 0, ..FULL } } else { FULL }), Ok(false));
+    assert!(has_written());
+    assert_eq!(filled.store.reclaim(&|| FULL), Ok(true));
 }
