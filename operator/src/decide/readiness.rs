@@ -73,7 +73,7 @@ fn shows_service(seen: &Observation, report: &Report, replica: &ShardReport) -> 
 fn refusal(pod: &str, report: &Report) -> Option<(ErrorClass, String)> {
     report.shards.iter().find(|replica| replica.role == ShardRole::Leader)?;
     if report.disk.free_bytes < report.disk.reserve_bytes / 2 {
-        return Some((ErrorClass::DiskFull, format!("{pod} refuses all writes, since its volume is full: raise spec.storage.size")));
+        return Some((ErrorClass::DiskFull, format!("{pod} refuses nearly all writes, since its volume is full: raise spec.storage.size")));
     }
     let problem = report.archive.as_ref()?.problem.as_ref()?;
     let class = ErrorClass::named(&problem.class).filter(|class| [ErrorClass::VolumesBehind, ErrorClass::ForeignOwner].contains(class))?;

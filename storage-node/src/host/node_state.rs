@@ -180,16 +180,46 @@ impl NodeState {
         self.has_less_than(self.disk.reserve_bytes)
     }
 
-    /// Whether nothing at all is written any more: what is left of the reserve is for what other nodes lead, and for compactions.
+    /// Whether only a ration of deletes is written: the rest of the reserve is for the shards that other nodes lead, and for compactions.
     pub(super) fn is_reserve_spent(&self) -> bool {
         self.has_less_than(self.disk.reserve_bytes / 2)
     }
 
+    /// Whether nothing at all is written.
+    pub(super) fn is_disk_exhausted(&self) -> bool {
+        /// Room for the largest entry in the log, and for its flush.
+        const LAST_BYTES: u64 = 32 << 20;
+        self.has_less_than(LAST_BYTES.min(self.disk.reserve_bytes / 2))
+    }
+
+    /// Whether writes that add no data are admitted. Without a ration, they could take the room of the compactions that they need.
+    pub(super) fn has_room_to_delete(&self) -> bool {
+        /// For each measurement of the disk: a few thousand keys.
+        const RATION_BYTES: u64 = 256 << 10;
+        !self.is_reserve_spent() || (!self.is_disk_exhausted() && self.written_since_look() < RATION_BYTES)
+    }
+
+    /// Maximum size of the unflushed writes of all tablets. They take their space only later, and must not take the reserve.
+    pub(super) fn unflushed_bytes_max(&self) -> u64 {
+        const BYTES_MIN: u64 = 4 << 20;
+        // Far below the reserve, an early flush might fail, which stops the replica.
+        if self.disk.total_bytes == 0 || self.disk.free_bytes < self.disk.reserve_bytes / 2 {
+            return u64::MAX;
+        }
+        self.free_bytes().saturating_sub(self.disk.reserve_bytes) / 4 + BYTES_MIN
+    }
+
     pub(super) fn has_less_than(&self, bytes: u64) -> bool {
+        self.disk.total_bytes > 0 && self.free_bytes() < bytes
+    }
+
+    fn free_bytes(&self) -> u64 {
         const TIMES_WRITTEN: u64 = 3;
-        let written = self.common.written_bytes.load(Ordering::Relaxed).saturating_sub(self.written_at_look);
-        let free = self.disk.free_bytes.saturating_sub(TIMES_WRITTEN * written);
-        self.disk.total_bytes > 0 && free < bytes
+        self.disk.free_bytes.saturating_sub(TIMES_WRITTEN * self.written_since_look())
+    }
+
+    fn written_since_look(&self) -> u64 {
+        self.common.written_bytes.load(Ordering::Relaxed).saturating_sub(self.written_at_look)
     }
 
     /// How much unarchived log this node may keep, in bytes.

@@ -21,8 +21,7 @@ pub fn start(tablets: &Arc<RocksTabletStore>, data_dir: PathBuf, reserve_bytes: 
 
 /// Frees space for about as long as a pause lasts, if the disk is short of it. Returns whether more may be left to free.
 fn reclaim(tablets: &RocksTabletStore, measure: &dyn Fn() -> DiskSpace, clock: SystemClock, flush_due_ms: &mut u64) -> bool {
-    let space = measure();
-    if (space.is_full() && clock.monotonic_ms() >= *flush_due_ms) || tablets.memtables_threaten_reserve(space) {
+    if measure().is_full() && clock.monotonic_ms() >= *flush_due_ms {
         if let Err(error) = tablets.flush_within(measure) {
             tracing::warn!(%error, "cannot flush on a full disk; grow the volume");
         }

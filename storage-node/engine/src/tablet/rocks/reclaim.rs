@@ -113,11 +113,6 @@ impl SpaceState {
 }
 
 impl RocksTabletStore {
-    /// Whether the memtables may soon outgrow the space above the reserve. They take none of it until they are flushed.
-    pub fn memtables_threaten_reserve(&self, space: DiskSpace) -> bool {
-        self.compactable().map(|tablet| tablet.unflushed_bytes()).sum::<u64>() > space.spare_bytes() / 4 + space.reserve_bytes / 64
-    }
-
     /// Flushes every tablet that was written to, if there is room for that. Waits for the disk.
     pub fn flush_within(&self, measure: &dyn Fn() -> DiskSpace) -> Result<(), EngineError> {
         // A flush writes up to five files, however little they hold.

@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn below_half_of_the_reserve_nothing_is_proposed() {
+    fn below_half_of_the_reserve_no_document_is_proposed() {
         let (mut host, _) = host(WhenFull::RefuseWrites, 0);
         host.state_mut().disk.reserve_bytes = GIB;
         for (free_bytes, may_propose) in [(GIB, true), (GIB / 2, true), (GIB / 2 - 1, false)] {

@@ -19,7 +19,8 @@ impl<T> ShardTurn<'_, T> {
     /// Flushes tablets whose entries keep the log long, and cuts the log behind flushed tablets.
     pub(crate) fn truncate_logs(&mut self) {
         let count = self.cx.replica_count.max(1) as u64;
-        let share = (self.cx.env.settings.log_bytes / (2 * count)).min(limits::UNFLUSHED_BYTES_MAX);
+        let unflushed_max = (self.cx.env.settings.log_bytes / 2).min(self.cx.node.unflushed_bytes_max());
+        let share = (unflushed_max / count).min(limits::UNFLUSHED_BYTES_MAX);
         let is_over_budget = self.cx.node.disk.log_bytes > self.cx.env.settings.log_bytes + self.bound_copies();
         let kept_max = self.kept_entries_max();
         for replica in self.replicas.values_mut() {
@@ -175,6 +176,19 @@ mod tests {
             }
         }
         flushes
+    }
+
+    #[test]
+    fn a_tablet_is_flushed_before_its_memtables_outgrow_the_space_above_the_reserve() {
+        for (free_mib, is_flushed) in [(1_000, false), (300, true), (200, true), (10, false)] {
+            let mut host = host_with_voters(1);
+            host.env().settings.log_bytes = 1 << 30;
+            let disk = &mut host.state_mut().disk;
+            (disk.total_bytes, disk.reserve_bytes, disk.free_bytes) = (10 << 30, 256 << 20, free_mib << 20);
+            host.first_loop_mut().replicas.values_mut().for_each(|replica| replica.raft.unflushed_bytes = 50 << 20);
+            host.shards().truncate_logs();
+            assert_eq!(host.env().effects.iter().any(|effect| matches!(effect, Effect::Flush { .. })), is_flushed, "{free_mib} MiB");
+        }
     }
 
     #[test]

@@ -1,14 +1,26 @@
 //! Which writes a node refuses, and why: a full disk, a full archive log, or an archive that somebody else continues.
 
+use super::prefetch::Purpose;
 use crate::host::shard::context::LoopContext;
 use strata_base::planted::{Mistake, planted};
 use strata_engine::tier::archive::Fence;
 use strata_kv::{ErrorReply, command::Spec, script::Shortage};
 
 impl<T> LoopContext<'_, T> {
-    /// Whether this node may propose anything of its own accord: keys that expire, documents to agree on.
+    /// Whether this node may propose anything of its own accord, such as documents to agree on.
     pub(crate) fn may_propose(&self) -> bool {
         !self.node.is_reserve_spent() && !self.archive.is_behind()
+    }
+
+    /// Whether it may propose a step of maintenance. Steps that free space go on for as long as deletes do.
+    pub(super) fn may_maintain(&self, purpose: Purpose) -> bool {
+        let has_room = match purpose {
+            Purpose::Expiry | Purpose::Freeze | Purpose::Trim => self.node.has_room_to_delete(),
+            // Deletes wait for the shard's role.
+            Purpose::Stream => !self.node.is_disk_exhausted(),
+            _ => !self.node.is_reserve_spent(),
+        };
+        has_room && !self.archive.is_behind()
     }
 
     pub(super) fn refusals(&self) -> Refusals {
@@ -16,13 +28,15 @@ impl<T> LoopContext<'_, T> {
             Some(Fence::TakenOver) if planted(Mistake::TakeoverIgnored) => None,
             Some(Fence::TakenOver) => Some(TAKEN_OVER),
             Some(Fence::Superseded) => Some(SUPERSEDED),
-            None => self.node.is_reserve_spent().then_some(RESERVE_SPENT),
+            None if self.node.has_room_to_delete() => None,
+            None if self.node.is_disk_exhausted() => Some(DISK_EXHAUSTED),
+            None => Some(RATION_SPENT),
         };
         let is_archive_full = self.shared.is_archive_full(&self.env.settings, self.archive);
         let shortage = if !self.node.is_disk_full() {
             is_archive_full.then_some(&ARCHIVE_AT_BOUND)
         } else if is_archive_full || self.node.has_less_than(self.node.disk.reserve_bytes / 8 * 5) {
-            // Scripts must leave room for deletes, which end at half of the reserve.
+            // Scripts must leave room for deletes, which are rationed below half of the reserve.
             Some(&FAR_BELOW_RESERVE)
         } else {
             Some(&BELOW_RESERVE)
@@ -64,10 +78,42 @@ const SUPERSEDED: ErrorReply = ErrorReply::fixed(
 const DISK_FULL: ErrorReply =
     ErrorReply::fixed("OOM command not allowed when the disk is below its reserve of free space: delete data, or grow the volume");
 
-const RESERVE_SPENT: ErrorReply = ErrorReply::fixed(
+const RATION_SPENT: ErrorReply = ErrorReply::fixed(
+    "OOM the disk is below half of its reserve of free space, and takes only some deletes each second: retry them, or grow the volume",
+);
+
+const DISK_EXHAUSTED: ErrorReply = ErrorReply::fixed(
     "OOM writes are disabled, even deletes: the disk is below half of its reserve of free space; grow the volume, or free disk space",
 );
 
 const ARCHIVE_FULL: ErrorReply = ErrorReply::fixed(
     "OOM command not allowed when the log that is not archived yet has reached its bound: see the conditions of the KVCluster",
 );
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::testing::host_with_voters;
+    use std::sync::atomic::Ordering::Relaxed;
+    use strata_kv::command::lookup;
+
+    #[test]
+    fn below_half_of_the_reserve_deletes_and_expiry_have_a_ration() {
+        for (free_mib, written_mib, refusal) in
+            [(200, 1, None), (100, 0, None), (100, 1, Some(RATION_SPENT)), (31, 0, Some(DISK_EXHAUSTED))]
+        {
+            let mut host = host_with_voters(1);
+            let node = host.state_mut();
+            (node.disk.total_bytes, node.disk.reserve_bytes, node.disk.free_bytes) = (1 << 30, 256 << 20, free_mib << 20);
+            node.common.written_bytes.store(written_mib << 20, Relaxed);
+            let cx = host.shards().cx;
+            let of = |name: &str| cx.refusals().of(lookup(name.as_bytes()).expect("a command"));
+            assert!(of("set").is_some() && of("get").is_none());
+            for name in ["del", "flushall", "eval"] {
+                assert_eq!(of(name), refusal, "{name} with {free_mib} MiB");
+            }
+            assert_eq!(cx.may_maintain(Purpose::Expiry), refusal.is_none());
+            assert_eq!(cx.may_maintain(Purpose::Stream), refusal != Some(DISK_EXHAUSTED));
+        }
+    }
+}

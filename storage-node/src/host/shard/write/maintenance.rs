@@ -92,7 +92,7 @@ impl<T> Replica<T> {
         }
         let purpose = step.purpose();
         let has_just_failed = purpose == Purpose::Stream && self.writes.stream_failed_tick == Some(cx.env.tick);
-        if has_just_failed || !self.may_step(cx) || !cx.may_propose() || self.writes.prefetches.is_running(purpose) {
+        if has_just_failed || !self.may_step(cx) || !cx.may_maintain(purpose) || self.writes.prefetches.is_running(purpose) {
             return None;
         }
         let reader = self.writes.prefetches.reader(purpose, &*tablet);

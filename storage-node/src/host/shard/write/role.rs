@@ -3,7 +3,10 @@
 //! While a table has a stream, a leader evaluates nothing until its shard has the right role. So a clone takes no write and removes no expired
 //! key before it is a standby.
 
-use super::maintenance::{Kept, Maintenance};
+use super::{
+    maintenance::{Kept, Maintenance},
+    prefetch::Purpose,
+};
 use crate::{
     change_stream::{Question, limits},
     host::{
@@ -118,8 +121,8 @@ pub(in crate::host::shard) fn watch<T>(replica: &mut Replica<T>, cx: &mut LoopCo
     }
     let stream = &mut replica.writes.stream;
     stream.is_settled = replica.applied.index >= stream.valid_from && is_met(stream);
-    // A node that may not propose refuses all writes, and must go on saying why.
-    stream.holds_steps = !stream.is_settled && role.is_some() && cx.may_propose();
+    // A node that may not propose the role refuses all writes, and must go on saying why.
+    stream.holds_steps = !stream.is_settled && role.is_some() && cx.may_maintain(Purpose::Stream);
 }
 
 fn settle<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, mut wanted: Wanted, is_loaded: bool) {
