@@ -1,9 +1,13 @@
 //! Which sizes nodes are configured with, and when the status warns about them.
 
-use crate::jobs::{serving, yaml};
+use crate::{
+    jobs::{serving, yaml},
+    readiness::Change,
+};
 use strata_crds::KVCluster;
 use strata_operator::{
     decide::{LIMITS_FIT, decide},
+    decision::Act,
     observation::Observation,
     resources::{Kept, Stores, configuration, objects},
 };
@@ -48,6 +52,31 @@ fn the_log_fits_the_volume_and_a_volume_that_grows_restarts_nobody() {
     assert_eq!([configured(&small)[2], configured(&large)[2]], [Some(256), Some(2_048)]);
     let restarts_for = |seen: &Observation| configuration(&seen.cluster, Stores::of(seen.stores["s3"].spec.as_ref()));
     assert_eq!(restarts_for(&small), restarts_for(&large));
+}
+
+#[test]
+fn a_higher_storage_size_reaches_the_volumes_and_the_mounted_file_of_full_or_crashing_nodes() {
+    let faults: [Change; 2] = [
+        |seen| seen.reports.values_mut().for_each(|report| (report.disk.free_bytes, report.disk.reserve_bytes) = (0, 50)),
+        |seen| {
+            seen.reports.clear();
+            seen.pods.values_mut().for_each(|pod| (pod.is_ready, pod.is_crashed) = (false, true));
+        },
+    ];
+    for fault in faults {
+        let mut seen = serving();
+        fault(&mut seen);
+        seen.cluster.spec.storage.size = yaml("8Gi");
+        let acts = decide(&seen).acts;
+        assert_eq!(acts.iter().filter(|act| matches!(act, Act::Grow { size, .. } if size.0 == "8Gi")).count(), 3);
+        let file = acts.iter().find_map(|act| match act {
+            Act::Apply(object) => object.metadata.name.clone().zip(object.data["data"]["node.toml"].as_str()),
+            _ => None,
+        });
+        let (name, text) = file.expect("the ConfigMap is applied");
+        assert!(seen.applied.contains_key(&("ConfigMap".to_owned(), name)), "it is changed in place");
+        assert!(text.contains("local_log_bound_bytes = 2147483648\n"), "{text}");
+    }
 }
 
 /// The name of the ConfigMap is a hash of this text, and part of every pod.

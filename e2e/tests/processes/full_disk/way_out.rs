@@ -4,9 +4,15 @@ use redis::{Cmd, Value, cmd};
 use std::{fs, path::Path, sync::Arc, time::Duration};
 use strata_e2e::{
     failure::Failure,
-    harness::{node_process::Settings, process::Options, small_disk::SmallDisk, standalone::StandaloneNode, wait},
+    harness::{
+        node_process::{ArchiveSettings, Settings},
+        process::Options,
+        small_disk::SmallDisk,
+        standalone::StandaloneNode,
+        wait,
+    },
     say::say,
-    scene::play,
+    scene::{play, play_archived},
     workload::client::{Door, Endpoints, RedisClient},
 };
 
@@ -53,21 +59,60 @@ fn a_standalone_node_whose_flush_failed_resumes_when_space_is_back() -> Result<(
     play("a_standalone_node_whose_flush_failed_resumes_when_space_is_back", Options::one_node(1), async |scene| {
         let folder = scene.cluster.folder().join("standalone");
         let Some(disk) = small_disk(&folder.join("data"))? else { return Ok(()) };
-        let node = StandaloneNode::start(&folder, "").await?;
+        let node = StandaloneNode::start(&folder, "--memory 1GiB").await?;
         let mut client = client_of(&node);
-        // After FLUSHALL, the tablet is flushed within half a minute. The space that is left suffices for the log, but not for that.
-        until_done(&mut client, cmd("SET").arg("flushed").arg(1)).await?;
-        until_done(&mut client, &cmd("FLUSHALL")).await?;
         write(&mut client, 80).await?;
-        disk.fill_up(4 << 20)?;
+        // Below its reserve the node flushes at once. That fails for lack of inodes, while the log still has room.
+        disk.fill(0)?;
+        let clutter = folder.join("data/clutter");
+        fs::create_dir(&clutter).map_err(Failure::of("make a folder"))?;
+        let files = (0..u32::MAX).take_while(|nth| fs::File::create(clutter.join(nth.to_string())).is_ok()).count();
+        say(format!("{files} files take all inodes"));
+        disk.fill_up(RESERVE_BYTES / 4 * 3)?;
         wait::until(DEADLINE, "a flush fails", async || {
             let said = fs::read_to_string(folder.join("node.log")).unwrap_or_default();
             if said.contains("cannot flush tablet") { Ok(()) } else { Err(said) }
         })
         .await?;
+        fs::remove_dir_all(&clutter).map_err(Failure::of("free the inodes"))?;
         disk.relieve()?;
         until_done(&mut client, cmd("SET").arg("relieved").arg(1)).await?;
         check_values(&mut client, 0..80).await
+    })
+}
+
+/// The effects of a higher `storage.size`. Resizing a mounted ext4 needs a privilege that containers lack, so a foreign file gives way instead.
+#[test]
+fn more_space_and_a_higher_log_bound_end_the_refusals_without_a_restart() -> Result<(), Failure> {
+    const NAME: &str = "more_space_and_a_higher_log_bound_end_the_refusals_without_a_restart";
+    const BOUND_BYTES: u64 = 16 << 20;
+    let archive = Some(ArchiveSettings { local_log_bound_bytes: BOUND_BYTES, ..ArchiveSettings::below("scenario/archive") });
+    let settings = Settings { log_bytes: BOUND_BYTES, disk_reserve_bytes: RESERVE_BYTES, archive, ..Settings::default() };
+    play_archived(NAME, Options { settings, ..Options::one_node(1) }, async |scene, ground| {
+        scene.cluster.kill(0);
+        let Some(disk) = small_disk(&scene.cluster.disk(0))? else { return Ok(()) };
+        scene.cluster.restart(0).await?;
+        scene.cluster.bootstrap_archived().await?;
+        let mut client = scene.client(Door::Plain, 0);
+        write(&mut client, 2).await?;
+        scene.cluster.until_archived().await?;
+        ground.store.stop();
+        let noise: Vec<u8> = (0..5).flat_map(value).collect();
+        until_refused(&mut client, cmd("SET").arg("long").arg(noise), "has reached its bound").await?;
+
+        // Deletes go on even below half of the reserve.
+        let set = cmd("SET").arg("short").arg(1).clone();
+        disk.fill_up(RESERVE_BYTES / 8 * 3)?;
+        until_refused(&mut client, &set, super::REFUSAL).await?;
+        until_done(&mut client, cmd("DEL").arg(1)).await?;
+
+        disk.relieve()?;
+        until_refused(&mut client, &set, "has reached its bound").await?;
+        let (file, line) = (scene.cluster.config(0), |bytes: u64| format!("local_log_bound_bytes = {bytes}"));
+        let raised = fs::read_to_string(&file).map(|text| text.replace(&line(BOUND_BYTES), &line(DISK_BYTES / 4)));
+        raised.and_then(|text| fs::write(&file, text)).map_err(Failure::of("raise the bound"))?;
+        until_done(&mut client, &set).await?;
+        check_values(&mut client, 0..1).await
     })
 }
 
@@ -86,12 +131,7 @@ async fn fill_and_delete(client: &mut RedisClient, disks: &[(&SmallDisk, &Path)]
         disk.fill_up(left_bytes)?;
     }
     let eval = |script: &str, key: u64| cmd("EVAL").arg(script).arg(1).arg(key).clone();
-    let set = eval("return redis.call('set', KEYS[1], 1)", count);
-    wait::until(DEADLINE, "a script that adds data is refused", async || match client.ask(&set).await {
-        Err(why) if why.contains(super::REFUSAL) => Ok(()),
-        other => Err(format!("{other:?}")),
-    })
-    .await?;
+    until_refused(client, &eval("return redis.call('set', KEYS[1], 1)", count), super::REFUSAL).await?;
     until_done(client, &eval("#!lua flags=allow-oom\nreturn redis.call('set', KEYS[1], 1)", count)).await?;
     for key in (0..count).step_by(3) {
         until_done(client, &eval("return redis.call('del', KEYS[1])", key)).await?;
@@ -151,6 +191,14 @@ async fn check_values(client: &mut RedisClient, keys: impl Iterator<Item = u64>)
 
 async fn until_done(client: &mut RedisClient, command: &Cmd) -> Result<Value, Failure> {
     wait::until(DEADLINE, "a command succeeds", async || client.ask(command).await).await
+}
+
+async fn until_refused(client: &mut RedisClient, command: &Cmd, words: &str) -> Result<(), Failure> {
+    wait::until(DEADLINE, &format!("a refusal says {words:?}"), async || match client.ask(command).await {
+        Err(why) if why.contains(words) => Ok(()),
+        other => Err(format!("{other:?}")),
+    })
+    .await
 }
 
 async fn until_at_least(what: &str, wanted: u64, measure: impl Fn() -> u64) -> Result<(), Failure> {
