@@ -46,6 +46,8 @@ pub(super) struct RaftState {
     held_bytes: usize,
     /// What its loop has counted for it.
     footprint: memory::Footprint,
+    /// Where its log ended at the last tick.
+    last_index_at_tick: u64,
     flushed: u64,
     is_flushing: bool,
     /// When the last flush began.

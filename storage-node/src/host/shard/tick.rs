@@ -15,7 +15,7 @@ impl<T> ShardTurn<'_, T> {
         self.cx.env.begin_tick();
         let (tick, has_bucket) = (self.cx.env.tick, self.cx.env.settings.tier.is_some());
         self.tick_replicas();
-        memory::tick(self.replicas.values_mut().map(Box::as_mut), &mut self.cx);
+        memory::tick(self.replicas, &mut self.cx);
         repair::send_next(self);
         self.close_shards();
         self.keep_leases();

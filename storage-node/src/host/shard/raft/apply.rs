@@ -37,7 +37,7 @@ impl<T> Replica<T> {
 
     /// By the tick: applies what was held, as much as a tick has time for.
     pub(crate) fn apply_held(&mut self, cx: &mut LoopContext<'_, T>) {
-        self.raft.held_ticks = if self.raft.held.is_empty() { 0 } else { self.raft.held_ticks + 1 };
+        self.raft.held_ticks += 1;
         let mut bytes = 0;
         while bytes < limits::HELD_BYTES_PER_TICK
             && !self.is_stalled()
@@ -51,8 +51,9 @@ impl<T> Replica<T> {
                 break;
             }
         }
-        // Full memtables stall a busy tablet again and again. That is no reason for another leader.
-        if self.raft.held.is_empty() {
+        // Full memtables stall a busy tablet again and again. That is no reason for another leader. A full replica may hold
+        // nothing, since its entries stay in the log.
+        if self.raft.held.is_empty() && !self.is_full(cx) {
             self.raft.held_ticks = 0;
         }
     }

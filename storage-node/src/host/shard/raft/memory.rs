@@ -8,6 +8,7 @@
 //! | entries that wait for the log, and those that wait for tablets | 1/8 each | followers drop appends, which leaders send again |
 //! | entries read for lagging members in one turn | 1/32 | they wait for a heartbeat |
 //! | cached entries, windows, journals of prefetches, retry marks, changed keys | 1/32 each, divided among the replicas | the oldest go, or the newest wait |
+//! | further cached entries and windows | 1/32 each, divided among the replicas that are written to | likewise |
 //! | the log's index | 1/16 | tablets are flushed, so that the log is cut |
 
 use crate::{
@@ -18,6 +19,7 @@ use crate::{
     limits,
     memory::{Purpose, Reservation},
 };
+use std::collections::BTreeMap;
 use strata_base::ShardId;
 use strata_kv::{ErrorReply, Reply};
 
@@ -162,11 +164,16 @@ pub(in crate::host::shard) fn measure<T>(replica: &mut Replica<T>, cx: &mut Loop
 }
 
 /// By the tick: gives each replica its share, and counts from zero, since replicas come and go.
-pub(in crate::host::shard) fn tick<'a, T: 'a>(replicas: impl Iterator<Item = &'a mut Replica<T>>, cx: &mut LoopContext<'_, T>) {
+pub(in crate::host::shard) fn tick<T>(replicas: &mut BTreeMap<ShardId, Box<Replica<T>>>, cx: &mut LoopContext<'_, T>) {
     let share = replica_share(cx);
+    // A window passes once in a round trip. With only an equal share, one hot shard among many would outrun its followers.
+    let is_busy = |replica: &Replica<T>| replica.group.last_index() != replica.raft.last_index_at_tick;
+    let busy_share = share.max(loop_share(&cx.env.settings) / replicas.values().filter(|replica| is_busy(replica)).count().max(1));
     (cx.shared.memory.replicas, cx.shared.memory.lasting_bytes) = (Footprint::default(), 0);
-    for replica in replicas {
-        replica.group.set_memory_share(share);
+    for replica in replicas.values_mut().map(Box::as_mut) {
+        let group_share = if is_busy(replica) { busy_share } else { share };
+        replica.group.set_memory_share(group_share);
+        replica.raft.last_index_at_tick = replica.group.last_index();
         replica.writes.set_memory_share(share);
         let entries = replica.group.last_index().saturating_sub(replica.group.truncated().0) as usize;
         cx.shared.memory.lasting_bytes += entries * INDEX_BYTES_PER_ENTRY + replica.writes.lasting_bytes();

@@ -90,3 +90,16 @@ fn shards_take_turns_with_large_writes_and_small_ones_pass() {
     assert!((VALUE_BYTES..CAPACITY_BYTES / 4).contains(&node.peak_bytes), "{} bytes at the peak", node.peak_bytes);
     assert!(node.reserved_bytes() < VALUE_BYTES, "applied entries leave the cache");
 }
+
+#[test]
+fn a_hot_shard_gets_the_memory_that_idle_ones_do_not_use() {
+    let mut node = Node::new();
+    let cached_bytes = |node: &mut Node| node.host.first_loop().replicas[&ShardId(1)].group.cached_bytes();
+    for _ in 0..12 {
+        node.take(Event::Commands(vec![set(1, VALUE_BYTES / 8)]));
+        node.take(Event::Tick);
+    }
+    assert!((VALUE_BYTES / 2..=VALUE_BYTES).contains(&cached_bytes(&mut node)));
+    (0..3).for_each(|_| node.take(Event::Tick));
+    assert!(cached_bytes(&mut node) <= VALUE_BYTES / SHARDS as usize);
+}
