@@ -116,7 +116,8 @@ impl<T> Machine<T> {
         if self.env.post.is_due() {
             let state = self.state();
             let is_peer = |to: &MachineId| std::mem::discriminant(to) != std::mem::discriminant(&id);
-            let mail = self.env.post.take(self.node.placement.machines().filter(is_peer), &state, self.env.settings.feed_bytes_max);
+            let (receivers, settings) = (self.node.placement.machines().filter(is_peer), &self.env.settings);
+            let mail = self.env.post.take(receivers, &state, &settings.memory, settings.feed_bytes_max);
             self.env.effects.extend(mail.into_iter().map(|(to, mail)| Effect::Post { to, mail }));
         }
         // Behind the mail: a loop knows of a catalog before the commands that it allows.

@@ -10,6 +10,7 @@ pub(super) mod message;
 mod tests;
 
 use super::{MachineId, archive_state::ArchiveState, node_state::NodeState, shard::LoopStatus};
+use crate::memory::{Account, Purpose, Reservation};
 use message::{ArchiveTask, Feed, Message, RouteChange, Task};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -45,7 +46,7 @@ pub struct Mail {
     messages: Vec<Message>,
     is_urgent: bool,
     /// The size of the messages that the archiver could read from the Raft log instead, and the most that a mailbox keeps of them.
-    feed_bytes: usize,
+    feed: Reservation,
     feed_bytes_max: usize,
 }
 
@@ -60,11 +61,14 @@ impl Mail {
     }
 
     fn append(&mut self, newer: Mail) {
-        (self.state, self.feed_bytes) = (newer.state, self.feed_bytes + newer.feed_bytes);
+        let mut feed_bytes = self.feed.bytes() + newer.feed.bytes();
+        self.state = newer.state;
         self.messages.extend(newer.messages);
-        if self.feed_bytes > self.feed_bytes_max {
-            (self.messages, self.feed_bytes) = (skip_entries(std::mem::take(&mut self.messages)), 0);
+        if feed_bytes > self.feed_bytes_max {
+            (self.messages, feed_bytes) = (skip_entries(std::mem::take(&mut self.messages)), 0);
         }
+        drop(newer.feed);
+        self.feed.resize(feed_bytes);
     }
 }
 
@@ -120,6 +124,8 @@ pub(crate) struct Post {
     urgent: BTreeSet<MachineId>,
     is_state_due: bool,
     wakes_all: bool,
+    /// The size of the queued feed.
+    feed_bytes: usize,
 }
 
 impl Post {
@@ -135,8 +141,18 @@ impl Post {
         self.queue(MachineId::Archiver, Message::Archive(Box::new(task)));
     }
 
-    pub(super) fn feed(&mut self, feed: Feed) {
-        self.queue(MachineId::Archiver, Message::Feed(feed));
+    /// Entries wait for the tick only up to a size: a fast disk takes tens of megabytes meanwhile.
+    pub(super) fn feed(&mut self, feed: Feed, unsent_bytes_max: usize) {
+        let message = Message::Feed(feed);
+        self.feed_bytes += message.feed_bytes();
+        if self.feed_bytes > unsent_bytes_max {
+            self.urgent.insert(MachineId::Archiver);
+        }
+        self.queue(MachineId::Archiver, message);
+    }
+
+    pub(super) fn feed_bytes(&self) -> usize {
+        self.feed_bytes
     }
 
     pub(super) fn route(&mut self, change: RouteChange) {
@@ -162,16 +178,20 @@ impl Post {
         &mut self,
         receivers: impl Iterator<Item = MachineId>,
         state: &Published,
+        memory: &Account,
         feed_bytes_max: usize,
     ) -> Vec<(MachineId, Mail)> {
-        let Post { mut queued, urgent, is_state_due, wakes_all } = std::mem::take(self);
+        let Post { mut queued, urgent, is_state_due, wakes_all, mut feed_bytes } = std::mem::take(self);
         let mail = receivers.filter(|to| is_state_due || urgent.contains(to)).map(|to| {
             let messages = queued.remove(&to).unwrap_or_default();
-            let (is_urgent, feed_bytes) = (wakes_all || !messages.is_empty(), messages.iter().map(Message::feed_bytes).sum());
-            (to, Mail { state: state.clone(), messages, is_urgent, feed_bytes, feed_bytes_max })
+            let (is_urgent, mut feed) = (wakes_all || !messages.is_empty(), memory.reserve(Purpose::Transfers));
+            if to == MachineId::Archiver {
+                feed.resize(std::mem::take(&mut feed_bytes));
+            }
+            (to, Mail { state: state.clone(), messages, is_urgent, feed, feed_bytes_max })
         });
         let mail = mail.collect();
-        self.queued = queued;
+        (self.queued, self.feed_bytes) = (queued, feed_bytes);
         mail
     }
 

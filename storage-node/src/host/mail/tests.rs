@@ -13,9 +13,9 @@ fn read(feed_bytes_max: usize, feed: Vec<Feed>) -> (u64, Vec<String>) {
     for (version, item) in (1..).zip(feed) {
         let mut status = LoopStatus::default();
         status.node_version = version;
-        post.feed(item);
+        post.feed(item, usize::MAX);
         post.publish_state();
-        let mail = post.take([MachineId::Archiver].into_iter(), &Published::Loop(Arc::new(status)), feed_bytes_max);
+        let mail = post.take([MachineId::Archiver].into_iter(), &Published::Loop(Arc::new(status)), &Account::default(), feed_bytes_max);
         mail.into_iter().for_each(|(_, mail)| mailbox.put(mail));
     }
     let Some((Published::Loop(status), messages)) = mailbox.into_mail().next().map(Mail::open) else { panic!("a loop has sent mail") };
@@ -43,9 +43,21 @@ fn a_full_mailbox_keeps_the_last_index_and_the_size_of_each_terms_entries() {
 #[test]
 fn entries_wait_for_the_tick_or_for_a_message_that_cannot() {
     let mut post = Post::default();
-    post.feed(committed(1));
+    post.feed(committed(1), usize::MAX);
     assert!(!post.is_due());
-    post.feed(Feed::Follow(SHARD));
-    let mail = post.take([MachineId::Control, MachineId::Archiver].into_iter(), &Published::Loop(Arc::default()), 0);
+    post.feed(Feed::Follow(SHARD), usize::MAX);
+    let mail = post.take([MachineId::Control, MachineId::Archiver].into_iter(), &Published::Loop(Arc::default()), &Account::default(), 0);
     assert_eq!(mail.iter().map(|(to, mail)| (*to, mail.messages.len())).collect::<Vec<_>>(), [(MachineId::Archiver, 2)]);
+}
+
+#[test]
+fn many_entries_leave_before_the_tick_and_count_while_a_mailbox_keeps_them() {
+    let (mut post, mut mailbox, memory) = (Post::default(), Mailbox::default(), Account::default());
+    let counted_entries = [1, 2, 3, 4, 5, 6].map(|index| {
+        post.feed(committed(index), 15_000);
+        let mail = post.take([MachineId::Archiver].into_iter(), &Published::Loop(Arc::default()), &memory, 50_000);
+        mail.into_iter().for_each(|(_, mail)| mailbox.put(mail));
+        memory.usage().bytes[Purpose::Transfers as usize] / 10_000
+    });
+    assert_eq!(counted_entries, [0, 2, 2, 4, 4, 0]);
 }

@@ -2,7 +2,11 @@
 
 use super::{
     lifecycle::{shutdown::Shutdown, split_child::Children},
-    raft::{append::Appends, group_commit::GroupCommit, memory::LoopMemory},
+    raft::{
+        append::Appends,
+        group_commit::GroupCommit,
+        memory::{LoopMemory, loop_share},
+    },
     read::{barrier::BarrierRound, follower::FollowerReads, read_index::ReadIndexes},
     status::Usage,
 };
@@ -87,7 +91,7 @@ impl<T> LoopContext<'_, T> {
     /// Tells the archiver, if the node has one.
     pub(super) fn feed(&mut self, feed: Feed) {
         if self.env.settings.tier.is_some() {
-            self.env.post.feed(feed);
+            self.env.post.feed(feed, loop_share(&self.env.settings) / 2);
         }
     }
 

@@ -6,6 +6,7 @@
 //! | --- | --- | --- |
 //! | proposed entries, which have about five copies on their way | 1/32 | shards take turns to evaluate; small commands pass |
 //! | entries that wait for the log, and those that wait for tablets | 1/8 each | followers drop appends, which leaders send again |
+//! | applied entries for the archiver | 1/64 | they are sent before the tick |
 //! | entries read for lagging members in one turn | 1/32 | they wait for a heartbeat |
 //! | cached entries, windows, journals of prefetches, retry marks, changed keys | 1/32 each, divided among the replicas | the oldest go, or the newest wait |
 //! | further cached entries and windows | 1/32 each, divided among the replicas that are written to | likewise |
@@ -68,7 +69,7 @@ pub(crate) fn node_share(settings: &HostSettings) -> usize {
     settings.memory.capacity_bytes() / 32
 }
 
-fn loop_share(settings: &HostSettings) -> usize {
+pub(in crate::host::shard) fn loop_share(settings: &HostSettings) -> usize {
     (node_share(settings) / settings.loops).max(1)
 }
 
@@ -189,7 +190,8 @@ pub(in crate::host::shard) fn begin_turn<T>(cx: &mut LoopContext<'_, T>) {
 /// Tells the account what the loop takes now.
 pub(in crate::host::shard) fn end_turn<T>(cx: &mut LoopContext<'_, T>) {
     // The log makes its own copy of what it writes.
-    let bytes = cx.shared.memory.replicas.total + cx.shared.memory.lasting_bytes + cx.shared.appends.unwritten_bytes();
+    let outgoing_bytes = cx.shared.appends.unwritten_bytes() + cx.env.post.feed_bytes();
+    let bytes = cx.shared.memory.replicas.total + cx.shared.memory.lasting_bytes + outgoing_bytes;
     let account = &cx.env.settings.memory;
     let reservation = cx.shared.memory.reservation.get_or_insert_with(|| account.reserve(Purpose::Replication));
     if reservation.bytes().abs_diff(bytes) >= STEP_BYTES {
