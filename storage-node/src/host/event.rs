@@ -2,7 +2,7 @@
 
 use super::{
     Command, FilesDone, FilesWork, HostEvent, LogRead, MachineId, Mail, Outcome, PeerMessage, Placement,
-    shard::{DiskRead, DiskReadReturn, Made, Making, PrefetchJob, Prefetched},
+    shard::{DiskRead, DiskReadReturn, Made, Making, PrefetchJob, Prefetched, ReadValue},
 };
 use crate::routes::RouteTable;
 use bytes::Bytes;
@@ -14,11 +14,7 @@ use strata_engine::{
     tablet::Tablet,
     tier::{self, Answered, CallId},
 };
-use strata_kv::{
-    notifications::Notifications,
-    pubsub::Publication,
-    tiering::{Frame, Wanted},
-};
+use strata_kv::{notifications::Notifications, pubsub::Publication};
 use strata_node_api::{Answer, Order, RefusalClass};
 
 /// What is worth waking the host for, beside what is urgent.
@@ -146,7 +142,7 @@ pub enum Event<T> {
         /// Whose.
         shard: ShardId,
         /// The value.
-        value: Arc<(Wanted, Frame)>,
+        value: Arc<ReadValue>,
     },
     /// The files of a tablet were read for a snapshot or for a checkpoint, which is not made of what cannot be read.
     TabletDamaged {

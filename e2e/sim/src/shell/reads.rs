@@ -16,7 +16,10 @@ use crate::{
 use std::sync::Arc;
 use strata_engine::objects::SimulatedObjects;
 use strata_kv::tiering::Wanted;
-use strata_node::host::{Command, DiskRead, DiskReadDone, Event, Leased, NotDone, Outcome, PrefetchJob, opened, request_of};
+use strata_node::{
+    host::{Command, DiskRead, DiskReadDone, Event, Leased, NotDone, Outcome, PrefetchJob, ReadValue, opened, request_of},
+    memory::Account,
+};
 
 /// What a connection does before it asks the host: reads that a lease allows are answered; the other commands.
 pub(super) fn by_leases(
@@ -103,7 +106,9 @@ pub(super) fn read_bucket(
         };
         cx.counts.cold_reads += 1;
         read = read.with_frame(wanted.stub, Arc::new(frame.clone()));
-        cluster.nodes[node].arrive(cx, Event::FrozenRead { shard, value: Arc::new((wanted, frame)) });
+        if let Some(value) = ReadValue::admit(&Account::default(), &Arc::default(), Arc::new((wanted, frame))) {
+            cluster.nodes[node].arrive(cx, Event::FrozenRead { shard, value });
+        }
     }
     read_disk(cx, cluster, observer, node, read);
 }

@@ -166,7 +166,7 @@ fn go_on(read: DiskRead<Token>, found: Result<Vec<Thawed>, ErrorReply>, around: 
     let shard = read.shard();
     let with = |read: DiskRead<Token>, value: &Thawed| read.with_frame(value.0.stub, Arc::new(value.1.clone()));
     perform(found.iter().fold(read, with), around);
-    for value in found {
+    for value in found.into_iter().filter_map(|value| around.segments.as_ref()?.keep(value)) {
         // A host that is busy hears of the next one.
         around.host.offer(Event::FrozenRead { shard, value }, drop);
     }

@@ -4,7 +4,7 @@ mod admission;
 
 use super::object_stores::ObjectStores;
 use crate::{
-    host::{opened, request_of},
+    host::{ReadValue, opened, request_of},
     limits,
     memory::Account,
 };
@@ -17,7 +17,7 @@ use futures_util::{
 use std::{
     collections::BTreeMap,
     future::pending,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError, atomic::AtomicU64},
     time::Duration,
 };
 use strata_engine::{
@@ -52,6 +52,8 @@ pub struct Segments {
     layout: Layout,
     reads: Arc<Mutex<Reads>>,
     admission: Admission,
+    /// The size of the values that were read, and that their shards have yet to see.
+    kept_bytes: Arc<AtomicU64>,
 }
 
 /// The requests under way, by key and offset. One ends when its last client has gone.
@@ -60,7 +62,14 @@ type Reads = BTreeMap<(String, u64), WeakShared<BoxFuture<'static, Answered>>>;
 impl Segments {
     /// Those of the archive at `layout`, in the stores' own bucket.
     pub fn new(objects: ObjectStores, layout: Layout, account: Account) -> Segments {
-        Segments { place: objects.place(), objects, layout, reads: Arc::default(), admission: Admission::new(account) }
+        Segments {
+            place: objects.place(),
+            objects,
+            layout,
+            reads: Arc::default(),
+            admission: Admission::new(account),
+            kept_bytes: Arc::default(),
+        }
     }
 
     /// Fetches values, several at once; `done` gets them on a thread that may wait, or what to tell the client.
@@ -76,6 +85,11 @@ impl Segments {
             };
             let _ = tokio::task::spawn_blocking(move || done(found)).await;
         });
+    }
+
+    /// Keeps a value beyond its read, if there is room.
+    pub fn keep(&self, value: Thawed) -> Option<Arc<ReadValue>> {
+        ReadValue::admit(&self.admission.account, &self.kept_bytes, value)
     }
 
     async fn fetch_all(&self, wanted: Vec<Wanted>) -> Result<(Vec<Thawed>, Admitted), ErrorReply> {

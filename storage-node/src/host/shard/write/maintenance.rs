@@ -1,7 +1,7 @@
 //! What the leader of a shard does to its data by itself: it removes what is due, moves old values into the bucket, and brings them home. Each step is evaluated
 //! like a command, as a round of its own, and replicated like one.
 
-use super::prefetch::Purpose;
+use super::{prefetch::Purpose, thaw::ReadValue};
 use crate::host::shard::{context::LoopContext, lifecycle::damage, replica::Replica};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub(crate) enum Maintenance {
     /// Bring a value home.
     Thaw(Arc<(Wanted, Frame)>),
     /// Note that a value was read from the bucket, and bring it home if it was read before, since this time, in milliseconds since the Unix epoch.
-    NoteRead(Arc<(Wanted, Frame)>, u64),
+    NoteRead(Arc<ReadValue>, u64),
     /// Note that these values were read from the disk.
     NoteUses(Arc<Vec<Bytes>>),
     /// Remove keys that belong to the other half of a split.
@@ -76,7 +76,7 @@ impl Maintenance {
             Maintenance::Forget(removed) => tiering::forget(view, removed).map(|()| Kept::Done),
             Maintenance::Thaw(value) => tiering::thaw(view, &value.0, &value.1).map(|_| Kept::Done),
             Maintenance::NoteUses(meta_keys) => tiering::note_uses(view, meta_keys).map(|()| Kept::Done),
-            Maintenance::NoteRead(value, since_ms) => tiering::note_read(view, &value.0, &value.1, *since_ms).map(|()| Kept::Done),
+            Maintenance::NoteRead(read, since_ms) => tiering::note_read(view, &read.value.0, &read.value.1, *since_ms).map(|()| Kept::Done),
         }
     }
 }

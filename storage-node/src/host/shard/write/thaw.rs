@@ -17,6 +17,7 @@ use crate::{
     limits,
     memory::{Account, Purpose, Reservation},
 };
+use bytes::Bytes;
 use std::sync::{
     Arc,
     atomic::{AtomicU64, Ordering::Relaxed},
@@ -71,6 +72,22 @@ impl Drop for ThawMemory {
     }
 }
 
+/// A cold value that a client has read, on its way to its shard, which may thaw it.
+#[derive(Debug)]
+pub struct ReadValue {
+    pub(super) value: Arc<(Wanted, Frame)>,
+    _memory: ThawMemory,
+}
+
+impl ReadValue {
+    /// None while the values that `node_bytes` counts have used up their share. The shard then hears of a later read.
+    pub fn admit(account: &Account, node_bytes: &Arc<AtomicU64>, value: Arc<(Wanted, Frame)>) -> Option<Arc<ReadValue>> {
+        let list_bytes = value.1.iter().count() * size_of::<(Bytes, Bytes)>();
+        let memory = ThawMemory::take(account, node_bytes, value.0.stub.bytes.saturating_add(list_bytes as u32))?;
+        Some(Arc::new(ReadValue { value, _memory: memory }))
+    }
+}
+
 /// The request for what a stub names, of a node whose archive lies at `place` and `layout`. None where the name of the segment makes no sense.
 pub fn request_of(wanted: &Wanted, place: &Place, layout: &Layout) -> Option<Call> {
     let Segment { incarnation, shard, object, origin, .. } = &wanted.segment;
@@ -104,7 +121,7 @@ impl<T> ShardTurn<'_, T> {
     }
 
     /// A client has read a value from the bucket.
-    pub(crate) fn on_frozen_read(&mut self, shard: ShardId, value: Arc<(Wanted, Frame)>) {
+    pub(crate) fn on_frozen_read(&mut self, shard: ShardId, value: Arc<ReadValue>) {
         // A disk that is nearly full is for writes, and so is a log that nobody can archive.
         if self.cx.node.has_less_than(2 * self.cx.node.disk.reserve_bytes)
             || self.cx.shared.is_archive_full(&self.cx.env.settings, self.cx.archive)

@@ -21,7 +21,7 @@ const TOO_LARGE: ErrorReply = ErrorReply::fixed(
 /// The queue of a node's cold reads.
 #[derive(Clone)]
 pub(super) struct Admission {
-    account: Account,
+    pub(super) account: Account,
     /// One permit for each byte.
     share: Arc<Semaphore>,
     share_bytes: usize,
