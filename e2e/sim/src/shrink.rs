@@ -179,7 +179,7 @@ impl<P: FnMut(&Run) -> Option<Violation>, E: Fn(&Shrunk) -> bool> Search<P, E> {
 
     /// Nothing special that is not needed.
     fn plainer_options(&mut self) {
-        let changes: [fn(&mut Run); 19] = [
+        let changes: [fn(&mut Run); 20] = [
             |run| run.options.disaster = None,
             |run| run.options.operator = None,
             |run| run.options.operator = run.options.operator.map(|_| OperatorTrouble::default()),
@@ -190,6 +190,7 @@ impl<P: FnMut(&Run) -> Option<Violation>, E: Fn(&Shrunk) -> bool> Search<P, E> {
             |run| run.options.compares = false,
             |run| run.options.archive_bound = None,
             |run| run.options.command_bound = None,
+            |run| run.options.account_bytes = None,
             |run| run.options.value_bytes = None,
             |run| run.options.attach_first = false,
             |run| run.options.part_bytes = None,

@@ -28,6 +28,7 @@ use strata_node::{
     clock::Moment,
     host::{AppendId, Event, Host, HostSettings, MachineId, Mail, Placement, TierSettings},
     limits,
+    memory::Account,
     routes::RouteTable,
 };
 use strata_node_api::{Catalog, ShardReport, ShardRole};
@@ -144,7 +145,7 @@ impl Node {
             // The next start of the same disk has the next number.
             loops: options.loops.iter().cycle().nth((self.store().0 % 64 + self.life / 2) as usize).copied().unwrap_or(1),
             feed_bytes_max: options.feed_bytes.unwrap_or(limits::FEED_BYTES_MAX),
-            memory: Default::default(),
+            memory: options.account_bytes.map_or_else(Account::default, Account::new),
             seed,
             tick_millis: TICK_MILLIS,
             log_bytes: options.log_bytes,

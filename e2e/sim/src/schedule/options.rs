@@ -107,6 +107,9 @@ pub struct Options {
     /// How many bytes of entries the archiver's mailbox keeps, where that is less than in a real node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feed_bytes: Option<usize>,
+    /// The capacity of each node's memory account, if it has a limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub account_bytes: Option<usize>,
     /// When the archive is added to the manifest, in microseconds, where the cluster begins without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adds_archive_micros: Option<u64>,
@@ -342,6 +345,7 @@ impl Options {
             record_cache_bytes: None,
             loops: Vec::new(),
             feed_bytes: None,
+            account_bytes: None,
             adds_archive_micros: None,
             streams: None,
             disaster: None,
@@ -407,6 +411,7 @@ impl Options {
         within(TROUBLE_MICROS.contains(&self.trouble_micros), format!("trouble_micros is not within {TROUBLE_MICROS:?}"))?;
         let part = self.part_bytes.is_none_or(|bytes| PART_BYTES.contains(&bytes));
         within(part, format!("part_bytes is not within {PART_BYTES:?}"))?;
+        within(self.account_bytes.is_none_or(|bytes| bytes >= 32 << 10), "account_bytes is less than 32 KiB".to_owned())?;
         let may_add = self.operator.is_some() && self.store.is_some();
         within(may_add || self.adds_archive_micros.is_none(), "only operators add an archive, and only to a store".to_owned())?;
         let may_stream = self.store.is_some() && !self.has_table;

@@ -61,6 +61,25 @@ fn applications_retry_and_lock() -> Result<(), Failure> {
 }
 
 #[test]
+fn nodes_with_little_memory_replicate_and_restore() -> Result<(), Failure> {
+    let fits: fn(&Options) -> bool = |options| options.account_bytes.is_some() && options.operator.is_none() && options.replicas > 1;
+    check(without_bucket, fits, |of| of.crashes > 0 && of.operations > 100)?;
+    check(with_one_loss, fits, |of| of.restored_tablets > 0)
+}
+
+#[test]
+fn a_small_account_changes_a_run() -> Result<(), Failure> {
+    for mut run in SEEDS.map(without_bucket).filter(|run| run.options.account_bytes.is_some()).take(RUNS_MAX) {
+        let bounded = played(&run, &run.about)?.trace;
+        run.options.account_bytes = None;
+        if played(&run, &run.about)?.trace != bounded {
+            return Ok(());
+        }
+    }
+    Err(Failure::broken("no run has reached a bound of its account"))
+}
+
+#[test]
 fn shards_split() -> Result<(), Failure> {
     check(without_bucket, |options| options.operator.is_none() && options.splits > Some(1), |of| of.splits > 0)
 }

@@ -31,8 +31,7 @@ pub struct Shares {
 impl Shares {
     /// Divides the capacity of the node's account.
     pub fn of(capacity_bytes: usize) -> Shares {
-        // Smaller shares would save little, and multiply the requests.
-        let bytes = (capacity_bytes as u64).max(48 << 20);
+        let bytes = capacity_bytes as u64;
         Shares {
             log_bytes: bytes / 8,
             checkpoint_bytes: bytes / 8,
@@ -43,7 +42,7 @@ impl Shares {
             tiering_bytes: bytes / 8,
             thaw_bytes: bytes / 16,
             cold_read_bytes: bytes / 8,
-            requests: (bytes / (3 << 20)) as usize,
+            requests: (bytes / (3 << 20)).max(16) as usize,
         }
     }
 }

@@ -39,6 +39,13 @@ pub(crate) fn draw_damage(options: &Options, swarm: &Swarm, rng: &mut Rng) -> Ve
     faults
 }
 
+/// For one seed in eight, an account in which a few entries fill a window, a loop's share or a log object.
+pub(crate) fn account_bytes(seed: u64, has_bucket: bool) -> Option<usize> {
+    // The archive must keep up with the clients.
+    let least: usize = if has_bucket { 128 << 10 } else { 64 << 10 };
+    (seed % 8 == 7).then_some(least << (seed / 8 % 2))
+}
+
 /// Draws the number of loops of each node and, for half of the seeds, stalls of single machines and late mail.
 pub(crate) fn draw_threads(options: &mut Options, rng: &mut Rng) -> Vec<TimedFault> {
     options.loops = (0..options.nodes).map(|_| rng.usize(1..=LOOPS_MAX)).collect();

@@ -11,6 +11,8 @@
 //! | cached entries, windows, journals of prefetches, retry marks, changed keys | 1/32 each, divided among the replicas | the oldest go, or the newest wait |
 //! | further cached entries and windows | 1/32 each, divided among the replicas that are written to | likewise |
 //! | the log's index | 1/16 | tablets are flushed, so that the log is cut |
+//!
+//! In the tiny accounts of the simulation, the least window and the size of a small command shrink too.
 
 use crate::{
     host::{
@@ -74,7 +76,12 @@ pub(in crate::host::shard) fn loop_share(settings: &HostSettings) -> usize {
 }
 
 pub(in crate::host::shard) fn replica_share<T>(cx: &LoopContext<'_, T>) -> usize {
-    (node_share(&cx.env.settings) / cx.replica_count.max(1)).max(REPLICA_BYTES_MIN)
+    let share = node_share(&cx.env.settings);
+    (share / cx.replica_count.max(1)).max(REPLICA_BYTES_MIN.min(share / 4))
+}
+
+fn small_bytes(settings: &HostSettings) -> usize {
+    SMALL_BYTES.min(node_share(settings) / 16)
 }
 
 /// Maximum number of entries that one replica applies before it is flushed.
@@ -84,7 +91,7 @@ pub(super) fn unflushed_entries_max<T>(cx: &LoopContext<'_, T>) -> u64 {
 
 /// Maximum number of entries that the node keeps for snapshots and repairs.
 pub(super) fn copy_entries_max(settings: &HostSettings) -> usize {
-    limits::COPY_LOG_ENTRIES_MAX.min(8 * node_share(settings) / INDEX_BYTES_PER_ENTRY)
+    (8 * node_share(settings) / INDEX_BYTES_PER_ENTRY).clamp(4 * limits::LOG_ENTRIES_KEPT as usize, limits::COPY_LOG_ENTRIES_MAX)
 }
 
 /// Maximum size of the effects of a staged write, which are all in memory at once. From 512 MiB on, the memory does not lower it.
@@ -123,13 +130,13 @@ pub(in crate::host::shard) fn admit_round<T>(replica: &Replica<T>, cx: &mut Loop
     if room_bytes(cx) > 0 && cx.shared.memory.waiting.is_empty() {
         return Some(RoundBounds { entry_bytes: limits::ENTRY_BYTES_MAX, command_bytes: usize::MAX });
     }
-    let memory = &mut cx.shared.memory;
+    let (small, memory) = (small_bytes(&cx.env.settings), &mut cx.shared.memory);
     if !memory.waiting.contains(&replica.shard) {
         memory.waiting.push(replica.shard);
     }
     // Small commands may have large effects, so they have a bound too.
-    let passes = own == 0 && first_bytes <= SMALL_BYTES && memory.replicas.proposed <= 4 * share;
-    passes.then_some(RoundBounds { entry_bytes: SMALL_BYTES, command_bytes: SMALL_BYTES })
+    let passes = own == 0 && first_bytes <= small && memory.replicas.proposed <= 4 * share;
+    passes.then_some(RoundBounds { entry_bytes: small, command_bytes: small })
 }
 
 /// The shards that have waited, if a round can begin. They run before all others.
@@ -146,7 +153,7 @@ pub(super) fn holds_too_much<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>) -
 
 /// Whether so much waits for the log that an append of this size is dropped.
 pub(super) fn is_log_behind<T>(cx: &LoopContext<'_, T>, append_bytes: usize) -> bool {
-    append_bytes > SMALL_BYTES && cx.shared.appends.unwritten_bytes() > 4 * loop_share(&cx.env.settings)
+    append_bytes > small_bytes(&cx.env.settings) && cx.shared.appends.unwritten_bytes() > 4 * loop_share(&cx.env.settings)
 }
 
 /// Counts a replica anew, after it has run.
@@ -175,7 +182,7 @@ pub(in crate::host::shard) fn tick<T>(replicas: &mut BTreeMap<ShardId, Box<Repli
         let group_share = if is_busy(replica) { busy_share } else { share };
         replica.group.set_memory_share(group_share);
         replica.raft.last_index_at_tick = replica.group.last_index();
-        replica.writes.set_memory_share(share);
+        replica.writes.set_memory_share(share.max(REPLICA_BYTES_MIN));
         let entries = replica.group.last_index().saturating_sub(replica.group.truncated().0) as usize;
         cx.shared.memory.lasting_bytes += entries * INDEX_BYTES_PER_ENTRY + replica.writes.lasting_bytes();
         replica.raft.footprint = Footprint::default();
