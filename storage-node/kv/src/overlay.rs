@@ -28,6 +28,11 @@ pub trait Read {
     fn may_keep(&self, _bytes: usize) -> bool {
         true
     }
+
+    /// Likewise for its effects, and for what it gathers to make them.
+    fn may_write(&self, _bytes: usize) -> bool {
+        true
+    }
 }
 
 /// Sees one key and value of a scan, and says whether to go on.

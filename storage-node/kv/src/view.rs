@@ -577,7 +577,7 @@ impl<'a> View<'a> {
                 self.effect_bytes > bytes_max || size.max(self.effect_bytes.saturating_sub(self.staged_bytes)) > self.facts.effect_bytes_max
             }
         };
-        if is_too_much {
+        if is_too_much || !self.may_write(1, 0) {
             return Err(ErrorReply::TOO_MUCH_AT_ONCE.into());
         }
         self.overlay.record(&effect);

@@ -2,6 +2,7 @@
 
 mod meter;
 mod room;
+mod write_memory;
 
 use super::shard::Grant;
 use crate::pipeline::retry::Tag;
@@ -13,6 +14,7 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 use strata_kv::{Reply, command::Call};
+pub(crate) use write_memory::{WriteMemory, WritePool};
 
 /// A command for a shard that this node is believed to lead. `token` is whatever names the waiting client.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! What control knows of the node and its cluster. Control alone changes it; the shard loops and the archiver have copies.
 
-use super::{HostSettings, Placement, shard::Usage};
+use super::{HostSettings, Placement, command::WritePool, shard::Usage};
 use crate::{
     clock::{ClusterClock, Moment},
     limits,
@@ -80,6 +80,7 @@ pub(crate) struct Common {
     pub(super) digests: AtomicUsize,
     /// Counts the snapshots of tablets that are kept for long commands.
     pub(super) moments: Arc<()>,
+    pub(super) write_pool: Arc<WritePool>,
     /// The size of the cold values that are being fetched for writes.
     pub(super) thawing_bytes: Arc<AtomicU64>,
 }
@@ -94,6 +95,7 @@ impl NodeState {
         routes.banned.clone_from(&identity.banned);
         routes.set_catalog(Arc::new(serde_json::from_value(identity.catalog.clone()).unwrap_or_default()));
         let record_cache = Arc::new(RecordCache::new(settings.record_cache_bytes, settings.seed));
+        let write_pool = WritePool::new(&settings.memory);
         let (written_bytes, digests, moments, thawing_bytes) = Default::default();
         NodeState {
             version: 0,
@@ -119,7 +121,7 @@ impl NodeState {
             disk: DiskReport { reserve_bytes: settings.disk_reserve_bytes, ..DiskReport::default() },
             written_at_look: 0,
             raised_log_bound_bytes: 0,
-            common: Arc::new(Common { record_cache, written_bytes, digests, moments, thawing_bytes }),
+            common: Arc::new(Common { record_cache, written_bytes, digests, moments, write_pool, thawing_bytes }),
         }
     }
 

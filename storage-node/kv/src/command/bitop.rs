@@ -35,9 +35,16 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
     let mut result = view.load_sparse(&sources[0])?;
     if operation == b"NOT" {
         view.check_result_size(result.length())?;
+        if !view.may_write(0, result.length()) {
+            return Err(ErrorReply::TOO_MUCH_AT_ONCE.into());
+        }
         result.invert();
     }
     for source in &sources[1..] {
+        // The result stays in memory beside the next source, which is usually as long.
+        if !view.may_write(0, 2 * result.bytes_max()) {
+            return Err(ErrorReply::TOO_MUCH_AT_ONCE.into());
+        }
         result.combine(&view.load_sparse(source)?, combine);
         view.check_sparse(&result)?;
     }

@@ -60,7 +60,11 @@ fn others(list: &Members, (side, element, mut count): (Side, &Bytes, u64), view:
             bytes += value.len() + ITEM_BYTES;
             others.push(Bytes::copy_from_slice(value));
         }
-        if bytes > view.result_bytes_max() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if bytes > view.result_bytes_max() || !view.may_write(others.len(), bytes) {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
     })?;
     if side == Side::Right {
         others.reverse();

@@ -39,9 +39,7 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         return Err(INVALID_TTL.into());
     }
     check_key(key)?;
-    // Elements take less in a payload than as effects, so a value that needs more than this could not be written.
-    let mut payload = Dumped::open(&arguments[3], 2 * view.result_bytes_max()).ok_or(INVALID_PAYLOAD)?;
-    let value = payload.read().map_err(|_| if payload.is_too_large() { ErrorReply::TOO_MUCH_AT_ONCE } else { ErrorReply::BAD_FORMAT })?;
+    let value = decode(&arguments[3], view)?;
     // One that leaves the range lies in the past, as in Redis.
     let expire_ms = if is_absolute { ttl } else { ttl.wrapping_add(view.now_ms() as i64) };
     let expire_ms = (ttl > 0).then(|| u64::try_from(expire_ms).unwrap_or(0));
@@ -51,6 +49,24 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         view.delete(key)?;
     }
     Ok(Reply::OK)
+}
+
+/// A payload does not tell the size of its value, so each attempt gets twice the memory of the last.
+fn decode(bytes: &Bytes, view: &View<'_>) -> Result<Value, ErrorReply> {
+    const FIRST_SPARE_BYTES: usize = 128 << 10;
+    // Elements take less in a payload than as effects, so a value that needs more than this could not be written.
+    let memory_max = 2 * view.result_bytes_max();
+    let mut memory = memory_max.min(bytes.len() + FIRST_SPARE_BYTES);
+    while view.may_write(0, memory) {
+        let mut payload = Dumped::open(bytes, memory).ok_or(INVALID_PAYLOAD)?;
+        match payload.read() {
+            Ok(value) => return Ok(value),
+            Err(_) if !payload.is_too_large() => return Err(ErrorReply::BAD_FORMAT),
+            Err(_) if memory == memory_max => break,
+            Err(_) => memory = memory_max.min(2 * memory),
+        }
+    }
+    Err(ErrorReply::TOO_MUCH_AT_ONCE)
 }
 
 /// Reads whether to replace what is there, and whether the time to live is a moment.

@@ -73,7 +73,7 @@ fn others(set: &Members, popped: &[Bytes], view: &View<'_>) -> Result<Option<Vec
             bytes += member.len() + REMOVAL_BYTES;
             others.push(Bytes::copy_from_slice(member));
         }
-        Ok(if bytes > bytes_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        Ok(if bytes > bytes_max || !view.may_write(others.len(), bytes) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
     })?;
     if bytes > bytes_max && view.may_stage_elsewhere() {
         return Err(ErrorReply::TOO_MUCH_AT_ONCE.into());

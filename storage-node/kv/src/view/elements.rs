@@ -187,13 +187,14 @@ impl View<'_> {
     pub(super) fn gather_elements(&self, members: &Members, bytes_max: usize) -> Result<Option<Vec<(Bytes, Bytes)>>, Failure> {
         /// What an effect takes beside an element: its head, and the prefix of its key.
         const OVERHEAD: usize = 21;
-        let (mut elements, mut bytes) = (Vec::new(), 0);
+        let (mut elements, mut bytes, mut fits) = (Vec::new(), 0, true);
         self.scan_elements(members, &[], &[u8::MAX], &mut |key, value| {
             bytes += OVERHEAD + key.len() + value.len();
             elements.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
-            if bytes > bytes_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            fits = bytes <= bytes_max && self.may_write(elements.len(), bytes);
+            if fits { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
-        Ok((bytes <= bytes_max).then_some(elements))
+        Ok(fits.then_some(elements))
     }
 
     /// Makes a key hold elements that were those of `members`, whatever it held before.

@@ -30,7 +30,7 @@ impl SparseString {
     }
 
     /// The most bytes that it holds.
-    fn bytes_max(&self) -> usize {
+    pub(crate) fn bytes_max(&self) -> usize {
         (self.chunks.len() << self.bits).min(self.length)
     }
 
@@ -124,7 +124,7 @@ impl View<'_> {
         self.scan_string(key, record, 0..length, &mut |offset, bytes| {
             string.patch(offset, bytes);
             read += bytes.len();
-            if read > self.result_bytes_max() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            if read > self.result_bytes_max() || !self.may_write(0, read) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
         self.check_result_size(read)?;
         Ok(string)

@@ -38,6 +38,13 @@ impl View<'_> {
         Ok(bytes)
     }
 
+    /// Whether the node has memory for so many further effects, of this size together. After a refusal the command's result is discarded.
+    pub(crate) fn may_write(&self, effects: usize, bytes: usize) -> bool {
+        /// The memory of an effect beside its key and value: its places in the list, the overlay and the overlay's journal.
+        const EFFECT_BYTES: usize = 384;
+        self.tablet.may_write(self.effect_bytes + bytes + (self.effects.len() + effects) * EFFECT_BYTES)
+    }
+
     /// No read may follow, since the overlay does not learn of it.
     pub(super) fn shrink_last_entry(&mut self) {
         if self.staged_bytes > 0 {

@@ -1,10 +1,10 @@
 //! Meters an evaluation: what a command gathers is taken from its room first. What it only visits costs nothing.
 
-use super::ReplyRoom;
-use crate::memory::{Account, limits};
+use super::{ReplyRoom, WriteMemory, write_memory::WRITE_TOO_LARGE};
+use crate::memory::{Account, Shortage, limits};
 use bytes::Bytes;
 use std::{
-    cell::{Cell, OnceCell},
+    cell::{Cell, OnceCell, RefCell},
     sync::Arc,
 };
 use strata_kv::{Failure, Family, Read, ReadError, Reply, View, Visitor, command::Call, record::Stub, tiering::Frame};
@@ -29,11 +29,19 @@ pub(crate) struct Meter<'a> {
     claimed: Cell<usize>,
     /// The result of the evaluation once a claim has failed, even if a script or a transaction goes on.
     failure: OnceCell<Failure>,
+    /// None on the loop, which evaluates one entry at a time.
+    effects: Option<&'a RefCell<WriteMemory>>,
 }
 
 impl<'a> Meter<'a> {
     pub(crate) fn new(reader: &'a dyn Read, room: &'a ReplyRoom, metering: Metering) -> Meter<'a> {
-        Meter { reader, room, metering, claimed: Cell::new(0), failure: OnceCell::new() }
+        Meter { reader, room, metering, claimed: Cell::new(0), failure: OnceCell::new(), effects: None }
+    }
+
+    /// The same meter for an offloaded write.
+    pub(crate) fn with_effects(mut self, memory: &'a RefCell<WriteMemory>) -> Meter<'a> {
+        self.effects = Some(memory);
+        self
     }
 
     /// Evaluates a call in a view of this reader. If memory is short, the call has no effect, the room is spent, and the error is
@@ -117,13 +125,30 @@ impl Read for Meter<'_> {
         }
         self.failure.get().is_none()
     }
+
+    fn may_write(&self, bytes: usize) -> bool {
+        if let (Some(memory), None) = (self.effects, self.failure.get())
+            && let Err(shortage) = memory.borrow_mut().reach(bytes)
+        {
+            self.room.free(self.claimed.take());
+            self.failure.get_or_init(|| match shortage {
+                Shortage::TooLarge { .. } => WRITE_TOO_LARGE.into(),
+                Shortage::Busy => {
+                    // The reply needs no more room, so the router only pauses.
+                    self.room.spend(1);
+                    ReadError::Cold.into()
+                }
+            });
+        }
+        self.failure.get().is_none()
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{
-        host::NotDone,
+        host::{NotDone, command::WritePool},
         memory::{Pool, ReplyBudget},
     };
     use futures_util::FutureExt;
@@ -207,6 +232,26 @@ mod tests {
         let Err(Failure::Reply(error)) = shard.ask(&room, &format!("MGET{}", " string".repeat(5))) else { panic!("5 MiB do not fit") };
         assert!(error.text().starts_with("OOM") && error.text().contains("4 MiB that the node's memory limit"), "{error}");
         assert_eq!((room.refusal(), room.bytes()), (None, 0));
+    }
+
+    #[test]
+    fn a_large_write_has_no_effect_until_another_has_ended() {
+        let (mut shard, pool) = (Shard::new(), WritePool::new(&Account::new(32 * MIB)));
+        let members: String = (0..8_000).map(|member| format!(" {member}")).collect();
+        shard.ask(&ReplyRoom::default(), &format!("SADD {{a}}set{members}")).expect("it is written");
+        for line in ["COPY {a}set {a}copy", "SUNIONSTORE {a}union {a}set", "SORT {a}set STORE {a}sorted"] {
+            for is_alone in [false, true] {
+                let mut other = WriteMemory::new(pool.clone(), 0);
+                other.reach(if is_alone { 0 } else { 8 * MIB }).expect("it is the first");
+                let call = command::parse(line.split(' ').map(Bytes::from).collect()).expect("well formed");
+                let (room, memory) = (shard.room(None), RefCell::new(WriteMemory::new(pool.clone(), 0)));
+                let meter = Meter::new(&Empty, &room, Metering::Write).with_effects(&memory);
+                shard.now_ms += 1;
+                let mut view = View::new(&meter, &mut shard.overlay, Hlc::from_millis(shard.now_ms));
+                let is_done = meter.evaluate(&call, &mut view).is_ok();
+                assert_eq!([is_done, !view.finish().effects.is_empty(), !room.is_spent()], [is_alone; 3], "{line}");
+            }
+        }
     }
 
     #[test]

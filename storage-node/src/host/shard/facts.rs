@@ -1,6 +1,6 @@
 //! What the evaluation of a command is told of its shard and its node.
 
-use super::{context::LoopContext, raft::memory, replica::Replica};
+use super::{context::LoopContext, replica::Replica};
 use crate::limits;
 use strata_base::TableId;
 use strata_kv::{Evaluation, Facts, change_stream, staging::Staging};
@@ -42,7 +42,7 @@ impl<T> LoopContext<'_, T> {
 
     /// The same for a command that has left the event loop.
     pub(super) fn facts_offloaded(&self, on_loop: Facts) -> Facts {
-        Facts { script_steps_max: u64::MAX, staging: Staging::Here { bytes_max: memory::staged_bytes_max(&self.env.settings) }, ..on_loop }
+        Facts { script_steps_max: u64::MAX, staging: Staging::Here { bytes_max: self.env.settings.staged_bytes_max }, ..on_loop }
     }
 
     /// Counts what a command of the queue has looked up.

@@ -206,7 +206,7 @@ impl<T> WriteState<T> {
 
     /// The memory that stays for many rounds.
     pub(super) fn lasting_bytes(&self) -> usize {
-        self.marks.bytes() + self.changes.bytes() + self.staged.as_ref().map_or(0, |staged| staged.bytes())
+        self.marks.bytes() + self.changes.bytes()
     }
 
     pub(super) fn proposed_hlc(&self) -> Hlc {

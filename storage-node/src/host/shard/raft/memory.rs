@@ -24,7 +24,6 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strata_base::ShardId;
-use strata_kv::{ErrorReply, Reply};
 
 /// The least share of one replica, in bytes: room for the longest reply in a retry mark.
 const REPLICA_BYTES_MIN: usize = 160 << 10;
@@ -92,20 +91,6 @@ pub(super) fn unflushed_entries_max<T>(cx: &LoopContext<'_, T>) -> u64 {
 /// Maximum number of entries that the node keeps for snapshots and repairs.
 pub(super) fn copy_entries_max(settings: &HostSettings) -> usize {
     (8 * node_share(settings) / INDEX_BYTES_PER_ENTRY).clamp(4 * limits::LOG_ENTRIES_KEPT as usize, limits::COPY_LOG_ENTRIES_MAX)
-}
-
-/// Maximum size of the effects of a staged write, which are all in memory at once. From 512 MiB on, the memory does not lower it.
-pub(crate) fn staged_bytes_max(settings: &HostSettings) -> usize {
-    settings.staged_bytes_max.min(18 * node_share(settings))
-}
-
-/// Names the memory limit in the refusal of a large write, if that has lowered the bound.
-pub(crate) fn explain_refusal(settings: &HostSettings, reply: Reply) -> Reply {
-    const TOO_LARGE: ErrorReply = ErrorReply::fixed(
-        "OOM command would write more than about a quarter of the memory limit, or more than 12 MiB to existing values: split it",
-    );
-    let is_lowered = staged_bytes_max(settings) < settings.staged_bytes_max;
-    if is_lowered && reply == Reply::Error(ErrorReply::TOO_MUCH_AT_ONCE) { Reply::Error(TOO_LARGE) } else { reply }
 }
 
 /// The overlay lacks overwritten and staged rows, and the entries lack the overlay's cost for each row.

@@ -10,7 +10,8 @@ use crate::{
     bridge::{ViewReader, read_atomically},
     host::{
         Command, Effect, NotDone, Outcome,
-        command::{Meter, Metering},
+        command::{Meter, Metering, WritePool},
+        node_state::Common,
         shard::{
             context::LoopContext,
             lifecycle::damage,
@@ -84,11 +85,12 @@ pub(crate) struct KeptMoment {
     moment: Box<dyn TabletMoment>,
     /// Counts those that are kept.
     _counted: Arc<()>,
+    write_pool: Arc<WritePool>,
 }
 
 impl KeptMoment {
-    pub(crate) fn new(moment: Box<dyn TabletMoment>, counted: Arc<()>) -> KeptMoment {
-        KeptMoment { moment, _counted: counted }
+    pub(crate) fn new(moment: Box<dyn TabletMoment>, common: &Common) -> KeptMoment {
+        KeptMoment { moment, _counted: common.moments.clone(), write_pool: common.write_pool.clone() }
     }
 }
 
@@ -191,8 +193,9 @@ impl<T> DiskRead<T> {
         let (room, metering) = (command.room.clone(), if moment.is_some() { Metering::LastChance } else { Metering::Read });
         let moment = match moment {
             Some(kept) if command.call.spec.is_write() => {
+                let pool = kept.write_pool.clone();
                 let found = read_moment(kept, command.call.clone(), move |reader, call| {
-                    offload::evaluate(&InTime { reader, clock, deadline_ms, left: Cell::new(0) }, &room, call, (hlc, facts))
+                    offload::evaluate(&InTime { reader, clock, deadline_ms, left: Cell::new(0) }, &room, pool, call, (hlc, facts))
                 });
                 let evaluated = Evaluated { shard: command.shard, hlc, deadline_ms, command, found };
                 return DiskReadDone::Returned(DiskReadReturn::Evaluated(Box::new(evaluated)));
@@ -446,7 +449,7 @@ impl<T> Replica<T> {
     pub(crate) fn read_this_moment(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, facts: Facts) {
         let Some(tablet) = self.tablet.clone() else { return cx.env.refuse(queued.command.token, NotDone::Stopped) };
         let Ok(moment) = tablet.clone().moment(Access::Random) else { return cx.env.refuse(queued.command.token, NotDone::Busy) };
-        let moment = Some(KeptMoment::new(moment, cx.node.common.moments.clone()));
+        let moment = Some(KeptMoment::new(moment, &cx.node.common));
         let uses = self.uses.clone();
         // The moment's own thread reads, and cannot begin again. What has keys is bounded by their size, and does not wait behind walks over all keys.
         let length = if matches!(queued.command.call.spec.run, Run::Keyed { .. }) { Length::Short } else { Length::Long };

@@ -17,19 +17,18 @@ use super::{
 use crate::{
     host::{
         Command, Effect, NotDone,
-        command::{Meter, Metering, ReplyRoom},
+        command::{Meter, Metering, ReplyRoom, WriteMemory, WritePool},
         shard::{
             ShardTurn,
             context::LoopContext,
             lifecycle::damage,
-            raft::memory::explain_refusal,
             read::disk::{DiskRead, Grant, KeptMoment, Length},
             replica::Replica,
         },
     },
     limits,
 };
-use std::collections::VecDeque;
+use std::{cell::RefCell, collections::VecDeque, sync::Arc};
 use strata_base::{Hlc, ShardId};
 use strata_engine::tablet::Access;
 use strata_kv::{Evaluation, Facts, Failure, Overlay, Read, ReadError, Reply, View, command::Call, staging};
@@ -90,12 +89,20 @@ pub(crate) struct Found {
     evaluation: Evaluation,
     /// The entries that must be applied before that of the evaluation, if it is too large for one.
     parts: VecDeque<Vec<strata_kv::Effect>>,
+    memory: WriteMemory,
 }
 
 /// Evaluates a write over one moment.
-pub(crate) fn evaluate(reader: &dyn Read, room: &ReplyRoom, call: &Call, (hlc, facts): (Hlc, Facts)) -> Result<Found, ReadError> {
+pub(crate) fn evaluate(
+    reader: &dyn Read,
+    room: &ReplyRoom,
+    pool: Arc<WritePool>,
+    call: &Call,
+    (hlc, facts): (Hlc, Facts),
+) -> Result<Found, ReadError> {
     let mut empty = Overlay::default();
-    let meter = Meter::new(reader, room, Metering::Write);
+    let memory = RefCell::new(WriteMemory::new(pool, call.arguments.iter().map(Bytes::len).sum()));
+    let meter = Meter::new(reader, room, Metering::Write).with_effects(&memory);
     let mut view = View::with_facts(&meter, &mut empty, hlc, facts);
     let reply = match meter.evaluate(call, &mut view) {
         Ok(reply) => reply,
@@ -103,9 +110,13 @@ pub(crate) fn evaluate(reader: &dyn Read, room: &ReplyRoom, call: &Call, (hlc, f
         Err(Failure::Read(error)) => return Err(error),
     };
     let (entry_bytes_max, mut evaluation) = (view.effect_bytes_max(), view.finish());
+    drop((meter, empty));
+    let mut memory = memory.into_inner();
+    // The split makes a second list of the effects.
+    memory.shrink_to(evaluation.effects.iter().map(|effect| 2 * size_of_val(effect) + effect.size()).sum());
     Ok(match staging::split(&mut evaluation.effects, hlc, entry_bytes_max) {
-        Ok(parts) => Found { reply, evaluation, parts },
-        Err(error) => Found { reply: Reply::Error(error), evaluation: Evaluation::default(), parts: VecDeque::new() },
+        Ok(parts) => Found { reply, evaluation, parts, memory },
+        Err(error) => Found { reply: Reply::Error(error), evaluation: Evaluation::default(), parts: VecDeque::new(), memory },
     })
 }
 
@@ -126,13 +137,12 @@ impl<T> ShardTurn<'_, T> {
         let queued = Queued { waiting_place, waiting_until_ms, woken_by, ..Queued::new(command, deadline_ms, self.cx.env.rng.u64(..)) };
         match found {
             _ if !replica.is_serving() => self.cx.env.refuse(queued.command.token, NotDone::NotLeader(None)),
-            Ok(Found { reply, evaluation, parts }) if parts.is_empty() => {
-                let reply = explain_refusal(&self.cx.env.settings, reply);
+            Ok(Found { reply, evaluation, parts, .. }) if parts.is_empty() => {
                 replica.propose_evaluated(&mut self.cx, (hlc, queued, reply), evaluation)
             }
-            Ok(Found { reply, evaluation, parts }) => {
+            Ok(Found { reply, evaluation, parts, memory }) => {
                 (replica.writes.offloaded, replica.writes.staged) =
-                    (Some(offloaded), Some(Box::new(Staged { queued, parts, reply, evaluation })));
+                    (Some(offloaded), Some(Box::new(Staged { queued, parts, reply, evaluation, _memory: memory })));
             }
             Err(error @ (ReadError::Frozen(_) | ReadError::Absent)) => replica.refuse_until_fetched(&mut self.cx, queued, error),
             Err(ReadError::Cold | ReadError::Long) => self.cx.env.refuse(queued.command.token, queued.command.room.why_stopped()),
@@ -147,7 +157,7 @@ impl<T> Replica<T> {
     pub(super) fn offload(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, (hlc, facts): (Hlc, Facts)) {
         let Some(tablet) = self.tablet.clone() else { return cx.env.refuse(queued.command.token, NotDone::Stopped) };
         let Ok(moment) = tablet.clone().moment(Access::Random) else { return cx.env.refuse(queued.command.token, NotDone::Busy) };
-        let moment = Some(KeptMoment::new(moment, cx.node.common.moments.clone()));
+        let moment = Some(KeptMoment::new(moment, &cx.node.common));
         let (Queued { waiting_place, waiting_until_ms, .. }, woken_by) = (&queued, queued.woken_by.clone());
         let until_ms = queued.deadline_ms + limits::ASIDE_GRACE_MILLIS;
         self.writes.offloaded =

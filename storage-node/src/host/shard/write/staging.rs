@@ -3,10 +3,11 @@
 //! The shard's queue waits meanwhile, as for any write that is evaluated [aside](super::offload), and reads go on. Until the last entry is proposed the
 //! write has certainly no effect. If it is given up, by its deadline or with the leadership, the expiry step reclaims its rows.
 
-use super::queue::{Queued, size};
+use super::queue::Queued;
 use crate::{
     host::{
         NotDone,
+        command::WriteMemory,
         shard::{context::LoopContext, raft::memory, replica::Replica},
     },
     limits,
@@ -23,14 +24,7 @@ pub(crate) struct Staged<T> {
     pub(crate) reply: Reply,
     /// What is left for the last entry.
     pub(crate) evaluation: Evaluation,
-}
-
-impl<T> Staged<T> {
-    /// About the size of its parts, which are alike, beyond what they share with the request.
-    pub(super) fn bytes(&self) -> usize {
-        let part_bytes: usize = self.parts.front().into_iter().flatten().map(|effect| size_of::<Effect>() + effect.size()).sum();
-        (self.parts.len() * part_bytes).saturating_sub(size(&self.queued))
-    }
+    pub(super) _memory: WriteMemory,
 }
 
 impl<T> Replica<T> {
