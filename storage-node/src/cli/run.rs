@@ -166,7 +166,8 @@ async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
     let api =
         axum::serve(incoming, api::router(Api { host: host.clone(), certificates: certificates.clone(), access: node.access.clone() }));
     node.tasks.spawn(async move { Ok(api.await?) });
-    let pages = probes::router(Status { host, counters: node.counters.clone(), governor: node.governor.clone() });
+    let pages =
+        probes::router(Status { host, counters: node.counters.clone(), clients: node.clients.clone(), governor: node.governor.clone() });
     let pages = pages.merge(api::public_router(node.host.clone()));
     node.tasks.spawn(async move { Ok(axum::serve(listeners.status, pages).await?) });
     node.tasks.spawn(async move {

@@ -6,6 +6,7 @@ use crate::shell::{
     client::{
         latencies::Histograms,
         node_view::{ClientCounters, cpu_micros, memory_bytes},
+        registry::Clients,
     },
     governor::{Governor, MemoryReport},
     runtime::threads::HostHandle,
@@ -24,6 +25,7 @@ pub struct Scrape {
     checkpoint_age: Option<(u64, u64)>,
     slowest_turn_micros: u64,
     counters: Arc<ClientCounters>,
+    evicted_clients: u64,
     latencies: Histograms,
     memory: MemoryReport,
     findings: Arc<Findings>,
@@ -33,7 +35,7 @@ pub struct Scrape {
 
 impl Scrape {
     /// None where the event loop does not answer in time.
-    pub async fn take(host: &HostHandle, counters: Arc<ClientCounters>, governor: &Governor) -> Option<Scrape> {
+    pub async fn take(host: &HostHandle, counters: Arc<ClientCounters>, clients: &Clients, governor: &Governor) -> Option<Scrape> {
         let parts =
             host.look_at_all(|machine| (machine.report(), machine.unready(), machine.is_archive_full(), machine.checkpoint_age())).await?;
         let is_ready = parts.iter().all(|(_, unready, ..)| unready.is_none());
@@ -55,6 +57,7 @@ impl Scrape {
             findings: host.integrity.clone(),
             now_ms: host.clock.now().wall_ms,
             counters,
+            evicted_clients: clients.evictor.evicted.load(Relaxed),
             latencies,
             memory: governor.report(host),
         })
@@ -141,6 +144,9 @@ pub const METRICS: &[Metric<Scrape>] = &[
     }),
     Metric::counter("strata_client_connections_refused_total", &[], "Connections refused because there were too many.", |node, out| {
         out.set(node.counters.refused.load(Relaxed));
+    }),
+    Metric::counter("strata_client_connections_evicted_total", &[], "Connections closed for the memory that they held.", |node, out| {
+        out.set(node.evicted_clients);
     }),
     Metric::counter("strata_client_plaintext_connections_total", &[], "Connections that were served without TLS.", |node, out| {
         out.set(node.counters.plaintext.load(Relaxed));

@@ -3,7 +3,11 @@
 use super::metrics::{METRICS, Scrape};
 use crate::{
     host::{Machine, MachineId},
-    shell::{client::node_view::ClientCounters, governor::Governor, runtime::threads::HostHandle},
+    shell::{
+        client::{node_view::ClientCounters, registry::Clients},
+        governor::Governor,
+        runtime::threads::HostHandle,
+    },
 };
 use axum::{
     Router,
@@ -23,6 +27,8 @@ pub struct Status {
     pub host: HostHandle,
     /// What clients did.
     pub counters: Arc<ClientCounters>,
+    /// The connections.
+    pub clients: Arc<Clients>,
     /// Knows what the memory holds.
     pub governor: Arc<Governor>,
 }
@@ -69,7 +75,7 @@ fn ok(status: &Status) -> Response {
 }
 
 async fn metrics(State(status): State<Status>) -> Response {
-    match Scrape::take(&status.host, status.counters, &status.governor).await {
+    match Scrape::take(&status.host, status.counters, &status.clients, &status.governor).await {
         Some(scrape) => ([(header::CONTENT_TYPE, CONTENT_TYPE)], render(METRICS, &scrape)).into_response(),
         None => (StatusCode::SERVICE_UNAVAILABLE, "the node does not respond\n").into_response(),
     }

@@ -148,8 +148,10 @@ impl Watched {
 #[derive(Default)]
 pub struct Evictor {
     watched: Mutex<BTreeMap<u64, Watched>>,
-    /// The number of evicted clients, for INFO.
+    /// The number of evicted clients.
     pub evicted: AtomicU64,
+    /// That number at the last `CONFIG RESETSTAT`.
+    pub evicted_at_reset: AtomicU64,
 }
 
 impl Evictor {

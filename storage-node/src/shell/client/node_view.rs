@@ -216,7 +216,9 @@ impl Node for NodeInTable<'_> {
             net_input_bytes: Some(self.counters.input_bytes.sum()),
             net_output_bytes: Some(self.counters.output_bytes.sum()),
             expired_keys: Some(self.local.expired.sum()),
-            evicted_clients: Some(self.clients.evictor.evicted.load(Relaxed)),
+            evicted_clients: Some(
+                self.clients.evictor.evicted.load(Relaxed).saturating_sub(self.clients.evictor.evicted_at_reset.load(Relaxed)),
+            ),
             keyspace_hits: Some(self.local.hits.sum()),
             keyspace_misses: Some(self.local.misses.sum()),
         }
@@ -344,7 +346,7 @@ impl Node for NodeInTable<'_> {
         let Local { hits, misses, expired, .. } = self.local;
         [hits, misses, expired].into_iter().for_each(Counter::reset);
         self.counters.reset();
-        self.clients.evictor.evicted.store(0, Relaxed);
+        self.clients.evictor.evicted_at_reset.store(self.clients.evictor.evicted.load(Relaxed), Relaxed);
     }
 
     fn replicas_holding_writes(&self) -> u64 {
