@@ -112,17 +112,16 @@ impl Sizes {
         };
         let mut stated_loops = limits.loops;
         if let Some(available) = given.or(machine.ceiling()) {
-            // Older releases started with any sizes, and an upgrade must not take a node away from its data.
-            let mut overrule = |misfit: String, must_start: bool| {
-                warnings.push(format!("{misfit}; until then the node uses smaller sizes"));
-                if must_start { Ok(()) } else { Err(misfit) }
-            };
             if let Err(misfit) = check_fit(budgets, available) {
-                overrule(misfit, machine.has_data || is_modest(budgets))?;
+                // An upgrade must not take a node away from its data, nor refuse a manifest that older releases accepted.
+                if !machine.has_data && !is_modest(budgets) && budgets.memory_bytes_needed() > available.0 {
+                    return Err(misfit);
+                }
+                warnings.push(format!("{misfit}; until then the node uses smaller sizes"));
                 budgets = Budgets { log_bytes: budgets.log_bytes, ..Budgets::of_memory(available.0) };
             }
             if let Err(misfit) = check_loops(stated_loops, available) {
-                overrule(misfit, machine.has_data)?;
+                warnings.push(format!("{misfit}; until then the node chooses the number"));
                 stated_loops = None;
             }
         }

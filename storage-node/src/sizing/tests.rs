@@ -98,12 +98,11 @@ fn caches_and_the_account_together_leave_a_fifth_of_any_memory() {
 }
 
 #[test]
-fn memtables_and_loops_that_leave_no_account_are_refused_unless_the_node_has_data() {
+fn memtables_and_loops_that_leave_no_account_are_replaced_with_a_warning() {
     let memtables = "block_cache_bytes = 8388608\nwrite_buffer_bytes = 419430400";
     for (limits, remedy, enough) in [(memtables, "raise it to 705MiB", 705 * MIB), ("loops = 64", "set limits.loops to 32 or less", GIB)] {
-        let refusal = choose(limits, machine(512 * MIB)).expect_err("it does not fit");
-        assert!(refusal.contains(remedy) && choose(limits, machine(enough)).is_ok(), "{refusal}");
-        let sizes = choose(limits, Machine { has_data: true, ..machine(512 * MIB) }).expect("it starts");
+        let [sizes, fitting] = [512 * MIB, enough].map(|memory| choose(limits, machine(memory)).expect("older releases started with it"));
+        assert!(sizes.warnings.concat().contains(remedy) && !fitting.warnings.concat().contains("until then"), "{sizes:?}");
         assert_eq!((sizes.budgets, sizes.loops), (Budgets::of_memory(512 * MIB), 1));
     }
 }

@@ -101,7 +101,7 @@ pub(crate) fn evaluate(
     (hlc, facts): (Hlc, Facts),
 ) -> Result<Found, ReadError> {
     let mut empty = Overlay::default();
-    let memory = RefCell::new(WriteMemory::new(pool, call.arguments.iter().map(Bytes::len).sum()));
+    let memory = RefCell::new(WriteMemory::new(pool, call.arguments.iter().map(|argument| argument.len()).sum()));
     let meter = Meter::new(reader, room, Metering::Write).with_effects(&memory);
     let mut view = View::with_facts(&meter, &mut empty, hlc, facts);
     let reply = match meter.evaluate(call, &mut view) {
