@@ -23,10 +23,13 @@ use bytes::Bytes;
 use lines::{Position, Want};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::Bound,
+    ops::{Bound, RangeBounds},
 };
 use strata_base::planted::{Mistake, planted};
 use strata_kv::{Effect, Family, Reply, command::Call, record::Keyspace};
+
+/// How long a line waits for a woken command that had no memory for its reply, in milliseconds.
+const ABSENCE_MILLIS_MAX: u64 = 200;
 
 /// The order in which clients began to wait: by what their nodes say, so that a command that is asked again keeps its place; then by arrival here.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,11 +51,13 @@ pub(crate) struct Waiting<T> {
     lines: BTreeSet<Position>,
     /// The last millisecond of each lease that ends while somebody may wait for it, with the key of its lock.
     alarms: BTreeSet<(u64, Bytes)>,
+    /// Woken commands that have left to reserve memory, each with the monotonic time at which its line goes on without it.
+    absent: BTreeMap<WaitingPlace, (u64, Position)>,
 }
 
 impl<T> Default for Waiting<T> {
     fn default() -> Waiting<T> {
-        Waiting { arrivals: 0, commands: BTreeMap::new(), lines: BTreeSet::new(), alarms: BTreeSet::new() }
+        Waiting { arrivals: 0, commands: BTreeMap::new(), lines: BTreeSet::new(), alarms: BTreeSet::new(), absent: BTreeMap::new() }
     }
 }
 
@@ -92,6 +97,7 @@ impl<T> Waiting<T> {
     /// All of them.
     pub(super) fn take_all(&mut self) -> Vec<Queued<T>> {
         self.lines.clear();
+        self.absent.clear();
         std::mem::take(&mut self.commands).into_values().map(|command| command.queued).collect()
     }
 }
@@ -131,6 +137,9 @@ impl<T> Replica<T> {
         }
         // These write the record of a stream and add no entry. Each group would wake all the others.
         if matches!(call.spec.name, "xreadgroup" | "xack" | "xclaim" | "xautoclaim" | "xdel" | "xtrim") {
+            // A consumer that was absent is known by the time since which it waits.
+            let place = |arrival| WaitingPlace { since_ms: call.waits_since_ms, arrival };
+            self.end_absences(place(0)..=place(u64::MAX), u64::MAX);
             return self.pass_on(woken);
         }
         // As in Redis, a consumer gets an error when its stream is deleted, and other commands go on waiting.
@@ -169,6 +178,28 @@ impl<T> Replica<T> {
         }
     }
 
+    /// Refuses a command that its node will repeat. If it was woken, the rest of its line must not miss the write.
+    pub(super) fn refuse_for_now(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, why: NotDone) {
+        match (queued.woken(), why) {
+            // It comes back for its element. If the next waiters were woken now, each would reserve as much in vain.
+            (Some(position), NotDone::Memory { .. }) if queued.command.call.spec.is_write() => {
+                self.writes.waiting.absent.insert(position.place, (cx.env.now.monotonic_ms + ABSENCE_MILLIS_MAX, position));
+            }
+            (woken, NotDone::Memory { .. } | NotDone::Busy) => self.pass_on(woken),
+            // Its time is over, and so is the turn of those behind it.
+            _ => {}
+        }
+        cx.env.refuse(queued.command.token, why);
+    }
+
+    /// Lets the lines of absent commands go on, if they are due by this time. Returns whether there was one.
+    fn end_absences(&mut self, places: impl RangeBounds<WaitingPlace>, now_ms: u64) -> bool {
+        let ended: Vec<_> = self.writes.waiting.absent.extract_if(places, |_, (due_ms, _)| *due_ms <= now_ms).collect();
+        let is_any = !ended.is_empty();
+        ended.into_iter().for_each(|(_, (_, position))| self.pass_on(Some(position)));
+        is_any
+    }
+
     /// Wakes the first command of each affected line, in a range of keys that begins with `from`.
     fn wake_lines(&mut self, from: &Bytes, is_in_range: impl Fn(&Bytes) -> bool, is_affected: impl Fn(&Want) -> bool) {
         let mut passed = Position::before(from);
@@ -191,6 +222,9 @@ impl<T> Replica<T> {
     /// Answers those whose time is over: there was nothing.
     pub(super) fn end_waiting(&mut self, cx: &mut LoopContext<'_, T>) {
         self.ring_alarms(cx.env.now_ms);
+        if self.end_absences(.., cx.env.now.monotonic_ms) {
+            cx.touch(self.shard);
+        }
         for queued in self.writes.waiting.overdue(cx.env.now.monotonic_ms) {
             cx.env.done(queued.command.token, Outcome::Reply(Reply::NullArray));
         }

@@ -364,14 +364,12 @@ impl<T> Replica<T> {
             room.admit_long_read();
         }
         if let Some(why) = room.shortage() {
-            // A pop comes back with memory for its element. If the next waiters were woken, each would reserve as much in vain.
-            self.pass_on(queued.woken().filter(|_| is_read));
-            cx.env.refuse(queued.command.token, why);
+            self.refuse_for_now(cx, queued, why);
             return ControlFlow::Continue(());
         }
         if is_long && !cx.may_keep_moment() {
             // As many long reads as there may be are under way: this one is tried again until its deadline.
-            cx.env.refuse(queued.command.token, NotDone::Busy);
+            self.refuse_for_now(cx, queued, NotDone::Busy);
             return ControlFlow::Continue(());
         }
         if is_long && queued.command.call.spec.is_write() && self.writes.pause.begin_if_due(cx.env.tick) {

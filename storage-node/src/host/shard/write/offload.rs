@@ -145,7 +145,10 @@ impl<T> ShardTurn<'_, T> {
                     (Some(offloaded), Some(Box::new(Staged { queued, parts, reply, evaluation, _memory: memory })));
             }
             Err(error @ (ReadError::Frozen(_) | ReadError::Absent)) => replica.refuse_until_fetched(&mut self.cx, queued, error),
-            Err(ReadError::Cold | ReadError::Long) => self.cx.env.refuse(queued.command.token, queued.command.room.why_stopped()),
+            Err(ReadError::Cold | ReadError::Long) => {
+                let why = queued.command.room.why_stopped();
+                replica.refuse_for_now(&mut self.cx, queued, why);
+            }
             Err(error) => damage::on_failed_read(replica, &mut self.cx, queued.command, &error.to_string()),
         }
         self.cx.touch(shard);

@@ -2,8 +2,10 @@ use crate::{
     clock::Moment,
     host::{Command, Effect, Event, Host, Outcome, ReplyRoom, testing::host_with_voters},
     limits,
+    memory::{Account, Pool, ReplyBudget},
 };
 use bytes::Bytes;
+use std::sync::Arc;
 use strata_base::ShardId;
 use strata_kv::{
     Reply,
@@ -23,6 +25,12 @@ fn command(line: &str, waits_since_ms: u64) -> Command<()> {
     let call = parse(line.split(' ').map(|word| Bytes::from(word.to_owned())).collect()).expect("well formed");
     let (call, room) = (Call { waits_since_ms, ..call }.into(), ReplyRoom::default());
     Command { shard: SHARD, call, is_beside_queue: false, grant: None, room, token: (), slots: None, tag: None }
+}
+
+/// A command from a node that has no memory for its reply.
+fn without_memory(line: &str, waits_since_ms: u64) -> Command<()> {
+    let room = ReplyRoom::new(Arc::new(ReplyBudget::new(&Account::default(), Pool::ForwardedReplies)), Some(0));
+    Command { room, ..command(line, waits_since_ms) }
 }
 
 impl Leader {
@@ -172,4 +180,25 @@ fn a_withdrawn_command_takes_nothing_and_ends_at_the_next_tick() {
     leader.run("BLMOVE q {q}done LEFT LEFT 2");
     assert_eq!(leader.run("RPUSH q job"), [Reply::Integer(1), Reply::bulk("job")]);
     assert_eq!(leader.tick(), [Reply::NullArray]);
+}
+
+#[test]
+fn a_line_goes_on_if_a_waiter_without_memory_stays_away() {
+    let (mut leader, job) = (Leader::new(), "x".repeat(300));
+    leader.take(Event::Commands(vec![without_memory("BLPOP q 2", 1), command("BLPOP q 2", 2)]));
+    assert_eq!(leader.run(&format!("RPUSH q {job}")), [Reply::Integer(1)]);
+    let replies: Vec<Reply> = (0..10).flat_map(|_| leader.tick()).collect();
+    assert_eq!(replies, [Reply::Array(vec![Reply::bulk("q"), Reply::bulk(job)])]);
+}
+
+#[test]
+fn a_consumer_that_comes_back_with_memory_wakes_the_next() {
+    let (mut leader, add) = (Leader::new(), format!("XADD s * f {}", "x".repeat(300)));
+    for line in [add.as_str(), add.as_str(), "XGROUP SETID s g $"] {
+        leader.run(line);
+    }
+    let read = "XREADGROUP GROUP g c COUNT 1 BLOCK 2000 STREAMS s >";
+    leader.take(Event::Commands(vec![without_memory(read, 1), command(read, 2)]));
+    assert_eq!(leader.run("XGROUP SETID s g 0"), [Reply::OK]);
+    assert_eq!(leader.take(Event::Commands(vec![command(read, 1)])).len(), 2);
 }
