@@ -27,7 +27,7 @@
 //!
 //! | it waits for | which ends because |
 //! | --- | --- |
-//! | a larger lane, or a later pool: read-ahead, then requests, then replies or messages | that order has no cycle |
+//! | a larger lane, or a later pool: read-ahead, then requests, then replies or messages | that order has no cycle, since messages are sent while a request waits |
 //! | a shard | commands have deadlines, and evaluation stops without effect instead of waiting |
 //! | another node | a leader refuses instead of waiting, and its own clients cannot fill the pools of forwarded commands |
 //! | its client, or room to read ahead | stalled clients are evicted until they hold less than any floor |

@@ -139,7 +139,10 @@ impl Connection {
     async fn serve(&mut self) -> io::Result<()> {
         let (mut input, mut output) = (Input::new(self.seat.gauge.clone()), BytesMut::new());
         while !self.session.is_closing {
-            input.reserve().await?;
+            if let ControlFlow::Break(message) = input.reserve_or(self.seat.messages.next()).await? {
+                self.tell(message, &mut output).await?;
+                continue;
+            }
             let is_between_requests = input.is_empty();
             self.seat.show(&self.session);
             let Seat { closing, messages, idle, .. } = &mut self.seat;

@@ -86,8 +86,13 @@ impl Gauge {
     /// The socket cannot go on. It fails once the connection is evicted.
     pub(super) fn poll_stalled<T>(&self, awaited: Awaited, context: &mut Context<'_>) -> Poll<io::Result<T>> {
         self.awaited.store(awaited as u8, Relaxed);
+        self.poll_evicted(context).map(|()| Err(io::Error::other("the client was evicted")))
+    }
+
+    /// Is ready once the connection is evicted or killed. Only the last caller is woken.
+    pub(super) fn poll_evicted(&self, context: &mut Context<'_>) -> Poll<()> {
         self.waker.register(context.waker());
-        if self.is_evicted.load(SeqCst) { Poll::Ready(Err(io::Error::other("the client was evicted"))) } else { Poll::Pending }
+        if self.is_evicted.load(SeqCst) { Poll::Ready(()) } else { Poll::Pending }
     }
 
     /// Ends the connection before its next command, or as soon as its socket has to wait. Returns whether this is the first call.

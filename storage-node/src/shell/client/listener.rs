@@ -84,7 +84,7 @@ pub async fn serve(listener: TcpListener, port: Port, router: Router, node: Arc<
         open.insert(id);
         let seat = node.clients.enter(&session, &node.host.memory);
         let gauge = seat.gauge.clone();
-        let connection = serve_one(stream, session, seat, router.for_client(id, gauge.replies.clone()), node.clone(), awaits_users);
+        let connection = serve_one(stream, session, seat, router.for_client(id, gauge.clone()), node.clone(), awaits_users);
         gauge.add_fixed(size_of_val(&connection) + CONNECTION_BYTES);
         // An async block would hold the future twice.
         connections.spawn(connection.map(move |result| {

@@ -6,10 +6,10 @@
 use crate::{
     host::{Command, Grant, Leased, NotDone, Outcome, ReadLease, ReplyRoom},
     limits,
-    memory::ReplyBudget,
     pipeline::retry::Attempts,
     routes::{Route, RouteTable, TableRoutes},
     shell::{
+        client::eviction::Gauge,
         peer::client::Peers,
         runtime::{
             deadline,
@@ -115,8 +115,8 @@ impl Router {
 
     /// The router of one client connection.
     #[must_use]
-    pub fn for_client(&self, client_id: u64, replies: Arc<ReplyBudget>) -> Router {
-        Router { client_id, batches: Some(Arc::default()), memory: Some(Arc::new(ReplyMemory::new(replies))), ..self.clone() }
+    pub fn for_client(&self, client_id: u64, gauge: Arc<Gauge>) -> Router {
+        Router { client_id, batches: Some(Arc::default()), memory: Some(Arc::new(ReplyMemory::new(gauge))), ..self.clone() }
     }
 
     /// Has the other nodes repeat a SCRIPT LOAD or SCRIPT FLUSH that succeeded here. Other calls are ignored.
@@ -306,7 +306,7 @@ impl Router {
                 }
             }
             if let (NotDone::Memory { needed_bytes }, Some(memory)) = (why, &mut memory) {
-                if let Err(error) = Box::pin(memory.wait(needed_bytes)).await {
+                if let Some(Err(error)) = Box::pin(self.unless_withdrawn(attempts.is_uncertain(), memory.wait(needed_bytes))).await {
                     return Some(if attempts.is_uncertain() { to_reply(port, attempts.give_up(why)) } else { Reply::Error(error) });
                 }
                 // That wait has a deadline of its own.

@@ -13,6 +13,7 @@ use futures_util::FutureExt;
 use std::{
     future::poll_fn,
     io,
+    ops::ControlFlow,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
@@ -59,7 +60,9 @@ impl Input {
     }
 
     /// Waits for the memory to read on. A request that can never fit is skipped instead.
-    pub(super) async fn reserve(&mut self) -> io::Result<()> {
+    ///
+    /// Breaks with a message that comes first: the publishers that wait for it to be sent may hold that memory.
+    pub(super) async fn reserve_or<M>(&mut self, message: impl Future<Output = M>) -> io::Result<ControlFlow<M>> {
         let (account, whole) = (self.gauge.account(), self.held_bytes() + self.missing_bytes());
         // A short request may be the EXEC or DISCARD of a transaction that is at the limit.
         if whole > account.command_bytes_max() && whole - self.queued_bytes > account.unreserved_bytes() {
@@ -69,10 +72,19 @@ impl Input {
         if !self.memory.try_reach(needed) {
             let _unreserved = account.reserve(Purpose::Requests).with_bytes(self.held_bytes().saturating_sub(self.memory.bytes()));
             let granted = poll_fn(|context| self.memory.poll_reach(needed, context));
-            timeout(Duration::from_millis(limits::WAIT_MILLIS_MAX), granted).await?;
+            let message = tokio::select! {
+                biased;
+                granted = timeout(Duration::from_millis(limits::WAIT_MILLIS_MAX), granted) => granted.map(|()| None)?,
+                message = message => Some(message),
+            };
+            if let Some(message) = message {
+                // It stays in the queue, so the memory may be granted while its client does not take the message.
+                self.gauge.request_bytes.store(needed, Relaxed);
+                return Ok(ControlFlow::Break(message));
+            }
         }
         self.show();
-        Ok(())
+        Ok(ControlFlow::Continue(()))
     }
 
     /// Reads what there is room for. Returns false at the end. Nothing is lost if it is cancelled.
@@ -204,6 +216,7 @@ impl Input {
 mod tests {
     use super::*;
     use crate::memory::Account;
+    use std::future::{pending, ready};
 
     const MIB: usize = 1 << 20;
 
@@ -221,7 +234,7 @@ mod tests {
                 return Ok(arguments.iter().map(Bytes::len).collect());
             }
             input.settle();
-            input.reserve().await.expect("memory comes in time");
+            assert!(input.reserve_or(pending::<()>()).await.is_ok(), "memory comes in time");
             assert!(input.read(socket).await.expect("the client has sent it"));
         }
     }
@@ -245,5 +258,16 @@ mod tests {
         let mut client = connection(&Account::new(3 * MIB), 2 * MIB);
         assert_eq!(request(&mut client).await, Err(ProtocolError::TooLarge(MEMORY_LIMIT)));
         assert_eq!(request(&mut client).await, Ok(vec![4]));
+    }
+
+    #[tokio::test]
+    async fn a_request_that_waits_lets_messages_pass_and_keeps_its_place() {
+        let account = Account::new(12 * MIB);
+        let (publishers, mut client) = (account.reserve_in(Pool::Requests).with_bytes(12 * MIB), connection(&account, MIB));
+        assert_eq!(request(&mut client).now_or_never(), None);
+        assert!(matches!(client.0.reserve_or(ready(7)).now_or_never(), Some(Ok(ControlFlow::Break(7)))));
+        drop(publishers);
+        assert!(account.used_bytes() > MIB);
+        assert_eq!(request(&mut client).await, Ok(vec![4, MIB]));
     }
 }

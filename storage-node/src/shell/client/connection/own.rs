@@ -10,6 +10,24 @@ use tracing::Instrument;
 /// A transaction that EXEC has ended, or why it is not executed.
 type Begun = Result<Execution, ErrorReply>;
 
+/// Commands without effect whose replies can be far larger than their requests. INFO is left out, so that monitoring never waits.
+const LISTINGS: &[&str] = &[
+    "acl|getuser",
+    "acl|list",
+    "acl|users",
+    "client|list",
+    "cluster|nodes",
+    "cluster|shards",
+    "cluster|slots",
+    "command",
+    "command|docs",
+    "command|info",
+    "latency|histogram",
+    "pubsub|channels",
+    "pubsub|shardchannels",
+    "slowlog|get",
+];
+
 impl Connection {
     /// Ends the transaction of an EXEC. If all of it is one call for a shard, it goes on as any other call, and shares a round with its neighbours.
     pub(super) fn begin_execution(&mut self) -> ControlFlow<Begun, Call> {
@@ -77,6 +95,10 @@ impl Connection {
         let reply = match execution {
             Some(Ok(execution)) => self.execute(execution).await,
             Some(Err(error)) => Reply::Error(error),
+            None if LISTINGS.contains(&call.spec.name) => {
+                let Connection { router, session, .. } = &mut *self;
+                router.fit_reply(|| call.answer(session, &node.in_table(router.table_name()))).await
+            }
             None => call.answer(&mut self.session, &self.node.in_table(self.router.table_name())),
         };
         if !matches!(reply, Reply::Error(_)) {

@@ -273,6 +273,9 @@ impl Router {
             ControlFlow::Continue(why) => why,
             ControlFlow::Break(outcome) => return to_reply(port, outcome),
         };
+        if matches!(why, NotDone::Memory { .. }) && self.is_evicted() {
+            return to_reply(port, attempts.give_up(why));
+        }
         if matches!(why, NotDone::Memory { .. }) && !std::mem::replace(&mut batch.has_lacked_memory, true) {
             batch.room.free_deposit();
             batch.is_moving = true;

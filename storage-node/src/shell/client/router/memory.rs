@@ -2,12 +2,12 @@
 
 use super::{HOLD, NO_MEMORY, Router};
 use crate::{
-    host::ReplyRoom,
-    memory::{Purpose, ReplyBudget, limits},
-    shell::runtime::deadline,
+    host::{NotDone, ReplyRoom},
+    memory::{Purpose, limits},
+    shell::{client::eviction::Gauge, runtime::deadline},
 };
-use std::{sync::Arc, time::Duration};
-use strata_kv::ErrorReply;
+use std::{future::poll_fn, sync::Arc, time::Duration};
+use strata_kv::{ErrorReply, Reply};
 use tokio::{
     sync::{Mutex, MutexGuard},
     time::{Instant, timeout_at},
@@ -21,14 +21,33 @@ const PAUSE_MAX: Duration = Duration::from_millis(320);
 
 /// The memory for the replies of a router's connection.
 pub(super) struct ReplyMemory {
-    budget: Arc<ReplyBudget>,
+    gauge: Arc<Gauge>,
     /// The parts of a call for several shards share the budget, so they wait and are repeated one by one.
     turn: Mutex<()>,
 }
 
 impl ReplyMemory {
-    pub(super) fn new(budget: Arc<ReplyBudget>) -> ReplyMemory {
-        ReplyMemory { budget, turn: Mutex::new(()) }
+    pub(super) fn new(gauge: Arc<Gauge>) -> ReplyMemory {
+        ReplyMemory { gauge, turn: Mutex::new(()) }
+    }
+
+    fn room(&self) -> ReplyRoom {
+        ReplyRoom::new(self.gauge.replies.clone(), None)
+    }
+
+    async fn fit(&self, mut make: impl FnMut() -> Reply) -> Reply {
+        let mut memory = MemoryWait::new(self);
+        loop {
+            let (room, reply) = (self.room(), make());
+            let Err(NotDone::Memory { needed_bytes }) = room.try_take(&reply) else {
+                room.keep();
+                return reply;
+            };
+            drop(reply);
+            if let Err(error) = memory.wait(needed_bytes).await {
+                return Reply::Error(error);
+            }
+        }
     }
 }
 
@@ -48,7 +67,8 @@ impl<'a> MemoryWait<'a> {
 
     /// Returns when the next attempt may begin. The last one has stopped when it needed so many bytes.
     pub(super) async fn wait(&mut self, needed_bytes: usize) -> Result<(), ErrorReply> {
-        let ReplyMemory { budget, turn } = self.memory;
+        let ReplyMemory { gauge, turn } = self.memory;
+        let budget = &gauge.replies;
         let _itself = budget.account().reserve(Purpose::Requests).with_bytes(WAITING_BYTES);
         let until = self.begun.as_ref().map_or_else(|| deadline::after(Duration::from_millis(limits::WAIT_MILLIS_MAX)), |begun| begun.1);
         if self.begun.is_none() {
@@ -67,7 +87,12 @@ impl<'a> MemoryWait<'a> {
             self.promised_bytes = wanted.min(budget.bytes_left());
             budget.forget_promise();
         }
-        if deadline::has_come(until) || timeout_at(until, budget.promise(self.promised_bytes)).await.is_err() {
+        let is_promised = tokio::select! {
+            biased;
+            () = poll_fn(|context| gauge.poll_evicted(context)) => false,
+            promised = timeout_at(until, budget.promise(self.promised_bytes)) => promised.is_ok(),
+        };
+        if !is_promised || deadline::has_come(until) {
             budget.forget_promise();
             return Err(NO_MEMORY);
         }
@@ -78,12 +103,25 @@ impl<'a> MemoryWait<'a> {
 impl Router {
     /// A room for the replies of a batch or an attempt.
     pub fn room(&self) -> ReplyRoom {
-        self.memory.as_ref().map_or_else(ReplyRoom::default, |memory| ReplyRoom::new(memory.budget.clone(), None))
+        self.memory.as_deref().map_or_else(ReplyRoom::default, ReplyMemory::room)
+    }
+
+    /// Makes a reply that needs no shard. If it finds no memory, it is dropped and made again later, so `make` must have no effect.
+    pub async fn fit_reply(&self, mut make: impl FnMut() -> Reply) -> Reply {
+        match &self.memory {
+            Some(memory) => memory.fit(make).await,
+            None => make(),
+        }
+    }
+
+    /// Whether its connection was evicted or killed.
+    pub(super) fn is_evicted(&self) -> bool {
+        self.memory.as_ref().is_some_and(|memory| memory.gauge.is_evicted())
     }
 
     /// The connection holds no reply any more.
     pub fn release_replies(&self) {
-        self.memory.iter().for_each(|memory| memory.budget.release());
+        self.memory.iter().for_each(|memory| memory.gauge.replies.release());
     }
 
     /// None for the node's own router, whose commands do not wait for clients.
@@ -96,14 +134,32 @@ impl Router {
 mod tests {
     use super::*;
     use crate::memory::{Account, Pool};
+    use futures_util::FutureExt;
+    use std::pin::pin;
 
     #[tokio::test]
     async fn a_reply_of_unknown_size_reaches_the_limit_in_few_attempts() {
-        let memory = ReplyMemory::new(Arc::new(ReplyBudget::new(&Account::new(96 << 20), Pool::Replies)));
+        let memory = ReplyMemory::new(Arc::new(Gauge::new(&Account::new(96 << 20))));
         let (mut wait, mut attempts) = (MemoryWait::new(&memory), 0);
-        while wait.wait(memory.budget.promised_bytes() + limits::UNMETERED_BYTES).await.is_ok() {
+        while wait.wait(memory.gauge.replies.promised_bytes() + limits::UNMETERED_BYTES).await.is_ok() {
             attempts += 1;
         }
-        assert_eq!((attempts, memory.budget.promised_bytes()), (8, 32 << 20));
+        assert_eq!((attempts, memory.gauge.replies.promised_bytes()), (8, 32 << 20));
+    }
+
+    #[tokio::test]
+    async fn a_listing_waits_for_memory_unless_its_client_is_killed() {
+        let (account, listing) = (Account::new(96 << 20), || Reply::bulk(vec![0; 1 << 20]));
+        let crowd = account.reserve_in(Pool::Replies).with_bytes(96 << 20);
+        let [killed, patient] = [(); 2].map(|()| ReplyMemory::new(Arc::new(Gauge::new(&account))));
+        let mut first = pin!(killed.fit(listing));
+        let mut second = pin!(patient.fit(listing));
+        assert!(first.as_mut().now_or_never().is_none() && second.as_mut().now_or_never().is_none());
+        killed.gauge.evict();
+        assert_eq!(first.now_or_never(), Some(Reply::Error(NO_MEMORY)));
+        drop(crowd);
+        assert_eq!(second.await.size(), listing().size());
+        patient.gauge.replies.release();
+        assert_eq!(account.used_bytes(), 0);
     }
 }

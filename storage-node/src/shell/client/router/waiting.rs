@@ -60,14 +60,21 @@ impl Router {
         is_retry: bool,
         mut outcome: oneshot::Receiver<Outcome>,
     ) -> Result<Outcome, oneshot::error::RecvError> {
-        if let Some(mut withdrawn) = self.withdrawn.clone().filter(|_| !is_retry) {
-            let withdrawal = async { withdrawn.wait_for(|is_set| *is_set).await.is_ok() };
-            tokio::select! {
-                biased;
-                outcome = &mut outcome => return outcome,
-                _ = withdrawal => drop(interest),
-            }
+        if let Some(outcome) = self.unless_withdrawn(is_retry, &mut outcome).await {
+            return outcome;
         }
+        drop(interest);
         outcome.await
+    }
+
+    /// Awaits something. None if the call is no retry, and is withdrawn first.
+    pub(super) async fn unless_withdrawn<R>(&self, is_retry: bool, awaited: impl Future<Output = R>) -> Option<R> {
+        let Some(mut withdrawn) = self.withdrawn.clone().filter(|_| !is_retry) else { return Some(awaited.await) };
+        let withdrawal = async { withdrawn.wait_for(|is_set| *is_set).await.is_ok() };
+        tokio::select! {
+            biased;
+            result = awaited => Some(result),
+            true = withdrawal => None,
+        }
     }
 }
