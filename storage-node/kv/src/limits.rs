@@ -149,6 +149,9 @@ pub const LCS_BYTES_MAX: usize = BULK_BYTES_MAX;
 /// The most bytes that one shard's part of a reply gathers (KEYS, HGETALL, HRANDFIELD) before it is refused.
 pub const REPLY_BYTES_MAX: usize = 256 << 20;
 
+/// The bytes after which a transaction answers no more listings, such as COMMAND and INFO.
+pub const TRANSACTION_LISTING_BYTES_MAX: usize = 4 << 20;
+
 /// The bytes after which a page of HSCAN ends, whatever its COUNT: one page of a hash of large values stays answerable.
 pub const PAGE_BYTES_MAX: usize = 16 << 20;
 

@@ -101,17 +101,25 @@ impl Reply {
     }
 
     /// About how many bytes the reply takes, in memory as on the wire.
+    #[inline]
     pub fn size(&self) -> usize {
         const OVERHEAD: usize = 48;
-        let inner = match self {
-            Reply::Bulk(bytes) | Reply::Verbatim(_, bytes) | Reply::Line(bytes) | Reply::BigNumber(bytes) => bytes.len(),
+        match self {
+            Reply::Bulk(bytes) | Reply::Verbatim(_, bytes) | Reply::Line(bytes) | Reply::BigNumber(bytes) => OVERHEAD + bytes.len(),
+            _ => OVERHEAD + self.size_of_items(),
+        }
+    }
+
+    /// The recursion of [`Reply::size`], kept apart so that an array of strings is a plain loop.
+    #[inline(never)]
+    fn size_of_items(&self) -> usize {
+        match self {
             Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Sequence(items) => items.iter().map(Reply::size).sum(),
             Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Named(pairs) => {
                 pairs.iter().map(|(first, second)| first.size() + second.size()).sum()
             }
             _ => 0,
-        };
-        OVERHEAD + inner
+        }
     }
 
     /// Appends the reply in the given protocol.

@@ -182,13 +182,30 @@ impl Execution {
             Some(other) => return other,
         }
         .into_iter();
+        let mut own_bytes = 0;
         let replies = self.calls.into_iter().map(|call| match call {
             Err(error) => Reply::Error(error),
-            Ok(call) if is_own(&call) => call.answer(session, node),
+            Ok(call) if is_own(&call) => bound_own(&call, call.answer(session, node), &mut own_bytes),
             Ok(_) => of_shard.next().unwrap_or(Reply::Null),
         });
         Reply::Array(replies.collect())
     }
+}
+
+/// Bounds the replies that no shard meters. `bytes` sums those that are much larger than their requests, which only listings are.
+fn bound_own(call: &Call, reply: Reply, bytes: &mut usize) -> Reply {
+    const FREE_BYTES_PER_ARGUMENT: usize = 256;
+    const TOO_MANY: ErrorReply =
+        ErrorReply::fixed("OOM the listings in this transaction exceed its memory limit of 4 MiB: send them outside MULTI");
+    let (size, free) = (reply.size(), call.arguments.iter().map(|argument| argument.len() + FREE_BYTES_PER_ARGUMENT).sum::<usize>());
+    if size <= free || reply.is_push() {
+        return reply;
+    }
+    if *bytes > limits::TRANSACTION_LISTING_BYTES_MAX {
+        return Reply::Error(TOO_MANY);
+    }
+    *bytes += size;
+    reply
 }
 
 /// A number between the parts of a transaction, and the database that the part is about.
@@ -363,5 +380,13 @@ mod tests {
             let arguments: Vec<Bytes> = [Bytes::from("exec|write")].into_iter().chain(rest).collect();
             assert!(parts(&arguments).is_none() && key_positions(&arguments).is_empty(), "{arguments:?}");
         }
+    }
+
+    #[test]
+    fn listings_in_a_transaction_are_bounded_and_other_replies_are_not() {
+        let (call, mut bytes) = (command::parse(vec!["COMMAND".into()]).expect("it is well-formed"), 0);
+        let replies = (0..10).map(|_| bound_own(&call, Reply::bulk(vec![0; 1 << 20]), &mut bytes));
+        assert_eq!(replies.filter(|reply| matches!(reply, Reply::Bulk(_))).count(), 4);
+        assert_eq!(bound_own(&call, Reply::OK, &mut bytes), Reply::OK);
     }
 }

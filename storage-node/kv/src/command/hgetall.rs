@@ -59,7 +59,11 @@ pub(super) fn gather_up_to<T>(
         shown.push(show(field));
         ControlFlow::Continue(())
     })?;
-    Ok((bytes <= bytes_max).then(|| in_order(shown, ranks)))
+    if bytes > bytes_max {
+        return Ok(None);
+    }
+    view.reserve(bytes)?;
+    Ok(Some(in_order(shown, ranks)))
 }
 
 /// Items in the order of their ranks, if they have some.

@@ -11,12 +11,19 @@ pub(crate) struct ReadBudget<'a> {
     /// Records that were asked for, and how many are allowed.
     records: Cell<usize>,
     records_max: usize,
+    /// The most that the command may gather, unless a meter decides that.
+    kept_bytes_max: usize,
 }
 
 impl<'a> ReadBudget<'a> {
     /// A reader of at most so many records; a scan counts as one more.
     pub(crate) fn new(reader: &'a dyn Read, records_max: usize) -> ReadBudget<'a> {
-        ReadBudget { reader, records: Cell::new(0), records_max }
+        ReadBudget { reader, records: Cell::new(0), records_max, kept_bytes_max: usize::MAX }
+    }
+
+    /// Also stops a command that gathers more than so many bytes.
+    pub(crate) fn keeping(self, kept_bytes_max: usize) -> ReadBudget<'a> {
+        ReadBudget { kept_bytes_max, ..self }
     }
 
     /// Whether more records were asked for than are allowed: reading them all takes long, wherever they are.
@@ -61,6 +68,10 @@ impl Read for ReadBudget<'_> {
 
     fn scan_back(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> Result<(), ReadError> {
         self.count(visit, |visit| self.reader.scan_back(family, from, to, visit))
+    }
+
+    fn may_keep(&self, bytes: usize) -> bool {
+        bytes <= self.kept_bytes_max
     }
 }
 

@@ -113,14 +113,16 @@ impl PrefetchJob {
         let (head_reader, reader) = (While::new(recorder, is_wanted), While::new(recorder, is_in_time));
         let (mut overlay, mut hlc) = (Overlay::default(), self.hlc);
         for (call, random) in calls {
-            recorder.set_limit(head_bytes.unwrap_or(self.bytes_max));
+            let bytes_max = head_bytes.unwrap_or(self.bytes_max);
+            recorder.set_limit(bytes_max);
             let reader = if head_bytes.take().is_some() { &head_reader } else { &reader };
             if recorder.is_full() || overlay.bytes() > limits::PREFETCH_BYTES_MAX || !(reader.may_read)() {
                 break;
             }
             // One record more than the event loop allows, which then sees for itself that the command is long.
             let records_max = 1 + if call.spec.is_write() { limits::WRITE_RECORDS_AT_ONCE } else { limits::RECORDS_AT_ONCE };
-            let budget = ReadBudget::new(reader, records_max);
+            // A reply can be far larger than its records: MGET may repeat a key, and a string may be sparse.
+            let budget = ReadBudget::new(reader, records_max).keeping(bytes_max.max(limits::PREFETCH_BYTES_MIN).saturating_mul(2));
             let mut view = View::with_facts(&budget, &mut overlay, hlc, Facts { random: *random, is_prefetch: true, ..self.facts });
             drop(call.try_evaluate(&mut view));
             hlc = view.finish().hlc.next(0);
