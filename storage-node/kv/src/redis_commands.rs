@@ -60,7 +60,7 @@ pub const DIFFERENT: &[(&str, &str)] = &[
     ("acl|save", "there is no file: users are kept by the cluster, at every change"),
     ("bgsave", "everything is on disk already; for a backup, create a KVBackup"),
     ("client|kill", "connections of the node that is asked"),
-    ("client|list", "connections of the node that is asked; sizes of buffers are 0"),
+    ("client|list", "connections of the node that is asked; sizes other than qbuf, omem and tot-mem are 0"),
     ("client|no-evict", "a stalled connection is evicted last, but is not exempt"),
     ("client|no-touch", "reads never change a key"),
     ("client|pause", "refused: the other nodes would go on"),

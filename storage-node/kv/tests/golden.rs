@@ -18,7 +18,7 @@
 //! ! record 8                                records hold values of so many bytes from here on; chunks have four
 //! ! password secret                         the node asks for a password from here on; connects anew
 //! ! rules ada +get ~a*                      another connection changes a user
-//! ! client 8 ada                            another connection, with its number and user, which waits for a key
+//! ! client 8 ada news                       another connection, with its number, user and any channels, which waits for a key
 //! ! slow 20000 GET key                      the node counts this call, which took so many microseconds
 //! ! connect cluster                         connects anew, to the cluster port (or `plain`)
 //! ! resp3                                   replies from here on are shown as RESP3 encodes them (as resp2 for the other)
@@ -30,7 +30,9 @@ use bytes::{Bytes, BytesMut};
 use std::{fmt::Write, ops::ControlFlow, sync::Arc, time::Duration};
 use strata_base::{FeatureLevel, Hlc, SlotRange, StoreId};
 use strata_kv::{
-    Counts, Effect, ErrorReply, Facts, Family, Layout, Overlay, Protocol, Read, Reply, View, command, expiry, limits, record,
+    Counts, Effect, ErrorReply, Facts, Family, Layout, Overlay, Protocol, Read, Reply, View, command, expiry, limits,
+    pubsub::Kind,
+    record,
     resp::RequestReader,
     session::{ClusterNode, ClusterView, LedRange, Node, NodeFacts, Port, Session, node_id},
     statistics::Finished,
@@ -197,10 +199,11 @@ impl Shard {
                 changed.users =
                     Arc::new(changed.users.with(&Bytes::copy_from_slice(user.as_bytes()), &rules).expect("rules are well formed"));
             }
-            ["client", id, user] => {
+            ["client", id, user, channels @ ..] => {
                 let id = id.parse().expect("client takes a number");
                 let user = Bytes::copy_from_slice(user.as_bytes());
-                let other = Session { user, address: format!("10.1.1.1:{id}"), ..Session::new(id, Port::Plain, &self.node) };
+                let mut other = Session { user, address: format!("10.1.1.1:{id}"), ..Session::new(id, Port::Plain, &self.node) };
+                other.subscriptions.extend(channels.iter().map(|name| (Kind::Channel, Bytes::copy_from_slice(name.as_bytes()))));
                 self.node.changed().others.push(other);
             }
             ["slow", micros, words @ ..] => {

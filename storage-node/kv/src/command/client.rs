@@ -1,6 +1,4 @@
 //! `CLIENT …`: what a connection says of itself, and what a node knows of its connections.
-//!
-//! Sizes of buffers are shown as 0: they are counted per node, not per connection.
 
 use super::{Keys, Run, Spec};
 use crate::{
@@ -243,7 +241,7 @@ const HELP_LINES: &[&str] = &[
     "KILL <ip:port>",
     "    Kill connection made from <ip:port>.",
     "KILL <option> <value> [<option> <value> [...]]",
-    "    Kill connections of this node. Options are ID, ADDR, LADDR, USER, TYPE and SKIPME.",
+    "    Kill connections of this node. Options are ID, ADDR, LADDR, USER, TYPE, MAXAGE and SKIPME.",
     "LIST [TYPE (NORMAL|MASTER|REPLICA|PUBSUB)] [ID <id> [<id> ...]]",
     "    Return information about the connections of this node.",
     "NO-EVICT (ON|OFF)",
@@ -324,21 +322,33 @@ fn info(_: &[Bytes], session: &mut Session, node: &dyn Node) -> Result<Reply, Fa
     Ok(Reply::Verbatim("txt", Bytes::from(session.describe(node.now_ms()) + "\n")))
 }
 
-/// Whether the connections of a type are all of ours, or none: every client is a normal one.
-fn parse_type(word: &[u8]) -> Result<bool, ErrorReply> {
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ClientType {
+    Normal,
+    Subscriber,
+    /// No connection has it, since replicas do not use the Redis ports.
+    Replication,
+}
+
+fn type_of(session: &Session) -> ClientType {
+    if session.subscriptions.is_empty() { ClientType::Normal } else { ClientType::Subscriber }
+}
+
+fn parse_type(word: &[u8]) -> Result<ClientType, ErrorReply> {
     match word.to_ascii_uppercase().as_slice() {
-        b"NORMAL" => Ok(true),
-        b"MASTER" | b"REPLICA" | b"SLAVE" | b"PUBSUB" => Ok(false),
+        b"NORMAL" => Ok(ClientType::Normal),
+        b"PUBSUB" => Ok(ClientType::Subscriber),
+        b"MASTER" | b"REPLICA" | b"SLAVE" => Ok(ClientType::Replication),
         _ => Err(ErrorReply::new(format!("ERR Unknown client type '{}'", shown(word, limits::SHOWN_BYTES_MAX)))),
     }
 }
 
 fn list(arguments: &[Bytes], session: &mut Session, node: &dyn Node) -> Result<Reply, Failure> {
     let mut ids = None;
-    let mut is_shown = true;
+    let mut client_type = None;
     match &arguments[2..] {
         [] => {}
-        [option, kind] if option.eq_ignore_ascii_case(b"type") => is_shown = parse_type(kind)?,
+        [option, kind] if option.eq_ignore_ascii_case(b"type") => client_type = Some(parse_type(kind)?),
         [option, wanted @ ..] if option.eq_ignore_ascii_case(b"id") && !wanted.is_empty() => {
             let parse = |id: &Bytes| number::parse_integer(id).ok_or(ErrorReply::fixed("ERR Invalid client ID"));
             ids = Some(wanted.iter().map(parse).collect::<Result<Vec<i64>, _>>()?);
@@ -348,24 +358,27 @@ fn list(arguments: &[Bytes], session: &mut Session, node: &dyn Node) -> Result<R
     let mut sessions = node.other_clients(session.id);
     sessions.push(session.clone());
     sessions.sort_by_key(|session| session.id);
-    sessions.retain(|session| is_shown && ids.as_ref().is_none_or(|ids| ids.contains(&(session.id as i64))));
+    sessions.retain(|session| client_type.is_none_or(|wanted| wanted == type_of(session)));
+    sessions.retain(|session| ids.as_ref().is_none_or(|ids| ids.contains(&(session.id as i64))));
     let lines: String = sessions.iter().map(|session| session.describe(node.now_ms()) + "\n").collect();
     Ok(Reply::Verbatim("txt", Bytes::from(lines)))
 }
 
 /// Which connections KILL closes: those that all given options name.
+#[derive(Default)]
 struct Victims {
     id: Option<i64>,
     address: Option<Bytes>,
     local_address: Option<Bytes>,
     user: Option<Bytes>,
-    are_shown: bool,
+    client_type: Option<ClientType>,
+    age_seconds_min: u64,
     spares_me: bool,
 }
 
 impl Victims {
     fn parse(options: &[Bytes], users: &Users) -> Result<Victims, ErrorReply> {
-        let mut victims = Victims { id: None, address: None, local_address: None, user: None, are_shown: true, spares_me: true };
+        let mut victims = Victims { spares_me: true, ..Victims::default() };
         for pair in options.chunks(2) {
             let [option, value] = pair else { return Err(ErrorReply::SYNTAX) };
             match option.to_ascii_uppercase().as_slice() {
@@ -375,7 +388,12 @@ impl Victims {
                 }
                 b"ADDR" => victims.address = Some(value.clone()),
                 b"LADDR" => victims.local_address = Some(value.clone()),
-                b"TYPE" => victims.are_shown &= parse_type(value)?,
+                b"TYPE" => victims.client_type = Some(parse_type(value)?),
+                b"MAXAGE" => match number::parse_integer(value) {
+                    None => return Err(ErrorReply::fixed("ERR maxage is not an integer or out of range")),
+                    Some(..=0) => return Err(ErrorReply::fixed("ERR maxage should be greater than 0")),
+                    Some(seconds) => victims.age_seconds_min = seconds.unsigned_abs(),
+                },
                 b"USER" if users.get(value).is_some() => victims.user = Some(value.clone()),
                 b"USER" => return Err(ErrorReply::new(format!("ERR No such user '{}'", shown(value, limits::SHOWN_BYTES_MAX)))),
                 b"SKIPME" if value.eq_ignore_ascii_case(b"yes") => victims.spares_me = true,
@@ -386,8 +404,9 @@ impl Victims {
         Ok(victims)
     }
 
-    fn include(&self, session: &Session) -> bool {
-        self.are_shown
+    fn include(&self, session: &Session, now_ms: u64) -> bool {
+        self.client_type.is_none_or(|wanted| wanted == type_of(session))
+            && now_ms.saturating_sub(session.connected_ms) / 1_000 >= self.age_seconds_min
             && self.id.is_none_or(|id| id == session.id as i64)
             && self.user.as_ref().is_none_or(|user| *user == session.user)
             && self.address.as_ref().is_none_or(|address| address == session.address.as_bytes())
@@ -399,15 +418,15 @@ fn kill(arguments: &[Bytes], session: &mut Session, node: &dyn Node) -> Result<R
     let is_old_form = arguments.len() == 3;
     let victims = if is_old_form {
         let address = Some(arguments[2].clone());
-        Victims { id: None, address, local_address: None, user: None, are_shown: true, spares_me: false }
+        Victims { address, ..Victims::default() }
     } else {
         Victims::parse(&arguments[2..], &node.users())?
     };
-    let mut closed = 0;
+    let (mut closed, now_ms) = (0, node.now_ms());
     for other in node.other_clients(session.id) {
-        closed += i64::from(victims.include(&other) && node.close_client(other.id));
+        closed += i64::from(victims.include(&other, now_ms) && node.close_client(other.id));
     }
-    if !victims.spares_me && victims.include(session) {
+    if !victims.spares_me && victims.include(session, now_ms) {
         session.is_closing = true;
         closed += 1;
     }
