@@ -58,6 +58,8 @@ pub struct Counts {
     pub operator_passes: u64,
     /// Requests of applications that ended.
     pub application_requests: u64,
+    /// Their writes that were refused for want of memory.
+    pub memory_refusals: u64,
     /// What consumers and mirrors did.
     pub streams: StreamCounts,
 }

@@ -95,6 +95,9 @@ pub struct Options {
     /// Whether applications use retries, ONCE, locks and KEYRANGE, once the feature level allows it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_applications: bool,
+    /// Whether half of their attempts have no memory for long replies.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_memory: bool,
     /// That of the default table, in a run without operators that starts at the newest level.
     #[serde(default, skip_serializing_if = "is_default")]
     pub durability: Durability,
@@ -341,6 +344,7 @@ impl Options {
             splits: None,
             loses_quorum: false,
             has_applications: false,
+            lacks_memory: false,
             durability: Durability::default(),
             record_cache_bytes: None,
             loops: Vec::new(),

@@ -59,6 +59,9 @@ impl Applications {
         cx.queue.after(4 * MILLI, Action::Application);
         if self.running.is_empty() {
             self.begin(&mut cx.rng.applications);
+            if cx.options.lacks_memory {
+                self.running.push((Box::<counters::LongReplies>::default(), None));
+            }
         }
         if let Err(sentence) = self.step_one(cx, cluster) {
             cx.fail(Check::Account.says(sentence));

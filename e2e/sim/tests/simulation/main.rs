@@ -187,6 +187,18 @@ fn replicas_tell_the_same_of_the_same_entry() -> Result<(), Failure> {
     Failure::unless(agreed > 100, || format!("only {agreed} times did two replicas tell of the same entry"))
 }
 
+#[test]
+fn writes_without_memory_are_repeated_once_and_in_order() -> Result<(), Failure> {
+    let mut refusals = 0;
+    // Even seeds start at the newest feature level, and so have retry marks.
+    for seed in [2, 4, 6] {
+        let mut run = Run::of(seed, false, None);
+        (run.options.has_applications, run.options.lacks_memory) = (true, true);
+        refusals += played(&run, &format!("again: seed {seed} without memory"))?.counts.memory_refusals;
+    }
+    Failure::unless(refusals > 10, || format!("only {refusals} writes were refused for memory"))
+}
+
 /// All wall clocks, or all but one, are set an hour ahead, and nothing else happens: leaders stay where they are.
 #[test]
 fn wall_clocks_that_are_set_together_move_no_leader() -> Result<(), Failure> {

@@ -41,6 +41,34 @@ impl Application for Pipelined {
     }
 }
 
+/// A client some of whose increments need memory for their replies. Without it they are undone, and the rest of their pipeline is refused.
+#[derive(Default)]
+pub(crate) struct LongReplies {
+    /// None after an unknown outcome.
+    key: Option<String>,
+    count: i64,
+}
+
+impl Application for LongReplies {
+    fn step(&mut self, outcomes: Vec<Outcome>, world: &mut World<'_>) -> Result<Request, String> {
+        const SHORT: &str = "bitfield @ incrby i32 0 1";
+        for outcome in &outcomes {
+            match outcome {
+                Outcome::NotDone(_) | Outcome::Reply(Reply::Error(_)) => {}
+                Outcome::Reply(Reply::Array(counts)) if counts.first() == Some(&Reply::Integer(self.count + 1)) => self.count += 1,
+                Outcome::Reply(_) => return Err(format!("increments gave {outcomes:?}, where {} was due", self.count + 1)),
+                Outcome::Unknown(_) => {
+                    *self = LongReplies::default();
+                    break;
+                }
+            }
+        }
+        let long = format!("{SHORT}{}", " get i32 0".repeat(5));
+        let lines = [(); 3].map(|()| if world.rng.bool() { SHORT } else { long.as_str() });
+        Ok(request(self.key.get_or_insert_with(|| fresh_key(world.rng)), &lines, true))
+    }
+}
+
 /// A client that repeats each ONCE until it has a reply.
 #[derive(Default)]
 pub(crate) struct Once {

@@ -9,7 +9,8 @@ use std::{collections::VecDeque, ops::ControlFlow, sync::Arc};
 use strata_base::ShardId;
 use strata_kv::{RequestId, command::Call};
 use strata_node::{
-    host::{Command, Event, Outcome, ReplyRoom},
+    host::{Command, Event, NotDone, Outcome, ReplyRoom},
+    memory::{Account, Pool, ReplyBudget},
     pipeline::retry::Attempts,
 };
 
@@ -72,7 +73,11 @@ impl Pipeline {
         let leader = cluster.nodes[any].routes.by_shard(shard).and_then(|route| route.leader);
         let rng = &mut cx.rng.applications;
         let node = cluster.nodes.iter().position(|node| Some(node.store()) == leader).filter(|_| rng.u8(..10) > 0).unwrap_or(any);
-        let (breaks, room, mut commands) = (rng.u8(..5) == 0 || cluster.nodes[node].host.is_none(), ReplyRoom::default(), Vec::new());
+        let (breaks, mut commands) = (rng.u8(..5) == 0 || cluster.nodes[node].host.is_none(), Vec::new());
+        let room = match cx.options.lacks_memory && rng.bool() {
+            true => ReplyRoom::new(Arc::new(ReplyBudget::new(&Account::default(), Pool::ForwardedReplies)), Some(0)),
+            false => ReplyRoom::default(),
+        };
         for step in self.open.iter_mut().take(count) {
             let (tag, token) = (step.attempts.begin(self.is_forwarded), TOKENS | rng.u64(..TOKENS));
             step.token = (!breaks).then_some(token);
@@ -104,6 +109,8 @@ impl Pipeline {
         }
         while let Some(mut step) = self.open.pop_front() {
             let outcome = step.outcome.take().expect("each has one");
+            cx.counts.memory_refusals +=
+                u64::from(step.call.spec.is_write() && matches!(outcome, Outcome::NotDone(NotDone::Memory { .. })));
             if self.open.iter().any(|later| matches!(later.outcome, Some(Outcome::Unknown(_)))) {
                 step.attempts.note_uncertain_successor();
             }
