@@ -271,6 +271,28 @@ fn size(rng: &mut Rng) -> (usize, usize) {
     (nodes, replicas)
 }
 
+/// Draws the kinds of trouble. `often` is true with a chance in percent.
+fn draw_swarm(has_spare_node: bool, often: &mut impl FnMut(u8) -> bool) -> Swarm {
+    Swarm {
+        calm_micros: 500 * MILLI,
+        crashes: often(70),
+        whole_crashes: often(30),
+        cuts: often(60),
+        loss: often(50),
+        delays: often(50),
+        slow_disks: often(40),
+        failed_appends: often(40),
+        full_disks: often(40),
+        ends: often(50),
+        stalls: often(40),
+        transfers: often(60),
+        replacement: often(35),
+        moves: has_spare_node && often(70),
+        skew_millis: 0,
+        only_victim: None,
+    }
+}
+
 fn draw_skew_millis(is_wild: bool, rng: &mut Rng) -> i64 {
     if is_wild { rng.choice([700, 3_000, 100_000, 3_600_000]).unwrap_or(700) } else { 450 }
 }
@@ -286,24 +308,7 @@ impl Options {
         let (nodes, replicas) = size(rng);
         let mut often = |percent: u8| rng.u8(..100) < percent;
         let (is_small, is_skewed, is_wild, keeps_time) = (often(60), often(40), often(50), often(50));
-        let mut swarm = Swarm {
-            calm_micros: 500 * MILLI,
-            crashes: often(70),
-            whole_crashes: often(30),
-            cuts: often(60),
-            loss: often(50),
-            delays: often(50),
-            slow_disks: often(40),
-            failed_appends: often(40),
-            full_disks: often(40),
-            ends: often(50),
-            stalls: often(40),
-            transfers: often(60),
-            replacement: often(35),
-            moves: nodes > replicas && often(70),
-            skew_millis: 0,
-            only_victim: None,
-        };
+        let mut swarm = draw_swarm(nodes > replicas, &mut often);
         let (has_reader, abandons, skew_stays, is_lost_amid) = (often(50), often(40), often(50), often(50));
         let most_shards = if often(60) { SHARDS_MAX / 2 } else { SHARDS_MAX };
         swarm.calm_micros = rng.u64(80..=500) * MILLI;
