@@ -182,7 +182,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: f7cc9b7a473ab92a
+    strata.dev/fingerprint: 56502928a25d7bcb
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator

@@ -502,7 +502,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: b8adca73402457c2
+    strata.dev/fingerprint: 367505033dbaf929
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator

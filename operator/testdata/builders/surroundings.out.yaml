@@ -289,7 +289,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    strata.dev/fingerprint: 03625f116fd386cf
+    strata.dev/fingerprint: 21c6196707d417d8
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
