@@ -1,7 +1,7 @@
 //! Moves tombstones and overwrites down to the records that they replace, one level at a time.
 //!
 //! A compaction keeps all its inputs until it ends, and one small file of tombstones may overlap a whole level. So the files of a merge that is too
-//! large are first split where they are.
+//! large are first split where they are. One that cannot be split, such as a single block of tombstones, may take most of the free space.
 
 use super::{DiskSpace, RocksTablet};
 use crate::{
@@ -58,28 +58,33 @@ impl<'a> Merge<'a> {
     }
 
     /// The merge itself if it fits, or else a step towards it.
-    fn step(&self, all: &[Group<'a>], space: DiskSpace) -> Option<Step<'a>> {
+    fn step(&self, all: &[Group<'a>], space: DiskSpace, indivisible: &BTreeSet<String>) -> Option<Step<'a>> {
         let (total, room, upper) = (size(self.files()), space.step_bytes(), self.upper);
         let piece_bytes = (room / 4).clamp(1, TABLE_BYTES_MAX);
+        let whole = Step { files: self.files(), level: self.level, piece_bytes };
         if total <= room {
-            return Some(Step { files: self.files(), level: self.level, piece_bytes });
+            return Some(whole);
         }
         if upper[0].level == 0 && upper.len() > 1 {
             // The oldest file must leave level 0 first.
-            return Merge::of(&upper[upper.len() - 1..], all).step(all, space);
+            return Merge::of(&upper[upper.len() - 1..], all).step(all, space, indivisible);
         }
+        let split = |group: Group<'a>, level: i32, piece_bytes: u64| {
+            let piece_bytes = piece_bytes.max(size(group).div_ceil(PIECES_MAX));
+            let is_divisible = level > 0 && !group.iter().any(|file| indivisible.contains(&file.name));
+            (is_divisible && space.fits(size(group) + piece_bytes)).then(|| Step { files: group.iter().collect(), level, piece_bytes })
+        };
         // However narrow a file is, it may overlap one other at each end. So those must be small first.
         let edge = [self.lower.first(), self.lower.last()].into_iter().flatten().copied().max_by_key(|group| size(*group));
-        let (group, level, piece_bytes) = match edge.filter(|group| size(*group) > room / 8 * 3) {
-            Some(group) => (group, self.level, piece_bytes),
+        let smaller = match edge.filter(|group| size(*group) > room / 8 * 3) {
+            Some(group) => split(group, self.level, piece_bytes),
             None => {
                 // RocksDB splits no file within level 0.
                 let level = if upper[0].level == 0 { self.level - 1 } else { upper[0].level };
-                (upper, level, piece_bytes.min(size(upper) / (2 * total).div_ceil(room.max(1))))
+                split(upper, level, piece_bytes.min(size(upper) / (2 * total).div_ceil(room.max(1))))
             }
         };
-        let piece_bytes = piece_bytes.max(size(group).div_ceil(PIECES_MAX));
-        (level > 0 && space.fits(size(group) + piece_bytes)).then(|| Step { files: group.iter().collect(), level, piece_bytes })
+        smaller.or(space.fits(total).then_some(whole))
     }
 }
 
@@ -100,7 +105,13 @@ fn record_bytes(groups: &[Group<'_>]) -> f64 {
 }
 
 /// The steps that are worth their cost, best first, and whether each needs the credit for deleted ranges.
-fn plan(files: &[LiveFile], blob_bytes: u64, space: DiskSpace, has_credit: bool) -> Vec<(Step<'_>, bool)> {
+fn plan<'a>(
+    files: &'a [LiveFile],
+    blob_bytes: u64,
+    space: DiskSpace,
+    has_credit: bool,
+    indivisible: &BTreeSet<String>,
+) -> Vec<(Step<'a>, bool)> {
     let all = groups(files);
     let (mean_bytes, blob_factor) = (record_bytes(&all), 1.0 + blob_bytes as f64 / size(files).max(1) as f64);
     let mut steps = Vec::new();
@@ -114,7 +125,7 @@ fn plan(files: &[LiveFile], blob_bytes: u64, space: DiskSpace, has_credit: bool)
         let pays =
             freed_share * space.cost_ratio() as f64 >= 1.0 || (may_overwrite && entries as f64 * record_share * PUT_COST_RATIO >= 1.0);
         if pays || (space.is_full() && has_credit && deletions > 0) {
-            steps.extend(merge.step(&all, space).map(|step| (freed_share, step, !pays)));
+            steps.extend(merge.step(&all, space, indivisible).map(|step| (freed_share, step, !pays)));
         }
     }
     steps.sort_by(|left, right| right.0.total_cmp(&left.0));
@@ -130,9 +141,10 @@ impl RocksTablet {
         let mut indivisible = self.space.indivisible.lock().unwrap_or_else(PoisonError::into_inner);
         indivisible.retain(|name| names.contains(name));
         let credit = &self.space.credit_bytes;
-        for (step, needs_credit) in plan(&files, self.number(family, LIVE_BLOB_FILES_SIZE), space, credit.load(Relaxed) > 0) {
+        let steps = plan(&files, self.number(family, LIVE_BLOB_FILES_SIZE), space, credit.load(Relaxed) > 0, &indivisible);
+        for (step, needs_credit) in steps {
             let is_in_place = step.files[0].level == step.level;
-            let is_futile = step.files.iter().any(|file| self.is_linked(&file.name) || (is_in_place && indivisible.contains(&file.name)));
+            let is_futile = step.files.iter().any(|file| self.is_linked(&file.name));
             if is_futile || !self.compact_into_pieces(family, &step.files, step.level, step.piece_bytes)? {
                 continue;
             }
