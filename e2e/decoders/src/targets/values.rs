@@ -70,7 +70,12 @@ pub(super) const LIBRARIES: Target = Target {
 pub(super) const USERS: Target = Target {
     name: "users",
     from: "disks, and other nodes",
-    sources: &["storage-node/kv/src/acl.rs", "storage-node/kv/src/acl/file.rs", "storage-node/kv/src/notifications.rs"],
+    sources: &[
+        "storage-node/kv/src/acl.rs",
+        "storage-node/kv/src/acl/file.rs",
+        "storage-node/kv/src/acl/parsed.rs",
+        "storage-node/kv/src/notifications.rs",
+    ],
     play: |bytes| {
         let _ = Notifications::parse(bytes).map(|chosen| assert!(Notifications::parse(chosen.to_string().as_bytes()).is_some()));
         // A user has a yes or no for each command, whatever the text says.

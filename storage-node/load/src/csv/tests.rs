@@ -175,7 +175,7 @@ fn what_is_ambiguous_or_broken_is_named_with_its_line_and_remedy() {
 #[test]
 fn an_open_quote_in_an_endless_file_is_refused() {
     let error = load(BufReader::new(b"key,value\na,\"".chain(std::io::repeat(b'x'))), "").expect_err("the row has no end");
-    assert!(error.to_string().starts_with("line 2: the row has 67108864 bytes or more"), "{error}");
+    assert!(error.to_string().starts_with("line 2: the row has 134217728 bytes or more"), "{error}");
 }
 
 proptest! {
