@@ -130,6 +130,9 @@ pub const SHOWN_BYTES_MAX: usize = 128;
 /// for one hash tag with more keys than that.
 pub const SCAN_RECORDS_MAX: usize = 10_000;
 
+/// A page of SCAN ends once its keys take this many bytes, whatever its COUNT, so that it fits the memory of the smallest node.
+pub const SCAN_BYTES_MAX: usize = 4 << 20;
+
 /// SCAN passes so many keys of one hash tag before it ends a page within the tag. Its cursor then is a ticket, which only one node knows.
 pub const SCAN_TAG_KEYS_MIN: usize = 128;
 

@@ -90,6 +90,10 @@ struct Page {
 }
 
 impl Page {
+    fn memory_bytes(&self) -> usize {
+        self.bytes + (self.keys.len() + self.prefixes.len()) * size_of::<Reply>()
+    }
+
     fn hide(&mut self) -> ControlFlow<()> {
         (self.hidden, self.hidden_in_row) = (self.hidden + 1, self.hidden_in_row + 1);
         if self.hidden_in_row > limits::KEYRANGE_HIDDEN_MAX { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
@@ -133,9 +137,15 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
     let ((mut low, mut high), mut page) = (options.bounds(prefix), Page::default());
     while low < high {
         view.scan_keys_between((&encode(&low), &encode(&high)), options.is_reversed, &mut |encoded, head| {
+            if !view.may_keep(page.memory_bytes()) {
+                return ControlFlow::Break(());
+            }
             let key = Bytes::copy_from_slice(record::user_key(encoded).unwrap_or_default());
             if may_read(&key) { page.visit(key, head.is_some(), prefix.len(), &options) } else { page.hide() }
         })?;
+        if !view.may_keep(page.memory_bytes()) {
+            return Err(ErrorReply::REPLY_TOO_LARGE.into());
+        }
         match page.skipped.take() {
             Some(common) if options.is_reversed => high = common.to_vec(),
             Some(common) => low = after_all_with(&common),

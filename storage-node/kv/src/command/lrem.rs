@@ -34,7 +34,8 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
             Side::Left => positions.push_back(position),
             Side::Right => positions.push_front(position),
         }
-        if removed == wanted { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        let is_over = removed == wanted || (value == element && !view.may_write(0, positions.capacity() * size_of_val(&position)));
+        if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
     let is_too_many = removed > positions.len() as u64;
     if (is_too_many || (removed > limits::RECLAIMED_BY_KEY_MAX && removed >= list.len() / 2))

@@ -132,15 +132,17 @@ impl Options<'_> {
 struct Place {
     of: (u16, u32),
     from_window: u32,
-    kept: BTreeMap<u32, Vec<Reply>>,
+    kept: BTreeMap<u32, Vec<Bytes>>,
     count: usize,
+    /// The size of the kept keys in a reply.
+    bytes: usize,
     /// The first window that did not fit.
     dropped: Option<u32>,
 }
 
 impl Place {
     fn new(of: (u16, u32), from_window: u32) -> Place {
-        Place { of, from_window, kept: BTreeMap::new(), count: 0, dropped: None }
+        Place { of, from_window, kept: BTreeMap::new(), count: 0, bytes: 0, dropped: None }
     }
 
     fn add(&mut self, key: &[u8]) {
@@ -148,11 +150,13 @@ impl Place {
         if window < self.from_window || self.dropped.is_some_and(|dropped| window >= dropped) {
             return;
         }
-        self.kept.entry(window).or_default().push(Reply::Bulk(Bytes::copy_from_slice(key)));
+        self.kept.entry(window).or_default().push(Bytes::copy_from_slice(key));
+        self.bytes += key.len() + size_of::<Reply>();
         self.count += 1;
         while self.count > limits::SCAN_RECORDS_MAX && self.kept.len() > 1 {
             let Some((window, keys)) = self.kept.pop_last() else { break };
             self.count -= keys.len();
+            self.bytes -= keys.iter().map(|key| key.len() + size_of::<Reply>()).sum::<usize>();
             self.dropped = Some(window);
         }
     }
@@ -160,7 +164,7 @@ impl Place {
     /// Moves the keys to the page, and returns where to go on if not all of them did fit.
     fn finish(self, page: &mut Vec<Reply>) -> Option<Cursor> {
         let (slot, h) = self.of;
-        page.extend(self.kept.into_values().flatten());
+        page.extend(self.kept.into_values().flatten().map(Reply::Bulk));
         self.dropped.map(|window| Cursor { slot, h, window })
     }
 }
@@ -181,12 +185,15 @@ fn page(cursor: &[u8], from_key: Option<&Bytes>, options: &[Bytes], view: &mut V
     let resumed = from_key.filter(|key| key.starts_with(&bound));
     let (mut place, mut of_place) = (Place::new((begin.slot, begin.h), begin.window), resumed.map_or(0, |_| limits::SCAN_TAG_KEYS_MIN));
     let (mut page, mut next, mut next_key, mut visited) = (Vec::new(), None, None, 0);
+    let (mut page_bytes, may_keep) = (0, view.keep_check());
     view.scan_keys(resumed.unwrap_or(&bound), &mut |encoded, head| {
         let of @ (slot, h) = record::place(encoded).unwrap_or_default();
-        let ends_in_tag = from_key.is_some() && of == place.of && of_place >= limits::SCAN_TAG_KEYS_MIN && visited >= options.count;
+        let is_full = visited >= options.count || page_bytes + place.bytes >= limits::SCAN_BYTES_MAX;
+        let ends_in_tag = from_key.is_some() && of == place.of && of_place >= limits::SCAN_TAG_KEYS_MIN && is_full;
         if of != place.of || ends_in_tag {
+            page_bytes += place.bytes;
             (next, of_place) = (std::mem::replace(&mut place, Place::new(of, 0)).finish(&mut page), 0);
-            if next.is_none() && visited >= options.count {
+            if next.is_none() && is_full {
                 // A slot that is walked without tickets stays so: the next one might be unknown again, and the walk would never end.
                 next = Some(Cursor { slot, h, window: if slot == begin.slot { begin.window.min(Cursor::FIRST_WINDOW) } else { 0 } });
                 next_key = ends_in_tag.then(|| Reply::Bulk(Bytes::copy_from_slice(encoded)));
@@ -201,8 +208,11 @@ fn page(cursor: &[u8], from_key: Option<&Bytes>, options: &[Bytes], view: &mut V
         if head.is_some() && options.type_name.is_none_or(is_of_type) && options.matches(key) {
             place.add(key);
         }
-        ControlFlow::Continue(())
+        if may_keep(page_bytes + place.bytes) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
+    if !may_keep(page_bytes + place.bytes) {
+        return Err(ErrorReply::REPLY_TOO_LARGE.into());
+    }
     let next = next.or_else(|| place.finish(&mut page)).unwrap_or_else(|| Cursor::at_slot(view.slots().served().last() + 1));
     Ok(Reply::Array([Reply::bulk(next.as_u64().to_string()), Reply::Array(page)].into_iter().chain(next_key).collect()))
 }

@@ -279,9 +279,9 @@ impl View<'_> {
             }
             bytes += value.len();
             moved.push((position, Bytes::copy_from_slice(value)));
-            if bytes > bytes_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            if bytes > bytes_max || !self.may_write(moved.len(), bytes) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
-        if bytes > bytes_max {
+        if bytes > bytes_max || !self.may_write(moved.len(), bytes) {
             return Err(ErrorReply::TOO_MUCH_AT_ONCE.into());
         }
         // Behind the last element there is any room.

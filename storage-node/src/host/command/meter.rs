@@ -275,4 +275,17 @@ mod tests {
         shard.room(None).note_sent(cost);
         assert_eq!(shard.budget.account().used_bytes(), 0);
     }
+
+    #[test]
+    fn listings_of_keys_stop_early_without_memory() {
+        let mut shard = Shard::new();
+        for number in 0..100 {
+            shard.ask(&ReplyRoom::default(), &format!("SET {{a}}{number:010000} v")).expect("it is written");
+        }
+        for line in ["SCAN 0 COUNT 1000", "KEYRANGE {a}"] {
+            let room = shard.room(Some(MIB / 8));
+            assert!(shard.ask(&room, line).is_err(), "{line}");
+            assert!(matches!(room.shortage(), Some(NotDone::Memory { needed_bytes }) if needed_bytes < MIB / 4), "{line}");
+        }
+    }
 }
