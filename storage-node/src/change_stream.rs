@@ -265,7 +265,7 @@ impl Cursor {
 
     /// Takes a leader's answer. If only the bucket has the next entries, [`Cursor::on_history`] may follow.
     pub fn on_answer(&mut self, shard: ShardId, answer: Answer) -> Result<Option<Archived>, Stop> {
-        let (bytes, held) = (self.lane_bytes(), self.waiting_bytes());
+        let bytes = self.lane_bytes();
         let Some(lane) = self.lanes.iter_mut().find(|lane| lane.shard == shard) else { return Ok(None) };
         if matches!(self.audience, Audience::Mirror { source, .. } if source != answer.stream) {
             return Err(Stop::Unfollowable("was restored or loaded"));
@@ -273,7 +273,6 @@ impl Cursor {
         // A recovery may have given the same indexes to other entries.
         lane.place.take_if(|(_, recoveries)| *recoveries != answer.recoveries);
         (lane.recoveries, lane.is_caught_up) = (answer.recoveries, false);
-        let may_defer = lane.deferred_bytes.take().is_none() && held > 0;
         match answer.log {
             // Only a mirror names the stream, and so knows that nothing came before.
             Log::Begins { since, is_empty: true } if self.audience != Audience::Consumer => (lane.after, lane.place) = (since, None),
@@ -282,30 +281,35 @@ impl Cursor {
                 let query = Query { shard, fork_epoch, after: lane.after, index: lane.place.map(|(index, _)| index), last, bytes };
                 return Ok(Some(Archived { incarnation, query, earliest }));
             }
-            Log::Entries { last, applied, payloads } => {
-                // A leader gives at least one entry, whatever was asked for.
-                let size: usize = payloads.iter().map(Bytes::len).sum();
-                let before = (lane.changes.len(), lane.bytes, lane.place);
-                lane.read(last, payloads, (self.slots, self.audience, self.merged))?;
-                (lane.after, lane.is_caught_up) = (lane.after.max(applied.unwrap_or_default()), applied.is_some());
-                self.reached = self.reached.max(applied);
-                if may_defer && size as u64 > bytes && held + size > self.waiting_bytes_max {
-                    lane.defer(before);
-                }
-            }
+            Log::Entries { last, applied, payloads } => self.on_entries(shard, last, applied, payloads)?,
         }
         Ok(None)
     }
 
     /// Takes what the bucket has.
     pub fn on_history(&mut self, asked: &Archived, found: Found) -> Result<(), Stop> {
-        match (self.lanes.iter_mut().find(|lane| lane.shard == asked.query.shard), found) {
-            (Some(lane), Found::Entries(last, entries)) => {
-                lane.read(last, entries.into_iter().map(|entry| entry.payload), (self.slots, self.audience, self.merged))
-            }
-            (Some(_), Found::Lost(behind)) => Err(Stop::Lost(end_of(behind.min(asked.earliest)))),
-            (None, _) | (_, Found::Pending) => Ok(()),
+        let shard = asked.query.shard;
+        match found {
+            Found::Entries(last, entries) => self.on_entries(shard, last, None, entries.into_iter().map(|entry| entry.payload).collect()),
+            Found::Lost(behind) if self.lanes.iter().any(|lane| lane.shard == shard) => Err(Stop::Lost(end_of(behind.min(asked.earliest)))),
+            Found::Lost(_) | Found::Pending | Found::Postponed => Ok(()),
         }
+    }
+
+    /// Takes or defers the entries up to an index. A leader gives at least one entry, and the bucket one run, whatever was asked for.
+    fn on_entries(&mut self, shard: ShardId, last: u64, applied: Option<Hlc>, payloads: Vec<Bytes>) -> Result<(), Stop> {
+        let (bytes, held) = (self.lane_bytes(), self.waiting_bytes());
+        let Some(lane) = self.lanes.iter_mut().find(|lane| lane.shard == shard) else { return Ok(()) };
+        let may_defer = lane.deferred_bytes.take().is_none() && held > 0;
+        let size: usize = payloads.iter().map(Bytes::len).sum();
+        let before = (lane.changes.len(), lane.bytes, lane.place);
+        lane.read(last, payloads, (self.slots, self.audience, self.merged))?;
+        (lane.after, lane.is_caught_up) = (lane.after.max(applied.unwrap_or_default()), applied.is_some());
+        self.reached = self.reached.max(applied);
+        if may_defer && size as u64 > bytes && held + size > self.waiting_bytes_max {
+            lane.defer(before);
+        }
+        Ok(())
     }
 
     /// Ends a round: the changes up to the watermark become ready.

@@ -89,3 +89,25 @@ fn a_cursor_from_now_on_has_the_writes_of_a_slower_clock_and_no_earlier_ones() {
     });
     assert_eq!(taken, [(110, false), (410, true)], "another consumer at 110 must get the change at 400");
 }
+
+#[test]
+fn large_runs_of_the_bucket_come_in_order_and_few_at_a_time() {
+    let (routes, mut times) = (routes(32), Vec::new());
+    let mut cursor = Cursor::new(SlotRange::ALL, Audience::Consumer, StreamId::ZERO).with_limits(32, 1);
+    for _ in 0..200 {
+        for ask in cursor.asks(&Vec::from_iter(&routes), Hlc::ZERO) {
+            let log = match Question::decode(&ask.call.arguments[1]).expect("it decodes").place {
+                None => Log::Cut { incarnation: IncarnationId(1), fork_epoch: 0, last: 1, earliest: Hlc::from_millis(200) },
+                Some(_) => Log::Entries { last: 1, applied: Some(Hlc::from_millis(300)), payloads: Vec::new() },
+            };
+            let Some(asked) = cursor.on_answer(ask.shard, Answer { stream: 1, recoveries: 0, log }).expect("it decodes") else { continue };
+            let millis = 100 - ask.shard.0;
+            let entry = strata_engine::tier::Entry { index: 1, term: 1, hlc: Hlc::from_millis(millis), payload: flush(ask.slots, millis) };
+            cursor.on_history(&asked, Found::Entries(1, vec![entry])).expect("it decodes");
+            assert!(cursor.lanes.iter().map(|lane| lane.changes.len()).sum::<usize>() <= 3);
+        }
+        cursor.merge();
+        times.extend(cursor.take(99, StreamId::MAX).iter().map(|change| change.id.millis()));
+    }
+    assert_eq!(times, Vec::from_iter(69..=100));
+}

@@ -15,7 +15,7 @@ mod window;
 use super::{
     Answered, Call, CallId, Entry,
     documents::ParentReference,
-    limits::{CLOCK_ERROR_MS, HOLE_PATIENCE_MS, STREAM_HEARTBEAT_MS},
+    limits::{CLOCK_ERROR_MS, HOLE_PATIENCE_MS, LOG_OBJECT_BYTES, STREAM_HEARTBEAT_MS},
     reader::Task,
     survey::Source,
 };
@@ -53,6 +53,8 @@ pub enum Found {
     Entries(u64, Vec<Entry>),
     /// The next entry is not archived yet.
     Pending,
+    /// The runs of other shards have filled this round. The next one may ask again at once.
+    Postponed,
     /// It is gone. Reading can go on behind this HLC.
     Lost(Hlc),
 }
@@ -80,6 +82,7 @@ impl History {
                 let is_lost = located.iter().any(|earlier| matches!(earlier, Err(Found::Lost(_))));
                 located.push(locate(&source, &mut window, position, query, is_lost).await);
             }
+            postpone_excess(&queries, &mut located);
             let found = runs::read_all(&source, located).await;
             // Retention may have removed what the window names, and new objects may follow it.
             (window.filter(|_| !found.contains(&Found::Pending)), Some(found))
@@ -99,6 +102,23 @@ impl History {
     /// What keeps it from going on, while the store fails.
     pub fn problem(&self) -> Option<&ObjectError> {
         self.task.problem()
+    }
+}
+
+/// Bounds a round, since each shard's next run may fill a log object. The shards that are furthest behind go first, and one always fits.
+fn postpone_excess(queries: &[Query], located: &mut [Result<Vec<Piece>, Found>]) {
+    let bytes_max = queries.iter().map(|query| query.bytes).fold(LOG_OBJECT_BYTES, u64::saturating_add);
+    let mut shards: Vec<_> = queries.iter().zip(located).collect();
+    shards.sort_by_key(|(query, _)| query.after);
+    let mut taken = 0;
+    for (_, located) in shards {
+        let Ok(pieces) = located.as_ref() else { continue };
+        let bytes: u64 = pieces.iter().map(|piece| piece.run.length).sum();
+        if taken > 0 && taken + bytes > bytes_max {
+            *located = Err(Found::Postponed);
+        } else {
+            taken += bytes;
+        }
     }
 }
 

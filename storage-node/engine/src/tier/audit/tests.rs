@@ -201,8 +201,13 @@ fn a_sealed_end_is_compared_when_its_log_is_no_longer_read() {
 
 /// What a change stream reads behind entry 2.
 fn streamed(world: &World, last: u64) -> Option<Vec<Found>> {
-    let (mut history, after) = (History::new(at(1)), Hlc::from_millis(2_000));
-    history.ask(after, vec![Query { shard: SHARD, fork_epoch: 0, after, index: Some(2), last, bytes: u64::MAX }]);
+    let after = Hlc::from_millis(2_000);
+    round(world, after, vec![Query { shard: SHARD, fork_epoch: 0, after, index: Some(2), last, bytes: u64::MAX }])
+}
+
+fn round(world: &World, position: Hlc, queries: Vec<Query>) -> Option<Vec<Found>> {
+    let mut history = History::new(at(1));
+    history.ask(position, queries);
     let mut calls = history.step(0, None);
     while let Some(Call { id, request, .. }) = calls.pop() {
         calls.extend(history.step(0, Some((id, world.bucket.answer(0, request).result))));
@@ -220,4 +225,15 @@ fn a_change_stream_reads_a_late_upload_only_where_it_fills_a_hole() {
         expected.push(of_successor);
         assert_eq!(streamed(&world, last), Some(vec![Found::Entries(last, expected)]));
     }
+}
+
+#[test]
+fn a_change_stream_fetches_only_the_large_run_of_the_shard_that_is_furthest_behind() {
+    let (world, large) = (World::new(&[(1, None)]), Entry { payload: vec![7; 3 << 20].into(), ..entry(1, 1_000, "") });
+    world.put_cluster(1, None, &[1], &[1, 2, 3].map(|shard| (shard, None, Vec::new())));
+    (0..3).for_each(|seq| world.put_log(1, 1, seq, &[(seq + 1, 0, vec![large.clone()])]));
+    let query =
+        |shard, millis| Query { shard: ShardId(shard), fork_epoch: 0, after: Hlc::from_millis(millis), index: Some(0), last: 1, bytes: 1 };
+    let found = round(&world, Hlc::from_millis(100), vec![query(1, 200), query(2, 100), query(3, 300)]);
+    assert!(found == Some(vec![Found::Postponed, Found::Entries(1, vec![large]), Found::Postponed]));
 }

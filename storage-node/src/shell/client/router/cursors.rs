@@ -97,6 +97,10 @@ impl Reader {
         let Searched { history, asked, found } = searched.map_err(Failed::Stalled)?;
         self.history = history;
         let is_pending = found.contains(&Found::Pending);
+        if !is_pending && found.contains(&Found::Postponed) {
+            // This is progress, though the watermark stays until every shard has had its turn.
+            (self.moved, self.stuck_rounds) = (deadline::after(Duration::ZERO), 0);
+        }
         let stop = asked.iter().zip(found).filter_map(|(asked, found)| self.cursor.on_history(asked, found).err()).max();
         stop.map_or(Ok(is_pending), |stop| Err(Failed::Stopped(stop)))
     }
