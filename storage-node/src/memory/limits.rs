@@ -54,6 +54,9 @@ pub const UNMETERED_BYTES: usize = 16 << 10;
 /// How long a client's command waits for memory, in milliseconds.
 pub const WAIT_MILLIS_MAX: u64 = 300_000;
 
+/// How often a command that waits for memory checks that its client is still there, in milliseconds.
+pub const PROBE_MILLIS: u64 = 1_000;
+
 /// The period of the search for stalled clients, in milliseconds.
 pub const STALL_TICK_MILLIS: u64 = 500;
 

@@ -215,11 +215,7 @@ impl Connection {
         let patience = if self.session.port == Port::Cluster { limits::FOLLOWER_READ_MILLIS_MAX } else { 0 };
         let follower_deadline = deadline::after(Duration::from_millis(patience));
         let (mut is_drained, mut admission) = (false, Ok(()));
-        while self.has_room(&pipeline, input) && !self.session.is_closing {
-            if self.seat.gauge.is_evicted() {
-                self.session.is_closing = true;
-                break;
-            }
+        while self.has_room(&pipeline, input) && !self.close_if_evicted() {
             let arguments = match input.next(self.session.is_authenticated) {
                 Ok(Some(arguments)) => arguments,
                 Ok(None) => {
@@ -273,6 +269,12 @@ impl Connection {
         Ok(is_drained)
     }
 
+    /// Returns whether the connection is closing. A command asks again after it has waited for those before it.
+    fn close_if_evicted(&mut self) -> bool {
+        self.session.is_closing |= self.seat.gauge.is_evicted();
+        self.session.is_closing
+    }
+
     /// The reply to a request that could not be read.
     fn refuse_request(&mut self, error: &ProtocolError) -> Reply {
         self.session.refuse();
@@ -319,6 +321,9 @@ impl Connection {
                 }
             }
         }
+        if self.close_if_evicted() {
+            return Ok(ControlFlow::Break(()));
+        }
         let mut timer = self.time(&call);
         match call.spec.run {
             Run::Connection(_) => return self.serve_own((&call, timer), None, pipeline, output).await,
@@ -338,6 +343,9 @@ impl Connection {
         // Several shards, or one that nobody leads: their order with what is under way is kept by waiting for that first.
         self.answer(pipeline, output).await?;
         self.socket.send_if_large(output).await?;
+        if self.close_if_evicted() {
+            return Ok(ControlFlow::Break(()));
+        }
         let routed = Box::pin(self.route(call.clone(), follower_deadline, output).instrument(timer.span.clone()));
         let Some(reply) = routed.await? else { return Ok(ControlFlow::Break(())) };
         // How long a client wanted to wait for its keys says nothing of the node.

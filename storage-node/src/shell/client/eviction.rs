@@ -1,21 +1,26 @@
 //! What each connection holds, and which are closed for it.
 
+use super::stream::Probe;
 use crate::memory::{Account, Pool, Purpose, ReplyBudget, Reservation, limits};
 use futures_util::task::AtomicWaker;
 use std::{
     cmp::Reverse,
     collections::BTreeMap,
+    future::poll_fn,
     io,
+    pin::pin,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{
             AtomicBool, AtomicU8, AtomicU64, AtomicUsize,
             Ordering::{Relaxed, SeqCst},
         },
     },
     task::{Context, Poll},
+    time::Duration,
 };
 use strata_kv::session::ClientMemory;
+use tokio::time::timeout;
 
 /// What a connection's socket waits for.
 #[derive(Clone, Copy)]
@@ -46,6 +51,7 @@ pub struct Gauge {
     awaited: AtomicU8,
     is_evicted: AtomicBool,
     waker: AtomicWaker,
+    probe: OnceLock<Probe>,
 }
 
 impl Gauge {
@@ -63,6 +69,7 @@ impl Gauge {
             awaited: AtomicU8::new(Awaited::Nothing as u8),
             is_evicted: AtomicBool::new(false),
             waker: AtomicWaker::new(),
+            probe: OnceLock::new(),
         }
     }
 
@@ -90,7 +97,7 @@ impl Gauge {
     }
 
     /// Is ready once the connection is evicted or killed. Only the last caller is woken.
-    pub(super) fn poll_evicted(&self, context: &mut Context<'_>) -> Poll<()> {
+    fn poll_evicted(&self, context: &mut Context<'_>) -> Poll<()> {
         self.waker.register(context.waker());
         if self.is_evicted.load(SeqCst) { Poll::Ready(()) } else { Poll::Pending }
     }
@@ -104,6 +111,35 @@ impl Gauge {
 
     pub(super) fn is_evicted(&self) -> bool {
         self.is_evicted.load(Relaxed)
+    }
+
+    pub(super) fn set_probe(&self, probe: Probe) {
+        self.probe.get_or_init(|| probe);
+    }
+
+    /// Ends the connection if its client has left. The application may have written again since, so what has waited must not run.
+    pub(super) fn evict_if_gone(&self) {
+        if self.probe.get().is_some_and(Probe::is_closed) {
+            self.evict();
+        }
+    }
+
+    /// Awaits memory. None if the client is evicted or killed, or has left by the end of a wait.
+    ///
+    /// Memory that is there at once is no wait, so a client may still send its commands and close its side.
+    pub(super) async fn unless_gone<T>(&self, granted: impl Future<Output = T>) -> Option<T> {
+        let (mut granted, mut has_waited) = (pin!(granted), false);
+        loop {
+            let outcome = poll_fn(|context| {
+                if std::mem::replace(&mut has_waited, true) {
+                    self.evict_if_gone();
+                }
+                if self.poll_evicted(context).is_ready() { Poll::Ready(None) } else { granted.as_mut().poll(context).map(Some) }
+            });
+            if let Ok(outcome) = timeout(Duration::from_millis(limits::PROBE_MILLIS), outcome).await {
+                return outcome;
+            }
+        }
     }
 
     /// For CLIENT LIST.

@@ -1,7 +1,12 @@
 //! A client's socket, with or without TLS. Both share a port, and are told apart by their first byte.
 
+mod shared;
+
+pub use shared::Probe;
+
 use super::{eviction::Gauge, node_view::NodeView};
 use crate::shell::tls::listener::HANDSHAKE;
+use shared::SharedSocket;
 use std::{
     io::{self, ErrorKind},
     sync::atomic::Ordering::Relaxed,
@@ -30,13 +35,15 @@ impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Duplex for T {}
 pub type ClientStream = Box<dyn Duplex>;
 
 /// Does the handshake, if there is to be one. None for a caller that leaves without a word, as health checks do.
-pub async fn open(mut socket: TcpStream, node: &NodeView, gauge: &Gauge) -> io::Result<Option<ClientStream>> {
+pub async fn open(socket: TcpStream, node: &NodeView, gauge: &Gauge) -> io::Result<Option<ClientStream>> {
     let (access, mut first) = (&node.access, [0]);
     // Where plaintext is allowed, a pool may open a connection long before its first command.
     let peeked = if access.requires_tls { timeout(HANDSHAKE, socket.peek(&mut first)).await? } else { socket.peek(&mut first).await };
     if !matches!(peeked, Ok(1..)) {
         return Ok(None);
     }
+    let mut socket = SharedSocket::new(socket);
+    gauge.set_probe(socket.probe());
     match (first[0], access.tls()) {
         (HANDSHAKE_RECORD, Some(tls)) => {
             gauge.add_fixed(TLS_BYTES);

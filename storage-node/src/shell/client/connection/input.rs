@@ -41,6 +41,8 @@ pub(super) struct Input {
     batch_bytes: usize,
     /// The size of the requests that wait for EXEC.
     queued_bytes: usize,
+    /// Whether the current request or transaction has waited for memory.
+    has_waited: bool,
     memory: Reservation,
     gauge: Arc<Gauge>,
 }
@@ -48,7 +50,7 @@ pub(super) struct Input {
 impl Input {
     pub(super) fn new(gauge: Arc<Gauge>) -> Input {
         let (reader, buffer, memory) = (RequestReader::default(), BytesMut::new(), gauge.account().reserve_in(Pool::Requests));
-        Input { reader, buffer, allocated_bytes: 0, last_bytes: 0, batch_bytes: 0, queued_bytes: 0, memory, gauge }
+        Input { reader, buffer, allocated_bytes: 0, last_bytes: 0, batch_bytes: 0, queued_bytes: 0, has_waited: false, memory, gauge }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -71,10 +73,11 @@ impl Input {
         let needed = self.needed_bytes();
         if !self.memory.try_reach(needed) {
             let _unreserved = account.reserve(Purpose::Requests).with_bytes(self.held_bytes().saturating_sub(self.memory.bytes()));
-            let granted = poll_fn(|context| self.memory.poll_reach(needed, context));
+            self.has_waited = true;
+            let granted = self.gauge.unless_gone(poll_fn(|context| self.memory.poll_reach(needed, context)));
             let message = tokio::select! {
                 biased;
-                granted = timeout(Duration::from_millis(limits::WAIT_MILLIS_MAX), granted) => granted.map(|()| None)?,
+                granted = timeout(Duration::from_millis(limits::WAIT_MILLIS_MAX), granted) => granted?.map(|()| None).ok_or(io::ErrorKind::ConnectionAborted)?,
                 message = message => Some(message),
             };
             if let Some(message) = message {
@@ -89,6 +92,15 @@ impl Input {
 
     /// Reads what there is room for. Returns false at the end. Nothing is lost if it is cancelled.
     pub(super) async fn read(&mut self, socket: &mut Socket) -> io::Result<bool> {
+        let is_open = self.fill(socket).await?;
+        if self.has_waited {
+            // The end of a connection arrives only behind the rest of a long request.
+            self.gauge.evict_if_gone();
+        }
+        Ok(is_open)
+    }
+
+    async fn fill(&mut self, socket: &mut Socket) -> io::Result<bool> {
         let missing = Some(self.missing_bytes()).filter(|missing| self.held_bytes() + missing <= self.memory.bytes()).unwrap_or(0);
         if missing > 0 && self.buffer.len() + missing >= READ_BYTES {
             // A long argument gets an allocation of its own, which nothing else keeps alive.
@@ -142,6 +154,7 @@ impl Input {
     pub(super) fn settle(&mut self) {
         if std::mem::take(&mut self.batch_bytes) > 0 && self.queued_bytes == 0 {
             self.memory.give_up_ticket();
+            self.has_waited = false;
         }
         if self.allocated_bytes > self.gauge.account().idle_buffer_bytes() {
             self.reader.detach();

@@ -92,7 +92,8 @@ impl Connection {
         // One that receives messages might wait for its own backlog.
         if self.session.subscriptions.is_empty() && !self.session.is_monitor && self.tracker.is_none() {
             let bytes: usize = call.arguments.iter().map(Bytes::len).sum();
-            let Ok(Ok(())) = timeout(Duration::from_millis(limits::WAIT_MILLIS_MAX), turn.grow(bytes)).await else { return Err(NO_MEMORY) };
+            let granted = self.seat.gauge.unless_gone(turn.grow(bytes));
+            let Ok(Some(Ok(()))) = timeout(Duration::from_millis(limits::WAIT_MILLIS_MAX), granted).await else { return Err(NO_MEMORY) };
         }
         Ok(())
     }

@@ -57,6 +57,9 @@ impl Connection {
         // Any other may change how replies look: those before it go out first.
         self.answer(pipeline, output).await?;
         self.socket.send_if_large(output).await?;
+        if self.close_if_evicted() {
+            return Ok(ControlFlow::Break(()));
+        }
         timer.begun_micros = self.node.clock.micros();
         self.session.memory = self.seat.gauge.memory();
         // Boxed, so that the task of an idle connection is small.

@@ -273,7 +273,7 @@ impl Router {
             ControlFlow::Continue(why) => why,
             ControlFlow::Break(outcome) => return to_reply(port, outcome),
         };
-        if matches!(why, NotDone::Memory { .. }) && self.is_evicted() {
+        if (batch.has_lacked_memory || matches!(why, NotDone::Memory { .. })) && self.is_evicted() {
             return to_reply(port, attempts.give_up(why));
         }
         if matches!(why, NotDone::Memory { .. }) && !std::mem::replace(&mut batch.has_lacked_memory, true) {

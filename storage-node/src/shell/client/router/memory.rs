@@ -6,7 +6,7 @@ use crate::{
     memory::{Purpose, limits},
     shell::{client::eviction::Gauge, runtime::deadline},
 };
-use std::{future::poll_fn, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 use strata_kv::{ErrorReply, Reply};
 use tokio::{
     sync::{Mutex, MutexGuard},
@@ -80,6 +80,7 @@ impl<'a> MemoryWait<'a> {
         if needed_bytes <= self.promised_bytes {
             // It is the leader that lacks memory. The promise stays, which bounds the number of those who ask it.
             deadline::wait_until(deadline::after(self.pause)).await;
+            gauge.evict_if_gone();
             self.pause = PAUSE_MAX.min(self.pause * 2);
         } else {
             // The need is only a lower bound. Tripling keeps the wasted work near that of the last attempt.
@@ -87,11 +88,7 @@ impl<'a> MemoryWait<'a> {
             self.promised_bytes = wanted.min(budget.bytes_left());
             budget.forget_promise();
         }
-        let is_promised = tokio::select! {
-            biased;
-            () = poll_fn(|context| gauge.poll_evicted(context)) => false,
-            promised = timeout_at(until, budget.promise(self.promised_bytes)) => promised.is_ok(),
-        };
+        let is_promised = matches!(timeout_at(until, gauge.unless_gone(budget.promise(self.promised_bytes))).await, Ok(Some(())));
         if !is_promised || deadline::has_come(until) {
             budget.forget_promise();
             return Err(NO_MEMORY);
