@@ -19,6 +19,8 @@
 //! - The lane stays below its *ceiling*, and the account below its capacity. The last eighth is for small reservations and the node's own work.
 //! - Those in the lane that do not wait in it hold no more than its *floor*. This may overdraw the account, by the floor and one reservation.
 //!
+//! Under *pressure*, when the process is near its limit whatever the account says, only the second rule holds, with the lowest floor.
+//!
 //! # Why every wait ends
 //!
 //! By the second rule, the oldest ticket depends only on the holders of its own lane that do not wait there. So half-read requests, open
@@ -80,6 +82,8 @@ impl Pool {
 pub enum Purpose {
     /// The fixed cost of connections, and their sessions.
     Connections,
+    /// The kernel's part of connections, which the allocator does not see.
+    Sockets,
     /// Commands from their first byte to their outcome, forwarded and queued ones included.
     Requests,
     /// Replies from their evaluation until the socket has taken them.
@@ -98,8 +102,9 @@ pub enum Purpose {
 
 impl Purpose {
     /// All purposes, in the order of their declaration.
-    pub const ALL: [Purpose; 8] = [
+    pub const ALL: [Purpose; 9] = [
         Purpose::Connections,
+        Purpose::Sockets,
         Purpose::Requests,
         Purpose::Replies,
         Purpose::Subscriptions,
@@ -113,6 +118,7 @@ impl Purpose {
     pub fn name(self) -> &'static str {
         match self {
             Purpose::Connections => "connections",
+            Purpose::Sockets => "sockets",
             Purpose::Requests => "requests",
             Purpose::Replies => "replies",
             Purpose::Subscriptions => "subscriptions",

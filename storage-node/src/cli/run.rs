@@ -212,9 +212,9 @@ impl Node {
         let (stores, disk) = disk.open(&sizes)?;
         crate::shell::runtime::compactor::start(&disk.tablets, config.data_dir.clone(), config.limits.disk_reserve_bytes, clock)?;
         let (governor, memory) = Governor::new(sizes.plan, disk.tablets.clone());
-        let watcher = governor.clone();
+        let (watcher, watched) = (governor.clone(), memory.clone());
         // Before the host, which replays the log. The thread ends with the process.
-        std::thread::Builder::new().name("governor".to_owned()).spawn(move || watcher.watch())?;
+        std::thread::Builder::new().name("governor".to_owned()).spawn(move || watcher.watch(&watched))?;
         let peers = Peers::new(stores.identity.store, certificates, tokio::runtime::Handle::current(), sizes.loops, memory.clone());
         let (clients, local) = (Arc::new(Clients::new(peers.clone())), Local::leaked());
         let (host, fatal) =

@@ -112,7 +112,9 @@ impl Account {
 
     /// Whether another connection fits. Connections alone must leave the headroom.
     pub fn admits_connection(&self) -> bool {
-        self.usage().bytes[Purpose::Connections as usize] < self.capacity_bytes - self.capacity_bytes / limits::HEADROOM_DIVISOR
+        let Usage { bytes, .. } = self.usage();
+        bytes[Purpose::Connections as usize] + bytes[Purpose::Sockets as usize]
+            < self.capacity_bytes - self.capacity_bytes / limits::HEADROOM_DIVISOR
     }
 
     /// Rounds a size up, so that a connection does not take the account's lock for each command.
@@ -151,6 +153,11 @@ impl Account {
     /// Whether somebody waits, or only the headroom is left. It takes no lock.
     pub fn is_short(&self) -> bool {
         self.shared.is_short.load(Relaxed)
+    }
+
+    /// Says whether the process is near its limit. Clients then get only what keeps them moving.
+    pub fn set_pressure(&self, is_under_pressure: bool) {
+        self.change(|ledger| ledger.is_under_pressure = is_under_pressure);
     }
 
     /// An empty reservation for the node's own work. It may take whatever is free, ahead of clients.

@@ -59,6 +59,7 @@ pub(super) struct Ledger {
     pub(super) used_bytes: usize,
     /// `used_bytes`, rounded up to a step. It falls half a step late.
     pub(super) lent_bytes: usize,
+    pub(super) is_under_pressure: bool,
     lanes: [Lane; 1 + Pool::COUNT * SIZE_CLASSES],
 }
 
@@ -68,7 +69,7 @@ impl Ledger {
     }
 
     pub(super) fn is_short(&self) -> bool {
-        self.usage.waiting > 0 || self.used_bytes > self.below_headroom()
+        self.is_under_pressure || self.usage.waiting > 0 || self.used_bytes > self.below_headroom()
     }
 
     /// The bytes that a pool holds, and the number of its waiters.
@@ -158,6 +159,9 @@ impl Ledger {
         let Some(pool) = entry.pool else { return used_bytes <= self.capacity_bytes };
         let (lane, class, own) = (&self.lanes[entry.lane_at(target)], size_class(pool, target), entry.held_towards(target));
         let running_bytes = lane.held_bytes - lane.parked_bytes - if is_parked { 0 } else { own };
+        if self.is_under_pressure {
+            return running_bytes <= self.capacity_bytes / limits::FLOOR_DIVISORS[0];
+        }
         if running_bytes <= self.capacity_bytes / limits::FLOOR_DIVISORS[class] {
             return true;
         }

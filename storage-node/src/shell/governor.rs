@@ -1,7 +1,7 @@
 //! Keeps the process within its memory: the block cache lends to the account, and the allocator returns freed pages before they matter.
 //!
 //! jemalloc keeps freed pages for ten seconds, which is fast, and can double a node's size in a burst. So a thread watches the resident size,
-//! more often the nearer it is to the limit. If returning those pages is not enough, the block cache gives up the rest.
+//! more often the nearer it is to the limit. If returning those pages is not enough, the block cache gives up the rest, and then clients wait.
 
 use super::runtime::threads::HostHandle;
 use crate::{
@@ -83,14 +83,15 @@ impl Governor {
     }
 
     /// Watches the resident size for as long as the process lives.
-    pub fn watch(&self) {
+    pub fn watch(&self, account: &Account) {
+        let measure = || Some(anonymous_bytes()? + socket_bytes(&account.usage()));
         loop {
-            let mut resident = anonymous_bytes();
+            let mut resident = measure();
             if let Some(allocator) = ALLOCATOR.get().filter(|_| resident > Some(self.plan.limit_bytes / 100 * PURGE_PERCENT)) {
                 allocator.purge();
-                resident = anonymous_bytes();
+                resident = measure();
             }
-            park_timeout(Duration::from_millis(resident.map_or(PAUSE_MILLIS_MAX, |bytes| self.observe(bytes))));
+            park_timeout(Duration::from_millis(resident.map_or(PAUSE_MILLIS_MAX, |bytes| self.observe(account, bytes))));
         }
     }
 
@@ -99,19 +100,21 @@ impl Governor {
         let (allocated_bytes, resident_bytes) = ALLOCATOR.get().map(|allocator| allocator.allocated_and_resident()).unwrap_or_default();
         let usage = host.memory.usage();
         let used_bytes = usage.bytes.iter().sum::<usize>() as u64;
-        let accounted_bytes = BASE_BYTES + used_bytes + self.caches.bytes() + host.record_cache.bytes();
+        let accounted_bytes = BASE_BYTES + used_bytes - socket_bytes(&usage) + self.caches.bytes() + host.record_cache.bytes();
         let block_cache_bytes = self.state.lock().unwrap_or_else(PoisonError::into_inner).block_cache_bytes;
         MemoryReport { plan: self.plan, usage, used_bytes, accounted_bytes, block_cache_bytes, allocated_bytes, resident_bytes }
     }
 
     /// Takes a resident size, and returns the pause until the next check in milliseconds.
-    fn observe(&self, resident_bytes: u64) -> u64 {
+    fn observe(&self, account: &Account, resident_bytes: u64) -> u64 {
         let target = self.plan.limit_bytes / 100 * TARGET_PERCENT;
         let (excess, room) = (resident_bytes.saturating_sub(target), target.saturating_sub(resident_bytes));
         // The cache grows back slowly, since the resident size shows that only once it has filled.
         self.update(|state| {
             state.uncounted_bytes = (state.uncounted_bytes + excess).saturating_sub(room / 64).min(self.plan.block_cache_bytes_max);
         });
+        let State { uncounted_bytes, block_cache_bytes, .. } = *self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        account.set_pressure(uncounted_bytes > 0 && block_cache_bytes == self.plan.block_cache_bytes(u64::MAX, 0));
         (room / GROWTH_BYTES_PER_MILLI).clamp(PAUSE_MILLIS_MIN, PAUSE_MILLIS_MAX)
     }
 
@@ -123,6 +126,10 @@ impl Governor {
             self.caches.resize(bytes);
         }
     }
+}
+
+fn socket_bytes(usage: &Usage) -> u64 {
+    usage.bytes[Purpose::Sockets as usize] as u64
 }
 
 /// The resident memory without the pages of the program's file, which the kernel can drop.
@@ -166,6 +173,7 @@ impl MemoryReport {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::memory::Pool;
     use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
     use strata_node_api::sizing::Budgets;
 
@@ -189,9 +197,14 @@ mod tests {
         assert!((1..full / 3).contains(&cache.bytes()));
         drop(reservation);
         assert_eq!(cache.bytes(), full);
-        assert_eq!(governor.observe(plan.limit_bytes), PAUSE_MILLIS_MIN);
+        assert_eq!(governor.observe(&account, plan.limit_bytes), PAUSE_MILLIS_MIN);
         assert!(cache.bytes() < full / 2);
-        assert!((0..100).all(|_| governor.observe(plan.limit_bytes / 2) > PAUSE_MILLIS_MIN));
-        assert_eq!(cache.bytes(), full);
+        let _first = account.reserve_in(Pool::Replies).with_bytes(1 << 20);
+        let admits_second = || account.reserve_in(Pool::Replies).try_reach(1 << 20);
+        assert!(admits_second(), "the cache has more to give");
+        governor.observe(&account, plan.limit_bytes);
+        assert!(!admits_second());
+        assert!((0..100).all(|_| governor.observe(&account, plan.limit_bytes / 2) > PAUSE_MILLIS_MIN));
+        assert_eq!((cache.bytes(), admits_second()), (full, true));
     }
 }

@@ -12,6 +12,7 @@ mod record;
 mod scripts;
 mod socket;
 mod table;
+mod turns;
 mod unknown_users;
 pub(super) mod withdrawals;
 
@@ -51,6 +52,7 @@ use strata_kv::{
 };
 use tokio::time::Instant;
 use tracing::Instrument;
+pub use turns::Turns;
 
 /// A reply that is known, or under way.
 enum Waiting {
@@ -136,11 +138,12 @@ impl Connection {
         result
     }
 
+    /// Work is boxed here and below, so that an idle or waiting connection holds only the futures that it uses.
     async fn serve(&mut self) -> io::Result<()> {
         let (mut input, mut output) = (Input::new(self.seat.gauge.clone()), BytesMut::new());
         while !self.session.is_closing {
             if let ControlFlow::Break(message) = input.reserve_or(self.seat.messages.next()).await? {
-                self.tell(message, &mut output).await?;
+                Box::pin(self.tell(message, &mut output)).await?;
                 continue;
             }
             let is_between_requests = input.is_empty();
@@ -151,7 +154,7 @@ impl Connection {
                 is_open = input.read(&mut self.socket) => !self.seat.gauge.is_evicted() && is_open?,
                 _ = closing, if is_between_requests => false,
                 message = messages.next() => {
-                    self.tell(message, &mut output).await?;
+                    Box::pin(self.tell(message, &mut output)).await?;
                     continue;
                 }
             };
@@ -161,7 +164,7 @@ impl Connection {
             self.seat.idle.end();
             self.session.active_ms = self.node.now_ms();
             loop {
-                let is_drained = self.serve_batch(&mut input, &mut output).await?;
+                let is_drained = Box::pin(self.serve_batch(&mut input, &mut output)).await?;
                 self.settle(&mut input);
                 self.socket.send(&mut output).await?;
                 if is_drained || self.session.is_closing {
@@ -441,27 +444,27 @@ impl Connection {
 
     async fn route_to_shards(&mut self, call: Call, follower_deadline: Instant, output: &mut BytesMut) -> io::Result<Option<Reply>> {
         if self.reads_followers(&call)
-            && let Some(reply) = self.router.read_follower(&call, follower_deadline).await
+            && let Some(reply) = Box::pin(self.router.read_follower(&call, follower_deadline)).await
         {
             return Ok(Some(reply));
         }
         if call.patience().is_some() || matches!(call.spec.run, Run::UntilArchived(_)) {
             self.socket.send(output).await?;
             loop {
-                let reply = self.wait(call.clone()).await;
+                let reply = Box::pin(self.wait(call.clone())).await;
                 if !reply.as_ref().is_some_and(|reply| self.router.is_replaced(reply)) {
                     return Ok(reply);
                 }
-                if let Err(refusal) = self.enter_successor().await {
+                if let Err(refusal) = Box::pin(self.enter_successor()).await {
                     return Ok(Some(refusal));
                 }
             }
         }
         if matches!(call.spec.run, Run::Hop) {
-            return Ok(Some(self.hop(&call).await.unwrap_or_else(Reply::Error)));
+            return Ok(Some(Box::pin(self.hop(&call)).await.unwrap_or_else(Reply::Error)));
         }
         if matches!(call.spec.run, Run::Cursor(_) | Run::EveryShard { .. }) {
-            return Ok(Some(self.route_all_keys(call).await));
+            return Ok(Some(Box::pin(self.route_all_keys(call)).await));
         }
         let watching = matches!(call.spec.run, Run::Watch(_)).then(|| call.clone());
         let reply = self.route_in_table(self.port_for(&call), call).await;

@@ -7,7 +7,11 @@ use super::{
     router::Router,
     stream,
 };
-use crate::{memory::limits::STALL_TICK_MILLIS, pipeline::OwnWrites, routes::coverage::Client};
+use crate::{
+    memory::{Purpose, limits::STALL_TICK_MILLIS},
+    pipeline::OwnWrites,
+    routes::coverage::Client,
+};
 use futures_util::FutureExt;
 use socket2::{SockRef, TcpKeepalive};
 use std::{
@@ -36,7 +40,10 @@ const TOO_MANY: &[u8] = b"-ERR max number of clients reached\r\n";
 const TOO_MANY_FOR_MEMORY: &[u8] = b"-ERR max number of clients reached for the node's memory limit: give it more memory\r\n";
 
 /// About what a connection takes beside its task, in bytes: its entries in the registry, its channels and its idle buffers.
-const CONNECTION_BYTES: usize = 4 << 10;
+const CONNECTION_BYTES: usize = 3 << 10;
+
+/// About what the kernel charges the process for a socket with empty buffers, in bytes.
+const SOCKET_BYTES: usize = 3 << 10;
 
 /// Maximum number of unsent bytes in the kernel's buffer of a socket, where that counts towards the memory limit.
 const UNSENT_BYTES_MAX: u32 = 64 << 10;
@@ -86,11 +93,13 @@ pub async fn serve(listener: TcpListener, port: Port, router: Router, node: Arc<
         let gauge = seat.gauge.clone();
         let connection = serve_one(stream, session, seat, router.for_client(id, gauge.clone()), node.clone(), awaits_users);
         gauge.add_fixed(size_of_val(&connection) + CONNECTION_BYTES);
+        let socket = node.host.memory.reserve(Purpose::Sockets).with_bytes(SOCKET_BYTES);
         // An async block would hold the future twice.
         connections.spawn(connection.map(move |result| {
             if let Err(error) = result {
                 tracing::debug!(%address, %error, "a client connection ended");
             }
+            drop(socket);
             counters.connected.fetch_sub(1, Relaxed);
             id
         }));

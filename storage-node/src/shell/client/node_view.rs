@@ -38,6 +38,8 @@ pub struct ClientCounters {
     pub blocked_keys: BlockedKeys,
     /// Their commands, until leaders have let go of them.
     pub withdrawals: Withdrawals,
+    /// The queue of connections that move much data.
+    pub turns: super::connection::Turns,
     /// Connections accepted so far.
     pub accepted: AtomicU64,
     /// Connections refused because there were too many.

@@ -31,7 +31,7 @@ use strata_kv::{
     session::Session,
     tracking::{Invalidation, Trackers},
 };
-use tokio::sync::{broadcast, mpsc, oneshot};
+use tokio::sync::{broadcast, oneshot};
 
 /// Notices about slot maps travel as publications of this table, which cannot exist. So no client hears them, and older builds drop them.
 pub(super) const NOTICE_TABLE: &[u8] = b"\0maps";
@@ -39,15 +39,29 @@ pub(super) const NOTICE_TABLE: &[u8] = b"\0maps";
 /// How a connection is reached by others.
 struct Door {
     mailbox: Mailbox,
-    /// Ends its waiting for keys, where it waits: with an error, or as if its time were over.
-    unblocking: mpsc::Sender<bool>,
-    /// Whether it waits for its keys.
-    is_waiting: Arc<AtomicBool>,
+    unblock: Unblock,
     idle: Idle,
     /// The connection goes on as long as it is here.
     _goes_on: oneshot::Sender<()>,
     /// What it remembered when it last waited for its client.
     session: Session,
+}
+
+/// The way of CLIENT UNBLOCK to a connection.
+#[derive(Clone, Default)]
+pub struct Unblock(Arc<Mutex<Option<oneshot::Sender<bool>>>>);
+
+impl Unblock {
+    /// The connection waits for as long as the receiver lives, which says whether to end with an error.
+    pub fn listen(&self) -> oneshot::Receiver<bool> {
+        let (sender, receiver) = oneshot::channel();
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(sender);
+        receiver
+    }
+
+    fn signal(&self, with_error: bool) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).take().is_some_and(|sender| sender.send(with_error).is_ok())
+    }
 }
 
 /// How many seconds a connection has waited for its client. Seconds are counted from outside, so that a command reads no clock for it.
@@ -114,17 +128,14 @@ impl Clients {
         let (id, gauge) = (session.id, self.evictor.watch(session.id, account));
         let (mailbox, messages) = Mailbox::new(gauge.clone());
         let (goes_on, closing) = oneshot::channel();
-        let (unblocking, unblocked) = mpsc::channel(1);
-        let (is_waiting, idle) = (Arc::<AtomicBool>::default(), Idle::default());
-        let door =
-            Door { mailbox, unblocking, is_waiting: is_waiting.clone(), idle: idle.clone(), _goes_on: goes_on, session: session.clone() };
+        let (unblock, idle) = (Unblock::default(), Idle::default());
+        let door = Door { mailbox, unblock: unblock.clone(), idle: idle.clone(), _goes_on: goes_on, session: session.clone() };
         self.doors().insert(id, door);
         Seat {
             id,
             clients: self.clone(),
             closing,
-            unblocked,
-            is_waiting,
+            unblock,
             idle,
             messages,
             gauge,
@@ -148,7 +159,7 @@ impl Clients {
 
     /// Ends the waiting of a connection for its keys; whether it waited.
     pub fn unblock(&self, id: u64, with_error: bool) -> bool {
-        self.doors().get(&id).is_some_and(|door| door.is_waiting.load(Relaxed) && door.unblocking.try_send(with_error).is_ok())
+        self.doors().get(&id).is_some_and(|door| door.unblock.signal(with_error))
     }
 
     /// What each connection remembered when it last waited for its client.
@@ -270,10 +281,8 @@ pub struct Seat {
     clients: Arc<Clients>,
     /// Ends when the connection shall end behind its next reply.
     pub closing: oneshot::Receiver<()>,
-    /// Says that it shall wait for its keys no longer, and whether with an error.
-    pub unblocked: mpsc::Receiver<bool>,
-    /// Whether it waits for its keys.
-    pub is_waiting: Arc<AtomicBool>,
+    /// Ends its wait for keys.
+    pub unblock: Unblock,
     /// How long it has waited for its client.
     pub idle: Idle,
     /// What it hears.

@@ -220,13 +220,13 @@ impl Router {
         let deadline = command_deadline();
         match call.spec.run {
             Run::Keyed { .. } | Run::Watch(_) => self.route_keyed(port, call, deadline).await,
-            Run::EveryShard { .. } => self.route_to_slots(&call, &[SlotRange::ALL], deadline).await,
+            Run::EveryShard { .. } => Box::pin(self.route_to_slots(&call, &[SlotRange::ALL], deadline)).await,
             Run::Slot(_) | Run::Cursor(_) => match call.slot() {
                 Ok(slot) => self.route_slot(port, call, slot.unwrap_or_default(), deadline).await,
                 Err(error) => Reply::Error(error),
             },
-            Run::AnyShard(_) => self.route_anywhere(port, call, deadline).await,
-            Run::UntilArchived(_) => self.wait_archived(&call).await,
+            Run::AnyShard(_) => Box::pin(self.route_anywhere(port, call, deadline)).await,
+            Run::UntilArchived(_) => Box::pin(self.wait_archived(&call)).await,
             Run::Exec | Run::Hop | Run::Connection(_) => Reply::Error(ErrorReply::new("ERR this command is answered by the connection")),
         }
     }
@@ -237,7 +237,7 @@ impl Router {
             // A count of keys that is none: any shard refuses it in the command's own words.
             (_, Ok(None)) => self.route_slot(Port::Plain, call, 0, deadline).await,
             (Port::Cluster, Err(error)) => Reply::Error(error),
-            (Port::Plain, Err(_)) => self.route_split(call, deadline).await,
+            (Port::Plain, Err(_)) => Box::pin(self.route_split(call, deadline)).await,
         }
     }
 
@@ -297,7 +297,7 @@ impl Router {
                     return Some(self.moved(target.slot, leader));
                 }
                 let attempt = child_span!(&spans::current(), "attempt", shard = %target.shard, %leader);
-                let outcome = self.try_once((call, attempts), &target, leader).instrument(attempt).await;
+                let outcome = Box::pin(self.try_once((call, attempts), &target, leader).instrument(attempt)).await;
                 match attempts.end(outcome) {
                     // The next attempt has no tag, so there is nothing to wait for.
                     ControlFlow::Continue(NotDone::Untracked) => continue,

@@ -49,7 +49,7 @@ use tonic::{Status, Streaming, transport::Channel};
 pub(in crate::shell) type Batch = Vec<Command<Token>>;
 
 /// Requests or replies of this many bytes are bulk. A leader also ends a message of replies at this size.
-const BULK_BYTES: usize = 256 << 10;
+const BULK_BYTES: usize = 64 << 10;
 
 /// Maximum number of messages with replies that wait for their connection.
 pub(super) const UNSENT_MESSAGES_MAX: usize = 4;
@@ -303,6 +303,7 @@ async fn send_replies(sender: &mpsc::Sender<Result<ForwardReplies, Status>>, rep
         sender.send(Ok(ForwardReplies { replies })).await.ok()?;
         if bytes > BULK_BYTES {
             drop(sender.reserve_many(UNSENT_MESSAGES_MAX).await.ok()?);
+            tokio::task::yield_now().await;
         }
         Some(())
     };

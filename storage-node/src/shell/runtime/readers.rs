@@ -29,6 +29,7 @@ use strata_kv::{ErrorReply, Reply};
 pub struct Readers {
     /// A queue for each group of readers, so that many cores do not meet at one.
     reads: Vec<Sender<Box<DiskRead<Token>>>>,
+    scans: Sender<Box<DiskRead<Token>>>,
     walks: Sender<Box<DiskRead<Token>>>,
     prefetches: Sender<Box<PrefetchJob>>,
     logs: Sender<Box<LogRead<Token>>>,
@@ -41,6 +42,8 @@ impl Readers {
         let around = Around { host: host.clone(), clock, segments, walks: None };
         let walks = threads("walker", (cores / limits::CORES_PER_WALKER).max(1), around.clone().reader());
         let reader = Around { walks: Some(walks.clone()), ..around }.reader();
+        // As many as the readers would leave loops and connections no share of the processors.
+        let scans = threads("scanner", cores.max(2), reader.clone());
         let reads = (0..cores.min(per_cpu::STRIPES).div_ceil(limits::CORES_PER_READER_GROUP))
             .map(|_| threads("reader", limits::READERS, reader.clone()))
             .collect();
@@ -52,12 +55,18 @@ impl Readers {
             let (token, outcome) = read.perform();
             drop(token.send(outcome));
         });
-        Readers { reads, walks, logs, prefetches: threads("prefetch", limits::PREFETCH_THREADS, prefetch) }
+        Readers { reads, scans, walks, logs, prefetches: threads("prefetch", limits::PREFETCH_THREADS, prefetch) }
     }
 
     /// Reads, and tells who waits; refused where too many wait. What comes back is for the host.
     pub fn read(&self, read: DiskRead<Token>) -> Option<DiskReadReturn<Token>> {
-        let threads = if read.is_long() { &self.walks } else { &self.reads[per_cpu::stripe() % self.reads.len()] };
+        let threads = if read.is_long() {
+            &self.walks
+        } else if read.is_scan() {
+            &self.scans
+        } else {
+            &self.reads[per_cpu::stripe() % self.reads.len()]
+        };
         match threads.try_send(Box::new(read)).err()?.into_inner().refuse() {
             Ok(returned) => Some(returned),
             Err(token) => {

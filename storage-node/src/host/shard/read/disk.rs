@@ -262,6 +262,11 @@ impl<T> DiskRead<T> {
         self.command.shard
     }
 
+    /// Whether it has found many records in memory, and so needs a processor more than the disk.
+    pub fn is_scan(&self) -> bool {
+        self.grant.length == Length::Unknown
+    }
+
     /// Whether it takes a processor for long.
     pub fn is_long(&self) -> bool {
         self.grant.length == Length::Long

@@ -52,20 +52,18 @@ impl Connection {
 
     /// A connection that is closed or unblocked withdraws its call. What a leader took for it before then still reaches the client.
     async fn wait_for_keys(&mut self, call: Call) -> Option<Reply> {
-        let Connection { socket, router, session, node, seat: Seat { closing, unblocked, is_waiting, messages, .. }, .. } = self;
-        // What was meant for an earlier wait is not for this one.
-        while unblocked.try_recv().is_ok() {}
+        let Connection { socket, router, session, node, seat: Seat { closing, unblock, messages, .. }, .. } = self;
         let protocol = session.protocol;
         let served = async {
             let _registration = node.counters.withdrawals.register(session.id);
-            is_waiting.store(true, Relaxed);
+            let unblocked = unblock.listen();
             let _counted = Blocked::new(node, router.table_name(), &call);
             let (withdraw, withdrawn) = watch::channel(false);
             let mut routed = pin!(router.route_blocking(session.port, call, node.now_ms(), withdrawn));
             let instead = tokio::select! {
                 biased;
                 _ = closing => None,
-                Some(is_error) = unblocked.recv() => Some(if is_error { Reply::Error(ErrorReply::UNBLOCKED) } else { Reply::NullArray }),
+                Ok(is_error) = unblocked => Some(if is_error { Reply::Error(ErrorReply::UNBLOCKED) } else { Reply::NullArray }),
                 reply = &mut routed => return Some(reply),
             };
             session.is_closing |= instead.is_none();
@@ -77,9 +75,7 @@ impl Connection {
                 reply => Some(reply),
             }
         };
-        let reply = attend(socket, messages, protocol, Box::pin(served)).await.flatten();
-        is_waiting.store(false, Relaxed);
-        reply
+        attend(socket, messages, protocol, Box::pin(served)).await.flatten()
     }
 }
 

@@ -6,7 +6,8 @@ use super::{
 };
 use crate::shell::client::{registry::Seat, router::Router};
 use bytes::BytesMut;
-use std::{io, sync::atomic::Ordering::Relaxed};
+use futures_util::future::OptionFuture;
+use std::io;
 use strata_kv::{
     ErrorReply, Reply,
     change_stream::{self, Request},
@@ -56,16 +57,14 @@ impl Connection {
         self.writes.begin();
         let _counted = call.patience().map(|_| Blocked::new(&self.node, self.router.table_name(), call));
         loop {
-            let Connection { socket, router, session, seat: Seat { closing, unblocked, is_waiting, messages, .. }, .. } = self;
-            while unblocked.try_recv().is_ok() {}
-            is_waiting.store(call.patience().is_some(), Relaxed);
+            let Connection { socket, router, session, seat: Seat { closing, unblock, messages, .. }, .. } = self;
+            let unblocked = OptionFuture::from(call.patience().map(|_| unblock.listen()));
             let reply = tokio::select! {
                 biased;
                 reply = attend(socket, messages, session.protocol, read(router, call)) => reply.map(|reply| reply.unwrap_or_else(Reply::Error)),
-                Some(is_error) = unblocked.recv() => Some(if is_error { Reply::Error(ErrorReply::UNBLOCKED) } else { Reply::NullArray }),
+                Some(Ok(is_error)) = unblocked => Some(if is_error { Reply::Error(ErrorReply::UNBLOCKED) } else { Reply::NullArray }),
                 _ = closing => None,
             };
-            is_waiting.store(false, Relaxed);
             session.is_closing |= reply.is_none();
             // `$` would mean another position in the successor, and hide the switch.
             if !reply.as_ref().is_some_and(|reply| router.is_replaced(reply)) || call.arguments.last().is_some_and(|id| id == "$") {

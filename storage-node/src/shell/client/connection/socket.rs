@@ -41,8 +41,8 @@ pub(super) const READ_BYTES: usize = 64 << 10;
 /// A larger reply is sent in pieces of about this many bytes.
 pub(super) const PIECE_BYTES: usize = 64 << 10;
 
-/// A connection lets others run after it has sent this many bytes.
-pub(super) const TURN_BYTES: usize = 256 << 10;
+/// A connection lets others run after one batch has read or sent this many bytes.
+pub(super) const TURN_BYTES: usize = READ_BYTES;
 
 /// Maximum number of bytes that are read ahead behind a blocking command.
 const BLOCKED_AHEAD_BYTES_MAX: usize = 1 << 20;
@@ -69,7 +69,7 @@ pub struct Socket {
     ahead_memory: Reservation,
     /// Whether the client has closed its side. It may still take replies.
     has_ended: bool,
-    /// Bytes sent since the task last yielded.
+    /// Bytes that the current batch has read and sent since its last turn.
     turn_bytes: usize,
 }
 
@@ -142,7 +142,14 @@ impl Socket {
         if output.capacity() > self.gauge.account().idle_buffer_bytes() {
             *output = BytesMut::new();
         }
+        self.end_turn().await;
         Ok(())
+    }
+
+    async fn end_turn(&mut self) {
+        if std::mem::take(&mut self.turn_bytes) >= TURN_BYTES {
+            self.counters.turns.wait().await;
+        }
     }
 
     /// Sends `output` if it is too large to be held while the connection waits for memory.
@@ -167,15 +174,13 @@ impl Socket {
             return Ok(());
         }
         let _buffer = self.gauge.account().reserve_in(Pool::Replies).with_bytes(output.capacity());
-        if is_sent {
-            tokio::task::yield_now().await;
-        } else {
+        if !is_sent {
             self.gauge.buffer_bytes.store(output.capacity(), Relaxed);
             Box::pin(self.write_slowly(unsent)).await?;
             self.gauge.buffer_bytes.store(0, Relaxed);
             self.settle_ahead();
         }
-        self.turn_bytes = 0;
+        self.end_turn().await;
         output.clear();
         Ok(())
     }
@@ -273,6 +278,7 @@ impl Socket {
 
     fn note_read(&mut self, bytes: usize) {
         self.has_ended = bytes == 0;
+        self.turn_bytes += bytes;
         self.counters.input_bytes.add(bytes as u64);
         self.gauge.note_moved(bytes);
     }

@@ -14,7 +14,7 @@ use tokio::{
 };
 
 /// About the size of the futures of a command that waits, in bytes.
-const WAITING_BYTES: usize = 4 << 10;
+const WAITING_BYTES: usize = 8 << 10;
 
 /// The longest pause before a leader that is short of memory is asked again.
 const PAUSE_MAX: Duration = Duration::from_millis(320);
