@@ -19,6 +19,8 @@
 //! - The lane stays below its *ceiling*, and the account below its capacity. The last eighth is for small reservations and the node's own work.
 //! - Those in the lane that do not wait in it hold no more than its *floor*. This may overdraw the account, by the floor and one reservation.
 //!
+//! The reply to a large request queues near the front. Otherwise all large writes would wait for the whole queue of large reads.
+//!
 //! Under *pressure*, when the process is near its limit whatever the account says, only the second rule holds, with the lowest floor.
 //!
 //! # Why every wait ends

@@ -87,5 +87,8 @@ pub const HISTORY_REQUESTS_MAX: usize = 32;
 /// The number of threads that read the Raft log for cursors.
 pub const LOG_READERS: usize = 4;
 
+/// A node has one of them for each so many bytes of its account. Each holds about three copies of a batch of the log.
+pub const ACCOUNT_BYTES_PER_LOG_READER: usize = 128 << 20;
+
 /// How long a cursor waits for any good answer of the bucket, in milliseconds.
 pub const BUCKET_SILENCE_MILLIS_MAX: u64 = 10_000;

@@ -2,7 +2,7 @@
 
 use super::{
     Pool, Purpose,
-    ledger::{Entry, Ledger},
+    ledger::{Entry, Ledger, Ticket},
     limits,
 };
 use std::{
@@ -171,7 +171,7 @@ impl Account {
     }
 
     fn open(&self, entry: Entry) -> Reservation {
-        Reservation { account: self.clone(), entry, ticket: None, awaited: None }
+        Reservation { account: self.clone(), entry, ticket: None, is_promoted: false, awaited: None }
     }
 
     /// Changes the ledger. The lender and those whose turn has come are told outside its lock.
@@ -202,7 +202,8 @@ pub struct Reservation {
     account: Account,
     entry: Entry,
     /// Its place in every queue, from its first wait on.
-    ticket: Option<u64>,
+    ticket: Option<Ticket>,
+    is_promoted: bool,
     /// The size that it waits for. The ledger may have granted it already.
     awaited: Option<usize>,
 }
@@ -277,11 +278,15 @@ impl Reservation {
 
     /// Grows to at least a size, or queues for it. Any other change takes it out of the queue, and wakes the task to ask again.
     pub fn poll_reach(&mut self, target: usize, context: &mut Context<'_>) -> Poll<()> {
+        let is_promoted = self.is_promoted;
         let (is_booked, _) = self.change(|ledger, entry, ticket| {
             let is_booked = ledger.try_book(entry, target, *ticket);
             if !is_booked {
-                let ticket = *ticket.get_or_insert_with(|| ledger.new_ticket());
-                ledger.enqueue(*entry, target, ticket, context.waker().clone());
+                let ticket = ticket.get_or_insert_with(|| ledger.new_ticket());
+                if is_promoted {
+                    ledger.promote(*entry, target, ticket);
+                }
+                ledger.enqueue(*entry, target, *ticket, context.waker().clone());
             }
             is_booked
         });
@@ -289,10 +294,15 @@ impl Reservation {
         if is_booked { Poll::Ready(()) } else { Poll::Pending }
     }
 
+    /// Its piece of work holds memory that others wait for, so it queues near the front.
+    pub fn promote(&mut self) {
+        self.is_promoted = true;
+    }
+
     /// Its piece of work is done. The next one queues at the end.
     pub fn give_up_ticket(&mut self) {
         self.shrink_to(usize::MAX);
-        self.ticket = None;
+        (self.ticket, self.is_promoted) = (None, false);
     }
 
     fn target(&self, more: usize) -> Result<usize, Shortage> {
@@ -301,8 +311,8 @@ impl Reservation {
     }
 
     /// Leaves the queue and changes the entry, in one step. Also returns the waker of the wait that this has interrupted.
-    fn change<R>(&mut self, change: impl FnOnce(&mut Ledger, &mut Entry, &mut Option<u64>) -> R) -> (R, Option<Waker>) {
-        let Reservation { account, entry, ticket, awaited } = self;
+    fn change<R>(&mut self, change: impl FnOnce(&mut Ledger, &mut Entry, &mut Option<Ticket>) -> R) -> (R, Option<Waker>) {
+        let Reservation { account, entry, ticket, awaited, .. } = self;
         account.change(|ledger| {
             let interrupted = awaited.take().zip(*ticket).and_then(|(target, ticket)| ledger.withdraw(entry, target, ticket));
             (change(ledger, entry, ticket), interrupted)

@@ -8,6 +8,14 @@ const NODE_LANE: usize = 0;
 
 const SIZE_CLASSES: usize = limits::FLOOR_DIVISORS.len();
 
+/// A place in the queues.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Ticket {
+    /// Its own number, or that of the ticket that it stands behind.
+    order: u64,
+    number: u64,
+}
+
 /// A reservation as the ledger sees it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry {
@@ -48,8 +56,9 @@ struct Lane {
     held_bytes: usize,
     /// The part of `held_bytes` whose owners are in `queue`.
     parked_bytes: usize,
-    /// By ticket.
-    queue: BTreeMap<u64, Waiter>,
+    queue: BTreeMap<Ticket, Waiter>,
+    /// The order of the last ticket that was moved forward.
+    promoted: u64,
 }
 
 #[derive(Debug, Default)]
@@ -93,7 +102,7 @@ impl Ledger {
     }
 
     /// Grows an entry to `target`, if there is room and no older ticket waits for it.
-    pub(super) fn try_book(&mut self, entry: &mut Entry, target: usize, ticket: Option<u64>) -> bool {
+    pub(super) fn try_book(&mut self, entry: &mut Entry, target: usize, ticket: Option<Ticket>) -> bool {
         if target <= entry.bytes {
             return true;
         }
@@ -106,12 +115,21 @@ impl Ledger {
         is_admitted
     }
 
-    pub(super) fn new_ticket(&mut self) -> u64 {
+    pub(super) fn new_ticket(&mut self) -> Ticket {
         self.usage.waits += 1;
-        self.usage.waits
+        Ticket { order: self.usage.waits, number: self.usage.waits }
     }
 
-    pub(super) fn enqueue(&mut self, entry: Entry, target: usize, ticket: u64, waker: Waker) {
+    /// Moves a ticket forward in the queue for `target`. Such tickets alternate with the others, which so keep half of all turns.
+    pub(super) fn promote(&mut self, entry: Entry, target: usize, ticket: &mut Ticket) {
+        let lane = &mut self.lanes[entry.lane_at(target)];
+        let next = lane.queue.range(Ticket { order: lane.promoted + 1, number: 0 }..).next().map(|(next, _)| next.order);
+        if let Some(order) = next.filter(|order| *order < ticket.order) {
+            (ticket.order, lane.promoted) = (order, order);
+        }
+    }
+
+    pub(super) fn enqueue(&mut self, entry: Entry, target: usize, ticket: Ticket, waker: Waker) {
         let lane = &mut self.lanes[entry.lane_at(target)];
         lane.parked_bytes += entry.held_towards(target);
         lane.queue.insert(ticket, Waiter { entry, target, waker });
@@ -119,7 +137,7 @@ impl Ledger {
     }
 
     /// Ends a wait. Returns its waker, unless it was granted: the entry then learns its new size.
-    pub(super) fn withdraw(&mut self, entry: &mut Entry, target: usize, ticket: u64) -> Option<Waker> {
+    pub(super) fn withdraw(&mut self, entry: &mut Entry, target: usize, ticket: Ticket) -> Option<Waker> {
         let waiter = self.dequeue(entry.lane_at(target), ticket);
         if waiter.is_none() {
             entry.bytes = target;
@@ -147,7 +165,7 @@ impl Ledger {
         woken
     }
 
-    fn dequeue(&mut self, lane: usize, ticket: u64) -> Option<Waiter> {
+    fn dequeue(&mut self, lane: usize, ticket: Ticket) -> Option<Waiter> {
         let waiter = self.lanes[lane].queue.remove(&ticket)?;
         self.lanes[lane].parked_bytes -= waiter.entry.held_towards(waiter.target);
         self.usage.waiting -= 1;

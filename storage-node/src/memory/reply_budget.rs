@@ -131,6 +131,11 @@ impl ReplyBudget {
         .await;
     }
 
+    /// See [`Reservation::promote`].
+    pub fn promote(&self) {
+        self.lock().reservation.promote();
+    }
+
     /// Frees what was promised, and keeps the place in the queue.
     pub fn forget_promise(&self) {
         let mut state = self.lock();

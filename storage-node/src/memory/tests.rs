@@ -121,3 +121,18 @@ fn the_lender_hears_of_steps_and_not_of_jitter() {
     [1, 100, 101, 99, 101, 750, 660, 650, 0].into_iter().for_each(|bytes| reservation.resize(bytes));
     assert_eq!(*told.lock().expect("nobody panics"), [100, 200, 800, 700, 0]);
 }
+
+#[test]
+fn promoted_reservations_alternate_with_the_others() {
+    let (account, mut context) = (Account::new(3 << 20), std::task::Context::from_waker(std::task::Waker::noop()));
+    let mut waiting: Vec<_> = "abcdXY".chars().map(|name| (name, account.reserve_in(Pool::Replies))).collect();
+    waiting[4..].iter_mut().for_each(|(_, reservation)| reservation.promote());
+    let holder = account.reserve_in(Pool::Replies).with_bytes(1 << 20);
+    let mut next = || {
+        let granted = waiting.iter_mut().position(|(_, reservation)| reservation.poll_reach(1 << 20, &mut context).is_ready())?;
+        Some(waiting.remove(granted).0)
+    };
+    assert_eq!(next(), None);
+    drop(holder);
+    assert_eq!(std::iter::from_fn(next).collect::<String>(), "aXbYcd");
+}

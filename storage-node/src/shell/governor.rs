@@ -18,7 +18,7 @@ use std::{
 const PURGE_PERCENT: u64 = 65;
 
 /// Above this share the block cache shrinks, and below it the cache grows back.
-const TARGET_PERCENT: u64 = 82;
+const TARGET_PERCENT: u64 = 78;
 
 /// How fast the process is assumed to grow at most, in bytes a millisecond.
 const GROWTH_BYTES_PER_MILLI: u64 = 2 << 20;

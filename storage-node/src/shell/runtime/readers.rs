@@ -11,7 +11,7 @@ use super::{
     threads::{Inboxes, Token},
 };
 use crate::{
-    change_stream::limits::LOG_READERS,
+    change_stream::limits::{ACCOUNT_BYTES_PER_LOG_READER, LOG_READERS},
     host::LogRead,
     host::{DiskRead, DiskReadDone, DiskReadReturn, Event, NotDone, Outcome, PrefetchJob, Prefetched},
     limits,
@@ -37,7 +37,7 @@ pub struct Readers {
 
 impl Readers {
     /// Starts them; what has no reply goes back to the host. `segments` are where values lie that the disk has not.
-    pub fn start(host: Arc<Inboxes>, clock: SystemClock, segments: Option<Segments>) -> Readers {
+    pub fn start(host: Arc<Inboxes>, clock: SystemClock, segments: Option<Segments>, account_bytes: usize) -> Readers {
         let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get());
         let around = Around { host: host.clone(), clock, segments, walks: None };
         let walks = threads("walker", (cores / limits::CORES_PER_WALKER).max(1), around.clone().reader());
@@ -51,10 +51,11 @@ impl Readers {
             let prefetched = Box::new(job.perform(|| clock.monotonic_ms()));
             host.give(Event::Prefetched(prefetched));
         };
-        let logs = threads("log-reader", LOG_READERS, |read: Box<LogRead<Token>>| {
-            let (token, outcome) = read.perform();
-            drop(token.send(outcome));
-        });
+        let logs =
+            threads("log-reader", (account_bytes / ACCOUNT_BYTES_PER_LOG_READER).clamp(1, LOG_READERS), |read: Box<LogRead<Token>>| {
+                let (token, outcome) = read.perform();
+                drop(token.send(outcome));
+            });
         Readers { reads, scans, walks, logs, prefetches: threads("prefetch", limits::PREFETCH_THREADS, prefetch) }
     }
 

@@ -94,7 +94,7 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
     let host = Host::new(settings, stores, clock.now())?;
     let inboxes = Arc::new(Inboxes::new(host.placement()));
     let (publish, routes) = watch::channel(Arc::new(RouteTable::default()));
-    let readers = Arc::new(Readers::start(inboxes.clone(), clock, segments));
+    let readers = Arc::new(Readers::start(inboxes.clone(), clock, segments, memory.capacity_bytes()));
     let handle = HostHandle {
         inboxes: inboxes.clone(),
         readers,

@@ -74,6 +74,9 @@ impl<'a> MemoryWait<'a> {
         if self.begun.is_none() {
             self.begun = Some((turn.lock().await, until));
         }
+        if gauge.request_bytes.load(std::sync::atomic::Ordering::Relaxed) > limits::SMALL_BYTES_MAX {
+            budget.promote();
+        }
         if needed_bytes > budget.bytes_left() {
             return Err(budget.account().too_large("result"));
         }
