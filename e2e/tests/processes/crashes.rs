@@ -125,6 +125,8 @@ async fn until_it_leads_nothing(scene: &Scene, node: usize) -> Result<(), Failur
 fn the_slots_of_a_shard_without_a_leader_stay_in_the_map() -> Result<(), Failure> {
     play("the_slots_of_a_shard_without_a_leader_stay_in_the_map", Options::three_nodes(1), async |scene| {
         scene.cluster.bootstrap().await?;
+        // A node that has never read the users from the first shard answers nobody.
+        strata_e2e::harness::resp::Connection::open(scene.cluster.ports(1).plain).await?.expect("EXISTS key", "0").await?;
         scene.cluster.kill_all(&[0, 1, 2]);
         scene.cluster.restart(1).await?;
         let port = scene.cluster.ports(1).cluster;
