@@ -4,8 +4,8 @@
 //! memtables, so that an idle tablet costs little; and the threads that flush and compact, so that one busy tablet does not hold up the others.
 
 use super::{
-    Access, Attachment, DamageMark, MomentReader, RewritesDeferred, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead,
-    TabletStore, TabletVisitor, is_immutable,
+    Access, Attachment, DamageMark, RewritesDeferred, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletStore,
+    TabletVisitor, is_immutable,
 };
 use crate::{EngineError, tier::documents::AttachmentDocument};
 use bytes::Bytes;
@@ -20,11 +20,7 @@ use std::{
     ffi::CStr,
     fs,
     path::{Path, PathBuf},
-    sync::{
-        Arc, Mutex, PoisonError,
-        mpsc::{SyncSender, sync_channel},
-    },
-    thread::Builder,
+    sync::{Arc, Mutex, PoisonError},
 };
 use strata_base::ShardId;
 
@@ -37,7 +33,9 @@ mod disowned;
 mod estimate;
 mod first_format;
 mod inspect;
+mod large_rows;
 mod memory;
+mod moment;
 mod open_tablets;
 mod options;
 mod reclaim;
@@ -46,7 +44,9 @@ mod scrub;
 mod sorted;
 
 use damage::Damage;
+use large_rows::{LargeRows, Turn};
 use memory::SharedMemory;
+use moment::HeldMoment;
 use open_tablets::OpenTablets;
 pub use options::RocksSettings;
 use options::{memtable_filter_ratio, open_files_max, options_of, shared_options, size_pools};
@@ -150,6 +150,7 @@ impl RocksTabletStore {
         write_options.disable_wal(true);
         let mut tablet = RocksTablet::new(db, write_options, path, is_temporary, attachment);
         tablet.damage = damage;
+        tablet.large_rows = LargeRows::load(&tablet, self.memory.read_gate.clone());
         tablet.memtables = Some(self.memory.memtables.clone());
         let tablet = Arc::new(tablet);
         self.open_tablets.add(&tablet, files);
@@ -298,6 +299,7 @@ struct RocksTablet {
     space: reclaim::SpaceState,
     rewrites_deferred: RewritesDeferred,
     damage: Arc<Damage>,
+    large_rows: LargeRows,
 }
 
 impl Drop for RocksTablet {
@@ -331,6 +333,7 @@ impl RocksTablet {
             space: reclaim::SpaceState::new(),
             rewrites_deferred: RewritesDeferred::default(),
             damage: Arc::default(),
+            large_rows: LargeRows::default(),
         }
     }
 
@@ -341,6 +344,7 @@ impl RocksTablet {
     fn get_by(&self, options: &ReadOptions, family: TabletFamily, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let failed = self.read_error("cannot read a tablet");
         let value = self.db.get_pinned_cf_opt(self.family(family), key, options).map_err(failed)?;
+        self.large_rows.note(family, value.as_ref().map_or(0, |value| value.len()));
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
 
@@ -365,7 +369,11 @@ impl RocksTablet {
         } else {
             records.seek_to_last()
         }
-        while records.item().is_some_and(|(key, value)| visit(key, value).is_continue()) {
+        while let Some((key, value)) = records.item() {
+            self.large_rows.note(family, value.len());
+            if visit(key, value).is_break() {
+                break;
+            }
             if is_ascending { records.next() } else { records.prev() }
         }
         records.status().map_err(failed)
@@ -414,6 +422,11 @@ struct AtOnce<'a> {
 }
 
 impl AtOnce<'_> {
+    /// Sequential readers are few, and would keep a turn for minutes.
+    fn turn(&self, family: TabletFamily) -> Option<Turn<'_>> {
+        if self.is_in_memory || self.access == Access::Sequential { None } else { self.tablet.large_rows.turn(family) }
+    }
+
     fn options(&self) -> ReadOptions {
         let mut options = if self.is_in_memory { in_memory_options() } else { ReadOptions::default() };
         options.set_snapshot(&self.snapshot);
@@ -427,62 +440,34 @@ impl AtOnce<'_> {
 
 impl TabletRead for AtOnce<'_> {
     fn get(&self, family: TabletFamily, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        let _turn = self.turn(family);
         self.tablet.get_by(&self.options(), family, key)
     }
 
     fn scan(&self, family: TabletFamily, from: &[u8], to: &[u8], visit: &mut TabletVisitor<'_>) -> Result<(), EngineError> {
+        let _turn = self.turn(family);
         self.tablet.scan_by(self.options(), family, (from, to), IteratorMode::Start, visit)
     }
 
     fn scan_back(&self, family: TabletFamily, from: &[u8], to: &[u8], visit: &mut TabletVisitor<'_>) -> Result<(), EngineError> {
+        let _turn = self.turn(family);
         self.tablet.scan_by(self.options(), family, (from, to), IteratorMode::End, visit)
-    }
-}
-
-/// A moment that nobody reads yet. A snapshot borrows its database, so a thread owns both.
-struct HeldMoment {
-    /// The thread ends when it has read, or when nobody can ask it to any more.
-    reader: SyncSender<MomentReader>,
-}
-
-impl HeldMoment {
-    fn of(tablet: Arc<RocksTablet>, access: Access) -> Result<HeldMoment, EngineError> {
-        let (reader, given) = sync_channel::<MomentReader>(1);
-        let (holds, is_held) = sync_channel(1);
-        let hold = move || {
-            let snapshot = tablet.db.snapshot();
-            let moment = AtOnce { tablet: &tablet, snapshot, is_in_memory: false, access };
-            if holds.send(()).is_ok()
-                && let Ok(read) = given.recv()
-            {
-                read(&moment);
-            }
-        };
-        let held = Builder::new().name("moment".to_owned()).spawn(hold).map_err(EngineError::failed("cannot start a thread"))?;
-        // Not joined: it ends with its reading.
-        drop(held);
-        is_held.recv().map_err(EngineError::failed("cannot hold a moment of a tablet"))?;
-        Ok(HeldMoment { reader })
-    }
-}
-
-impl TabletMoment for HeldMoment {
-    fn read(self: Box<Self>, reader: MomentReader) {
-        // The thread waits for just this.
-        let _ = self.reader.send(reader);
     }
 }
 
 impl Tablet for RocksTablet {
     fn get(&self, family: TabletFamily, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        let _turn = self.large_rows.turn(family);
         self.get_by(&self.anywhere, family, key)
     }
 
     fn scan(&self, family: TabletFamily, from: &[u8], to: &[u8], visit: &mut TabletVisitor<'_>) -> Result<(), EngineError> {
+        let _turn = self.large_rows.turn(family);
         self.scan_by(ReadOptions::default(), family, (from, to), IteratorMode::Start, visit)
     }
 
     fn scan_back(&self, family: TabletFamily, from: &[u8], to: &[u8], visit: &mut TabletVisitor<'_>) -> Result<(), EngineError> {
+        let _turn = self.large_rows.turn(family);
         self.scan_by(ReadOptions::default(), family, (from, to), IteratorMode::End, visit)
     }
 
@@ -506,7 +491,7 @@ impl Tablet for RocksTablet {
         let mut batch = WriteBatch::with_capacity_bytes(changes.iter().map(TabletChange::size).sum());
         for change in coalesce::coalesce(&changes) {
             match change {
-                TabletChange::Put(family, key, value) => batch.put_cf(self.family(*family), key, value),
+                TabletChange::Put(family, key, value) => self.put_row(&mut batch, *family, key, value),
                 TabletChange::Delete(family, key) => batch.delete_cf(self.family(*family), key),
                 // Of a range that ends before it begins RocksDB would make an error, and take no write after it.
                 TabletChange::DeleteRange(family, from, to) if from < to => {
@@ -610,7 +595,7 @@ mod tests {
         super::{MemoryTablet, TabletDigest},
         *,
     };
-    use std::ops::ControlFlow;
+    use std::{ops::ControlFlow, sync::mpsc::sync_channel};
 
     const SETTINGS: RocksSettings =
         RocksSettings { block_cache_bytes: 1 << 20, write_buffer_bytes: 1 << 20, open_files: 512, direct_io: true };

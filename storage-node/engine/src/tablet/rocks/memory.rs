@@ -3,11 +3,12 @@
 //! RocksDB flushes when the memtables reach their budget, but those that wait for their flush pile up beyond it. Its own stall would block the
 //! shard loop, so the tablet reports one instead.
 
-use super::{RocksSettings, RocksTablet, RocksTabletStore, TabletFamily};
+use super::{RocksSettings, RocksTablet, RocksTabletStore, TabletFamily, large_rows::ReadGate};
 use rocksdb::{
     Cache, WriteBufferManager,
     properties::{BACKGROUND_ERRORS, NUM_IMMUTABLE_MEM_TABLE},
 };
+use std::sync::Arc;
 
 /// Memtables may exceed their budget by a quarter while they are flushed, and at least by this many bytes.
 const FLUSHING_BYTES_MIN: usize = 4 << 20;
@@ -18,24 +19,34 @@ const TABLET_BYTES: usize = 600 << 10;
 /// One compaction may run for each so many bytes of the node's memory. Its buffers, dictionary and filters take a few MiB.
 const MEMORY_BYTES_PER_COMPACTION: u64 = 128 << 20;
 
+/// Reads of large rows from the disk may take this fraction of the node's memory.
+const READS_DIVISOR: u64 = 8;
+
 pub(super) struct SharedMemory {
     pub(super) cache: Cache,
     pub(super) memtables: WriteBufferManager,
     pub(super) compactions_max: i32,
+    pub(super) read_gate: Option<Arc<ReadGate>>,
 }
 
 impl SharedMemory {
     pub(super) fn new(settings: RocksSettings) -> SharedMemory {
         let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
         let memtables = WriteBufferManager::new_write_buffer_manager(size(settings.write_buffer_bytes), false);
-        SharedMemory { cache: Cache::new_lru_cache(size(settings.block_cache_bytes)), memtables, compactions_max: i32::MAX }
+        SharedMemory {
+            cache: Cache::new_lru_cache(size(settings.block_cache_bytes)),
+            memtables,
+            compactions_max: i32::MAX,
+            read_gate: None,
+        }
     }
 }
 
 impl RocksTabletStore {
-    /// Runs no more compactions at once than fit this memory. A small container may see all cores of a large machine.
+    /// Runs no more compactions and reads at once than fit this memory. A small container may see all cores of a large machine.
     pub fn within_memory(mut self, memory_bytes: u64) -> RocksTabletStore {
         self.memory.compactions_max = i32::try_from(memory_bytes / MEMORY_BYTES_PER_COMPACTION).unwrap_or(i32::MAX).max(2);
+        self.memory.read_gate = Some(Arc::new(ReadGate::new((memory_bytes / READS_DIVISOR) as usize)));
         self
     }
 
