@@ -50,6 +50,9 @@ pub const FOUNDING_FILE: &str = "founding.json";
 /// How often the mark of the log is made durable.
 const MARK_PERIOD: Duration = Duration::from_secs(1);
 
+/// With less memory, in bytes, the log is not compressed: raft-engine would reserve three times the size of a batch.
+const COMPRESSING_MEMORY_BYTES_MIN: u64 = 256 << 20;
+
 /// A data folder that no other process uses.
 pub struct Disk {
     /// That of a new store if the folder's own is lost.
@@ -190,8 +193,14 @@ impl Disk {
             tracing::warn!("{} is damaged or missing, and is written anew: {remains}", path.display());
         }
         fs::create_dir_all(&tablets).map_err(EngineError::at("cannot create the folder of the tablets", &tablets))?;
-        let compression = if sizes.loops <= limits::COMPRESSING_LOOPS_MAX { Compression::Usual } else { Compression::OnlyLarge };
-        let log = RaftEngineLogStore::open_checked(check, self.log_bytes, compression)?;
+        let compression = if sizes.plan.limit_bytes < COMPRESSING_MEMORY_BYTES_MIN {
+            Compression::Off
+        } else if sizes.loops <= limits::COMPRESSING_LOOPS_MAX {
+            Compression::Usual
+        } else {
+            Compression::OnlyLarge
+        };
+        let log = RaftEngineLogStore::open_checked(check, self.log_bytes, compression)?.within_memory(sizes.plan.limit_bytes);
         log.torn_writes().iter().for_each(|warning| tracing::warn!("{warning}"));
         Ok(log)
     }

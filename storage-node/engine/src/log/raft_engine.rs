@@ -19,17 +19,24 @@ use std::{
     collections::BTreeMap,
     fs::File,
     io,
-    panic::{AssertUnwindSafe, catch_unwind},
+    panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
     path::Path,
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
+    thread,
 };
 use strata_base::{FeatureLevel, ShardId};
 
 pub use check::{LogCheck, ShardOutline};
 pub use remains::{LogRemains, ShardRemains};
+
+/// An append that exceeds this fraction of the node's memory does not run beside a purge. Each holds several copies of its entries.
+const LARGE_APPEND_DIVISOR: u64 = 64;
+
+/// Below this memory, in bytes, the copies of the largest entry are a large part of it.
+const SMALL_MEMORY_BYTES: u64 = 512 << 20;
 
 /// The log of all replicas of a node, on disk.
 ///
@@ -45,6 +52,8 @@ pub struct RaftEngineLogStore<F: FileSystem = DefaultFileSystem> {
     has_unsynced: Mutex<bool>,
     /// Whether a write failed: none may succeed after it.
     is_poisoned: AtomicBool,
+    /// Appends of more bytes wait for a purge to end. None where memory is ample.
+    large_append_bytes: Option<u64>,
 }
 
 /// Which batches are compressed.
@@ -54,6 +63,8 @@ pub enum Compression {
     Usual,
     /// Those of 256 KiB or more, which gather where the disk is the limit.
     OnlyLarge,
+    /// None, which saves a copy of each batch.
+    Off,
 }
 
 impl RaftEngineLogStore {
@@ -88,7 +99,11 @@ impl<F: FileSystem> RaftEngineLogStore<F> {
             // The tails are cut, but the stricter mode refuses a newest file that a crash has left without a header.
             recovery_mode: RecoveryMode::TolerateTailCorruption,
             recovery_threads: 2,
-            batch_compression_threshold: ReadableSize::kb(if compression == Compression::Usual { 8 } else { 256 }),
+            batch_compression_threshold: ReadableSize::kb(match compression {
+                Compression::Usual => 8,
+                Compression::OnlyLarge => 256,
+                Compression::Off => 0,
+            }),
             target_file_size: ReadableSize(file_bytes),
             purge_threshold: ReadableSize(purge_bytes.max(4 * file_bytes)),
             purge_rewrite_threshold: Some(ReadableSize(file_bytes)),
@@ -101,7 +116,13 @@ impl<F: FileSystem> RaftEngineLogStore<F> {
         let marker = Marker::start(folder, sync_files(&file_system.disk, folder)?, check.mark.map_or(0, |mark| mark.sequence))?;
         file_system.marker.get_or_init(|| marker);
         let (writer, has_unsynced, is_poisoned) = Default::default();
-        Ok(RaftEngineLogStore { engine, file_system, torn_writes, writer, has_unsynced, is_poisoned })
+        Ok(RaftEngineLogStore { engine, file_system, torn_writes, writer, has_unsynced, is_poisoned, large_append_bytes: None })
+    }
+
+    /// Keeps large appends apart from purges, if the node has little memory.
+    pub fn within_memory(mut self, memory_bytes: u64) -> RaftEngineLogStore<F> {
+        self.large_append_bytes = (memory_bytes < SMALL_MEMORY_BYTES).then_some(memory_bytes / LARGE_APPEND_DIVISOR);
+        self
     }
 
     /// A warning for each torn write that was cut off when the log was opened.
@@ -164,6 +185,10 @@ impl<F: FileSystem> RaftEngineLogStore<F> {
     }
 
     fn write_batch(&self, batch: LogBatch) -> Result<(), EngineError> {
+        let sizes = batch.replicas.iter().flat_map(|replica| &replica.entries).map(|entry| entry.data.len() as u64);
+        let is_large = self.large_append_bytes.is_some_and(|bytes| sizes.sum::<u64>() > bytes);
+        // With this lock held, the batch is synced below.
+        let _no_purge = is_large.then(|| self.has_unsynced.lock().unwrap_or_else(PoisonError::into_inner));
         let mut out = EngineBatch::default();
         // Batches of several turns are written as one, so what the log holds is followed within it.
         let mut held: BTreeMap<ShardId, Held> = BTreeMap::new();
@@ -232,7 +257,9 @@ impl<F: FileSystem> LogStore for RaftEngineLogStore<F> {
             self.write_alone("cannot sync the log", &mut batch_without_effect(), true)?;
             *has_unsynced = false;
         }
-        let late = self.drive("cannot purge the log", |engine| engine.purge_expired_files())?;
+        let purge = || self.drive("cannot purge the log", |engine| engine.purge_expired_files());
+        // raft-engine keeps the last batch that a thread has read until that thread ends.
+        let late = if self.large_append_bytes.is_some() { in_new_thread(&purge) } else { purge() }?;
         Ok(late.into_iter().map(ShardId).collect())
     }
 
@@ -247,6 +274,14 @@ impl<F: FileSystem> LogStore for RaftEngineLogStore<F> {
 }
 
 const SYNC_MARK: &str = "cannot sync the mark of the log";
+
+/// Falls back on this thread if the system starts no other.
+fn in_new_thread<T: Send>(work: &(impl Fn() -> T + Sync)) -> T {
+    thread::scope(|scope| match thread::Builder::new().name("purge".to_owned()).spawn_scoped(scope, work) {
+        Ok(running) => running.join().unwrap_or_else(|panic| resume_unwind(panic)),
+        Err(_) => work(),
+    })
+}
 
 fn panic_message(panic: &(dyn Any + Send)) -> &str {
     let message = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
