@@ -2,6 +2,7 @@
 
 mod restore;
 
+use futures_util::future::try_join_all;
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -36,6 +37,8 @@ enum Case {
     StalledSubscribers,
     OversizedReplies,
     AllKinds,
+    LargeWrites,
+    LargeRows,
 }
 
 /// Idle connections come first: memory that the allocator has kept from another case would hide their cost.
@@ -62,6 +65,16 @@ async fn the_smallest_standalone_node_survives_load() -> Result<(), Failure> {
 #[tokio::test]
 async fn the_smallest_cluster_survives_load() -> Result<(), Failure> {
     check(Topology::Cluster, 128, AT_128_MIB).await
+}
+
+#[tokio::test]
+async fn the_smallest_node_survives_large_writes() -> Result<(), Failure> {
+    check(Topology::Standalone, 128, &[Case::LargeWrites]).await
+}
+
+#[tokio::test]
+async fn a_small_node_survives_reads_of_large_rows() -> Result<(), Failure> {
+    check(Topology::Standalone, 256, &[Case::LargeRows]).await
 }
 
 /// Plays the cases on the same nodes. After a failure the rest get new nodes, so that one run shows every case that fails.
@@ -113,6 +126,8 @@ impl Stage {
             Case::StalledSubscribers => self.only_stalled_subscribers_are_closed().await?,
             Case::OversizedReplies => self.oversized_replies_are_refused().await?,
             Case::AllKinds => self.crowd_is_served(Kind::all()).await?,
+            Case::LargeWrites => self.large_writes_are_served().await?,
+            Case::LargeRows => self.large_rows_are_read().await?,
         }
         for &port in &self.nodes.ports {
             // A node that has ended, or has no account, fails here without the wait.
@@ -139,6 +154,31 @@ impl Stage {
         };
         let small = probe.counts();
         played.and(Failure::unless(small.failed == 0, || format!("small GETs: {small}")))
+    }
+
+    async fn large_writes_are_served(&self) -> Result<(), Failure> {
+        let value = noise(11 << 20);
+        let pairs: String = (0..100).map(|key| format!(" {{m}}{key} {}", &value[key * 80_000..][..80_000])).collect();
+        self.call_at_once(4, &[format!("MSET{pairs}"), format!("SET string {}", &value[..8 << 20]), format!("RPUSH rows {value}")]).await
+    }
+
+    async fn large_rows_are_read(&self) -> Result<(), Failure> {
+        let (mut client, value) = (Connection::open(self.port).await?, noise(11 << 20));
+        // The later lists push the first two out of the memtables.
+        for list in 0..6 {
+            client.call(&format!("RPUSH rows{list} {value}")).await?.check("RPUSH", "1")?;
+        }
+        self.call_at_once(12, &[0, 1].map(|list| format!("LRANGE rows{list} 0 -1"))).await
+    }
+
+    /// Sends each command from so many clients. All must get a reply, though a slow machine may refuse some.
+    async fn call_at_once(&self, clients: usize, lines: &[String]) -> Result<(), Failure> {
+        let calls = lines.iter().cycle().take(clients * lines.len()).map(|line| async move {
+            let reply = Connection::open(self.port).await?.call(line).await?;
+            Ok::<_, Failure>(if let Reply::Error(error) = reply { Some(error) } else { None })
+        });
+        let errors = try_join_all(calls).await?;
+        Failure::unless(errors.contains(&None), || format!("every command fails: {errors:?}"))
     }
 
     async fn idle_connections_are_small(&self) -> Result<(), Failure> {
@@ -190,6 +230,13 @@ impl Stage {
         }
         client.expect("DEL sparse", "1").await
     }
+}
+
+/// Text that LZ4 cannot compress, since it repeats only beyond that algorithm's window. `bytes` is a multiple of 128 KiB.
+fn noise(bytes: usize) -> String {
+    let mut rng = fastrand::Rng::with_seed(1);
+    let block: String = (0..128 << 10).map(|_| rng.alphanumeric()).collect();
+    block.repeat(bytes / block.len())
 }
 
 /// The memory that a node's account holds for its clients, in bytes. Cached scripts and the log's index outlive clients, and are left out.
