@@ -21,7 +21,7 @@
 //!
 //! The reply to a large request queues near the front. Otherwise all large writes would wait for the whole queue of large reads.
 //!
-//! Under *pressure*, when the process is near its limit whatever the account says, only the second rule holds, with the lowest floor.
+//! Under *pressure*, when the account is overdrawn or the process is near its limit, only the second rule holds, with the lowest floor.
 //!
 //! # Why every wait ends
 //!

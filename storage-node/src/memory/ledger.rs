@@ -177,7 +177,7 @@ impl Ledger {
         let Some(pool) = entry.pool else { return used_bytes <= self.capacity_bytes };
         let (lane, class, own) = (&self.lanes[entry.lane_at(target)], size_class(pool, target), entry.held_towards(target));
         let running_bytes = lane.held_bytes - lane.parked_bytes - if is_parked { 0 } else { own };
-        if self.is_under_pressure {
+        if self.is_under_pressure || self.used_bytes > self.capacity_bytes {
             return running_bytes <= self.capacity_bytes / limits::FLOOR_DIVISORS[0];
         }
         if running_bytes <= self.capacity_bytes / limits::FLOOR_DIVISORS[class] {

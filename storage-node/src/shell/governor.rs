@@ -1,7 +1,8 @@
 //! Keeps the process within its memory: the block cache lends to the account, and the allocator returns freed pages before they matter.
 //!
 //! jemalloc keeps freed pages for ten seconds, which is fast, and can double a node's size in a burst. So a thread watches the resident size,
-//! more often the nearer it is to the limit. If returning those pages is not enough, the block cache gives up the rest, and then clients wait.
+//! more often the nearer it is to the limit. If returning those pages is not enough, the block cache gives up the rest.
+//! Once it has no more, the memtables shrink and clients wait.
 
 use super::runtime::threads::HostHandle;
 use crate::{
@@ -19,6 +20,9 @@ const PURGE_PERCENT: u64 = 65;
 
 /// Above this share the block cache shrinks, and below it the cache grows back.
 const TARGET_PERCENT: u64 = 78;
+
+/// Divides the budget of the memtables while the block cache has nothing left to lend.
+const MEMTABLE_DIVISOR: u64 = 4;
 
 /// How fast the process is assumed to grow at most, in bytes a millisecond.
 const GROWTH_BYTES_PER_MILLI: u64 = 2 << 20;
@@ -42,8 +46,8 @@ pub trait Allocator: Sync {
 pub trait Caches: Send + Sync {
     /// What they take now.
     fn bytes(&self) -> u64;
-    /// Sets the capacity of the block cache.
-    fn resize(&self, bytes: u64);
+    /// Sets the capacity of the block cache, and the budget of the memtables.
+    fn resize(&self, bytes: u64, memtable_bytes: u64);
 }
 
 #[cfg(feature = "disk")]
@@ -52,8 +56,9 @@ impl Caches for strata_engine::tablet::RocksTabletStore {
         self.memory_bytes() as u64
     }
 
-    fn resize(&self, bytes: u64) {
+    fn resize(&self, bytes: u64, memtable_bytes: u64) {
         self.resize_block_cache(bytes as usize);
+        self.resize_memtables(memtable_bytes as usize);
     }
 }
 
@@ -114,8 +119,12 @@ impl Governor {
             state.uncounted_bytes = (state.uncounted_bytes + excess).saturating_sub(room / 64).min(self.plan.block_cache_bytes_max);
         });
         let State { uncounted_bytes, block_cache_bytes, .. } = *self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        account.set_pressure(uncounted_bytes > 0 && block_cache_bytes == self.plan.block_cache_bytes(u64::MAX, 0));
+        account.set_pressure(uncounted_bytes > 0 && self.is_least(block_cache_bytes));
         (room / GROWTH_BYTES_PER_MILLI).clamp(PAUSE_MILLIS_MIN, PAUSE_MILLIS_MAX)
+    }
+
+    fn is_least(&self, block_cache_bytes: u64) -> bool {
+        block_cache_bytes == self.plan.block_cache_bytes(u64::MAX, 0)
     }
 
     fn update(&self, change: impl FnOnce(&mut State)) {
@@ -123,7 +132,8 @@ impl Governor {
         change(&mut state);
         let bytes = self.plan.block_cache_bytes(state.used_bytes, state.uncounted_bytes);
         if std::mem::replace(&mut state.block_cache_bytes, bytes) != bytes {
-            self.caches.resize(bytes);
+            let divisor = if self.is_least(bytes) { MEMTABLE_DIVISOR } else { 1 };
+            self.caches.resize(bytes, self.plan.memtable_bytes_max / divisor);
         }
     }
 }
@@ -183,7 +193,7 @@ mod tests {
             self.load(Relaxed)
         }
 
-        fn resize(&self, bytes: u64) {
+        fn resize(&self, bytes: u64, _: u64) {
             self.store(bytes, Relaxed);
         }
     }

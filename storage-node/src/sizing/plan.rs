@@ -24,6 +24,8 @@ pub struct Plan {
     pub account_bytes: u64,
     /// RocksDB's block cache while it lends nothing.
     pub block_cache_bytes_max: u64,
+    /// The budget of the memtables while the block cache has something to lend.
+    pub memtable_bytes_max: u64,
 }
 
 impl Plan {
@@ -31,7 +33,12 @@ impl Plan {
     pub fn new(limit_bytes: u64, budgets: Budgets) -> Plan {
         let percent = limit_bytes / 100;
         let account_bytes = (percent * PLANNED_PERCENT).saturating_sub(fixed_bytes(budgets)).max(percent * ACCOUNT_PERCENT_MIN);
-        Plan { limit_bytes, account_bytes, block_cache_bytes_max: budgets.block_cache_bytes - record_cache_bytes(budgets) }
+        Plan {
+            limit_bytes,
+            account_bytes,
+            block_cache_bytes_max: budgets.block_cache_bytes - record_cache_bytes(budgets),
+            memtable_bytes_max: budgets.write_buffer_bytes,
+        }
     }
 
     /// The capacity of the block cache while so much of the account is used, and so much more is taken that nobody has counted.

@@ -43,8 +43,8 @@ struct Door {
     idle: Idle,
     /// The connection goes on as long as it is here.
     _goes_on: oneshot::Sender<()>,
-    /// What it remembered when it last waited for its client.
-    session: Session,
+    /// What it remembered when it last waited for its client. It is boxed, since the map's nodes are half empty.
+    session: Box<Session>,
 }
 
 /// The way of CLIENT UNBLOCK to a connection.
@@ -129,7 +129,7 @@ impl Clients {
         let (mailbox, messages) = Mailbox::new(gauge.clone());
         let (goes_on, closing) = oneshot::channel();
         let (unblock, idle) = (Unblock::default(), Idle::default());
-        let door = Door { mailbox, unblock: unblock.clone(), idle: idle.clone(), _goes_on: goes_on, session: session.clone() };
+        let door = Door { mailbox, unblock: unblock.clone(), idle: idle.clone(), _goes_on: goes_on, session: Box::new(session.clone()) };
         self.doors().insert(id, door);
         Seat {
             id,
@@ -164,7 +164,7 @@ impl Clients {
 
     /// What each connection remembered when it last waited for its client.
     pub fn sessions(&self) -> Vec<Session> {
-        self.doors().values().map(|door| Session { memory: door.mailbox.gauge().memory(), ..door.session.clone() }).collect()
+        self.doors().values().map(|door| Session { memory: door.mailbox.gauge().memory(), ..Session::clone(&door.session) }).collect()
     }
 
     /// Kills the connections whose sessions are as a question says.
@@ -326,7 +326,7 @@ impl Seat {
         (self.shown_ms, self.shows_transaction) = (session.active_ms, session.transaction.is_some());
         self.gauge.is_spared.store(session.is_spared_from_eviction, Relaxed);
         if let Some(door) = self.clients.doors().get_mut(&self.id) {
-            door.session.clone_from(session);
+            Session::clone_from(&mut door.session, session);
         }
     }
 }

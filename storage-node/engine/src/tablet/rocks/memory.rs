@@ -55,6 +55,11 @@ impl RocksTabletStore {
         self.memory.cache.clone().set_capacity(bytes);
     }
 
+    /// Changes the budget of all memtables. The next write flushes what exceeds it.
+    pub fn resize_memtables(&self, bytes: usize) {
+        self.memory.memtables.set_buffer_size(bytes);
+    }
+
     /// The memory of the block cache, the memtables and the open tablets.
     pub fn memory_bytes(&self) -> usize {
         self.memory.cache.get_usage() + self.memory.memtables.get_usage() + self.open_tablets.count() * TABLET_BYTES

@@ -27,7 +27,7 @@ pub(super) const MEMORY_LIMIT: &str = "memory limit";
 const QUEUED_COMMAND_BYTES: usize = 128;
 
 /// Minimum size of a buffer, in bytes.
-const BUFFER_BYTES_MIN: usize = 512;
+const BUFFER_BYTES_MIN: usize = 128;
 
 /// What a connection has read.
 pub(super) struct Input {
