@@ -31,6 +31,9 @@ const REPLICA_BYTES_MIN: usize = 160 << 10;
 /// Maximum size of a command, a round or an append that passes while large ones wait, in bytes.
 const SMALL_BYTES: usize = 4 << 10;
 
+/// A shard begins no round while its unapplied entries exceed this, in bytes. The messages that renew its lease queue behind them.
+const PROPOSED_BYTES_MAX: usize = 2 << 20;
+
 /// The average size of an entry in the log's index, in bytes: 48, in a queue that doubles.
 const INDEX_BYTES_PER_ENTRY: usize = 64;
 
@@ -100,6 +103,11 @@ fn proposed_bytes<T>(replica: &Replica<T>) -> usize {
     if counts { replica.group.unapplied_bytes().max(replica.writes.pending_bytes()) } else { 0 }
 }
 
+/// A shard with a slow tablet or slow followers leaves half of its loop's share to the others.
+fn proposed_bytes_max(settings: &HostSettings) -> usize {
+    PROPOSED_BYTES_MAX.min(loop_share(settings) / 2)
+}
+
 /// What the loop's proposed entries leave of their share.
 pub(in crate::host::shard) fn room_bytes<T>(cx: &LoopContext<'_, T>) -> usize {
     loop_share(&cx.env.settings).saturating_sub(cx.shared.memory.replicas.proposed)
@@ -108,8 +116,7 @@ pub(in crate::host::shard) fn room_bytes<T>(cx: &LoopContext<'_, T>) -> usize {
 /// The bounds of a round that begins with a command of this size. With none, the replica is run again once there is room.
 pub(in crate::host::shard) fn admit_round<T>(replica: &Replica<T>, cx: &mut LoopContext<'_, T>, first_bytes: usize) -> Option<RoundBounds> {
     let (own, share) = (proposed_bytes(replica), loop_share(&cx.env.settings));
-    // A shard with a slow tablet or slow followers leaves half to the others.
-    if own > share / 2 {
+    if own > proposed_bytes_max(&cx.env.settings) {
         return None;
     }
     if room_bytes(cx) > 0 && cx.shared.memory.waiting.is_empty() {
@@ -151,7 +158,7 @@ pub(in crate::host::shard) fn measure<T>(replica: &mut Replica<T>, cx: &mut Loop
     sum.proposed = sum.proposed.saturating_sub(before.proposed) + now.proposed;
     sum.held = sum.held.saturating_sub(before.held) + now.held;
     sum.total = sum.total.saturating_sub(before.total) + now.total;
-    if now.proposed < before.proposed && before.proposed > loop_share(&cx.env.settings) / 2 {
+    if now.proposed < before.proposed && before.proposed > proposed_bytes_max(&cx.env.settings) {
         cx.touch(replica.shard);
     }
 }
