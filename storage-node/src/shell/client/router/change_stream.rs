@@ -43,8 +43,10 @@ impl Router {
                 _ if is_lost => return Failed::Stopped(Stop::Lost(after)).into(),
                 Err(failed) => return failed.into(),
                 Ok(()) => {
+                    // The reader's memory and turn bound the reply until the connection has room for it.
+                    let reply = self.admit_reply(request.reply(events, after)).await;
                     self.keep_reader(reader);
-                    return request.reply(events, after);
+                    return reply;
                 }
             }
         }

@@ -35,6 +35,18 @@ impl ReplyMemory {
         ReplyRoom::new(self.gauge.replies.clone(), None)
     }
 
+    async fn admit(&self, reply: Reply) -> Reply {
+        let (room, mut memory) = (self.room(), MemoryWait::new(self));
+        while let Err(NotDone::Memory { needed_bytes }) = room.try_take(&reply) {
+            self.gauge.replies.promote();
+            if let Err(error) = memory.wait(needed_bytes).await {
+                return Reply::Error(error);
+            }
+        }
+        room.keep();
+        reply
+    }
+
     async fn fit(&self, mut make: impl FnMut() -> Reply) -> Reply {
         let mut memory = MemoryWait::new(self);
         loop {
@@ -114,6 +126,14 @@ impl Router {
         }
     }
 
+    /// Waits for the memory of a reply that another budget holds meanwhile.
+    pub(super) async fn admit_reply(&self, reply: Reply) -> Reply {
+        match &self.memory {
+            Some(memory) => memory.admit(reply).await,
+            None => reply,
+        }
+    }
+
     /// Whether its connection was evicted or killed.
     pub(super) fn is_evicted(&self) -> bool {
         self.memory.as_ref().is_some_and(|memory| memory.gauge.is_evicted())
@@ -161,5 +181,16 @@ mod tests {
         assert_eq!(second.await.size(), listing().size());
         patient.gauge.replies.release();
         assert_eq!(account.used_bytes(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_reply_that_exists_does_not_overdraw_the_account() {
+        let account = Account::new(12 << 20);
+        let (crowd, reply) = (account.reserve_in(Pool::Replies).with_bytes(12 << 20), Reply::bulk(vec![0; 1 << 20]));
+        let memory = ReplyMemory::new(Arc::new(Gauge::new(&account)));
+        let mut admitted = Box::pin(memory.admit(reply.clone()));
+        assert!((&mut admitted).now_or_never().is_none() && account.bytes_in(Pool::Replies) == crowd.bytes());
+        drop(crowd);
+        assert!(admitted.await == reply && account.bytes_in(Pool::Replies) >= 1 << 20);
     }
 }
