@@ -16,7 +16,7 @@ use crate::{
         limits::{COMMAND_BYTES, CREDIT_DIVISOR},
     },
     shell::{
-        client::{completions::CompletionQueue, router::Abandoned},
+        client::{completions::CompletionQueue, connection::Turns, router::Abandoned},
         proto::{ForwardBatch, ForwardReplies, ForwardReply, ForwardRequest, peer_client::PeerClient},
         runtime::{
             deadline,
@@ -208,6 +208,9 @@ impl ForwardLink {
                 biased;
                 message = replies.message() => {
                     let Ok(Some(ForwardReplies { replies })) = message else { return };
+                    if replies.iter().map(wire::reply_size).sum::<usize>() > BULK_BYTES {
+                        tokio::task::yield_now().await;
+                    }
                     for reply in replies {
                         if let Some(waiting) = self.waiting.remove(&reply.id) {
                             self.credit_bytes -= waiting.credit_bytes;
@@ -262,6 +265,7 @@ pub(in crate::shell) async fn serve(
         host,
         completions: Arc::default(),
         readers: JoinSet::new(),
+        turns: Arc::default(),
         waiting: BTreeMap::new(),
         rights: BTreeMap::new(),
         held: BTreeMap::new(),
@@ -326,6 +330,7 @@ struct Served {
     host: HostHandle,
     completions: Arc<CompletionQueue>,
     readers: JoinSet<()>,
+    turns: Arc<Turns>,
     /// Commands that wait for their keys, by id.
     waiting: BTreeMap<u64, Abandoned>,
     /// By their text: to parse rules takes longer than most scripts.
@@ -385,26 +390,27 @@ impl Served {
             };
             let _ = token.send(refusal);
         }
-        let Served { host, readers, .. } = self;
+        let Served { host, readers, turns, .. } = self;
         while readers.try_join_next().is_some() {}
         host.submit(commands);
         match reads.len() {
             0 => {}
             1 => host.submit(reads.pop().and_then(|read| host.read_now(read)).into_iter().collect()),
-            _ => drop(readers.spawn(read_in_turn(host.clone(), reads))),
+            _ => drop(readers.spawn(read_in_turn(host.clone(), reads, turns.clone()))),
         }
     }
 }
 
-async fn read_in_turn(host: HostHandle, reads: Batch) {
+async fn read_in_turn(host: HostHandle, reads: Batch, turns: Arc<Turns>) {
     let mut unanswered: BTreeMap<ShardId, Batch> = BTreeMap::new();
     for read in reads {
+        let (room, before) = (read.room.clone(), read.room.bytes());
         if let Some(earlier) = unanswered.get_mut(&read.shard) {
             earlier.push(read);
         } else if let Some(read) = host.read_now(read) {
             unanswered.insert(read.shard, vec![read]);
         }
-        tokio::task::yield_now().await;
+        if room.bytes() >= before + BULK_BYTES { turns.wait().await } else { tokio::task::yield_now().await }
     }
     join_all(unanswered.into_values().map(|reads| host.clone().read_in_order(reads))).await;
 }

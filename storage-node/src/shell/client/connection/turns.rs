@@ -16,7 +16,7 @@ impl Default for Turns {
 
 impl Turns {
     /// Returns when it is the caller's turn.
-    pub(super) async fn wait(&self) {
+    pub async fn wait(&self) {
         let _permit = self.0.acquire().await;
         yield_now().await;
     }
