@@ -157,9 +157,11 @@ impl Stage {
     }
 
     async fn large_writes_are_served(&self) -> Result<(), Failure> {
-        let value = noise(11 << 20);
-        let pairs: String = (0..100).map(|key| format!(" {{m}}{key} {}", &value[key * 80_000..][..80_000])).collect();
-        self.call_at_once(4, &[format!("MSET{pairs}"), format!("SET string {}", &value[..8 << 20]), format!("RPUSH rows {value}")]).await
+        let value = noise(5 << 20);
+        let refusal = Connection::open(self.port).await?.call(&format!("RPUSH rows {value} {value}")).await?.to_string();
+        Failure::unless(refusal.contains("OOM the request needs more than the 5 MiB"), || refusal.clone())?;
+        let pairs: String = (0..65).map(|key| format!(" {{m}}{key} {}", &value[key * 80_000..][..80_000])).collect();
+        self.call_at_once(4, &[format!("MSET{pairs}"), format!("SET string {value}"), format!("RPUSH rows {value}")]).await
     }
 
     async fn large_rows_are_read(&self) -> Result<(), Failure> {

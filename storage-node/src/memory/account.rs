@@ -85,7 +85,13 @@ impl Account {
         self.capacity_bytes
     }
 
-    /// Maximum size of one request, transaction or reply.
+    /// Maximum size of one request or transaction. One above the largest entry is staged, and so has few copies.
+    pub fn request_bytes_max(&self) -> usize {
+        let entry_bytes = self.capacity_bytes / limits::ENTRY_COPIES;
+        if entry_bytes < strata_kv::limits::EFFECT_BYTES_MAX { entry_bytes } else { self.command_bytes_max() }
+    }
+
+    /// Maximum size of what one command holds, such as its reply.
     pub fn command_bytes_max(&self) -> usize {
         self.capacity_bytes / limits::COMMAND_DIVISOR
     }
@@ -122,12 +128,14 @@ impl Account {
         bytes.next_multiple_of((4 * self.unreserved_bytes()).min(limits::SMALL_BYTES_MAX))
     }
 
-    /// The error for a request, transaction or reply beyond [`Account::command_bytes_max`].
+    /// The error for a result beyond [`Account::command_bytes_max`].
+    pub fn result_too_large(&self) -> ErrorReply {
+        too_large("result", self.command_bytes_max())
+    }
+
+    /// The error for a request or transaction beyond [`Account::request_bytes_max`].
     pub fn too_large(&self, what: &str) -> ErrorReply {
-        let limit = self.command_bytes_max() >> 20;
-        ErrorReply::new(format!(
-            "OOM the {what} needs more than the {limit} MiB that the node's memory limit allows: split it, or give the node more memory"
-        ))
+        too_large(what, self.request_bytes_max())
     }
 
     /// What is reserved now.
@@ -194,6 +202,13 @@ impl Account {
     fn lock(&self) -> MutexGuard<'_, Ledger> {
         self.shared.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn too_large(what: &str, bytes_max: usize) -> ErrorReply {
+    let limit = bytes_max >> 20;
+    ErrorReply::new(format!(
+        "OOM the {what} needs more than the {limit} MiB that the node's memory limit allows: split it, or give the node more memory"
+    ))
 }
 
 /// Bytes of the account, which go back when this is dropped.

@@ -9,6 +9,9 @@ pub const LENDING_DIVISOR: usize = 16;
 /// Divisor for the largest request, transaction or reply.
 pub const COMMAND_DIVISOR: usize = 3;
 
+/// About how many copies of a log entry exist at once: in the request, the overlay, the log and its rewrite, the memtable and its flush.
+pub const ENTRY_COPIES: usize = 10;
+
 /// Divisor for the replies of one batch together, unless it has only one.
 pub const BATCH_DIVISOR: usize = 128;
 

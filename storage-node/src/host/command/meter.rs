@@ -69,7 +69,7 @@ impl<'a> Meter<'a> {
 
     fn try_claim(&self, account: &Account, bytes: usize, is_reply: bool) -> Result<(), Failure> {
         if bytes > account.command_bytes_max() {
-            return Err(account.too_large("result").into());
+            return Err(account.result_too_large().into());
         }
         let claimed = self.claimed.get() + self.room.take_deposit();
         self.claimed.set(claimed);

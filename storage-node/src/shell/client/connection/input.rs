@@ -67,7 +67,7 @@ impl Input {
     pub(super) async fn reserve_or<M>(&mut self, message: impl Future<Output = M>) -> io::Result<ControlFlow<M>> {
         let (account, whole) = (self.gauge.account(), self.held_bytes() + self.missing_bytes());
         // A short request may be the EXEC or DISCARD of a transaction that is at the limit.
-        if whole > account.command_bytes_max() && whole - self.queued_bytes > account.unreserved_bytes() {
+        if whole > account.request_bytes_max() && whole - self.queued_bytes > account.unreserved_bytes() {
             self.reader.skip(MEMORY_LIMIT);
         }
         let needed = self.needed_bytes();
@@ -136,7 +136,7 @@ impl Input {
 
     /// Whether the last request fits into the open transaction.
     pub(super) fn may_queue(&self) -> bool {
-        self.queued_bytes + self.last_bytes <= self.gauge.account().command_bytes_max()
+        self.queued_bytes + self.last_bytes <= self.gauge.account().request_bytes_max()
     }
 
     /// The last request waits for EXEC.

@@ -90,7 +90,7 @@ impl<'a> MemoryWait<'a> {
             budget.promote();
         }
         if needed_bytes > budget.bytes_left() {
-            return Err(budget.account().too_large("result"));
+            return Err(budget.account().result_too_large());
         }
         if needed_bytes <= self.promised_bytes {
             // It is the leader that lacks memory. The promise stays, which bounds the number of those who ask it.
