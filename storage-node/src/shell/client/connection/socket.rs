@@ -17,10 +17,10 @@ use crate::{
 };
 use bytes::{Buf, BytesMut};
 use std::{
-    cell::RefCell,
     collections::VecDeque,
     future::poll_fn,
     io::{self, IoSlice},
+    mem::MaybeUninit,
     pin::{Pin, pin},
     sync::{Arc, atomic::Ordering::Relaxed},
     task::{Context, Poll},
@@ -46,11 +46,6 @@ pub(super) const TURN_BYTES: usize = READ_BYTES;
 
 /// Maximum number of bytes that are read ahead behind a blocking command.
 const BLOCKED_AHEAD_BYTES_MAX: usize = 1 << 20;
-
-thread_local! {
-    /// On the stack, each read would have to probe all its pages.
-    static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; READ_BYTES]);
-}
 
 /// The output buffer, a long string, and its line end.
 type Unsent<'a> = [&'a [u8]; 3];
@@ -85,7 +80,7 @@ impl Socket {
         Socket { stream, counters, gauge, patience, is_trusted: false, ahead, ahead_memory, has_ended: false, turn_bytes: 0 }
     }
 
-    /// Gives the next bytes to `take`, and returns their number; 0 at the end. They pass through the thread's buffer, so waiting needs none.
+    /// Gives the next bytes to `take`, and returns their number; 0 at the end. They pass through the stack, so waiting needs no buffer.
     pub(super) fn poll_read(&mut self, context: &mut Context<'_>, bytes_max: usize, take: impl FnOnce(&[u8])) -> Poll<io::Result<usize>> {
         if let Some(piece) = self.ahead.front_mut() {
             let read = piece.len().min(bytes_max);
@@ -97,15 +92,14 @@ impl Socket {
             }
             return Poll::Ready(Ok(read));
         }
-        SCRATCH.with_borrow_mut(|scratch| {
-            let mut buffer = ReadBuf::new(&mut scratch[..bytes_max.min(READ_BYTES)]);
-            if !self.has_ended && Pin::new(&mut self.stream).poll_read(context, &mut buffer)?.is_pending() {
-                return self.gauge.poll_stalled(Awaited::Client, context);
-            }
-            take(buffer.filled());
-            self.note_read(buffer.filled().len());
-            Poll::Ready(Ok(buffer.filled().len()))
-        })
+        let mut scratch = [const { MaybeUninit::<u8>::uninit() }; READ_BYTES];
+        let mut buffer = ReadBuf::uninit(&mut scratch[..bytes_max.min(READ_BYTES)]);
+        if !self.has_ended && Pin::new(&mut self.stream).poll_read(context, &mut buffer)?.is_pending() {
+            return self.gauge.poll_stalled(Awaited::Client, context);
+        }
+        take(buffer.filled());
+        self.note_read(buffer.filled().len());
+        Poll::Ready(Ok(buffer.filled().len()))
     }
 
     /// Ends when the client has closed its connection. What it sends meanwhile is kept for later.
