@@ -72,7 +72,8 @@ impl Writer {
             self.confirmed.insert(key);
             self.confirmed_at = now;
         }
-        let key = format!("probe:{name}-{now}");
+        // The smallest bound on a command's effects leaves 13 bytes for this key.
+        let key = format!("{name}-{now}");
         self.sent.push((now, key.clone()));
         sim.workloads.clients.close_with(vec![(key, Call::with("set", "alive"))]);
     }
@@ -118,7 +119,7 @@ pub(super) fn play(first: &mut Simulation, run: &Run) -> Result<(), Violation> {
             format!("{disaster:?}: both clusters take writes, or neither archives them: {ours}; and {theirs}")
         })?;
         bucket_of(&first.cluster).store.set_faults(if now < faults_end { trouble.per_mille() } else { Default::default() });
-        for (nth, (sim, name)) in [(&mut *first, "first"), (&mut second, "second")].into_iter().enumerate() {
+        for (nth, (sim, name)) in [(&mut *first, "a"), (&mut second, "b")].into_iter().enumerate() {
             if now >= writes_from[nth] {
                 writers[nth].step(sim, name);
             }
@@ -162,8 +163,8 @@ fn overtake_uploads(first: &mut Simulation, second: &mut Simulation, writers: &m
     first.cluster.bucket.iter_mut().for_each(|bucket| bucket.delays_log = true);
     let deadline = first.cx.now() + UPLOAD_DELAY_MAX;
     while writers[1].confirmed.is_empty() && first.cx.now() < deadline {
-        writers[0].step(first, "first");
-        writers[1].step(second, "second");
+        writers[0].step(first, "a");
+        writers[1].step(second, "b");
         run_both(first, second, WRITE_INTERVAL)?;
     }
     first.cx.tell("the delayed uploads land");
