@@ -8,7 +8,7 @@ pub mod connection;
 pub mod eviction;
 pub mod latencies;
 pub mod listener;
-pub(crate) mod local_node;
+pub mod local_node;
 pub mod messages;
 pub mod node_view;
 pub mod registry;
