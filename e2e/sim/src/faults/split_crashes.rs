@@ -24,6 +24,10 @@ pub(crate) struct SplitCrashes {
 impl SplitCrashes {
     /// Gives some nodes a crash point, if the catalog has a new split.
     pub(crate) fn arm(&mut self, cx: &mut Context, cluster: &mut Cluster, catalog: &Catalog) {
+        // Even one crash may lose a write that was acknowledged on receipt, and the checkers allow no loss.
+        if cx.options.durability.on_receipt {
+            return;
+        }
         if cx.now() < cx.options.trouble_micros && catalog.ordered_split().is_some_and(|split| self.armed.insert(split.child)) {
             let rng = &mut cx.rng.admin;
             for node in &mut cluster.nodes {
