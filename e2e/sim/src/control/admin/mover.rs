@@ -24,19 +24,22 @@ struct Replacement {
 pub(crate) struct ReplicaMover {
     /// The highest member id ever used.
     pub(super) taken: BTreeMap<ShardId, u64>,
-    replacement: Option<Replacement>,
+    /// The last one is under way, and has interrupted the others.
+    replacements: Vec<Replacement>,
     /// The shard that moved last, and the store that it left.
     left: Option<(ShardId, StoreId)>,
 }
 
 impl ReplicaMover {
     pub(super) fn is_idle(&self) -> bool {
-        self.replacement.is_none()
+        self.replacements.is_empty()
     }
 
-    /// Begins to replace a store in all of its shards.
+    /// Begins to replace a store in all of its shards. An unfinished move is given up; the replacement of a lost store resumes afterwards.
     pub(super) fn replace(&mut self, old: StoreId, new: StoreId) {
-        self.replacement = Some(Replacement { new, old, only: None });
+        self.replacements.retain(|earlier| earlier.only.is_none());
+        self.replacements.iter_mut().filter(|earlier| earlier.new == old).for_each(|earlier| earlier.new = new);
+        self.replacements.push(Replacement { new, old, only: None });
     }
 
     /// A member of one shard moves to a node that has none of it, or the last one back where it came from. Whether one does.
@@ -51,13 +54,13 @@ impl ReplicaMover {
         let (Some(any), Some(leaving)) = (nth_of(&others, other), nth_of(&report.members, member)) else { return false };
         let (new, old) = (back.unwrap_or(*any), leaving.store);
         self.left = Some((shard, old));
-        self.replacement = Some(Replacement { new, old, only: Some(shard) });
+        self.replacements.push(Replacement { new, old, only: Some(shard) });
         true
     }
 
     /// Brings every shard one step nearer to having the new store in the place of the old one.
     pub(crate) fn step(&mut self, cx: &mut Context, cluster: &Cluster, orders: &mut Orders, provisioner: &Provisioner) {
-        let Some(Replacement { new, old, only }) = self.replacement else { return };
+        let Some(&Replacement { new, old, only }) = self.replacements.last() else { return };
         let mut is_done = provisioner.is_idle() && cluster.catalog().ordered_split().is_none();
         let mut shards: Vec<ShardId> = cluster.shards.iter().map(|(shard, _)| *shard).collect();
         shards.extend(cluster.catalog().tables.iter().flat_map(|table| table.shard_ids()));
@@ -84,7 +87,7 @@ impl ReplicaMover {
             }
         }
         if is_done {
-            self.replacement = None;
+            self.replacements.pop();
         }
     }
 
