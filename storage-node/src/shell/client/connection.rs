@@ -502,7 +502,7 @@ impl Connection {
     /// waited for.
     async fn answer(&mut self, pipeline: &mut Pipeline, output: &mut BytesMut) -> io::Result<()> {
         let (waiting, mut batch) = pipeline.end(&self.router);
-        self.router.expect_replies(&batch, self.reply_cost);
+        self.router.expect_replies(&mut batch, self.reply_cost);
         self.router.submit(&mut batch);
         let (count, mut cost, mut freed) = (waiting.len(), 0_usize, 0_usize);
         let (mut waiting, mut switched) = (waiting.into_iter(), None);

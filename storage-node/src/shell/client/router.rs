@@ -49,12 +49,14 @@ mod memory;
 mod replies;
 mod table;
 mod waiting;
+mod window;
 
 pub use batch::{Batch, Begun};
-use memory::ReplyMemory;
+use memory::{MemoryWait, ReplyMemory};
 pub use replies::NO_MEMORY;
 use table::{Binding, REPLACED};
 pub(in crate::shell) use waiting::Abandoned;
+use window::ReplyWindow;
 
 /// How long a command is held before the next try, unless the routes change first.
 const HOLD: Duration = Duration::from_millis(20);
@@ -74,6 +76,7 @@ pub struct Router {
     /// Shared by all routers of the node.
     cursors: Arc<cursors::Cursors>,
     rounds: Arc<Mutex<coverage::Rounds>>,
+    window: Arc<ReplyWindow>,
     /// In the router of one blocking call: whether its client has withdrawn it.
     withdrawn: Option<watch::Receiver<bool>>,
 }
@@ -110,7 +113,8 @@ impl Router {
         let random = fastrand::Rng::with_seed(host.store.0 ^ host.clock.now().wall_ms).u32(..);
         let cursors = Arc::new(cursors::Cursors::new(&host.memory));
         let rounds = Arc::new(Mutex::new(coverage::Rounds::new(random)));
-        Router { host, peers, table: Binding::DEFAULT, client_id: 0, batches: None, memory: None, cursors, rounds, withdrawn: None }
+        let window = Arc::new(ReplyWindow::new(std::thread::available_parallelism().map_or(1, |cores| cores.get())));
+        Router { host, peers, table: Binding::DEFAULT, client_id: 0, batches: None, memory: None, cursors, rounds, window, withdrawn: None }
     }
 
     /// The router of one client connection.
@@ -173,7 +177,7 @@ impl Router {
                 return Some(reply);
             }
             let NotDone::Memory { needed_bytes } = room.shortage()? else { return None };
-            if let Err(error) = Box::pin(memory.as_mut()?.wait(needed_bytes)).await {
+            if let Err(error) = Box::pin(memory.as_mut()?.wait(needed_bytes, None)).await {
                 return Some(Reply::Error(error));
             }
         }
@@ -305,8 +309,12 @@ impl Router {
                     ControlFlow::Break(outcome) => return Some(to_reply(port, outcome)),
                 }
             }
+            memory.iter_mut().for_each(MemoryWait::leave_window);
             if let (NotDone::Memory { needed_bytes }, Some(memory)) = (why, &mut memory) {
-                if let Some(Err(error)) = Box::pin(self.unless_withdrawn(attempts.is_uncertain(), memory.wait(needed_bytes))).await {
+                // A blocked command would keep its part of the window for seconds.
+                let window = (leader != Some(self.host.store) && call.patience().is_none()).then_some(&*self.window);
+                if let Some(Err(error)) = Box::pin(self.unless_withdrawn(attempts.is_uncertain(), memory.wait(needed_bytes, window))).await
+                {
                     return Some(if attempts.is_uncertain() { to_reply(port, attempts.give_up(why)) } else { Reply::Error(error) });
                 }
                 // That wait has a deadline of its own.

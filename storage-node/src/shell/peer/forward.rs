@@ -54,6 +54,9 @@ const BULK_BYTES: usize = 64 << 10;
 /// Maximum number of messages with replies that wait for their connection.
 pub(super) const UNSENT_MESSAGES_MAX: usize = 4;
 
+/// Maximum credit of a stream, in bytes. Small commands wait behind the replies that use it.
+const CREDIT_BYTES_MAX: usize = 4 << 20;
+
 /// A batch gets this part of the credit that its stream has left.
 const BATCH_CREDIT_DIVISOR: usize = 16;
 
@@ -138,7 +141,7 @@ impl ForwardLink {
     fn allowance(&self, batch: &[Command<Token>]) -> Option<(u64, usize)> {
         let budget = batch.first()?.room.budget()?;
         let account = budget.account();
-        let left = (account.capacity_bytes() / CREDIT_DIVISOR).saturating_sub(self.credit_bytes);
+        let left = (account.capacity_bytes() / CREDIT_DIVISOR).min(CREDIT_BYTES_MAX).saturating_sub(self.credit_bytes);
         // Blocked commands would keep all credit for themselves.
         let credit = if account.is_short() || batch[0].call.patience().is_some() { 0 } else { left / BATCH_CREDIT_DIVISOR };
         Some(((budget.promised_bytes().max(account.unreserved_bytes()) + credit) as u64, credit / batch.len()))

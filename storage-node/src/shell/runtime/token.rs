@@ -2,7 +2,7 @@
 
 use crate::{host::Outcome, shell::client::completions::Completion};
 use strata_telemetry::child_span;
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tracing::Span;
 
 /// Names a waiting client.
@@ -11,6 +11,8 @@ pub struct Token {
     client: Client,
     /// Boxed, since few commands have one and all are moved often.
     trace: Option<Box<Trace>>,
+    /// Boxed likewise.
+    permit: Option<Box<OwnedSemaphorePermit>>,
 }
 
 #[derive(Debug)]
@@ -45,7 +47,12 @@ impl Token {
 
     fn new(client: Client, span: &Span) -> Token {
         let trace = (!span.is_disabled()).then(|| Box::new(Trace { stage: Span::none(), parent: span.clone() }));
-        Token { client, trace }
+        Token { client, trace, permit: None }
+    }
+
+    /// Keeps a permit until the command is answered, whether or not its client takes the reply.
+    pub(in crate::shell) fn hold(&mut self, permit: OwnedSemaphorePermit) {
+        self.permit = Some(Box::new(permit));
     }
 
     /// Ends the span of the stage that the command is in, and begins the next.
@@ -62,7 +69,7 @@ impl Token {
 
     /// Answers the client; the outcome comes back if it went away.
     pub fn send(self, outcome: Outcome) -> Result<(), Outcome> {
-        drop(self.trace);
+        drop((self.trace, self.permit));
         match self.client {
             Client::Alone(client, _) => client.send(outcome)?,
             Client::InBatch(mut completion) => completion.complete(outcome),

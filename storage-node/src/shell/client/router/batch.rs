@@ -1,6 +1,6 @@
 //! The short ways, for calls of one shard: a read by a lease, and a batch of commands that go to their leaders together.
 
-use super::{Router, Sent, Target, command_deadline, replies::is_overdue, to_reply, unanswered};
+use super::{ReplyWindow, Router, Sent, Target, command_deadline, replies::is_overdue, to_reply, unanswered};
 use crate::{
     host::{Command, Grant, Leased, NotDone, Outcome, ReplyRoom},
     limits,
@@ -193,11 +193,16 @@ impl Router {
     }
 
     /// Reserves for the replies that other nodes will send, which may cost so much each. Otherwise large ones would be asked for twice.
-    pub fn expect_replies(&self, batch: &Batch, cost: usize) {
-        if let (Some(budget), 1..) = (batch.room.budget(), cost) {
-            let bytes = cost * batch.outgoing.iter().filter(|(to, _)| *to != self.host.store).count();
-            budget.expect(bytes + bytes / 4);
+    pub fn expect_replies(&self, batch: &mut Batch, cost: usize) {
+        let (Some(budget), 1..) = (batch.room.budget(), cost) else { return };
+        let bytes = cost * batch.outgoing.iter().filter(|(to, _)| *to != self.host.store).count();
+        if ReplyWindow::applies_to(bytes)
+            && let Some((_, last)) = batch.outgoing.iter_mut().rfind(|(to, _)| *to != self.host.store)
+        {
+            let Some(permit) = self.window.try_enter(bytes) else { return };
+            last.token.hold(permit);
         }
+        budget.expect(bytes + bytes / 4);
     }
 
     /// Gives what was begun to the leaders, to each in the order of calls.

@@ -1,15 +1,16 @@
 //! A command whose reply found no memory waits here, on its client's node, and is then repeated.
 
-use super::{HOLD, NO_MEMORY, Router};
+use super::{HOLD, NO_MEMORY, ReplyWindow, Router};
 use crate::{
     host::{NotDone, ReplyRoom},
     memory::{Purpose, limits},
     shell::{client::eviction::Gauge, runtime::deadline},
 };
+use futures_util::FutureExt;
 use std::{sync::Arc, time::Duration};
 use strata_kv::{ErrorReply, Reply};
 use tokio::{
-    sync::{Mutex, MutexGuard},
+    sync::{Mutex, MutexGuard, OwnedSemaphorePermit},
     time::{Instant, timeout_at},
 };
 
@@ -39,7 +40,7 @@ impl ReplyMemory {
         let (room, mut memory) = (self.room(), MemoryWait::new(self));
         while let Err(NotDone::Memory { needed_bytes }) = room.try_take(&reply) {
             self.gauge.replies.promote();
-            if let Err(error) = memory.wait(needed_bytes).await {
+            if let Err(error) = memory.wait(needed_bytes, None).await {
                 return Reply::Error(error);
             }
         }
@@ -56,7 +57,7 @@ impl ReplyMemory {
                 return reply;
             };
             drop(reply);
-            if let Err(error) = memory.wait(needed_bytes).await {
+            if let Err(error) = memory.wait(needed_bytes, None).await {
                 return Reply::Error(error);
             }
         }
@@ -70,15 +71,18 @@ pub(super) struct MemoryWait<'a> {
     begun: Option<(MutexGuard<'a, ()>, Instant)>,
     promised_bytes: usize,
     pause: Duration,
+    /// The next attempt's part of the [`ReplyWindow`].
+    permit: Option<OwnedSemaphorePermit>,
 }
 
 impl<'a> MemoryWait<'a> {
     fn new(memory: &'a ReplyMemory) -> MemoryWait<'a> {
-        MemoryWait { memory, begun: None, promised_bytes: 0, pause: HOLD }
+        MemoryWait { memory, begun: None, promised_bytes: 0, pause: HOLD, permit: None }
     }
 
-    /// Returns when the next attempt may begin. The last one has stopped when it needed so many bytes.
-    pub(super) async fn wait(&mut self, needed_bytes: usize) -> Result<(), ErrorReply> {
+    /// Returns when the next attempt may begin. The last one has stopped when it needed so many bytes. One that goes to another node
+    /// also needs a part of the window.
+    pub(super) async fn wait(&mut self, needed_bytes: usize, mut window: Option<&ReplyWindow>) -> Result<(), ErrorReply> {
         let ReplyMemory { gauge, turn } = self.memory;
         let budget = &gauge.replies;
         let _itself = budget.account().reserve(Purpose::Requests).with_bytes(WAITING_BYTES);
@@ -87,7 +91,9 @@ impl<'a> MemoryWait<'a> {
             self.begun = Some((turn.lock().await, until));
         }
         if gauge.request_bytes.load(std::sync::atomic::Ordering::Relaxed) > limits::SMALL_BYTES_MAX {
+            // Others wait for the memory of its request.
             budget.promote();
+            window = None;
         }
         if needed_bytes > budget.bytes_left() {
             return Err(budget.account().result_too_large());
@@ -103,12 +109,28 @@ impl<'a> MemoryWait<'a> {
             self.promised_bytes = wanted.min(budget.bytes_left());
             budget.forget_promise();
         }
-        let is_promised = matches!(timeout_at(until, gauge.unless_gone(budget.promise(self.promised_bytes))).await, Ok(Some(())));
+        let is_promised = matches!(timeout_at(until, gauge.unless_gone(self.reserve(window))).await, Ok(Some(())));
         if !is_promised || deadline::has_come(until) {
             budget.forget_promise();
             return Err(NO_MEMORY);
         }
         Ok(())
+    }
+
+    /// The window comes first, so that those who queue for it reserve nothing. Nobody keeps it while waiting for memory, whose holders may need it.
+    async fn reserve(&mut self, window: Option<&ReplyWindow>) {
+        let (budget, bytes) = (&self.memory.gauge.replies, self.promised_bytes);
+        let Some(window) = window.filter(|_| ReplyWindow::applies_to(bytes)) else { return budget.promise(bytes).await };
+        self.permit = window.enter(bytes).await.filter(|_| budget.promise(bytes).now_or_never().is_some());
+        if self.permit.is_none() {
+            budget.promise(bytes).await;
+            self.permit = window.enter(bytes).await;
+        }
+    }
+
+    /// The attempt has ended.
+    pub(super) fn leave_window(&mut self) {
+        drop(self.permit.take());
     }
 }
 
@@ -154,17 +176,35 @@ impl Router {
 mod tests {
     use super::*;
     use crate::memory::{Account, Pool};
-    use futures_util::FutureExt;
     use std::pin::pin;
 
     #[tokio::test]
     async fn a_reply_of_unknown_size_reaches_the_limit_in_few_attempts() {
         let memory = ReplyMemory::new(Arc::new(Gauge::new(&Account::new(96 << 20))));
         let (mut wait, mut attempts) = (MemoryWait::new(&memory), 0);
-        while wait.wait(memory.gauge.replies.promised_bytes() + limits::UNMETERED_BYTES).await.is_ok() {
+        while wait.wait(memory.gauge.replies.promised_bytes() + limits::UNMETERED_BYTES, None).await.is_ok() {
             attempts += 1;
         }
         assert_eq!((attempts, memory.gauge.replies.promised_bytes()), (8, 32 << 20));
+    }
+
+    #[tokio::test]
+    async fn a_forwarded_read_waits_for_the_window_without_memory_and_for_memory_without_the_window() {
+        let (account, window) = (Account::new(1 << 30), ReplyWindow::new(2));
+        let fill = || std::iter::from_fn(|| window.try_enter(1 << 20)).collect::<Vec<_>>();
+        let (memory, under_way) = (ReplyMemory::new(Arc::new(Gauge::new(&account))), fill());
+        let mut wait = MemoryWait::new(&memory);
+        let mut waiting = Box::pin(wait.wait(1 << 20, Some(&window)));
+        assert!((&mut waiting).now_or_never().is_none() && account.bytes_in(Pool::Replies) == 0);
+        assert!(window.try_enter(100_000).is_some(), "medium replies pass large ones");
+
+        let crowd = account.reserve_in(Pool::Replies).with_bytes(1 << 30);
+        drop(under_way);
+        assert!((&mut waiting).now_or_never().is_none() && fill().len() == 8);
+        drop(crowd);
+        assert!(waiting.await.is_ok() && fill().len() == 6);
+        wait.leave_window();
+        assert_eq!(fill().len(), 8);
     }
 
     #[tokio::test]
