@@ -1,7 +1,17 @@
 //! Long pipelines, members and strings, large removals and results, and what lies beyond the limits.
 
 use super::{DEADLINE, MIB, Servers, on_both, payload, until_reply};
-use strata_e2e::{failure::Failure, harness::wait};
+use strata_e2e::{
+    failure::Failure,
+    harness::{
+        resp::{Connection, Reply},
+        wait,
+    },
+};
+
+/// Parts of the errors for a write that has missed its deadline, as it may on a loaded machine.
+const LATE: [&str; 5] =
+    ["shard is busy", "shard has no leader", "no quorum confirmed it", "no leader confirmed it in time", "did not answer in time"];
 
 #[test]
 fn long_pipelines_members_and_strings_are_served() -> Result<(), Failure> {
@@ -29,15 +39,23 @@ fn a_transaction_of_many_small_values_is_served() -> Result<(), Failure> {
     on_both("a_transaction_of_many_small_values_is_served", async |servers: &Servers| {
         let (mut client, value) = (servers.client().await?, |nth: usize| format!("{nth:0>1000}"));
         let sets = (0..KEYS).map(|nth| format!("SET {{small}}{nth} {}", value(nth)));
-        let lines: Vec<String> = std::iter::once("MULTI".to_owned()).chain(sets).chain(["EXEC".to_owned()]).collect();
-        // On a loaded machine it may miss the deadline of a command.
-        let write = async || client.run(&lines).await.map(drop).map_err(|error| error.to_string());
-        wait::until(DEADLINE, "the transaction is accepted", write).await?;
+        let lines: Vec<String> = std::iter::once("MULTI".to_owned()).chain(sets).collect();
+        let write = async || match queue_and_execute(&mut client, &lines).await {
+            Ok(Reply::Error(error)) if LATE.iter().any(|words| error.contains(words)) => Err(error),
+            outcome => Ok(outcome),
+        };
+        let reply = wait::until(DEADLINE, "the transaction ends in time", write).await??;
+        reply.check("EXEC", &format!("[{}]", "OK ".repeat(KEYS).trim_end()))?;
         for nth in (0..KEYS).step_by(100) {
             until_reply(&mut client, &format!("GET {{small}}{nth}"), &value(nth)).await?;
         }
         until_reply(&mut client, "DBSIZE", &KEYS.to_string()).await
     })
+}
+
+async fn queue_and_execute(client: &mut Connection, lines: &[String]) -> Result<Reply, Failure> {
+    client.run(lines).await?;
+    client.call("EXEC").await
 }
 
 /// redis-py sends a pipeline like this. It is far larger than the buffers of a socket, in both directions.
