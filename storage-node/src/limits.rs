@@ -44,9 +44,6 @@ pub const QUEUE_BYTES_MAX: usize = 64 << 20;
 /// Commands that wait for evaluation in one shard, in number.
 pub const QUEUE_COMMANDS_MAX: usize = 65_536;
 
-/// Effects that are proposed and not applied, in bytes; above it a shard evaluates no writes until some are applied.
-pub const OVERLAY_BYTES_MAX: usize = 64 << 20;
-
 /// Committed entries that wait for the disk of a tablet, in bytes; above it a follower takes no more from its leader.
 pub const HELD_BYTES_MAX: usize = 64 << 20;
 
@@ -601,7 +598,6 @@ pub const CHECKPOINT_RETRY_MILLIS: u64 = 5_000;
 /// meanwhile. A replica whose turn does not come says so, and is compared again by whoever asked.
 pub const DIGESTS_MAX: usize = 2;
 
-const _: () = assert!(ENTRY_BYTES_LONGEST < OVERLAY_BYTES_MAX, "an entry must fit the overlay's budget");
 const _: () = assert!(ENTRY_BYTES_LONGEST as u64 <= strata_raft_group::limits::UNCOMMITTED_BYTES_MAX, "Raft takes every entry");
 const _: () = assert!(ENTRY_BYTES_LONGEST as u64 <= strata_engine::tier::limits::ENTRY_BYTES_MAX, "the archive takes every entry");
 const _: () = assert!(ENTRY_BYTES_LONGEST + ENVELOPE_BYTES_MAX <= PEER_MESSAGE_BYTES_MAX, "every entry reaches the other members");

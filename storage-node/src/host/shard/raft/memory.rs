@@ -24,15 +24,13 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strata_base::ShardId;
+use strata_raft_group::limits::UNCOMMITTED_BYTES_MAX;
 
 /// The least share of one replica, in bytes: room for the longest reply in a retry mark.
 const REPLICA_BYTES_MIN: usize = 160 << 10;
 
 /// Maximum size of a command, a round or an append that passes while large ones wait, in bytes.
 const SMALL_BYTES: usize = 4 << 10;
-
-/// A shard begins no round while its unapplied entries exceed this, in bytes. The messages that renew its lease queue behind them.
-const PROPOSED_BYTES_MAX: usize = 2 << 20;
 
 /// The average size of an entry in the log's index, in bytes: 48, in a queue that doubles.
 const INDEX_BYTES_PER_ENTRY: usize = 64;
@@ -103,9 +101,11 @@ fn proposed_bytes<T>(replica: &Replica<T>) -> usize {
     if counts { replica.group.unapplied_bytes().max(replica.writes.pending_bytes()) } else { 0 }
 }
 
-/// A shard with a slow tablet or slow followers leaves half of its loop's share to the others.
-fn proposed_bytes_max(settings: &HostSettings) -> usize {
-    PROPOSED_BYTES_MAX.min(loop_share(settings) / 2)
+/// A shard begins no round while its unapplied entries exceed this. With a slow tablet or slow followers, it leaves half of its loop's share
+/// to the others.
+pub(in crate::host::shard) fn proposed_bytes_max(settings: &HostSettings) -> usize {
+    // Raft would refuse a further entry after its commands were evaluated.
+    (loop_share(settings) / 2).min(UNCOMMITTED_BYTES_MAX as usize - limits::ENTRY_BYTES_LONGEST)
 }
 
 /// What the loop's proposed entries leave of their share.

@@ -52,7 +52,8 @@ impl<T> LoopContext<'_, T> {
         let mut keys = uses.take();
         keys.sort_unstable();
         keys.dedup();
-        if !keys.is_empty() && replica.is_serving() {
+        // This step does not wait for its last entry, so over a stalled tablet the overlay would grow with each tick.
+        if !keys.is_empty() && replica.is_serving() && !replica.is_full(self) {
             replica.run_maintenance(self, &Maintenance::NoteUses(Arc::new(keys)));
         }
     }

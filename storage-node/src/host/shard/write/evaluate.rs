@@ -156,8 +156,7 @@ impl<T> Replica<T> {
             || self.split.is_paused()
             || self.writes.stream.holds_steps
             || (self.writes.offloaded.is_some() && !planted(Mistake::AsideOvertaken))
-            || self.writes.must_drain
-            || self.writes.overlay.bytes() > limits::OVERLAY_BYTES_MAX;
+            || self.writes.must_drain;
         self.is_serving() && cx.node.knows_time() && !is_held && !self.is_closed()
     }
 
