@@ -86,6 +86,15 @@ impl Message for WireEntry {
         out.write_bytes(DATA, &self.entry.data)
     }
 
+    /// raft-engine adds entries to a batch with this. A buffer that a large entry fills exactly would be copied for the batch's next byte.
+    fn write_to_vec(&self, buffer: &mut Vec<u8>) -> ProtobufResult<()> {
+        let bytes = self.compute_size() as usize;
+        buffer.reserve(bytes + bytes / 8);
+        let mut out = CodedOutputStream::vec(buffer);
+        self.write_to_with_cached_sizes(&mut out)?;
+        out.flush()
+    }
+
     fn compute_size(&self) -> u32 {
         use protobuf::rt::{bytes_size, value_size};
         let mut size = value_size(INDEX, self.entry.index, WireTypeVarint)
@@ -149,5 +158,14 @@ mod tests {
             assert_eq!(decode(bytes), None, "{shape}");
         }
         assert!(decode(&[0x30, 5]).is_some(), "a field of a later build is passed over");
+    }
+
+    #[test]
+    fn a_large_entry_leaves_room_for_a_footer_without_doubling_its_buffer() {
+        let entry = StoredEntry { data: vec![7; 1 << 20].into(), ..StoredEntry::default() };
+        let mut buffer = b"head".to_vec();
+        WireEntry::new(entry.clone()).write_to_vec(&mut buffer).expect("it encodes");
+        assert_eq!(buffer.strip_prefix(b"head"), Some(&encode(&entry)[..]));
+        assert!((4_096..buffer.len() / 4).contains(&(buffer.capacity() - buffer.len())));
     }
 }

@@ -488,7 +488,7 @@ impl Tablet for RocksTablet {
     }
 
     fn write(&self, changes: Vec<TabletChange>) -> Result<(), EngineError> {
-        let mut batch = WriteBatch::with_capacity_bytes(changes.iter().map(TabletChange::size).sum());
+        let mut batch = WriteBatch::with_capacity_bytes(coalesce::batch_bytes(&changes));
         for change in coalesce::coalesce(&changes) {
             match change {
                 TabletChange::Put(family, key, value) => self.put_row(&mut batch, *family, key, value),

@@ -16,6 +16,14 @@ pub(super) fn coalesce(changes: &[TabletChange]) -> impl Iterator<Item = &Tablet
     })
 }
 
+/// The capacity for a write batch of these changes. One that is a byte too small is copied whole.
+pub(super) fn batch_bytes(changes: &[TabletChange]) -> usize {
+    const HEADER_BYTES: usize = 12;
+    let bytes: usize = changes.iter().map(TabletChange::size).sum();
+    // Each large row also writes the size of the largest.
+    HEADER_BYTES + bytes + bytes / 1_024
+}
+
 /// The one key that a change writes. Its first bytes are repeated as a number, which decides most comparisons.
 fn point(change: &TabletChange) -> Option<(TabletFamily, u128, &[u8])> {
     let (TabletChange::Put(family, key, _) | TabletChange::Delete(family, key)) = change else { return None };
@@ -44,5 +52,13 @@ mod tests {
             TabletChange::Delete(Meta, "a".into()),
         ];
         assert_eq!(Vec::from_iter(coalesce(&changes)), [2, 3, 0, 4, 5, 8, 7].map(|at| &changes[at]));
+    }
+
+    #[test]
+    fn a_batch_with_a_large_row_fits_its_capacity() {
+        let (mut batch, value) = (rocksdb::WriteBatch::default(), vec![7_u8; 129 << 10]);
+        batch.put("largest-row", 0_u64.to_be_bytes());
+        batch.put("key", &value);
+        assert!(batch.size_in_bytes() <= batch_bytes(&[TabletChange::Put(Data, "key".into(), value.into())]));
     }
 }
