@@ -188,6 +188,21 @@ impl Overlay {
         }
     }
 
+    /// Frees its copies of the values in an encoded log entry, and points into the entry instead. No read gives another result.
+    pub fn share(&mut self, entry: Bytes) {
+        /// A shorter value is not worth the lookup.
+        const VALUE_BYTES_MIN: usize = 1 << 10;
+        for effect in crate::entry::Entry::decode(entry).unwrap_or_default().effects {
+            if let Effect::Put { family, key, value } = effect
+                && value.len() >= VALUE_BYTES_MIN
+                && let Some(Change { value: Some(own), .. }) = self.changes[family as usize].get_mut(&key)
+                && *own == value
+            {
+                *own = value;
+            }
+        }
+    }
+
     /// What is proposed for a key: `None` where nothing is, `Some(None)` where it is removed.
     pub fn proposed(&self, family: Family, key: &[u8]) -> Option<Option<&Bytes>> {
         self.changes[family as usize].get(key).map(|change| change.value.as_ref())
@@ -362,5 +377,25 @@ impl Read for Layered<'_> {
 
     fn frame(&self, stub: Stub) -> Option<Arc<Frame>> {
         self.tablet.frame(stub)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Effect, Family, Overlay};
+    use crate::entry::Entry;
+
+    #[test]
+    fn sharing_an_entry_frees_copies_and_changes_no_value() {
+        let put = |key: &'static str, byte: u8| Effect::Put { family: Family::Data, key: key.into(), value: vec![byte; 4_096].into() };
+        let entry = Entry { effects: vec![put("kept", 1), put("rewritten", 2), put("deleted", 3)], ..Entry::default() };
+        let later = [put("rewritten", 4), Effect::Delete { family: Family::Data, key: "deleted".into() }];
+        let mut overlay = Overlay::default();
+        entry.effects.iter().chain(&later).for_each(|effect| overlay.record(effect));
+        let (before, encoded) = (overlay.clone(), entry.encode());
+        overlay.share(encoded.clone());
+        assert_eq!(overlay, before);
+        let kept = overlay.proposed(Family::Data, b"kept").flatten().expect("it was written");
+        assert!(encoded.as_ptr_range().contains(&kept.as_ptr()));
     }
 }

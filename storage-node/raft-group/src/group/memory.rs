@@ -4,6 +4,7 @@
 
 use super::{Contradiction, RaftGroup, Ready};
 use crate::{limits, log::LogRead};
+use bytes::Bytes;
 use raft::eraftpb::{Message, MessageType};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -55,6 +56,11 @@ impl<L: LogRead> RaftGroup<L> {
     /// The size of those that are not applied.
     pub fn unapplied_bytes(&self) -> usize {
         self.node.store().unapplied_bytes
+    }
+
+    /// The data of the entry that was just proposed. A clone that the caller kept would make [`RaftGroup::propose`] copy it.
+    pub fn proposed_data(&self) -> Option<Bytes> {
+        self.node.raft.raft_log.unstable_entries().last().map(|entry| entry.data.clone())
     }
 
     /// Like [`RaftGroup::receive`], with a budget for reads of the log that several groups share. At zero, a lagging member waits for a heartbeat.
@@ -195,5 +201,13 @@ mod tests {
             group.persisted(ready.number);
         }
         assert_eq!(group.ready().committed.iter().map(|entry| entry.index).collect::<Vec<_>>(), [place.index]);
+    }
+
+    #[test]
+    fn proposed_data_shares_the_memory_of_its_entry() {
+        let mut group = members(1).remove(0);
+        group.propose(vec![0; ENTRY_BYTES].into()).expect("it leads");
+        let data = group.proposed_data().expect("it was just proposed");
+        assert_eq!(group.ready().append.entries[0].data.as_ptr(), data.as_ptr());
     }
 }

@@ -395,9 +395,14 @@ impl<T> Replica<T> {
 
     fn propose_round(&mut self, cx: &mut LoopContext<'_, T>, round: u64, mut result: RoundResult<T>) {
         result.effects.append(&mut result.marks);
-        let entry = Entry { origin: 0, hlc: self.writes.hlc, effects: std::mem::take(&mut result.effects) };
-        match self.group.propose(entry.encode()) {
+        let entry = Entry { origin: 0, hlc: self.writes.hlc, effects: std::mem::take(&mut result.effects) }.encode();
+        let is_large = entry.len() > memory::proposed_bytes_max(&cx.env.settings);
+        match self.group.propose(entry) {
             Ok(place) => {
+                // Commands wait until a large entry is applied, so no small reply can keep it alive.
+                if is_large && let Some(entry) = self.group.proposed_data() {
+                    self.writes.overlay.share(entry);
+                }
                 // The entry was proposed after these commands came: its commit is a read barrier for them, too.
                 let idle = std::mem::take(&mut result.idle).into_iter().map(|(token, reply, _)| (token, reply));
                 let mut replies: Vec<_> = std::mem::take(&mut result.replies).into_iter().chain(idle).collect();
