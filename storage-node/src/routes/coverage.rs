@@ -1,13 +1,14 @@
 //! Which slots a node covers when a cluster client asks for all keys.
 //!
 //! Such a client sends SCAN, KEYS, DBSIZE or a flush to each primary of its slot map, and joins the replies. That is one *round*. Each node answers
-//! for the slots that it leads. No key is named, so no MOVED corrects the client, and a round can go wrong in four ways:
+//! for the slots that it leads. No key is named, so no MOVED corrects the client, and a round can go wrong in five ways:
 //!
 //! | what happens | SCAN | KEYS, DBSIZE, flushes |
 //! | --- | --- | --- |
 //! | a leader changes during the round | also covers that shard | are refused |
 //! | this node has lost a shard since the slot map was made | also covers that shard | are refused once |
 //! | the slot map may lack a primary | also covers that primary's shards | are refused once |
+//! | the slot map is known to lack a primary | also covers that primary's shards | are refused until the client fetches another |
 //! | the slot map names a node that leads nothing | covers all shards | are refused if that node may be the only one that is asked |
 //!
 //! A refusal makes the client reload its map and repeat the round. The protocol tells a node neither when a round began nor how old the map is, so
@@ -121,11 +122,16 @@ impl Leaders {
         range
     }
 
-    /// The client is about to get a map or a refusal. Returns what the other nodes should hear.
+    /// The client is about to get a map, a refusal or a part of a round. Returns what the other nodes should hear.
     pub fn tell(&mut self, client: &mut Client, told: Told, now_micros: u64) -> Option<Notice> {
-        client.checked_micros = now_micros;
+        if told != Told::Part {
+            client.checked_micros = now_micros;
+        } else if self.origins.of(client).map.is_some() {
+            // No round is older than its map.
+            return None;
+        }
         let notice = Notice { told, primaries: self.primaries.keys().copied().collect(), origin: client.origin() };
-        self.origins.note(&notice, true, None, now_micros);
+        self.origins.note(&notice, true, now_micros);
         // Stale clients do not ask the newest primary, so no node may rely on its refusals.
         let is_established =
             self.primaries.get(&self.own).is_some_and(|own| self.primaries.values().filter(|since| *since >= own).count() > 1);
@@ -134,15 +140,14 @@ impl Leaders {
 
     /// Takes the notice that another node sent at that time.
     pub fn hear(&mut self, notice: &Notice, sent_micros: u64) {
-        let omitted = self.primaries.iter().filter(|(primary, _)| notice.told == Told::Primaries && !notice.primaries.contains(*primary));
-        let oldest = omitted.min_by_key(|(_, since)| **since).map(|(primary, _)| *primary);
-        self.origins.note(notice, false, oldest, sent_micros);
+        self.origins.note(notice, false, sent_micros);
     }
 
     /// A node that lags gives out a map that is stale already. It counts as fetched before the primary that it omits became one.
     fn origin_of(&self, client: &Client) -> Origin {
         let mut origin = self.origins.of(client);
-        if let Some(since) = origin.omitted.and_then(|primary| self.primaries.get(&primary)) {
+        let omitted_since = self.primaries.iter().filter(|(primary, _)| origin.omits(**primary)).map(|(_, since)| *since).min();
+        if let Some(since) = omitted_since {
             origin.fetched_micros = origin.fetched_micros.min(since.saturating_sub(1));
         }
         origin
@@ -166,15 +171,23 @@ impl Leaders {
         Round::new(map_micros, now_micros)
     }
 
-    /// Whether the client's map may be too old to leave each shard to its leader.
-    pub fn doubts(&self, client: &Client, now_micros: u64) -> bool {
-        let round = Round::new(self.origin_of(client).map_micros(client, now_micros), now_micros);
-        !self.is_steady(Round { since_micros: now_micros, ..round })
+    /// Whether the client's map seems too old to leave each shard to its leader, and the notice of a newer one may be under way.
+    pub fn awaits_notice(&self, client: &Client, now_micros: u64) -> bool {
+        let origin = self.origin_of(client);
+        let round = Round { since_micros: now_micros, map_micros: origin.map_micros(client, now_micros) };
+        self.has_unasked_primary(&origin) || (client.may_outrun_notice(now_micros) && !self.is_steady(round))
+    }
+
+    fn has_unasked_primary(&self, origin: &Origin) -> bool {
+        self.primaries.keys().any(|primary| *primary != self.own && origin.omits(*primary))
     }
 
     /// Begins this node's part of a round that must cover each slot exactly once. None if it must be refused.
     pub fn begin_exact(&self, client: &mut Client, now_micros: u64) -> Option<Round> {
         let origin = self.origin_of(client);
+        if self.has_unasked_primary(&origin) {
+            return None;
+        }
         let mut map_micros = origin.warned_micros(client, now_micros);
         if self.is_replica() && origin.map != Some(Told::AllNodes) {
             // This node may have been the only primary before its start.

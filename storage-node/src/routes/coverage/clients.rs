@@ -36,7 +36,7 @@ impl Client {
     }
 
     /// Whether the notice of a fetch could still be under way, and would count for this connection.
-    pub fn may_outrun_notice(&self, now_micros: u64) -> bool {
+    pub(super) fn may_outrun_notice(&self, now_micros: u64) -> bool {
         self.reloads_before_rounds() || now_micros < self.connected_micros + limits::NOTICE_MICROS
     }
 
@@ -58,6 +58,8 @@ pub enum Told {
     AllNodes = 1,
     /// A refusal.
     ToReload = 2,
+    /// A part of a round, although no map of the client is known.
+    Part = 3,
 }
 
 /// Tells the other nodes what an origin was told. It may be lost.
@@ -84,34 +86,44 @@ impl Notice {
         let (count, rest) = rest.split_first_chunk::<2>()?;
         let (primaries, origin) = rest.split_at_checked(usize::from(u16::from_be_bytes(*count)) * 8)?;
         let primaries = primaries.as_chunks::<8>().0.iter().map(|id| StoreId(u64::from_be_bytes(*id))).collect();
-        let told = [Told::Primaries, Told::AllNodes, Told::ToReload].into_iter().find(|told| *told as u8 == *kind)?;
+        let told = [Told::Primaries, Told::AllNodes, Told::ToReload, Told::Part].into_iter().find(|told| *told as u8 == *kind)?;
         Some((Notice { told, primaries, origin: origin.to_vec() }, u64::from_be_bytes(*wall_ms)))
     }
 }
 
 /// The last map and the last refusal that an origin got from any node.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Origin {
     pub(super) map: Option<Told>,
     pub(super) fetched_micros: u64,
-    /// The oldest primary that this node knew and that map did not name.
-    pub(super) omitted: Option<StoreId>,
+    /// The primaries that this map named, sorted.
+    primaries: Vec<StoreId>,
+    /// When it first asked a node for all keys without a map. That round may still be under way.
+    first_asked_micros: Option<u64>,
     pub(super) refused_micros: u64,
     is_refused_here: bool,
 }
 
 impl Origin {
+    /// Whether the last map gives its client no reason to ask a node.
+    pub(super) fn omits(&self, node: StoreId) -> bool {
+        self.map == Some(Told::Primaries) && self.primaries.binary_search(&node).is_err()
+    }
+
     /// The earliest time at which the client may have got its map.
-    pub(super) fn map_micros(self, client: &Client, now_micros: u64) -> u64 {
+    pub(super) fn map_micros(&self, client: &Client, now_micros: u64) -> u64 {
         match self.map {
-            None => client.connected_micros,
+            // Probably a tool such as redis-cli, which has no map.
+            None if client.library.is_empty() => client.connected_micros.min(self.first_asked_micros.unwrap_or(u64::MAX)),
+            // A library has one. This node has restarted since, has forgotten the fetch, or never heard of it.
+            None => 0,
             Some(_) if client.reloads_before_rounds() && is_recent(self.fetched_micros, now_micros) => self.fetched_micros,
             Some(_) => client.checked_micros.min(self.fetched_micros),
         }
     }
 
     /// The same, if a client reloads when it is told to. A script that asks a fixed list of nodes never does, and must not be refused for ever.
-    pub(super) fn warned_micros(self, client: &Client, now_micros: u64) -> u64 {
+    pub(super) fn warned_micros(&self, client: &Client, now_micros: u64) -> u64 {
         // One refusal for each round suffices. The node that gave it goes on refusing the origin's other clients.
         let is_left_to_other = !self.is_refused_here && is_recent(self.refused_micros, now_micros);
         let refused_micros = if is_left_to_other { self.refused_micros } else { client.checked_micros.min(self.refused_micros) };
@@ -129,12 +141,15 @@ pub(super) struct Origins(BTreeMap<Vec<u8>, Origin>);
 
 impl Origins {
     pub(super) fn of(&self, client: &Client) -> Origin {
-        self.0.get(&client.origin()).copied().unwrap_or_default()
+        self.0.get(&client.origin()).cloned().unwrap_or_default()
     }
 
-    pub(super) fn note(&mut self, notice: &Notice, is_own: bool, omitted: Option<StoreId>, micros: u64) {
+    pub(super) fn note(&mut self, notice: &Notice, is_own: bool, micros: u64) {
         if self.0.len() >= limits::ORIGINS_MAX && !self.0.contains_key(&notice.origin) {
-            let oldest = self.0.iter().min_by_key(|(_, origin)| origin.fetched_micros.max(origin.refused_micros));
+            let oldest = self
+                .0
+                .iter()
+                .min_by_key(|(_, origin)| origin.fetched_micros.max(origin.refused_micros).max(origin.first_asked_micros.unwrap_or(0)));
             let name = oldest.map(|(name, _)| name.clone()).unwrap_or_default();
             self.0.remove(&name);
         }
@@ -143,7 +158,11 @@ impl Origins {
             // Two nodes that refuse at once must not each rely on the other.
             Told::ToReload if !is_own && origin.is_refused_here && is_recent(origin.refused_micros, micros) => {}
             Told::ToReload => (origin.refused_micros, origin.is_refused_here) = (origin.refused_micros.max(micros), is_own),
-            map => (origin.map, origin.omitted, origin.fetched_micros) = (Some(map), omitted, origin.fetched_micros.max(micros)),
+            Told::Part => origin.first_asked_micros = origin.first_asked_micros.or(Some(micros)),
+            Told::Primaries | Told::AllNodes => {
+                (origin.map, origin.fetched_micros) = (Some(notice.told), origin.fetched_micros.max(micros));
+                origin.primaries.clone_from(&notice.primaries);
+            }
         }
     }
 }

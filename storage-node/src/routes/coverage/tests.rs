@@ -201,6 +201,50 @@ fn one_refusal_clears_a_client_at_all_nodes_but_not_its_neighbour() {
 }
 
 #[test]
+fn a_restarted_node_does_not_trust_the_map_of_a_library() {
+    let mut cluster = Cluster::steady("0122");
+    cluster.nodes[0] = Coverage::default();
+    cluster.add_primary();
+    let [mut library, mut tool] = ["a", "b"].map(|host| cluster.connect(host));
+    library.set_library(b"redis-py");
+    assert_eq!((cluster.covers(&mut library).len(), cluster.admits(0, &mut library)), (4, false));
+    cluster.tell(1, &mut library.clone(), Told::Primaries);
+    for client in [&mut library, &mut tool] {
+        cluster.tell(0, client, Told::Part);
+        assert_eq!((cluster.covers(client), cluster.admits(0, client)), (vec![0], true));
+    }
+}
+
+#[test]
+fn a_script_without_a_map_may_pause_between_two_nodes() {
+    let mut cluster = Cluster::steady("0012");
+    cluster.tell_host(1, "a", Told::Part);
+    cluster.elect("0112");
+    cluster.now += 100_000 * SECOND;
+    let mut client = cluster.connect("a");
+    cluster.tell(0, &mut client, Told::Part);
+    assert_eq!((cluster.covers(&mut client), cluster.admits(0, &mut client)), (vec![0, 4096], false));
+    cluster.tell(0, &mut client, Told::ToReload);
+    cluster.now += 10 * SECOND;
+    let again = cluster.connect("a");
+    assert_eq!([0, 1, 2].map(|node| cluster.admits(node, &mut again.clone())), [true; 3]);
+}
+
+#[test]
+fn a_map_that_lacks_a_primary_is_refused_until_it_is_reloaded() {
+    let mut cluster = Cluster::steady("0122");
+    let mut client = cluster.connect("a");
+    cluster.tell(0, &mut client, Told::Primaries);
+    cluster.add_primary();
+    cluster.tell(0, &mut client, Told::ToReload);
+    assert_eq!([0, 1, 2].map(|node| cluster.admits(node, &mut client.clone())), [false; 3]);
+    let now = cluster.now;
+    assert!(cluster.node(0).awaits_notice(&client, now), "its repetition may outrun the notice of its reload");
+    cluster.tell_host(1, "a", Told::Primaries);
+    assert_eq!([0, 1, 2, 3].map(|node| cluster.admits(node, &mut client.clone())), [true; 4]);
+}
+
+#[test]
 fn go_redis_is_trusted_just_after_its_own_reload() {
     let mut cluster = Cluster::steady("0122");
     let mut client = cluster.connect("a");

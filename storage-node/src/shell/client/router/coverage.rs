@@ -77,12 +77,13 @@ impl Router {
         }
     }
 
-    /// Waits a moment if the client may just have fetched its map from another node.
-    async fn await_notice(&self, client: &Client) -> Result<(), Reply> {
+    /// Waits a moment if the client may just have fetched its map from another node. If it has none, tells the others of its round.
+    async fn exchange_notices(&self, client: &mut Client) -> Result<(), Reply> {
         let (mut routes, end) = (self.host.routes.clone(), self.host.clock.micros() + NOTICE_MICROS);
-        while self.with_leaders(|leaders, now| now < end && client.may_outrun_notice(now) && leaders.doubts(client, now))? {
+        while self.with_leaders(|leaders, now| now < end && leaders.awaits_notice(client, now))? {
             hold(&mut routes, command_deadline()).await;
         }
+        self.note_told(client, Told::Part);
         Ok(())
     }
 
@@ -125,7 +126,7 @@ impl Router {
             let reply = self.route_to_slots(call, &[SlotRange::ALL], deadline).await;
             return if self.is_replaced(&reply) { Err(CHANGED) } else { Ok(reply) };
         }
-        self.await_notice(client).await?;
+        self.exchange_notices(client).await?;
         let begun =
             self.with_leaders(|leaders, now| leaders.begin_exact(client, now).map(|round| (round, Vec::from_iter(leaders.led()))))?;
         let Some((round, led)) = begun else {
@@ -156,7 +157,7 @@ impl Router {
         if self.with_leaders(|leaders, _| leaders.scans_everything())? {
             return Ok(None);
         }
-        self.await_notice(client).await?;
+        self.exchange_notices(client).await?;
         self.with_leaders(|leaders, now| Scan::begin(self.table_name().clone(), leaders, leaders.begin_scan(client, now)))
     }
 
