@@ -19,9 +19,12 @@ pub(crate) fn are_replicas_equal(cx: &Context, cluster: &Cluster) -> Result<(), 
         if leader.is_joint || leader.applied != leader.last_index {
             return Err(format!("the leader of shard {shard} has something under way: {leader:?}"));
         }
-        let voters = leader.members.iter().filter(|member| member.role == MemberRole::Voter).count();
-        if voters != cx.options.replicas {
-            return Err(format!("shard {shard} has {voters} voters: {:?}", leader.members));
+        let voters = || leader.members.iter().filter(|member| member.role == MemberRole::Voter);
+        if voters().count() != cx.options.replicas {
+            return Err(format!("shard {shard} has {} voters: {:?}", voters().count(), leader.members));
+        }
+        if let Some(lost) = voters().find(|voter| cluster.node_of(voter.store).is_none()) {
+            return Err(format!("store {} is gone, and still a voter of shard {shard}", lost.store));
         }
         for node in &cluster.nodes {
             let host = node.host.as_ref().ok_or("a node is down")?;
