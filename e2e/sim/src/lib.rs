@@ -68,7 +68,7 @@ pub use limits::SHRINK_ATTEMPTS_MAX;
 pub use planted::Planted;
 pub use played::{Counts, Played, StreamCounts};
 pub use schedule::{
-    fault::{Amnesia, Disaster, Fault, Loss, Mishap, OperatorFault, TimedFault, Victim, Work},
+    fault::{Amnesia, Disaster, Fault, Loss, Mishap, OperatorFault, RestoreStage, TimedFault, Victim, Work},
     options::{OperatorTrouble, Options, StoreTrouble, StreamOptions},
     run::{Run, VERSION},
     steps::Step,

@@ -11,7 +11,7 @@ use crate::{
     limits::{FOUNDED_BOUND, RESTORED_BOUND},
     models::{bucket::Bucket, cluster::Cluster, disk::Disk},
     runtime::Context,
-    schedule::fault::{Loss, Mishap, Work},
+    schedule::fault::{Loss, Mishap, RestoreStage, Work},
     simulation::Simulation,
     time::{MILLI, SECOND},
     violation::{Violation, must_live},
@@ -20,6 +20,7 @@ use crate::{
 use std::collections::BTreeMap;
 use strata_base::StoreId;
 use strata_crds::ErrorClass;
+use strata_node_api::{ShardReport, SourceNeed};
 
 /// Every disk is lost, again and again, amid a restore too; what is restored must serve.
 pub(super) fn play(sim: &mut Simulation, losses: &[Loss]) -> Result<(), Violation> {
@@ -40,6 +41,9 @@ pub(super) fn play(sim: &mut Simulation, losses: &[Loss]) -> Result<(), Violatio
         break_store(&sim.cx, &sim.cluster);
         faults::schedule(&mut sim.cx, loss.faults);
         let begun = sim.cx.now();
+        if let Some(stage) = loss.majority_restarts {
+            restart_majority(sim, stage)?;
+        }
         if let Some(micros) = loss.next_after_micros.filter(|_| nth < last) {
             sim.run_to(begun + micros)?;
             continue;
@@ -71,6 +75,47 @@ pub(super) fn play(sim: &mut Simulation, losses: &[Loss]) -> Result<(), Violatio
         settle::converge(sim, sim.cx.now())?;
     }
     Ok(())
+}
+
+/// Kills a majority of a shard's members at once, if its restore reaches that stage.
+fn restart_majority(sim: &mut Simulation, stage: RestoreStage) -> Result<(), Violation> {
+    sim.run_until(sim.cx.now() + RESTORED_BOUND, |sim| sim.cluster.reports().iter().any(|report| report.restore.is_some()))?;
+    let (shard, deadline) = (sim.cx.rng.admin.usize(..sim.cluster.shards.len().max(1)), sim.cx.now() + RESTORED_BOUND);
+    // Orders that create replicas are only milliseconds apart.
+    let step = if stage == RestoreStage::FirstReplica { 2 * MILLI } else { 20 * MILLI };
+    while sim.cx.now() < deadline && settle::is_archived(sim).is_err() {
+        if let Some(mut victims) = victims_at(&sim.cluster, shard, stage) {
+            sim.cx.rng.admin.shuffle(&mut victims);
+            victims.truncate(sim.cx.options.replicas / 2 + 1);
+            sim.cx.tell(format!("the nodes {victims:?} restart at the stage {stage:?} of the restore"));
+            for node in victims {
+                let micros = sim.cx.rng.admin.u64(10 * MILLI..5 * SECOND);
+                sim.crash(node);
+                sim.cluster.nodes[node].restart_after(&mut sim.cx, micros);
+            }
+            sim.control.operators.iter_mut().for_each(|operators| operators.disturb(&sim.cx));
+            sim.cx.counts.majority_restarts += 1;
+            break;
+        }
+        sim.run_for(step)?;
+    }
+    Ok(())
+}
+
+/// The nodes that may be restarted, if the `nth` shard is at that stage.
+fn victims_at(cluster: &Cluster, nth: usize, stage: RestoreStage) -> Option<Vec<usize>> {
+    let (shard, _) = *cluster.shards.get(nth)?;
+    let is_incomplete = |replica: &ShardReport| replica.shard == shard && matches!(replica.needs_source, Some(SourceNeed::Files { .. }));
+    let replica_on = |node: usize| cluster.nodes[node].host.as_ref()?.report().shards.into_iter().find(is_incomplete);
+    let members = (0..cluster.nodes.len()).find_map(replica_on)?.members;
+    let (attached, others): (Vec<usize>, Vec<usize>) =
+        members.iter().filter_map(|member| cluster.node_of(member.store)).partition(|node| replica_on(*node).is_some());
+    let is_published = cluster.nodes.iter().any(|node| node.disk.identity.is_published);
+    match stage {
+        RestoreStage::FirstReplica => (attached.len() == 1 && !is_published).then_some(others),
+        RestoreStage::Created => (others.is_empty() && !is_published).then_some(attached),
+        RestoreStage::Published => (others.is_empty() && is_published).then_some(attached),
+    }
 }
 
 /// Disks are lost one after the other, up to the last copy of some shard. New stores join, and no snapshot reaches them in time. Returns their nodes.

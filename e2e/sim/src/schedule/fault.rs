@@ -157,11 +157,26 @@ pub struct Loss {
     /// What befalls volumes or store before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<Mishap>,
+    /// When a majority of a shard's members restarts, if the restore attaches first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub majority_restarts: Option<RestoreStage>,
     /// Whether the lost incarnation's claim of the path takes effect once more, after the restore.
     pub old_owner_returns: bool,
     /// What befalls the cluster once it is restored, while clients work with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub work: Option<Work>,
+}
+
+/// How far the attach-first restore of a shard is. Its replicas lack files at each stage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RestoreStage {
+    /// Only one member has its replica. The others restart, and may then vote as empty members.
+    FirstReplica,
+    /// All members have their replicas, and the incarnation is not published.
+    Created,
+    /// The incarnation is published, so the shard may serve.
+    Published,
 }
 
 /// How long clients work with a restored cluster, and what breaks meanwhile.

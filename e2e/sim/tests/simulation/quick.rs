@@ -4,7 +4,7 @@
 
 use super::{judge, played};
 use strata_e2e::{failure::Failure, say::say};
-use strata_sim::{Amnesia, Counts, Disaster, Fault, Mishap, Options, Run};
+use strata_sim::{Amnesia, Counts, Disaster, Fault, Loss, Mishap, Options, RestoreStage, Run, Work};
 
 /// Number of runs of a family that are always played.
 const RUNS_MIN: usize = 2;
@@ -192,4 +192,33 @@ fn one_of_two_clusters_on_a_path_stops_writing() -> Result<(), Failure> {
 fn disks_that_are_lost_in_turn_are_restored() -> Result<(), Failure> {
     let fits = |run: &Run| is_small(run) && !run.options.is_lost_amid && run.losses[0].before == Some(Mishap::DisksLostInTurn);
     check_runs(|seed| Some(with_one_loss(seed)).filter(fits), |of| of.losses_in_turn > 0 && of.restored_tablets > 0)
+}
+
+/// Clients then work with the restored cluster, and read back every key.
+fn check_majority_restart(stage: RestoreStage) -> Result<(), Failure> {
+    let draw = |seed| {
+        let work = Some(Work { micros: 1_000_000, faults: Vec::new() });
+        let loss = Loss {
+            next_after_micros: None,
+            faults: Vec::new(),
+            before: None,
+            majority_restarts: Some(stage),
+            old_owner_returns: false,
+            work,
+        };
+        Run { faults: Vec::new(), losses: vec![loss], ..Run::by_operators(seed, true, None) }
+    };
+    let is_calm = |of: &Options| !of.is_lost_amid && !of.loses_quorum && of.disaster.is_none() && of.adds_archive_micros.is_none();
+    let fits = |run: &Run| is_small(run) && run.options.attach_first && run.options.replicas == 3 && is_calm(&run.options);
+    check_runs(|seed| Some(draw(seed)).filter(fits), |of| of.majority_restarts > 0 && of.restored_tablets > 0)
+}
+
+#[test]
+fn operators_finish_a_restore_whose_majority_restarts_without_replicas() -> Result<(), Failure> {
+    check_majority_restart(RestoreStage::FirstReplica)
+}
+
+#[test]
+fn operators_finish_a_restore_whose_majority_restarts_with_incomplete_replicas() -> Result<(), Failure> {
+    [RestoreStage::Created, RestoreStage::Published].into_iter().try_for_each(check_majority_restart)
 }

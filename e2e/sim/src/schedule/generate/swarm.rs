@@ -97,7 +97,14 @@ pub(crate) fn draw_losses(options: &Options, swarm: &Swarm, rng: &mut Rng) -> Ve
         let old_owner_returns = rng.u8(..3) == 0;
         let micros = rng.u64(2..=6) * SECOND;
         let work = Work { micros, faults: faults_until(micros, options, &swarm, &kinds, rng) };
-        Loss { next_after_micros, faults, before: None, old_owner_returns, work: next_after_micros.is_none().then_some(work) }
+        Loss {
+            next_after_micros,
+            faults,
+            before: None,
+            majority_restarts: None,
+            old_owner_returns,
+            work: next_after_micros.is_none().then_some(work),
+        }
     };
     (0..LOSSES_MAX).map(|nth| loss(nth + 1 == LOSSES_MAX)).collect()
 }
