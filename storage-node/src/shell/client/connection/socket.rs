@@ -38,6 +38,9 @@ use tokio::{
 /// Maximum number of bytes that are read at once.
 pub(super) const READ_BYTES: usize = 64 << 10;
 
+/// The size of the buffer for short reads. A function touches every page of its stack frame, even if nothing is there to read.
+const SHORT_READ_BYTES: usize = 4 << 10;
+
 /// A larger reply is sent in pieces of about this many bytes.
 pub(super) const PIECE_BYTES: usize = 64 << 10;
 
@@ -71,17 +74,35 @@ pub struct Socket {
     has_ended: bool,
     /// Bytes that the current batch has read and sent since its last turn.
     turn_bytes: usize,
+    /// Whether the last read was long. The next one is likely to be so too.
+    reads_long: bool,
 }
 
 impl Socket {
     /// A socket whose client has so much time to take replies.
     pub fn new(stream: ClientStream, counters: Arc<ClientCounters>, gauge: Arc<Gauge>, patience: Duration) -> Socket {
         let (ahead, ahead_memory) = (VecDeque::new(), gauge.account().reserve_in(Pool::ReadAhead));
-        Socket { stream, counters, gauge, patience, is_trusted: false, ahead, ahead_memory, has_ended: false, turn_bytes: 0 }
+        Socket {
+            stream,
+            counters,
+            gauge,
+            patience,
+            is_trusted: false,
+            ahead,
+            ahead_memory,
+            has_ended: false,
+            turn_bytes: 0,
+            reads_long: false,
+        }
     }
 
     /// Gives the next bytes to `take`, and returns their number; 0 at the end. They pass through the stack, so waiting needs no buffer.
-    pub(super) fn poll_read(&mut self, context: &mut Context<'_>, bytes_max: usize, take: impl FnOnce(&[u8])) -> Poll<io::Result<usize>> {
+    pub(super) fn poll_read(
+        &mut self,
+        context: &mut Context<'_>,
+        bytes_max: usize,
+        mut take: impl FnMut(&[u8]),
+    ) -> Poll<io::Result<usize>> {
         if let Some(piece) = self.ahead.front_mut() {
             let read = piece.len().min(bytes_max);
             take(&piece[..read]);
@@ -92,13 +113,38 @@ impl Socket {
             }
             return Poll::Ready(Ok(read));
         }
-        let mut scratch = [const { MaybeUninit::<u8>::uninit() }; READ_BYTES];
-        let mut buffer = ReadBuf::uninit(&mut scratch[..bytes_max.min(READ_BYTES)]);
+        let polled = match self.reads_long {
+            true => self.poll_stream::<READ_BYTES>(context, bytes_max, &mut take),
+            false => self.poll_stream::<SHORT_READ_BYTES>(context, bytes_max, &mut take),
+        };
+        let Poll::Ready(mut read) = polled? else { return self.gauge.poll_stalled(Awaited::Client, context) };
+        // A pipeline that is cut here would cost a second round. The next read meets an end or an error again.
+        if !self.reads_long
+            && read == SHORT_READ_BYTES
+            && read < bytes_max
+            && let Poll::Ready(Ok(more)) = self.poll_stream::<READ_BYTES>(context, bytes_max.min(READ_BYTES) - read, &mut take)
+        {
+            read += more;
+        }
+        self.reads_long = read >= SHORT_READ_BYTES;
+        self.note_read(read);
+        Poll::Ready(Ok(read))
+    }
+
+    /// Reads once. It is not inlined, so that its buffer stays out of the caller's frame.
+    #[inline(never)]
+    fn poll_stream<const BYTES: usize>(
+        &mut self,
+        context: &mut Context<'_>,
+        bytes_max: usize,
+        take: &mut impl FnMut(&[u8]),
+    ) -> Poll<io::Result<usize>> {
+        let mut scratch = [const { MaybeUninit::<u8>::uninit() }; BYTES];
+        let mut buffer = ReadBuf::uninit(&mut scratch[..bytes_max.min(BYTES)]);
         if !self.has_ended && Pin::new(&mut self.stream).poll_read(context, &mut buffer)?.is_pending() {
-            return self.gauge.poll_stalled(Awaited::Client, context);
+            return Poll::Pending;
         }
         take(buffer.filled());
-        self.note_read(buffer.filled().len());
         Poll::Ready(Ok(buffer.filled().len()))
     }
 
@@ -288,6 +334,19 @@ impl Socket {
 mod tests {
     use super::*;
     use crate::memory::Account;
+
+    #[tokio::test]
+    async fn only_the_first_long_read_takes_two_steps() -> io::Result<()> {
+        let (near, mut far) = tokio::io::duplex(READ_BYTES);
+        let mut socket = Socket::new(Box::new(near), Arc::default(), Arc::new(Gauge::new(&Account::default())), Duration::from_secs(60));
+        for (bytes, expected_steps) in [(100, 1), (10_000, 2), (10_000, 1), (100, 1), (SHORT_READ_BYTES, 1)] {
+            let (sent, mut steps) = (vec![7_u8; bytes], 0);
+            far.write_all(&sent).await?;
+            let read = poll_fn(|context| socket.poll_read(context, READ_BYTES, |_| steps += 1)).await?;
+            assert_eq!((read, steps), (bytes, expected_steps));
+        }
+        Ok(())
+    }
 
     #[tokio::test]
     async fn a_client_that_writes_before_it_reads_gets_a_large_reply_and_nothing_stays() -> io::Result<()> {
