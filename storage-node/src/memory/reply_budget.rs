@@ -3,7 +3,10 @@
 use super::{Account, Pool, Reservation};
 use std::{
     future::poll_fn,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{
+        Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
 
 /// Shared by all threads that evaluate for its owner. It goes to the account in steps, and not at all for the first few kilobytes.
@@ -11,6 +14,8 @@ use std::{
 pub struct ReplyBudget {
     account: Account,
     state: Mutex<State>,
+    /// Whether `state` was locked since the last release, which small replies never do. It is written only under the lock.
+    is_used: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -28,7 +33,7 @@ impl ReplyBudget {
     /// An empty budget.
     pub fn new(account: &Account, pool: Pool) -> ReplyBudget {
         let state = State { reservation: account.reserve_in(pool), taken: 0, kept: 0, promised: 0 };
-        ReplyBudget { account: account.clone(), state: Mutex::new(state) }
+        ReplyBudget { account: account.clone(), state: Mutex::new(state), is_used: AtomicBool::new(false) }
     }
 
     /// The account that it takes from.
@@ -105,10 +110,14 @@ impl ReplyBudget {
 
     /// Frees what was kept or promised, and gives up the place in the queue.
     pub fn release(&self) {
+        if !self.is_used.load(Relaxed) {
+            return;
+        }
         let mut state = self.lock();
         (state.taken, state.kept, state.promised) = (state.taken - state.kept, 0, 0);
         self.trim(&mut state);
         state.reservation.give_up_ticket();
+        self.is_used.store(false, Relaxed);
     }
 
     /// Sets bytes aside for replies that are likely, if the account can spare them.
@@ -152,6 +161,8 @@ impl ReplyBudget {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        self.is_used.store(true, Relaxed);
+        state
     }
 }
