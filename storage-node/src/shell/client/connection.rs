@@ -74,11 +74,16 @@ struct Pipeline {
     /// Those of them that go to leaders.
     batch: Batch,
     libraries: scripts::CheckedLibraries,
+    /// Set by the first command that goes the long way. All commands together wait no longer for a follower than one.
+    follower_deadline: Option<Instant>,
 }
 
 impl Pipeline {
-    fn new(router: &Router) -> Pipeline {
-        Pipeline { waiting: Vec::new(), batch: Batch::new(router), libraries: Default::default() }
+    fn new(router: &Router, expected_commands: usize) -> Pipeline {
+        /// Maximum number of places that are allocated on a guess, which the account does not count.
+        const EXPECTED_MAX: usize = 16;
+        let waiting = Vec::with_capacity(expected_commands.min(EXPECTED_MAX));
+        Pipeline { waiting, batch: Batch::new(router), libraries: Default::default(), follower_deadline: None }
     }
 
     fn has_room(&self) -> bool {
@@ -91,6 +96,16 @@ impl Pipeline {
     fn end(&mut self, router: &Router) -> (Vec<Waiting>, Batch) {
         self.libraries = Default::default();
         (std::mem::take(&mut self.waiting), self.batch.end(router))
+    }
+
+    /// Returns what is to be answered if no command follows, which saves making another batch.
+    fn finish(&mut self) -> Vec<Waiting> {
+        self.libraries = Default::default();
+        if self.waiting.iter().any(|waiting| waiting.begun().is_some()) {
+            // As in `Batch::end`: a connection that waits must not borrow its routes.
+            self.batch.routes = Arc::<RouteTable>::clone(&self.batch.routes).into();
+        }
+        std::mem::take(&mut self.waiting)
     }
 }
 
@@ -128,6 +143,8 @@ pub struct Connection {
     pub memory: SessionMemory,
     /// The mean [cost](ReplyRoom::cost) of the replies of its last batch. The next ones are likely to be similar.
     pub reply_cost: usize,
+    /// The number of those replies.
+    pub reply_count: usize,
 }
 
 impl Connection {
@@ -164,7 +181,8 @@ impl Connection {
             self.seat.idle.end();
             self.session.active_ms = self.node.now_ms();
             loop {
-                let is_drained = Box::pin(self.serve_batch(&mut input, &mut output)).await?;
+                // Allocating first lets the compiler build the future in place. `Box::pin` copies its kilobytes.
+                let is_drained = Box::into_pin(Box::write(Box::new_uninit(), self.serve_batch(&mut input, &mut output))).await?;
                 self.settle(&mut input);
                 self.socket.send(&mut output).await?;
                 if is_drained || self.session.is_closing {
@@ -210,13 +228,10 @@ impl Connection {
 
     /// Serves the whole requests in `input`, up to a bound; whether all of them were.
     async fn serve_batch(&mut self, input: &mut Input, output: &mut BytesMut) -> io::Result<bool> {
-        let mut pipeline = Pipeline::new(&self.router);
+        let mut pipeline = Pipeline::new(&self.router, self.reply_count);
         if let Some(table) = self.router.table(&pipeline.batch.routes) {
             self.session.keyspace.is_one_slot = table.is_one_slot();
         }
-        // All commands of a batch together wait no longer than one. On the plain port the leader is asked instead, which is quicker.
-        let patience = if self.session.port == Port::Cluster { limits::FOLLOWER_READ_MILLIS_MAX } else { 0 };
-        let follower_deadline = deadline::after(Duration::from_millis(patience));
         let (mut is_drained, mut admission) = (false, Ok(()));
         while self.has_room(&pipeline, input) && !self.close_if_evicted() {
             let arguments = match input.next(self.session.is_authenticated) {
@@ -243,8 +258,8 @@ impl Connection {
                 }
             }
             let call = match self.understand(arguments) {
-                Some(Ok(call)) => self.enter_table(call, &mut pipeline, output).await?,
-                Some(refused) => refused,
+                Some(Ok(call)) if !self.is_in_table(&pipeline) => Box::pin(self.enter_table(call, &mut pipeline, output)).await?,
+                Some(understood) => understood,
                 None => break,
             };
             if self.session.is_closing {
@@ -258,17 +273,19 @@ impl Connection {
                 }
             };
             let flow = match input.has_reservation() && (call.patience().is_some() || matches!(call.spec.run, Run::UntilArchived(_))) {
-                true => Box::pin(self.serve_blocking(call, (&mut *input, &mut pipeline), output, follower_deadline)).await?,
-                false => self.serve_call(call, &mut pipeline, output, follower_deadline).await?,
+                true => Box::pin(self.serve_blocking(call, input, &mut pipeline, output)).await?,
+                false => self.serve_call(call, &mut pipeline, output).await?,
             };
             if flow.is_break() {
                 break;
             }
         }
-        self.answer(&mut pipeline, output).await?;
+        self.answer_batch(pipeline.finish(), &mut pipeline.batch, output).await?;
         self.seat.show_transaction(&self.session);
         self.invalidate_written(output);
-        self.writes.answered(|| self.node.clock.monotonic_ms());
+        if self.node.plain_staleness_millis.is_some() {
+            self.writes.answered(|| self.node.clock.monotonic_ms());
+        }
         Ok(is_drained)
     }
 
@@ -293,9 +310,9 @@ impl Connection {
     async fn serve_blocking(
         &mut self,
         mut call: Call,
-        (input, pipeline): (&mut Input, &mut Pipeline),
+        input: &mut Input,
+        pipeline: &mut Pipeline,
         output: &mut BytesMut,
-        follower_deadline: Instant,
     ) -> io::Result<ControlFlow<()>> {
         self.answer(pipeline, output).await?;
         lasting::detach(&mut call);
@@ -303,17 +320,11 @@ impl Connection {
             pipeline.waiting.push(Waiting::Known(Reply::Error(lasting::SESSIONS_FULL)));
             return Ok(ControlFlow::Continue(()));
         };
-        self.serve_call(call, pipeline, output, follower_deadline).await
+        self.serve_call(call, pipeline, output).await
     }
 
     /// Serves a call: answers it, or has it begun. Breaks where nothing more is served.
-    async fn serve_call(
-        &mut self,
-        call: Call,
-        pipeline: &mut Pipeline,
-        output: &mut BytesMut,
-        follower_deadline: Instant,
-    ) -> io::Result<ControlFlow<()>> {
+    async fn serve_call(&mut self, call: Call, pipeline: &mut Pipeline, output: &mut BytesMut) -> io::Result<ControlFlow<()>> {
         let mut call = self.resolve_script(call, pipeline);
         if script::needs_libraries(&call) {
             match Box::pin(self.resolve_function(call, pipeline, output)).await? {
@@ -349,6 +360,9 @@ impl Connection {
         if self.close_if_evicted() {
             return Ok(ControlFlow::Break(()));
         }
+        // On the plain port the leader is asked instead, which is quicker.
+        let patience = if self.session.port == Port::Cluster { limits::FOLLOWER_READ_MILLIS_MAX } else { 0 };
+        let follower_deadline = *pipeline.follower_deadline.get_or_insert_with(|| deadline::after(Duration::from_millis(patience)));
         let routed = Box::pin(self.route(call.clone(), follower_deadline, output).instrument(timer.span.clone()));
         let Some(reply) = routed.await? else { return Ok(ControlFlow::Break(())) };
         // How long a client wanted to wait for its keys says nothing of the node.
@@ -396,7 +410,7 @@ impl Connection {
 
     /// The call of a request, or the reply to one that is none. Nothing where the connection ends without a reply.
     fn understand(&mut self, arguments: Vec<Bytes>) -> Option<Result<Call, ErrorReply>> {
-        let name = arguments[0].clone();
+        let is_from_browser = is_http(&arguments[0]);
         match command::parse(arguments) {
             Ok(mut call) => Some(
                 self.session
@@ -404,7 +418,7 @@ impl Connection {
                     .map(|()| call)
                     .inspect_err(|_| self.session.refuse()),
             ),
-            Err(_) if is_http(&name) => {
+            Err(_) if is_from_browser => {
                 tracing::warn!(client = self.session.address, "closed a connection that sent an HTTP request to a Redis port");
                 self.session.is_closing = true;
                 None
@@ -502,8 +516,12 @@ impl Connection {
     /// waited for.
     async fn answer(&mut self, pipeline: &mut Pipeline, output: &mut BytesMut) -> io::Result<()> {
         let (waiting, mut batch) = pipeline.end(&self.router);
-        self.router.expect_replies(&mut batch, self.reply_cost);
-        self.router.submit(&mut batch);
+        self.answer_batch(waiting, &mut batch, output).await
+    }
+
+    async fn answer_batch(&mut self, waiting: Vec<Waiting>, batch: &mut Batch, output: &mut BytesMut) -> io::Result<()> {
+        self.router.expect_replies(batch, self.reply_cost);
+        self.router.submit(batch);
         let (count, mut cost, mut freed) = (waiting.len(), 0_usize, 0_usize);
         let (mut waiting, mut switched) = (waiting.into_iter(), None);
         while let Some(next) = waiting.next() {
@@ -514,7 +532,7 @@ impl Connection {
                 Waiting::Begun(mut begun, timer) => {
                     let refusal = self
                         .router
-                        .refusal(self.session.port, &mut batch, &mut begun, waiting.as_slice().iter().filter_map(Waiting::begun))
+                        .refusal(self.session.port, batch, &mut begun, waiting.as_slice().iter().filter_map(Waiting::begun))
                         .await;
                     if batch.lacks_memory(&begun) {
                         batch.room.note_sent(cost - freed);
@@ -523,7 +541,7 @@ impl Connection {
                     }
                     let mut reply = match refusal {
                         Some(reply) if switched.is_none() && self.router.table(&self.router.routes()).is_some() => reply,
-                        _ => self.router.finish(self.port_for(&begun.call), &mut batch, &begun, &timer.span).await,
+                        _ => self.router.finish(self.port_for(&begun.call), batch, &begun, &timer.span).await,
                     };
                     if switched.is_some() || self.router.is_replaced(&reply) {
                         reply = Box::pin(self.repeat_in_successor(&begun.call, &mut switched)).await;
@@ -539,6 +557,7 @@ impl Connection {
             }
         }
         self.reply_cost = cost.checked_div(count).unwrap_or(self.reply_cost);
+        self.reply_count = count;
         self.router.release_replies();
         Ok(())
     }

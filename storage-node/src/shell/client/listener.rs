@@ -165,8 +165,10 @@ async fn serve_one(
     let rng = fastrand::Rng::with_seed(node.host.store.0 ^ session.id.rotate_left(40) ^ node.clock.micros());
     let (client, writes) = (Client::new(&session.address, node.clock.micros()), OwnWrites::default());
     let (tracker, scripts) = Default::default();
-    let (memory, reply_cost) = (SessionMemory::new(&node.host.memory), 0);
-    Connection { socket, session, router, node, seat, client, writes, tracker, scripts, rng, awaits_users, memory, reply_cost }.run().await
+    let (memory, reply_cost, reply_count) = (SessionMemory::new(&node.host.memory), 0, 0);
+    Connection { socket, session, router, node, seat, client, writes, tracker, scripts, rng, awaits_users, memory, reply_cost, reply_count }
+        .run()
+        .await
 }
 
 /// Counts every failure and logs few: a misconfigured client tries thousands of times a second.

@@ -145,7 +145,7 @@ impl NodeView {
 
     /// Milliseconds since the Unix epoch.
     pub fn now_ms(&self) -> u64 {
-        self.clock.now().wall_ms
+        self.clock.wall_ms()
     }
 
     /// Counts a reply.

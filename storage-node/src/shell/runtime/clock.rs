@@ -20,7 +20,12 @@ impl SystemClock {
 
     /// Now.
     pub fn now(&self) -> Moment {
-        Moment { monotonic_ms: self.monotonic_ms(), wall_ms: since_epoch().as_millis() as u64 }
+        Moment { monotonic_ms: self.monotonic_ms(), wall_ms: self.wall_ms() }
+    }
+
+    /// Milliseconds since the Unix epoch.
+    pub fn wall_ms(&self) -> u64 {
+        since_epoch().as_millis() as u64
     }
 
     /// The monotonic part of now, in milliseconds.

@@ -2,7 +2,7 @@
 
 use super::{Connection, Pipeline};
 use crate::limits;
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use std::io;
 use strata_kv::{
     ErrorReply, Reply,
@@ -12,19 +12,24 @@ use strata_kv::{
 };
 
 impl Connection {
-    /// Turns to the table that an admitted call is for, if that is another one; what is under way is answered first.
+    fn wanted_table(&self) -> &Bytes {
+        if self.session.table.is_empty() { &self.node.default_table } else { &self.session.table }
+    }
+
+    /// Whether the router has the table that the session's calls are for.
+    pub(super) fn is_in_table(&self, pipeline: &Pipeline) -> bool {
+        self.wanted_table() == self.router.table_name() && self.router.table(&pipeline.batch.routes).is_some()
+    }
+
+    /// Turns to the table that an admitted call is for; what is under way is answered first.
     pub(super) async fn enter_table(
         &mut self,
         call: Call,
         pipeline: &mut Pipeline,
         output: &mut BytesMut,
     ) -> io::Result<Result<Call, ErrorReply>> {
-        let name = if self.session.table.is_empty() { &self.node.default_table } else { &self.session.table };
-        let is_same_name = name == self.router.table_name();
-        if is_same_name && self.router.table(&pipeline.batch.routes).is_some() {
-            return Ok(Ok(call));
-        }
-        let name = name.clone();
+        let name = self.wanted_table().clone();
+        let is_same_name = name == *self.router.table_name();
         self.answer(pipeline, output).await?;
         if !is_same_name {
             pubsub::leave(&mut self.session, &self.node.in_table(self.router.table_name()));
@@ -33,7 +38,7 @@ impl Connection {
             self.follow_choices().await;
         }
         let followed = self.router.follow_table().await;
-        *pipeline = Pipeline::new(&self.router);
+        pipeline.end(&self.router);
         if followed != Ok(self.session.keyspace.is_one_slot) {
             self.session.refuse();
         }
