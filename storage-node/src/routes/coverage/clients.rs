@@ -113,10 +113,8 @@ impl Origin {
     /// The earliest time at which the client may have got its map.
     pub(super) fn map_micros(&self, client: &Client, now_micros: u64) -> u64 {
         match self.map {
-            // Probably a tool such as redis-cli, which has no map.
-            None if client.library.is_empty() => client.connected_micros.min(self.first_asked_micros.unwrap_or(u64::MAX)),
-            // A library has one. This node has restarted since, has forgotten the fetch, or never heard of it.
-            None => 0,
+            // Probably a plain client, which has no map, and must be served while leaders stay.
+            None => client.connected_micros.min(self.first_asked_micros.unwrap_or(u64::MAX)),
             Some(_) if client.reloads_before_rounds() && is_recent(self.fetched_micros, now_micros) => self.fetched_micros,
             Some(_) => client.checked_micros.min(self.fetched_micros),
         }

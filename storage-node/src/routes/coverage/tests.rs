@@ -201,14 +201,12 @@ fn one_refusal_clears_a_client_at_all_nodes_but_not_its_neighbour() {
 }
 
 #[test]
-fn a_restarted_node_does_not_trust_the_map_of_a_library() {
+fn a_restarted_node_serves_plain_clients_at_their_first_call() {
     let mut cluster = Cluster::steady("0122");
     cluster.nodes[0] = Coverage::default();
     cluster.add_primary();
     let [mut library, mut tool] = ["a", "b"].map(|host| cluster.connect(host));
     library.set_library(b"redis-py");
-    assert_eq!((cluster.covers(&mut library).len(), cluster.admits(0, &mut library)), (4, false));
-    cluster.tell(1, &mut library.clone(), Told::Primaries);
     for client in [&mut library, &mut tool] {
         cluster.tell(0, client, Told::Part);
         assert_eq!((cluster.covers(client), cluster.admits(0, client)), (vec![0], true));
