@@ -20,7 +20,7 @@ use strata_kv::{
     command::{Call, Run},
     session::Port,
 };
-use tokio::task::JoinSet;
+use tokio::{task::JoinSet, time::Instant};
 use tracing::{Instrument, Span};
 
 /// Commands that a connection begins before it waits for any. It is submitted once.
@@ -40,6 +40,8 @@ pub struct Batch {
     outcomes: Vec<Option<Outcome>>,
     /// That of its first command, once one is begun.
     id: Option<RequestId>,
+    /// Likewise.
+    deadline: Option<Instant>,
     /// Whether the last command that went the long way was done in time. Those behind it then have time for their turn.
     is_moving: bool,
     /// Whether one of its commands was refused for want of memory.
@@ -82,6 +84,7 @@ impl Batch {
             completions: None,
             outcomes: Vec::new(),
             id: None,
+            deadline: None,
             is_moving: false,
             has_lacked_memory: false,
             given_up: Vec::new(),
@@ -188,7 +191,8 @@ impl Router {
         let (slots, room, tag) = (Some(target.slots), batch.room.clone(), attempts.begin(to != own));
         batch.outgoing.push((to, Command { shard, slots, call: call.clone(), tag, is_beside_queue, grant, room, token }));
         batch.outcomes.push(None);
-        let sent = Sent { shard, to: leader, is_repeatable: attempts.is_repeatable(), deadline: command_deadline() };
+        let deadline = *batch.deadline.get_or_insert_with(command_deadline);
+        let sent = Sent { shard, to: leader, is_repeatable: attempts.is_repeatable(), deadline };
         Ok(Begun { call, number, target, sent, attempts })
     }
 
