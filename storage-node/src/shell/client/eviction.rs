@@ -167,7 +167,7 @@ struct Watched {
 
 impl Watched {
     /// Counts a tick. Returns what the connection holds, if it is stalled.
-    fn tick(&mut self, commands_wait: bool) -> Option<usize> {
+    fn tick(&mut self, commands_wait: bool, publishers_wait: bool) -> Option<usize> {
         /// A client makes progress if it moves this part of what it holds for commands. A trickle must not keep much memory for hours.
         const PROGRESS_DIVISOR: usize = 64;
         let (gauge, moved_bytes) = (&self.gauge, self.gauge.moved_bytes.load(Relaxed));
@@ -175,7 +175,10 @@ impl Watched {
         let (held, awaited) = (for_commands + gauge.message_bytes.load(Relaxed), gauge.awaited.load(Relaxed));
         let is_its_turn = awaited == Awaited::Client as u8;
         let is_in_the_way = is_its_turn || (awaited == Awaited::ReadAhead as u8 && commands_wait);
-        let has_moved = moved_bytes.wrapping_sub(self.moved_bytes) > (for_commands / PROGRESS_DIVISOR).min(limits::SMALL_BYTES_MAX);
+        // Otherwise a crowd of slow subscribers would set the pace of all publishers for ever.
+        let owed_bytes = if publishers_wait { held - for_commands } else { 0 };
+        let has_moved =
+            moved_bytes.wrapping_sub(self.moved_bytes) > (for_commands / PROGRESS_DIVISOR).min(limits::SMALL_BYTES_MAX).max(owed_bytes);
         if held == 0 || has_moved || !is_in_the_way {
             (self.moved_bytes, self.ticks) = (moved_bytes, 0);
             return None;
@@ -208,9 +211,13 @@ impl Evictor {
 
     /// Is called every [`limits::STALL_TICK_MILLIS`]. If memory is short, closes the largest stalled clients until the rest is in nobody's way.
     pub(super) fn tick(&self, account: &Account) {
-        let commands_wait = [Pool::Requests, Pool::Replies, Pool::Messages].into_iter().any(|pool| account.has_waiters(pool));
-        let mut stalled: Vec<(usize, Arc<Gauge>)> =
-            self.lock().values_mut().filter_map(|watched| Some((watched.tick(commands_wait)?, watched.gauge.clone()))).collect();
+        let publishers_wait = account.has_waiters(Pool::Messages);
+        let commands_wait = publishers_wait || [Pool::Requests, Pool::Replies].into_iter().any(|pool| account.has_waiters(pool));
+        let mut stalled: Vec<(usize, Arc<Gauge>)> = self
+            .lock()
+            .values_mut()
+            .filter_map(|watched| Some((watched.tick(commands_wait, publishers_wait)?, watched.gauge.clone())))
+            .collect();
         if !account.is_short() {
             return;
         }
@@ -224,7 +231,7 @@ impl Evictor {
             }
         }
         if clients > 0 {
-            tracing::warn!(clients, "memory is short: closed clients that held much of it, and neither read nor sent");
+            tracing::warn!(clients, "memory is short: closed clients that held much of it, and read or sent too little");
         }
     }
 
@@ -278,5 +285,19 @@ mod tests {
         let _all = account.reserve(Purpose::Transfers).with_bytes(128 << 20);
         assert_eq!(evicted_after_a_while(), [true, true, false, false, false, false]);
         assert_eq!(evictor.evicted.load(Relaxed), 2);
+    }
+
+    #[test]
+    fn a_slow_subscriber_is_stalled_only_while_publishers_wait() {
+        for (moved, publishers_wait, is_stalled) in [(10_000, true, true), (10_000, false, false), (500_000, true, false)] {
+            let mut watched = Watched { gauge: Arc::new(Gauge::new(&Account::default())), moved_bytes: 0, ticks: 0 };
+            watched.gauge.message_bytes.store(1 << 20, Relaxed);
+            let has_stalled = (0..2 * limits::STALL_TICKS).any(|_| {
+                watched.gauge.note_moved(moved);
+                let _ = watched.gauge.poll_stalled::<()>(Awaited::Client, &mut Context::from_waker(Waker::noop()));
+                watched.tick(true, publishers_wait).is_some()
+            });
+            assert_eq!(has_stalled, is_stalled);
+        }
     }
 }

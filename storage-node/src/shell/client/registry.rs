@@ -11,7 +11,7 @@ use super::{
     tracking::{TrackedTable, TrackedTables},
 };
 use crate::{
-    memory::{Account, Pool, limits::MESSAGES_DIVISOR},
+    memory::{Account, limits::MESSAGES_DIVISOR},
     routes::coverage::limits::NOTICES_MAX,
     shell::peer::client::Peers,
 };
@@ -20,7 +20,7 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, AtomicU32, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering::Relaxed},
     },
 };
 use strata_kv::{
@@ -103,6 +103,8 @@ pub struct Clients {
     monitors: Mutex<BTreeMap<u64, Bytes>>,
     /// Whether there is one: every command asks.
     has_monitors: AtomicBool,
+    /// The memory of all messages that are not sent yet.
+    message_bytes: Arc<AtomicUsize>,
     /// Closes connections for the memory that they hold.
     pub evictor: Evictor,
 }
@@ -119,6 +121,7 @@ impl Clients {
             tracked: TrackedTables::default(),
             monitors: Mutex::default(),
             has_monitors: AtomicBool::new(false),
+            message_bytes: Arc::default(),
             evictor: Evictor::default(),
         }
     }
@@ -240,18 +243,19 @@ impl Clients {
         self.deliver(&mut self.doors(), &receivers, line);
     }
 
-    /// Gives connections a message. The sender may be unable to wait, so those that are too far behind are closed.
+    /// Gives connections a message, and closes those that are too far behind.
     fn deliver(&self, doors: &mut BTreeMap<u64, Door>, receivers: &[u64], reply: Reply) {
         let Some(account) = receivers.iter().find_map(|id| doors.get(id)).map(|door| door.mailbox.gauge().account().clone()) else {
             return;
         };
-        if account.bytes_in(Pool::Messages) > account.capacity_bytes() / MESSAGES_DIVISOR {
+        if self.message_bytes.load(Relaxed) > account.capacity_bytes() / MESSAGES_DIVISOR {
             // Receivers share messages, so closing only the very last one might free nothing.
             let bytes_max = self.evictor.longest_backlog() / 2;
             let behind = doors.extract_if(.., |_, door| door.mailbox.gauge().message_bytes.load(Relaxed) > bytes_max);
             behind.for_each(|(_, door)| self.evictor.evict(door.mailbox.gauge()));
         }
-        let message = Message::new(reply, receivers.len(), &account);
+        let mailboxes = receivers.iter().filter_map(|id| doors.get(id)).map(|door| &door.mailbox);
+        let message = Message::new(reply, mailboxes, &account, &self.message_bytes);
         for id in receivers {
             if let Some(door) = doors.get(id).filter(|door| !door.mailbox.offer(&message)) {
                 self.evictor.evict(door.mailbox.gauge());
