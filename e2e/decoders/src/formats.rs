@@ -44,6 +44,12 @@ pub const FORMATS: &[Format] = &[
     format("the applied state of a tablet", Disk, &["storage-node/testdata/format/v1/binary.txt"], "applied_states"),
     format("the descriptor of a tablet", Disk, &["storage-node/testdata/format/v1/json.txt"], "descriptors"),
     format("the term history of a tablet", Disk, &["storage-node/testdata/format/v1/term_histories.txt"], "term_histories"),
+    Format {
+        name: "the largest row of a tablet",
+        place: Disk,
+        fixtures: &["storage-node/engine/testdata/format/v1/largest_rows.txt"],
+        target: None,
+    },
     format("replica records of the log", Disk, &["storage-node/testdata/format/v1/json.txt"], "replica_records"),
     format("hard states of the log", Disk, &["storage-node/raft-group/testdata/format/v1/hard_states.txt"], "hard_states"),
     format("entries as the log stores them", Disk, &["storage-node/engine/testdata/format/v1/stored_entries.txt"], "stored_entries"),

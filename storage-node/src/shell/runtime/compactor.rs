@@ -13,6 +13,9 @@ use strata_engine::tablet::{DiskSpace, RocksTabletStore};
 /// Minimum time between two flushes on a full disk, in milliseconds. Deletions free nothing until they are flushed.
 const FULL_DISK_FLUSH_MILLIS: u64 = 5_000;
 
+/// How much of the tablets of older builds is scanned for their largest rows between two pauses, in bytes.
+const ROW_SCAN_BYTES: usize = 64 << 20;
+
 /// Starts the thread. It ends when the store is dropped, or with the process: an unfinished compaction leaves the tablet as it was.
 pub fn start(tablets: &Arc<RocksTabletStore>, data_dir: PathBuf, reserve_bytes: u64, clock: SystemClock) -> std::io::Result<()> {
     let tablets = Arc::downgrade(tablets);
@@ -64,6 +67,7 @@ fn run(tablets: &Weak<RocksTabletStore>, data_dir: &Path, reserve_bytes: u64, cl
             tracing::warn!(%error, "cannot free the space of the other half of a split");
         }
         tablets.estimate_halves();
+        tablets.find_largest_rows(ROW_SCAN_BYTES);
         if let Err(error) = tablets.flush_tombstones() {
             tracing::warn!(%error, "cannot flush deleted keys; scans that pass them stay slow");
         }

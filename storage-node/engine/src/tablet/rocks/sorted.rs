@@ -38,10 +38,12 @@ impl RocksTabletStore {
             family,
             writer: SstFileWriter::create(&options[family as usize]),
             is_open: false,
+            largest_row_bytes: 0,
             files: Vec::new(),
         });
         let mut writer = SortedWriter { folder: folder.clone(), families };
         let rest = write(&mut writer)?;
+        let largest_row_bytes = writer.families[TabletFamily::Data as usize].largest_row_bytes;
         let files = writer.finish()?;
 
         let tablet = self.open_files(&path, false)?;
@@ -51,6 +53,8 @@ impl RocksTabletStore {
             let taken = tablet.db.ingest_external_file_cf_opts(tablet.family(family), &taking, files);
             taken.map_err(EngineError::failed("cannot take over sorted files"))?;
         }
+        tablet.large_rows.note(TabletFamily::Data, largest_row_bytes);
+        tablet.large_rows.complete(&tablet);
         tablet.write(rest)?;
         tablet.flush()?;
         remove_folder(&folder)?;
@@ -69,6 +73,7 @@ struct Sequence<'a> {
     family: TabletFamily,
     writer: SstFileWriter<'a>,
     is_open: bool,
+    largest_row_bytes: usize,
     files: Vec<PathBuf>,
 }
 
@@ -82,6 +87,7 @@ impl SortedWriter<'_> {
             sequence.files.push(path);
             sequence.is_open = true;
         }
+        sequence.largest_row_bytes = sequence.largest_row_bytes.max(value.len());
         sequence.writer.put(key, value).map_err(EngineError::failed("cannot write a sorted file"))?;
         if sequence.writer.file_size() >= FILE_BYTES { sequence.close() } else { Ok(()) }
     }
