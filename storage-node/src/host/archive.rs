@@ -48,7 +48,7 @@ use strata_engine::tier::shares::Shares;
 use strata_engine::tier::{
     archive::{ArchiveEvent, ArchiveMemory},
     layout::LifeId,
-    verify::CopyCheck,
+    verify::{CopyCheck, HoleWatch},
 };
 
 /// The archiver of a node.
@@ -65,6 +65,8 @@ pub(crate) struct Archiver {
     recovering: Recovering,
     /// With its attempt, while the bucket may be a copy with holes.
     copy_check: Option<(u64, CopyCheck)>,
+    /// Runs at all other times.
+    hole_watch: HoleWatch,
     calls: ObjectCalls,
     /// The boot ids of the other nodes.
     lives: BTreeMap<StoreId, LifeId>,
@@ -92,6 +94,7 @@ impl Archiver {
             backfill: Backfill::default(),
             recovering: Recovering::default(),
             copy_check: None,
+            hole_watch: HoleWatch::default(),
             calls: ObjectCalls::default(),
             lives: BTreeMap::new(),
             catalog: AgreedCatalog::default(),

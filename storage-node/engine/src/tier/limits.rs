@@ -49,6 +49,18 @@ pub const COPY_PATIENCE_MS: u64 = 600_000;
 /// How long all checks must find a copy whole before they end, in milliseconds. Other nodes may use the old store for as long as a rollout takes.
 pub const COPY_TRUSTED_MS: u64 = 3_600_000;
 
+/// How long a hole lasts before new checkpoints bridge it, in milliseconds. Copying again is better, since it also brings back earlier moments.
+pub const COPY_REPAIR_MS: u64 = 600_000;
+
+/// Minimum pause between two searches for holes in any bucket, in milliseconds.
+pub const WATCH_PERIOD_MS: u64 = 600_000;
+
+/// Minimum pause for each request of the last search, in milliseconds. It bounds the cost for a large archive.
+pub const WATCH_MS_PER_REQUEST: u64 = 100;
+
+/// The number of reads that cost as much as one page of a list, at AWS's prices.
+pub const READS_PER_LIST: usize = 12;
+
 /// Maximum number of seals in a cluster document, about 20 KB. Each restart of a node adds one, and only a restore of that time needs it.
 pub const SEALS_MAX: usize = 256;
 

@@ -10,15 +10,18 @@
 //! - Nothing is kept of a log object. Memory grows only with the files of checkpoints, with segments, and with what the report names.
 
 mod copy;
+mod files;
 mod listing;
 mod objects;
 mod pass;
 mod plans;
 mod segments;
 mod walk;
+mod watch;
 
 pub use copy::{ArchivedShard, CopyCheck};
 pub use segments::{RowDecoder, SEGMENTS_FILE, SegmentRow};
+pub use watch::HoleWatch;
 
 use super::{
     Answered, Call, CallId, Place,

@@ -255,7 +255,11 @@ impl Archiver {
         if replica.lacks_files || is_status_old || delays_split {
             return;
         }
-        let keeper = replica.checkpoint_document().and_then(|last| keeper_of(replica, &last)).unwrap_or(own);
+        // Another keeper may not know that files are lost, and would name them again.
+        let is_whole = |last: &CheckpointDocument| {
+            self.copy_check.as_ref().is_none_or(|(_, check)| !last.files.iter().any(|file| check.is_lost(file)))
+        };
+        let keeper = replica.checkpoint_document().filter(is_whole).and_then(|last| keeper_of(replica, &last)).unwrap_or(own);
         let progress = Checkpointing { done_bytes: 0, total_bytes: 0, problem: None };
         // Followers may have applied writes that a leader with a slow disk has only proposed.
         let min_index = replica.proposed.max(replica.applied.index);

@@ -57,6 +57,7 @@ impl Archiver {
             }
             Feed::Hint { shard, archived, anchor } => {
                 self.copy_check.iter_mut().for_each(|(_, check)| check.forget(shard));
+                self.hole_watch.forget(shard);
                 anchor.into_iter().for_each(|object| self.tell(ArchiveEvent::Anchor { shard, object }));
                 let fork_epoch = cx.shards.status(shard).map_or(0, |replica| replica.fork_epoch());
                 self.tell(ArchiveEvent::Hint { shard, fork_epoch, archived });

@@ -69,6 +69,7 @@ pub(crate) enum Requester {
     Retention(u64),
     Recovery(u64),
     CopyCheck(u64),
+    HoleWatch(u64),
     Thaw(ShardId, Stub),
 }
 
@@ -139,6 +140,7 @@ impl Archiver {
             Requester::Retention(attempt) => self.step_retention(cx, attempt, RetentionEvent::Answered { id, answered }),
             Requester::Recovery(attempt) => self.step_recoveries(cx, attempt, Some((id, answered))),
             Requester::CopyCheck(attempt) => self.step_copy_check(cx, attempt, Some((id, answered))),
+            Requester::HoleWatch(round) => self.step_hole_watch(cx, round, Some((id, answered))),
             Requester::Thaw(shard, stub) => cx.give(shard, Task::Thawed(stub, Box::new(answered))),
         }
     }

@@ -3,19 +3,17 @@
 //! A copy of a path that is being written can have the end of a log, and lack earlier objects or the files of a checkpoint. So the check plans a
 //! restore of the latest state. A result holds for one term of a shard, since the leader in between may have used the old store.
 
-use super::{
-    Depth,
-    objects::{self, Expected},
-};
+use super::files::Files;
 use crate::tier::{
     Answered, Call, CallId,
-    documents::ParentReference,
-    limits::{COPY_PATIENCE_MS, COPY_PAUSE_FACTOR, COPY_PERIOD_MS, COPY_RETRY_MS, COPY_TRUSTED_MS},
+    documents::{CheckpointDocument, FileDocument, ParentReference},
+    layout::{Name, ObjectId},
+    limits::{COPY_PATIENCE_MS, COPY_PAUSE_FACTOR, COPY_PERIOD_MS, COPY_REPAIR_MS, COPY_RETRY_MS, COPY_TRUSTED_MS, WATCH_PERIOD_MS},
     reader::{Reader, Task},
     restore::{Options, PlanError, Target, read_and_plan},
     survey::{Source, read_lineage},
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use strata_base::ShardId;
 
 /// What a replica counts as archived.
@@ -25,15 +23,44 @@ pub struct ArchivedShard {
     pub index: u64,
     /// Its term, if it leads.
     pub term: Option<u64>,
+    /// The number of its last agreed checkpoint.
+    pub checkpoint: Option<u64>,
 }
 
-/// The last index that a restore gives each shard.
-type Ends = Result<BTreeMap<ShardId, u64>, PlanError>;
+pub(super) fn has_new_term(before: &BTreeMap<ShardId, ArchivedShard>, now: &BTreeMap<ShardId, ArchivedShard>) -> bool {
+    now.iter().any(|(shard, now)| now.term > before.get(shard).and_then(|before| before.term))
+}
+
+/// How far a restore gets.
+#[derive(Clone)]
+pub(super) struct Ends {
+    /// The last index of each shard. A table that does not serve is in no plan.
+    indexes: BTreeMap<ShardId, u64>,
+    /// The checkpoints that it begins with, if they have all their files.
+    whole_bases: BTreeSet<Name>,
+    /// The files that the others lack, with their keys.
+    lost_files: BTreeMap<ObjectId, String>,
+}
+
+impl Ends {
+    /// Why a restore does not reach this index.
+    fn shortfall(&self, shard: ShardId, index: u64) -> Option<String> {
+        if let Some(key) = self.lost_files.values().next() {
+            return Some(format!("{key} is missing"));
+        }
+        self.indexes.get(&shard).filter(|end| **end < index).map(|end| format!("the log of shard {shard} is missing after entry {end}"))
+    }
+
+    /// Why a led shard cannot be restored.
+    pub(super) fn problem(&self, shards: &BTreeMap<ShardId, ArchivedShard>) -> Option<String> {
+        shards.iter().filter(|(_, replica)| replica.term.is_some()).find_map(|(shard, replica)| self.shortfall(*shard, replica.index))
+    }
+}
 
 /// The repeated checks of one node. Times are milliseconds of a clock that never falls back.
 #[derive(Debug, Default)]
 pub struct CopyCheck {
-    task: Option<Task<Ends>>,
+    task: Option<Task<Result<Ends, PlanError>>>,
     /// The shards when the latest check began.
     shards: BTreeMap<ShardId, ArchivedShard>,
     begun_ms: u64,
@@ -42,14 +69,23 @@ pub struct CopyCheck {
     whole_since_ms: Option<u64>,
     restorable: BTreeMap<ShardId, u64>,
     problem: Option<String>,
+    /// When the problem calls for new checkpoints.
+    repair_ms: Option<u64>,
+    /// Checkpoints whose files are not looked for again before `files_due_ms`: an election removes none.
+    whole_bases: BTreeSet<Name>,
+    files_due_ms: u64,
+    lost_files: BTreeMap<ObjectId, String>,
 }
 
 impl CopyCheck {
     /// Begins a check if one is due, or a shard is led in a new term.
     pub fn begin_if_due(&mut self, now_ms: u64, at: ParentReference, shards: BTreeMap<ShardId, ArchivedShard>) {
-        let has_new_term = shards.iter().any(|(shard, now)| now.term > self.shards.get(shard).and_then(|before| before.term));
-        if self.task.is_none() && (has_new_term || self.due_ms <= now_ms) {
-            (self.task, self.shards, self.begun_ms) = (Some(Task::new(|reader| read_ends(reader, at))), shards, now_ms);
+        if self.task.is_none() && (has_new_term(&self.shards, &shards) || self.due_ms <= now_ms) {
+            if self.files_due_ms <= now_ms {
+                (self.whole_bases, self.files_due_ms) = (BTreeSet::new(), now_ms + WATCH_PERIOD_MS);
+            }
+            let known = self.whole_bases.clone();
+            (self.task, self.shards, self.begun_ms) = (Some(Task::new(|reader| read_ends(reader, at, known))), shards, now_ms);
         }
     }
 
@@ -58,26 +94,24 @@ impl CopyCheck {
         let Some(task) = &mut self.task else { return Vec::new() };
         let calls = task.step(now_ms, answer);
         if let Some(ends) = task.finished().cloned() {
-            self.finish(now_ms, &ends);
+            self.finish(now_ms, ends);
         }
         calls
     }
 
-    fn finish(&mut self, now_ms: u64, ends: &Ends) {
+    fn finish(&mut self, now_ms: u64, ends: Result<Ends, PlanError>) {
         (self.task, self.restorable, self.problem) = (None, BTreeMap::new(), ends.as_ref().err().map(ToString::to_string));
         let mut is_whole = ends.is_ok();
         if let Ok(ends) = ends {
-            for (shard, ArchivedShard { index, term }) in &self.shards {
-                // A table that does not serve is in no plan.
-                let early_end = ends.get(shard).filter(|end| **end < *index);
-                is_whole &= early_end.is_none();
-                match (term, early_end) {
-                    (Some(term), None) => self.restorable.extend([(*shard, *term)]),
-                    (Some(_), Some(end)) => self.problem = Some(format!("the log of shard {shard} is missing after entry {end}")),
-                    (None, _) => {}
-                }
+            for (shard, replica) in &self.shards {
+                let is_reached = ends.shortfall(*shard, replica.index).is_none();
+                is_whole &= is_reached;
+                self.restorable.extend(replica.term.filter(|_| is_reached).map(|term| (*shard, term)));
             }
+            self.problem = ends.problem(&self.shards);
+            (self.whole_bases, self.lost_files) = (ends.whole_bases, ends.lost_files);
         }
+        self.repair_ms = self.problem.is_some().then_some(self.repair_ms.unwrap_or(now_ms + COPY_REPAIR_MS));
         self.whole_since_ms = is_whole.then_some(self.whole_since_ms.unwrap_or(now_ms));
         let pause_ms = if self.problem.is_some() { COPY_RETRY_MS } else { COPY_PERIOD_MS };
         self.due_ms = now_ms + pause_ms.max(COPY_PAUSE_FACTOR * now_ms.saturating_sub(self.begun_ms));
@@ -99,6 +133,16 @@ impl CopyCheck {
         self.problem.as_deref()
     }
 
+    /// Whether the led shards should make checkpoints now. True once in each period while the problem lasts.
+    pub fn take_repair(&mut self, now_ms: u64) -> bool {
+        self.repair_ms.take_if(|due_ms| *due_ms <= now_ms).is_some()
+    }
+
+    /// Whether the next checkpoint must upload this file again.
+    pub fn is_lost(&self, file: &FileDocument) -> bool {
+        self.lost_files.contains_key(&file.object)
+    }
+
     /// Whether it should be replaced: it may be asking for a parent's bucket that is no longer needed.
     pub fn is_stuck(&self, now_ms: u64) -> bool {
         self.task.as_ref().is_some_and(|task| task.problem().is_some()) && now_ms >= self.begun_ms + COPY_PATIENCE_MS
@@ -110,33 +154,40 @@ impl CopyCheck {
     }
 }
 
-async fn read_ends(reader: Reader, at: ParentReference) -> Ends {
+/// Plans a restore, and looks for the files of its checkpoints, except those of the `known` ones.
+pub(super) async fn read_ends(reader: Reader, at: ParentReference, known: BTreeSet<Name>) -> Result<Ends, PlanError> {
     let options = Options { incarnation: Some(at.incarnation), ..Options::default() };
     let lineage = read_lineage(&reader, at.place, at.path).await;
     let plan = read_and_plan(&reader, lineage, &Target::Latest, &options).await?;
-    for shard in &plan.shards {
-        let Some((at, document)) = &shard.base else { continue };
-        let source = Source::new(&reader, at.clone());
-        let files: Vec<Expected> = document.files.iter().map(|file| Expected::of_file(&source, file)).collect();
-        if let Some(key) = objects::check(&source, Depth::Sizes, &files).await.pop() {
-            return Err(PlanError::Missing { key });
-        }
+    let name = |base: &CheckpointDocument| Name::Checkpoint(base.incarnation, base.shard, base.number);
+    let mut wanted = BTreeMap::<ParentReference, Files>::new();
+    for (at, base) in plan.shards.iter().filter_map(|shard| shard.base.as_ref()).filter(|(_, base)| !known.contains(&name(base))) {
+        wanted.entry(at.clone()).or_default().add(&Source::new(&reader, at.clone()), base);
     }
-    Ok(plan.shards.iter().map(|shard| (shard.shard, shard.cut.index)).collect())
+    let mut lost_files = BTreeMap::<ObjectId, String>::new();
+    for (at, files) in wanted {
+        lost_files.extend(files.lost(&Source::new(&reader, at)).await);
+    }
+    let bases = plan.shards.iter().filter_map(|shard| shard.base.as_ref()).map(|(_, base)| base);
+    let whole_bases = bases.filter(|base| base.files.iter().all(|file| !lost_files.contains_key(&file.object))).map(name).collect();
+    Ok(Ends { indexes: plan.shards.iter().map(|shard| (shard.shard, shard.cut.index)).collect(), whole_bases, lost_files })
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use crate::{
         objects::SimulatedObjects,
-        tier::testing::{World, at, cut, entries},
+        tier::{
+            documents::Document,
+            testing::{INCARNATION, World, at, cut, entries, layout},
+        },
     };
 
-    const SHARD: ShardId = ShardId(7);
+    pub(crate) const SHARD: ShardId = ShardId(7);
 
     /// A checkpoint, and the log of two leaders up to entry 30.
-    fn whole() -> World {
+    pub(crate) fn whole() -> World {
         let world = World::new(&[(1, None)]);
         world.put_cluster(1, None, &[1, 2], &[(SHARD.0, None, Vec::new())]);
         world.put_checkpoint(1, SHARD.0, 0, cut(0, 10));
@@ -146,14 +197,53 @@ mod tests {
         world
     }
 
-    /// The term in which the shard may confirm writes afterwards.
-    fn run(check: &mut CopyCheck, world: &World, now_ms: u64, index: u64, term: Option<u64>) -> Option<u64> {
-        check.begin_if_due(now_ms, at(1), BTreeMap::from([(SHARD, ArchivedShard { index, term })]));
-        let mut calls = check.step(now_ms, None);
+    /// Gives the checkpoint so many files.
+    pub(crate) fn put_files(world: &World, count: u128) -> Vec<FileDocument> {
+        let file = |number: u128| FileDocument { name: format!("{number:06}.sst"), object: ObjectId(number), size: 1, crc32: 0 };
+        let document = CheckpointDocument { files: (0..count).map(file).collect(), ..world.put_checkpoint(1, SHARD.0, 0, cut(0, 10)) };
+        document.files.iter().for_each(|file| world.put(Name::File(INCARNATION, file.object, file.kind()), "x".into()));
+        world.put(Name::Checkpoint(INCARNATION, SHARD, 0), document.encode());
+        document.files
+    }
+
+    /// Runs a check if one is due, and counts its requests.
+    fn requests(check: &mut CopyCheck, world: &World, now_ms: u64, index: u64, term: Option<u64>) -> usize {
+        check.begin_if_due(now_ms, at(1), BTreeMap::from([(SHARD, ArchivedShard { index, term, checkpoint: Some(0) })]));
+        let (mut calls, mut count) = (check.step(now_ms, None), 0);
         while let Some(Call { id, request, .. }) = calls.pop() {
             calls.extend(check.step(now_ms, Some((id, world.bucket.answer(0, request).result))));
+            count += 1;
         }
+        count
+    }
+
+    /// The term in which the shard may confirm writes afterwards.
+    fn run(check: &mut CopyCheck, world: &World, now_ms: u64, index: u64, term: Option<u64>) -> Option<u64> {
+        requests(check, world, now_ms, index, term);
         check.restorable().get(&SHARD).copied()
+    }
+
+    #[test]
+    fn files_are_listed_once_in_a_period_and_not_at_each_election() {
+        let (mut check, world) = (CopyCheck::default(), whole());
+        put_files(&world, 2_500);
+        let of_plan = world.plan(Target::Latest, Options::default()).1;
+        for (now_ms, term, lists) in [(0, 3, 3), (1, 4, 0), (WATCH_PERIOD_MS, 4, 3)] {
+            assert_eq!(requests(&mut check, &world, now_ms, 30, Some(term)), of_plan + lists, "{now_ms}");
+        }
+    }
+
+    #[test]
+    fn a_file_that_stays_lost_calls_for_one_checkpoint_without_it() {
+        let (mut check, world) = (CopyCheck::default(), whole());
+        let files = put_files(&world, 100);
+        world.bucket.tamper(&layout().key(Name::File(INCARNATION, files[50].object, files[50].kind())), |_| None);
+        for (now_ms, is_due) in [(0, false), (COPY_REPAIR_MS, true), (COPY_REPAIR_MS + COPY_RETRY_MS, false)] {
+            assert_eq!((run(&mut check, &world, now_ms, 30, Some(3)), check.take_repair(now_ms)), (None, is_due), "{now_ms}");
+        }
+        assert_eq!(files.iter().filter(|file| check.is_lost(file)).collect::<Vec<_>>(), [&files[50]]);
+        world.put_checkpoint(1, SHARD.0, 1, cut(0, 30));
+        assert_eq!(run(&mut check, &world, 2 * COPY_REPAIR_MS, 30, Some(3)), Some(3));
     }
 
     #[test]

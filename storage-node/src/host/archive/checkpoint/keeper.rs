@@ -220,7 +220,10 @@ impl Archiver {
             Err(reason) => return self.fail_attempt(cx, shard, &reason),
         };
         let applied = if planted(Mistake::CheckpointIndexLate) { replica.applied } else { applied };
-        let (previous, progressed_ms) = (replica.checkpoint_document(), cx.env.now.monotonic_ms);
+        let (mut previous, progressed_ms) = (replica.checkpoint_document(), cx.env.now.monotonic_ms);
+        if let (Some(previous), Some((_, check))) = (&mut previous, &self.copy_check) {
+            previous.files.retain(|file| !check.is_lost(file));
+        }
         let nonce = u128::from(cx.env.rng.u64(..)) << 64 | u128::from(cx.env.rng.u64(..));
         let memory_bytes = self.shares.checkpoint_bytes / self.attempts_max() as u64;
         let Some(open) = &mut self.open else { return };

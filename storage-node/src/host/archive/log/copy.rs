@@ -1,22 +1,43 @@
 //! Holds WAITARCHIVED back in a bucket that may be a copy with holes: the endpoint has changed, or the bucket has lacked a part of the archive.
+//! Any other bucket is searched for holes in the background, and counts as such a copy once one is found.
 
 use crate::host::{
     archive::{ArchiveContext, Archiver, object_calls::Requester},
+    mail::message::Proposal,
     shard::ReplicaStatus,
 };
+use std::collections::BTreeMap;
+use strata_base::ShardId;
 use strata_engine::tier::{
     Answered, CallId,
     documents::ParentReference,
     verify::{ArchivedShard, CopyCheck},
 };
 
+fn archived_shards<T>(cx: &ArchiveContext<'_, T>) -> BTreeMap<ShardId, ArchivedShard> {
+    let archived = |replica: &ReplicaStatus| {
+        (
+            replica.shard,
+            ArchivedShard { index: replica.archived.index, term: replica.serving_term(), checkpoint: replica.checkpoint_number() },
+        )
+    };
+    cx.shards.statuses().filter(|replica| !replica.is_unknown_to_archive).map(archived).collect()
+}
+
 impl Archiver {
     /// By the tick: begins, repeats and ends the checks.
     pub(crate) fn run_copy_check<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
-        let Some(open) = self.open.as_ref().filter(|open| self.state.memory.is_copy && open.may_write() && !open.is_failing()) else {
+        let Some(open) = self.open.as_ref().filter(|open| open.may_write() && !open.is_failing()) else {
             return;
         };
         let (now_ms, incarnation) = (cx.env.now.monotonic_ms, open.first.incarnation);
+        let at = ParentReference { place: self.settings.place.clone(), path: self.settings.layout.clone(), incarnation };
+        if !self.state.memory.is_copy {
+            if self.hole_watch.is_due(now_ms) && cx.shards.statuses().any(|replica| replica.is_serving()) {
+                self.hole_watch.begin(now_ms, at, archived_shards(cx));
+            }
+            return self.step_hole_watch(cx, self.hole_watch.round(), None);
+        }
         if self.copy_check.as_ref().is_none_or(|(_, check)| check.is_stuck(now_ms)) {
             self.copy_check = Some((self.next_attempt(), CopyCheck::default()));
         }
@@ -25,12 +46,28 @@ impl Archiver {
             (self.copy_check, self.state.memory.is_copy) = (None, false);
             return cx.env.post.announce_state();
         }
-        let at = ParentReference { place: self.settings.place.clone(), path: self.settings.layout.clone(), incarnation };
-        let archived =
-            |replica: &ReplicaStatus| (replica.shard, ArchivedShard { index: replica.archived.index, term: replica.serving_term() });
-        check.begin_if_due(now_ms, at, cx.shards.statuses().filter(|replica| !replica.is_unknown_to_archive).map(archived).collect());
+        let shards = archived_shards(cx);
+        if check.take_repair(now_ms) {
+            // A checkpoint follows each stamp, and is later than the hole even if the shard is idle.
+            for (shard, _) in shards.iter().filter(|(_, replica)| replica.term.is_some()) {
+                cx.propose(*shard, Proposal::Stamp);
+            }
+        }
+        check.begin_if_due(now_ms, at, shards);
         let attempt = *attempt;
         self.step_copy_check(cx, attempt, None);
+    }
+
+    pub(crate) fn step_hole_watch<T>(&mut self, cx: &mut ArchiveContext<'_, T>, round: u64, answer: Option<(CallId, Answered)>) {
+        if round != self.hole_watch.round() {
+            return;
+        }
+        let calls = self.hole_watch.step(cx.env.now.monotonic_ms, answer);
+        calls.into_iter().for_each(|call| self.call(cx, Requester::HoleWatch(round), call));
+        if self.hole_watch.take_hole() {
+            self.state.memory.is_copy = true;
+            cx.env.post.announce_state();
+        }
     }
 
     pub(crate) fn step_copy_check<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, answer: Option<(CallId, Answered)>) {
@@ -41,7 +78,7 @@ impl Archiver {
 
     pub(crate) fn copy_problem(&self) -> Option<String> {
         let reason = self.copy_check.as_ref()?.1.problem()?;
-        let remedy = "copy the archive there again; if log objects are lost for good, write to every shard and complete a backup";
+        let remedy = "copy the archive there again; if objects are lost for good, wait for the checkpoints that begin after ten minutes";
         Some(format!("WAITARCHIVED returns 0, since the bucket cannot be restored: {reason}; {remedy}"))
     }
 }

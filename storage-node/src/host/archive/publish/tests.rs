@@ -17,6 +17,7 @@ use strata_engine::{
         archive::WhenFull,
         documents::Beat,
         layout::Layout,
+        limits::{COPY_REPAIR_MS, WATCH_PERIOD_MS},
         log_object::{self, LogPlace, Run},
     },
 };
@@ -267,6 +268,19 @@ fn after_a_change_of_the_endpoint_writes_are_confirmed_only_once_the_bucket_can_
     node.upload_as_earlier(0);
     node.run(5);
     assert_eq!(has_hole(&node), (false, false));
+}
+
+#[test]
+fn a_hole_behind_the_same_endpoint_stops_confirmations_and_then_calls_for_a_checkpoint() {
+    let mut node = Node::archiving();
+    node.upload_as_earlier(1);
+    for (millis, wants_checkpoint) in [(WATCH_PERIOD_MS, false), (COPY_REPAIR_MS, true)] {
+        node.run(millis / 1_000 + 5);
+        let (archiver, mut cx) = node.host.archiver_mut();
+        let term = cx.shards.status(ShardId(1)).expect("it was created").term;
+        assert!(archiver.state.may_have_hole(ShardId(1), term) && archiver.copy_problem().is_some());
+        assert_eq!(archiver.may_begin(&mut cx, ShardId(1)), wants_checkpoint);
+    }
 }
 
 #[test]

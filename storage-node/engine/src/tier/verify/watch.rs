@@ -1,0 +1,227 @@
+//! The regular search for holes in a bucket that gives no sign of being a copy.
+//!
+//! A plan reads every log object since the oldest checkpoint, while a list names a thousand at once. So a round only lists, and plans a restore if
+//! the lists leave a doubt. Only the plan decides.
+//!
+//! No list shows that a log has lost its end. A running process looks for its own last object. What earlier leaders have archived is planned once
+//! in each term, and from then on no log may get shorter.
+
+use super::{
+    copy::{ArchivedShard, has_new_term, read_ends},
+    files::Files,
+};
+use crate::tier::{
+    Answered, Call, CallId,
+    documents::{ClusterDocument, ParentReference},
+    layout::{LifeId, Name},
+    limits::{CLOCK_ERROR_MS, COPY_PATIENCE_MS, LIVES_MARGIN_MS, WATCH_MS_PER_REQUEST, WATCH_PERIOD_MS},
+    log_object::EMPTY_BYTES,
+    reader::{Reader, Task},
+    restore::PlanError,
+    survey::{Source, Survey},
+};
+use std::collections::{BTreeMap, BTreeSet};
+use strata_base::{Hlc, ShardId};
+
+type Shards = BTreeMap<ShardId, ArchivedShard>;
+
+/// The result of lists that lacked nothing.
+#[derive(Debug)]
+struct Inventory {
+    /// The number of the newest cluster document. Another one may have other seals and shards.
+    document: u64,
+    /// The number of log objects of each process.
+    ends: BTreeMap<LifeId, u64>,
+}
+
+impl Inventory {
+    fn continues(&self, earlier: &Inventory) -> bool {
+        self.document == earlier.document && self.ends.iter().all(|(life, end)| earlier.ends.get(life).is_some_and(|known| known <= end))
+    }
+}
+
+struct Finding {
+    inventory: Option<Inventory>,
+    has_hole: bool,
+}
+
+/// The rounds of one node. Times are milliseconds of a clock that never falls back.
+#[derive(Debug, Default)]
+pub struct HoleWatch {
+    task: Option<Task<Finding>>,
+    round: u64,
+    /// The shards when the latest round began.
+    shards: Shards,
+    /// When the next round begins, or one whose requests fail is replaced.
+    due_ms: Option<u64>,
+    /// Of the last round, if the bucket could be restored then.
+    inventory: Option<Inventory>,
+    has_hole: bool,
+}
+
+impl HoleWatch {
+    /// Whether a round should begin. The first is due one period after the first call, when the elections of a restart are over.
+    pub fn is_due(&mut self, now_ms: u64) -> bool {
+        *self.due_ms.get_or_insert(now_ms + WATCH_PERIOD_MS) <= now_ms && self.task.as_ref().is_none_or(|task| task.problem().is_some())
+    }
+
+    /// Begins the next round.
+    pub fn begin(&mut self, now_ms: u64, at: ParentReference, shards: BTreeMap<ShardId, ArchivedShard>) {
+        let earlier = self.inventory.take().filter(|_| !has_new_term(&self.shards, &shards));
+        self.shards.clone_from(&shards);
+        (self.round, self.due_ms) = (self.round + 1, Some(now_ms + COPY_PATIENCE_MS));
+        self.task = Some(Task::new(move |reader| search(reader, at, shards, earlier)));
+    }
+
+    /// The number of the latest round. It takes no answers to the calls of earlier ones.
+    pub fn round(&self) -> u64 {
+        self.round
+    }
+
+    /// Takes an answer or a tick, and returns what to ask.
+    pub fn step(&mut self, now_ms: u64, answer: Option<(CallId, Answered)>) -> Vec<Call> {
+        let Some(task) = &mut self.task else { return Vec::new() };
+        let calls = task.step(now_ms, answer);
+        let pause_ms = WATCH_PERIOD_MS.max(task.answers() * WATCH_MS_PER_REQUEST);
+        if let Some(finding) = task.finished_mut() {
+            (self.inventory, self.has_hole) = (finding.inventory.take(), finding.has_hole);
+            (self.task, self.due_ms) = (None, Some(now_ms + pause_ms));
+        }
+        calls
+    }
+
+    /// An earlier leader has archived more of the shard, so it needs another plan.
+    pub fn forget(&mut self, shard: ShardId) {
+        self.shards.remove(&shard);
+    }
+
+    /// Whether a round has found a hole since the last call.
+    pub fn take_hole(&mut self) -> bool {
+        std::mem::take(&mut self.has_hole)
+    }
+}
+
+async fn search(reader: Reader, at: ParentReference, shards: Shards, earlier: Option<Inventory>) -> Finding {
+    let source = Source::new(&reader, at.clone());
+    let inventory = read_inventory(&source, &shards).await;
+    if inventory.as_ref().zip(earlier.as_ref()).is_some_and(|(now, earlier)| now.continues(earlier)) {
+        return Finding { inventory, has_hole: false };
+    }
+    let has_hole = match read_ends(reader, at, BTreeSet::new()).await {
+        Ok(ends) => ends.problem(&shards).is_some(),
+        // The first checkpoints of an added archive may take hours.
+        Err(PlanError::Unfinished { .. }) => return Finding { inventory: None, has_hole: false },
+        Err(_) => true,
+    };
+    Finding { inventory: inventory.filter(|_| !has_hole), has_hole }
+}
+
+/// Lists the files of the shards' newest checkpoints, and the log since the oldest of these. None if anything may be missing.
+async fn read_inventory(source: &Source, shards: &Shards) -> Option<Inventory> {
+    let survey = Survey::of_one(&source.reader, &source.at).await;
+    let found = survey.incarnations.get(&source.at)?;
+    let newest = found.newest()?;
+    let (mut files, mut start_ms) = (Files::default(), u64::MAX);
+    for (shard, replica) in shards {
+        let Some(number) = replica.checkpoint else {
+            start_ms = start_ms.min(created_ms(newest, *shard)?);
+            continue;
+        };
+        // A restore finds the checkpoint by bisection, so the loss of earlier documents can hide it.
+        if replica.term.is_some() && source.checkpoints_end(found, *shard, newest.first_checkpoint(*shard)).await <= number {
+            return None;
+        }
+        let document = source.checkpoint(*shard, number).await.whole()?;
+        files.add(source, &document);
+        start_ms = start_ms.min(document.at.hlc.millis().saturating_sub(2 * CLOCK_ERROR_MS));
+    }
+    let mut ends = BTreeMap::new();
+    for life in source.lives_since(found, newest.first_document(), start_ms).await {
+        let first = source.seek_log(life, newest.first_log(life), start_ms).await;
+        ends.insert(life, listed_end(source, life, first).await?);
+    }
+    files.lost(source).await.is_empty().then_some(Inventory { document: newest.number, ends })
+}
+
+/// A moment before the first entry of a shard. None unless it began empty.
+fn created_ms(newest: &ClusterDocument, shard: ShardId) -> Option<u64> {
+    let shard = newest.shard(shard).filter(|shard| shard.origin.is_none() && shard.start.hlc == Hlc::ZERO)?;
+    Some(newest.table(shard.table).and_then(|table| table.lifetime.since_ms).unwrap_or(0).saturating_sub(LIVES_MARGIN_MS))
+}
+
+/// The number of log objects of a process. None if one from `next` on is skipped, or is a stand-in.
+async fn listed_end(source: &Source, life: LifeId, mut next: u64) -> Option<u64> {
+    let mut after = next.checked_sub(1).map(|before| source.log_key(life, before));
+    loop {
+        let (page, more) = source.reader.list(&source.at.place, source.at.path.log_prefix(source.at.incarnation, life), after.take()).await;
+        for listed in page {
+            match source.at.path.parse(&listed.key) {
+                Ok(Name::Log(_, _, seq)) if seq == next && listed.size > EMPTY_BYTES => next += 1,
+                Ok(_) => return None,
+                Err(_) => {}
+            }
+            after = Some(listed.key);
+        }
+        if !more {
+            return Some(next);
+        }
+        // An empty page does not say where to go on.
+        after.as_ref()?;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        objects::SimulatedObjects,
+        tier::{
+            testing::{INCARNATION, World, at, entries, layout},
+            verify::copy::tests::{SHARD, put_files, whole},
+        },
+    };
+
+    /// Whether a round finds a hole, and by how many requests.
+    fn run(watch: &mut HoleWatch, world: &World, index: u64, term: u64) -> (bool, usize) {
+        watch.begin(0, at(1), BTreeMap::from([(SHARD, ArchivedShard { index, term: Some(term), checkpoint: Some(0) })]));
+        let (mut calls, mut requests) = (watch.step(0, None), 0);
+        while let Some(Call { id, request, .. }) = calls.pop() {
+            calls.extend(watch.step(0, Some((id, world.bucket.answer(0, request).result))));
+            requests += 1;
+        }
+        (watch.take_hole(), requests)
+    }
+
+    #[test]
+    fn any_lost_object_is_found_by_the_first_round_and_by_a_later_one() {
+        // The guard reads OWNER.
+        for key in whole().bucket.keys().into_iter().filter(|key| *key != layout().key(Name::Owner)) {
+            let (mut watch, world) = (HoleWatch::default(), whole());
+            assert!(!run(&mut watch, &world, 30, 3).0);
+            world.bucket.tamper(&key, |_| None);
+            assert!(run(&mut watch, &world, 30, 3).0, "{key}");
+            assert!(run(&mut HoleWatch::default(), &world, 30, 3).0, "{key}");
+        }
+    }
+
+    #[test]
+    fn the_lost_end_of_an_unsealed_log_is_found_although_no_list_has_named_it() {
+        let (mut watch, world) = (HoleWatch::default(), whole());
+        assert!(!run(&mut watch, &world, 30, 3).0);
+        // The other process led in term 4, and its object with the entries up to 40 is lost.
+        world.put_log(1, 2, 1, &[(SHARD.0, 0, entries(41, 50))]);
+        assert!(run(&mut watch, &world, 50, 5).0);
+    }
+
+    #[test]
+    fn a_round_in_the_same_term_checks_thousands_of_objects_by_few_requests() {
+        let (mut watch, world) = (HoleWatch::default(), whole());
+        put_files(&world, 3_000);
+        assert!(!run(&mut watch, &world, 30, 3).0);
+        (1..=3_000).for_each(|seq| world.put_log(1, 2, seq, &[(SHARD.0, 0, entries(30 + seq, 30 + seq))]));
+        let (has_hole, requests) = run(&mut watch, &world, 3_030, 3);
+        assert!(!has_hole && requests < 50, "{requests}");
+        world.bucket.tamper(&layout().key(Name::Log(INCARNATION, LifeId(2), 2_500)), |_| None);
+        assert!(run(&mut watch, &world, 3_030, 3).0);
+    }
+}
