@@ -21,7 +21,7 @@ pub const STALLED_DIVISOR: usize = 128;
 /// Divisor for the waiting messages at which publishers wait.
 pub const PUBLISHING_DIVISOR: usize = 10;
 
-/// Divisor for the waiting messages at which the longest backlogs are closed at once. Only senders that cannot wait get that far.
+/// Divisor for the waiting messages at which the longest backlogs are closed at once.
 pub const MESSAGES_DIVISOR: usize = 4;
 
 /// Divisor for the replies that one stream to a leader may ask for without a reservation.
