@@ -1,7 +1,7 @@
 //! Hosts over stores in memory, for the tests of all three machines.
 
 use super::{
-    Effect, Event, Host, HostSettings, Machine, MachineId, Placement, Stores, TierSettings,
+    Command, Effect, Event, Host, HostSettings, Machine, MachineId, Outcome, Placement, ReplyRoom, Stores, TierSettings,
     archive::{ArchiveContext, ArchiveView, Archiver},
     env::Env,
     machine::{Core, Working},
@@ -16,6 +16,10 @@ use strata_engine::{
     identity::{Identity, Membership},
     log::{LogBatch, LogState, LogStore, MemoryLogStore, ReplicaBatch},
     tablet::MemoryTabletStore,
+};
+use strata_kv::{
+    Reply,
+    command::{Call, parse},
 };
 use strata_node_api::{ArchiveClaim, Member, MemberRole};
 
@@ -90,6 +94,64 @@ pub(super) fn tick(host: &mut Host<()>, millis: u64) -> Vec<String> {
         }
     }
     lines
+}
+
+/// Takes an event and all that follows from it. The log is written at once, and `perform` gets every other effect.
+pub(super) fn drive(host: &mut Host<()>, now_ms: u64, event: Event<()>, mut perform: impl FnMut(Effect<()>, &mut Vec<Event<()>>)) {
+    let mut events = vec![event];
+    while !events.is_empty() {
+        for effect in host.turn(Moment { monotonic_ms: now_ms, wall_ms: now_ms }, std::mem::take(&mut events)) {
+            if let Effect::WriteLog { batch, id } = effect {
+                host.env().log.writable().write(batch).expect("memory takes it");
+                events.push(Event::LogWritten(id));
+            } else {
+                perform(effect, &mut events);
+            }
+        }
+    }
+}
+
+/// A command for the shard of [`host_with_voters`].
+pub(super) fn command(line: &str, waits_since_ms: u64) -> Command<()> {
+    let call = parse(line.split(' ').map(|word| Bytes::from(word.to_owned())).collect()).expect("well formed");
+    let (call, room) = (Call { waits_since_ms, ..call }.into(), ReplyRoom::default());
+    Command { shard: ShardId(1), call, is_beside_queue: false, grant: None, room, token: (), slots: None, tag: None }
+}
+
+/// A host that leads one shard by itself, and prefetches at once.
+pub(super) struct Leader {
+    pub(super) host: Host<()>,
+    pub(super) now_ms: u64,
+}
+
+impl Leader {
+    pub(super) fn new() -> Leader {
+        let mut leader = Leader { host: host_with_voters(1), now_ms: 1_000 };
+        for _ in 0..=crate::limits::UNHEARD_TICKS {
+            leader.tick();
+        }
+        leader
+    }
+
+    /// Returns the replies that follow from an event.
+    pub(super) fn take(&mut self, event: Event<()>) -> Vec<Reply> {
+        let (mut replies, now_ms) = (Vec::new(), self.now_ms);
+        drive(&mut self.host, now_ms, event, |effect, events| match effect {
+            Effect::Prefetch(job) => events.push(Event::Prefetched(Box::new(job.perform(|| now_ms)))),
+            Effect::Done { outcome: Outcome::Reply(reply), .. } => replies.push(reply),
+            _ => {}
+        });
+        replies
+    }
+
+    pub(super) fn tick(&mut self) -> Vec<Reply> {
+        self.now_ms += 50;
+        self.take(Event::Tick)
+    }
+
+    pub(super) fn run(&mut self, line: &str) -> Vec<Reply> {
+        self.take(Event::Commands(vec![command(line, 0)]))
+    }
 }
 
 /// Gives a running host a bucket.

@@ -174,27 +174,23 @@ fn catch_up<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        clock::Moment,
-        host::{Command, Effect, Event, Host, ReplyRoom, testing::host_with_voters},
-    };
+    use crate::host::testing::Leader;
     use strata_base::ShardId;
-    use strata_kv::command::parse;
 
     const SHARD: ShardId = ShardId(1);
     const HOUR_MS: u64 = 3_600_000;
 
-    /// Leads a shard whose time is an hour ahead of the clock.
-    struct Leader {
-        host: Host<()>,
-        now_ms: u64,
-    }
-
     impl Leader {
-        fn new() -> Leader {
-            let mut leader = Leader { host: host_with_voters(1), now_ms: 1_000 };
-            leader.read(0, 4_000);
+        fn with_stream() -> Leader {
+            let mut leader = Leader::new();
+            leader.read(0, 1_000);
             leader.replica().writes.stream.state.get_or_insert_default().role = Role::Primary;
+            leader
+        }
+
+        /// Leads a shard whose time is an hour ahead of the clock.
+        fn ahead() -> Leader {
+            let mut leader = Leader::with_stream();
             assert_eq!(leader.read(HOUR_MS, 200), (HOUR_MS, 0));
             leader.replica().writes.stream.paced = None;
             leader
@@ -204,36 +200,13 @@ mod tests {
             self.host.first_loop_mut().replicas.get_mut(&SHARD).expect("it was created")
         }
 
-        fn take(&mut self, event: Event<()>) {
-            let (mut events, now_ms) = (vec![event], self.now_ms);
-            while !events.is_empty() {
-                for effect in self.host.turn(Moment { monotonic_ms: now_ms, wall_ms: now_ms }, std::mem::take(&mut events)) {
-                    match effect {
-                        Effect::WriteLog { batch, id } => {
-                            self.host.env().log.writable().write(batch).expect("memory takes it");
-                            events.push(Event::LogWritten(id));
-                        }
-                        Effect::Prefetch(job) => events.push(Event::Prefetched(Box::new(job.perform(|| now_ms)))),
-                        _ => {}
-                    }
-                }
-            }
-        }
-
-        fn write(&mut self, line: &'static str) {
-            let (call, room) = (parse(line.split(' ').map(Bytes::from).collect()).expect("well formed").into(), ReplyRoom::default());
-            let command = Command { shard: SHARD, call, is_beside_queue: false, grant: None, room, token: (), slots: None, tag: None };
-            self.take(Event::Commands(vec![command]));
-        }
-
         /// A reader waits so long for the time of another shard. Returns this shard's time and its number of keys.
         fn read(&mut self, goal_ms: u64, millis: u64) -> (u64, u64) {
             let wanted = Hlc::from_millis(goal_ms);
             let question = Question { after: Hlc::ZERO, place: None, wanted, reached: Some(wanted), bytes: 1 };
             for _ in 0..millis / limits::TICK_MILLIS {
                 self.replica().writes.stream.want_tick(&question);
-                self.now_ms += limits::TICK_MILLIS;
-                self.take(Event::Tick);
+                self.tick();
             }
             let applied = &self.replica().applied;
             (applied.hlc.millis(), applied.counts.of(0).keys)
@@ -242,9 +215,9 @@ mod tests {
 
     #[test]
     fn a_reader_expires_no_key_early_and_waits_for_no_clock() {
-        let mut leader = Leader::new();
-        leader.write("SET lease 1 PX 3000");
-        leader.write("SET later 1 EX 86400");
+        let mut leader = Leader::ahead();
+        leader.run("SET lease 1 PX 3000");
+        leader.run("SET later 1 EX 86400");
         let (shard_ms, keys) = leader.read(2 * HOUR_MS, 3_000);
         assert!((HOUR_MS + 2_000..=HOUR_MS + 3_000).contains(&shard_ms) && keys == 2, "{keys} keys at {shard_ms}");
         assert_eq!(leader.read(2 * HOUR_MS, 2_000), (2 * HOUR_MS, 1));
@@ -252,9 +225,9 @@ mod tests {
 
     #[test]
     fn neither_an_earlier_jump_nor_an_earlier_pause_counts_against_a_ttl() {
-        let mut leader = Leader::new();
+        let mut leader = Leader::ahead();
         leader.read(HOUR_MS + 1, 10_000);
-        leader.write("SET lease 1 PX 5000");
+        leader.run("SET lease 1 PX 5000");
         assert_eq!(leader.read(HOUR_MS + 4_900, 200), (HOUR_MS + 4_900, 1));
         assert_eq!(leader.read(2 * HOUR_MS, 4_000), (HOUR_MS + 4_900, 1));
         assert_eq!(leader.read(2 * HOUR_MS, 3_000), (2 * HOUR_MS, 0));

@@ -1,31 +1,17 @@
 use crate::{
-    clock::Moment,
-    host::{Command, Effect, Event, Host, Outcome, ReplyRoom, testing::host_with_voters},
+    host::{
+        Command, Event, ReplyRoom,
+        testing::{Leader, command},
+    },
     limits,
     memory::{Account, Pool, ReplyBudget},
 };
-use bytes::Bytes;
 use std::sync::Arc;
 use strata_base::ShardId;
-use strata_kv::{
-    Reply,
-    command::{Call, parse},
-};
+use strata_kv::Reply;
 
 const SHARD: ShardId = ShardId(1);
 const WAITERS: usize = 100;
-
-/// A host that leads one shard by itself.
-struct Leader {
-    host: Host<()>,
-    now_ms: u64,
-}
-
-fn command(line: &str, waits_since_ms: u64) -> Command<()> {
-    let call = parse(line.split(' ').map(|word| Bytes::from(word.to_owned())).collect()).expect("well formed");
-    let (call, room) = (Call { waits_since_ms, ..call }.into(), ReplyRoom::default());
-    Command { shard: SHARD, call, is_beside_queue: false, grant: None, room, token: (), slots: None, tag: None }
-}
 
 /// A command from a node that has no memory for its reply.
 fn without_memory(line: &str, waits_since_ms: u64) -> Command<()> {
@@ -35,41 +21,10 @@ fn without_memory(line: &str, waits_since_ms: u64) -> Command<()> {
 
 impl Leader {
     /// It has the empty stream `s`, with the group `g`.
-    fn new() -> Leader {
-        let mut leader = Leader { host: host_with_voters(1), now_ms: 1_000 };
-        for _ in 0..=limits::UNHEARD_TICKS {
-            leader.tick();
-        }
+    fn with_group() -> Leader {
+        let mut leader = Leader::new();
         assert_eq!(leader.run("XGROUP CREATE s g $ MKSTREAM"), [Reply::OK]);
         leader
-    }
-
-    /// Returns the replies that follow from an event.
-    fn take(&mut self, event: Event<()>) -> Vec<Reply> {
-        let (mut events, mut replies, now_ms) = (vec![event], Vec::new(), self.now_ms);
-        while !events.is_empty() {
-            for effect in self.host.turn(Moment { monotonic_ms: now_ms, wall_ms: now_ms }, std::mem::take(&mut events)) {
-                match effect {
-                    Effect::WriteLog { batch, id } => {
-                        self.host.env().log.writable().write(batch).expect("memory takes it");
-                        events.push(Event::LogWritten(id));
-                    }
-                    Effect::Prefetch(job) => events.push(Event::Prefetched(Box::new(job.perform(|| now_ms)))),
-                    Effect::Done { outcome: Outcome::Reply(reply), .. } => replies.push(reply),
-                    _ => {}
-                }
-            }
-        }
-        replies
-    }
-
-    fn tick(&mut self) -> Vec<Reply> {
-        self.now_ms += 50;
-        self.take(Event::Tick)
-    }
-
-    fn run(&mut self, line: &str) -> Vec<Reply> {
-        self.take(Event::Commands(vec![command(line, 0)]))
     }
 
     /// Runs a line once for each waiter, with its number for `#`.
@@ -102,7 +57,7 @@ fn a_write_evaluates_at_most_one_waiter_of_a_line_in_vain() {
         ("XREAD BLOCK 0 STREAMS s +", "XADD s * f v", WAITERS, 0),
         ("XREADGROUP GROUP g c# BLOCK 0 STREAMS s >", "XADD s * f v", 1, 1),
     ] {
-        let mut leader = Leader::new();
+        let mut leader = Leader::with_group();
         assert!(leader.run_many(waiter).is_empty(), "{waiter}");
         assert_eq!(leader.in_vain(), WAITERS as u64, "a command that blocks wakes no other: {waiter}");
         leader.check(write, served, in_vain);
@@ -111,7 +66,7 @@ fn a_write_evaluates_at_most_one_waiter_of_a_line_in_vain() {
 
 #[test]
 fn every_group_gets_an_entry_and_no_group_wakes_another() {
-    let mut leader = Leader::new();
+    let mut leader = Leader::with_group();
     leader.run_many("XGROUP CREATE s g# $");
     for consumer in ["group", "streams", "third"] {
         leader.run_many(&format!("XREADGROUP COUNT 1 GROUP g# {consumer} BLOCK 0 STREAMS s >"));
@@ -129,7 +84,7 @@ fn a_waiter_that_gets_nothing_holds_up_nobody_who_would() {
         ("BLMOVE {q}empty q LEFT LEFT 0", "BLPOP q 0", "RPUSH q a"),
         ("BLPOP {q}text q 0", "BLPOP q 0", "RPUSH q a"),
     ] {
-        let mut leader = Leader::new();
+        let mut leader = Leader::with_group();
         for line in [first, second, "SET {q}text x"] {
             leader.run(line);
         }
@@ -146,7 +101,7 @@ fn all_consumers_hear_at_once_that_their_group_is_gone() {
         ("XGROUP DESTROY s g", "NOGROUP"),
         ("SET s x", "WRONGTYPE"),
     ] {
-        let mut leader = Leader::new();
+        let mut leader = Leader::with_group();
         for line in ["XREAD", "XREADGROUP GROUP g a", "XREADGROUP GROUP g b", "XREADGROUP GROUP g c"] {
             leader.run(&format!("{line} BLOCK 0 STREAMS s {}", if line == "XREAD" { "0" } else { ">" }));
         }
@@ -158,7 +113,7 @@ fn all_consumers_hear_at_once_that_their_group_is_gone() {
 
 #[test]
 fn a_command_that_is_asked_again_keeps_its_place() {
-    let mut leader = Leader::new();
+    let mut leader = Leader::with_group();
     for (name, waits_since_ms) in [("second", 2_000), ("third", 2_000), ("first", 1_000)] {
         leader.take(Event::Commands(vec![command(&format!("BLMOVE q {{q}}{name} LEFT LEFT 0"), waits_since_ms)]));
     }
@@ -170,7 +125,7 @@ fn a_command_that_is_asked_again_keeps_its_place() {
 
 #[test]
 fn a_withdrawn_command_takes_nothing_and_ends_at_the_next_tick() {
-    let mut leader = Leader::new();
+    let mut leader = Leader::with_group();
     for line in ["BLPOP q 2", "BLPOP other 2"] {
         let blocked = command(line, 0);
         let room = blocked.room.clone();
@@ -184,7 +139,7 @@ fn a_withdrawn_command_takes_nothing_and_ends_at_the_next_tick() {
 
 #[test]
 fn a_line_goes_on_if_a_waiter_without_memory_stays_away() {
-    let (mut leader, job) = (Leader::new(), "x".repeat(300));
+    let (mut leader, job) = (Leader::with_group(), "x".repeat(300));
     leader.take(Event::Commands(vec![without_memory("BLPOP q 2", 1), command("BLPOP q 2", 2)]));
     assert_eq!(leader.run(&format!("RPUSH q {job}")), [Reply::Integer(1)]);
     let replies: Vec<Reply> = (0..10).flat_map(|_| leader.tick()).collect();
@@ -193,7 +148,7 @@ fn a_line_goes_on_if_a_waiter_without_memory_stays_away() {
 
 #[test]
 fn a_consumer_that_comes_back_with_memory_wakes_the_next() {
-    let (mut leader, add) = (Leader::new(), format!("XADD s * f {}", "x".repeat(300)));
+    let (mut leader, add) = (Leader::with_group(), format!("XADD s * f {}", "x".repeat(300)));
     for line in [add.as_str(), add.as_str(), "XGROUP SETID s g $"] {
         leader.run(line);
     }

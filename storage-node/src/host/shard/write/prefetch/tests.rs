@@ -1,11 +1,11 @@
 use super::*;
-use crate::{
-    clock::Moment,
-    host::{Command, Event, Host, Outcome, ReplyRoom, testing::host_with_voters},
+use crate::host::{
+    Event, Host, Outcome,
+    testing::{command, drive, host_with_voters},
 };
 use strata_base::ShardId;
 use strata_engine::tablet::{RocksSettings, RocksTabletStore, TabletFamily};
-use strata_kv::{Reply, command::parse, record::meta_key};
+use strata_kv::{Reply, record::meta_key};
 
 const SHARD: ShardId = ShardId(1);
 
@@ -35,26 +35,18 @@ impl Leader {
     }
 
     fn take(&mut self, event: Event<()>) {
-        let (mut events, now_ms) = (vec![event], self.now_ms);
-        while !events.is_empty() {
-            for effect in self.host.turn(Moment { monotonic_ms: now_ms, wall_ms: now_ms }, std::mem::take(&mut events)) {
-                match effect {
-                    Effect::WriteLog { batch, id } => {
-                        self.host.env().log.writable().write(batch).expect("memory takes it");
-                        events.push(Event::LogWritten(id));
-                    }
-                    Effect::Prefetch(job) => self.jobs.push(*job),
-                    Effect::Read(read) => {
-                        self.offloaded += 1;
-                        let crate::host::DiskReadDone::Returned(returned) = read.perform(move || now_ms) else { panic!("it is a write") };
-                        events.push(Event::DiskReadReturned(returned));
-                    }
-                    Effect::Done { outcome: Outcome::Reply(reply), .. } => self.replies.push(reply),
-                    Effect::Done { outcome, .. } => panic!("a command failed: {outcome:?}"),
-                    _ => {}
-                }
+        let now_ms = self.now_ms;
+        drive(&mut self.host, now_ms, event, |effect, events| match effect {
+            Effect::Prefetch(job) => self.jobs.push(*job),
+            Effect::Read(read) => {
+                self.offloaded += 1;
+                let crate::host::DiskReadDone::Returned(returned) = read.perform(move || now_ms) else { panic!("it is a write") };
+                events.push(Event::DiskReadReturned(returned));
             }
-        }
+            Effect::Done { outcome: Outcome::Reply(reply), .. } => self.replies.push(reply),
+            Effect::Done { outcome, .. } => panic!("a command failed: {outcome:?}"),
+            _ => {}
+        });
     }
 
     fn tick(&mut self) {
@@ -63,20 +55,7 @@ impl Leader {
     }
 
     fn send(&mut self, lines: impl IntoIterator<Item = String>) {
-        let command = |line: String| {
-            let call = parse(line.split(' ').map(|word| Bytes::from(word.to_owned())).collect()).expect("well formed");
-            Command {
-                shard: SHARD,
-                call: call.into(),
-                is_beside_queue: false,
-                grant: None,
-                room: ReplyRoom::default(),
-                token: (),
-                slots: None,
-                tag: None,
-            }
-        };
-        self.take(Event::Commands(lines.into_iter().map(command).collect()));
+        self.take(Event::Commands(lines.into_iter().map(|line| command(&line, 0)).collect()));
     }
 
     fn perform_jobs(&mut self) -> Vec<Prefetched> {
