@@ -45,8 +45,12 @@ pub const IDLE_QUESTIONS_PER_SECOND_MAX: u32 = 4_000;
 /// The least time between two clock ticks of an idle shard that holds up the events of others, in milliseconds.
 pub const TICK_MILLIS: u64 = 50;
 
-/// Maximum advance of one such tick while keys are about to expire, in milliseconds. A TTL that was set just before can lose this much, once.
+/// Maximum real time that counts for one such tick while keys are about to expire, in milliseconds. A TTL may have been set at its very end.
 pub const PACED_STEP_MILLIS_MAX: u64 = 200;
+
+/// A shard's HLC jumps ahead of the clock only if nothing expires for this many times that lead afterwards.
+/// A larger margin allows fewer jumps, and a pace closer to real time without one.
+pub const JUMP_MARGIN: u64 = 4;
 
 /// How long MIRROR READ waits for a change before it returns only a later position, in milliseconds.
 pub const MIRROR_WAIT_MILLIS: u64 = 400;

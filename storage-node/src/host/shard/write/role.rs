@@ -41,8 +41,8 @@ pub(crate) struct Stream {
     wanted: Hlc,
     /// The highest HLC that readers have seen in the table's logs.
     reached: Hlc,
-    /// The Unix time that the shard could have reached without any jump, and when that was, in monotonic milliseconds.
-    paced: Option<(u64, u64)>,
+    /// When [`catch_up`] last ran, in monotonic milliseconds.
+    paced_at_ms: Option<u64>,
     /// When the last clock tick was proposed, in monotonic milliseconds.
     ticked_ms: u64,
     /// The mirror's last report, and when it came.
@@ -75,12 +75,10 @@ impl Stream {
         self.reached = self.reached.max(question.reached.unwrap_or_default());
     }
 
-    /// The Unix time up to which all TTLs have run out in real time. `shard_ms` is the time from which new ones count.
-    fn pace(&mut self, shard_ms: u64, monotonic_ms: u64) -> u64 {
-        let unbounded_ms = self.paced.map_or(shard_ms, |(paced_ms, at_ms)| paced_ms + monotonic_ms.saturating_sub(at_ms));
-        let paced_ms = unbounded_ms.min(shard_ms + limits::PACED_STEP_MILLIS_MAX);
-        self.paced = Some((paced_ms, monotonic_ms));
-        paced_ms
+    /// How far the HLC may advance for the real time since the last call, in milliseconds.
+    fn pace(&mut self, monotonic_ms: u64) -> u64 {
+        let elapsed_ms = self.paced_at_ms.replace(monotonic_ms).map_or(0, |at_ms| monotonic_ms.saturating_sub(at_ms));
+        elapsed_ms.min(limits::PACED_STEP_MILLIS_MAX) * limits::JUMP_MARGIN / (limits::JUMP_MARGIN + 1)
     }
 
     pub(crate) fn hear_mirror(&mut self, now_ms: u64, reason: &Bytes, message: &Bytes) {
@@ -159,15 +157,22 @@ pub(in crate::host::shard) fn tick_if_due<T>(replica: &mut Replica<T>, cx: &mut 
 
 /// Moves the HLC towards that of the table's other shards, which may be hours ahead of the clock.
 ///
-/// Keys and locks expire by the HLC. So it jumps only if nothing expires on the way, and otherwise advances no faster than real time.
+/// Keys and locks expire by the HLC, and the next leader will not know of a jump. So with M = [`limits::JUMP_MARGIN`], the HLC advances at
+/// M / (M + 1) of real time, and jumps only if that slower pace makes up for it before anything expires:
+///
+/// ```text
+/// clock ── lead ──► goal ── at least M × lead ──► first expire time
+/// ```
+///
+/// No TTL has more left than the distance from the clock to its expire time. At that pace, the way from the goal takes at least as long.
 fn catch_up<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>) {
     // `wanted` alone must not move the HLC: a client can name any time.
     let goal = replica.writes.stream.wanted.min(replica.writes.stream.reached);
-    let shard_ms = replica.writes.hlc.millis().max(cx.env.now_ms);
-    let paced_ms = replica.writes.stream.pace(shard_ms, cx.env.now.monotonic_ms);
+    let paced_ms = replica.writes.hlc.millis() + replica.writes.stream.pace(cx.env.now.monotonic_ms);
+    let lead_ms = goal.millis().saturating_sub(cx.env.now_ms);
     // Any change of the leader can move the time by the clocks' error, too.
-    let is_near = goal.millis() <= shard_ms.max(paced_ms).max(cx.env.now_ms + CLOCK_ERROR_MS);
-    let may_jump = is_near || !replica.may_expire_before(cx, goal.millis());
+    let is_near = goal.millis() <= paced_ms || lead_ms <= CLOCK_ERROR_MS;
+    let may_jump = is_near || !replica.may_expire_before(cx, goal.millis() + limits::JUMP_MARGIN * lead_ms);
     replica.writes.raise_hlc(if may_jump { goal } else { Hlc::from_millis(paced_ms) });
 }
 
@@ -192,8 +197,14 @@ mod tests {
         fn ahead() -> Leader {
             let mut leader = Leader::with_stream();
             assert_eq!(leader.read(HOUR_MS, 200), (HOUR_MS, 0));
-            leader.replica().writes.stream.paced = None;
+            leader.forget_term();
             leader
+        }
+
+        /// Keeps only what the next leader would read from the tablet.
+        fn forget_term(&mut self) {
+            let stream = &mut self.replica().writes.stream;
+            *stream = Stream { state: stream.state, is_settled: true, ..Stream::default() };
         }
 
         fn replica(&mut self) -> &mut Replica<()> {
@@ -224,12 +235,26 @@ mod tests {
     }
 
     #[test]
-    fn neither_an_earlier_jump_nor_an_earlier_pause_counts_against_a_ttl() {
+    fn neither_an_earlier_reader_nor_an_earlier_pause_counts_against_a_ttl() {
         let mut leader = Leader::ahead();
         leader.read(HOUR_MS + 1, 10_000);
         leader.run("SET lease 1 PX 5000");
-        assert_eq!(leader.read(HOUR_MS + 4_900, 200), (HOUR_MS + 4_900, 1));
-        assert_eq!(leader.read(2 * HOUR_MS, 4_000), (HOUR_MS + 4_900, 1));
+        assert_eq!(leader.read(HOUR_MS + 4_900, 200), (HOUR_MS + 281, 1));
+        leader.forget_term();
+        assert_eq!(leader.read(2 * HOUR_MS, 4_800), (HOUR_MS + 4_081, 1));
         assert_eq!(leader.read(2 * HOUR_MS, 3_000), (2 * HOUR_MS, 0));
+    }
+
+    #[test]
+    fn a_jump_that_the_next_leader_does_not_know_shortens_no_ttl() {
+        for (ttl_ms, jumps) in [(2_500, false), (8_000, false), (10_000, true), (20_000, true)] {
+            let mut leader = Leader::with_stream();
+            let start_ms = leader.now_ms;
+            leader.run(&format!("SET lease 1 PX {ttl_ms}"));
+            assert_eq!(leader.read(start_ms + 2_000, 200).0 == start_ms + 2_000, jumps, "{ttl_ms}");
+            leader.forget_term();
+            let (shard_ms, keys) = leader.read(HOUR_MS, ttl_ms - 200);
+            assert!(shard_ms <= start_ms + ttl_ms && keys == 1, "{ttl_ms}: {keys} keys at {shard_ms}");
+        }
     }
 }
