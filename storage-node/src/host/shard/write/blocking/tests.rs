@@ -3,7 +3,6 @@ use crate::{
         Command, Event, ReplyRoom,
         testing::{Leader, command},
     },
-    limits,
     memory::{Account, Pool, ReplyBudget},
 };
 use std::sync::Arc;
