@@ -8,7 +8,7 @@
 //! | a leader changes during the round | also covers that shard | are refused |
 //! | this node has lost a shard since the slot map was made | also covers that shard | are refused once |
 //! | the slot map may lack a primary | also covers that primary's shards | are refused once |
-//! | the slot map is known to lack a primary | also covers that primary's shards | are refused until the client fetches another |
+//! | the slot map is known to lack a primary | also covers that primary's shards | are refused for some seconds, or until it is reloaded |
 //! | the slot map names a node that leads nothing | covers all shards | are refused if that node may be the only one that is asked |
 //!
 //! A refusal makes the client reload its map and repeat the round. The protocol tells a node neither when a round began nor how old the map is, so
@@ -175,17 +175,19 @@ impl Leaders {
     pub fn awaits_notice(&self, client: &Client, now_micros: u64) -> bool {
         let origin = self.origin_of(client);
         let round = Round { since_micros: now_micros, map_micros: origin.map_micros(client, now_micros) };
-        self.has_unasked_primary(&origin) || (client.may_outrun_notice(now_micros) && !self.is_steady(round))
+        self.awaits_reload(&origin, now_micros) || (client.may_outrun_notice(now_micros) && !self.is_steady(round))
     }
 
-    fn has_unasked_primary(&self, origin: &Origin) -> bool {
-        self.primaries.keys().any(|primary| *primary != self.own && origin.omits(*primary))
+    /// Whether the origin was just refused, and its map still lacks a primary. That must end: a plain client may share the origin, and never reloads.
+    fn awaits_reload(&self, origin: &Origin, now_micros: u64) -> bool {
+        origin.first_refused_micros.is_some_and(|micros| now_micros < micros + limits::RELOAD_MICROS)
+            && self.primaries.keys().any(|primary| *primary != self.own && origin.omits(*primary))
     }
 
     /// Begins this node's part of a round that must cover each slot exactly once. None if it must be refused.
     pub fn begin_exact(&self, client: &mut Client, now_micros: u64) -> Option<Round> {
         let origin = self.origin_of(client);
-        if self.has_unasked_primary(&origin) {
+        if self.awaits_reload(&origin, now_micros) {
             return None;
         }
         let mut map_micros = origin.warned_micros(client, now_micros);

@@ -100,6 +100,8 @@ pub(super) struct Origin {
     primaries: Vec<StoreId>,
     /// When it first asked a node for all keys without a map. That round may still be under way.
     first_asked_micros: Option<u64>,
+    /// When it was first refused since its last map.
+    pub(super) first_refused_micros: Option<u64>,
     pub(super) refused_micros: u64,
     is_refused_here: bool,
 }
@@ -155,11 +157,15 @@ impl Origins {
         match notice.told {
             // Two nodes that refuse at once must not each rely on the other.
             Told::ToReload if !is_own && origin.is_refused_here && is_recent(origin.refused_micros, micros) => {}
-            Told::ToReload => (origin.refused_micros, origin.is_refused_here) = (origin.refused_micros.max(micros), is_own),
+            Told::ToReload => {
+                (origin.refused_micros, origin.is_refused_here) = (origin.refused_micros.max(micros), is_own);
+                origin.first_refused_micros = origin.first_refused_micros.or(Some(micros));
+            }
             Told::Part => origin.first_asked_micros = origin.first_asked_micros.or(Some(micros)),
             Told::Primaries | Told::AllNodes => {
                 (origin.map, origin.fetched_micros) = (Some(notice.told), origin.fetched_micros.max(micros));
                 origin.primaries.clone_from(&notice.primaries);
+                origin.first_refused_micros = None;
             }
         }
     }

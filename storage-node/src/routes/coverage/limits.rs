@@ -6,6 +6,9 @@ pub const SETTLE_MICROS: u64 = 2_000_000;
 /// Maximum time for which a command waits for the notice that its client has fetched a map from another node.
 pub const NOTICE_MICROS: u64 = 200_000;
 
+/// Time for which refusals go on while a client's map lacks a primary. Some libraries reload in the background.
+pub const RELOAD_MICROS: u64 = 10_000_000;
+
 /// Maximum number of notices that wait to be read. Older ones are lost.
 pub const NOTICES_MAX: usize = 1_024;
 

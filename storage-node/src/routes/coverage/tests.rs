@@ -243,6 +243,21 @@ fn a_map_that_lacks_a_primary_is_refused_until_it_is_reloaded() {
 }
 
 #[test]
+fn an_old_map_of_its_host_does_not_shut_out_a_script_for_ever() {
+    let mut cluster = Cluster::steady("0122");
+    cluster.tell_host(0, "a", Told::Primaries);
+    cluster.add_primary();
+    for _ in 0..limits::RELOAD_MICROS / SECOND {
+        let mut script = cluster.connect("a");
+        assert!(!cluster.admits(0, &mut script));
+        cluster.tell(0, &mut script, Told::ToReload);
+        cluster.now += SECOND;
+    }
+    let script = cluster.connect("a");
+    assert_eq!([0, 1, 2, 3].map(|node| cluster.admits(node, &mut script.clone())), [true; 4]);
+}
+
+#[test]
 fn go_redis_is_trusted_just_after_its_own_reload() {
     let mut cluster = Cluster::steady("0122");
     let mut client = cluster.connect("a");
