@@ -3,7 +3,8 @@
 //! RocksDB tells a row's size only after it has allocated the row twice. So each tablet remembers its largest row, and each read is assumed to meet
 //! that one. The size is stored in the tablet, so it outlasts restarts, snapshots and splits.
 //!
-//! A tablet of an older build lacks it. Its reads assume the largest possible row, until one scan in the background has found the size.
+//! A tablet of an older build lacks it. One scan in the background finds the size. Until then, its first reads assume the largest possible row,
+//! and later ones the largest that was seen.
 
 use super::{RocksTablet, RocksTabletStore, TabletFamily};
 use rocksdb::{ReadOptions, WriteBatch};
@@ -24,6 +25,9 @@ const SMALL_ROW_BYTES_MAX: usize = 128 << 10;
 
 /// Maximum size of a row, in bytes: it must fit one log entry.
 const ROW_BYTES_MAX: usize = 12 << 20;
+
+/// Maximum number of a tablet's reads that assume that size. They run almost one by one, and a scan can take hours.
+const CAUTIOUS_READS_MAX: usize = 1_024;
 
 /// Reads take no turns if this many fit the budget.
 const UNQUEUED_READS: usize = 96;
@@ -130,6 +134,7 @@ pub(super) struct LargeRows {
     is_known: AtomicBool,
     /// Until then, the key at which the scan goes on.
     next_key: Mutex<Vec<u8>>,
+    cautious_reads: AtomicUsize,
     gate: Option<Arc<ReadGate>>,
 }
 
@@ -145,7 +150,7 @@ impl LargeRows {
         let stored = tablet.db.get_pinned_cf_opt(tablet.family(TabletFamily::System), LARGEST_ROW_KEY, &options).ok().flatten();
         let bytes = stored.and_then(|value| <[u8; 8]>::try_from(&value[..]).ok()).map(u64::from_be_bytes);
         let largest_bytes = AtomicUsize::new(bytes.unwrap_or(0) as usize);
-        let rows = LargeRows { largest_bytes, is_known: AtomicBool::new(bytes.is_some()), next_key: Mutex::default(), gate };
+        let rows = LargeRows { largest_bytes, is_known: AtomicBool::new(bytes.is_some()), gate, ..LargeRows::default() };
         if rows.gate.is_some() && tablet.db.latest_sequence_number() == 0 {
             rows.complete(tablet);
         }
@@ -174,19 +179,27 @@ impl LargeRows {
         }
     }
 
-    /// The memory that one read may take.
-    fn read_bytes(&self) -> usize {
-        if self.is_known.load(SeqCst) { self.largest_bytes.load(SeqCst).saturating_mul(2) } else { 2 * ROW_BYTES_MAX }
+    fn is_cautious(&self) -> bool {
+        !self.is_known.load(SeqCst) && self.cautious_reads.load(SeqCst) < CAUTIOUS_READS_MAX
     }
 
-    /// Whether reads take turns that the true size might spare them.
+    /// The memory that one read may take.
+    fn read_bytes(&self) -> usize {
+        if self.is_cautious() { 2 * ROW_BYTES_MAX } else { self.largest_bytes.load(SeqCst).saturating_mul(2) }
+    }
+
+    /// Whether the size is unknown, and could make reads take turns.
     fn needs_scan(&self) -> bool {
-        !self.is_known.load(SeqCst) && self.gate.as_ref().is_some_and(|gate| gate.needs_turn(self.read_bytes()))
+        !self.is_known.load(SeqCst) && self.gate.as_ref().is_some_and(|gate| gate.needs_turn(2 * ROW_BYTES_MAX))
     }
 
     /// Waits until the disk may be read.
     pub(super) fn turn(&self, family: TabletFamily) -> Option<Turn<'_>> {
-        self.gate.as_ref().filter(|_| family == TabletFamily::Data)?.enter(self.read_bytes())
+        let turn = self.gate.as_ref().filter(|_| family == TabletFamily::Data)?.enter(self.read_bytes());
+        if turn.is_some() && self.is_cautious() {
+            self.cautious_reads.fetch_add(1, SeqCst);
+        }
+        turn
     }
 }
 
@@ -310,6 +323,15 @@ mod tests {
             drop(tablet);
             assert_eq!(reopen(&store).large_rows.read_bytes(), read_bytes);
         }
+    }
+
+    #[test]
+    fn reads_of_small_rows_do_not_take_turns_throughout_a_long_scan() {
+        let rows = LargeRows { gate: Some(Arc::new(ReadGate::new(64 << 20))), ..LargeRows::default() };
+        let turns = (0..2 * CAUTIOUS_READS_MAX).filter(|_| rows.turn(TabletFamily::Data).is_some()).count();
+        assert_eq!((turns, rows.needs_scan()), (CAUTIOUS_READS_MAX, true));
+        rows.note(TabletFamily::Data, 1 << 20);
+        assert!(rows.turn(TabletFamily::Data).is_some());
     }
 
     #[test]
