@@ -116,7 +116,10 @@ impl Origin {
     pub(super) fn map_micros(&self, client: &Client, now_micros: u64) -> u64 {
         match self.map {
             // Probably a plain client, which has no map, and must be served while leaders stay.
-            None => client.connected_micros.min(self.first_asked_micros.unwrap_or(u64::MAX)),
+            None => {
+                let earliest_micros = now_micros.saturating_sub(limits::PAUSE_MICROS_MAX);
+                client.connected_micros.min(self.first_asked_micros.unwrap_or(u64::MAX).max(earliest_micros))
+            }
             Some(_) if client.reloads_before_rounds() && is_recent(self.fetched_micros, now_micros) => self.fetched_micros,
             Some(_) => client.checked_micros.min(self.fetched_micros),
         }

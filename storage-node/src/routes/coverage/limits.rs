@@ -9,6 +9,9 @@ pub const NOTICE_MICROS: u64 = 200_000;
 /// Time for which refusals go on while a client's map lacks a primary. Some libraries reload in the background.
 pub const RELOAD_MICROS: u64 = 10_000_000;
 
+/// Maximum pause of a script without a map between two nodes. Earlier changes of leaders do not concern its round.
+pub const PAUSE_MICROS_MAX: u64 = 600_000_000;
+
 /// Maximum number of notices that wait to be read. Older ones are lost.
 pub const NOTICES_MAX: usize = 1_024;
 

@@ -214,11 +214,21 @@ fn a_restarted_node_serves_plain_clients_at_their_first_call() {
 }
 
 #[test]
+fn a_nightly_script_is_not_refused_for_an_election_of_the_day() {
+    let mut cluster = Cluster::steady("0012");
+    cluster.tell_host(1, "a", Told::Part);
+    cluster.elect("0112");
+    cluster.now += 40_000 * SECOND;
+    let mut client = cluster.connect("a");
+    assert_eq!((cluster.covers(&mut client), cluster.admits(0, &mut client)), (vec![0], true));
+}
+
+#[test]
 fn a_script_without_a_map_may_pause_between_two_nodes() {
     let mut cluster = Cluster::steady("0012");
     cluster.tell_host(1, "a", Told::Part);
     cluster.elect("0112");
-    cluster.now += 100_000 * SECOND;
+    cluster.now += 500 * SECOND;
     let mut client = cluster.connect("a");
     cluster.tell(0, &mut client, Told::Part);
     assert_eq!((cluster.covers(&mut client), cluster.admits(0, &mut client)), (vec![0, 4096], false));
