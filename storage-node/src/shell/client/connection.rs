@@ -520,7 +520,9 @@ impl Connection {
     }
 
     async fn answer_batch(&mut self, waiting: Vec<Waiting>, batch: &mut Batch, output: &mut BytesMut) -> io::Result<()> {
-        self.router.expect_replies(batch, self.reply_cost);
+        if self.reply_cost > 0 {
+            self.router.expect_replies(batch, self.reply_cost).await;
+        }
         self.router.submit(batch);
         let (count, mut cost, mut freed) = (waiting.len(), 0_usize, 0_usize);
         let (mut waiting, mut switched) = (waiting.into_iter(), None);

@@ -13,15 +13,21 @@ use crate::{
         },
     },
 };
-use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
+use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc, time::Duration};
 use strata_base::{ShardId, StoreId};
 use strata_kv::{
     Reply, RequestId,
     command::{Call, Run},
     session::Port,
 };
-use tokio::{task::JoinSet, time::Instant};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, timeout},
+};
 use tracing::{Instrument, Span};
+
+/// How long a pipeline waits for the [`ReplyWindow`]. Its deadline runs meanwhile.
+const WINDOW_WAIT: Duration = Duration::from_millis(limits::COMMAND_DEADLINE_MILLIS / 10);
 
 /// Commands that a connection begins before it waits for any. It is submitted once.
 pub struct Batch {
@@ -197,13 +203,19 @@ impl Router {
     }
 
     /// Reserves for the replies that other nodes will send, which may cost so much each. Otherwise large ones would be asked for twice.
-    pub fn expect_replies(&self, batch: &mut Batch, cost: usize) {
-        let (Some(budget), 1..) = (batch.room.budget(), cost) else { return };
-        let bytes = cost * batch.outgoing.iter().filter(|(to, _)| *to != self.host.store).count();
+    pub async fn expect_replies(&self, batch: &mut Batch, cost: usize) {
+        let Some(budget) = batch.room.budget() else { return };
+        let count = batch.outgoing.iter().filter(|(to, _)| *to != self.host.store).count();
+        let bytes = cost * count;
         if ReplyWindow::applies_to(bytes)
             && let Some((_, last)) = batch.outgoing.iter_mut().rfind(|(to, _)| *to != self.host.store)
         {
-            let Some(permit) = self.window.try_enter(bytes) else { return };
+            // A refused pipeline goes on command by command, so it is worth a wait. A single command may well be small.
+            let permit = match count {
+                1 => self.window.try_enter(bytes),
+                _ => Box::pin(timeout(WINDOW_WAIT, self.window.enter(bytes))).await.ok().flatten(),
+            };
+            let Some(permit) = permit else { return };
             last.token.hold(permit);
         }
         budget.expect(bytes + bytes / 4);
