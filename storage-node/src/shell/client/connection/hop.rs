@@ -15,7 +15,7 @@ impl Connection {
         let reply = self.route_in_table(Port::Plain, first).await;
         let reads: Vec<Call> = hop.follow(reply)?.into_iter().map(|read| self.admit_read(read)).collect::<Result<_, _>>()?;
 
-        let mut pipeline = Pipeline::new(&self.router);
+        let mut pipeline = Pipeline::new(&self.router, 1);
         for read in reads {
             let timer = self.time(&read);
             if let Some((read, _)) = self.serve_in_batch(Port::Plain, read, timer, &mut pipeline) {
