@@ -384,7 +384,7 @@ impl Moment {
     /// How a restore to it is planned.
     pub fn options(&self, incarnation: Option<IncarnationId>) -> Options {
         let shards = if let Moment::LatestExcept(kept) = self { Selection::Except(kept.clone()) } else { Selection::All };
-        Options { incarnation, accept_damage: false, compares_entries: true, shards }
+        Options { incarnation, accept_damage: false, compares_entries: true, shards, omits_files: false }
     }
 
     /// Up to where a restore to it goes.

@@ -58,6 +58,9 @@ pub const WATCH_PERIOD_MS: u64 = 600_000;
 /// Minimum pause for each request of the last search, in milliseconds. It bounds the cost for a large archive.
 pub const WATCH_MS_PER_REQUEST: u64 = 100;
 
+/// Maximum number of files and segments that a search for holes looks for at once. Their keys take about 4 MB.
+pub const WANTED_OBJECTS_MAX: usize = 16_384;
+
 /// The number of reads that cost as much as one page of a list, at AWS's prices.
 pub const READS_PER_LIST: usize = 12;
 

@@ -95,6 +95,8 @@ pub struct Options {
     pub compares_entries: bool,
     /// The shards to plan. Damage that concerns only other shards is no error.
     pub shards: Selection,
+    /// Keep no lists of files, which take megabytes for a large shard. Such a plan only shows how far a restore gets.
+    pub omits_files: bool,
 }
 
 /// Which shards of a target are planned.

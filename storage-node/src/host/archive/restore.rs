@@ -129,7 +129,7 @@ impl Archiver {
         let are_lost = wanted.values().all(|wanted| wanted.origin.shard == wanted.shard);
         let shards = if are_lost { Selection::Only(wanted.keys().copied().collect()) } else { Selection::All };
         // The operator compared the entries of overlapping runs when it planned these cuts.
-        let options = Options { incarnation: Some(order.incarnation), accept_damage: order.accept_damage, compares_entries: false, shards };
+        let options = Options { incarnation: Some(order.incarnation), accept_damage: order.accept_damage, shards, ..Options::default() };
         let place = Place { store: order.source.store.clone(), bucket: order.source.bucket.clone() };
         let target = if planted(Mistake::CutPerReplica) { Target::Latest } else { Target::Cuts(cuts) };
         // The tablets of the earlier restore go, unless this one goes on with them.

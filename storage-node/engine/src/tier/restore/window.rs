@@ -38,7 +38,7 @@ pub(super) async fn read_window(reader: &Reader, survey: &mut Survey, target: &T
         };
         let pasts: Vec<Vec<Part>> = open.iter().map(parts_of).collect();
         let Some(found) = survey.incarnations.get_mut(&at) else { break };
-        let unfinished = read_incarnation(&Source::new(reader, at), found, &pasts, (&target, end_ms)).await;
+        let unfinished = read_incarnation(&Source::new(reader, at), found, &pasts, (&target, end_ms), options).await;
         let Some(parent) = unfinished.first().and_then(|part| part.stretch.parent.clone()) else { break };
         // A parent elsewhere may be gone, with its bucket, once every shard has a checkpoint of its own.
         let may_be_gone = !found.lacks_checkpoint(unfinished.iter().map(|part| part.stretch.shard));
@@ -84,9 +84,10 @@ async fn read_incarnation<'a>(
     found: &mut IncarnationSurvey,
     pasts: &'a [Vec<Part>],
     (target, end_ms): (&Target, u64),
+    options: &Options,
 ) -> Vec<&'a Part> {
     let backup = target.backup_in(found).cloned();
-    let read = join_all(pasts.iter().map(|past| read_until_base(source, found, past, target))).await;
+    let read = join_all(pasts.iter().map(|past| read_until_base(source, found, past, target, options))).await;
     let oldest = read.iter().filter_map(|past| past.last());
     let unfinished = oldest.filter(|(part, read)| read.base.is_none() && part.stretch.origin.is_some()).map(|(part, _)| *part).collect();
     let mut held_log: BTreeSet<(LifeId, u64)> = backup.iter().flat_map(Backup::log_objects).collect();
@@ -135,10 +136,14 @@ async fn read_until_base<'a>(
     found: &IncarnationSurvey,
     past: &'a [Part],
     target: &Target,
+    options: &Options,
 ) -> Vec<(&'a Part, Checkpoints)> {
     let mut read = Vec::new();
     for part in past {
-        let checkpoints = read_checkpoints(source, found, part, target).await;
+        let mut checkpoints = read_checkpoints(source, found, part, target).await;
+        if options.omits_files {
+            checkpoints.kept.values_mut().for_each(|document| document.files = Vec::new());
+        }
         let has_base = checkpoints.base.is_some();
         read.push((part, checkpoints));
         if has_base {

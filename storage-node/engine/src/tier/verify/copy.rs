@@ -2,11 +2,16 @@
 //!
 //! A copy of a path that is being written can have the end of a log, and lack earlier objects or the files of a checkpoint. So the check plans a
 //! restore of the latest state. A result holds for one term of a shard, since the leader in between may have used the old store.
+//!
+//! It also looks for segments: new checkpoints bridge every other hole, and would hide that the copy lacks cold values.
 
-use super::files::Files;
+use super::{
+    RowDecoder,
+    files::{Files, Losses},
+};
 use crate::tier::{
     Answered, Call, CallId,
-    documents::{CheckpointDocument, FileDocument, ParentReference},
+    documents::{FileDocument, ParentReference},
     layout::{Name, ObjectId},
     limits::{COPY_PATIENCE_MS, COPY_PAUSE_FACTOR, COPY_PERIOD_MS, COPY_REPAIR_MS, COPY_RETRY_MS, COPY_TRUSTED_MS, WATCH_PERIOD_MS},
     reader::{Reader, Task},
@@ -19,7 +24,7 @@ use strata_base::ShardId;
 /// What a replica counts as archived.
 #[derive(Clone, Copy, Debug)]
 pub struct ArchivedShard {
-    /// The last archived index.
+    /// The last archived index, or 0.
     pub index: u64,
     /// Its term, if it leads.
     pub term: Option<u64>,
@@ -38,14 +43,14 @@ pub(super) struct Ends {
     indexes: BTreeMap<ShardId, u64>,
     /// The checkpoints that it begins with, if they have all their files.
     whole_bases: BTreeSet<Name>,
-    /// The files that the others lack, with their keys.
-    lost_files: BTreeMap<ObjectId, String>,
+    /// What the others lack.
+    losses: Losses,
 }
 
 impl Ends {
     /// Why a restore does not reach this index.
     fn shortfall(&self, shard: ShardId, index: u64) -> Option<String> {
-        if let Some(key) = self.lost_files.values().next() {
+        if let Some(key) = &self.losses.first_key {
             return Some(format!("{key} is missing"));
         }
         self.indexes.get(&shard).filter(|end| **end < index).map(|end| format!("the log of shard {shard} is missing after entry {end}"))
@@ -74,18 +79,19 @@ pub struct CopyCheck {
     /// Checkpoints whose files are not looked for again before `files_due_ms`: an election removes none.
     whole_bases: BTreeSet<Name>,
     files_due_ms: u64,
-    lost_files: BTreeMap<ObjectId, String>,
+    lost_files: BTreeSet<ObjectId>,
 }
 
 impl CopyCheck {
     /// Begins a check if one is due, or a shard is led in a new term.
-    pub fn begin_if_due(&mut self, now_ms: u64, at: ParentReference, shards: BTreeMap<ShardId, ArchivedShard>) {
+    pub fn begin_if_due(&mut self, now_ms: u64, at: ParentReference, shards: BTreeMap<ShardId, ArchivedShard>, decoder: RowDecoder) {
         if self.task.is_none() && (has_new_term(&self.shards, &shards) || self.due_ms <= now_ms) {
             if self.files_due_ms <= now_ms {
                 (self.whole_bases, self.files_due_ms) = (BTreeSet::new(), now_ms + WATCH_PERIOD_MS);
             }
             let known = self.whole_bases.clone();
-            (self.task, self.shards, self.begun_ms) = (Some(Task::new(|reader| read_ends(reader, at, known))), shards, now_ms);
+            (self.task, self.shards, self.begun_ms) =
+                (Some(Task::new(move |reader| read_ends(reader, at, known, Some(decoder)))), shards, now_ms);
         }
     }
 
@@ -109,7 +115,7 @@ impl CopyCheck {
                 self.restorable.extend(replica.term.filter(|_| is_reached).map(|term| (*shard, term)));
             }
             self.problem = ends.problem(&self.shards);
-            (self.whole_bases, self.lost_files) = (ends.whole_bases, ends.lost_files);
+            (self.whole_bases, self.lost_files) = (ends.whole_bases, ends.losses.files);
         }
         self.repair_ms = self.problem.is_some().then_some(self.repair_ms.unwrap_or(now_ms + COPY_REPAIR_MS));
         self.whole_since_ms = is_whole.then_some(self.whole_since_ms.unwrap_or(now_ms));
@@ -140,7 +146,7 @@ impl CopyCheck {
 
     /// Whether the next checkpoint must upload this file again.
     pub fn is_lost(&self, file: &FileDocument) -> bool {
-        self.lost_files.contains_key(&file.object)
+        self.lost_files.contains(&file.object)
     }
 
     /// Whether it should be replaced: it may be asking for a parent's bucket that is no longer needed.
@@ -154,23 +160,38 @@ impl CopyCheck {
     }
 }
 
-/// Plans a restore, and looks for the files of its checkpoints, except those of the `known` ones.
-pub(super) async fn read_ends(reader: Reader, at: ParentReference, known: BTreeSet<Name>) -> Result<Ends, PlanError> {
-    let options = Options { incarnation: Some(at.incarnation), ..Options::default() };
-    let lineage = read_lineage(&reader, at.place, at.path).await;
+/// Plans a restore, and looks for the files of its checkpoints, except those of the `known` ones. With a decoder, it looks for their segments, too.
+pub(super) async fn read_ends(
+    reader: Reader,
+    at: ParentReference,
+    known: BTreeSet<Name>,
+    decoder: Option<RowDecoder>,
+) -> Result<Ends, PlanError> {
+    let options = Options { incarnation: Some(at.incarnation), omits_files: true, ..Options::default() };
+    let lineage = read_lineage(&reader, at.place.clone(), at.path.clone()).await;
+    let floor_ms = lineage.incarnations.get(&at).and_then(|found| found.newest()).map_or(0, |newest| newest.floor_ms());
     let plan = read_and_plan(&reader, lineage, &Target::Latest, &options).await?;
-    let name = |base: &CheckpointDocument| Name::Checkpoint(base.incarnation, base.shard, base.number);
-    let mut wanted = BTreeMap::<ParentReference, Files>::new();
-    for (at, base) in plan.shards.iter().filter_map(|shard| shard.base.as_ref()).filter(|(_, base)| !known.contains(&name(base))) {
-        wanted.entry(at.clone()).or_default().add(&Source::new(&reader, at.clone()), base);
+    let (mut files, mut bases) = (Files::default(), BTreeMap::new());
+    for shard in &plan.shards {
+        let Some((place, base)) = &shard.base else { continue };
+        let name = Name::Checkpoint(base.incarnation, base.shard, base.number);
+        if bases.insert(name, base.shard).is_some() || known.contains(&name) {
+            continue;
+        }
+        let source = Source::new(&reader, place.clone());
+        let document = source.checkpoint(base.shard, base.number).await.whole();
+        let document = document.ok_or_else(|| PlanError::Missing { key: source.key(name) })?;
+        files.add(&source, &document).await;
+        // Retention may have deleted a segment that was detached after an older checkpoint.
+        let decoder = decoder.filter(|_| *place == at && floor_ms <= base.at.hlc.millis());
+        if let Some(decoder) = decoder {
+            files.add_segments(&source, &document, decoder).await;
+        }
     }
-    let mut lost_files = BTreeMap::<ObjectId, String>::new();
-    for (at, files) in wanted {
-        lost_files.extend(files.lost(&Source::new(&reader, at)).await);
-    }
-    let bases = plan.shards.iter().filter_map(|shard| shard.base.as_ref()).map(|(_, base)| base);
-    let whole_bases = bases.filter(|base| base.files.iter().all(|file| !lost_files.contains_key(&file.object))).map(name).collect();
-    Ok(Ends { indexes: plan.shards.iter().map(|shard| (shard.shard, shard.cut.index)).collect(), whole_bases, lost_files })
+    let losses = files.losses(&reader).await;
+    bases.retain(|_, shard| !losses.shards.contains(&*shard));
+    let indexes = plan.shards.iter().map(|shard| (shard.shard, shard.cut.index)).collect();
+    Ok(Ends { indexes, whole_bases: bases.into_keys().collect(), losses })
 }
 
 #[cfg(test)]
@@ -179,12 +200,19 @@ pub(super) mod tests {
     use crate::{
         objects::SimulatedObjects,
         tier::{
-            documents::Document,
+            documents::{CheckpointDocument, Document},
+            limits::WANTED_OBJECTS_MAX,
+            segment::SegmentWriter,
             testing::{INCARNATION, World, at, cut, entries, layout},
+            verify::{SEGMENTS_FILE, SegmentRow},
         },
     };
+    use strata_base::Hlc;
 
     pub(crate) const SHARD: ShardId = ShardId(7);
+    const SEGMENT: Name = Name::Segment(INCARNATION, SHARD, 0, ObjectId(1));
+    const DECODER: RowDecoder =
+        RowDecoder { of_entry: |_| Vec::new(), of_frame: |_| Some(SegmentRow { name: SEGMENT, size: 9, detached: Hlc::ZERO }) };
 
     /// A checkpoint, and the log of two leaders up to entry 30.
     pub(crate) fn whole() -> World {
@@ -208,7 +236,7 @@ pub(super) mod tests {
 
     /// Runs a check if one is due, and counts its requests.
     fn requests(check: &mut CopyCheck, world: &World, now_ms: u64, index: u64, term: Option<u64>) -> usize {
-        check.begin_if_due(now_ms, at(1), BTreeMap::from([(SHARD, ArchivedShard { index, term, checkpoint: Some(0) })]));
+        check.begin_if_due(now_ms, at(1), BTreeMap::from([(SHARD, ArchivedShard { index, term, checkpoint: Some(0) })]), DECODER);
         let (mut calls, mut count) = (check.step(now_ms, None), 0);
         while let Some(Call { id, request, .. }) = calls.pop() {
             calls.extend(check.step(now_ms, Some((id, world.bucket.answer(0, request).result))));
@@ -228,8 +256,9 @@ pub(super) mod tests {
         let (mut check, world) = (CopyCheck::default(), whole());
         put_files(&world, 2_500);
         let of_plan = world.plan(Target::Latest, Options::default()).1;
-        for (now_ms, term, lists) in [(0, 3, 3), (1, 4, 0), (WATCH_PERIOD_MS, 4, 3)] {
-            assert_eq!(requests(&mut check, &world, now_ms, 30, Some(term)), of_plan + lists, "{now_ms}");
+        // The document, and three pages.
+        for (now_ms, term, of_files) in [(0, 3, 4), (1, 4, 0), (WATCH_PERIOD_MS, 4, 4)] {
+            assert_eq!(requests(&mut check, &world, now_ms, 30, Some(term)), of_plan + of_files, "{now_ms}");
         }
     }
 
@@ -254,6 +283,35 @@ pub(super) mod tests {
             assert_eq!((run(&mut check, &copy, 0, 30, Some(3)), check.problem().is_some()), (None, true), "{key}");
             assert_eq!((run(&mut check, &whole(), COPY_RETRY_MS, 30, Some(3)), check.problem()), (Some(3), None), "{key}");
         }
+    }
+
+    #[test]
+    fn the_plan_keeps_no_files_and_each_batch_of_them_is_searched() {
+        let (mut check, world) = (CopyCheck::default(), whole());
+        let files = put_files(&world, WANTED_OBJECTS_MAX as u128 + 1);
+        let plan = world.plan(Target::Latest, Options { omits_files: true, ..Options::default() }).0.expect("it is whole");
+        assert_eq!((plan.file_bytes(), plan.shards[0].cut.index), (0, 30));
+        let lost = [&files[0], &files[WANTED_OBJECTS_MAX]];
+        for file in lost {
+            world.bucket.tamper(&layout().key(Name::File(INCARNATION, file.object, file.kind())), |_| None);
+        }
+        assert_eq!(run(&mut check, &world, 0, 30, Some(3)), None);
+        assert_eq!(files.iter().filter(|file| check.is_lost(file)).collect::<Vec<_>>(), lost);
+    }
+
+    #[test]
+    fn a_new_checkpoint_does_not_hide_a_lost_segment_until_a_person_accepts_the_loss() {
+        let (mut check, world, mut writer) = (CopyCheck::default(), whole(), SegmentWriter::default());
+        let _place = writer.add(b"row");
+        let rows = writer.finish();
+        let file = FileDocument { name: SEGMENTS_FILE.into(), object: ObjectId(2), size: rows.len() as u64, crc32: 0 };
+        world.put(Name::File(INCARNATION, file.object, file.kind()), rows);
+        let document = CheckpointDocument { files: vec![file], ..world.put_checkpoint(1, SHARD.0, 1, cut(0, 30)) };
+        world.put(Name::Checkpoint(INCARNATION, SHARD, 1), document.encode());
+        assert_eq!(run(&mut check, &world, 0, 30, Some(3)), None);
+        assert_eq!(check.problem(), Some(format!("{} is missing", layout().key(SEGMENT)).as_str()));
+        world.put(SEGMENT, "".into());
+        assert_eq!(run(&mut check, &world, COPY_RETRY_MS, 30, Some(3)), Some(3));
     }
 
     #[test]

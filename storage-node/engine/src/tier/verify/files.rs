@@ -1,61 +1,127 @@
-//! Looks for the files of checkpoints, by lists where that is cheaper than a read for each.
+//! Looks for the files and segments of checkpoints, by lists where that is cheaper than a read for each.
 
+use super::{RowDecoder, SEGMENTS_FILE, SegmentRow};
 use crate::{
     objects::{Request, Response},
     tier::{
+        Place,
         documents::CheckpointDocument,
         layout::{Name, ObjectId},
-        limits::{READS_PER_LIST, SURVEY_CALLS_MAX},
+        limits::{READS_PER_LIST, SURVEY_CALLS_MAX, WANTED_OBJECTS_MAX},
+        reader::Reader,
+        segment,
         survey::Source,
     },
 };
 use futures_util::future::join_all;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use strata_base::{Hlc, ShardId};
 
-/// Files of one incarnation by key, each with its size.
+struct Wanted {
+    shard: ShardId,
+    /// With its size. None for a segment, which may have any size: a person accepts its loss by an empty file.
+    file: Option<(ObjectId, u64)>,
+}
+
+impl Wanted {
+    fn may_have(&self, size: u64) -> bool {
+        self.file.is_none_or(|(_, expected)| expected == size)
+    }
+}
+
+/// The objects that are absent or have a wrong size.
+#[derive(Clone, Default)]
+pub(super) struct Losses {
+    pub(super) first_key: Option<String>,
+    pub(super) files: BTreeSet<ObjectId>,
+    /// Whose checkpoints need them.
+    pub(super) shards: BTreeSet<ShardId>,
+}
+
+/// A search in batches, so that its memory does not grow with the cluster.
 #[derive(Default)]
-pub(super) struct Files(BTreeMap<String, (ObjectId, u64)>);
+pub(super) struct Files {
+    /// By the prefix to list, and then by key.
+    wanted: BTreeMap<(Place, String), BTreeMap<String, Wanted>>,
+    count: usize,
+    losses: Losses,
+}
 
 impl Files {
-    pub(super) fn add(&mut self, source: &Source, document: &CheckpointDocument) {
+    pub(super) async fn add(&mut self, source: &Source, document: &CheckpointDocument) {
         for file in &document.files {
-            self.0.insert(source.key(Name::File(source.at.incarnation, file.object, file.kind())), (file.object, file.size));
+            let name = Name::File(source.at.incarnation, file.object, file.kind());
+            let wanted = Wanted { shard: document.shard, file: Some((file.object, file.size)) };
+            self.want(source, source.at.path.file_prefix(source.at.incarnation), name, wanted).await;
         }
     }
 
-    /// Those that are absent or have another size, with their keys.
-    pub(super) async fn lost(mut self, source: &Source) -> BTreeMap<ObjectId, String> {
-        self.remove_listed(source).await;
-        // A list may lag, so only a read shows that a file is absent.
-        let (unlisted, mut lost) = (Vec::from_iter(self.0), BTreeMap::new());
-        for batch in unlisted.chunks(4 * SURVEY_CALLS_MAX) {
-            let heads: Vec<_> =
-                batch.iter().map(|(key, _)| source.reader.ask(&source.at.place, Request::Head { key: key.clone() })).collect();
-            let answers = join_all(heads).await;
-            for ((key, (object, size)), answer) in batch.iter().zip(answers) {
-                if answer != Some(Response::Size { size: *size }) {
-                    lost.insert(*object, key.clone());
+    /// Adds the segments that were attached at a checkpoint.
+    pub(super) async fn add_segments(&mut self, source: &Source, document: &CheckpointDocument, decoder: RowDecoder) {
+        let Some(file) = document.files.iter().find(|file| file.name == SEGMENTS_FILE) else { return };
+        let (key, of_frame) = (source.key(Name::File(source.at.incarnation, file.object, file.kind())), decoder.of_frame);
+        let decode = move |response: Response| {
+            segment::frames(&response.into_bytes()).map(|frames| frames.into_iter().filter_map(of_frame).collect::<Vec<SegmentRow>>())
+        };
+        let rows = source.reader.read(&source.at.place, Request::get(key), decode).await.whole().unwrap_or_default();
+        for row in rows {
+            if let Name::Segment(incarnation, owner, ..) = row.name
+                && row.detached == Hlc::ZERO
+            {
+                let wanted = Wanted { shard: document.shard, file: None };
+                self.want(source, source.at.path.segment_prefix(incarnation, owner), row.name, wanted).await;
+            }
+        }
+    }
+
+    pub(super) async fn losses(mut self, reader: &Reader) -> Losses {
+        self.search(reader).await;
+        self.losses
+    }
+
+    async fn want(&mut self, source: &Source, prefix: String, name: Name, wanted: Wanted) {
+        self.wanted.entry((source.at.place.clone(), prefix)).or_default().insert(source.key(name), wanted);
+        self.count += 1;
+        if self.count >= WANTED_OBJECTS_MAX {
+            self.search(&source.reader).await;
+        }
+    }
+
+    async fn search(&mut self, reader: &Reader) {
+        self.count = 0;
+        for ((place, prefix), mut wanted) in std::mem::take(&mut self.wanted) {
+            remove_listed(reader, &place, &prefix, &mut wanted).await;
+            // A list may lag, so only a read shows that an object is absent.
+            let unlisted = Vec::from_iter(wanted);
+            for batch in unlisted.chunks(4 * SURVEY_CALLS_MAX) {
+                let heads: Vec<_> = batch.iter().map(|(key, _)| reader.ask(&place, Request::Head { key: key.clone() })).collect();
+                let answers = join_all(heads).await;
+                for ((key, wanted), answer) in batch.iter().zip(answers) {
+                    if !matches!(answer, Some(Response::Size { size }) if wanted.may_have(size)) {
+                        self.losses.first_key.get_or_insert_with(|| key.clone());
+                        self.losses.files.extend(wanted.file.map(|(object, _)| object));
+                        self.losses.shards.insert(wanted.shard);
+                    }
                 }
             }
         }
-        lost
     }
+}
 
-    /// Keys are random, so one page with few wanted files shows that the rest is mostly files of older checkpoints, too.
-    async fn remove_listed(&mut self, source: &Source) {
-        let mut after = None;
-        while self.0.len() > READS_PER_LIST {
-            let (page, more) = source.reader.list(&source.at.place, source.at.path.file_prefix(source.at.incarnation), after.take()).await;
-            let wanted = self.0.len();
-            for listed in page {
-                if self.0.get(&listed.key).is_some_and(|(_, size)| *size == listed.size) {
-                    self.0.remove(&listed.key);
-                }
-                after = Some(listed.key);
+/// The keys of files are random, so one page with few wanted ones shows that the rest is mostly of other checkpoints, too.
+async fn remove_listed(reader: &Reader, place: &Place, prefix: &str, wanted: &mut BTreeMap<String, Wanted>) {
+    let mut after = None;
+    while wanted.len() > READS_PER_LIST {
+        let (page, more) = reader.list(place, prefix.to_owned(), after.take()).await;
+        let before = wanted.len();
+        for listed in page {
+            if wanted.get(&listed.key).is_some_and(|wanted| wanted.may_have(listed.size)) {
+                wanted.remove(&listed.key);
             }
-            if !more || wanted - self.0.len() < READS_PER_LIST {
-                return;
-            }
+            after = Some(listed.key);
+        }
+        if !more || before - wanted.len() < READS_PER_LIST {
+            return;
         }
     }
 }

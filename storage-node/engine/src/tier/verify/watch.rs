@@ -14,7 +14,7 @@ use crate::tier::{
     Answered, Call, CallId,
     documents::{ClusterDocument, ParentReference},
     layout::{LifeId, Name},
-    limits::{CLOCK_ERROR_MS, COPY_PATIENCE_MS, LIVES_MARGIN_MS, WATCH_MS_PER_REQUEST, WATCH_PERIOD_MS},
+    limits::{CLOCK_ERROR_MS, COPY_PATIENCE_MS, LIVES_MARGIN_MS, VERIFY_PASSES_MAX, WATCH_MS_PER_REQUEST, WATCH_PERIOD_MS},
     log_object::EMPTY_BYTES,
     reader::{Reader, Task},
     restore::PlanError,
@@ -81,7 +81,12 @@ impl HoleWatch {
     /// Takes an answer or a tick, and returns what to ask.
     pub fn step(&mut self, now_ms: u64, answer: Option<(CallId, Answered)>) -> Vec<Call> {
         let Some(task) = &mut self.task else { return Vec::new() };
+        let answers = task.answers();
         let calls = task.step(now_ms, answer);
+        if task.answers() > answers {
+            // One failed request must not make a long round start again.
+            self.due_ms = Some(now_ms + COPY_PATIENCE_MS);
+        }
         let pause_ms = WATCH_PERIOD_MS.max(task.answers() * WATCH_MS_PER_REQUEST);
         if let Some(finding) = task.finished_mut() {
             (self.inventory, self.has_hole) = (finding.inventory.take(), finding.has_hole);
@@ -107,13 +112,23 @@ async fn search(reader: Reader, at: ParentReference, shards: Shards, earlier: Op
     if inventory.as_ref().zip(earlier.as_ref()).is_some_and(|(now, earlier)| now.continues(earlier)) {
         return Finding { inventory, has_hole: false };
     }
-    let has_hole = match read_ends(reader, at, BTreeSet::new()).await {
-        Ok(ends) => ends.problem(&shards).is_some(),
-        // The first checkpoints of an added archive may take hours.
-        Err(PlanError::Unfinished { .. }) => return Finding { inventory: None, has_hole: false },
-        Err(_) => true,
-    };
-    Finding { inventory: inventory.filter(|_| !has_hole), has_hole }
+    // Retention may delete what a plan is reading, and an alarm has effects for an hour.
+    for _ in 0..VERIFY_PASSES_MAX {
+        match read_ends(reader.clone(), at.clone(), BTreeSet::new(), None).await {
+            Ok(ends) if ends.problem(&shards).is_none() => return Finding { inventory, has_hole: false },
+            // The first checkpoints of an added archive may take hours.
+            Err(PlanError::Unfinished { shard, .. }) if !shards.get(&shard).is_some_and(had_checkpoint) => {
+                return Finding { inventory: None, has_hole: false };
+            }
+            _ => {}
+        }
+    }
+    Finding { inventory: None, has_hole: true }
+}
+
+/// In an added archive, nothing counts as archived before the first checkpoint is in the bucket.
+fn had_checkpoint(replica: &ArchivedShard) -> bool {
+    replica.checkpoint.is_some() && replica.index > 0
 }
 
 /// Lists the files of the shards' newest checkpoints, and the log since the oldest of these. None if anything may be missing.
@@ -132,7 +147,7 @@ async fn read_inventory(source: &Source, shards: &Shards) -> Option<Inventory> {
             return None;
         }
         let document = source.checkpoint(*shard, number).await.whole()?;
-        files.add(source, &document);
+        files.add(source, &document).await;
         start_ms = start_ms.min(document.at.hlc.millis().saturating_sub(2 * CLOCK_ERROR_MS));
     }
     let mut ends = BTreeMap::new();
@@ -140,7 +155,7 @@ async fn read_inventory(source: &Source, shards: &Shards) -> Option<Inventory> {
         let first = source.seek_log(life, newest.first_log(life), start_ms).await;
         ends.insert(life, listed_end(source, life, first).await?);
     }
-    files.lost(source).await.is_empty().then_some(Inventory { document: newest.number, ends })
+    files.losses(&source.reader).await.first_key.is_none().then_some(Inventory { document: newest.number, ends })
 }
 
 /// A moment before the first entry of a shard. None unless it began empty.
@@ -174,16 +189,21 @@ async fn listed_end(source: &Source, life: LifeId, mut next: u64) -> Option<u64>
 mod tests {
     use super::*;
     use crate::{
-        objects::SimulatedObjects,
+        objects::{ErrorClass, ObjectError, SimulatedObjects},
         tier::{
-            testing::{INCARNATION, World, at, entries, layout},
+            Cut,
+            testing::{INCARNATION, World, at, cut, entries, layout},
             verify::copy::tests::{SHARD, put_files, whole},
         },
     };
 
+    fn begin(watch: &mut HoleWatch, index: u64, term: u64) {
+        watch.begin(0, at(1), BTreeMap::from([(SHARD, ArchivedShard { index, term: Some(term), checkpoint: Some(0) })]));
+    }
+
     /// Whether a round finds a hole, and by how many requests.
     fn run(watch: &mut HoleWatch, world: &World, index: u64, term: u64) -> (bool, usize) {
-        watch.begin(0, at(1), BTreeMap::from([(SHARD, ArchivedShard { index, term: Some(term), checkpoint: Some(0) })]));
+        begin(watch, index, term);
         let (mut calls, mut requests) = (watch.step(0, None), 0);
         while let Some(Call { id, request, .. }) = calls.pop() {
             calls.extend(watch.step(0, Some((id, world.bucket.answer(0, request).result))));
@@ -202,6 +222,43 @@ mod tests {
             assert!(run(&mut watch, &world, 30, 3).0, "{key}");
             assert!(run(&mut HoleWatch::default(), &world, 30, 3).0, "{key}");
         }
+    }
+
+    #[test]
+    fn a_checkpoint_that_is_replaced_at_any_point_of_a_round_is_no_hole() {
+        for point in 0..run(&mut HoleWatch::default(), &whole(), 30, 3).1 {
+            let (mut watch, world) = (HoleWatch::default(), whole());
+            let old = put_files(&world, 1).remove(0);
+            begin(&mut watch, 30, 3);
+            let (mut calls, mut requests) = (watch.step(0, None), 0);
+            while let Some(Call { id, request, .. }) = calls.pop() {
+                if requests == point {
+                    world.put_checkpoint(1, SHARD.0, 1, cut(0, 30));
+                    world.bucket.tamper(&layout().key(Name::File(INCARNATION, old.object, old.kind())), |_| None);
+                }
+                calls.extend(watch.step(0, Some((id, world.bucket.answer(0, request).result))));
+                requests += 1;
+            }
+            assert!(!watch.take_hole(), "{point}");
+        }
+    }
+
+    #[test]
+    fn a_long_round_outlasts_a_failed_request() {
+        let (mut watch, world) = (HoleWatch::default(), whole());
+        begin(&mut watch, 30, 3);
+        let mut calls = watch.step(0, None);
+        let Call { id, request, .. } = calls.remove(0);
+        calls.extend(watch.step(COPY_PATIENCE_MS, Some((id, world.bucket.answer(0, request).result))));
+        watch.step(COPY_PATIENCE_MS, Some((calls[0].id, Err(ObjectError::new(ErrorClass::Internal, "busy".to_owned())))));
+        assert_eq!((watch.is_due(COPY_PATIENCE_MS), watch.is_due(2 * COPY_PATIENCE_MS)), (false, true));
+    }
+
+    #[test]
+    fn the_first_checkpoint_of_an_added_archive_is_missed_once_it_has_counted() {
+        let world = World::new(&[(1, None)]);
+        world.put_cluster_from(1, None, Cut { index: 0, ..cut(0, 5) }, &[1], &[(SHARD.0, None, Vec::new())]);
+        assert_eq!([0, 10].map(|index| run(&mut HoleWatch::default(), &world, index, 3).0), [false, true]);
     }
 
     #[test]

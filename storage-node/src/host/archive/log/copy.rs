@@ -1,10 +1,13 @@
 //! Holds WAITARCHIVED back in a bucket that may be a copy with holes: the endpoint has changed, or the bucket has lacked a part of the archive.
 //! Any other bucket is searched for holes in the background, and counts as such a copy once one is found.
 
-use crate::host::{
-    archive::{ArchiveContext, Archiver, object_calls::Requester},
-    mail::message::Proposal,
-    shard::ReplicaStatus,
+use crate::{
+    bridge::segment_rows,
+    host::{
+        archive::{ArchiveContext, Archiver, object_calls::Requester},
+        mail::message::Proposal,
+        shard::ReplicaStatus,
+    },
 };
 use std::collections::BTreeMap;
 use strata_base::ShardId;
@@ -16,10 +19,8 @@ use strata_engine::tier::{
 
 fn archived_shards<T>(cx: &ArchiveContext<'_, T>) -> BTreeMap<ShardId, ArchivedShard> {
     let archived = |replica: &ReplicaStatus| {
-        (
-            replica.shard,
-            ArchivedShard { index: replica.archived.index, term: replica.serving_term(), checkpoint: replica.checkpoint_number() },
-        )
+        let index = if replica.is_archived_at_all() { replica.archived.index } else { 0 };
+        (replica.shard, ArchivedShard { index, term: replica.serving_term(), checkpoint: replica.checkpoint_number() })
     };
     cx.shards.statuses().filter(|replica| !replica.is_unknown_to_archive).map(archived).collect()
 }
@@ -53,7 +54,7 @@ impl Archiver {
                 cx.propose(*shard, Proposal::Stamp);
             }
         }
-        check.begin_if_due(now_ms, at, shards);
+        check.begin_if_due(now_ms, at, shards, segment_rows::DECODER);
         let attempt = *attempt;
         self.step_copy_check(cx, attempt, None);
     }
@@ -78,7 +79,8 @@ impl Archiver {
 
     pub(crate) fn copy_problem(&self) -> Option<String> {
         let reason = self.copy_check.as_ref()?.1.problem()?;
-        let remedy = "copy the archive there again; if objects are lost for good, wait for the checkpoints that begin after ten minutes";
+        let remedy = "copy the archive there again; if objects are lost for good, wait for the checkpoints that begin after ten minutes, \
+                      and put an empty file under the key of each lost segment";
         Some(format!("WAITARCHIVED returns 0, since the bucket cannot be restored: {reason}; {remedy}"))
     }
 }
