@@ -1,6 +1,7 @@
 //! The phases of a run, as scripts: each changes something, runs the event loop, and demands a result within a bound of simulated time.
 
 mod disasters;
+mod holes;
 mod lost_quorum;
 mod rollbacks;
 mod scaling;

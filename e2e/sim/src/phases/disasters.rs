@@ -1,6 +1,6 @@
 //! Faults that meet several members of a shard at once. No acknowledged write may be lost, and all replicas must be sound in the end.
 
-use super::settle;
+use super::{holes, settle};
 use crate::{
     checkers::convergence,
     limits::{READY_BOUND, REPAIRED_BOUND, REPLACED_BOUND, SERVING_BOUND},
@@ -24,6 +24,8 @@ pub(super) fn play(sim: &mut Simulation) -> Result<(), Violation> {
         Some(Disaster::MajorityForgets) if has_operators => majority_forgets(sim)?,
         Some(Disaster::TabletsRot) => tablets_rot(sim)?,
         Some(Disaster::MachinesDeleted) if has_operators => delete_machines(sim)?,
+        Some(Disaster::Ages) => holes::age(sim)?,
+        Some(Disaster::ObjectsLost) if sim.cluster.bucket.is_some() => holes::lose_objects(sim)?,
         _ => return Ok(()),
     }
     await_repair(sim)?;
@@ -57,7 +59,7 @@ fn draw_any_majority(sim: &mut Simulation) -> Vec<usize> {
     draw_majority(sim, shard)
 }
 
-fn work_for(sim: &mut Simulation, micros: u64) -> Result<(), Violation> {
+pub(super) fn work_for(sim: &mut Simulation, micros: u64) -> Result<(), Violation> {
     sim.workloads.clients.reopen();
     sim.run_for(micros)?;
     sim.workloads.clients.close_with(Vec::new());

@@ -223,6 +223,10 @@ pub enum Disaster {
     Twin,
     /// The cluster is frozen until another one has restored its path, and then goes on.
     PathTaken,
+    /// The cluster runs for half an hour, and must find no hole in its bucket. No seed draws it.
+    Ages,
+    /// The bucket loses a file of a checkpoint and a log object. No seed draws it, since the repair takes twenty minutes.
+    ObjectsLost,
 }
 
 impl Loss {

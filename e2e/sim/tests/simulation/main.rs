@@ -3,6 +3,7 @@
 //! `STRATA_SEED=… cargo test -p strata-sim --test simulation` plays that seed beside the fixed ones. `STRATA_SEEDS=1000` plays so many
 //! seeds from it on. `make sim` plays fresh seeds, and judges each of their histories; `make planted` breaks rules of the nodes, one by one.
 
+mod holes;
 mod quick;
 mod schedules;
 mod walk;

@@ -54,7 +54,8 @@ impl SyncHistory {
         Ok(history)
     }
 
-    fn read(log: &dyn LogStore) -> Result<SyncHistory, EngineError> {
+    /// The stored history, or an empty one.
+    pub fn read(log: &dyn LogStore) -> Result<SyncHistory, EngineError> {
         let stored = log.state(WHOLE_STORE, LogState::SyncHistory).map_or(Ok(SyncHistory::default()), |bytes| SyncHistory::decode(&bytes));
         stored.map_err(|reason| EngineError::Damaged { what: "the sync history in the Raft log".to_owned(), reason })
     }
