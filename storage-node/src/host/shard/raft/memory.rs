@@ -24,7 +24,6 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strata_base::ShardId;
-use strata_raft_group::limits::UNCOMMITTED_BYTES_MAX;
 
 /// The least share of one replica, in bytes: room for the longest reply in a retry mark.
 const REPLICA_BYTES_MIN: usize = 160 << 10;
@@ -104,8 +103,9 @@ fn proposed_bytes<T>(replica: &Replica<T>) -> usize {
 /// A shard begins no round while its unapplied entries exceed this. With a slow tablet or slow followers, it leaves half of its loop's share
 /// to the others.
 pub(in crate::host::shard) fn proposed_bytes_max(settings: &HostSettings) -> usize {
-    // Raft would refuse a further entry after its commands were evaluated.
-    (loop_share(settings) / 2).min(UNCOMMITTED_BYTES_MAX as usize - limits::ENTRY_BYTES_LONGEST)
+    /// The messages that renew its lease queue behind these entries, however much memory there is.
+    const BYTES_MAX: usize = 2 << 20;
+    (loop_share(settings) / 2).min(BYTES_MAX)
 }
 
 /// What the loop's proposed entries leave of their share.

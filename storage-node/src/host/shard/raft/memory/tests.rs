@@ -103,13 +103,3 @@ fn a_hot_shard_gets_the_memory_that_idle_ones_do_not_use() {
     (0..3).for_each(|_| node.take(Event::Tick));
     assert!(cached_bytes(&mut node) <= VALUE_BYTES / SHARDS as usize);
 }
-
-#[test]
-fn the_bound_on_unapplied_entries_grows_with_the_memory_as_far_as_raft_allows() {
-    let mut settings = testing::settings();
-    let raft_bytes = super::UNCOMMITTED_BYTES_MAX as usize - limits::ENTRY_BYTES_LONGEST;
-    for (account_bytes, wanted) in [(64 << 20, 1 << 20), (128 << 20, 2 << 20), (1 << 30, 16 << 20), (64 << 30, raft_bytes)] {
-        settings.memory = Account::new(account_bytes);
-        assert_eq!(super::proposed_bytes_max(&settings), wanted);
-    }
-}
