@@ -232,7 +232,7 @@ impl Connection {
         if let Some(table) = self.router.table(&pipeline.batch.routes) {
             self.session.keyspace.is_one_slot = table.is_one_slot();
         }
-        let (mut is_drained, mut admission) = (false, Ok(()));
+        let (mut is_drained, mut admission, mut read_bytes) = (false, Ok(()), 0);
         while self.has_room(&pipeline, input) && !self.close_if_evicted() {
             let arguments = match input.next(self.session.is_authenticated) {
                 Ok(Some(arguments)) => arguments,
@@ -278,6 +278,10 @@ impl Connection {
             };
             if flow.is_break() {
                 break;
+            }
+            if pipeline.batch.room.bytes() > read_bytes + TURN_BYTES {
+                read_bytes = pipeline.batch.room.bytes();
+                self.node.counters.turns.wait().await;
             }
         }
         self.answer_batch(pipeline.finish(), &mut pipeline.batch, output).await?;
