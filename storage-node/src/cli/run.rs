@@ -25,7 +25,7 @@ use crate::{
         integrity::scrub::Scrub,
         peer::{
             buffers::{Backlog, window_bytes},
-            client::Peers,
+            client::{Peers, Transport},
             server::PeerServer,
             snapshot::{INCOMING, OUTGOING, clear_incoming},
         },
@@ -60,6 +60,7 @@ use strata_kv::{session::Port, settings::Settings, statistics::Statistics};
 use strata_telemetry::{self as telemetry, LogFormat, Telemetry, Traces};
 use tokio::{
     net::TcpListener,
+    runtime::{Builder, Handle},
     signal::unix::{SignalKind, signal},
     sync::{oneshot, watch},
     task::JoinSet,
@@ -76,12 +77,21 @@ const STOPPED: &str = "the event loop of the node stopped";
 /// Runs a node of a cluster until it is told to shut down, or must end.
 pub fn run(config: Config, config_file: &Path) -> Result<(), Failure> {
     let traces = Traces::to(config.traces_endpoint.as_deref(), config.traces_one_in);
-    start(LogFormat::Json, traces, serve(config, config_file))
+    let peer_runtime = runtime_builder().thread_name("peer").build()?;
+    let outcome = start(LogFormat::Json, traces, serve(config, config_file, peer_runtime.handle()));
+    peer_runtime.shutdown_background();
+    outcome
+}
+
+fn runtime_builder() -> Builder {
+    let mut builder = Builder::new_multi_thread();
+    builder.thread_stack_size(strata_kv::script::STACK_BYTES).enable_all();
+    builder
 }
 
 /// Starts logging and the runtime, and runs a node's tasks to their end.
 pub(crate) fn start(format: LogFormat, traces: Option<Traces>, node: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().thread_stack_size(strata_kv::script::STACK_BYTES).enable_all().build()?;
+    let runtime = runtime_builder().build()?;
     let telemetry = {
         let _in_runtime = runtime.enter();
         // At the default level there are no spans: `RUST_LOG=strata_node=debug` follows every command.
@@ -133,7 +143,7 @@ impl Listeners {
     }
 }
 
-async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
+async fn serve(config: Config, config_file: &Path, peer_runtime: &Handle) -> Result<(), Failure> {
     let certificates = Arc::new(Certificates::load(config.tls.clone())?);
     let log_bound = log_bound::LogBound::of(&config, config_file);
     let sizes = choose_sizes(&config)?;
@@ -144,7 +154,8 @@ async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
     opening.shutdown().await;
     let listeners = Listeners::bind(&config)?;
     opening = probes::answer_while_opening(&listeners.status)?;
-    let mut node = Node::start(&config, sizes, disk, Some(certificates.clone()))?;
+    let mut node =
+        Node::start(&config, sizes, disk, Some(Transport { certificates: certificates.clone(), runtime: peer_runtime.clone() }))?;
     opening.shutdown().await;
 
     let (host, tablets) = (node.host.clone(), node.disk.tablets.clone());
@@ -158,9 +169,14 @@ async fn serve(config: Config, config_file: &Path) -> Result<(), Failure> {
         backlog,
     };
     let service = PeerService::new(peer_server).max_decoding_message_size(crate::limits::PEER_MESSAGE_BYTES_MAX);
-    let incoming = TlsListener::new(listeners.peer, certificates.clone(), |certificates| certificates.peer_server.clone())?;
+    let incoming = {
+        // A socket stays with the runtime that has registered it.
+        let _in_runtime = peer_runtime.enter();
+        let listener = TcpListener::from_std(listeners.peer.into_std()?)?;
+        TlsListener::new(listener, certificates.clone(), |certificates| certificates.peer_server.clone())?
+    };
     let transport = tonic::transport::Server::builder().initial_stream_window_size(window).initial_connection_window_size(2 * window);
-    node.tasks.spawn(async move { Ok(transport.clone().add_service(service).serve_with_incoming(incoming).await?) });
+    node.tasks.spawn_on(async move { Ok(transport.clone().add_service(service).serve_with_incoming(incoming).await?) }, peer_runtime);
 
     let incoming = TlsListener::new(listeners.api, certificates.clone(), |certificates| certificates.api_server.clone())?;
     let api =
@@ -203,8 +219,8 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Starts the host over its disk. Without certificates it has no peers.
-    pub fn start(config: &Config, sizes: Sizes, disk: Disk, certificates: Option<Arc<Certificates>>) -> Result<Node, Failure> {
+    /// Starts the host over its disk. Without a transport it has no peers.
+    pub fn start(config: &Config, sizes: Sizes, disk: Disk, transport: Option<Transport>) -> Result<Node, Failure> {
         let (is_scratch, clock) = (disk.is_scratch, disk.clock);
         let access = Arc::new(ClientAccess::load(config)?);
         // Before the log is opened, which needs some free space.
@@ -215,7 +231,7 @@ impl Node {
         let (watcher, watched) = (governor.clone(), memory.clone());
         // Before the host, which replays the log. The thread ends with the process.
         std::thread::Builder::new().name("governor".to_owned()).spawn(move || watcher.watch(&watched))?;
-        let peers = Peers::new(stores.identity.store, certificates, tokio::runtime::Handle::current(), sizes.loops, memory.clone());
+        let peers = Peers::new(stores.identity.store, transport, Handle::current(), sizes.loops, memory.clone());
         let (clients, local) = (Arc::new(Clients::new(peers.clone())), Local::leaked());
         let (host, fatal) =
             start_host(config, (&sizes, memory), (stores, is_scratch, clock), (&peers, &clients, local), disk.tablets.clone())?;
@@ -397,7 +413,7 @@ fn start_host(
         tier: config.archive.as_ref().map(|archive| tier_settings(config, archive, is_scratch)),
     };
     clear_checkpoints(&config.data_dir);
-    let open = |archive| ObjectStores::open(archive, config.source.as_ref(), tokio::runtime::Handle::current(), is_scratch);
+    let open = |archive| ObjectStores::open(archive, config.source.as_ref(), Handle::current(), is_scratch);
     let stores = || config.archive.as_ref().map(open);
     let (objects, cold_objects) = (stores(), stores());
     let (peers, clients) = (peers.clone(), clients.clone());

@@ -43,10 +43,18 @@ pub struct Peers {
     inner: Arc<Inner>,
 }
 
+/// How a node of a cluster reaches the others.
+pub struct Transport {
+    /// For mutual TLS.
+    pub certificates: Arc<Certificates>,
+    /// Carries Raft's messages. Among the tasks of thousands of clients, a heartbeat would wait until the followers hold an election.
+    pub runtime: Handle,
+}
+
 struct Inner {
     own: StoreId,
     /// None in a standalone node.
-    certificates: Option<Arc<Certificates>>,
+    transport: Option<Transport>,
     runtime: Handle,
     /// The number of connections to each node for messages, and of those for forwarded commands.
     streams: usize,
@@ -72,11 +80,11 @@ struct Link {
 }
 
 impl Peers {
-    /// No other node is known yet. Without certificates none will be reached.
-    pub fn new(own: StoreId, certificates: Option<Arc<Certificates>>, runtime: Handle, loops: usize, memory: Account) -> Peers {
+    /// No other node is known yet. Without a transport none will be reached.
+    pub fn new(own: StoreId, transport: Option<Transport>, runtime: Handle, loops: usize, memory: Account) -> Peers {
         let streams = loops.div_ceil(limits::LOOPS_PER_PEER_STREAM).min(limits::PEER_STREAMS_MAX);
         let (links, tasks, host) = (ArcSwap::default(), Mutex::default(), OnceLock::new());
-        Peers { inner: Arc::new(Inner { own, certificates, runtime, streams, memory, links, tasks, host }) }
+        Peers { inner: Arc::new(Inner { own, transport, runtime, streams, memory, links, tasks, host }) }
     }
 
     /// Where news of lost connections go.
@@ -158,12 +166,16 @@ impl Peers {
 
     /// Runs a task for as long as the process lives.
     pub fn run(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let mut tasks = self.inner.tasks.lock().unwrap_or_else(PoisonError::into_inner);
-        while tasks.try_join_next().is_some() {}
-        tasks.spawn_on(task, &self.inner.runtime);
+        self.run_on(&self.inner.runtime, task);
     }
 
-    /// The runtime of all connections.
+    fn run_on(&self, runtime: &Handle, task: impl Future<Output = ()> + Send + 'static) {
+        let mut tasks = self.inner.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+        while tasks.try_join_next().is_some() {}
+        tasks.spawn_on(task, runtime);
+    }
+
+    /// The runtime of the clients' connections.
     pub fn runtime(&self) -> &Handle {
         &self.inner.runtime
     }
@@ -173,15 +185,19 @@ impl Peers {
     }
 
     fn make_link(&self, store: StoreId, address: &str) -> Option<Link> {
-        let certificates = self.inner.certificates.as_ref()?;
-        let connect = || self.connect(address, certificates.clone());
-        let client = || connect().map_err(|error| tracing::error!(%store, address, %error, "the address of a node is invalid")).ok();
+        let transport = self.inner.transport.as_ref()?;
+        let client_on = |runtime: &Handle| {
+            let _in_runtime = runtime.enter();
+            let connected = self.connect(address, transport.certificates.clone());
+            connected.map_err(|error| tracing::error!(%store, address, %error, "the address of a node is invalid")).ok()
+        };
+        let client = || client_on(&self.inner.runtime);
         let (publications, published) = mpsc::channel(limits::PUBLICATIONS_MAX);
         self.run(deliver(self.clone(), store, client()?, published));
         let (scripts, mut messages, mut batches) = (client()?, Vec::new(), Vec::new());
         for stream in 0..self.inner.streams {
             let ((message_sender, outgoing), (batch_sender, forwarded)) = (mpsc::channel(1_024), mpsc::channel(limits::EVENTS_MAX));
-            self.run(deliver(self.clone(), store, client()?, outgoing));
+            self.run_on(&transport.runtime, deliver(self.clone(), store, client_on(&transport.runtime)?, outgoing));
             self.run(forward::run(store, if stream == 0 { scripts.clone() } else { client()? }, forwarded));
             messages.push(message_sender);
             batches.push(batch_sender);
@@ -204,7 +220,6 @@ impl Peers {
             .initial_stream_window_size(window_bytes(self.memory()))
             .initial_connection_window_size(2 * window_bytes(self.memory()));
         let connector = PeerConnector { certificates };
-        let _in_runtime = self.inner.runtime.enter();
         Ok(PeerClient::new(endpoint.connect_with_connector_lazy(connector)).max_decoding_message_size(limits::PEER_MESSAGE_BYTES_MAX))
     }
 }

@@ -281,6 +281,8 @@ pub(in crate::shell) async fn serve(
                 let Ok(Some(ForwardBatch { requests, abandoned, reply_allowance })) = batch else { return };
                 abandoned.iter().for_each(|id| drop(served.waiting.remove(id)));
                 served.submit(requests, reply_allowance.map(|bytes| bytes as usize));
+                // Batches that have arrived together are decoded without a pause, and Raft's messages share this thread.
+                tokio::task::coop::consume_budget().await;
                 continue;
             }
         };
