@@ -279,7 +279,8 @@ impl Connection {
             if flow.is_break() {
                 break;
             }
-            if pipeline.batch.room.bytes() > read_bytes + TURN_BYTES {
+            // Large reads take turns, unless a command was begun: its deadline runs.
+            if pipeline.batch.room.bytes() > read_bytes + TURN_BYTES && pipeline.batch.argument_bytes == 0 {
                 read_bytes = pipeline.batch.room.bytes();
                 self.node.counters.turns.wait().await;
             }
