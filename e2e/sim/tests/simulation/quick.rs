@@ -206,9 +206,10 @@ fn check_majority_restart(stage: RestoreStage) -> Result<(), Failure> {
             old_owner_returns: false,
             work,
         };
-        Run { faults: Vec::new(), losses: vec![loss], ..Run::by_operators(seed, true, None) }
+        let drawn = Run::by_operators(seed, true, None);
+        Run { faults: Vec::new(), losses: vec![loss], options: Options { disaster: None, ..drawn.options }, ..drawn }
     };
-    let is_calm = |of: &Options| !of.is_lost_amid && !of.loses_quorum && of.disaster.is_none() && of.adds_archive_micros.is_none();
+    let is_calm = |of: &Options| !of.is_lost_amid && !of.loses_quorum && of.adds_archive_micros.is_none();
     let fits = |run: &Run| is_small(run) && run.options.attach_first && run.options.replicas == 3 && is_calm(&run.options);
     check_runs(|seed| Some(draw(seed)).filter(fits), |of| of.majority_restarts > 0 && of.restored_tablets > 0)
 }
