@@ -2,6 +2,7 @@
 
 mod meter;
 mod room;
+mod time_slice;
 mod write_memory;
 
 use super::shard::Grant;
@@ -14,6 +15,7 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 use strata_kv::{Reply, command::Call};
+pub(crate) use time_slice::TimeSlice;
 pub(crate) use write_memory::{WriteMemory, WritePool};
 
 /// A command for a shard that this node is believed to lead. `token` is whatever names the waiting client.

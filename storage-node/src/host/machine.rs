@@ -132,6 +132,11 @@ impl<T> Machine<T> {
         if let Core::Loop(shards) = &self.core { shards.wants() } else { Wants::ALL }
     }
 
+    /// Whether it needs another turn even without an event.
+    pub fn has_work(&self) -> bool {
+        matches!(&self.core, Core::Loop(shards) if shards.has_work())
+    }
+
     /// The state of the node, as this machine knows it.
     pub(super) fn node(&self) -> &NodeState {
         if let Core::Control(control) = &self.core { control.state() } else { &self.node }

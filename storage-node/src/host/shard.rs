@@ -92,6 +92,10 @@ impl<T> ShardLoop<T> {
         ShardTurn { cx: LoopContext { env, node, archive, shared, replica_count }, replicas, creations, gone }
     }
 
+    pub(super) fn has_work(&self) -> bool {
+        !self.shared.preempted.is_empty()
+    }
+
     pub(super) fn wants(&self) -> Wants {
         Wants { reads: self.shared.barrier_round.members.is_empty(), writes: self.shared.group_commit.may_begin() }
     }
@@ -101,6 +105,7 @@ impl<T> ShardTurn<'_, T> {
     /// Takes events, and lets the touched replicas work until nothing follows any more.
     pub(super) fn run(&mut self, events: impl Iterator<Item = Event<T>>) {
         memory::begin_turn(&mut self.cx);
+        self.cx.shared.touched.append(&mut self.cx.shared.preempted);
         events.for_each(|event| self.on_event(event));
         loop {
             while self.run_touched() {}

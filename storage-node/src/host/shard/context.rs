@@ -38,6 +38,8 @@ pub(super) struct Shared<T> {
     pub(super) number: usize,
     /// Replicas that may have something to do in this turn.
     pub(super) touched: Vec<ShardId>,
+    /// Replicas that have used up their time for evaluation in this turn. They go on in the next.
+    pub(super) preempted: Vec<ShardId>,
     pub(super) appends: Appends<T>,
     pub(super) group_commit: GroupCommit,
     pub(super) memory: LoopMemory,
@@ -65,6 +67,7 @@ impl<T> Shared<T> {
         Shared {
             number,
             touched: Vec::new(),
+            preempted: Vec::new(),
             appends: Appends::new(),
             group_commit: GroupCommit::new(loops),
             memory: LoopMemory::default(),

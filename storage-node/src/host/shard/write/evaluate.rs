@@ -9,7 +9,7 @@ use super::{
 use crate::{
     host::{
         NotDone, Outcome,
-        command::{Meter, Metering},
+        command::{Meter, Metering, TimeSlice},
         shard::{
             context::LoopContext,
             lifecycle::damage,
@@ -22,7 +22,7 @@ use crate::{
 };
 use std::ops::ControlFlow;
 use strata_base::{
-    Hlc,
+    Hlc, ShardId,
     planted::{Mistake, planted},
 };
 use strata_engine::tablet::Tablet;
@@ -81,6 +81,12 @@ impl<T> RoundResult<T> {
 }
 
 impl<T> LoopContext<'_, T> {
+    fn preempt_if_late(&mut self, shard: ShardId, slice: &mut TimeSlice) -> bool {
+        let is_late = !slice.admit();
+        self.shared.preempted.extend(is_late.then_some(shard));
+        is_late
+    }
+
     fn refuse_round(&mut self, result: RoundResult<T>) {
         let idle = result.idle.into_iter().map(|(token, reply, _)| (token, reply));
         for (token, _) in result.replies.into_iter().chain(idle) {
@@ -109,7 +115,7 @@ impl<T> Replica<T> {
         if self.writes.queue.is_empty() {
             return self.writes.prefetches.release(Purpose::Commands);
         }
-        if !self.may_evaluate(cx) {
+        if !self.may_evaluate(cx) || cx.shared.preempted.contains(&self.shard) {
             return;
         }
         let Some(bounds) = memory::admit_round(self, cx, self.writes.queue.front().map_or(0, size)) else { return };
@@ -170,10 +176,11 @@ impl<T> Replica<T> {
 
     fn evaluate_round(&mut self, cx: &mut LoopContext<'_, T>, bounds: RoundBounds) -> Option<RoundResult<T>> {
         let tablet = self.tablet.clone()?;
-        let now_ms = cx.env.now_ms;
-        let refusals = cx.refusals();
+        let (now_ms, refusals) = (cx.env.now_ms, cx.refusals());
         let mut result = RoundResult::new();
+        let mut slice = TimeSlice::new(cx.env.settings.script_clock, cx.shared.preempted.len());
         while result.bytes < bounds.entry_bytes
+            && !cx.preempt_if_late(self.shard, &mut slice)
             && let Some(mut queued) = self.writes.queue.pop_front_if(|next| size(next) <= bounds.command_bytes)
         {
             (cx.env.on_stage)(&mut queued.command.token, "evaluate");

@@ -43,7 +43,8 @@ impl Runner {
         let reason = loop {
             if self.taken.is_empty() {
                 let (wants, until_tick) = (self.machine.wants(), Duration::from_micros(next_tick.saturating_sub(clock.micros())));
-                self.taken = port.inbox.take(wants, if wants == Wants::ALL { until_tick } else { until_tick.min(PATIENCE) }).into();
+                let patience = if wants == Wants::ALL { until_tick } else { until_tick.min(PATIENCE) };
+                self.taken = port.inbox.take(wants, if self.machine.has_work() { Duration::ZERO } else { patience }).into();
             }
             let begun = clock.micros();
             let is_tick = begun >= next_tick;
