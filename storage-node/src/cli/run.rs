@@ -78,20 +78,31 @@ const STOPPED: &str = "the event loop of the node stopped";
 pub fn run(config: Config, config_file: &Path) -> Result<(), Failure> {
     let traces = Traces::to(config.traces_endpoint.as_deref(), config.traces_one_in);
     let peer_runtime = runtime_builder().thread_name("peer").build()?;
-    let outcome = start(LogFormat::Json, traces, serve(config, config_file, peer_runtime.handle()));
+    let outcome = start(
+        runtime_builder().on_thread_start(resources::lower_thread_priority),
+        LogFormat::Json,
+        traces,
+        serve(config, config_file, peer_runtime.handle()),
+    );
     peer_runtime.shutdown_background();
     outcome
 }
 
-fn runtime_builder() -> Builder {
+/// For a runtime whose threads can run scripts.
+pub(crate) fn runtime_builder() -> Builder {
     let mut builder = Builder::new_multi_thread();
     builder.thread_stack_size(strata_kv::script::STACK_BYTES).enable_all();
     builder
 }
 
 /// Starts logging and the runtime, and runs a node's tasks to their end.
-pub(crate) fn start(format: LogFormat, traces: Option<Traces>, node: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
-    let runtime = runtime_builder().build()?;
+pub(crate) fn start(
+    runtime: &mut Builder,
+    format: LogFormat,
+    traces: Option<Traces>,
+    node: impl Future<Output = Result<(), Failure>>,
+) -> Result<(), Failure> {
+    let runtime = runtime.build()?;
     let telemetry = {
         let _in_runtime = runtime.enter();
         // At the default level there are no spans: `RUST_LOG=strata_node=debug` follows every command.

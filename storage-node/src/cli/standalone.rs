@@ -29,7 +29,7 @@ use tokio::net::TcpListener;
 /// Runs a standalone node until it is told to stop, or must.
 pub fn run(arguments: &Arguments) -> Result<(), Failure> {
     let config = arguments.config()?;
-    run::start(LogFormat::Text, None, serve(arguments, config))
+    run::start(&mut run::runtime_builder(), LogFormat::Text, None, serve(arguments, config))
 }
 
 async fn serve(arguments: &Arguments, config: Config) -> Result<(), Failure> {

@@ -46,7 +46,7 @@ pub struct HostSettings {
     pub records_at_once: usize,
     /// Likewise for a write.
     pub write_records_at_once: usize,
-    /// Ends scripts whose instructions are few and slow; none in simulations.
+    /// Ends scripts whose instructions are few and slow, and long rounds of evaluation; none in simulations.
     pub script_clock: Option<strata_kv::script::CpuClock>,
     /// Answers INFO for scripts, and counts for it; none in simulations.
     pub node: Option<&'static dyn strata_kv::LocalNode>,

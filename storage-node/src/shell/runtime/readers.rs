@@ -8,6 +8,7 @@
 use super::{
     clock::SystemClock,
     per_cpu,
+    resources::lower_thread_priority,
     threads::{Inboxes, Token},
 };
 use crate::{
@@ -35,28 +36,39 @@ pub struct Readers {
     logs: Sender<Box<LogRead<Token>>>,
 }
 
+/// Threads that mostly compute give way to Raft's.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Priority {
+    Normal,
+    Low,
+}
+
 impl Readers {
     /// Starts them; what has no reply goes back to the host. `segments` are where values lie that the disk has not.
     pub fn start(host: Arc<Inboxes>, clock: SystemClock, segments: Option<Segments>, account_bytes: usize) -> Readers {
         let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get());
         let around = Around { host: host.clone(), clock, segments, walks: None };
-        let walks = threads("walker", (cores / limits::CORES_PER_WALKER).max(1), around.clone().reader());
+        let walks = threads("walker", Priority::Low, (cores / limits::CORES_PER_WALKER).max(1), around.clone().reader());
         let reader = Around { walks: Some(walks.clone()), ..around }.reader();
         // As many as the readers would leave loops and connections no share of the processors.
-        let scans = threads("scanner", cores.max(2), reader.clone());
+        let scans = threads("scanner", Priority::Low, cores.max(2), reader.clone());
         let reads = (0..cores.min(per_cpu::STRIPES).div_ceil(limits::CORES_PER_READER_GROUP))
-            .map(|_| threads("reader", limits::READERS, reader.clone()))
+            .map(|_| threads("reader", Priority::Normal, limits::READERS, reader.clone()))
             .collect();
         let prefetch = move |job: Box<PrefetchJob>| {
             let prefetched = Box::new(job.perform(|| clock.monotonic_ms()));
             host.give(Event::Prefetched(prefetched));
         };
-        let logs =
-            threads("log-reader", (account_bytes / ACCOUNT_BYTES_PER_LOG_READER).clamp(1, LOG_READERS), |read: Box<LogRead<Token>>| {
+        let logs = threads(
+            "log-reader",
+            Priority::Low,
+            (account_bytes / ACCOUNT_BYTES_PER_LOG_READER).clamp(1, LOG_READERS),
+            |read: Box<LogRead<Token>>| {
                 let (token, outcome) = read.perform();
                 drop(token.send(outcome));
-            });
-        Readers { reads, scans, walks, logs, prefetches: threads("prefetch", limits::PREFETCH_THREADS, prefetch) }
+            },
+        );
+        Readers { reads, scans, walks, logs, prefetches: threads("prefetch", Priority::Normal, limits::PREFETCH_THREADS, prefetch) }
     }
 
     /// Reads, and tells who waits; refused where too many wait. What comes back is for the host.
@@ -92,7 +104,7 @@ impl Readers {
 }
 
 /// Starts threads that do the same with whatever they are given.
-fn threads<W: Send + 'static>(name: &str, threads: usize, work: impl Fn(W) + Clone + Send + 'static) -> Sender<W> {
+fn threads<W: Send + 'static>(name: &str, priority: Priority, threads: usize, work: impl Fn(W) + Clone + Send + 'static) -> Sender<W> {
     let (given, taken) = crossbeam_channel::bounded::<W>(limits::COLD_READS_MAX);
     let polling = Arc::new(Mutex::new(()));
     for _ in 0..threads {
@@ -102,7 +114,12 @@ fn threads<W: Send + 'static>(name: &str, threads: usize, work: impl Fn(W) + Clo
             Builder::new()
                 .name(name.to_owned())
                 .stack_size(strata_kv::script::STACK_BYTES)
-                .spawn(move || std::iter::from_fn(|| next(&taken, &polling)).for_each(work))
+                .spawn(move || {
+                    if priority == Priority::Low {
+                        lower_thread_priority();
+                    }
+                    std::iter::from_fn(|| next(&taken, &polling)).for_each(work);
+                })
                 .expect("the system starts a thread"),
         );
     }

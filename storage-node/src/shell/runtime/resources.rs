@@ -1,12 +1,19 @@
 //! Asks the operating system which CPUs, memory, disk and file descriptors this process has.
 
 use crate::sizing::Machine;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, getpid, getpriority_process, getrlimit, setpriority_process, setrlimit};
 use std::{
     fs,
     path::{Path, PathBuf},
 };
 use strata_engine::{EngineError, identity::Identity};
+
+/// Gives the calling thread, which works for clients, a third of the weight of Raft's threads. That matters only while the CPUs are all busy.
+pub fn lower_thread_priority() {
+    const NICENESS: i32 = 5;
+    // On Linux each thread has its own value, and the id of the process names its first thread. A failure costs only latency.
+    let _ = getpriority_process(Some(getpid())).and_then(|base| setpriority_process(None, base + NICENESS));
+}
 
 /// Looks at the machine, after raising the soft limit on open files to the hard one. The data folder need not exist yet.
 pub fn inspect(data_dir: &Path) -> Machine {
