@@ -51,10 +51,12 @@ async fn damage_in_entries_that_the_tablets_have_costs_nothing() -> Result<(), F
     let position = client.call("XRANGE __changes__ - +").await?.items()[38].items()[0].to_string();
     site.kill();
     flip_in(&site.data.join(FIRST_LOG), "value-5.");
+    let last_scrub = fs::read(site.data.join("SCRUB")).ok();
 
     let (mut client, all) = (site.start("").await?, [("DBSIZE", "40"), ("GET 5", "value-5."), ("GET 39", "value-39.")]);
     assert!(site.said().lines().any(|line| line.contains(FIRST_LOG) && line.contains("no write is lost")), "{}", site.said());
     assert!(site.data.join("damaged/1").join(FIRST_LOG).exists());
+    assert_ne!(fs::read(site.data.join("SCRUB")).ok(), last_scrub, "its findings were about the old log");
     client.expect_each(&all).await?;
     let changes = client.call(&format!("XREAD BLOCK 30000 STREAMS __changes__ {position}")).await?.to_string();
     assert!(changes.contains("value-39."), "{changes}");

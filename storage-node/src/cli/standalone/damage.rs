@@ -15,7 +15,7 @@ use crate::{
             Disk, FOUNDING_FILE, read_founding,
             salvage::{self, Salvage},
         },
-        integrity::restart,
+        integrity::{progress::Progress, restart},
     },
 };
 use std::collections::BTreeMap;
@@ -52,6 +52,9 @@ pub(super) fn require_sound(arguments: &Arguments, config: &Config, disk: &mut D
         salvage_if_accepted(arguments, config, disk, &founding, &damage)?;
         if let Some(damage) = disk.survey.damage().next() {
             return Err(format!("{damage}, right after the salvage: replace the disk").into());
+        }
+        if let Err(error) = Progress::reset(data) {
+            tracing::warn!(%error, "cannot restart the scrub; its old findings stay until the next pass");
         }
     } else if arguments.accept_data_loss.is_some() {
         tracing::warn!("nothing is damaged: leave out --accept-data-loss, which makes each start read all files");
@@ -139,7 +142,7 @@ fn describe_keys(salvage: &Salvage, shards: &[Descriptor], counts: &BTreeMap<Sha
     match damaged.iter().map(|shard| counts.get(shard).copied()).sum::<Option<u64>>() {
         _ if damaged.is_empty() => format!("Keys left: {keys}"),
         Some(others) => format!("Keys left: about {}, less the unreadable ones of the {others} in damaged shards", keys + others),
-        None => format!("Keys left: {keys} in sound shards, and those that can be read in damaged shards"),
+        None => format!("Keys left: {keys} in sound shards, and those that can be read in damaged shards, which may be all"),
     }
 }
 

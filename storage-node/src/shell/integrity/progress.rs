@@ -66,6 +66,11 @@ impl Progress {
         small_file::replace(&data_dir.join(FILE), &self.encode())
     }
 
+    /// Forgets the findings about files that were replaced, so that a pass begins at once.
+    pub fn reset(data_dir: &Path) -> io::Result<()> {
+        Progress::default().store(data_dir)
+    }
+
     /// None if it is damaged, or of another version.
     pub fn decode(bytes: &[u8]) -> Option<Progress> {
         let (_, json) = std::str::from_utf8(bytes).ok()?.split_once('\n').filter(|(first, json)| *first == header(json))?;
