@@ -258,6 +258,7 @@ impl Clients {
         let message = Message::new(reply, mailboxes, &account, &self.message_bytes);
         for id in receivers {
             if let Some(door) = doors.get(id).filter(|door| !door.mailbox.offer(&message)) {
+                tracing::warn!(client_id = *id, "closed a connection that did not take its messages");
                 self.evictor.evict(door.mailbox.gauge());
                 doors.remove(id);
             }

@@ -153,7 +153,7 @@ impl Scrubber<'_> {
         self.log_recheck = None;
         if let Some(damage) = &damage {
             tracing::error!(
-                "{damage}; the node serves on, but will not open this Raft log again: copy or archive data that has no other replica"
+                "{damage}; the node serves on, but its next start replaces or refuses this Raft log: copy or archive data that has no other replica"
             );
             self.schedule_log_recheck(found_ms);
         }

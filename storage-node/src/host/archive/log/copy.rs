@@ -79,8 +79,8 @@ impl Archiver {
 
     pub(crate) fn copy_problem(&self) -> Option<String> {
         let reason = self.copy_check.as_ref()?.1.problem()?;
-        let remedy = "copy the archive there again; if objects are lost for good, wait for the checkpoints that begin after ten minutes, \
-                      and put an empty file under the key of each lost segment";
+        let remedy = "put back what is missing, which `strata-node verify-bucket` lists. Otherwise new checkpoints bridge it within about ten \
+                      minutes. They cannot replace a segment of cold values: to accept its loss, put an empty file under its key";
         Some(format!("WAITARCHIVED returns 0, since the bucket cannot be restored: {reason}; {remedy}"))
     }
 }
