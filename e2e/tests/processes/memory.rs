@@ -23,6 +23,9 @@ use strata_e2e::{
 /// Maximum time until a node has released memory, or shows it.
 const DEADLINE: Duration = Duration::from_secs(30);
 
+/// How long a node keeps the unread events of a consumer of the change stream, which may come back on another connection.
+const CURSOR_LIFETIME: Duration = Duration::from_secs(60);
+
 /// Maximum memory of an idle connection, in bytes.
 const IDLE_BYTES_MAX: u64 = 32 << 10;
 
@@ -132,9 +135,11 @@ impl Stage {
         for &port in &self.nodes.ports {
             // A node that has ended, or has no account, fails here without the wait.
             client_bytes(port).await?;
-            wait::until(DEADLINE, "the account has released the memory of clients", async || match client_bytes(port).await {
-                Ok(bytes) if bytes <= LEFTOVER_BYTES_MAX => Ok(()),
-                other => Err(format!("port {port} holds {other:?} bytes")),
+            wait::until(CURSOR_LIFETIME + DEADLINE, "the account has released the memory of clients", async || {
+                match client_bytes(port).await {
+                    Ok(bytes) if bytes <= LEFTOVER_BYTES_MAX => Ok(()),
+                    other => Err(format!("port {port} holds {other:?} bytes")),
+                }
             })
             .await?;
         }
