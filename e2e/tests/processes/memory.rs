@@ -26,6 +26,9 @@ const DEADLINE: Duration = Duration::from_secs(30);
 /// How long a node keeps the unread events of a consumer of the change stream, which may come back on another connection.
 const CURSOR_LIFETIME: Duration = Duration::from_secs(60);
 
+/// The parts of the account that end with their connections. Cursors, cached scripts and the log's index outlive them.
+const CONNECTION_PURPOSES: &[&str] = &["connections", "requests", "replies", "subscriptions"];
+
 /// Maximum memory of an idle connection, in bytes.
 const IDLE_BYTES_MAX: u64 = 32 << 10;
 
@@ -134,14 +137,9 @@ impl Stage {
         }
         for &port in &self.nodes.ports {
             // A node that has ended, or has no account, fails here without the wait.
-            client_bytes(port).await?;
-            wait::until(CURSOR_LIFETIME + DEADLINE, "the account has released the memory of clients", async || {
-                match client_bytes(port).await {
-                    Ok(bytes) if bytes <= LEFTOVER_BYTES_MAX => Ok(()),
-                    other => Err(format!("port {port} holds {other:?} bytes")),
-                }
-            })
-            .await?;
+            reserved_bytes(port, CONNECTION_PURPOSES).await?;
+            until_released(port, CONNECTION_PURPOSES, DEADLINE).await?;
+            until_released(port, &[CONNECTION_PURPOSES, &["change_stream"]].concat(), CURSOR_LIFETIME + DEADLINE).await?;
         }
         Ok(())
     }
@@ -246,10 +244,16 @@ fn noise(bytes: usize) -> String {
     block.repeat(bytes / block.len())
 }
 
-/// The memory that a node's account holds for its clients, in bytes. Cached scripts and the log's index outlive clients, and are left out.
-async fn client_bytes(port: u16) -> Result<u64, Failure> {
+async fn until_released(port: u16, purposes: &[&str], deadline: Duration) -> Result<(), Failure> {
+    wait::until(deadline, "the account has released the memory of clients", async || match reserved_bytes(port, purposes).await {
+        Ok(bytes) if bytes <= LEFTOVER_BYTES_MAX => Ok(()),
+        other => Err(format!("port {port} holds {other:?} bytes for {purposes:?}")),
+    })
+    .await
+}
+
+async fn reserved_bytes(port: u16, purposes: &[&str]) -> Result<u64, Failure> {
     let info = Info::read(port, "memory").await?;
-    let purposes = ["connections", "requests", "replies", "subscriptions", "change_stream"];
     purposes.iter().map(|purpose| info.number(&format!("memory_account_{purpose}"))).sum()
 }
 
