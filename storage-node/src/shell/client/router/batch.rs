@@ -213,7 +213,7 @@ impl Router {
             // A refused pipeline goes on command by command, so it is worth a wait. A single command may well be small.
             let permit = match count {
                 1 => self.window.try_enter(bytes),
-                _ => Box::pin(timeout(WINDOW_WAIT, self.window.enter(bytes))).await.ok().flatten(),
+                _ => Box::pin(timeout(WINDOW_WAIT, self.window.enter(bytes, None))).await.ok().flatten(),
             };
             let Some(permit) = permit else { return };
             last.token.hold(permit);

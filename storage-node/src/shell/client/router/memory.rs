@@ -73,11 +73,13 @@ pub(super) struct MemoryWait<'a> {
     pause: Duration,
     /// The next attempt's part of the [`ReplyWindow`].
     permit: Option<OwnedSemaphorePermit>,
+    /// The size for which it has last entered the window.
+    entered_bytes: Option<usize>,
 }
 
 impl<'a> MemoryWait<'a> {
     fn new(memory: &'a ReplyMemory) -> MemoryWait<'a> {
-        MemoryWait { memory, begun: None, promised_bytes: 0, pause: HOLD, permit: None }
+        MemoryWait { memory, begun: None, promised_bytes: 0, pause: HOLD, permit: None, entered_bytes: None }
     }
 
     /// Returns when the next attempt may begin. The last one has stopped when it needed so many bytes. One that goes to another node
@@ -121,10 +123,11 @@ impl<'a> MemoryWait<'a> {
     async fn reserve(&mut self, window: Option<&ReplyWindow>) {
         let (budget, bytes) = (&self.memory.gauge.replies, self.promised_bytes);
         let Some(window) = window.filter(|_| ReplyWindow::applies_to(bytes)) else { return budget.promise(bytes).await };
-        self.permit = window.enter(bytes).await.filter(|_| budget.promise(bytes).now_or_never().is_some());
+        let last_bytes = self.entered_bytes.replace(bytes);
+        self.permit = window.enter(bytes, last_bytes).await.filter(|_| budget.promise(bytes).now_or_never().is_some());
         if self.permit.is_none() {
             budget.promise(bytes).await;
-            self.permit = window.enter(bytes).await;
+            self.permit = window.enter(bytes, Some(bytes)).await;
         }
     }
 
@@ -176,7 +179,10 @@ impl Router {
 mod tests {
     use super::*;
     use crate::memory::{Account, Pool};
-    use std::pin::pin;
+    use std::{
+        pin::pin,
+        sync::atomic::{AtomicUsize, Ordering::Relaxed},
+    };
 
     #[tokio::test]
     async fn a_reply_of_unknown_size_reaches_the_limit_in_few_attempts() {
@@ -205,6 +211,26 @@ mod tests {
         assert!(waiting.await.is_ok() && fill().len() == 6);
         wait.leave_window();
         assert_eq!(fill().len(), 8);
+    }
+
+    #[tokio::test]
+    async fn a_crowd_finishes_the_reads_that_it_has_begun() {
+        let (account, window, unfinished) = (Account::new(1 << 30), Arc::new(ReplyWindow::new(2)), Arc::new(AtomicUsize::new(0)));
+        let mut reads = tokio::task::JoinSet::new();
+        for (window, unfinished) in vec![(window, unfinished); 1_000] {
+            let memory = ReplyMemory::new(Arc::new(Gauge::new(&account)));
+            reads.spawn(async move {
+                let mut wait = MemoryWait::new(&memory);
+                assert!(wait.wait(1 << 20, Some(&*window)).await.is_ok());
+                unfinished.fetch_add(1, Relaxed);
+                tokio::task::yield_now().await;
+                wait.leave_window();
+                assert!(wait.wait(2 << 20, Some(&*window)).await.is_ok());
+                unfinished.fetch_sub(1, Relaxed)
+            });
+        }
+        let most = reads.join_all().await.into_iter().max();
+        assert!(most < Some(100), "{most:?} reads were begun and not finished");
     }
 
     #[tokio::test]

@@ -13,12 +13,21 @@ const CORE_BYTES: usize = 4 << 20;
 /// No reply counts for more bytes than this, so that one slow read does not hold up all others.
 const REPLY_BYTES_MAX: usize = CORE_BYTES / 2;
 
+/// Maximum number of commands for each core that wait in a queue for their first part. The others wait before it.
+const CORE_NEWCOMERS: usize = 16;
+
+struct Queue {
+    bytes: Arc<Semaphore>,
+    newcomers: Semaphore,
+}
+
 /// Has one queue for medium replies, and one for large ones. Small replies pass.
-pub(super) struct ReplyWindow([Arc<Semaphore>; 2]);
+pub(super) struct ReplyWindow([Queue; 2]);
 
 impl ReplyWindow {
     pub(super) fn new(cores: usize) -> ReplyWindow {
-        ReplyWindow([(); 2].map(|()| Arc::new(Semaphore::new(cores.max(2) * CORE_BYTES))))
+        let semaphore = |per_core: usize| Semaphore::new(cores.max(2) * per_core);
+        ReplyWindow([(); 2].map(|()| Queue { bytes: Arc::new(semaphore(CORE_BYTES)), newcomers: semaphore(CORE_NEWCOMERS) }))
     }
 
     /// Whether replies of this size need a part of it.
@@ -28,15 +37,18 @@ impl ReplyWindow {
 
     /// Takes a part, if it is free and nobody waits.
     pub(super) fn try_enter(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        self.queue(bytes).try_acquire_many_owned(bytes.min(REPLY_BYTES_MAX) as u32).ok()
+        self.0[queue_of(bytes)].bytes.clone().try_acquire_many_owned(bytes.min(REPLY_BYTES_MAX) as u32).ok()
     }
 
-    /// Waits for a part, in the order of arrival.
-    pub(super) async fn enter(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        self.queue(bytes).acquire_many_owned(bytes.min(REPLY_BYTES_MAX) as u32).await.ok()
+    /// Waits for a part, in the order of arrival. A command whose last part was from the same queue passes most newcomers: a reply of unknown
+    /// size takes several attempts, and nobody in a crowd would make the last before all had made the others.
+    pub(super) async fn enter(&self, bytes: usize, last_bytes: Option<usize>) -> Option<OwnedSemaphorePermit> {
+        let queue = &self.0[queue_of(bytes)];
+        let _place = if last_bytes.map(queue_of) == Some(queue_of(bytes)) { None } else { queue.newcomers.acquire().await.ok() };
+        queue.bytes.clone().acquire_many_owned(bytes.min(REPLY_BYTES_MAX) as u32).await.ok()
     }
+}
 
-    fn queue(&self, bytes: usize) -> Arc<Semaphore> {
-        self.0[usize::from(bytes > MEDIUM_BYTES_MAX)].clone()
-    }
+fn queue_of(bytes: usize) -> usize {
+    usize::from(bytes > MEDIUM_BYTES_MAX)
 }
