@@ -56,7 +56,7 @@ use memory::{MemoryWait, ReplyMemory};
 pub use replies::NO_MEMORY;
 use table::{Binding, REPLACED};
 pub(in crate::shell) use waiting::Abandoned;
-use window::ReplyWindow;
+use window::{ReplyWindow, ReplyWindows};
 
 /// How long a command is held before the next try, unless the routes change first.
 const HOLD: Duration = Duration::from_millis(20);
@@ -76,7 +76,7 @@ pub struct Router {
     /// Shared by all routers of the node.
     cursors: Arc<cursors::Cursors>,
     rounds: Arc<Mutex<coverage::Rounds>>,
-    window: Arc<ReplyWindow>,
+    windows: Arc<ReplyWindows>,
     /// In the router of one blocking call: whether its client has withdrawn it.
     withdrawn: Option<watch::Receiver<bool>>,
 }
@@ -113,8 +113,19 @@ impl Router {
         let random = fastrand::Rng::with_seed(host.store.0 ^ host.clock.now().wall_ms).u32(..);
         let cursors = Arc::new(cursors::Cursors::new(&host.memory));
         let rounds = Arc::new(Mutex::new(coverage::Rounds::new(random)));
-        let window = Arc::new(ReplyWindow::new(std::thread::available_parallelism().map_or(1, |cores| cores.get())));
-        Router { host, peers, table: Binding::DEFAULT, client_id: 0, batches: None, memory: None, cursors, rounds, window, withdrawn: None }
+        let windows = Arc::new(ReplyWindows::new(std::thread::available_parallelism().map_or(1, |cores| cores.get())));
+        Router {
+            host,
+            peers,
+            table: Binding::DEFAULT,
+            client_id: 0,
+            batches: None,
+            memory: None,
+            cursors,
+            rounds,
+            windows,
+            withdrawn: None,
+        }
     }
 
     /// The router of one client connection.
@@ -312,7 +323,8 @@ impl Router {
             memory.iter_mut().for_each(MemoryWait::leave_window);
             if let (NotDone::Memory { needed_bytes }, Some(memory)) = (why, &mut memory) {
                 // A blocked command would keep its part of the window for seconds.
-                let window = (leader != Some(self.host.store) && call.patience().is_none()).then_some(&*self.window);
+                let window = leader.filter(|to| *to != self.host.store && call.patience().is_none()).map(|to| self.windows.of(to));
+                let window = window.as_deref();
                 if let Some(Err(error)) = Box::pin(self.unless_withdrawn(attempts.is_uncertain(), memory.wait(needed_bytes, window))).await
                 {
                     return Some(if attempts.is_uncertain() { to_reply(port, attempts.give_up(why)) } else { Reply::Error(error) });

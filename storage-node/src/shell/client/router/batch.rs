@@ -208,12 +208,13 @@ impl Router {
         let count = batch.outgoing.iter().filter(|(to, _)| *to != self.host.store).count();
         let bytes = cost * count;
         if ReplyWindow::applies_to(bytes)
-            && let Some((_, last)) = batch.outgoing.iter_mut().rfind(|(to, _)| *to != self.host.store)
+            && let Some((leader, last)) = batch.outgoing.iter_mut().rfind(|(to, _)| *to != self.host.store)
         {
+            let window = self.windows.of(*leader);
             // A refused pipeline goes on command by command, so it is worth a wait. A single command may well be small.
             let permit = match count {
-                1 => self.window.try_enter(bytes),
-                _ => Box::pin(timeout(WINDOW_WAIT, self.window.enter(bytes, None))).await.ok().flatten(),
+                1 => window.try_enter(bytes),
+                _ => Box::pin(timeout(WINDOW_WAIT, window.enter(bytes, None))).await.ok().flatten(),
             };
             let Some(permit) = permit else { return };
             last.token.hold(permit);
