@@ -66,6 +66,8 @@ pub(crate) struct NodeState {
     pub(super) disk: DiskReport,
     /// [`Common::written_bytes`] when the disk was measured.
     pub(super) written_at_look: u64,
+    /// [`Common::proposed_bytes`] when the disk was measured.
+    pub(super) proposed_at_look: u64,
     /// The bound of the unarchived log, if it was raised since the start; otherwise 0.
     pub(super) raised_log_bound_bytes: u64,
     pub(super) common: Arc<Common>,
@@ -76,6 +78,8 @@ pub(crate) struct Common {
     pub(super) record_cache: Arc<RecordCache>,
     /// The size of all entries that were appended.
     pub(super) written_bytes: AtomicU64,
+    /// The size of all rounds that this node has proposed as a leader.
+    pub(super) proposed_bytes: AtomicU64,
     /// The number of tablets that are being digested.
     pub(super) digests: AtomicUsize,
     /// Counts the snapshots of tablets that are kept for long commands.
@@ -96,7 +100,7 @@ impl NodeState {
         routes.set_catalog(Arc::new(serde_json::from_value(identity.catalog.clone()).unwrap_or_default()));
         let record_cache = Arc::new(RecordCache::new(settings.record_cache_bytes, settings.seed));
         let write_pool = WritePool::new(&settings.memory);
-        let (written_bytes, digests, moments, thawing_bytes) = Default::default();
+        let (written_bytes, proposed_bytes, digests, moments, thawing_bytes) = Default::default();
         NodeState {
             version: 0,
             tick: 0,
@@ -120,8 +124,9 @@ impl NodeState {
             copy_bytes_per_second: None,
             disk: DiskReport { reserve_bytes: settings.disk_reserve_bytes, ..DiskReport::default() },
             written_at_look: 0,
+            proposed_at_look: 0,
             raised_log_bound_bytes: 0,
-            common: Arc::new(Common { record_cache, written_bytes, digests, moments, write_pool, thawing_bytes }),
+            common: Arc::new(Common { record_cache, written_bytes, proposed_bytes, digests, moments, write_pool, thawing_bytes }),
         }
     }
 
@@ -198,7 +203,9 @@ impl NodeState {
     pub(super) fn has_room_to_delete(&self) -> bool {
         /// For each measurement of the disk: a few thousand keys.
         const RATION_BYTES: u64 = 256 << 10;
-        !self.is_reserve_spent() || (!self.is_disk_exhausted() && self.written_since_look() < RATION_BYTES)
+        // Entries of other leaders do not count: nothing rations them, so they would leave nothing for deletes.
+        let proposed_bytes = || self.common.proposed_bytes.load(Ordering::Relaxed).saturating_sub(self.proposed_at_look);
+        !self.is_reserve_spent() || (!self.is_disk_exhausted() && proposed_bytes() < RATION_BYTES)
     }
 
     /// Maximum size of the unflushed writes of all tablets. They take their space only later, and must not take the reserve.

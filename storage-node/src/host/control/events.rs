@@ -44,6 +44,7 @@ impl Control {
             Event::Disk { total_bytes, free_bytes } => {
                 (disk.total_bytes, disk.free_bytes) = (total_bytes, free_bytes);
                 self.state.written_at_look = self.state.common.written_bytes.load(Ordering::Relaxed);
+                self.state.proposed_at_look = self.state.common.proposed_bytes.load(Ordering::Relaxed);
             }
             Event::LogBoundRaised { bytes } => self.state.raised_log_bound_bytes = bytes,
             Event::LogVerified { damage, is_overdue } => self.on_log_verified(cx, damage, is_overdue),

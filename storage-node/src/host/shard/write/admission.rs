@@ -93,9 +93,28 @@ const ARCHIVE_FULL: ErrorReply = ErrorReply::fixed(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::testing::host_with_voters;
+    use crate::host::{
+        Event,
+        testing::{Leader, host_with_voters},
+    };
     use std::sync::atomic::Ordering::Relaxed;
     use strata_kv::command::lookup;
+
+    #[test]
+    fn only_the_entries_that_a_node_proposes_spend_its_ration() {
+        let mut leader = Leader::new();
+        let refusal = |leader: &mut Leader| leader.host.shards().cx.refusals().of_writes;
+        leader.run(&format!("SET key {}", "v".repeat(300 << 10)));
+        let disk = &mut leader.host.state_mut().disk;
+        (disk.total_bytes, disk.reserve_bytes, disk.free_bytes) = (1 << 30, 256 << 20, 100 << 20);
+        assert_eq!(refusal(&mut leader), Some(RATION_SPENT));
+
+        leader.take(Event::Disk { total_bytes: 1 << 30, free_bytes: 100 << 20 });
+        for (followed_mib, expected) in [(5, None), (20, Some(DISK_EXHAUSTED))] {
+            leader.host.state_mut().common.written_bytes.fetch_add(followed_mib << 20, Relaxed);
+            assert_eq!(refusal(&mut leader), expected);
+        }
+    }
 
     #[test]
     fn below_half_of_the_reserve_deletes_and_expiry_have_a_ration() {
@@ -106,6 +125,7 @@ mod tests {
             let node = host.state_mut();
             (node.disk.total_bytes, node.disk.reserve_bytes, node.disk.free_bytes) = (1 << 30, 256 << 20, free_mib << 20);
             node.common.written_bytes.store(written_mib << 20, Relaxed);
+            node.common.proposed_bytes.store(written_mib << 20, Relaxed);
             let cx = host.shards().cx;
             let of = |name: &str| cx.refusals().of(lookup(name.as_bytes()).expect("a command"));
             assert!(of("set").is_some() && of("get").is_none());

@@ -20,7 +20,7 @@ use crate::{
     },
     limits,
 };
-use std::ops::ControlFlow;
+use std::{ops::ControlFlow, sync::atomic::Ordering};
 use strata_base::{
     Hlc, ShardId,
     planted::{Mistake, planted},
@@ -404,6 +404,7 @@ impl<T> Replica<T> {
         result.effects.append(&mut result.marks);
         let entry = Entry { origin: 0, hlc: self.writes.hlc, effects: std::mem::take(&mut result.effects) }.encode();
         let is_large = entry.len() > memory::proposed_bytes_max(&cx.env.settings);
+        cx.node.common.proposed_bytes.fetch_add(entry.len() as u64, Ordering::Relaxed);
         match self.group.propose(entry) {
             Ok(place) => {
                 // Commands wait until a large entry is applied, so no small reply can keep it alive.
