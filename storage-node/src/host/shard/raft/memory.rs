@@ -108,6 +108,11 @@ pub(in crate::host::shard) fn proposed_bytes_max(settings: &HostSettings) -> usi
     (loop_share(settings) / 2).min(BYTES_MAX)
 }
 
+/// Whether a shard's unapplied entries, committed or not, exceed their bound.
+pub(in crate::host::shard) fn is_backlogged<T>(replica: &Replica<T>, settings: &HostSettings) -> bool {
+    proposed_bytes(replica) > proposed_bytes_max(settings)
+}
+
 /// What the loop's proposed entries leave of their share.
 pub(in crate::host::shard) fn room_bytes<T>(cx: &LoopContext<'_, T>) -> usize {
     loop_share(&cx.env.settings).saturating_sub(cx.shared.memory.replicas.proposed)

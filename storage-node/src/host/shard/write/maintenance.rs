@@ -2,7 +2,7 @@
 //! like a command, as a round of its own, and replicated like one.
 
 use super::{prefetch::Purpose, thaw::ReadValue};
-use crate::host::shard::{context::LoopContext, lifecycle::damage, replica::Replica};
+use crate::host::shard::{context::LoopContext, lifecycle::damage, raft::memory, replica::Replica};
 use bytes::Bytes;
 use std::sync::Arc;
 use strata_base::planted::{Mistake, planted};
@@ -91,6 +91,10 @@ impl<T> Replica<T> {
             return Some(Kept::Done);
         }
         let purpose = step.purpose();
+        // This step comes with each tick and does not wait for its last entry. A later read notes the use again.
+        if purpose == Purpose::NoteUses && memory::is_backlogged(self, &cx.env.settings) {
+            return None;
+        }
         let has_just_failed = purpose == Purpose::Stream && self.writes.stream_failed_tick == Some(cx.env.tick);
         if has_just_failed || !self.may_step(cx) || !cx.may_maintain(purpose) || self.writes.prefetches.is_running(purpose) {
             return None;

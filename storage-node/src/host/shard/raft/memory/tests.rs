@@ -1,7 +1,7 @@
 use crate::{
     clock::Moment,
     descriptor::Descriptor,
-    host::{Command, Effect, Event, Host, Outcome, Placement, ReplyRoom, testing},
+    host::{Command, Effect, Event, Host, Outcome, Placement, ReplyRoom, shard::write::maintenance::Maintenance, testing},
     limits,
     memory::{Account, Purpose},
 };
@@ -26,6 +26,7 @@ struct Node {
     appends: Vec<Vec<(u64, usize)>>,
     replies: usize,
     peak_bytes: usize,
+    is_log_stalled: bool,
 }
 
 impl Node {
@@ -39,7 +40,7 @@ impl Node {
             let descriptor = Descriptor::create(ShardId(shard), TableId(0), SlotRange::ALL, &members);
             assert_eq!(host.shards().create_shard(Some(shard), descriptor, None), Ok(()));
         }
-        let mut node = Node { host, now_ms: 1_000, appends: Vec::new(), replies: 0, peak_bytes: 0 };
+        let mut node = Node { host, now_ms: 1_000, appends: Vec::new(), replies: 0, peak_bytes: 0, is_log_stalled: false };
         (0..=limits::UNHEARD_TICKS).for_each(|_| node.take(Event::Tick));
         node.appends.clear();
         node
@@ -51,6 +52,7 @@ impl Node {
         while !events.is_empty() {
             for effect in self.host.turn(Moment { monotonic_ms: self.now_ms, wall_ms: self.now_ms }, std::mem::take(&mut events)) {
                 match effect {
+                    Effect::WriteLog { .. } if self.is_log_stalled => {}
                     Effect::WriteLog { batch, id } => {
                         let entries = batch.replicas.iter().flat_map(|of| of.entries.iter().map(|entry| (of.shard.0, entry.data.len())));
                         self.appends.push(entries.collect());
@@ -102,4 +104,16 @@ fn a_hot_shard_gets_the_memory_that_idle_ones_do_not_use() {
     assert!((VALUE_BYTES / 2..=VALUE_BYTES).contains(&cached_bytes(&mut node)));
     (0..3).for_each(|_| node.take(Event::Tick));
     assert!(cached_bytes(&mut node) <= VALUE_BYTES / SHARDS as usize);
+}
+
+#[test]
+fn access_times_add_nothing_to_a_backlog() {
+    for is_log_stalled in [false, true] {
+        let mut node = Node { is_log_stalled, ..Node::new() };
+        node.take(Event::Commands(vec![set(1, VALUE_BYTES)]));
+        let mut turn = node.host.shards();
+        let replica = turn.replicas.get_mut(&ShardId(1)).expect("it is there");
+        let kept = replica.run_maintenance(&mut turn.cx, &Maintenance::NoteUses(Arc::default()));
+        assert_eq!(kept.is_none(), is_log_stalled);
+    }
 }
