@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! plain:      folder ── ext4 ── loop device ── folder.image
+//! growable:   folder ── tmpfs
 //! forgetful:  folder ── overlay, volatile: fsync does nothing ── folder.below ── ext4 ── loop device ── folder.image
 //! ```
 //!
@@ -72,16 +73,37 @@ impl SmallDisk {
 
     fn put(folder: &Path, bytes: u64, is_forgetful: bool) -> Result<SmallDisk, Failure> {
         let disk = SmallDisk { folder: folder.to_owned(), is_forgetful, guard: None };
-        let (image, aside) = (disk.image(), folder.with_extension("aside"));
+        let image = disk.image();
         let file = File::create(&image).and_then(|file| file.set_len(bytes));
         file.map_err(Failure::of(format!("make {}", image.display())))?;
         // Not a block is kept for root: what the node sees as free is free.
         run("mkfs.ext4", [OsStr::new("-q"), OsStr::new("-m"), OsStr::new("0"), image.as_os_str()])?;
+        SmallDisk::move_in(disk, folder, SmallDisk::mount)
+    }
+
+    /// As [`SmallDisk::under`], a tmpfs: resizing a mounted ext4 needs a privilege that containers lack. It cannot freeze or lose power.
+    pub fn growable_under(folder: &Path, bytes: u64) -> Result<SmallDisk, Failure> {
+        let disk = SmallDisk { folder: folder.to_owned(), is_forgetful: false, guard: None };
+        SmallDisk::move_in(disk, folder, |disk| disk.mount_tmpfs(&format!("size={bytes}")))
+    }
+
+    /// Gives a disk of [`SmallDisk::growable_under`] this size while it is in use.
+    pub fn grow_to(&self, bytes: u64) -> Result<(), Failure> {
+        self.mount_tmpfs(&format!("remount,size={bytes}"))
+    }
+
+    fn mount_tmpfs(&self, options: &str) -> Result<(), Failure> {
+        run("mount", ["-t", "tmpfs", "-o", options, "tmpfs"].map(OsStr::new).into_iter().chain([self.folder.as_os_str()]))
+    }
+
+    /// Mounts the disk, and copies to it what the folder held.
+    fn move_in(disk: SmallDisk, folder: &Path, mount: impl FnOnce(&SmallDisk) -> Result<(), Failure>) -> Result<SmallDisk, Failure> {
+        let aside = folder.with_extension("aside");
         std::fs::rename(folder, &aside).map_err(Failure::of(format!("put {} aside", folder.display())))?;
         for needed in [folder.to_owned(), disk.base(), disk.lower()] {
             std::fs::create_dir_all(&needed).map_err(Failure::of(format!("make {}", needed.display())))?;
         }
-        if let Err(failure) = disk.mount() {
+        if let Err(failure) = mount(&disk) {
             let restored = std::fs::remove_dir(folder).and_then(|()| std::fs::rename(&aside, folder));
             restored.map_err(Failure::of(format!("put {} back", folder.display())))?;
             return Err(failure);

@@ -81,7 +81,7 @@ fn a_standalone_node_whose_flush_failed_resumes_when_space_is_back() -> Result<(
     })
 }
 
-/// The effects of a higher `storage.size`. Resizing a mounted ext4 needs a privilege that containers lack, so a foreign file gives way instead.
+/// The effects of a higher `storage.size`.
 #[test]
 fn more_space_and_a_higher_log_bound_end_the_refusals_without_a_restart() -> Result<(), Failure> {
     const NAME: &str = "more_space_and_a_higher_log_bound_end_the_refusals_without_a_restart";
@@ -90,7 +90,7 @@ fn more_space_and_a_higher_log_bound_end_the_refusals_without_a_restart() -> Res
     let settings = Settings { log_bytes: BOUND_BYTES, disk_reserve_bytes: RESERVE_BYTES, archive, ..Settings::default() };
     play_archived(NAME, Options { settings, ..Options::one_node(1) }, async |scene, ground| {
         scene.cluster.kill(0);
-        let Some(disk) = small_disk(&scene.cluster.disk(0))? else { return Ok(()) };
+        let Some(disk) = unless_lacking(SmallDisk::growable_under(&scene.cluster.disk(0), DISK_BYTES))? else { return Ok(()) };
         scene.cluster.restart(0).await?;
         scene.cluster.bootstrap_archived().await?;
         let mut client = scene.client(Door::Plain, 0);
@@ -106,7 +106,7 @@ fn more_space_and_a_higher_log_bound_end_the_refusals_without_a_restart() -> Res
         until_refused(&mut client, &set, super::REFUSAL).await?;
         until_done(&mut client, cmd("DEL").arg(1)).await?;
 
-        disk.relieve()?;
+        disk.grow_to(2 * DISK_BYTES)?;
         until_refused(&mut client, &set, "has reached its bound").await?;
         let (file, line) = (scene.cluster.config(0), |bytes: u64| format!("local_log_bound_bytes = {bytes}"));
         let raised = fs::read_to_string(&file).map(|text| text.replace(&line(BOUND_BYTES), &line(DISK_BYTES / 4)));
@@ -144,10 +144,14 @@ async fn fill_and_delete(client: &mut RedisClient, disks: &[(&SmallDisk, &Path)]
     check_values(client, (0..count).filter(|key| !key.is_multiple_of(3))).await
 }
 
-/// None where this machine cannot mount one.
 fn small_disk(folder: &Path) -> Result<Option<SmallDisk>, Failure> {
     fs::create_dir_all(folder).map_err(Failure::of("make a folder"))?;
-    match SmallDisk::under(folder, DISK_BYTES) {
+    unless_lacking(SmallDisk::under(folder, DISK_BYTES))
+}
+
+/// None where this machine cannot mount one.
+fn unless_lacking(disk: Result<SmallDisk, Failure>) -> Result<Option<SmallDisk>, Failure> {
+    match disk {
         Err(Failure::Lacking(why)) => {
             say(format!("skipped: a scenario with a full disk: {why}"));
             Ok(None)
