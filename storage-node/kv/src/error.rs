@@ -45,7 +45,7 @@ impl ErrorReply {
     pub const NO_SUCH_KEY: ErrorReply = ErrorReply::fixed("ERR no such key");
     /// The keys of one call lie in several slots.
     pub const CROSS_SLOT: ErrorReply = ErrorReply::fixed(
-        "CROSSSLOT Keys in request don't hash to the same slot: give them one hash tag, or use a KVCluster with spec.slots: One",
+        "CROSSSLOT Keys in request don't hash to the same slot: give them one hash tag, or use a KVCluster with spec.slots: One, or a standalone node created with --shards 1",
     );
     /// What RESTORE was given is no value.
     pub const BAD_FORMAT: ErrorReply = ErrorReply::fixed("ERR Bad data format");

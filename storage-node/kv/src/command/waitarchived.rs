@@ -53,8 +53,9 @@ pub fn patience(arguments: &[Bytes]) -> Result<Duration, ErrorReply> {
 }
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
-    const NO_ARCHIVE: ErrorReply =
-        ErrorReply::fixed("ERR this cluster has no archive, so its writes are on its volumes only: set spec.archive of the KVCluster");
+    const NO_ARCHIVE: ErrorReply = ErrorReply::fixed(
+        "ERR this cluster has no archive, so its writes are on its volumes only: set spec.archive of the KVCluster, or --bucket and --path of a standalone node",
+    );
     patience(arguments)?;
     let LogArchived { applied, archived } = view.log_archived().ok_or(NO_ARCHIVE)?;
     Ok(Reply::Array([applied, archived].map(|index| Reply::Integer(index.cast_signed())).to_vec()))

@@ -87,7 +87,7 @@ const DISK_EXHAUSTED: ErrorReply = ErrorReply::fixed(
 );
 
 const ARCHIVE_FULL: ErrorReply = ErrorReply::fixed(
-    "OOM command not allowed when the log that is not archived yet has reached its bound: see the conditions of the KVCluster",
+    "OOM command not allowed when the log that is not archived yet has reached its bound: see the conditions of the KVCluster, or the log of a standalone node",
 );
 
 #[cfg(test)]
