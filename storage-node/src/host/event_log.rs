@@ -132,6 +132,8 @@ pub enum HostEvent {
     CatalogChanged(Arc<Catalog>),
     /// Another writer has the archive's path, or no longer has it.
     FenceChanged(Option<Fence>),
+    /// A search for holes in the bucket was given up, since its requests kept failing with this error.
+    HoleSearchFailed(String),
     /// The log took long to sync, so that writes waited.
     SlowDisk {
         /// The longest time since this was told last, in microseconds.
@@ -164,7 +166,9 @@ impl HostEvent {
             | HostEvent::ReplicaStopped { shard, .. }
             | HostEvent::CopyOutrun { shard, .. } => (Some(*shard), None, None),
             HostEvent::SnapshotSent { shard, store } => (Some(*shard), None, Some(*store)),
-            HostEvent::CatalogChanged(_) | HostEvent::FenceChanged(_) | HostEvent::SlowDisk { .. } => (None, None, None),
+            HostEvent::CatalogChanged(_) | HostEvent::FenceChanged(_) | HostEvent::HoleSearchFailed(_) | HostEvent::SlowDisk { .. } => {
+                (None, None, None)
+            }
         }
     }
 
@@ -178,6 +182,7 @@ impl HostEvent {
                 | HostEvent::CopyOutrun { .. }
                 | HostEvent::SlowDisk { .. }
                 | HostEvent::FenceChanged(Some(_))
+                | HostEvent::HoleSearchFailed(_)
         )
     }
 }
@@ -213,6 +218,11 @@ impl fmt::Display for HostEvent {
             }
             HostEvent::FenceChanged(Some(fence)) => write!(out, "fenced: {fence}"),
             HostEvent::FenceChanged(None) => out.write_str("no longer fenced: writes are accepted again"),
+            HostEvent::HoleSearchFailed(cause) => write!(
+                out,
+                "cannot search the bucket for holes, so lost objects go unnoticed: {cause}; check that the store answers, and that the \
+                 credentials have s3:ListBucket and s3:GetObject for the archive and for any that it was restored from"
+            ),
             HostEvent::SlowDisk { micros, syncs } => {
                 write!(out, "slow disk: log fsync took {} ms, {syncs} of them above the bound since the last warning", micros / 1_000)
             }

@@ -65,6 +65,11 @@ impl HoleWatch {
         *self.due_ms.get_or_insert(now_ms + WATCH_PERIOD_MS) <= now_ms && self.task.as_ref().is_none_or(|task| task.problem().is_some())
     }
 
+    /// Why the running round does not get on, while the store fails.
+    pub fn problem(&self) -> Option<String> {
+        self.task.as_ref()?.problem().map(ToString::to_string)
+    }
+
     /// Begins the next round.
     pub fn begin(&mut self, now_ms: u64, at: ParentReference, shards: BTreeMap<ShardId, ArchivedShard>) {
         let earlier = self.inventory.take().filter(|_| !has_new_term(&self.shards, &shards));

@@ -4,6 +4,7 @@
 use crate::{
     bridge::segment_rows,
     host::{
+        Effect, HostEvent,
         archive::{ArchiveContext, Archiver, object_calls::Requester},
         mail::message::Proposal,
         shard::ReplicaStatus,
@@ -35,6 +36,9 @@ impl Archiver {
         let at = ParentReference { place: self.settings.place.clone(), path: self.settings.layout.clone(), incarnation };
         if !self.state.memory.is_copy {
             if self.hole_watch.is_due(now_ms) && cx.shards.statuses().any(|replica| replica.is_serving()) {
+                if let Some(cause) = self.hole_watch.problem() {
+                    cx.env.effects.push(Effect::Log(HostEvent::HoleSearchFailed(cause)));
+                }
                 self.hole_watch.begin(now_ms, at, archived_shards(cx));
             }
             return self.step_hole_watch(cx, self.hole_watch.round(), None);

@@ -4,20 +4,20 @@ use super::*;
 use crate::{
     clock::Moment,
     host::{
-        Effect, Event, Host, TierSettings,
+        Effect, Event, Host, HostEvent, TierSettings,
         testing::{add_bucket, host_with_voters},
     },
 };
 use strata_base::{Hlc, IncarnationId, StoreId};
 use strata_engine::{
     identity::Membership,
-    objects::{MemoryObjects, SimulatedObjects},
+    objects::{ErrorClass, MemoryObjects, ObjectError, Request, SimulatedObjects},
     tier::{
         Cut, Entry, Place,
         archive::WhenFull,
         documents::Beat,
         layout::Layout,
-        limits::{COPY_REPAIR_MS, WATCH_PERIOD_MS},
+        limits::{COPY_PATIENCE_MS, COPY_REPAIR_MS, WATCH_PERIOD_MS},
         log_object::{self, LogPlace, Run},
     },
 };
@@ -48,6 +48,8 @@ struct Node {
     host: Host<()>,
     bucket: MemoryObjects,
     now_ms: u64,
+    denies_lists: bool,
+    logged: Vec<HostEvent>,
 }
 
 impl Node {
@@ -69,7 +71,7 @@ impl Node {
         add_bucket(&mut host, settings);
         host.open_archive(claim("first"));
         host.state_mut().is_time_known = true;
-        Node { host, bucket: MemoryObjects::default(), now_ms: 0 }
+        Node { host, bucket: MemoryObjects::default(), now_ms: 0, denies_lists: false, logged: Vec::new() }
     }
 
     /// A node that `cluster/2` has registered.
@@ -91,6 +93,10 @@ impl Node {
                         Effect::WriteLog { batch, id } => {
                             self.host.env().log.writable().write(batch).expect("memory takes it");
                             events.push(Event::LogWritten(id));
+                        }
+                        Effect::Log(event) => self.logged.push(event),
+                        Effect::Call(Call { id, request: Request::List { .. }, .. }) if self.denies_lists => {
+                            events.push(Event::Answered { id, answered: Err(ObjectError::new(ErrorClass::AccessDenied, "no lists")) })
                         }
                         Effect::Call(Call { id, request, .. }) => {
                             events.push(Event::Answered { id, answered: self.bucket.answer(0, request).result })
@@ -281,6 +287,15 @@ fn a_hole_behind_the_same_endpoint_stops_confirmations_and_then_calls_for_a_chec
         assert!(archiver.state.may_have_hole(ShardId(1), term) && archiver.copy_problem().is_some());
         assert_eq!(archiver.may_begin(&mut cx, ShardId(1)), wants_checkpoint);
     }
+}
+
+#[test]
+fn a_search_for_holes_that_lacks_rights_warns_once_in_a_round() {
+    let mut node = Node::archiving();
+    node.denies_lists = true;
+    node.run((WATCH_PERIOD_MS + COPY_PATIENCE_MS) / 1_000 + 60);
+    node.logged.retain(|event| event.is_warning() && matches!(event, HostEvent::HoleSearchFailed(_)));
+    assert_eq!(node.logged, [HostEvent::HoleSearchFailed("AccessDenied: no lists".to_owned())]);
 }
 
 #[test]
