@@ -67,6 +67,8 @@ pub(crate) struct Archiver {
     copy_check: Option<(u64, CopyCheck)>,
     /// Runs at all other times.
     hole_watch: HoleWatch,
+    /// Whether the last finished check has found a hole.
+    has_hole: bool,
     calls: ObjectCalls,
     /// The boot ids of the other nodes.
     lives: BTreeMap<StoreId, LifeId>,
@@ -95,6 +97,7 @@ impl Archiver {
             recovering: Recovering::default(),
             copy_check: None,
             hole_watch: HoleWatch::default(),
+            has_hole: false,
             calls: ObjectCalls::default(),
             lives: BTreeMap::new(),
             catalog: AgreedCatalog::default(),

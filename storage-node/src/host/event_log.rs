@@ -132,6 +132,8 @@ pub enum HostEvent {
     CatalogChanged(Arc<Catalog>),
     /// Another writer has the archive's path, or no longer has it.
     FenceChanged(Option<Fence>),
+    /// The bucket has a hole, given with its remedy, or no longer has one.
+    HoleChanged(Option<String>),
     /// A search for holes in the bucket was given up, since its requests kept failing with this error.
     HoleSearchFailed(String),
     /// The log took long to sync, so that writes waited.
@@ -166,9 +168,11 @@ impl HostEvent {
             | HostEvent::ReplicaStopped { shard, .. }
             | HostEvent::CopyOutrun { shard, .. } => (Some(*shard), None, None),
             HostEvent::SnapshotSent { shard, store } => (Some(*shard), None, Some(*store)),
-            HostEvent::CatalogChanged(_) | HostEvent::FenceChanged(_) | HostEvent::HoleSearchFailed(_) | HostEvent::SlowDisk { .. } => {
-                (None, None, None)
-            }
+            HostEvent::CatalogChanged(_)
+            | HostEvent::FenceChanged(_)
+            | HostEvent::HoleChanged(_)
+            | HostEvent::HoleSearchFailed(_)
+            | HostEvent::SlowDisk { .. } => (None, None, None),
         }
     }
 
@@ -182,6 +186,7 @@ impl HostEvent {
                 | HostEvent::CopyOutrun { .. }
                 | HostEvent::SlowDisk { .. }
                 | HostEvent::FenceChanged(Some(_))
+                | HostEvent::HoleChanged(Some(_))
                 | HostEvent::HoleSearchFailed(_)
         )
     }
@@ -218,6 +223,8 @@ impl fmt::Display for HostEvent {
             }
             HostEvent::FenceChanged(Some(fence)) => write!(out, "fenced: {fence}"),
             HostEvent::FenceChanged(None) => out.write_str("no longer fenced: writes are accepted again"),
+            HostEvent::HoleChanged(Some(problem)) => out.write_str(problem),
+            HostEvent::HoleChanged(None) => out.write_str("the bucket no longer has a hole in the shards that this node leads"),
             HostEvent::HoleSearchFailed(cause) => write!(
                 out,
                 "cannot search the bucket for holes, so lost objects go unnoticed: {cause}; check that the store answers, and that the \

@@ -13,7 +13,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
         Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
 };
 use strata_base::ShardId;
@@ -34,6 +34,7 @@ pub struct Findings {
     log: Mutex<Option<String>>,
     scrub: Mutex<Option<ScrubStatus>>,
     fence: Mutex<Option<Fence>>,
+    has_hole: AtomicBool,
 }
 
 /// How far the scrub is.
@@ -58,6 +59,7 @@ impl Findings {
             }
             HostEvent::ReplicaRepaired { shard } | HostEvent::ReplicaRemoved { shard, .. } => drop(lock(&self.replicas).remove(shard)),
             HostEvent::FenceChanged(fence) => *lock(&self.fence) = *fence,
+            HostEvent::HoleChanged(problem) => self.has_hole.store(problem.is_some(), Relaxed),
             _ => {}
         }
     }
@@ -93,6 +95,7 @@ impl Findings {
             Some(Fence::Superseded) => "superseded",
         };
         fields.push(("strata_archive_fence".to_owned(), fence.to_owned()));
+        fields.push(("strata_archive_hole".to_owned(), u8::from(self.has_hole.load(Relaxed)).to_string()));
         // Clients take a value with a comma and an equals sign for a list of fields.
         let text = |reason: &str| one_line(reason).replace(',', ";").replace('=', "is");
         fields.extend(replicas.iter().map(|(shard, reason)| (format!("strata_damaged_{shard}"), text(reason))));

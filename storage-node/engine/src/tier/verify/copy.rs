@@ -134,6 +134,11 @@ impl CopyCheck {
         &self.restorable
     }
 
+    /// Whether any check has finished. Until then, the absence of a problem says nothing.
+    pub fn has_result(&self) -> bool {
+        self.due_ms > 0
+    }
+
     /// Why a led shard cannot be restored.
     pub fn problem(&self) -> Option<&str> {
         self.problem.as_deref()

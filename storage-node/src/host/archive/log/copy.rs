@@ -78,6 +78,11 @@ impl Archiver {
     pub(crate) fn step_copy_check<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, answer: Option<(CallId, Answered)>) {
         let Some((_, check)) = self.copy_check.as_mut().filter(|(current, _)| *current == attempt) else { return };
         let calls = check.step(cx.env.now.monotonic_ms, answer);
+        let has_hole = check.problem().is_some();
+        if check.has_result() && has_hole != self.has_hole {
+            self.has_hole = has_hole;
+            cx.env.effects.push(Effect::Log(HostEvent::HoleChanged(self.copy_problem())));
+        }
         calls.into_iter().for_each(|call| self.call(cx, Requester::CopyCheck(attempt), call));
     }
 

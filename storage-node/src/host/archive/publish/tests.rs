@@ -274,6 +274,8 @@ fn after_a_change_of_the_endpoint_writes_are_confirmed_only_once_the_bucket_can_
     node.upload_as_earlier(0);
     node.run(5);
     assert_eq!(has_hole(&node), (false, false));
+    node.logged.retain(|event| matches!(event, HostEvent::HoleChanged(_)));
+    assert!(matches!(node.logged[..], [HostEvent::HoleChanged(Some(_)), HostEvent::HoleChanged(None)]), "{:?}", node.logged);
 }
 
 #[test]
