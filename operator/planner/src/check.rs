@@ -85,7 +85,7 @@ pub enum Rule {
     LevelsDisks,
     /// A replica that moves for the sake of numbers makes no disk too full.
     KeepsDisksLevel,
-    /// No more shards with learners at a time than the policy allows: so many for moves, and twice as many for repairs.
+    /// No more shards with learners at a time than the policy allows: so many for moves, and twice as many for repairs. Learners short of space do not count.
     MovesBounded,
 }
 
@@ -358,7 +358,7 @@ fn check_machine(view: &View, policy: &Policy, shard: &ShardView, store: StoreId
 
 fn check_bounds(view: &View, policy: &Policy, plan: &Plan, verdict: &mut Verdict) {
     let count = |is_kind: fn(&Action) -> bool| plan.steps.iter().filter(|step| is_kind(&step.action)).count();
-    let learning = view.shards.iter().filter(|shard| shard.members.iter().any(|member| !member.is_voter)).count();
+    let learning = view.shards.iter().filter(|shard| disks::has_learner_with_space(view, shard)).count();
     let added = count(|action| matches!(action, Action::AddLearner { .. } | Action::ReplaceInPlace { .. }));
     verdict.hold(Rule::MovesBounded, added == 0 || learning + added <= 3 * policy.moves_max, &format!("{added} learners to add"));
     let is_balance = |step: &&Step| matches!(step.action, Action::Transfer { .. }) && step.reason != Reason::LeaderLeaves;

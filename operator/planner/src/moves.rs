@@ -53,7 +53,7 @@ struct Moves<'a> {
     is_everyone_there: bool,
     /// How many shards have a learner.
     learning: usize,
-    /// How many of these lack a replica that works: they do not wait for those that are only moved.
+    /// How many of these lack a replica that works, and have space for it: they do not wait for those that are only moved.
     repairing: usize,
 }
 
@@ -257,7 +257,9 @@ impl<'a> Moves<'a> {
         let Some(learner) = learner(shard) else { return };
         let replaced = self.makes_way.get(&shard.shard).copied();
         let cause = replaced.and_then(|(_, cause)| cause);
-        self.repairing += usize::from(self.lacks_voter(shard) || cause.is_some_and(Cause::is_loss));
+        let is_repair = self.lacks_voter(shard) || cause.is_some_and(Cause::is_loss);
+        // The space that a learner waits for may come only from further repairs, which delete the stopped replicas on its disk.
+        self.repairing += usize::from(is_repair && !self.stores.may_refuse_copy(learner.store, shard));
         let Some(leader) = self.leader(shard) else { return };
         let is_spare = replaced.is_none() && !self.lacks_voter(shard);
         let gone = self.stores.cause(learner).map(Reason::Needed);

@@ -154,6 +154,13 @@ impl<'a> Stores<'a> {
         share(used.saturating_add(shard.file_bytes), node.disk_bytes).is_none_or(|share| share <= most_percent * PERCENT)
     }
 
+    /// Whether a disk may be too full now for a snapshot of the shard. Nodes refuse at [`DISK_FILLED_MAX_PERCENT`]; the lower bound allows for a snapshot
+    /// that is larger than the reported files.
+    pub(crate) fn may_refuse_copy(&self, store: StoreId, shard: &ShardView) -> bool {
+        let Some(node) = self.view.nodes.get(&store).filter(|node| node.disk_bytes > 0) else { return false };
+        node.disk_used_bytes.saturating_add(shard.file_bytes) >= node.disk_bytes / 100 * DISK_USED_MAX_PERCENT
+    }
+
     /// Why a member cannot stay on its store, whatever the others of its shard are; none for one that can.
     pub(crate) fn cause(&self, member: &MemberView) -> Option<Cause> {
         let store = member.store;

@@ -42,6 +42,13 @@ pub(super) fn check_disks(view: &View, policy: &Policy, plan: &Plan, verdict: &m
     }
 }
 
+/// Whether a shard's learner is on a disk that its copy would not make full. In whole bytes, since no rounding may count one that the picker does not.
+pub(super) fn has_learner_with_space(view: &View, shard: &ShardView) -> bool {
+    let Some(learner) = shard.members.iter().find(|member| !member.is_voter) else { return false };
+    let Some(node) = view.nodes.get(&learner.store) else { return true };
+    node.disk_bytes == 0 || node.disk_used_bytes.saturating_add(shard.file_bytes) < node.disk_bytes / 100 * 90
+}
+
 fn percent(part: u64, whole: u64) -> f64 {
     if whole == 0 { 0.0 } else { part as f64 * 100.0 / whole as f64 }
 }
