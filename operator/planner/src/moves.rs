@@ -62,6 +62,9 @@ pub(crate) fn moves(view: &View, policy: &Policy) -> Plan {
     let mut moves = Moves::open(view, policy);
     moves.finish_in_mind();
     view.shards.iter().for_each(|shard| moves.go_on(shard));
+    // A repair's learner becomes a mere move when the silent node returns. It keeps its turn, or the checker would refuse the whole plan.
+    let has_space = |shard: &&ShardView| learner(shard).is_some_and(|learner| !moves.stores.may_refuse_copy(learner.store, shard));
+    moves.repairing = moves.repairing.max(view.shards.iter().filter(has_space).count().saturating_sub(policy.moves_max));
     let others = view.shards.iter().enumerate().filter(|(_, shard)| learner(shard).is_none());
     let mut needs: Vec<(Turn, &ShardView)> = others.filter_map(|(position, shard)| Some((moves.turn(position, shard)?, shard))).collect();
     needs.sort_by(|(one, _), (other, _)| one.cmp(other));
