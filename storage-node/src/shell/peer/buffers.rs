@@ -18,6 +18,53 @@ pub fn window_bytes(memory: &Account) -> u32 {
     (memory.capacity_bytes() / 64).clamp(512 << 10, 8 << 20) as u32
 }
 
+/// The gRPC buffers of one end of a stream of forwarded commands. Each stays as large as its largest message, until the stream ends.
+pub(super) struct StreamBuffers {
+    request_bytes: usize,
+    reply_bytes: usize,
+    reservation: Reservation,
+}
+
+impl StreamBuffers {
+    /// Buffers for messages up to this many bytes are part of the node's base memory.
+    const UNCOUNTED_BYTES_MAX: usize = 256 << 10;
+
+    pub(super) fn new(memory: &Account) -> StreamBuffers {
+        StreamBuffers { request_bytes: 0, reply_bytes: 0, reservation: memory.reserve(Purpose::Replies) }
+    }
+
+    pub(super) fn note_requests(&mut self, bytes: usize) {
+        self.request_bytes = self.request_bytes.max(bytes);
+        self.reserve();
+    }
+
+    pub(super) fn note_reply(&mut self, bytes: usize) {
+        self.reply_bytes = self.reply_bytes.max(bytes);
+        self.reserve();
+    }
+
+    /// Whether the stream should end once it is idle.
+    pub(super) fn are_large(&self) -> bool {
+        self.request_bytes.max(self.reply_bytes) > StreamBuffers::UNCOUNTED_BYTES_MAX
+    }
+
+    /// A busy stream holds the last message while it fills the next. It may stay busy for long, so one huge reply must not block the account.
+    fn reserve(&mut self) {
+        if self.are_large() {
+            let bytes_max = self.reservation.account().capacity_bytes() / 16;
+            self.reservation.resize((2 * (self.request_bytes + self.reply_bytes)).min(bytes_max));
+        }
+    }
+}
+
+/// A published message that counts until the queues of all peers have dropped it.
+pub(super) fn count_publication(memory: &Account, bytes: Bytes) -> Bytes {
+    if bytes.len() <= SMALL_BYTES {
+        return bytes;
+    }
+    Bytes::from_owner(Counted { _reservation: memory.reserve(Purpose::Subscriptions).with_bytes(bytes.len()), bytes, backlog: None })
+}
+
 /// The large appends that wait in some queues, within an eighth of the account and one message.
 #[derive(Clone)]
 pub struct Backlog {
@@ -43,14 +90,14 @@ impl Backlog {
         let mut reservation = self.memory.reserve(Purpose::Replication);
         reservation.resize(bytes.len());
         self.bytes.fetch_add(bytes.len(), Relaxed);
-        *bytes = Bytes::from_owner(Counted { bytes: std::mem::take(bytes), backlog: self.bytes.clone(), _reservation: reservation });
+        *bytes = Bytes::from_owner(Counted { bytes: std::mem::take(bytes), backlog: Some(self.bytes.clone()), _reservation: reservation });
         true
     }
 }
 
 struct Counted {
     bytes: Bytes,
-    backlog: Arc<AtomicUsize>,
+    backlog: Option<Arc<AtomicUsize>>,
     _reservation: Reservation,
 }
 
@@ -62,7 +109,9 @@ impl AsRef<[u8]> for Counted {
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        self.backlog.fetch_sub(self.bytes.len(), Relaxed);
+        if let Some(backlog) = &self.backlog {
+            backlog.fetch_sub(self.bytes.len(), Relaxed);
+        }
     }
 }
 
@@ -70,6 +119,29 @@ impl Drop for Counted {
 mod tests {
     use super::*;
     use strata_base::{PeerId, ShardId};
+
+    #[test]
+    fn a_stream_counts_its_largest_messages_until_it_ends() {
+        let memory = Account::new(128 << 20);
+        let mut buffers = StreamBuffers::new(&memory);
+        for (request_kib, reply_kib, counted_kib) in [(1, 100, 0), (1_000, 1, 2_200), (1, 2_000, 6_000), (1, 40_000, 8_192)] {
+            buffers.note_requests(request_kib << 10);
+            buffers.note_reply(reply_kib << 10);
+            assert_eq!((memory.used_bytes() >> 10, buffers.are_large()), (counted_kib, counted_kib > 0));
+        }
+        drop(buffers);
+        assert_eq!(memory.used_bytes(), 0);
+    }
+
+    #[test]
+    fn a_publication_counts_once_for_all_peers() {
+        let memory = Account::new(128 << 20);
+        let mut queued = vec![count_publication(&memory, vec![0; 100_000].into()); 2];
+        for expected_bytes in [100_000, 100_000, 0] {
+            assert_eq!(memory.used_bytes(), expected_bytes);
+            queued.pop();
+        }
+    }
 
     #[test]
     fn a_full_backlog_loses_only_large_appends_and_does_not_depend_on_clients() {

@@ -4,7 +4,7 @@
 //! loop and each client keeps to one of them, which preserves their order.
 
 use super::{
-    buffers::{Backlog, window_bytes},
+    buffers::{Backlog, count_publication, window_bytes},
     connector::PeerConnector,
     forward::{self, Batch},
     wire,
@@ -119,7 +119,8 @@ impl Peers {
 
     /// Tells every other node what was published, or loses it.
     pub fn publish(&self, table: &Bytes, publication: &Publication) {
-        let message = match publication.clone() {
+        let counted = Publication { message: count_publication(self.memory(), publication.message.clone()), ..publication.clone() };
+        let message = match counted {
             publication if table.is_empty() => PeerMessage::Published(publication),
             publication => PeerMessage::PublishedIn { table: table.clone(), publication },
         };
@@ -198,14 +199,14 @@ impl Peers {
         for stream in 0..self.inner.streams {
             let ((message_sender, outgoing), (batch_sender, forwarded)) = (mpsc::channel(1_024), mpsc::channel(limits::EVENTS_MAX));
             self.run_on(&transport.runtime, deliver(self.clone(), store, client_on(&transport.runtime)?, outgoing));
-            self.run(forward::run(store, if stream == 0 { scripts.clone() } else { client()? }, forwarded));
+            self.run(forward::run(store, if stream == 0 { scripts.clone() } else { client()? }, forwarded, self.memory().clone()));
             messages.push(message_sender);
             batches.push(batch_sender);
         }
         let mut bulk_batches = Vec::new();
         for _ in 0..self.inner.streams {
             let (sender, forwarded) = mpsc::channel(limits::EVENTS_MAX);
-            self.run(forward::run(store, client()?, forwarded));
+            self.run(forward::run(store, client()?, forwarded, self.memory().clone()));
             bulk_batches.push(sender);
         }
         let backlog = Backlog::new(self.memory());

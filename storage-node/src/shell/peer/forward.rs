@@ -7,12 +7,12 @@
 //! A batch names its *allowance*: the memory that its node has for the replies. The leader refuses what exceeds that or its own memory, and never
 //! waits for either. The client's node waits, and asks again.
 
-use super::{connector::CONNECT, wire};
+use super::{buffers::StreamBuffers, connector::CONNECT, wire};
 use crate::{
     host::{Command, NotDone, Outcome, ReplyRoom},
     limits,
     memory::{
-        Pool, ReplyBudget, Reservation,
+        Account, Pool, ReplyBudget, Reservation,
         limits::{COMMAND_BYTES, CREDIT_DIVISOR},
     },
     shell::{
@@ -66,6 +66,10 @@ pub(super) fn is_bulk(batch: &[Command<Token>]) -> bool {
     expected + batch.iter().flat_map(|command| &command.call.arguments).map(Bytes::len).sum::<usize>() >= BULK_BYTES
 }
 
+fn argument_bytes(requests: &[ForwardRequest]) -> usize {
+    requests.iter().flat_map(|request| &request.arguments).map(|argument| argument.len() + ARGUMENT_BYTES).sum()
+}
+
 /// Answers a whole batch without effect.
 pub(in crate::shell) fn refuse(batch: Batch, why: NotDone) {
     for command in batch {
@@ -103,7 +107,7 @@ impl Waiting {
 }
 
 /// Forwards batches to one node over one stream, and begins another when it ends.
-pub(in crate::shell) async fn run(to: StoreId, mut client: PeerClient<Channel>, mut batches: mpsc::Receiver<Batch>) {
+pub(in crate::shell) async fn run(to: StoreId, mut client: PeerClient<Channel>, mut batches: mpsc::Receiver<Batch>, memory: Account) {
     while let Some(first) = batches.recv().await {
         let (sender, requests) = mpsc::channel(limits::EVENTS_MAX);
         let opened = timeout(CONNECT, client.forward(ReceiverStream::new(requests))).await;
@@ -115,8 +119,8 @@ pub(in crate::shell) async fn run(to: StoreId, mut client: PeerClient<Channel>, 
             }
             continue;
         };
-        let mut link =
-            ForwardLink { to, sender, waiting: BTreeMap::new(), next: 0, watchers: JoinSet::new(), credit_bytes: 0, largest_bytes: 0 };
+        let buffers = StreamBuffers::new(&memory);
+        let mut link = ForwardLink { to, sender, waiting: BTreeMap::new(), next: 0, watchers: JoinSet::new(), credit_bytes: 0, buffers };
         link.begin(first);
         link.carry(replies.into_inner(), &mut batches).await;
         link.end();
@@ -132,8 +136,7 @@ struct ForwardLink {
     watchers: JoinSet<u64>,
     /// The allowances under way that no reservation covers. They spare most replies a second round trip.
     credit_bytes: usize,
-    /// The size of the largest request or reply so far.
-    largest_bytes: usize,
+    buffers: StreamBuffers,
 }
 
 impl ForwardLink {
@@ -159,7 +162,6 @@ impl ForwardLink {
                 bytes = 0;
             }
             bytes += size;
-            self.largest_bytes = self.largest_bytes.max(size);
             self.next += 1;
             let Command { shard, slots, call, tag, is_beside_queue, room, mut token, .. } = command;
             token.enter("forward");
@@ -194,6 +196,7 @@ impl ForwardLink {
     }
 
     fn send(&mut self, requests: Vec<ForwardRequest>, under_way: Vec<(u64, Waiting)>, reply_allowance: Option<u64>) {
+        self.buffers.note_requests(argument_bytes(&requests));
         match self.sender.try_send(ForwardBatch { requests, abandoned: Vec::new(), reply_allowance }) {
             Ok(()) => {
                 self.credit_bytes += under_way.iter().map(|(_, waiting)| waiting.credit_bytes).sum::<usize>();
@@ -217,7 +220,7 @@ impl ForwardLink {
                     for reply in replies {
                         if let Some(waiting) = self.waiting.remove(&reply.id) {
                             self.credit_bytes -= waiting.credit_bytes;
-                            self.largest_bytes = self.largest_bytes.max(wire::reply_size(&reply));
+                            self.buffers.note_reply(wire::reply_size(&reply));
                             waiting.end(wire::outcome_from_wire(reply));
                         }
                     }
@@ -233,8 +236,7 @@ impl ForwardLink {
                     self.begin(batch);
                 }
                 now = sweep.tick() => {
-                    // Both ends keep buffers as large as the largest message until the stream ends.
-                    if self.waiting.is_empty() && self.largest_bytes > limits::ENVELOPE_BYTES_MAX {
+                    if self.waiting.is_empty() && self.buffers.are_large() {
                         return;
                     }
                     // A leader that stands still answers nothing: a new connection finds out.
@@ -264,6 +266,7 @@ pub(in crate::shell) async fn serve(
     mut batches: Streaming<ForwardBatch>,
     sender: mpsc::Sender<Result<ForwardReplies, Status>>,
 ) {
+    let mut buffers = StreamBuffers::new(&host.memory);
     let mut served = Served {
         host,
         completions: Arc::default(),
@@ -280,6 +283,7 @@ pub(in crate::shell) async fn serve(
             batch = batches.message() => {
                 let Ok(Some(ForwardBatch { requests, abandoned, reply_allowance })) = batch else { return };
                 abandoned.iter().for_each(|id| drop(served.waiting.remove(id)));
+                buffers.note_requests(argument_bytes(&requests));
                 served.submit(requests, reply_allowance.map(|bytes| bytes as usize));
                 // Batches that have arrived together are decoded without a pause, and Raft's messages share this thread.
                 tokio::task::coop::consume_budget().await;
@@ -292,6 +296,7 @@ pub(in crate::shell) async fn serve(
             let reply = wire::outcome_to_wire(id, &outcome);
             drop(outcome);
             let size = wire::reply_size(&reply);
+            buffers.note_reply(size);
             if bytes + size > BULK_BYTES && !replies.is_empty() {
                 let Some(()) = send_replies(&sender, std::mem::take(&mut replies), bytes).await else { return };
                 held.clear();
@@ -361,8 +366,7 @@ impl Served {
     /// answers them, so that other clients' commands are not behind them.
     fn submit(&mut self, requests: Vec<ForwardRequest>, allowance: Option<usize>) {
         let account = &self.host.memory;
-        let bytes: usize = requests.iter().flat_map(|request| &request.arguments).map(|argument| argument.len() + ARGUMENT_BYTES).sum();
-        let (bytes, mut memory) = (bytes + requests.len() * COMMAND_BYTES, account.reserve_in(Pool::ForwardedRequests));
+        let (bytes, mut memory) = (argument_bytes(&requests) + requests.len() * COMMAND_BYTES, account.reserve_in(Pool::ForwardedRequests));
         let is_refused = bytes > account.unreserved_bytes() && !memory.try_reach(bytes);
         let room = ReplyRoom::new(Arc::new(ReplyBudget::new(account, Pool::ForwardedReplies)), allowance);
         let (mut commands, mut reads, held) = (Vec::new(), Vec::new(), Arc::new((memory, room.clone())));
