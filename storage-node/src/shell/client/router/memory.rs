@@ -57,6 +57,8 @@ impl ReplyMemory {
                 return reply;
             };
             drop(reply);
+            // CLIENT LIST is how people find the crowd, so it must not wait for all of it.
+            self.gauge.replies.promote();
             if let Err(error) = memory.wait(needed_bytes, None).await {
                 return Reply::Error(error);
             }
@@ -247,6 +249,18 @@ mod tests {
         assert_eq!(second.await.size(), listing().size());
         patient.gauge.replies.release();
         assert_eq!(account.used_bytes(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_listing_passes_a_crowd_that_waits() {
+        let account = Account::new(96 << 20);
+        let holder = account.reserve_in(Pool::Replies).with_bytes(96 << 20);
+        let [admin, crowd @ ..] = [(); 100].map(|()| ReplyMemory::new(Arc::new(Gauge::new(&account))));
+        assert!(crowd.iter().all(|client| client.gauge.replies.promise(1 << 20).now_or_never().is_none()));
+        let mut listing = pin!(admin.fit(|| Reply::bulk(vec![0; 1 << 20])));
+        assert!(listing.as_mut().now_or_never().is_none());
+        drop(holder);
+        assert!(matches!(listing.now_or_never(), Some(Reply::Bulk(_))) && account.usage().waiting > 50);
     }
 
     #[tokio::test]
