@@ -194,7 +194,7 @@ impl Socket {
 
     async fn end_turn(&mut self) {
         if std::mem::take(&mut self.turn_bytes) >= TURN_BYTES {
-            self.counters.turns.wait().await;
+            self.counters.turns.wait_holding(self.gauge.replies.bytes()).await;
         }
     }
 
