@@ -63,6 +63,8 @@ pub enum Pool {
     ForwardedRequests,
     /// The replies to those.
     ForwardedReplies,
+    /// The buffers of the streams that carry both. They exist already, so nobody waits here.
+    StreamBuffers,
     /// Subscriptions, watched keys and large blocked commands.
     Sessions,
 }
@@ -73,7 +75,7 @@ impl Pool {
     fn purpose(self) -> Purpose {
         match self {
             Pool::ReadAhead | Pool::Requests | Pool::ForwardedRequests => Purpose::Requests,
-            Pool::Replies | Pool::ForwardedReplies => Purpose::Replies,
+            Pool::Replies | Pool::ForwardedReplies | Pool::StreamBuffers => Purpose::Replies,
             Pool::Messages | Pool::Sessions => Purpose::Subscriptions,
         }
     }

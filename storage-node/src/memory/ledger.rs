@@ -188,7 +188,7 @@ impl Ledger {
             Pool::Requests | Pool::ReadAhead | Pool::Replies => others + target <= ceiling,
             // These have no queue. If its own size counted, a large one would always lose.
             Pool::ForwardedRequests | Pool::ForwardedReplies => others <= ceiling / 2,
-            Pool::Sessions => others + target <= ceiling / 2,
+            Pool::Sessions | Pool::StreamBuffers => others + target <= ceiling / 2,
             Pool::Messages => others + target <= self.capacity_bytes / limits::PUBLISHING_DIVISOR,
         };
         let fits_account = match class {

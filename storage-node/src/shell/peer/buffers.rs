@@ -2,7 +2,7 @@
 
 use crate::{
     host::PeerMessage,
-    memory::{Account, Purpose, Reservation},
+    memory::{Account, Pool, Purpose, Reservation},
 };
 use bytes::Bytes;
 use std::sync::{
@@ -30,17 +30,17 @@ impl StreamBuffers {
     const UNCOUNTED_BYTES_MAX: usize = 256 << 10;
 
     pub(super) fn new(memory: &Account) -> StreamBuffers {
-        StreamBuffers { request_bytes: 0, reply_bytes: 0, reservation: memory.reserve(Purpose::Replies) }
+        StreamBuffers { request_bytes: 0, reply_bytes: 0, reservation: memory.reserve_in(Pool::StreamBuffers) }
     }
 
     pub(super) fn note_requests(&mut self, bytes: usize) {
         self.request_bytes = self.request_bytes.max(bytes);
-        self.reserve();
+        self.reserve(bytes);
     }
 
     pub(super) fn note_reply(&mut self, bytes: usize) {
         self.reply_bytes = self.reply_bytes.max(bytes);
-        self.reserve();
+        self.reserve(bytes);
     }
 
     /// Whether the stream should end once it is idle.
@@ -48,10 +48,12 @@ impl StreamBuffers {
         self.request_bytes.max(self.reply_bytes) > StreamBuffers::UNCOUNTED_BYTES_MAX
     }
 
-    /// A busy stream holds the last message while it fills the next. It may stay busy for long, so one huge reply must not block the account.
-    fn reserve(&mut self) {
-        if self.are_large() {
-            let bytes_max = self.reservation.account().capacity_bytes() / 16;
+    /// A busy stream holds the last message while it fills the next. Streams may stay busy for ever, so together they take at most an
+    /// eighth of the account. The governor takes the rest from the block cache.
+    fn reserve(&mut self, message_bytes: usize) {
+        if message_bytes > StreamBuffers::UNCOUNTED_BYTES_MAX {
+            let memory = self.reservation.account();
+            let bytes_max = (memory.capacity_bytes() / 8 + self.reservation.bytes()).saturating_sub(memory.bytes_in(Pool::StreamBuffers));
             self.reservation.resize((2 * (self.request_bytes + self.reply_bytes)).min(bytes_max));
         }
     }
@@ -124,11 +126,14 @@ mod tests {
     fn a_stream_counts_its_largest_messages_until_it_ends() {
         let memory = Account::new(128 << 20);
         let mut buffers = StreamBuffers::new(&memory);
-        for (request_kib, reply_kib, counted_kib) in [(1, 100, 0), (1_000, 1, 2_200), (1, 2_000, 6_000), (1, 40_000, 8_192)] {
+        for (request_kib, reply_kib, counted_kib) in [(1, 100, 0), (1_000, 1, 2_200), (1, 2_000, 6_000), (1, 40_000, 16_384)] {
             buffers.note_requests(request_kib << 10);
             buffers.note_reply(reply_kib << 10);
             assert_eq!((memory.used_bytes() >> 10, buffers.are_large()), (counted_kib, counted_kib > 0));
         }
+        let mut other = StreamBuffers::new(&memory);
+        other.note_reply(1 << 20);
+        assert_eq!(memory.used_bytes(), 16 << 20, "all streams share the bound");
         drop(buffers);
         assert_eq!(memory.used_bytes(), 0);
     }
