@@ -204,10 +204,7 @@ impl<'a> Moves<'a> {
     fn add_learner(&mut self, shard: &ShardView, leader: StoreId, store: StoreId, from: Option<StoreId>, reason: Reason) {
         let (shard_epoch, peer) = (shard.epoch, PeerId(LATER_PEERS_FROM + shard.epoch.0));
         self.learning += 1;
-        self.repairing += usize::from(match &reason {
-            Reason::Needed(cause) => cause.is_loss(),
-            reason => *reason == Reason::TooFewVoters,
-        });
+        self.repairing += usize::from(self.lacks_voter(shard) || matches!(&reason, Reason::Needed(cause) if cause.is_loss()));
         self.stores.add(store, shard);
         from.iter().for_each(|from| self.stores.remove(*from, shard));
         self.plan.step(self.view, Action::AddLearner { shard: shard.shard, shard_epoch, leader, peer, store }, reason);
